@@ -15,20 +15,20 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { type FederationMember, placeholderMemberAddress } from './member.ts';
 import type { PeerClusters } from './own-records.ts';
-import type { AdmitRequest, AdmitResponse } from './requests.ts';
+import type { FederationJoinRequest, FederationJoinResponse } from './requests.ts';
 import { FEDERATION_CLUSTERS_MAX, FEDERATION_QUORUM_DEADLINE_MS } from './settings.ts';
 import {
   type ClusterName,
-  type InviteRecord,
-  type MemberRecord,
-  memberRecords,
-  readSharedRecords,
-  type RemovedRecord,
-  SHARED_INVITES_PREFIX,
-  SHARED_MEMBERS_PREFIX,
-  SHARED_REMOVED_PREFIX,
-  SHARED_SHARES_PREFIX,
-  sharedPrefixRangeEnd,
+  FEDERATION_COPY_STATUS_PREFIX,
+  FEDERATION_INVITES_PREFIX,
+  FEDERATION_MEMBERS_PREFIX,
+  FEDERATION_REMOVED_PREFIX,
+  type FederationInviteRecord,
+  type FederationMemberRecord,
+  federationPrefixRangeEnd,
+  readFederationMembers,
+  readFederationRecords,
+  type RemovedClusterRecord,
 } from './shared-records.ts';
 
 const INVITES_MAX = 100;
@@ -64,19 +64,22 @@ export async function createFederationInvitation(
   lifeMs: number,
 ): Promise<string> {
   const nowMs = options.clock.wallMs();
-  const known = readSharedRecords<InviteRecord>(await readLinearizable(options), SHARED_INVITES_PREFIX);
+  const known = readFederationRecords<FederationInviteRecord>(
+    await readLinearizable(options),
+    FEDERATION_INVITES_PREFIX,
+  );
   const expired = [...known].filter(([, { expiresMs }]) => expiresMs <= nowMs).map(([hash]) => hash);
   if (known.size - expired.length >= INVITES_MAX) {
     const message = `${INVITES_MAX} invitations are already open; wait until one expires`;
     throw new Fault('FEDERATION_INVITES', message, 'later');
   }
   const secret = createJoinSecret(options.random);
-  const record: InviteRecord = { expiresMs: Math.round(nowMs + lifeMs) };
+  const record: FederationInviteRecord = { expiresMs: Math.round(nowMs + lifeMs) };
   await write(options, {
     conditions: [],
     operations: [
-      ...expired.map((hash) => removalOf(SHARED_INVITES_PREFIX + hash)),
-      putClusterRecord(SHARED_INVITES_PREFIX + sha256HexOfText(options.crypto, secret), record),
+      ...expired.map((hash) => removalOf(FEDERATION_INVITES_PREFIX + hash)),
+      putClusterRecord(FEDERATION_INVITES_PREFIX + sha256HexOfText(options.crypto, secret), record),
     ],
   });
   return secret;
@@ -92,7 +95,10 @@ export async function createFederationInvitation(
  * its own record and completes the remaining steps. The cluster starts as a learner, so it does not count towards the
  * quorum before it has caught up.
  */
-export async function admitCluster(options: FederationAdmissionContext, request: AdmitRequest): Promise<AdmitResponse> {
+export async function admitClusterToFederation(
+  options: FederationAdmissionContext,
+  request: FederationJoinRequest,
+): Promise<FederationJoinResponse> {
   const { clock, crypto, member } = options;
   const aheadMs = request.nowMs - clock.wallMs();
   if (Math.abs(aheadMs) > CLOCK_SKEW_MS) {
@@ -102,9 +108,9 @@ export async function admitCluster(options: FederationAdmissionContext, request:
   const { cluster, certificatePem } = request;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     const view = await readLinearizable(options);
-    const inviteKey = SHARED_INVITES_PREFIX + sha256HexOfText(crypto, request.secret);
-    const used = checkInvite(getClusterRecord<InviteRecord>(view, inviteKey), certificatePem, clock.wallMs());
-    const known = memberRecords(view);
+    const inviteKey = FEDERATION_INVITES_PREFIX + sha256HexOfText(crypto, request.secret);
+    const used = checkInvite(getClusterRecord<FederationInviteRecord>(view, inviteKey), certificatePem, clock.wallMs());
+    const known = readFederationMembers(view);
     const present = known.get(cluster);
     if (present !== undefined && present.certificatePem !== certificatePem) throw nameTaken(cluster);
     if (present === undefined && known.size >= FEDERATION_CLUSTERS_MAX) {
@@ -115,11 +121,11 @@ export async function admitCluster(options: FederationAdmissionContext, request:
     const isWritten = await write(options, {
       conditions: [
         keyUnchangedCondition(view, inviteKey),
-        keyUnchangedCondition(view, SHARED_MEMBERS_PREFIX + cluster),
+        keyUnchangedCondition(view, FEDERATION_MEMBERS_PREFIX + cluster),
       ],
       operations: [
         putClusterRecord(inviteKey, used),
-        putClusterRecord(SHARED_MEMBERS_PREFIX + cluster, withoutRevision(record)),
+        putClusterRecord(FEDERATION_MEMBERS_PREFIX + cluster, withoutRevision(record)),
       ],
     });
     if (!isWritten) continue;
@@ -134,7 +140,11 @@ export async function admitCluster(options: FederationAdmissionContext, request:
   throw new Fault('FEDERATION_BUSY', 'others join at the same time; try again', 'later');
 }
 
-function checkInvite(invitation: InviteRecord | undefined, certificatePem: string, nowMs: number): InviteRecord {
+function checkInvite(
+  invitation: FederationInviteRecord | undefined,
+  certificatePem: string,
+  nowMs: number,
+): FederationInviteRecord {
   const refuse = (why: string): never => {
     const message = `${why}; 'kontiki federation invite' on a cluster of the federation creates a new one`;
     throw new Fault('FEDERATION_INVITATION', message, 'never');
@@ -153,7 +163,7 @@ const nameTaken = (cluster: ClusterName): Fault => {
   return new Fault('FEDERATION_NAME_TAKEN', message, 'never');
 };
 
-function newRecord(request: AdmitRequest, member: string, nowMs: number): MemberRecord {
+function newRecord(request: FederationJoinRequest, member: string, nowMs: number): FederationMemberRecord {
   const { place, addresses, certificatePem, release, isWitness } = request;
   return { ...place, member, addresses, certificatePem, release, isWitness, joinedAtMs: Math.round(nowMs) };
 }
@@ -208,13 +218,13 @@ export async function removeFederationMember(options: FederationAdmissionContext
   const { member, clock } = options;
   const { members } = member.replica;
   const view = await readLinearizable(options);
-  const record = memberRecords(view).get(cluster);
+  const record = readFederationMembers(view).get(cluster);
   if (record === undefined) {
-    const known = [...memberRecords(view).keys()].join(', ');
+    const known = [...readFederationMembers(view).keys()].join(', ');
     throw new Fault('FEDERATION_UNKNOWN_CLUSTER', `'${cluster}' is not in the federation, which has ${known}`, 'never');
   }
   if (record.member === members.status().self) {
-    if (memberRecords(view).size === 1) {
+    if (readFederationMembers(view).size === 1) {
       const message = `${cluster} is the last cluster; 'kontiki federation leave --force' there ends the federation`;
       throw new Fault('FEDERATION_LAST', message, 'never');
     }
@@ -227,22 +237,22 @@ export async function removeFederationMember(options: FederationAdmissionContext
     if (voters.includes(record.member) || learners.includes(record.member))
       await members.remove(record.member, `${cluster} is removed`);
   });
-  const former = [...readSharedRecords(view, SHARED_REMOVED_PREFIX).keys()];
-  const tombstone: RemovedRecord = { cluster, certificatePem: record.certificatePem };
+  const former = [...readFederationRecords(view, FEDERATION_REMOVED_PREFIX).keys()];
+  const tombstone: RemovedClusterRecord = { cluster, certificatePem: record.certificatePem };
   await write(options, {
     conditions: [],
     operations: [
-      removalOf(SHARED_MEMBERS_PREFIX + cluster),
+      removalOf(FEDERATION_MEMBERS_PREFIX + cluster),
       {
         type: 'deleteRange',
-        from: `${SHARED_SHARES_PREFIX}${cluster}/`,
-        to: sharedPrefixRangeEnd(`${SHARED_SHARES_PREFIX}${cluster}/`),
+        from: `${FEDERATION_COPY_STATUS_PREFIX}${cluster}/`,
+        to: federationPrefixRangeEnd(`${FEDERATION_COPY_STATUS_PREFIX}${cluster}/`),
         limit: 10_000,
       },
       ...former
         .slice(0, Math.max(0, former.length - REMOVED_MAX + 1))
-        .map((id) => removalOf(SHARED_REMOVED_PREFIX + id)),
-      putClusterRecord(SHARED_REMOVED_PREFIX + record.member, tombstone),
+        .map((id) => removalOf(FEDERATION_REMOVED_PREFIX + id)),
+      putClusterRecord(FEDERATION_REMOVED_PREFIX + record.member, tombstone),
     ],
   });
 }
@@ -253,9 +263,12 @@ const removalOf = (key: string): StoreOperation => ({ type: 'deleteRange', from:
 /** The other members with their certificates and addresses, including removed ones, in the form that the links need. */
 export function otherMembersInSharedState(view: StoreView, self: string): PeerClusters {
   const others: PeerClusters = {};
-  for (const [member, { cluster, certificatePem }] of readSharedRecords<RemovedRecord>(view, SHARED_REMOVED_PREFIX))
+  for (const [member, { cluster, certificatePem }] of readFederationRecords<RemovedClusterRecord>(
+    view,
+    FEDERATION_REMOVED_PREFIX,
+  ))
     others[member] = { cluster, certificatePem, addresses: [], isRemoved: true };
-  for (const [cluster, { member, certificatePem, addresses }] of memberRecords(view))
+  for (const [cluster, { member, certificatePem, addresses }] of readFederationMembers(view))
     if (member !== self) others[member] = { cluster, certificatePem, addresses };
   return others;
 }

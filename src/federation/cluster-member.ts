@@ -13,7 +13,7 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { openClusterDisk, type ClusterDisk } from './disk/cluster-disk.ts';
+import { openStoreBackedDisk, type StoreBackedDisk } from './disk/cluster-disk.ts';
 import { openFederationMember, type FederationMember, type FederationMemberOptions } from './member.ts';
 import { type FederationMembership, FEDERATION_DISK_PREFIX, readPeerClusters } from './own-records.ts';
 import type { FederationTimes } from './settings.ts';
@@ -36,14 +36,14 @@ const REOPEN_MS = 500;
 const isLate = (path: string): boolean => path.endsWith('/synced');
 
 /** The network links to other clusters, for one run of this cluster's federation member. */
-export interface MemberLinks {
+export interface FederationMemberLinks {
   peers: Peers;
   /** The private key of the certificate that the other clusters have pinned. */
   privateKeyPem?: string;
   close(): Promise<void>;
 }
 
-export interface ClusterMemberOptions {
+export interface ClusterHostedMemberOptions {
   ports: { clock: Clock; random: Random; log: Log };
   /** The cluster's own store. */
   proposer: Proposer;
@@ -55,7 +55,7 @@ export interface ClusterMemberOptions {
    * Opens the links to the other clusters. `term` is the term of this cluster's leader; if two processes run the same
    * federation member, the process with the newer term wins.
    */
-  connect: (membership: FederationMembership, term: number) => Promise<MemberLinks>;
+  connect: (membership: FederationMembership, term: number) => Promise<FederationMemberLinks>;
   /** Called when a member starts. The returned function is called when it stops. */
   onMember: (member: FederationMember) => () => void;
   replica?: FederationMemberOptions['replica'];
@@ -64,12 +64,12 @@ export interface ClusterMemberOptions {
 interface Running {
   term: number;
   member: FederationMember;
-  links: MemberLinks;
+  links: FederationMemberLinks;
   end: () => void;
 }
 
-export class ClusterMember {
-  readonly #options: ClusterMemberOptions;
+export class ClusterHostedFederationMember {
+  readonly #options: ClusterHostedMemberOptions;
   readonly #log: Log;
   #term: number | undefined;
   #running: Running | undefined;
@@ -77,7 +77,7 @@ export class ClusterMember {
   /** Serializes opening and closing. */
   #work: Promise<void> = Promise.resolve();
 
-  constructor(options: ClusterMemberOptions) {
+  constructor(options: ClusterHostedMemberOptions) {
     this.#options = options;
     this.#log = options.ports.log.scope('federation');
   }
@@ -130,7 +130,13 @@ export class ClusterMember {
 
   async #open(membership: FederationMembership, term: number): Promise<void> {
     const { ports, proposer, reader, times, connect, onMember, replica } = this.#options;
-    const disk: ClusterDisk = await openClusterDisk({ proposer, reader, term, prefix: FEDERATION_DISK_PREFIX, isLate });
+    const disk: StoreBackedDisk = await openStoreBackedDisk({
+      proposer,
+      reader,
+      term,
+      prefix: FEDERATION_DISK_PREFIX,
+      isLate,
+    });
     const links = await connect(membership, term);
     let member: FederationMember | undefined;
     try {

@@ -11,35 +11,40 @@ import type { LinkKind, LinkTlsCredentials, TransportLink } from '#src/base/port
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { admitCluster, createFederationInvitation, removeFederationMember } from './admission.ts';
-import { ClusterMember, type MemberLinks } from './cluster-member.ts';
-import { clusterDiskRemovalOps } from './disk/cluster-disk.ts';
+import { admitClusterToFederation, createFederationInvitation, removeFederationMember } from './admission.ts';
+import { ClusterHostedFederationMember, type FederationMemberLinks } from './cluster-member.ts';
+import { storeBackedDiskRemovalOps } from './disk/cluster-disk.ts';
 import type { FederationComponent } from './federation.ts';
-import { formatInvitation, isJoinRetryable, parseInvitation, requestFederationJoin } from './joining.ts';
 import {
-  createLinkAuthority,
-  decryptLinkAuthority,
-  issueLinkCredentials,
-  type LinkCredentials,
+  formatFederationInvitation,
+  isJoinRetryable,
+  parseFederationInvitation,
+  requestFederationJoin,
+} from './joining.ts';
+import {
+  createFederationLinkCa,
+  decryptFederationLinkCa,
+  type FederationLinkCredentials,
+  issueFederationLinkCredentials,
 } from './links/credentials.ts';
-import { parseLinkName } from './links/names.ts';
-import { type OwnMemberInfo, startMemberSync } from './member-sync.ts';
+import { parseFederationSniName } from './links/names.ts';
+import { type OwnFederationMemberInfo, startFederationMemberSync } from './member-sync.ts';
 import {
-  type AdmitRequest,
-  FEDERATION_PROTOCOL,
-  parseAdmitRequest,
+  FEDERATION_PROTOCOL_VERSION,
+  type FederationJoinRequest,
+  parseFederationJoinRequest,
   validateClusterAddresses,
   validateClusterName,
   validateClusterTopology,
 } from './requests.ts';
-import { type ClusterLinks, connectClusters } from './links/connect.ts';
+import { connectClusters, type InterClusterLinks } from './links/connect.ts';
 import type { FederationMember } from './member.ts';
 import {
   type FederationMembership,
   FEDERATION_DISK_PREFIX,
   membershipEndReason,
   type PeerClusters,
-  FEDERATION_OTHERS_KEY,
+  FEDERATION_PEER_CLUSTERS_KEY,
   readPeerClusters,
   FEDERATION_SELF_KEY,
   readFederationSelf,
@@ -78,9 +83,9 @@ export interface FederationCoordinatorOptions {
 
 export class FederationCoordinator {
   readonly #options: FederationCoordinatorOptions;
-  readonly #member: ClusterMember;
-  #credentials: { of: string; issued: Promise<LinkCredentials> } | undefined;
-  #links: ClusterLinks | undefined;
+  readonly #member: ClusterHostedFederationMember;
+  #credentials: { of: string; issued: Promise<FederationLinkCredentials> } | undefined;
+  #links: InterClusterLinks | undefined;
   /** Set while this cluster is leaving; called when the other clusters report its removal. */
   #leaves: (() => void) | undefined;
   #room: { untilMs: number; known: ClusterCapacity | undefined } = { untilMs: 0, known: undefined };
@@ -88,7 +93,7 @@ export class FederationCoordinator {
   constructor(options: FederationCoordinatorOptions) {
     this.#options = options;
     const { ports, proposer, reader, times } = options;
-    this.#member = new ClusterMember({
+    this.#member = new ClusterHostedFederationMember({
       ports,
       proposer,
       reader,
@@ -103,7 +108,7 @@ export class FederationCoordinator {
 
   /** The TLS identity for the server name (SNI) that another cluster requested. */
   async identityFor(serverName: string): Promise<LinkTlsCredentials | undefined> {
-    const name = parseLinkName(serverName);
+    const name = parseFederationSniName(serverName);
     const view = this.#options.reader.local();
     const self = this.#membership();
     const other = name && readPeerClusters(view)[name.member];
@@ -113,22 +118,25 @@ export class FederationCoordinator {
 
   /** Accepts a link from another cluster if this node runs the cluster's federation member. */
   take(link: TransportLink, kind: LinkKind, serverName: string): boolean {
-    const name = parseLinkName(serverName);
+    const name = parseFederationSniName(serverName);
     if (this.#links === undefined || name === undefined) return false;
     this.#links.take(link, kind, name);
     return true;
   }
 
-  #credentialsOf(self: FederationSelfRecord): Promise<LinkCredentials> {
+  #credentialsOf(self: FederationSelfRecord): Promise<FederationLinkCredentials> {
     const { ports, clusterKeys } = this.#options;
     if (this.#credentials?.of !== self.certificatePem)
-      this.#credentials = { of: self.certificatePem, issued: issueLinkCredentials(ports.crypto, clusterKeys(), self) };
+      this.#credentials = {
+        of: self.certificatePem,
+        issued: issueFederationLinkCredentials(ports.crypto, clusterKeys(), self),
+      };
     return this.#credentials.issued;
   }
 
-  async #connect(membership: FederationMembership, term: number): Promise<MemberLinks> {
+  async #connect(membership: FederationMembership, term: number): Promise<FederationMemberLinks> {
     const { ports, reader, release, clusterKeys } = this.#options;
-    const { privateKeyPem } = await decryptLinkAuthority(
+    const { privateKeyPem } = await decryptFederationLinkCa(
       ports.crypto,
       clusterKeys(),
       readFederationSelf(reader.local())!,
@@ -175,11 +183,13 @@ export class FederationCoordinator {
   #opened(member: FederationMember): () => void {
     const { ports, works } = this.#options;
     const ends = works.map((work) => work(member.federation));
-    member.federation.onAsk('federation/admit', (_from, body) => this.#admitAsLeader(member, parseAdmitRequest(body)));
+    member.federation.onAsk('federation/admit', (_from, body) =>
+      this.#admitAsLeader(member, parseFederationJoinRequest(body)),
+    );
     member.federation.onAsk('federation/remove', (_from, body) =>
       this.#removeAsLeader(member, validateClusterName(body, 'the cluster')),
     );
-    const end = startMemberSync({
+    const end = startFederationMemberSync({
       member,
       membership: readFederationSelf(this.#options.reader.local())!,
       clock: ports.clock,
@@ -187,7 +197,7 @@ export class FederationCoordinator {
       facts: () => this.#facts(),
       keepOthers: (others) =>
         this.#write([
-          putClusterRecord(FEDERATION_OTHERS_KEY, {
+          putClusterRecord(FEDERATION_PEER_CLUSTERS_KEY, {
             others: pinned(others, readPeerClusters(this.#options.reader.local())),
           }),
         ]),
@@ -199,7 +209,7 @@ export class FederationCoordinator {
     };
   }
 
-  async #facts(): Promise<OwnMemberInfo> {
+  async #facts(): Promise<OwnFederationMemberInfo> {
     const { ports, reader, release, capacity, nodeAddresses } = this.#options;
     const { place, addresses, certificatePem } = readFederationSelf(reader.local())!;
     const nowMs = ports.clock.monotonicMs();
@@ -269,7 +279,7 @@ export class FederationCoordinator {
         return await this.#place(given);
       case 'admit':
         return await this.#runOnLeader('federation/admit', body, (member) =>
-          this.#admitAsLeader(member, parseAdmitRequest(body)),
+          this.#admitAsLeader(member, parseFederationJoinRequest(body)),
         );
       default:
         throw new Fault('FEDERATION_REQUEST', `there is no task '${what.slice(0, 60)}' for a federation`, 'never');
@@ -301,16 +311,16 @@ export class FederationCoordinator {
     }
     const { ports, servingAuthorityPem } = this.#options;
     const secret = await createFederationInvitation({ ...ports, member: this.#running() }, lifeMs);
-    return { token: formatInvitation(ports.crypto, servingAuthorityPem, secret), lifeSeconds };
+    return { token: formatFederationInvitation(ports.crypto, servingAuthorityPem, secret), lifeSeconds };
   }
 
   async #join(given: Record<string, unknown>): Promise<unknown> {
     this.#requireFree();
     const { ports, release, nodeAddresses } = this.#options;
-    const invitation = parseInvitation(given['invitation']);
+    const invitation = parseFederationInvitation(given['invitation']);
     const own = await this.#newSelf(given);
-    const request: Omit<AdmitRequest, 'secret'> = {
-      protocol: FEDERATION_PROTOCOL,
+    const request: Omit<FederationJoinRequest, 'secret'> = {
+      protocol: FEDERATION_PROTOCOL_VERSION,
       release,
       isWitness: false,
       nowMs: ports.clock.wallMs(),
@@ -385,26 +395,26 @@ export class FederationCoordinator {
     const place = validateClusterTopology(given);
     const addresses =
       given['addresses'] === undefined ? {} : { addresses: validateClusterAddresses(given['addresses']) };
-    return { clusterId, cluster, place, ...addresses, ...(await createLinkAuthority(ports.crypto, clusterKey)) };
+    return { clusterId, cluster, place, ...addresses, ...(await createFederationLinkCa(ports.crypto, clusterKey)) };
   }
 
   async #begin(self: FederationSelfRecord, others: PeerClusters): Promise<void> {
     await this.#forget();
     await this.#write([
       putClusterRecord(FEDERATION_SELF_KEY, self),
-      putClusterRecord(FEDERATION_OTHERS_KEY, { others }),
+      putClusterRecord(FEDERATION_PEER_CLUSTERS_KEY, { others }),
     ]);
     await this.#member.refresh();
   }
 
   async #forget(): Promise<void> {
     const view = this.#options.reader.local();
-    const keys = [FEDERATION_SELF_KEY, FEDERATION_OTHERS_KEY].filter(
+    const keys = [FEDERATION_SELF_KEY, FEDERATION_PEER_CLUSTERS_KEY].filter(
       (key) => getClusterRecord(view, key) !== undefined,
     );
     await this.#write(keys.map((key) => ({ type: 'delete', key })));
     await this.#member.refresh();
-    await this.#write(clusterDiskRemovalOps(this.#options.reader.local(), FEDERATION_DISK_PREFIX));
+    await this.#write(storeBackedDiskRemovalOps(this.#options.reader.local(), FEDERATION_DISK_PREFIX));
   }
 
   #running(): FederationMember {
@@ -417,9 +427,9 @@ export class FederationCoordinator {
     throw new Fault('FEDERATION_NOT_RUNNING', why, 'later');
   }
 
-  #admitAsLeader(member: FederationMember, request: AdmitRequest): Promise<unknown> {
+  #admitAsLeader(member: FederationMember, request: FederationJoinRequest): Promise<unknown> {
     this.#requireLead(member);
-    return admitCluster({ ...this.#options.ports, member }, request);
+    return admitClusterToFederation({ ...this.#options.ports, member }, request);
   }
 
   async #removeAsLeader(member: FederationMember, cluster: string): Promise<null> {

@@ -62,7 +62,7 @@ export type ClusterAuthorId = string;
 export const clusterAuthorId = (cluster: ClusterName, certificatePem: string | undefined): ClusterAuthorId =>
   `${cluster}:${certificatePem === undefined ? 'unknown' : fingerprintOf(certificatePem)}`;
 
-export const clusterOfAuthor = (author: ClusterAuthorId): ClusterName => author.split(':', 1)[0]!;
+export const clusterOfAuthorId = (author: ClusterAuthorId): ClusterName => author.split(':', 1)[0]!;
 
 const fingerprintOf = (certificatePem: string): string =>
   toHex(sha256(new TextEncoder().encode(certificatePem.trim()))).slice(0, FINGERPRINT_DIGITS);

@@ -7,17 +7,17 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { requestWithJoinToken, sha256HexOfText } from '#src/cluster/join.ts';
-import type { AdmitRequest, AdmitResponse } from './requests.ts';
+import type { FederationJoinRequest, FederationJoinResponse } from './requests.ts';
 
 const TIMEOUT_MS = 30_000;
 const INVITATION = /^(federation1\.([0-9a-f]{64})\.([0-9a-f]{32}))@([^:@\s]+)(?::(\d{1,5}))?$/;
 const API_PORT = 6443;
 
-export function formatInvitation(crypto: Crypto, servingAuthorityPem: string, secret: string): string {
+export function formatFederationInvitation(crypto: Crypto, servingAuthorityPem: string, secret: string): string {
   return `federation1.${sha256HexOfText(crypto, servingAuthorityPem)}.${secret}`;
 }
 
-export interface Invitation {
+export interface FederationInvitation {
   authorityHash: string;
   secret: string;
   /** The inviting cluster's URL, in the form https://HOST:PORT. */
@@ -25,7 +25,7 @@ export interface Invitation {
 }
 
 /** Parses an invitation of the form TOKEN@HOST:PORT. Faults: FEDERATION_REQUEST. */
-export function parseInvitation(text: unknown): Invitation {
+export function parseFederationInvitation(text: unknown): FederationInvitation {
   const [, , authorityHash, secret, host, port = String(API_PORT)] =
     (typeof text === 'string' && INVITATION.exec(text)) || [];
   if (authorityHash !== undefined && secret !== undefined && Number(port) <= 65_535)
@@ -47,9 +47,9 @@ const CODES: Readonly<Record<string, string>> = {
  */
 export async function requestFederationJoin(
   { http, crypto }: Pick<Ports, 'http' | 'crypto'>,
-  { server, ...proof }: Invitation,
-  request: Omit<AdmitRequest, 'secret'>,
-): Promise<AdmitResponse> {
+  { server, ...proof }: FederationInvitation,
+  request: Omit<FederationJoinRequest, 'secret'>,
+): Promise<FederationJoinResponse> {
   try {
     return (await requestWithJoinToken({ http, crypto, server }, proof, {
       path: '/cluster/v1/federation/admit',
@@ -58,7 +58,7 @@ export async function requestFederationJoin(
       // A name that every serving certificate has. The dialled address cannot be verified, because behind NAT a cluster
       // has addresses that it does not know.
       serverName: 'kubernetes',
-    })) as AdmitResponse;
+    })) as FederationJoinResponse;
   } catch (error) {
     if (!isFault(error)) throw error;
     throw new Fault(CODES[error.code] ?? 'FEDERATION_UNREACHABLE', error.message, error.retry, error);

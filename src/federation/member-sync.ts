@@ -16,10 +16,10 @@ import { FEDERATION_QUORUM_DEADLINE_MS } from './settings.ts';
 import {
   type ClusterCapacity,
   type ClusterResourceTotals,
-  type MemberRecord,
-  memberRecords,
-  SHARED_MEMBERS_PREFIX,
-  SHARED_REMOVED_PREFIX,
+  FEDERATION_MEMBERS_PREFIX,
+  FEDERATION_REMOVED_PREFIX,
+  type FederationMemberRecord,
+  readFederationMembers,
 } from './shared-records.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -40,20 +40,20 @@ const POLL_MS = 1000;
 const CAPACITY_CHANGE_MIN = 1 / 20;
 
 /** The fields of the member record that a cluster reports about itself. */
-export type OwnMemberInfo = Omit<MemberRecord, 'member' | 'joinedAtMs'>;
+export type OwnFederationMemberInfo = Omit<FederationMemberRecord, 'member' | 'joinedAtMs'>;
 
-export interface MemberSyncOptions {
+export interface FederationMemberSyncOptions {
   member: FederationMember;
   membership: FederationMembership;
   clock: Clock;
   log: Log;
-  facts: () => Promise<OwnMemberInfo>;
+  facts: () => Promise<OwnFederationMemberInfo>;
   /** Stores the other members' certificates and addresses for this member's next start. */
   keepOthers: (others: PeerClusters) => Promise<void>;
   onRemoved: (why: string) => void;
 }
 
-export function startMemberSync(options: MemberSyncOptions): () => void {
+export function startFederationMemberSync(options: FederationMemberSyncOptions): () => void {
   const { member, membership, clock, facts, keepOthers, onRemoved } = options;
   const log = options.log.scope('federation');
   const { federation, replica } = member;
@@ -61,24 +61,24 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
   let kept = '';
 
   async function publishOwnRecord(view: StoreView): Promise<void> {
-    const records = memberRecords(view);
+    const records = readFederationMembers(view);
     const known = records.get(membership.cluster);
     if (known?.member !== membership.member) {
-      if (view.get(SHARED_REMOVED_PREFIX + membership.member) !== undefined)
+      if (view.get(FEDERATION_REMOVED_PREFIX + membership.member) !== undefined)
         onRemoved('the federation has removed this cluster');
       // Only the founding cluster has to create its own member record; the other clusters' records were written on
       // admission.
       if (membership.isFounder !== true || records.size > 0) return;
     }
     const now = await facts();
-    const next: MemberRecord = {
+    const next: FederationMemberRecord = {
       ...now,
       member: membership.member,
       joinedAtMs: known?.joinedAtMs ?? Math.round(clock.wallMs()),
     };
     if (known?.capacity !== undefined && isAlike(known.capacity, next.capacity)) next.capacity = known.capacity;
     if (known !== undefined && isSame(known, next)) return;
-    const key = SHARED_MEMBERS_PREFIX + membership.cluster;
+    const key = FEDERATION_MEMBERS_PREFIX + membership.cluster;
     await federation.proposer.propose(
       [{ conditions: [keyUnchangedCondition(view, key)], operations: [putClusterRecord(key, next)] }],
       {
@@ -89,7 +89,7 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
 
   async function storeOthers(view: StoreView): Promise<void> {
     // A member that has just joined has no shared records yet, and knows only what it learned on admission.
-    if (memberRecords(view).size === 0) return;
+    if (readFederationMembers(view).size === 0) return;
     const others = otherMembersInSharedState(view, membership.member);
     const text = JSON.stringify(others);
     if (text === kept) return;
@@ -102,7 +102,8 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
     const { learners, progress } = replica.members.status();
     for (const id of learners)
       if (progress[id]?.caughtUp === true) await replica.members.promote(id, { deadlineMs: POLL_MS });
-    if (memberRecords(view).get(membership.cluster)?.isWitness === true) await replica.members.transferLeadership();
+    if (readFederationMembers(view).get(membership.cluster)?.isWitness === true)
+      await replica.members.transferLeadership();
   }
 
   async function syncOnce(): Promise<void> {
@@ -124,11 +125,15 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
   };
 }
 
-function isSame(known: MemberRecord, next: MemberRecord): boolean {
-  const fields = new Set([...Object.keys(known), ...Object.keys(next)]) as Set<keyof MemberRecord | 'revision'>;
+function isSame(known: FederationMemberRecord, next: FederationMemberRecord): boolean {
+  const fields = new Set([...Object.keys(known), ...Object.keys(next)]) as Set<
+    keyof FederationMemberRecord | 'revision'
+  >;
   fields.delete('revision');
   return [...fields].every(
-    (field) => JSON.stringify(known[field as keyof MemberRecord]) === JSON.stringify(next[field as keyof MemberRecord]),
+    (field) =>
+      JSON.stringify(known[field as keyof FederationMemberRecord]) ===
+      JSON.stringify(next[field as keyof FederationMemberRecord]),
   );
 }
 

@@ -13,14 +13,14 @@ import { createReplica, type Replica, type ReplicaOptions } from '#src/consensus
 import type { Federation } from './federation.ts';
 import { fencedPeers } from './fencing.ts';
 import type { FederationMembership, FederatedClusterView, PeerClusters } from './own-records.ts';
-import { withOwnershipChecks } from './ownership.ts';
+import { withSharedStateWriteChecks } from './ownership.ts';
 import {
   FEDERATION_REQUEST_TIMEOUT_MS,
   FEDERATION_WAL_SEGMENT_BYTES,
   federationReplicaSettings,
   type FederationTimes,
 } from './settings.ts';
-import { type ClusterName, type MemberRecord, memberRecords } from './shared-records.ts';
+import { type ClusterName, type FederationMemberRecord, readFederationMembers } from './shared-records.ts';
 
 /** The directory of the log on the member's disk. */
 export const FEDERATION_LOG_DIRECTORY = 'log';
@@ -64,12 +64,15 @@ export interface FederationMember {
 export async function openFederationMember(options: FederationMemberOptions): Promise<FederationMember> {
   const { ports, disk, membership, isHeld, times } = options;
   const log = scopedLog(ports.log);
-  const peers = withOwnershipChecks(isHeld === undefined ? options.peers : fencedPeers(options.peers, isHeld, log), {
-    clusterOf,
-    view: () => opened.reads.local(),
-    log,
-    nowMs: () => ports.clock.monotonicMs(),
-  });
+  const peers = withSharedStateWriteChecks(
+    isHeld === undefined ? options.peers : fencedPeers(options.peers, isHeld, log),
+    {
+      clusterOf,
+      view: () => opened.reads.local(),
+      log,
+      nowMs: () => ports.clock.monotonicMs(),
+    },
+  );
   const opened = await createReplica({
     ports: { ...ports, disk, log },
     directory: FEDERATION_LOG_DIRECTORY,
@@ -124,8 +127,10 @@ function federationOf(
   const { members } = replica;
   // A member record whose Raft member id belongs to another cluster is ignored, because it would assign that cluster's
   // links and certificate to the wrong cluster.
-  const records = (): Map<ClusterName, MemberRecord> =>
-    new Map([...memberRecords(replica.reads.local())].filter(([name, { member }]) => clusterOf(`${member}`) === name));
+  const records = (): Map<ClusterName, FederationMemberRecord> =>
+    new Map(
+      [...readFederationMembers(replica.reads.local())].filter(([name, { member }]) => clusterOf(`${member}`) === name),
+    );
   const asked = new Map<string, Parameters<Federation['onAsk']>[1]>();
   const streams = new Map<string, Parameters<Federation['onStream']>[1]>();
   let term: number | undefined;
@@ -219,7 +224,7 @@ interface Hearing {
 
 function clustersOf(
   { replica, peers }: Hearing,
-  records: ReadonlyMap<ClusterName, MemberRecord>,
+  records: ReadonlyMap<ClusterName, FederationMemberRecord>,
 ): FederatedClusterView[] {
   const status = replica.members.status();
   const heard = new Map(peers.states().map(({ name, heardAgoMs = Infinity }) => [name, heardAgoMs]));

@@ -17,7 +17,7 @@ import type { ClusterCapacity, ClusterLocation, ClusterName } from './shared-rec
 
 const PREFIX = '/kontiki/federation/';
 export const FEDERATION_SELF_KEY = `${PREFIX}self`;
-export const FEDERATION_OTHERS_KEY = `${PREFIX}others`;
+export const FEDERATION_PEER_CLUSTERS_KEY = `${PREFIX}others`;
 export const FEDERATION_DISK_PREFIX = `${PREFIX}disk/`;
 
 /** A cluster of the federation, as this cluster sees it. */
@@ -88,7 +88,7 @@ export function readFederationSelf(view: StoreView): FederationSelfRecord | unde
 }
 
 export function readPeerClusters(view: StoreView): PeerClusters {
-  return getClusterRecord<{ others: PeerClusters }>(view, FEDERATION_OTHERS_KEY)?.others ?? {};
+  return getClusterRecord<{ others: PeerClusters }>(view, FEDERATION_PEER_CLUSTERS_KEY)?.others ?? {};
 }
 
 /** Whether the cluster is an active member of a federation. */

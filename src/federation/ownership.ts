@@ -19,16 +19,16 @@ import { decodeStoreCommand, joinBatchItems } from '#src/consensus/store/codec.t
 import { bindPeerMethods } from './fencing.ts';
 import {
   type ClusterName,
-  SHARED_MEMBERS_PREFIX,
-  SHARED_OBJECTS_PREFIX,
-  SHARED_PLACEMENTS_PREFIX,
-  SHARED_REMOVED_PREFIX,
-  SHARED_SHARES_PREFIX,
+  FEDERATION_COPY_STATUS_PREFIX,
+  FEDERATION_MEMBERS_PREFIX,
+  FEDERATION_OBJECTS_PREFIX,
+  FEDERATION_PLACEMENTS_PREFIX,
+  FEDERATION_REMOVED_PREFIX,
 } from './shared-records.ts';
 
 /** Key prefixes that are followed by the owning cluster's name. */
-const OWN = [SHARED_MEMBERS_PREFIX, SHARED_SHARES_PREFIX, 'exports/', 'relays/', 'openers/'];
-const BY_LEADER = [SHARED_PLACEMENTS_PREFIX, SHARED_REMOVED_PREFIX];
+const OWN = [FEDERATION_MEMBERS_PREFIX, FEDERATION_COPY_STATUS_PREFIX, 'exports/', 'relays/', 'openers/'];
+const BY_LEADER = [FEDERATION_PLACEMENTS_PREFIX, FEDERATION_REMOVED_PREFIX];
 /**
  * The minimum interval between log lines about one cluster, because the same rejection recurs with each of its retries.
  */
@@ -47,7 +47,11 @@ interface ObjectOwner {
 const EDITABLE_FIELDS = new Set(['edits', 'heard', 'sealed', 'revision']);
 
 /** The reason why a cluster may not make this write; undefined if it may. `view` is the current shared state. */
-export function ownershipViolation(from: ClusterName, transaction: Transaction, view: StoreView): string | undefined {
+export function sharedStateWriteViolation(
+  from: ClusterName,
+  transaction: Transaction,
+  view: StoreView,
+): string | undefined {
   const { conditions, operations } = transaction;
   if (conditions.some((condition) => hasConflict(condition, view))) return undefined;
   for (const operation of operations) {
@@ -78,7 +82,7 @@ function violationOf(from: ClusterName, operation: StoreOperation, view: StoreVi
     const owner = key.slice(own.length).split('/', 1)[0];
     return owner === from ? undefined : `${key} is written by cluster ${owner}`;
   }
-  if (!key.startsWith(SHARED_OBJECTS_PREFIX)) return undefined;
+  if (!key.startsWith(FEDERATION_OBJECTS_PREFIX)) return undefined;
   const known = getClusterRecord<ObjectOwner>(view, key);
   if (operation.type !== 'put') return known === undefined || known.home === from ? undefined : ofOther(key, known);
   const next = recordOf(operation);
@@ -116,13 +120,13 @@ interface OwnershipOptions {
 }
 
 /** Wraps the links so that proposals are authorized before the replica receives them. */
-export function withOwnershipChecks(peers: Peers, { clusterOf, view, log, nowMs }: OwnershipOptions): Peers {
+export function withSharedStateWriteChecks(peers: Peers, { clusterOf, view, log, nowMs }: OwnershipOptions): Peers {
   const said = new Map<string, number>();
   function check(member: string, payload: unknown): void {
     const from = clusterOf(member);
     const state = view();
     const why = transactionsIn(payload)
-      .map((one) => ownershipViolation(from, one, state))
+      .map((one) => sharedStateWriteViolation(from, one, state))
       .find((one) => one !== undefined);
     if (why === undefined) return;
     if (nowMs() - (said.get(from) ?? -Infinity) > LOG_AGAIN_MS) {

@@ -7,7 +7,7 @@ import type { ClusterLocation, ClusterName } from './shared-records.ts';
 /**
  * The version of the federation protocol. It is incremented when clusters with an older version become incompatible.
  */
-export const FEDERATION_PROTOCOL = 1;
+export const FEDERATION_PROTOCOL_VERSION = 1;
 const LABELS_MAX = 32;
 const ADDRESSES_MAX = 16;
 const TEXT_MAX = 253;
@@ -15,7 +15,7 @@ const PEM_MAX = 8192;
 const CLUSTER_NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
 const ADDRESS = /^[\w.-]{1,253}:(\d{1,5})$/;
 
-export interface AdmitRequest {
+export interface FederationJoinRequest {
   protocol: number;
   secret: string;
   cluster: ClusterName;
@@ -28,7 +28,7 @@ export interface AdmitRequest {
   nowMs: number;
 }
 
-export interface AdmitResponse {
+export interface FederationJoinResponse {
   federationId: string;
   federationName: string;
   member: string;
@@ -76,10 +76,10 @@ export function validateClusterTopology(input: unknown): ClusterLocation {
 }
 
 /** Parses and validates a join request. Faults: FEDERATION_REQUEST, FEDERATION_VERSION. */
-export function parseAdmitRequest(body: unknown): AdmitRequest {
-  const given = (body ?? {}) as Partial<Record<keyof AdmitRequest, unknown>>;
-  if (given.protocol !== FEDERATION_PROTOCOL) {
-    const message = `the cluster that wants to join speaks version ${typeof given.protocol === 'number' ? given.protocol : 'none'} of the federation's protocol, and this one ${FEDERATION_PROTOCOL}; upgrade the older one`;
+export function parseFederationJoinRequest(body: unknown): FederationJoinRequest {
+  const given = (body ?? {}) as Partial<Record<keyof FederationJoinRequest, unknown>>;
+  if (given.protocol !== FEDERATION_PROTOCOL_VERSION) {
+    const message = `the cluster that wants to join speaks version ${typeof given.protocol === 'number' ? given.protocol : 'none'} of the federation's protocol, and this one ${FEDERATION_PROTOCOL_VERSION}; upgrade the older one`;
     throw new Fault('FEDERATION_VERSION', message, 'never');
   }
   const { secret, certificatePem, release, isWitness, nowMs } = given;
@@ -94,7 +94,7 @@ export function parseAdmitRequest(body: unknown): AdmitRequest {
   if (typeof isWitness !== 'boolean') bad('isWitness', isWitness, 'true or false');
   if (typeof nowMs !== 'number' || !Number.isFinite(nowMs)) bad('nowMs', nowMs, 'a time');
   return {
-    protocol: FEDERATION_PROTOCOL,
+    protocol: FEDERATION_PROTOCOL_VERSION,
     secret: secret as string,
     cluster: validateClusterName(given.cluster, 'the name of the cluster'),
     certificatePem: certificatePem as string,

@@ -12,15 +12,15 @@
 import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 
-export const SHARED_MEMBERS_PREFIX = 'members/';
-export const SHARED_REMOVED_PREFIX = 'removed/';
-export const SHARED_INVITES_PREFIX = 'invites/';
-export const SHARED_OBJECTS_PREFIX = 'objects/';
-export const SHARED_PLACEMENTS_PREFIX = 'placements/';
-export const SHARED_SHARES_PREFIX = 'shares/';
+export const FEDERATION_MEMBERS_PREFIX = 'members/';
+export const FEDERATION_REMOVED_PREFIX = 'removed/';
+export const FEDERATION_INVITES_PREFIX = 'invites/';
+export const FEDERATION_OBJECTS_PREFIX = 'objects/';
+export const FEDERATION_PLACEMENTS_PREFIX = 'placements/';
+export const FEDERATION_COPY_STATUS_PREFIX = 'shares/';
 
 /** The end of the range of all keys that begin with `prefix`. */
-export const sharedPrefixRangeEnd = (prefix: string): string => `${prefix.slice(0, -1)}0`;
+export const federationPrefixRangeEnd = (prefix: string): string => `${prefix.slice(0, -1)}0`;
 
 /** The name of a cluster in its federation: a DNS-1123 label. */
 export type ClusterName = string;
@@ -45,7 +45,7 @@ export interface ClusterLocation {
   labels?: Record<string, string>;
 }
 
-export interface MemberRecord extends ClusterLocation {
+export interface FederationMemberRecord extends ClusterLocation {
   /** The member's name in the Raft group. A cluster that rejoins is a different member. */
   member: string;
   /** True for a witness, which only votes and runs nothing. */
@@ -61,12 +61,12 @@ export interface MemberRecord extends ClusterLocation {
 }
 
 /** A member that was removed, or has left. */
-export interface RemovedRecord {
+export interface RemovedClusterRecord {
   cluster: ClusterName;
   certificatePem: string;
 }
 
-export interface InviteRecord {
+export interface FederationInviteRecord {
   expiresMs: number;
   /**
    * The certificate of the cluster that joined with this invitation. That cluster may retry, since a response can be
@@ -76,12 +76,12 @@ export interface InviteRecord {
 }
 
 /** All records whose keys begin with `prefix`, keyed by the rest of the key. */
-export function readSharedRecords<T>(view: StoreView, prefix: string): Map<string, T> {
-  const { items } = view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...UNLIMITED_RANGE_READ });
+export function readFederationRecords<T>(view: StoreView, prefix: string): Map<string, T> {
+  const { items } = view.range({ from: prefix, to: federationPrefixRangeEnd(prefix), ...UNLIMITED_RANGE_READ });
   return new Map(items.map(({ key }) => [key.slice(prefix.length), getClusterRecord<T>(view, key)!]));
 }
 
 /** The records of all members, keyed by cluster name. */
-export function memberRecords(view: StoreView): Map<ClusterName, MemberRecord> {
-  return readSharedRecords<MemberRecord>(view, SHARED_MEMBERS_PREFIX);
+export function readFederationMembers(view: StoreView): Map<ClusterName, FederationMemberRecord> {
+  return readFederationRecords<FederationMemberRecord>(view, FEDERATION_MEMBERS_PREFIX);
 }

@@ -8,10 +8,14 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { Fault } from '#src/base/fault.ts';
-import { parseInvitation, requestFederationJoin } from './joining.ts';
-import { createLinkAuthority, type EncryptedLinkAuthority, issueLinkCredentials } from './links/credentials.ts';
-import { startMemberSync } from './member-sync.ts';
-import { FEDERATION_PROTOCOL } from './requests.ts';
+import { parseFederationInvitation, requestFederationJoin } from './joining.ts';
+import {
+  createFederationLinkCa,
+  type EncryptedFederationLinkCa,
+  issueFederationLinkCredentials,
+} from './links/credentials.ts';
+import { startFederationMemberSync } from './member-sync.ts';
+import { FEDERATION_PROTOCOL_VERSION } from './requests.ts';
 import { connectClusters } from './links/connect.ts';
 import { openFederationMember, type FederationMember } from './member.ts';
 import type { FederationMembership, PeerClusters } from './own-records.ts';
@@ -22,7 +26,7 @@ const FILE = 'witness.json';
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** What a witness stores besides the log. */
-interface StoredWitness extends EncryptedLinkAuthority {
+interface StoredWitness extends EncryptedFederationLinkCa {
   version: 1;
   bond: FederationMembership;
   key: string;
@@ -30,7 +34,7 @@ interface StoredWitness extends EncryptedLinkAuthority {
   others: PeerClusters;
 }
 
-export interface WitnessOptions {
+export interface FederationWitnessOptions {
   ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'transport'> & { http: Http; disk: Disk };
   /** The invitation, as TOKEN@HOST:PORT; needed only for the first start. */
   invitation: string | undefined;
@@ -43,7 +47,7 @@ export interface WitnessOptions {
   onFatal: (fault: Fault) => void;
 }
 
-export interface Witness {
+export interface FederationWitness {
   member: FederationMember;
   membership: FederationMembership;
   stop(): Promise<void>;
@@ -53,7 +57,7 @@ export interface Witness {
  * Starts a witness, joining the federation on the first start. Faults: those of `requestFederationJoin`, of the disk and of
  * `openFederationMember`.
  */
-export async function startWitness(options: WitnessOptions): Promise<Witness> {
+export async function startFederationWitness(options: FederationWitnessOptions): Promise<FederationWitness> {
   const { ports, release, onFatal, times = FEDERATION_TIMES } = options;
   const { disk, clock, crypto } = ports;
   await disk.lock(onFatal);
@@ -70,11 +74,11 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
     onRemoved: removed,
     // A witness uses the wall-clock time as its link term, so that a restarted witness supersedes its earlier process.
     term: Math.round(clock.wallMs()),
-    credentials: await issueLinkCredentials(crypto, kept.key, kept),
+    credentials: await issueFederationLinkCredentials(crypto, kept.key, kept),
     others: () => kept.others,
   });
   const member = await openFederationMember({ ports, disk, membership, times, onFatal, peers: links.peers });
-  const end = startMemberSync({
+  const end = startFederationMemberSync({
     member,
     membership,
     clock,
@@ -105,16 +109,16 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
   };
 }
 
-async function join({ ports, invitation, as, place, release }: WitnessOptions): Promise<StoredWitness> {
+async function join({ ports, invitation, as, place, release }: FederationWitnessOptions): Promise<StoredWitness> {
   if (invitation === undefined) {
     const message =
       "this data directory holds no witness yet; name an invitation, as 'kontiki federation invite' prints it";
     throw new Fault('FEDERATION_REQUEST', message, 'never');
   }
   const key = encodeHex(ports.random.bytes(32));
-  const authority = await createLinkAuthority(ports.crypto, key);
-  const { others, ...membership } = await requestFederationJoin(ports, parseInvitation(invitation), {
-    protocol: FEDERATION_PROTOCOL,
+  const authority = await createFederationLinkCa(ports.crypto, key);
+  const { others, ...membership } = await requestFederationJoin(ports, parseFederationInvitation(invitation), {
+    protocol: FEDERATION_PROTOCOL_VERSION,
     cluster: as,
     place,
     release,

@@ -11,8 +11,12 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { SHARED_PLACEMENTS_PREFIX, SHARED_SHARES_PREFIX } from '#src/federation/shared-records.ts';
-import { type PlacementRecord, readCachedRecords, type ShareRecord } from '#src/federation/workloads/records.ts';
+import { FEDERATION_COPY_STATUS_PREFIX, FEDERATION_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
+import {
+  type ClusterPlacementRecord,
+  type CopyStatusRecord,
+  readCachedFederationRecords,
+} from '#src/federation/workloads/records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
@@ -73,13 +77,13 @@ const federation: Federation = {
 };
 
 /** Writes the records in which the other clusters report that all of their replicas are available. */
-async function answer(placements: Iterable<[string, PlacementRecord]>, generation: number): Promise<void> {
+async function answer(placements: Iterable<[string, ClusterPlacementRecord]>, generation: number): Promise<void> {
   for (const [key, { uid, shares }] of placements) {
     const told = Object.entries(shares).filter(([cluster]) => cluster !== 'c0');
     shared.apply(
       told.map(([cluster, { replicas }]) => {
         const status = { replicas, readyReplicas: replicas, availableReplicas: replicas, updatedReplicas: replicas };
-        const share: ShareRecord = {
+        const share: CopyStatusRecord = {
           type: 'apps/v1/Deployment',
           uid,
           generation,
@@ -88,7 +92,10 @@ async function answer(placements: Iterable<[string, PlacementRecord]>, generatio
           available: replicas,
           status,
         };
-        return { conditions: [], operations: [putClusterRecord(`${SHARED_SHARES_PREFIX}${cluster}/${key}`, share)] };
+        return {
+          conditions: [],
+          operations: [putClusterRecord(`${FEDERATION_COPY_STATUS_PREFIX}${cluster}/${key}`, share)],
+        };
       }),
     );
     // Yields to the event loop, because this is the other clusters' work and must not be measured as a long event-loop
@@ -154,8 +161,8 @@ for (let i = 0; i < OBJECTS; i += 1) {
   };
   await client.create(DEPLOYMENTS, { metadata: { name: `web-${i}`, namespace }, spec } as KubeObject);
 }
-const placements = (): Map<string, PlacementRecord> =>
-  readCachedRecords(shared.reader.local(), SHARED_PLACEMENTS_PREFIX);
+const placements = (): Map<string, ClusterPlacementRecord> =>
+  readCachedFederationRecords(shared.reader.local(), FEDERATION_PLACEMENTS_PREFIX);
 while (placements().size < OBJECTS) await rest(500);
 await answer(placements(), 1);
 const revision = (): number => shared.reader.local().revision + own.reader.local().revision;

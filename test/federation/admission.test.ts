@@ -4,15 +4,23 @@
 import test from 'ava';
 
 import {
-  admitCluster,
+  admitClusterToFederation,
   createFederationInvitation,
   otherMembersInSharedState,
   removeFederationMember,
 } from '#src/federation/admission.ts';
-import { parseInvitation } from '#src/federation/joining.ts';
-import { type AdmitRequest, FEDERATION_PROTOCOL, parseAdmitRequest } from '#src/federation/requests.ts';
+import { parseFederationInvitation } from '#src/federation/joining.ts';
+import {
+  FEDERATION_PROTOCOL_VERSION,
+  type FederationJoinRequest,
+  parseFederationJoinRequest,
+} from '#src/federation/requests.ts';
 import { type FederationSelfRecord, membershipEndReason } from '#src/federation/own-records.ts';
-import { memberRecords, SHARED_MEMBERS_PREFIX, SHARED_REMOVED_PREFIX } from '#src/federation/shared-records.ts';
+import {
+  FEDERATION_MEMBERS_PREFIX,
+  FEDERATION_REMOVED_PREFIX,
+  readFederationMembers,
+} from '#src/federation/shared-records.ts';
 import { toleratedClusterFailures } from '#src/federation/status.ts';
 import { createSimWorld, type NodeClock } from '#src/lab/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
@@ -24,9 +32,9 @@ const request = (
   secret: string,
   cluster: string,
   clock: NodeClock,
-  more: Partial<AdmitRequest> = {},
-): AdmitRequest => ({
-  protocol: FEDERATION_PROTOCOL,
+  more: Partial<FederationJoinRequest> = {},
+): FederationJoinRequest => ({
+  protocol: FEDERATION_PROTOCOL_VERSION,
   secret,
   cluster,
   certificatePem: `-----BEGIN CERTIFICATE ${cluster}`,
@@ -42,12 +50,16 @@ test('a federation invitation admits only one cluster, and expires', async (t) =
   const at = await found();
   const { world, clock } = at;
   const secret = await settle(world, createFederationInvitation(at, HOUR_MS));
-  const answer = await settle(world, admitCluster(at, request(secret, 'b', clock)));
+  const answer = await settle(world, admitClusterToFederation(at, request(secret, 'b', clock)));
   t.is(answer.member, 'b');
-  t.deepEqual(await settle(world, admitCluster(at, request(secret, 'b', clock))), answer, 'an answer can be lost');
-  t.like(memberRecords(at.member.federation.reader.local()).get('b'), { member: 'b', region: 'eu' });
+  t.deepEqual(
+    await settle(world, admitClusterToFederation(at, request(secret, 'b', clock))),
+    answer,
+    'an answer can be lost',
+  );
+  t.like(readFederationMembers(at.member.federation.reader.local()).get('b'), { member: 'b', region: 'eu' });
   const refused = (cluster: string, from = secret, more = {}): Promise<unknown> =>
-    settle(world, admitCluster(at, request(from, cluster, clock, more)));
+    settle(world, admitClusterToFederation(at, request(from, cluster, clock, more)));
   await t.throwsAsync(refused('c'), { code: 'FEDERATION_INVITATION', message: /another has joined with it/ });
   await t.throwsAsync(refused('c', 'guessed'), { code: 'FEDERATION_INVITATION', message: /is unknown or has expired/ });
   const late = await settle(world, createFederationInvitation(at, HOUR_MS));
@@ -69,14 +81,14 @@ test('a cluster removed from a federation is recorded as removed, and rejoins un
     (
       await settle(
         world,
-        admitCluster(at, request(await settle(world, createFederationInvitation(at, HOUR_MS)), 'b', clock)),
+        admitClusterToFederation(at, request(await settle(world, createFederationInvitation(at, HOUR_MS)), 'b', clock)),
       )
     ).member;
   t.is(await join(), 'b');
   await settle(world, removeFederationMember(at, 'b'));
   const view = member.federation.reader.local();
-  t.is(view.get(`${SHARED_MEMBERS_PREFIX}b`), undefined);
-  t.truthy(view.get(`${SHARED_REMOVED_PREFIX}b`));
+  t.is(view.get(`${FEDERATION_MEMBERS_PREFIX}b`), undefined);
+  t.truthy(view.get(`${FEDERATION_REMOVED_PREFIX}b`));
   t.like(otherMembersInSharedState(view, 'a'), { b: { isRemoved: true } });
   t.is(await join(), 'b.2');
   await t.throwsAsync(settle(world, removeFederationMember(at, 'x')), {
@@ -88,7 +100,7 @@ test('a cluster removed from a federation is recorded as removed, and rejoins un
 test('parseAdmitRequest and parseInvitation validate each field of input from other clusters', (t) => {
   const clock = createSimWorld().clock();
   const good = request('s', 'b', clock);
-  t.deepEqual(parseAdmitRequest(JSON.parse(JSON.stringify(good))), good);
+  t.deepEqual(parseFederationJoinRequest(JSON.parse(JSON.stringify(good))), good);
   const wrong: [object | null, RegExp][] = [
     [null, /speaks version/],
     [{ ...good, protocol: 9 }, /speaks version .*9.* upgrade the older one/],
@@ -100,15 +112,15 @@ test('parseAdmitRequest and parseInvitation validate each field of input from ot
     [{ ...good, certificatePem: 'x' }, /certificatePem/],
     [{ ...good, nowMs: 'now' }, /nowMs/],
   ];
-  for (const [body, message] of wrong) t.throws(() => parseAdmitRequest(body), { message });
+  for (const [body, message] of wrong) t.throws(() => parseFederationJoinRequest(body), { message });
   for (const text of [
     undefined,
     'x',
     'federation1.ab.cd@host',
     `federation1.${'a'.repeat(64)}.${'b'.repeat(32)}@h:99999`,
   ])
-    t.throws(() => parseInvitation(text), { message: /must be TOKEN@HOST:PORT/ });
-  t.is(parseInvitation(`federation1.${'a'.repeat(64)}.${'b'.repeat(32)}@host`).server, 'https://host:6443');
+    t.throws(() => parseFederationInvitation(text), { message: /must be TOKEN@HOST:PORT/ });
+  t.is(parseFederationInvitation(`federation1.${'a'.repeat(64)}.${'b'.repeat(32)}@host`).server, 'https://host:6443');
 });
 
 test('a cluster restored from a backup does not resume its old federation membership', (t) => {

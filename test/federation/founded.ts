@@ -2,7 +2,7 @@
  * Test fixture of a one-cluster federation in virtual time. Its only member uses the disk kept in a cluster's store.
  */
 import type { FederationAdmissionContext } from '#src/federation/admission.ts';
-import { openClusterDisk } from '#src/federation/disk/cluster-disk.ts';
+import { openStoreBackedDisk } from '#src/federation/disk/cluster-disk.ts';
 import { openFederationMember, type FederationMember } from '#src/federation/member.ts';
 import { FEDERATION_TIMES } from '#src/federation/settings.ts';
 import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
@@ -31,7 +31,7 @@ export async function found(cluster: MemoryReplica = memoryReplica({ keepsLog: f
   const prng = createPrng(7);
   const random = createSimRandom(prng);
   const { proposer, reader } = cluster;
-  const disk = await openClusterDisk({ proposer, reader, term: 1, prefix: DISK });
+  const disk = await openStoreBackedDisk({ proposer, reader, term: 1, prefix: DISK });
   const network = new SimPeerNetwork({ world, prng, trace: createEventTraceHash() });
   const member = await settle(
     world,

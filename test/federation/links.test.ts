@@ -8,9 +8,13 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
-import { type ClusterLinks, connectClusters } from '#src/federation/links/connect.ts';
-import { createLinkAuthority, issueLinkCredentials, type LinkCredentials } from '#src/federation/links/credentials.ts';
-import { FEDERATION_SNI_SUFFIX, formatLinkName, parseLinkName } from '#src/federation/links/names.ts';
+import { connectClusters, type InterClusterLinks } from '#src/federation/links/connect.ts';
+import {
+  createFederationLinkCa,
+  type FederationLinkCredentials,
+  issueFederationLinkCredentials,
+} from '#src/federation/links/credentials.ts';
+import { FEDERATION_SNI_SUFFIX, formatFederationSniName, parseFederationSniName } from '#src/federation/links/names.ts';
 import { forwardLinkOverStream, linkFromStream } from '#src/federation/links/relay.ts';
 import type { PeerClusters } from '#src/federation/own-records.ts';
 import type { LinkKind, TransportLink } from '#src/base/ports/transport.ts';
@@ -27,19 +31,19 @@ const clock = createClock();
 interface Side {
   name: string;
   certificatePem: string;
-  credentials: LinkCredentials;
+  credentials: FederationLinkCredentials;
   others: PeerClusters;
-  links: ClusterLinks | undefined;
+  links: InterClusterLinks | undefined;
   removed: string[];
 }
 
 async function side(name: string): Promise<Side> {
-  const authority = await createLinkAuthority(crypto, KEY);
-  const credentials = await issueLinkCredentials(crypto, KEY, authority);
+  const authority = await createFederationLinkCa(crypto, KEY);
+  const credentials = await issueFederationLinkCredentials(crypto, KEY, authority);
   return { name, certificatePem: authority.certificatePem, credentials, others: {}, links: undefined, removed: [] };
 }
 
-async function open(t: ExecutionContext, of: Side, term: number): Promise<ClusterLinks> {
+async function open(t: ExecutionContext, of: Side, term: number): Promise<InterClusterLinks> {
   const links = await connectClusters({
     ports: { clock, random: createRandom(), log: memoryLog(), transport },
     membership: { federationId: FEDERATION, federationName: 'world', cluster: of.name, member: of.name },
@@ -69,11 +73,11 @@ async function listen(
     guests: {
       suffix: FEDERATION_SNI_SUFFIX,
       identityFor: (serverName) => {
-        const other = of.others[parseLinkName(serverName)?.member ?? ''];
+        const other = of.others[parseFederationSniName(serverName)?.member ?? ''];
         return Promise.resolve(other && { ...of.credentials, authorityPem: other.certificatePem });
       },
       accept: (link: TransportLink, kind: LinkKind, serverName: string) =>
-        via(link, (passed) => of.links?.take(passed, kind, parseLinkName(serverName)!)),
+        via(link, (passed) => of.links?.take(passed, kind, parseFederationSniName(serverName)!)),
     },
   });
   t.teardown(() => listener.close());
@@ -85,7 +89,7 @@ function introduce(one: Side, other: Side, address?: string): void {
   one.others[cluster] = { cluster, certificatePem, addresses: address === undefined ? [] : [address] };
 }
 
-const echo = (links: ClusterLinks, as: string): void => {
+const echo = (links: InterClusterLinks, as: string): void => {
   links.peers.onRequest('echo', (from, payload) => Promise.resolve(`${as} heard ${String(payload)} of ${from}`));
   links.peers.onStream('echo', async (_from, _header, stream) => {
     void (async () => {
@@ -94,7 +98,7 @@ const echo = (links: ClusterLinks, as: string): void => {
     })();
   });
 };
-const ask = (from: ClusterLinks, to: string): Promise<unknown> =>
+const ask = (from: InterClusterLinks, to: string): Promise<unknown> =>
   eventually(`an answer of ${to}`, 60_000, () =>
     from.peers.request(to, 'echo', 'a word', { timeoutMs: 10_000 }).catch(() => undefined),
   );
@@ -104,7 +108,7 @@ test('parseLinkName recovers the dialing member from a link name, and rejects ot
     { member: 'a', federationId: FEDERATION },
     { member: 'b-1.2', federationId: FEDERATION, back: 7 },
   ])
-    t.deepEqual(parseLinkName(formatLinkName(name)), name);
+    t.deepEqual(parseFederationSniName(formatFederationSniName(name)), name);
   for (const text of [
     '',
     'a',
@@ -112,7 +116,7 @@ test('parseLinkName recovers the dialing member from a link name, and rejects ot
     `A.${FEDERATION}${FEDERATION_SNI_SUFFIX}`,
     `back-x.a.${FEDERATION}${FEDERATION_SNI_SUFFIX}`,
   ])
-    t.is(parseLinkName(text), undefined, text);
+    t.is(parseFederationSniName(text), undefined, text);
 });
 
 test("a cluster that cannot be dialed still receives requests and streams, and its new leader's link replaces the old one", async (t) => {
@@ -180,7 +184,7 @@ test('a federation link is rejected if its certificate is not the pinned one', a
       identity,
       frameBytesMax: 1000,
       timeoutMs: 20_000,
-      serverName: formatLinkName({ member, federationId: FEDERATION }),
+      serverName: formatFederationSniName({ member, federationId: FEDERATION }),
     });
   (await connect('cairo')).close('it may');
   await t.throwsAsync(async () => {

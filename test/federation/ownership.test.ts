@@ -7,7 +7,7 @@ import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { RAFT_PROPOSE_RPC } from '#src/consensus/replica/writes/leader-batch.ts';
 import { encodeBatchItem } from '#src/consensus/store/codec.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
-import { ownershipViolation, withOwnershipChecks } from '#src/federation/ownership.ts';
+import { sharedStateWriteViolation, withSharedStateWriteChecks } from '#src/federation/ownership.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 
@@ -16,7 +16,7 @@ const replica = memoryReplica();
 replica.apply([{ conditions: [], operations: [putClusterRecord(WEB, { home: 'a', replicas: 3 })] }]);
 const view = replica.reader.local();
 const refusal = (operation: StoreOperation): string | undefined =>
-  ownershipViolation('b', { conditions: [], operations: [operation] }, view);
+  sharedStateWriteViolation('b', { conditions: [], operations: [operation] }, view);
 
 const ALLOWED: [string, StoreOperation][] = [
   ['what it tells of itself', putClusterRecord('members/b', {})],
@@ -53,7 +53,7 @@ test("ownershipViolation lets a change based on an outdated revision through, be
   write(3);
   const { revision } = replica.reader.local();
   const wish = (at: number): string | undefined =>
-    ownershipViolation(
+    sharedStateWriteViolation(
       'b',
       {
         conditions: [{ type: 'modRevision', key: WEB, revision: at }],
@@ -71,12 +71,15 @@ test("ownershipViolation lets a change based on an outdated revision through, be
 test("the federation leader rejects a proposal that writes another cluster's record, and logs that once", async (t) => {
   const handlers = new Map<string, (from: string, payload: unknown) => Promise<unknown>>();
   const log = memoryLog();
-  const peers = withOwnershipChecks({ onRequest: (method, handle) => void handlers.set(method, handle) } as Peers, {
-    clusterOf: (member) => member.split('.')[0]!,
-    view: () => view,
-    log,
-    nowMs: () => 0,
-  });
+  const peers = withSharedStateWriteChecks(
+    { onRequest: (method, handle) => void handlers.set(method, handle) } as Peers,
+    {
+      clusterOf: (member) => member.split('.')[0]!,
+      view: () => view,
+      log,
+      nowMs: () => 0,
+    },
+  );
   const taken: unknown[] = [];
   peers.onRequest(RAFT_PROPOSE_RPC, async (_from, payload) => await Promise.resolve(taken.push(payload)));
   const propose = (operation: StoreOperation): Promise<unknown> => {

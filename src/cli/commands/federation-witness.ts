@@ -10,7 +10,7 @@ import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
-import { startWitness } from '#src/federation/witness.ts';
+import { startFederationWitness } from '#src/federation/witness.ts';
 import { type ParsedFlags } from '../usage.ts';
 import { makeClusterDirectory } from '#src/host/cluster-files.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
@@ -20,7 +20,7 @@ export async function runFederationWitness(flags: ParsedFlags, given: { data: st
   await makeClusterDirectory(directory);
   const { region, zone } = flags.values;
   const over = Promise.withResolvers<number>();
-  const witness = await startWitness({
+  const witness = await startFederationWitness({
     ports: {
       clock: createClock(),
       random: createRandom(),

@@ -15,7 +15,7 @@ import { unmountBelow } from '#src/drivers/plugins/unmount.ts';
 import { removeSecretTmpfs } from '#src/drivers/volumes/secret-memory.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { chooseRuntime } from '#src/drivers/runtime.ts';
-import { RELAY_FOLDER, RELAY_HOLDER_FILE } from '#src/federation/services/relay-keeper.ts';
+import { CURRENT_RELAY_ID_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
 import { dismissProxy } from '#src/host/waiting-proxy.ts';
 import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp } from '#src/volumes/process/device.ts';
@@ -95,7 +95,7 @@ export async function removeNodeLeftovers(nodes: readonly StoppedNode[], { isHel
  * file exists.
  */
 function endRelay(directory: string): void {
-  rmSync(join(directory, RELAY_FOLDER, RELAY_HOLDER_FILE), { force: true });
+  rmSync(join(directory, RELAY_FOLDER, CURRENT_RELAY_ID_FILE), { force: true });
 }
 
 /** Removes the links that a machine's only node creates in the host's own directories. */

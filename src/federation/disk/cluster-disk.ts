@@ -164,12 +164,12 @@ const OPERATION_BYTES = 100;
 /**
  * The capacity of the disk. It must hold the federation's shared state, twice while a snapshot is taken, and its log.
  */
-export const CLUSTER_DISK_BYTES_MAX = 128 * 1024 * 1024;
-const PAGES_MAX = CLUSTER_DISK_BYTES_MAX / PAGE_BYTES;
+export const STORE_BACKED_DISK_BYTES_MAX = 128 * 1024 * 1024;
+const PAGES_MAX = STORE_BACKED_DISK_BYTES_MAX / PAGE_BYTES;
 /** How long a write waits for a majority of the cluster's nodes. */
 const DEADLINE_MS = 30_000;
 
-export interface ClusterDiskOptions {
+export interface StoreBackedDiskOptions {
   proposer: Proposer;
   reader: StoreReader;
   /** The term in which this node leads the cluster. */
@@ -180,7 +180,7 @@ export interface ClusterDiskOptions {
   isLate?: (path: string) => boolean;
 }
 
-export interface ClusterDisk extends Disk {
+export interface StoreBackedDisk extends Disk {
   /**
    * Returns true if this process still owned the disk at some moment after the call began. Faults: those of a
    * linearizable read.
@@ -194,7 +194,7 @@ type Name = { directory: true } | { file: number; size: number };
  * Opens the disk, and fences all earlier owners. Faults: DISK_LOCKED if this node no longer leads the cluster, and those of a
  * proposal.
  */
-export async function openClusterDisk(options: ClusterDiskOptions): Promise<ClusterDisk> {
+export async function openStoreBackedDisk(options: StoreBackedDiskOptions): Promise<StoreBackedDisk> {
   const { proposer, term, prefix, reader } = options;
   const owner = `${prefix}owner`;
   const fence: TransactionCondition = { type: 'entryTerm', term };
@@ -211,7 +211,7 @@ export async function openClusterDisk(options: ClusterDiskOptions): Promise<Clus
 }
 
 /** The operations that remove all keys of a cluster disk from the store. */
-export function clusterDiskRemovalOps(view: StoreView, prefix: string): StoreOperation[] {
+export function storeBackedDiskRemovalOps(view: StoreView, prefix: string): StoreOperation[] {
   return removal(prefix, view.range({ from: prefix, to: `${prefix}~`, ...FIRST_KEY_RANGE_READ }).count);
 }
 
@@ -229,8 +229,8 @@ const deposed = (term: number): Fault =>
     'never',
   );
 
-class StoredDisk implements ClusterDisk {
-  readonly #options: ClusterDiskOptions;
+class StoredDisk implements StoreBackedDisk {
+  readonly #options: StoreBackedDiskOptions;
   readonly #conditions: TransactionCondition[];
   readonly #files = new Map<string, Content>();
   readonly #directories = new Set<string>(['']);
@@ -243,7 +243,7 @@ class StoredDisk implements ClusterDisk {
   #failure: Fault | undefined;
   #lost: ((fault: Fault) => void) | undefined;
 
-  constructor(options: ClusterDiskOptions, view: StoreView, conditions: TransactionCondition[]) {
+  constructor(options: StoreBackedDiskOptions, view: StoreView, conditions: TransactionCondition[]) {
     this.#options = options;
     this.#conditions = conditions;
     this.#load(view);
@@ -348,7 +348,7 @@ class StoredDisk implements ClusterDisk {
     this.#nextId = Math.max(this.#nextId, id + 1);
     return new Content(id, () => {
       if (this.#pageCount() < PAGES_MAX) return;
-      const message = `the federation's state has no more room in the cluster's store (${CLUSTER_DISK_BYTES_MAX} bytes)`;
+      const message = `the federation's state has no more room in the cluster's store (${STORE_BACKED_DISK_BYTES_MAX} bytes)`;
       throw new Fault('DISK_FULL', message, 'later');
     });
   }

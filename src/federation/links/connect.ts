@@ -6,8 +6,8 @@ import type { LinkKind, Transport, TransportLink } from '#src/base/ports/transpo
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { placeholderMemberAddress } from '../member.ts';
 import type { FederationMembership, PeerClusters } from '../own-records.ts';
-import type { LinkCredentials } from './credentials.ts';
-import type { LinkName } from './names.ts';
+import type { FederationLinkCredentials } from './credentials.ts';
+import type { FederationSniName } from './names.ts';
 import { InterClusterTransport } from './transport.ts';
 
 const BACK = 'federation.dial';
@@ -15,26 +15,26 @@ const BACK_TIMEOUT_MS = 10_000;
 /** The prefix of a rejection reason that means that the cluster was removed, so that retrying is pointless. */
 const REMOVED = 'removed from the federation:';
 
-export interface ConnectOptions {
+export interface InterClusterLinkOptions {
   ports: { clock: Clock; random: Random; log: Log; transport: Transport };
   membership: FederationMembership;
   /** The term of this process. If a member has two processes, the one with the higher term wins. */
   term: number;
-  credentials: LinkCredentials;
+  credentials: FederationLinkCredentials;
   others: () => PeerClusters;
   release: string;
   /** Called when another cluster reports that this one was removed. */
   onRemoved: (why: string) => void;
 }
 
-export interface ClusterLinks {
+export interface InterClusterLinks {
   peers: Wire;
   /** Accepts a link that another cluster has dialled. */
-  take(link: TransportLink, kind: LinkKind, name: LinkName): void;
+  take(link: TransportLink, kind: LinkKind, name: FederationSniName): void;
   close(): Promise<void>;
 }
 
-export async function connectClusters(options: ConnectOptions): Promise<ClusterLinks> {
+export async function connectClusters(options: InterClusterLinkOptions): Promise<InterClusterLinks> {
   const { ports, membership, term, credentials, others, release, onRemoved } = options;
   const { clock, random } = ports;
   const transport = new InterClusterTransport({

@@ -10,31 +10,31 @@ import { decodeHexOrZeros, encodeHex } from '#src/cluster/join.ts';
 export const LINK_CA_ENCRYPTION_CONTEXT = 'kontiki federation v1';
 const DAYS = 3650;
 
-export interface EncryptedLinkAuthority {
+export interface EncryptedFederationLinkCa {
   certificatePem: string;
   sealedAuthority: string;
 }
 
 /** Creates the CA for a cluster's links. `clusterKey`, in hex, encrypts its private key, like those of the other roots. */
-export async function createLinkAuthority(crypto: Crypto, clusterKey: string): Promise<EncryptedLinkAuthority> {
+export async function createFederationLinkCa(crypto: Crypto, clusterKey: string): Promise<EncryptedFederationLinkCa> {
   const authority = await crypto.createAuthority({ commonName: 'kontiki-federation-ca', validityDays: DAYS });
   const text = new TextEncoder().encode(JSON.stringify(authority));
   const sealed = await crypto.seal(decodeHexOrZeros(clusterKey), text, LINK_CA_ENCRYPTION_CONTEXT);
   return { certificatePem: authority.certificatePem, sealedAuthority: encodeHex(sealed) };
 }
 
-export type LinkCredentials = Omit<LinkTlsCredentials, 'authorityPem'>;
+export type FederationLinkCredentials = Omit<LinkTlsCredentials, 'authorityPem'>;
 
 /**
  * Issues a certificate for this process, with a private key that is never stored. Each cluster key is tried to decrypt
  * the CA. Faults: SEAL_BROKEN.
  */
-export async function issueLinkCredentials(
+export async function issueFederationLinkCredentials(
   crypto: Crypto,
   clusterKeys: string | readonly string[],
-  { sealedAuthority }: Pick<EncryptedLinkAuthority, 'sealedAuthority'>,
-): Promise<LinkCredentials> {
-  const authority = await decryptLinkAuthority(crypto, clusterKeys, { sealedAuthority });
+  { sealedAuthority }: Pick<EncryptedFederationLinkCa, 'sealedAuthority'>,
+): Promise<FederationLinkCredentials> {
+  const authority = await decryptFederationLinkCa(crypto, clusterKeys, { sealedAuthority });
   const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();
   const certificatePem = await crypto.issueCertificate(authority, {
     publicKeyPem,
@@ -46,10 +46,10 @@ export async function issueLinkCredentials(
 }
 
 /** Decrypts the cluster's link CA, trying each cluster key. Faults: SEAL_BROKEN. */
-export async function decryptLinkAuthority(
+export async function decryptFederationLinkCa(
   crypto: Crypto,
   clusterKeys: string | readonly string[],
-  { sealedAuthority }: Pick<EncryptedLinkAuthority, 'sealedAuthority'>,
+  { sealedAuthority }: Pick<EncryptedFederationLinkCa, 'sealedAuthority'>,
 ): Promise<CertificateAuthority> {
   const text = await openWithAny(crypto, [clusterKeys].flat(), decodeHexOrZeros(sealedAuthority));
   return JSON.parse(new TextDecoder().decode(text)) as CertificateAuthority;

@@ -12,18 +12,18 @@ export const FEDERATION_LINK_STREAM = 'federation.link';
 const NAME =
   /^(?:back-(\d{1,15})\.)?([a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?(?:\.[1-9]\d{0,8})?)\.([0-9a-f-]{36})\.kontiki-federation$/;
 
-export interface LinkName {
+export interface FederationSniName {
   member: string;
   federationId: string;
   /** The number of the dial-back request that this link responds to. */
   back?: number | undefined;
 }
 
-export function formatLinkName({ member, federationId, back }: LinkName): string {
+export function formatFederationSniName({ member, federationId, back }: FederationSniName): string {
   return `${back === undefined ? '' : `back-${back}.`}${member}.${federationId}${FEDERATION_SNI_SUFFIX}`;
 }
 
-export function parseLinkName(name: string): LinkName | undefined {
+export function parseFederationSniName(name: string): FederationSniName | undefined {
   const [, back, member, federationId] = NAME.exec(name) ?? [];
   if (member === undefined || federationId === undefined) return undefined;
   return { member, federationId, ...(back === undefined ? {} : { back: Number(back) }) };

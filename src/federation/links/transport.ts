@@ -8,8 +8,8 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { LinkKind, LinkListener, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { WIRE_FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
 import type { PeerCluster } from '../own-records.ts';
-import type { LinkCredentials } from './credentials.ts';
-import { formatLinkName, type LinkName } from './names.ts';
+import type { FederationLinkCredentials } from './credentials.ts';
+import { type FederationSniName, formatFederationSniName } from './names.ts';
 
 /** The handshake timeout for a remote cluster. */
 const CONNECT_MS = 5000;
@@ -26,7 +26,7 @@ interface WideTransportOptions {
   clock: Clock;
   self: string;
   federationId: string;
-  credentials: LinkCredentials;
+  credentials: FederationLinkCredentials;
   other: (member: string) => PeerCluster | undefined;
   /** Asks `member` to dial back, sending the request over a link that `member` has opened. */
   askBack: (member: string, back: number) => Promise<void>;
@@ -63,7 +63,7 @@ export class InterClusterTransport implements Transport {
    * Accepts a link that another cluster has dialled. Its certificate has been verified against the member in its server
    * name.
    */
-  take(link: TransportLink, kind: LinkKind, { member, back }: LinkName): void {
+  take(link: TransportLink, kind: LinkKind, { member, back }: FederationSniName): void {
     const named = linkOf(link, member);
     if (this.#accept === undefined) {
       link.close('this node does not lead its cluster');
@@ -125,7 +125,7 @@ export class InterClusterTransport implements Transport {
           address,
           kind,
           identity: { ...credentials, authorityPem: known.certificatePem },
-          serverName: formatLinkName({ member: self, federationId, back }),
+          serverName: formatFederationSniName({ member: self, federationId, back }),
           frameBytesMax: WIRE_FRAME_BYTES_MAX,
           timeoutMs: CONNECT_MS,
         });

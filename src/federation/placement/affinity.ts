@@ -7,7 +7,7 @@ import type { ClusterAffinity, FieldRequirement } from './policy.ts';
  * Returns true if the cluster matches all terms of the affinity and is not excluded. An empty affinity matches every
  * cluster.
  */
-export function matchesCluster(affinity: ClusterAffinity | undefined, member: PlacementCluster): boolean {
+export function matchesClusterAffinity(affinity: ClusterAffinity | undefined, member: PlacementCluster): boolean {
   if (affinity === undefined) return true;
   const { exclude, clusterNames, labelSelector, fieldSelector } = affinity;
   if (exclude?.includes(member.name) === true) return false;

@@ -1,7 +1,12 @@
 /** Selects the clusters that a placement may use, their order and their number, by filters and spread constraints. */
-import { clusterFieldValues, matchesCluster } from './affinity.ts';
+import { clusterFieldValues, matchesClusterAffinity } from './affinity.ts';
 import type { PlacementCluster } from './member.ts';
-import type { ClusterAffinity, PolicyPlacement, SpreadConstraint, SpreadField } from './policy.ts';
+import type {
+  ClusterAffinity,
+  ClusterSpreadConstraint,
+  ClusterSpreadField,
+  PropagationPolicyPlacement,
+} from './policy.ts';
 import { isClusterTaintTolerated } from './taints.ts';
 
 /**
@@ -23,7 +28,7 @@ export interface CandidateCluster {
 }
 
 export interface ClusterSelectionRequest {
-  placement: PolicyPlacement;
+  placement: PropagationPolicyPlacement;
   /** `apiVersion/kind` of the object. */
   type: string;
   /**
@@ -48,7 +53,7 @@ export function clusterIneligibilityReason(
   const { placement, type, left } = wanted;
   if (member.isLeaving) return 'it is leaving the federation';
   if (left.has(member.name)) return 'the object had to leave it, or is not accepted there';
-  if (!matchesCluster(affinity, member)) return 'the affinity does not match it';
+  if (!matchesClusterAffinity(affinity, member)) return 'the affinity does not match it';
   const lacking = constraintFields(placement).find((field) => clusterFieldValues(member, field).length === 0);
   if (lacking !== undefined) return `it has no ${lacking}, which spreadConstraints name`;
   if (isHolder) return undefined;
@@ -58,7 +63,7 @@ export function clusterIneligibilityReason(
   return undefined;
 }
 
-const constraintFields = ({ spreadConstraints = [] }: PolicyPlacement): SpreadField[] =>
+const constraintFields = ({ spreadConstraints = [] }: PropagationPolicyPlacement): ClusterSpreadField[] =>
   spreadConstraints.map(({ spreadByField = 'cluster' }) => spreadByField);
 
 /** Sorts candidates, the best first: by overflow tier, whether they already run the object, capacity, and name. */
@@ -77,7 +82,7 @@ interface Groups {
   max: number;
 }
 
-function groupsOf(constraints: SpreadConstraint[] | undefined, field: SpreadField): Groups | undefined {
+function groupsOf(constraints: ClusterSpreadConstraint[] | undefined, field: ClusterSpreadField): Groups | undefined {
   const found = constraints?.find(({ spreadByField = 'cluster' }) => spreadByField === field);
   if (found === undefined) return undefined;
   // Karmada selects nothing if maxGroups is omitted; users who omit it mean "no limit".

@@ -38,7 +38,7 @@ export interface DependencyPodSpec {
 type Found = [PropagatedDependency['kind'], string | undefined];
 
 /** The dependencies of an object, without duplicates and sorted by kind and name. All are in the object's namespace. */
-export function dependenciesOf(object: KubeObject): PropagatedDependency[] {
+export function propagatedDependenciesOf(object: KubeObject): PropagatedDependency[] {
   const found = [...ofPod(podTemplateOf(object)?.spec ?? {}), ...ofIngress(object)];
   const keys = new Set(found.flatMap(([kind, name]) => (name === undefined || name === '' ? [] : [`${kind}/${name}`])));
   return [...keys].toSorted().map((key) => {

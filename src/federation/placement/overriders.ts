@@ -31,7 +31,7 @@ interface FieldOverrider {
   yaml?: { subPath: string; operator: Operator; value?: unknown }[];
 }
 
-export interface Overriders {
+export interface OverridePolicyOverriders {
   imageOverrider?: ImageOverrider[];
   commandOverrider?: ListOverrider[];
   argsOverrider?: ListOverrider[];
@@ -48,9 +48,9 @@ interface Container {
   args?: string[];
 }
 
-type Step = (object: KubeObject, overriders: Overriders) => KubeObject;
+type Step = (object: KubeObject, overriders: OverridePolicyOverriders) => KubeObject;
 
-const STEPS: [keyof Overriders, Step][] = [
+const STEPS: [keyof OverridePolicyOverriders, Step][] = [
   ['imageOverrider', (object, { imageOverrider = [] }) => imageOverrider.reduce(withImage, object)],
   ['commandOverrider', (object, { commandOverrider = [] }) => changeLists(object, 'command', commandOverrider)],
   ['argsOverrider', (object, { argsOverrider = [] }) => changeLists(object, 'args', argsOverrider)],
@@ -64,7 +64,11 @@ const STEPS: [keyof Overriders, Step][] = [
 ];
 
 /** Returns a copy of the object with the overriders applied. `policy` names the source of the change in errors. */
-export function applyOverriders<T extends KubeObject>(object: T, overriders: Overriders, policy: string): T {
+export function applyOverriders<T extends KubeObject>(
+  object: T,
+  overriders: OverridePolicyOverriders,
+  policy: string,
+): T {
   let copy: KubeObject = deepCopy(object);
   for (const [field, step] of STEPS) {
     if (overriders[field] === undefined) continue;

@@ -1,17 +1,17 @@
 /** Applies OverridePolicies and ClusterOverridePolicies, which make an object's copies differ between clusters. */
 import { type ResourceSelector, selectorMatchPrecision } from '#src/api/policy-selection.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { matchesCluster } from './affinity.ts';
+import { matchesClusterAffinity } from './affinity.ts';
 import type { PlacementCluster } from './member.ts';
-import { applyOverriders, type Overriders } from './overriders.ts';
+import { applyOverriders, type OverridePolicyOverriders } from './overriders.ts';
 import type { ClusterAffinity } from './policy.ts';
 
 export interface OverrideSpec {
   resourceSelectors?: ResourceSelector[];
-  overrideRules?: { targetCluster?: ClusterAffinity; overriders: Overriders }[];
+  overrideRules?: { targetCluster?: ClusterAffinity; overriders: OverridePolicyOverriders }[];
   /** The older form of a policy, with a single rule. */
   targetCluster?: ClusterAffinity;
-  overriders?: Overriders;
+  overriders?: OverridePolicyOverriders;
 }
 
 /** An OverridePolicy when it has a namespace, else a ClusterOverridePolicy. */
@@ -43,7 +43,7 @@ export function applyOverridePolicies<T extends KubeObject>(
   let copy = object;
   for (const { policy } of matching) {
     for (const { targetCluster, overriders } of rulesOf(policy.spec)) {
-      if (matchesCluster(targetCluster, member)) copy = applyOverriders(copy, overriders, nameOf(policy));
+      if (matchesClusterAffinity(targetCluster, member)) copy = applyOverriders(copy, overriders, nameOf(policy));
     }
   }
   return copy;

@@ -3,7 +3,7 @@
  * cluster.
  * Read next: policy.ts (what users write).
  */
-import { matchesCluster } from './affinity.ts';
+import { matchesClusterAffinity } from './affinity.ts';
 import {
   applySpreadConstraints,
   type CandidateCluster,
@@ -13,7 +13,7 @@ import {
 } from './choose.ts';
 import { divideByWeight, type ReplicasByCluster, totalPlacedReplicas, type WeightedCluster } from './division.ts';
 import { type FreeNodeResources, type PlacementCluster, replicasThatFit } from './member.ts';
-import type { AffinityGroup, ClusterAffinity, PolicyPlacement, ReplicaScheduling } from './policy.ts';
+import type { ClusterAffinity, ClusterAffinityGroup, PropagationPolicyPlacement, ReplicaScheduling } from './policy.ts';
 
 export interface PlacementWorkload {
   uid: string;
@@ -30,7 +30,7 @@ export interface PlacementWorkload {
 
 export interface ClusterPlacementInput {
   workload: PlacementWorkload;
-  placement: PolicyPlacement | undefined;
+  placement: PropagationPolicyPlacement | undefined;
   members: PlacementCluster[];
   /** The current replicas in each cluster. A kind without replicas has 0 in each. */
   current: ReplicasByCluster;
@@ -70,8 +70,8 @@ export function placeOnClusters(input: ClusterPlacementInput): ClusterPlacementR
 
 function placeIn(
   input: ClusterPlacementInput,
-  placement: PolicyPlacement,
-  affinity: ClusterAffinity | AffinityGroup | undefined,
+  placement: PropagationPolicyPlacement,
+  affinity: ClusterAffinity | ClusterAffinityGroup | undefined,
 ): ClusterPlacementResult {
   const { workload, current, left = new Set() } = input;
   const scheduling = schedulingOf(placement);
@@ -93,7 +93,8 @@ const success = (shares: ReplicasByCluster): ClusterPlacementResult => ({ reason
  * The replica scheduling of a placement. If `replicaScheduling` is omitted, each cluster gets all replicas. If it has
  * no type, the replicas are divided, which is Karmada's default.
  */
-const schedulingOf = (placement: PolicyPlacement): ReplicaScheduling => placement.replicaScheduling ?? DUPLICATED;
+const schedulingOf = (placement: PropagationPolicyPlacement): ReplicaScheduling =>
+  placement.replicaScheduling ?? DUPLICATED;
 const isDivided = (one: ReplicaScheduling): boolean => one.replicaSchedulingType !== 'Duplicated';
 const hasStaticWeights = ({ replicaDivisionPreference = 'Weighted', weightPreference }: ReplicaScheduling): boolean =>
   replicaDivisionPreference === 'Weighted' && weightPreference?.dynamicWeight === undefined;
@@ -101,7 +102,7 @@ const hasStaticWeights = ({ replicaDivisionPreference = 'Weighted', weightPrefer
 function candidates(
   { workload, members, current }: ClusterPlacementInput,
   wanted: ClusterSelectionRequest,
-  affinity: ClusterAffinity | AffinityGroup | undefined,
+  affinity: ClusterAffinity | ClusterAffinityGroup | undefined,
 ): CandidateCluster[] | string {
   const tiers: (ClusterAffinity | undefined)[] = [affinity, ...overflowOf(affinity)];
   const reasons: string[] = [];
@@ -120,7 +121,7 @@ function candidates(
   return reasons.length === 0 ? 'the federation has no cluster' : `no cluster can run it: ${reasons.join('; ')}`;
 }
 
-const overflowOf = (affinity: ClusterAffinity | AffinityGroup | undefined): ClusterAffinity[] =>
+const overflowOf = (affinity: ClusterAffinity | ClusterAffinityGroup | undefined): ClusterAffinity[] =>
   affinity !== undefined && 'overflowAffinities' in affinity ? (affinity.overflowAffinities ?? []) : [];
 
 interface Division {
@@ -162,7 +163,7 @@ function staticWeights(chosen: CandidateCluster[], { weightPreference }: Replica
     name: member.name,
     weight: Math.max(
       0,
-      ...rules.filter((rule) => matchesCluster(rule.targetCluster, member)).map(({ weight }) => weight),
+      ...rules.filter((rule) => matchesClusterAffinity(rule.targetCluster, member)).map(({ weight }) => weight),
     ),
   }));
   return weights.some(({ weight }) => weight > 0) ? weights : weights.map(({ name }) => ({ name, weight: 1 }));

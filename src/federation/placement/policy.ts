@@ -18,7 +18,7 @@ export interface ClusterAffinity {
   exclude?: string[];
 }
 
-export interface AffinityGroup extends ClusterAffinity {
+export interface ClusterAffinityGroup extends ClusterAffinity {
   affinityName: string;
   overflowAffinities?: (ClusterAffinity & { affinityName: string })[];
 }
@@ -31,11 +31,11 @@ export interface ClusterToleration {
   tolerationSeconds?: number;
 }
 
-export const SPREAD_FIELDS = ['cluster', 'region', 'zone', 'provider'] as const;
-export type SpreadField = (typeof SPREAD_FIELDS)[number];
+export const CLUSTER_SPREAD_FIELDS = ['cluster', 'region', 'zone', 'provider'] as const;
+export type ClusterSpreadField = (typeof CLUSTER_SPREAD_FIELDS)[number];
 
-export interface SpreadConstraint {
-  spreadByField?: SpreadField;
+export interface ClusterSpreadConstraint {
+  spreadByField?: ClusterSpreadField;
   minGroups?: number;
   maxGroups?: number;
 }
@@ -49,17 +49,17 @@ export interface ReplicaScheduling {
   };
 }
 
-export interface PolicyPlacement {
+export interface PropagationPolicyPlacement {
   clusterAffinity?: ClusterAffinity;
-  clusterAffinities?: AffinityGroup[];
+  clusterAffinities?: ClusterAffinityGroup[];
   clusterTolerations?: ClusterToleration[];
-  spreadConstraints?: SpreadConstraint[];
+  spreadConstraints?: ClusterSpreadConstraint[];
   replicaScheduling?: ReplicaScheduling;
 }
 
 export interface PropagationSpec {
   resourceSelectors: ResourceSelector[];
-  placement?: PolicyPlacement;
+  placement?: PropagationPolicyPlacement;
   priority?: number;
   preemption?: 'Always' | 'Never';
   conflictResolution?: 'Abort' | 'Overwrite';

@@ -50,7 +50,7 @@ interface Client {
   usedMs: number;
 }
 
-export interface DatagramOutletOptions {
+export interface RelayUdpListenerOptions {
   /** Connects to one of the exporting clusters, in round-robin order. */
   reach: () => Promise<RelayConnection | undefined>;
   /** The clusters that currently export the Service. */
@@ -58,8 +58,8 @@ export interface DatagramOutletOptions {
 }
 
 /** The client side of the UDP relay: a port of this node that leads to an imported Service. */
-export class DatagramOutlet {
-  readonly #options: DatagramOutletOptions;
+export class RelayUdpListener {
+  readonly #options: RelayUdpListenerOptions;
   readonly #socket: Datagrams = createSocket('udp4');
   readonly #clients = new Map<string, Client>();
   readonly #byFlow = new Map<number, Client>();
@@ -69,7 +69,7 @@ export class DatagramOutlet {
   #lastFlow = PING_FLOW;
   #isClosed = false;
 
-  constructor(options: DatagramOutletOptions) {
+  constructor(options: RelayUdpListenerOptions) {
     this.#options = options;
     this.#socket.on('message', (datagram, from) => this.#send(datagram, from));
     this.#timers = [

@@ -4,7 +4,7 @@
  */
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { RelayOutlet, RelayTable } from '#src/federation/services/relay-table.ts';
+import type { ImportedServiceRelayPort, RelayRoutingTable } from '#src/federation/services/relay-table.ts';
 import type { RelayConnection } from './datagrams.ts';
 import { encodeRelayHeader, RELAY_REPLY_ACCEPTED, type RelayRequestHeader } from './head.ts';
 
@@ -46,7 +46,10 @@ export class RelayDialer {
   }
 
   /** Connects to a relay for the outlet's Service. Returns undefined if no cluster accepts the connection. */
-  async reach(outlet: RelayOutlet, peers: RelayTable['peers']): Promise<RelayConnection | undefined> {
+  async reach(
+    outlet: ImportedServiceRelayPort,
+    peers: RelayRoutingTable['peers'],
+  ): Promise<RelayConnection | undefined> {
     const { service, servicePort, protocol } = outlet;
     const head: RelayRequestHeader = { service, port: servicePort, ...(protocol && { protocol }) };
     const places = this.#candidates(outlet, peers);
@@ -84,7 +87,7 @@ export class RelayDialer {
    * The relays in the order in which they are tried: one node of each cluster, then the next node of each, and last
    * those that recently failed to respond.
    */
-  #candidates({ clusters }: RelayOutlet, peers: RelayTable['peers']): Candidate[] {
+  #candidates({ clusters }: ImportedServiceRelayPort, peers: RelayRoutingTable['peers']): Candidate[] {
     this.#turn += 1;
     const turn = this.#turn;
     const found = roundRobin(clusters, turn).flatMap((cluster) => {

@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RELAY_HOLDER_FILE } from '#src/federation/services/relay-keeper.ts';
+import { CURRENT_RELAY_ID_FILE } from '#src/federation/services/relay-keeper.ts';
 import type { FederationRelay } from './relay.ts';
 
 const POLL_MS = 100;
@@ -17,7 +17,7 @@ const DRAIN_MS_MAX = 24 * 3_600_000;
 
 function holder(): string | undefined {
   try {
-    return readFileSync(RELAY_HOLDER_FILE, 'utf8');
+    return readFileSync(CURRENT_RELAY_ID_FILE, 'utf8');
   } catch {
     return undefined; // The node's data was removed, or there was no relay before.
   }
@@ -32,7 +32,7 @@ export interface RelayHandover {
 export async function takeOverFromEarlierRelay(): Promise<RelayHandover> {
   const self = randomUUID();
   const isFirst = holder() === undefined;
-  writeFileSync(RELAY_HOLDER_FILE, self, { mode: 0o600 });
+  writeFileSync(CURRENT_RELAY_ID_FILE, self, { mode: 0o600 });
   if (!isFirst) await sleep(2 * POLL_MS);
   return {
     async outlive(relay) {

@@ -15,12 +15,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type {
+  ImportedServiceRelayPort,
   MessageFromRelay,
   MessageToRelay,
-  RelayOutlet,
-  RelayTable,
+  RelayRoutingTable,
 } from '#src/federation/services/relay-table.ts';
-import { DatagramOutlet, serveRelayedDatagrams } from './datagrams.ts';
+import { RelayUdpListener, serveRelayedDatagrams } from './datagrams.ts';
 import { RelayDialer } from './dialer.ts';
 import { readRelayHeader, RELAY_REPLY_ACCEPTED, RELAY_REPLY_REFUSED } from './head.ts';
 
@@ -41,8 +41,8 @@ type Listen = Extract<MessageToRelay, { type: 'listen' }>;
 export class FederationRelay {
   readonly #sendToNode: (message: MessageFromRelay) => void;
   readonly #outlets = new Map<number, Server>();
-  readonly #datagrams = new Map<number, DatagramOutlet>();
-  #table: RelayTable = { peers: {}, outlets: [], exported: {} };
+  readonly #datagrams = new Map<number, RelayUdpListener>();
+  #table: RelayRoutingTable = { peers: {}, outlets: [], exported: {} };
   #listen: Listen | undefined;
   #dialer: RelayDialer | undefined;
   #server: ReturnType<typeof createTlsServer> | undefined;
@@ -152,11 +152,11 @@ export class FederationRelay {
     service.once('error', refuse);
   }
 
-  #outlet(port: number, protocol: RelayOutlet['protocol']): RelayOutlet | undefined {
+  #outlet(port: number, protocol: ImportedServiceRelayPort['protocol']): ImportedServiceRelayPort | undefined {
     return this.#table.outlets.find((one) => one.port === port && one.protocol === protocol);
   }
 
-  #wanted(protocol: RelayOutlet['protocol']): Set<number> {
+  #wanted(protocol: ImportedServiceRelayPort['protocol']): Set<number> {
     return new Set(this.#table.outlets.filter((one) => one.protocol === protocol).map(({ port }) => port));
   }
 
@@ -171,8 +171,8 @@ export class FederationRelay {
     }
     for (const port of wanted) {
       if (this.#datagrams.has(port)) continue;
-      const find = (): RelayOutlet | undefined => this.#outlet(port, 'UDP');
-      const outlet = new DatagramOutlet({
+      const find = (): ImportedServiceRelayPort | undefined => this.#outlet(port, 'UDP');
+      const outlet = new RelayUdpListener({
         clusters: () => find()?.clusters ?? [],
         reach: async () => {
           const found = find();
@@ -186,7 +186,7 @@ export class FederationRelay {
     }
   }
 
-  #bindAgain(port: number, outlet: DatagramOutlet): void {
+  #bindAgain(port: number, outlet: RelayUdpListener): void {
     if (this.#isClosed || this.#datagrams.get(port) !== outlet) return;
     outlet.close();
     this.#datagrams.delete(port);

@@ -13,8 +13,8 @@ import {
 } from '#src/base/shape.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { readCachedRecords } from '#src/federation/workloads/records.ts';
-import { type ExportRecord, SERVICE_EXPORTS_PREFIX, type ServiceKey } from './exports.ts';
+import { readCachedFederationRecords } from '#src/federation/workloads/records.ts';
+import { SERVICE_EXPORTS_PREFIX, type ServiceExportRecord, type ServiceKey } from './exports.ts';
 
 const PORTS_MAX = 1_000;
 const HOSTS_MAX = 1_000;
@@ -44,13 +44,13 @@ const isExport = matchesShape({
 export function readValidServiceExports(
   view: StoreView,
   members: ReadonlySet<ClusterName>,
-): Map<ServiceKey, Map<ClusterName, ExportRecord>> {
-  const found = new Map<ServiceKey, Map<ClusterName, ExportRecord>>();
-  for (const [key, record] of readCachedRecords<ExportRecord>(view, SERVICE_EXPORTS_PREFIX)) {
+): Map<ServiceKey, Map<ClusterName, ServiceExportRecord>> {
+  const found = new Map<ServiceKey, Map<ClusterName, ServiceExportRecord>>();
+  for (const [key, record] of readCachedFederationRecords<ServiceExportRecord>(view, SERVICE_EXPORTS_PREFIX)) {
     const cluster = key.split('/', 1)[0]!;
     const service = key.slice(cluster.length + 1);
     if (!members.has(cluster) || !SERVICE.test(service) || !isExport(record)) continue;
-    const exports = found.get(service) ?? new Map<ClusterName, ExportRecord>();
+    const exports = found.get(service) ?? new Map<ClusterName, ServiceExportRecord>();
     found.set(service, exports.set(cluster, record));
   }
   return found;

@@ -13,7 +13,7 @@ export const SERVICE_EXPORTS_PREFIX = 'exports/';
 /** The key of a Service, in the form NAMESPACE/NAME. */
 export type ServiceKey = string;
 
-export interface ImportedPort {
+export interface ImportedServicePort {
   name?: string;
   protocol: string;
   port: number;
@@ -22,15 +22,15 @@ export interface ImportedPort {
 
 /** The endpoints of a headless Service that have the same ports, identified by their DNS host names. */
 export interface ExportedEndpoints {
-  ports: ImportedPort[];
+  ports: ImportedServicePort[];
   hosts: string[];
 }
 
-export interface ExportRecord {
+export interface ServiceExportRecord {
   /** When the ServiceExport was created; in a conflict the oldest export wins. */
   createdAt: string;
   type: 'ClusterSetIP' | 'Headless';
-  ports: ImportedPort[];
+  ports: ImportedServicePort[];
   sessionAffinity?: string;
   sessionAffinityConfig?: object;
   internalTrafficPolicy?: string;
@@ -44,7 +44,9 @@ export interface ExportRecord {
 }
 
 /** The condition reason for an invalid ServiceExport; undefined if it is valid. */
-export function invalidExportReason(service: Service | undefined): 'NoService' | 'InvalidServiceType' | undefined {
+export function invalidServiceExportReason(
+  service: Service | undefined,
+): 'NoService' | 'InvalidServiceType' | undefined {
   if (service === undefined) return 'NoService';
   return service.spec?.type === 'ExternalName' ? 'InvalidServiceType' : undefined;
 }
@@ -52,8 +54,8 @@ export function invalidExportReason(service: Service | undefined): 'NoService' |
 export function buildServiceExportRecord(
   service: Service,
   ready: number,
-  created: Pick<ExportRecord, 'createdAt' | 'labels' | 'annotations' | 'endpoints'>,
-): ExportRecord {
+  created: Pick<ServiceExportRecord, 'createdAt' | 'labels' | 'annotations' | 'endpoints'>,
+): ServiceExportRecord {
   const {
     clusterIP,
     ports = [],
@@ -67,14 +69,14 @@ export function buildServiceExportRecord(
     ...created,
     ...(Object.fromEntries(
       Object.entries(optional).filter(([, value]) => value !== undefined),
-    ) as Partial<ExportRecord>),
+    ) as Partial<ServiceExportRecord>),
     type: clusterIP === 'None' ? 'Headless' : 'ClusterSetIP',
     ports: ports.map(portOf),
     ready,
   };
 }
 
-const portOf = ({ name, protocol = 'TCP', port, appProtocol }: ServicePort): ImportedPort => ({
+const portOf = ({ name, protocol = 'TCP', port, appProtocol }: ServicePort): ImportedServicePort => ({
   ...(name === undefined || name === '' ? {} : { name }),
   protocol,
   port,
@@ -94,7 +96,7 @@ const DECIDED = [
   ['annotations', 'AnnotationsConflict'],
 ] as const;
 
-export interface MergedExport extends Omit<ExportRecord, 'createdAt' | 'ready' | 'endpoints'> {
+export interface MergedServiceExport extends Omit<ServiceExportRecord, 'createdAt' | 'ready' | 'endpoints'> {
   /** When the oldest export was created. */
   since: string;
   /** The clusters that export the Service, sorted by name. */
@@ -108,7 +110,7 @@ export interface MergedExport extends Omit<ExportRecord, 'createdAt' | 'ready' |
 }
 
 /** Merges all exports of a name into one Service. There must be at least one. */
-export function mergeExports(exports: Map<ClusterName, ExportRecord>): MergedExport {
+export function mergeServiceExports(exports: Map<ClusterName, ServiceExportRecord>): MergedServiceExport {
   const byAge = [...exports].toSorted(([a, one], [b, other]) =>
     one.createdAt === other.createdAt ? (a < b ? -1 : 1) : one.createdAt < other.createdAt ? -1 : 1,
   );
@@ -127,15 +129,15 @@ export function mergeExports(exports: Map<ClusterName, ExportRecord>): MergedExp
   };
 }
 
-export const importedPortKey = ({ protocol, port }: Pick<ImportedPort, 'protocol' | 'port'>): string =>
+export const importedPortKey = ({ protocol, port }: Pick<ImportedServicePort, 'protocol' | 'port'>): string =>
   `${protocol}/${port}`;
 
 /**
  * The union of the exports' ports. If two ports have the same name, or the same protocol and number, the oldest
  * export's port wins.
  */
-function mergedPorts(lists: ImportedPort[][]): ImportedPort[] {
-  const found: ImportedPort[] = [];
+function mergedPorts(lists: ImportedServicePort[][]): ImportedServicePort[] {
+  const found: ImportedServicePort[] = [];
   for (const port of lists.flat()) {
     const clashes = found.some((one) => one.name === port.name || importedPortKey(one) === importedPortKey(port));
     if (!clashes) found.push(port);
@@ -143,7 +145,7 @@ function mergedPorts(lists: ImportedPort[][]): ImportedPort[] {
   return found;
 }
 
-function clustersWith(port: ImportedPort, exports: Map<ClusterName, ExportRecord>): ClusterName[] {
+function clustersWith(port: ImportedServicePort, exports: Map<ClusterName, ServiceExportRecord>): ClusterName[] {
   return [...exports]
     .filter(([, { ready, ports }]) => ready > 0 && ports.some((one) => importedPortKey(one) === importedPortKey(port)))
     .map(([cluster]) => cluster)

@@ -8,13 +8,13 @@ import { sha256, toHex } from '#src/base/sha256.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import {
   type ExportedEndpoints,
-  type ExportRecord,
-  type ImportedPort,
   importedPortKey,
-  type MergedExport,
+  type ImportedServicePort,
+  type MergedServiceExport,
+  type ServiceExportRecord,
   type ServiceKey,
 } from './exports.ts';
-import type { RelayTable } from './relay-table.ts';
+import type { RelayRoutingTable } from './relay-table.ts';
 
 /** The maximum number of endpoints that a cluster publishes for one Service; DNS may return a subset. */
 const ENDPOINTS_MAX = 100;
@@ -24,7 +24,7 @@ const HASH_DIGITS = 10;
 interface Found {
   host: string;
   ip: string;
-  ports: ImportedPort[];
+  ports: ImportedServicePort[];
 }
 
 /** The endpoints of a headless Service that DNS returns, sorted by host name. */
@@ -58,8 +58,8 @@ export function exportedEndpoints(
   key: ServiceKey,
   service: Service,
   slices: readonly EndpointSlice[],
-): RelayTable['exported'] {
-  const numbers = (ports: ImportedPort[], protocol: string): number[] =>
+): RelayRoutingTable['exported'] {
+  const numbers = (ports: ImportedServicePort[], protocol: string): number[] =>
     ports.flatMap((one) => (one.protocol === protocol ? [one.port] : []));
   return Object.fromEntries(
     endpointsOf(service, slices).map(({ host, ip, ports }) => [
@@ -73,7 +73,7 @@ export function exportedEndpoints(
 export interface RemoteEndpoint {
   cluster: ClusterName;
   host: string;
-  ports: ImportedPort[];
+  ports: ImportedServicePort[];
   /** The name under which the endpoint's local Service is created, as if a cluster exported that name. */
   name: string;
 }
@@ -81,7 +81,7 @@ export interface RemoteEndpoint {
 export function remoteEndpoints(
   name: string,
   self: ClusterName,
-  exports: ReadonlyMap<ClusterName, ExportRecord>,
+  exports: ReadonlyMap<ClusterName, ServiceExportRecord>,
 ): RemoteEndpoint[] {
   return [...exports].flatMap(([cluster, { type, endpoints = [] }]) =>
     type !== 'Headless' || cluster === self
@@ -103,11 +103,11 @@ function endpointName(service: string, cluster: ClusterName, host: string): stri
 }
 
 /** A synthetic export for a single remote endpoint, from which imports.ts derives a Service. */
-export function endpointExport(
+export function serviceExportForEndpoint(
   { cluster, ports }: RemoteEndpoint,
-  { since }: MergedExport,
+  { since }: MergedServiceExport,
   asked: ServiceKey,
-): MergedExport {
+): MergedServiceExport {
   const behind = new Map(ports.map((port) => [importedPortKey(port), [cluster]]));
   return { type: 'ClusterSetIP', ports, since, clusters: [cluster], behind, conflicts: [], asked };
 }

@@ -7,7 +7,7 @@ import { ENDPOINT_SLICES, type ResourceRef, SERVICES } from '#src/api/resources.
 import { MULTICLUSTER_SERVICE_LABEL } from '#src/api/well-known.ts';
 import type { Client } from '#src/client/client.ts';
 import type { LocalObjectCache } from '#src/federation/workloads/local-objects.ts';
-import type { ObjectErrors } from '#src/federation/workloads/object-errors.ts';
+import type { PropagationErrors } from '#src/federation/workloads/object-errors.ts';
 import type { ServiceKey } from './exports.ts';
 
 export const SERVICE_IMPORT_TYPE = 'multicluster.x-k8s.io/v1beta1/ServiceImport';
@@ -36,11 +36,11 @@ interface Leftovers {
 export class ServiceImportWriter {
   readonly #client: Client;
   readonly #local: LocalObjectCache;
-  readonly #errors: ObjectErrors;
+  readonly #errors: PropagationErrors;
   /** The last written text of each object, so that it is written only when it changes. */
   readonly #written = new Map<string, string>();
 
-  constructor(client: Client, local: LocalObjectCache, errors: ObjectErrors) {
+  constructor(client: Client, local: LocalObjectCache, errors: PropagationErrors) {
     this.#client = client;
     this.#local = local;
     this.#errors = errors;

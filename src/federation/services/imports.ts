@@ -7,16 +7,16 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { MULTICLUSTER_SERVICE_LABEL, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { type ImportedPort, importedPortKey, type MergedExport } from './exports.ts';
+import { importedPortKey, type ImportedServicePort, type MergedServiceExport } from './exports.ts';
 import type { RemoteEndpoint } from './headless.ts';
-import type { RelayOutlet } from './relay-table.ts';
+import type { ImportedServiceRelayPort } from './relay-table.ts';
 
 const MANAGED_BY = { 'endpointslice.kubernetes.io/managed-by': 'kontiki-federation' };
 /**
  * The annotation on a derived Service that maps each of its ports to an outlet, the port on which the nodes' relays
  * listen for it.
  */
-export const OUTLETS_ANNOTATION = 'kontiki/outlets';
+export const RELAY_PORTS_ANNOTATION = 'kontiki/outlets';
 /** The Kubernetes API's limit on the topology hints of an endpoint. */
 const HINTS_MAX = 8;
 /** The protocols that relays can carry. */
@@ -33,7 +33,7 @@ export interface ServiceImportInput {
   self: ClusterName;
   namespace: string;
   name: string;
-  merged: MergedExport;
+  merged: MergedServiceExport;
   /** The derived Service, if it already exists. */
   derived: Service | undefined;
   /** This cluster's own Service and its EndpointSlices, if it exports one under this name. */
@@ -48,7 +48,7 @@ export interface ServiceImportInput {
 export interface ServiceImportPlan {
   service: KubeObject;
   slices: EndpointSlice[];
-  outlets: RelayOutlet[];
+  outlets: ImportedServiceRelayPort[];
 }
 
 export function planServiceImport(input: ServiceImportInput): ServiceImportPlan {
@@ -59,7 +59,7 @@ export function planServiceImport(input: ServiceImportInput): ServiceImportPlan 
     return { service: serviceOf(input, {}), outlets: [], slices: [...nearest, ...endpointSlices(input)] };
   const numbers = outletNumbers(input);
   const far = merged.ports.filter((port) => !near.includes(port) && RELAYED.has(port.protocol));
-  const outlets = far.flatMap((port): RelayOutlet[] => {
+  const outlets = far.flatMap((port): ImportedServiceRelayPort[] => {
     const number = numbers[importedPortKey(port)];
     const clusters = (merged.behind.get(importedPortKey(port)) ?? []).filter((cluster) => cluster !== self);
     if (number === undefined || clusters.length === 0) return [];
@@ -76,7 +76,7 @@ export function planServiceImport(input: ServiceImportInput): ServiceImportPlan 
  * while the Service port exists, since Pods may have open connections.
  */
 function outletNumbers({ merged, derived, isTaken }: ServiceImportInput): Record<string, number> {
-  const before = outletPortsOfService(derived);
+  const before = relayPortsOfService(derived);
   const used = new Set(Object.values(before));
   const numbers: Record<string, number> = {};
   for (const port of merged.ports) {
@@ -94,16 +94,16 @@ function outletNumbers({ merged, derived, isTaken }: ServiceImportInput): Record
   return numbers;
 }
 
-export function outletPortsOfService(derived: KubeObject | undefined): Record<string, number> {
+export function relayPortsOfService(derived: KubeObject | undefined): Record<string, number> {
   try {
-    return JSON.parse(derived?.metadata?.annotations?.[OUTLETS_ANNOTATION] ?? '{}') as Record<string, number>;
+    return JSON.parse(derived?.metadata?.annotations?.[RELAY_PORTS_ANNOTATION] ?? '{}') as Record<string, number>;
   } catch {
     return {};
   }
 }
 
 /** Returns a function that names each port, because a Service with several ports needs names for all of them. */
-const namesOf = (ports: readonly ImportedPort[]): ((port: ImportedPort) => string) =>
+const namesOf = (ports: readonly ImportedServicePort[]): ((port: ImportedServicePort) => string) =>
   ports.length === 1 ? ({ name = '' }) => name : (port) => port.name ?? `${port.protocol.toLowerCase()}-${port.port}`;
 
 function serviceOf({ namespace, name, merged }: ServiceImportInput, numbers: Record<string, number>): KubeObject {
@@ -119,7 +119,7 @@ function serviceOf({ namespace, name, merged }: ServiceImportInput, numbers: Rec
     name: importedServiceName(name),
     namespace,
     labels: { [MULTICLUSTER_SERVICE_LABEL]: name },
-    annotations: { [OUTLETS_ANNOTATION]: JSON.stringify(numbers) },
+    annotations: { [RELAY_PORTS_ANNOTATION]: JSON.stringify(numbers) },
   };
   return { apiVersion: 'v1', kind: 'Service', metadata, spec } as KubeObject;
 }
@@ -153,7 +153,7 @@ const sliceOf = (
 function localSlices(
   input: ServiceImportInput,
   { service, slices }: NonNullable<ServiceImportInput['own']>,
-  near: ImportedPort[],
+  near: ImportedServicePort[],
 ): EndpointSlice[] {
   const nameOf = namesOf(input.merged.ports);
   const isHeadless = input.merged.type === 'Headless';
@@ -180,7 +180,7 @@ function localSlices(
 /** An EndpointSlice with the relays of all nodes. Each node prefers its own relay. */
 function relaySlices(
   input: ServiceImportInput,
-  outlets: RelayOutlet[],
+  outlets: ImportedServiceRelayPort[],
   relays: readonly RelayEndpoint[],
 ): EndpointSlice[] {
   if (outlets.length === 0 || relays.length === 0) return [];
@@ -216,7 +216,12 @@ function endpointSlices(input: ServiceImportInput): EndpointSlice[] {
 }
 
 /** Builds the ServiceImport. `ips` are the cluster IPs of the derived Service. */
-export function serviceImportOf(name: string, namespace: string, merged: MergedExport, ips: string[]): KubeObject {
+export function serviceImportOf(
+  name: string,
+  namespace: string,
+  merged: MergedServiceExport,
+  ips: string[],
+): KubeObject {
   const { type, ports, sessionAffinity, sessionAffinityConfig, internalTrafficPolicy, trafficDistribution } = merged;
   const optional = { sessionAffinity, sessionAffinityConfig, internalTrafficPolicy, trafficDistribution };
   return {

@@ -5,9 +5,9 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { MessageFromRelay, MessageToRelay, RelayTable } from './relay-table.ts';
+import type { MessageFromRelay, MessageToRelay, RelayRoutingTable } from './relay-table.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { LinkCredentials } from '#src/federation/links/credentials.ts';
+import type { FederationLinkCredentials } from '#src/federation/links/credentials.ts';
 
 const RELAY_FAILS: ExpiringProblemKind = {
   part: 'federation-relay',
@@ -30,7 +30,7 @@ export interface RelaySupervisorOptions {
   podSide: string;
   /** The single address at which Pods reach this node over UDP. */
   datagramSide: string;
-  credentials: () => Promise<LinkCredentials>;
+  credentials: () => Promise<FederationLinkCredentials>;
   /** Publishes the port at which the relay accepts connections from other clusters. */
   announce: (port: number) => Promise<void>;
 }
@@ -38,7 +38,7 @@ export interface RelaySupervisorOptions {
 export class RelaySupervisor {
   readonly #relay: SupervisedChild;
   readonly #announcing: PeriodicLoop;
-  #table: RelayTable | undefined;
+  #table: RelayRoutingTable | undefined;
   /** The port at which the relay accepts connections from other clusters. */
   #port = 0;
 
@@ -87,7 +87,7 @@ export class RelaySupervisor {
   }
 
   /** Sets the relay table. It is undefined if the cluster is in no federation, or if no cluster exports a Service. */
-  use(table: RelayTable | undefined): void {
+  use(table: RelayRoutingTable | undefined): void {
     this.#table = table;
     if (table === undefined) {
       this.#relay.send({ type: 'end' } satisfies MessageToRelay);
@@ -115,8 +115,8 @@ export class RelaySupervisor {
 }
 
 /** The Node annotation with the HOST:PORT at which other clusters reach the node's relay. */
-export const RELAY_ANNOTATION = 'kontiki/relay';
+export const RELAY_ADDRESS_ANNOTATION = 'kontiki/relay';
 /** The folder of a node's relay, in the node's data directory. */
 export const RELAY_FOLDER = 'relay';
 /** The file in the relay's folder that identifies the node's newest relay. If it is missing, relays exit. */
-export const RELAY_HOLDER_FILE = 'holder';
+export const CURRENT_RELAY_ID_FILE = 'holder';

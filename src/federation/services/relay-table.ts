@@ -13,7 +13,7 @@ export interface RelayPeer {
 }
 
 /** A port of this node at which its Pods reach a port of an imported Service. */
-export interface RelayOutlet {
+export interface ImportedServiceRelayPort {
   port: number;
   /** The protocol; absent means TCP. */
   protocol?: 'UDP';
@@ -31,9 +31,9 @@ export interface ExportedAddress {
   udpPorts?: number[];
 }
 
-export interface RelayTable {
+export interface RelayRoutingTable {
   peers: Record<ClusterName, RelayPeer>;
-  outlets: RelayOutlet[];
+  outlets: ImportedServiceRelayPort[];
   /** The addresses of the Services that other clusters may reach, and of the endpoints of headless ones, with their ports. */
   exported: Record<ServiceKey, ExportedAddress>;
 }
@@ -50,7 +50,7 @@ export type MessageToRelay =
       certificatePem: string;
       privateKeyPem: string;
     }
-  | { type: 'table'; table: RelayTable }
+  | { type: 'table'; table: RelayRoutingTable }
   /**
    * The message that stops a relay because the cluster no longer needs it. Without this message, a relay keeps running
    * when its node exits.

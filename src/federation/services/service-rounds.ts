@@ -14,28 +14,32 @@ import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation, FederationComponent } from '#src/federation/federation.ts';
-import { type ClusterName, memberRecords, sharedPrefixRangeEnd } from '#src/federation/shared-records.ts';
-import { ACCEPTANCE_WATCHED_TYPES, CopyAuthorizer, formatAcceptCommand } from '#src/federation/workloads/acceptance.ts';
+import { type ClusterName, federationPrefixRangeEnd, readFederationMembers } from '#src/federation/shared-records.ts';
+import {
+  COPY_AUTHORIZER_WATCHED_TYPES,
+  formatFederationAcceptCommand,
+  PropagatedCopyAuthorizer,
+} from '#src/federation/workloads/acceptance.ts';
 import { CLUSTER_UNREACHABLE_AFTER_MS } from '#src/federation/workloads/members.ts';
-import { ObjectErrors } from '#src/federation/workloads/object-errors.ts';
-import { RoundScheduler } from '#src/federation/workloads/round-scheduler.ts';
-import { objectRecords, shareRecords } from '#src/federation/workloads/records.ts';
+import { PropagationErrors } from '#src/federation/workloads/object-errors.ts';
+import { FederationSyncScheduler } from '#src/federation/workloads/round-scheduler.ts';
+import { readCopyStatusRecords, readPropagatedObjectRecords } from '#src/federation/workloads/records.ts';
 import { LocalObjectCache } from '#src/federation/workloads/local-objects.ts';
-import type { WorkloadsOptions } from '#src/federation/workloads/round.ts';
-import { SharedWrites } from '#src/federation/workloads/shared-writes.ts';
+import type { WorkloadPropagationOptions } from '#src/federation/workloads/round.ts';
+import { FederationStateWriter } from '#src/federation/workloads/shared-writes.ts';
 import { readValidServiceExports } from './checked-exports.ts';
 import {
   buildServiceExportRecord,
-  type ExportRecord,
-  invalidExportReason,
-  type MergedExport,
-  mergeExports,
+  invalidServiceExportReason,
+  type MergedServiceExport,
+  mergeServiceExports,
   SERVICE_EXPORTS_PREFIX,
+  type ServiceExportRecord,
   type ServiceKey,
 } from './exports.ts';
 import {
   assignedClusterIp,
-  endpointExport,
+  serviceExportForEndpoint,
   exportedEndpoints,
   remoteEndpoints,
   publishedEndpoints,
@@ -47,9 +51,9 @@ import {
   ServiceImportWriter,
   serviceKeyOfObject,
 } from './import-writes.ts';
-import { outletPortsOfService, planServiceImport, type RelayEndpoint, serviceImportOf } from './imports.ts';
-import { RELAY_ANNOTATION } from './relay-keeper.ts';
-import type { RelayTable } from './relay-table.ts';
+import { planServiceImport, type RelayEndpoint, relayPortsOfService, serviceImportOf } from './imports.ts';
+import { RELAY_ADDRESS_ANNOTATION } from './relay-keeper.ts';
+import type { RelayRoutingTable } from './relay-table.ts';
 
 const EXPORT_TYPE = 'multicluster.x-k8s.io/v1beta1/ServiceExport';
 /** The types that are watched only while some cluster exports a Service. */
@@ -58,19 +62,19 @@ const OTHER_TYPES = [
   'v1/Service',
   'discovery.k8s.io/v1/EndpointSlice',
   'v1/Node',
-  ...ACCEPTANCE_WATCHED_TYPES,
+  ...COPY_AUTHORIZER_WATCHED_TYPES,
 ];
 const RELAYS = 'relays/';
 
-export interface SharedServicesOptions extends Omit<WorkloadsOptions, 'definitions' | 'graceMs'> {
+export interface MultiClusterServicesOptions extends Omit<WorkloadPropagationOptions, 'definitions' | 'graceMs'> {
   /** Distributes the table to the relays of all nodes; the table is undefined if there is nothing to relay. */
-  keepTable: (table: RelayTable | undefined) => Promise<void>;
+  keepTable: (table: RelayRoutingTable | undefined) => Promise<void>;
   /** The address at which Pods reach a node. */
   addressOf: (node: Node) => string | undefined;
 }
 
-export const shareServices =
-  (options: SharedServicesOptions): FederationComponent =>
+export const syncMultiClusterServices =
+  (options: MultiClusterServicesOptions): FederationComponent =>
   (federation) => {
     const rounds = new ServiceRounds(options, federation);
     return () => rounds.stop();
@@ -82,13 +86,13 @@ interface Export extends KubeObject {
 }
 
 class ServiceRounds {
-  readonly #options: SharedServicesOptions;
+  readonly #options: MultiClusterServicesOptions;
   readonly #federation: Federation;
   readonly #local: LocalObjectCache;
-  readonly #pace: RoundScheduler;
+  readonly #pace: FederationSyncScheduler;
   readonly #writes: ServiceImportWriter;
-  readonly #errors: ObjectErrors;
-  readonly #acceptance: CopyAuthorizer;
+  readonly #errors: PropagationErrors;
+  readonly #acceptance: PropagatedCopyAuthorizer;
   readonly #recorder: EventRecorder;
   /** Whether the RBAC roles that decide what this cluster accepts from other clusters have been created. */
   #isReady = false;
@@ -105,11 +109,11 @@ class ServiceRounds {
   /** The EndpointSlices read in the current reconciliation round, keyed by Service. */
   #slices = new Map<ServiceKey, EndpointSlice[]>();
 
-  constructor(options: SharedServicesOptions, federation: Federation) {
+  constructor(options: MultiClusterServicesOptions, federation: Federation) {
     this.#options = options;
     this.#federation = federation;
-    this.#errors = new ObjectErrors(options.log, () => options.term() !== undefined);
-    this.#pace = new RoundScheduler({
+    this.#errors = new PropagationErrors(options.log, () => options.term() !== undefined);
+    this.#pace = new FederationSyncScheduler({
       clock: options.clock,
       log: options.log,
       what: 'Services of the federation',
@@ -117,7 +121,7 @@ class ServiceRounds {
       round: () => this.#round(),
     });
     this.#local = new LocalObjectCache(options, this.#pace.changed);
-    this.#acceptance = new CopyAuthorizer({ client: options.client, federation, local: this.#local });
+    this.#acceptance = new PropagatedCopyAuthorizer({ client: options.client, federation, local: this.#local });
     this.#recorder = createEventRecorder({ ...options, component: 'federation' });
     this.#writes = new ServiceImportWriter(options.client, this.#local, this.#errors);
   }
@@ -138,7 +142,7 @@ class ServiceRounds {
     // Nothing is done until this cluster is listed; the founding cluster writes its own member record a moment after it
     // starts.
     if (!members.has(this.#federation.self)) return;
-    const writes = new SharedWrites(this.#federation, view);
+    const writes = new FederationStateWriter(this.#federation, view);
     this.#forgetRemoved(view, members, writes);
     this.#hasImports ??= await this.#findImports();
     const hasExports =
@@ -159,7 +163,7 @@ class ServiceRounds {
       this.#isReady ||= this.#acceptance.isReady();
       if (!this.#isReady) return;
       const exports = await this.#accepted(view, this.#exports(view));
-      const merged = new Map([...exports].map(([key, some]) => [key, this.#reachable(mergeExports(some))]));
+      const merged = new Map([...exports].map(([key, some]) => [key, this.#reachable(mergeServiceExports(some))]));
       await this.#updateConditions(merged, term);
       await this.#import(view, this.#withEndpoints(merged, exports), term);
     } else await this.#keep(undefined);
@@ -181,7 +185,7 @@ class ServiceRounds {
     for (const [key, some] of exports) {
       const [name = ''] = key.split('/');
       const namespace = namespaces.get(name);
-      const own = new Map<ClusterName, ExportRecord>();
+      const own = new Map<ClusterName, ServiceExportRecord>();
       for (const [cluster, one] of some) {
         const isIn =
           cluster === this.#federation.self ||
@@ -203,8 +207,8 @@ class ServiceRounds {
     return (cluster) => {
       let found = known.get(cluster);
       if (found !== undefined) return found;
-      const records = objectRecords(view);
-      const shares = [...shareRecords(view, cluster)].filter(
+      const records = readPropagatedObjectRecords(view);
+      const shares = [...readCopyStatusRecords(view, cluster)].filter(
         ([key, { applied }]) => applied && records.get(key)?.home === this.#federation.self,
       );
       known.set(cluster, (found = new Set(shares.map(([key]) => key.split('/')[1] ?? ''))));
@@ -217,7 +221,7 @@ class ServiceRounds {
     if (this.#unaccepted.get(text)) return;
     this.#unaccepted.set(text, true);
     const { name = '' } = namespace.metadata ?? {};
-    const message = `${text}; it does not resolve here, since this namespace is not shared with the federation; '${formatAcceptCommand({ namespace: name })}' changes that`;
+    const message = `${text}; it does not resolve here, since this namespace is not shared with the federation; '${formatFederationAcceptCommand({ namespace: name })}' changes that`;
     const subject = { ...namespace, apiVersion: 'v1', kind: 'Namespace' };
     this.#recorder.record(subject, { type: 'Warning', reason: 'NotAccepted', message });
   }
@@ -228,11 +232,11 @@ class ServiceRounds {
   }
 
   /** Deletes the records that removed clusters have published, which nobody reads any more. */
-  #forgetRemoved(view: StoreView, members: ReadonlySet<ClusterName>, writes: SharedWrites): void {
+  #forgetRemoved(view: StoreView, members: ReadonlySet<ClusterName>, writes: FederationStateWriter): void {
     const term = this.#federation.leadingTerm();
     if (term === undefined) return;
     for (const prefix of [SERVICE_EXPORTS_PREFIX, RELAYS]) {
-      for (const { key } of view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...UNLIMITED_RANGE_READ })
+      for (const { key } of view.range({ from: prefix, to: federationPrefixRangeEnd(prefix), ...UNLIMITED_RANGE_READ })
         .items) {
         if (!members.has(clusterIn(key, prefix))) writes.remove(key, { type: 'entryTerm', term });
       }
@@ -252,7 +256,7 @@ class ServiceRounds {
    * Restricts each port of a merged export to the reachable clusters. Unreachable clusters are kept only if no
    * reachable cluster has the port.
    */
-  #reachable(merged: MergedExport): MergedExport {
+  #reachable(merged: MergedServiceExport): MergedServiceExport {
     const heard = this.#heard();
     const behind = [...merged.behind].map(([port, clusters]): [string, ClusterName[]] => {
       const near = clusters.filter((cluster) => heard.has(cluster));
@@ -261,7 +265,7 @@ class ServiceRounds {
     return { ...merged, behind: new Map(behind) };
   }
 
-  async #keep(table: RelayTable | undefined): Promise<void> {
+  async #keep(table: RelayRoutingTable | undefined): Promise<void> {
     const text = JSON.stringify(table) ?? '';
     if (text === this.#table) return;
     await this.#options.keepTable(table);
@@ -284,7 +288,7 @@ class ServiceRounds {
   }
 
   /** Publishes this cluster's exports and the addresses of its relays. */
-  #publishExports(view: StoreView, writes: SharedWrites): void {
+  #publishExports(view: StoreView, writes: FederationStateWriter): void {
     const { self } = this.#federation;
     const services = this.#services();
     const before = this.#exports(view);
@@ -292,7 +296,7 @@ class ServiceRounds {
     for (const one of this.#local.of<Export>(EXPORT_TYPE)) {
       const key = serviceKeyOfObject(one);
       const service = services.get(key);
-      if (service === undefined || invalidExportReason(service) !== undefined) continue;
+      if (service === undefined || invalidServiceExportReason(service) !== undefined) continue;
       valid.add(key);
       const ready = this.#slicesOf(key)
         .flatMap(({ endpoints }) => endpoints ?? [])
@@ -310,17 +314,17 @@ class ServiceRounds {
     }
     for (const [key, exports] of before)
       if (exports.has(self) && !valid.has(key)) writes.remove(`${SERVICE_EXPORTS_PREFIX}${self}/${key}`);
-    const addresses = this.#nodes().flatMap(({ metadata }) => metadata.annotations?.[RELAY_ANNOTATION] ?? []);
+    const addresses = this.#nodes().flatMap(({ metadata }) => metadata.annotations?.[RELAY_ADDRESS_ANNOTATION] ?? []);
     const known = getClusterRecord<{ addresses: string[] }>(view, RELAYS + self)?.addresses;
     if (!deepEqual(addresses, known)) writes.put(RELAYS + self, { addresses });
   }
 
   /** Updates the conditions of this cluster's ServiceExports. */
-  async #updateConditions(merged: Map<ServiceKey, MergedExport>, term: number): Promise<void> {
+  async #updateConditions(merged: Map<ServiceKey, MergedServiceExport>, term: number): Promise<void> {
     const services = this.#services();
     const resource = this.#local.resourceOf(EXPORT_TYPE);
     for (const one of this.#local.of<Export>(EXPORT_TYPE)) {
-      const why = invalidExportReason(services.get(serviceKeyOfObject(one)));
+      const why = invalidServiceExportReason(services.get(serviceKeyOfObject(one)));
       const conflicts = merged.get(serviceKeyOfObject(one))?.conflicts ?? [];
       const conditions = [
         this.#condition(one, 'Valid', why === undefined, why ?? 'Valid'),
@@ -347,9 +351,9 @@ class ServiceRounds {
    * Adds a synthetic export for each remote endpoint of a headless Service. These exports exist only in this cluster.
    */
   #withEndpoints(
-    merged: Map<ServiceKey, MergedExport>,
-    exports: Map<ServiceKey, Map<ClusterName, ExportRecord>>,
-  ): Map<ServiceKey, MergedExport> {
+    merged: Map<ServiceKey, MergedServiceExport>,
+    exports: Map<ServiceKey, Map<ClusterName, ServiceExportRecord>>,
+  ): Map<ServiceKey, MergedServiceExport> {
     const all = new Map(merged);
     this.#remoteEndpoints.clear();
     for (const [key, one] of merged) {
@@ -358,7 +362,7 @@ class ServiceRounds {
       const far = remoteEndpoints(name, this.#federation.self, exports.get(key) ?? new Map());
       this.#remoteEndpoints.set(key, far);
       for (const endpoint of far)
-        all.set(`${namespace}/${endpoint.name}`, endpointExport(endpoint, one, `${key}/${endpoint.host}`));
+        all.set(`${namespace}/${endpoint.name}`, serviceExportForEndpoint(endpoint, one, `${key}/${endpoint.host}`));
     }
     return all;
   }
@@ -378,11 +382,15 @@ class ServiceRounds {
     return near.length > 0 ? near : all;
   }
 
-  async #import(view: StoreView, merged: Map<ServiceKey, MergedExport>, term: number): Promise<void> {
+  async #import(view: StoreView, merged: Map<ServiceKey, MergedServiceExport>, term: number): Promise<void> {
     const services = this.#services();
     const namespaces = new Set(this.#local.of('v1/Namespace').map(({ metadata }) => metadata?.name));
     const relays = this.#relays();
-    const table: RelayTable = { peers: this.#peers(view), outlets: [], exported: this.#exported(merged, services) };
+    const table: RelayRoutingTable = {
+      peers: this.#peers(view),
+      outlets: [],
+      exported: this.#exported(merged, services),
+    };
     this.#recordOutlets(services, merged);
     const imports = new Set(this.#local.of(SERVICE_IMPORT_TYPE).map(serviceKeyOfObject));
     for (const [key, one] of merged) {
@@ -398,7 +406,7 @@ class ServiceRounds {
           throw new Error(`the Service ${derived.metadata.name} already exists and has another owner`);
         const plan = planServiceImport({ ...input, own: own && { service: own, slices: this.#slicesOf(key) } });
         table.outlets.push(...plan.outlets);
-        for (const port of Object.values(outletPortsOfService(plan.service))) this.#outlets.set(port, key);
+        for (const port of Object.values(relayPortsOfService(plan.service))) this.#outlets.set(port, key);
         const known = this.#slicesOf(`${namespace}/${importedServiceName(name)}`);
         await this.#writes.apply(SERVICES, plan.service, { term, isThere: derived !== undefined });
         for (const slice of plan.slices) {
@@ -430,12 +438,12 @@ class ServiceRounds {
    * Tracks the assigned relay ports (outlets) in memory, because this process's latest assignments are not in its
    * informer cache yet.
    */
-  #recordOutlets(services: Map<ServiceKey, Service>, merged: Map<ServiceKey, MergedExport>): void {
+  #recordOutlets(services: Map<ServiceKey, Service>, merged: Map<ServiceKey, MergedServiceExport>): void {
     for (const [port, key] of this.#outlets) if (!merged.has(key)) this.#outlets.delete(port);
     for (const service of services.values()) {
       const key = `${service.metadata.namespace}/${exportedNameOfService(service)}`;
       if (!merged.has(key)) continue;
-      for (const port of Object.values(outletPortsOfService(service)))
+      for (const port of Object.values(relayPortsOfService(service)))
         if (!this.#outlets.has(port)) this.#outlets.set(port, key);
     }
   }
@@ -449,8 +457,8 @@ class ServiceRounds {
     return [...byAddress].map(([address, same]) => ({ address, nodes: same.map(({ name }) => name).toSorted() }));
   }
 
-  #peers(view: StoreView): RelayTable['peers'] {
-    const others = [...memberRecords(view)].filter(([cluster]) => cluster !== this.#federation.self);
+  #peers(view: StoreView): RelayRoutingTable['peers'] {
+    const others = [...readFederationMembers(view)].filter(([cluster]) => cluster !== this.#federation.self);
     return Object.fromEntries(
       others.map(([cluster, { certificatePem }]) => {
         const addresses = getClusterRecord<{ addresses: string[] }>(view, RELAYS + cluster)?.addresses ?? [];
@@ -463,7 +471,10 @@ class ServiceRounds {
    * The targets that other clusters' relays may connect to: exported Services by their addresses, and the endpoints of
    * headless ones.
    */
-  #exported(merged: Map<ServiceKey, MergedExport>, services: Map<ServiceKey, Service>): RelayTable['exported'] {
+  #exported(
+    merged: Map<ServiceKey, MergedServiceExport>,
+    services: Map<ServiceKey, Service>,
+  ): RelayRoutingTable['exported'] {
     const own = [...merged].filter(([, { clusters }]) => clusters.includes(this.#federation.self));
     return Object.fromEntries(
       own.flatMap(([key]) => {

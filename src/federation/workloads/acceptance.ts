@@ -32,18 +32,18 @@ import {
   ownerClusterGroupName,
 } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { dependenciesOf } from '../placement/dependencies.ts';
-import { FEDERATION_CLUSTER_BINDINGS, FEDERATION_ROLE_BINDINGS } from './default-access.ts';
+import { propagatedDependenciesOf } from '../placement/dependencies.ts';
+import { FEDERATION_CLUSTER_ROLE_BINDINGS, FEDERATION_ROLE_BINDINGS } from './default-access.ts';
 import type { LocalObjectCache } from './local-objects.ts';
 import {
+  type ApiVersionKind,
   apiVersionKindOf,
   KeyedMemo,
-  keyOfObject,
-  type ObjectRecord,
   type PropagatedObjectKey,
+  propagatedObjectKeyOf,
+  type PropagatedObjectRecord,
   sameItems,
   StableValue,
-  type TypeName,
 } from './records.ts';
 import {
   extraPermissionsOf,
@@ -57,7 +57,7 @@ const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', res
  * The resource types that authorization depends on: the RBAC bindings, which grant permissions, and the objects whose
  * metadata shows whether they are copies or belong to this cluster.
  */
-export const ACCEPTANCE_WATCHED_TYPES: readonly TypeName[] = [
+export const COPY_AUTHORIZER_WATCHED_TYPES: readonly ApiVersionKind[] = [
   'rbac.authorization.k8s.io/v1/RoleBinding',
   'rbac.authorization.k8s.io/v1/ClusterRoleBinding',
   'rbac.authorization.k8s.io/v1/Role',
@@ -65,7 +65,7 @@ export const ACCEPTANCE_WATCHED_TYPES: readonly TypeName[] = [
   'v1/Namespace',
   'v1/ServiceAccount',
 ];
-export const OWNER_CONFIRM_PATH = 'workloads.confirm';
+export const OWNER_CLUSTER_CONFIRM_PATH = 'workloads.confirm';
 const CONFIRM_MS = 3000;
 const BOOTSTRAPPING_LABEL = 'kubernetes.io/bootstrapping';
 const EVERYBODY = 'system:serviceaccounts';
@@ -76,7 +76,7 @@ export interface OwnerConfirmationRequest {
   overrides: unknown[];
 }
 
-export const buildOwnerConfirmation = ({ object, overrides }: ObjectRecord): OwnerConfirmationRequest => ({
+export const buildOwnerConfirmation = ({ object, overrides }: PropagatedObjectRecord): OwnerConfirmationRequest => ({
   object,
   overrides,
 });
@@ -91,9 +91,9 @@ interface Rights {
   bound: ReadonlySet<string>;
 }
 
-export interface IncomingCopy {
+export interface IncomingPropagatedCopy {
   key: PropagatedObjectKey;
-  record: ObjectRecord;
+  record: PropagatedObjectRecord;
   /** The object without the edits that its owner cluster has not applied yet. */
   base: KubeObject;
   /** The object as it would be written in this cluster. */
@@ -102,7 +102,7 @@ export interface IncomingCopy {
 }
 
 /** The reason why an object is not accepted, with the command that would allow it. */
-export interface CopyRejection {
+export interface PropagatedCopyRejection {
   message: string;
   /** Set if the object may be accepted shortly, so that an existing copy is kept. */
   isWaiting?: true;
@@ -114,13 +114,13 @@ interface Authorization {
   local: LocalObjectCache;
 }
 
-export class CopyAuthorizer {
+export class PropagatedCopyAuthorizer {
   readonly #client: Client;
   readonly #federation: Federation;
   readonly #local: LocalObjectCache;
   readonly #objects = new StableValue<KubeObject[]>(sameItems);
   #rights: { of: KubeObject[]; rights: Rights } | undefined;
-  readonly #authorized = new KeyedMemo<Promise<CopyRejection | undefined>>();
+  readonly #authorized = new KeyedMemo<Promise<PropagatedCopyRejection | undefined>>();
   /** The clusters that have not responded in this reconciliation round. */
   readonly #silent = new Set<ClusterName>();
   /** Cached authorization results, until this cluster's roles change. */
@@ -133,7 +133,7 @@ export class CopyAuthorizer {
   }
 
   /** Authorizes an object from another cluster. Returns the reason for rejecting it, or undefined if it is accepted. */
-  async refusal(sent: IncomingCopy): Promise<CopyRejection | undefined> {
+  async refusal(sent: IncomingPropagatedCopy): Promise<PropagatedCopyRejection | undefined> {
     const rights = this.#present();
     const { key, record, copy, stored } = sent;
     const isCopy = stored?.metadata?.labels?.[OWNER_CLUSTER_LABEL];
@@ -181,13 +181,14 @@ export class CopyAuthorizer {
   }
 
   async #authorize(
-    { key, record, base, copy, stored }: IncomingCopy,
+    { key, record, base, copy, stored }: IncomingPropagatedCopy,
     rights: Rights,
-  ): Promise<CopyRejection | undefined> {
+  ): Promise<PropagatedCopyRejection | undefined> {
     const { home } = record;
     const { self } = this.#federation;
     const what = `${copy.kind} ${copy.metadata?.name}`;
-    if (key !== keyOfObject(copy)) return { message: `cluster ${home} sends ${what} under the name of ${key}` };
+    if (key !== propagatedObjectKeyOf(copy))
+      return { message: `cluster ${home} sends ${what} under the name of ${key}` };
     if (!isPropagatable(copy)) return { message: `${what} is local to each cluster, and is never accepted` };
     const kind = this.#kindOf(copy);
     // A kind that this cluster does not serve is reported later, when the copy is written.
@@ -201,7 +202,7 @@ export class CopyAuthorizer {
     }
     const isNew = namespace !== undefined && !rights.namespaces.has(namespace);
     const anybody = this.#anybody(isNew, home);
-    const waiting = (message: string): CopyRejection => ({ message, isWaiting: true });
+    const waiting = (message: string): PropagatedCopyRejection => ({ message, isWaiting: true });
     const late = waiting(
       `a change of ${what} that was made outside of cluster ${home} counts in ${self} when ${home} has it`,
     );
@@ -229,9 +230,9 @@ export class CopyAuthorizer {
     const isOrdinary =
       namespace !== undefined && !isNew && (await this.#missing([need], this.#anybody(true, home))) === undefined;
     if (isOrdinary)
-      return `the namespace ${namespace} of cluster ${self} is not shared with the federation; '${formatAcceptCommand({ namespace })}' there changes that`;
+      return `the namespace ${namespace} of cluster ${self} is not shared with the federation; '${formatFederationAcceptCommand({ namespace })}' there changes that`;
     const reason = why === undefined ? '' : `: ${why}`;
-    return `cluster ${self} does not accept ${what} from cluster ${home}${reason}; '${formatAcceptCommand({ need, from: home })}' there allows it`;
+    return `cluster ${self} does not accept ${what} from cluster ${home}${reason}; '${formatFederationAcceptCommand({ need, from: home })}' there allows it`;
   }
 
   /**
@@ -263,7 +264,9 @@ export class CopyAuthorizer {
     const missing = await this.#missing(needs, this.#anybody(false));
     if (missing === undefined) return undefined;
     const command =
-      missing.verb === 'get' ? formatAcceptCommand({ namespace }) : formatAcceptCommand({ need: missing });
+      missing.verb === 'get'
+        ? formatFederationAcceptCommand({ namespace })
+        : formatFederationAcceptCommand({ need: missing });
     return `this cluster does not accept it${missing.why === undefined ? '' : `: ${missing.why}`}; '${command}' allows it`;
   }
 
@@ -283,7 +286,7 @@ export class CopyAuthorizer {
   }
 
   #present(): Rights {
-    const of = this.#objects.of(ACCEPTANCE_WATCHED_TYPES.flatMap((type) => this.#local.of(type)));
+    const of = this.#objects.of(COPY_AUTHORIZER_WATCHED_TYPES.flatMap((type) => this.#local.of(type)));
     if (this.#rights?.of !== of) {
       this.#rights = { of, rights: rightsIn(of) };
       this.#decisions.clear();
@@ -335,11 +338,11 @@ export class CopyAuthorizer {
     return answer;
   }
 
-  async #isFrom(home: ClusterName, record: ObjectRecord): Promise<boolean> {
+  async #isFrom(home: ClusterName, record: PropagatedObjectRecord): Promise<boolean> {
     // An unreachable owner cluster is skipped, so that the reconciliation round does not wait for it once per object.
     if (this.#silent.has(home)) return false;
     try {
-      const answer = await this.#federation.ask(home, OWNER_CONFIRM_PATH, buildOwnerConfirmation(record), {
+      const answer = await this.#federation.ask(home, OWNER_CLUSTER_CONFIRM_PATH, buildOwnerConfirmation(record), {
         timeoutMs: CONFIRM_MS,
       });
       return (answer as { isMine?: unknown }).isMine === true;
@@ -354,8 +357,8 @@ export class CopyAuthorizer {
 /** The permissions needed for the references that an edit adds to other objects in the same namespace. */
 function newlyNamed(before: KubeObject, after: KubeObject): RequiredPermission[] {
   const namespace = after.metadata?.namespace ?? '';
-  const named = new Set(dependenciesOf(before).map((one) => `${one.kind}/${one.name}`));
-  return dependenciesOf(after)
+  const named = new Set(propagatedDependenciesOf(before).map((one) => `${one.kind}/${one.name}`));
+  return propagatedDependenciesOf(after)
     .filter((one) => !named.has(`${one.kind}/${one.name}`))
     .map(({ kind, name }) => {
       const why = `it would get ${kind} ${name}`;
@@ -401,7 +404,7 @@ export async function describePodExtraAccess(client: Client, pod: Pod): Promise<
   const { name = '', namespace = '' } = pod.metadata;
   const [bindings, clusterBindings] = await Promise.all([
     client.list(FEDERATION_ROLE_BINDINGS, { namespace }),
-    client.list(FEDERATION_CLUSTER_BINDINGS),
+    client.list(FEDERATION_CLUSTER_ROLE_BINDINGS),
   ]);
   const typed = [
     ...bindings.items.map((one) => ({ ...one, kind: 'RoleBinding' })),
@@ -416,7 +419,7 @@ export async function describePodExtraAccess(client: Client, pod: Pod): Promise<
 }
 
 /** The command with which an administrator grants a missing permission. */
-export function formatAcceptCommand({
+export function formatFederationAcceptCommand({
   need,
   namespace,
   from,
@@ -440,5 +443,5 @@ export function formatAcceptCommand({
 }
 
 /** Handles an `OwnerConfirmationRequest`: returns true if it matches this cluster's own record of the object. */
-export const matchesOwnerConfirmation = (mine: ObjectRecord | undefined, asked: unknown): boolean =>
+export const matchesOwnerConfirmation = (mine: PropagatedObjectRecord | undefined, asked: unknown): boolean =>
   mine !== undefined && deepEqual(JSON.parse(JSON.stringify(buildOwnerConfirmation(mine))), asked);

@@ -21,10 +21,10 @@ import {
 } from '#src/federation/identities.ts';
 import { Fault } from '#src/base/fault.ts';
 import {
-  FEDERATION_CLUSTER_BINDINGS,
+  FEDERATION_CLUSTER_ROLE_BINDINGS,
   FEDERATION_ROLE_BINDINGS,
   FEDERATION_WORKLOADS_ROLE,
-  type LocalWriter,
+  type LocalClusterWriter,
   REMOTE_USERS_ROLE,
   setNewNamespacesAllowed,
   shareNamespace,
@@ -62,7 +62,7 @@ export interface FederationGrant {
 
 const bad = (message: string): Fault => new Fault('FEDERATION_REQUEST', message, 'never');
 
-function parse({ client }: LocalWriter, body: unknown, federation: Federation): GrantRequest {
+function parse({ client }: LocalClusterWriter, body: unknown, federation: Federation): GrantRequest {
   const given = (body ?? {}) as Record<string, unknown>;
   const asked: GrantRequest = {};
   for (const field of ['what', 'namespace', 'from', 'name'] as const) {
@@ -86,7 +86,7 @@ function parse({ client }: LocalWriter, body: unknown, federation: Federation): 
 }
 
 export async function grantFederationAccess(
-  writer: LocalWriter,
+  writer: LocalClusterWriter,
   federation: Federation,
   body: unknown,
 ): Promise<{ message: string }> {
@@ -110,7 +110,7 @@ export async function grantFederationAccess(
   }
   const { role, description } = roleFor(writer, asked);
   if (role.rules !== undefined) await apply(writer, role);
-  const resource = namespace === undefined ? FEDERATION_CLUSTER_BINDINGS : FEDERATION_ROLE_BINDINGS;
+  const resource = namespace === undefined ? FEDERATION_CLUSTER_ROLE_BINDINGS : FEDERATION_ROLE_BINDINGS;
   await apply(
     writer,
     {
@@ -127,7 +127,7 @@ export async function grantFederationAccess(
 
 /** Revokes a grant. Existing copies stay; only copies that grant permissions, and webhooks, are removed at once. */
 export async function revokeFederationAccess(
-  writer: LocalWriter,
+  writer: LocalClusterWriter,
   federation: Federation,
   body: unknown,
 ): Promise<{ message: string }> {
@@ -146,7 +146,7 @@ export async function revokeFederationAccess(
   }
   roleFor(writer, asked);
   try {
-    const resource = namespace === undefined ? FEDERATION_CLUSTER_BINDINGS : FEDERATION_ROLE_BINDINGS;
+    const resource = namespace === undefined ? FEDERATION_CLUSTER_ROLE_BINDINGS : FEDERATION_ROLE_BINDINGS;
     await writer.client.delete(resource, bindingName(asked), { ...(namespace && { namespace }), term: writer.term });
   } catch (error) {
     if (!isApiError(error, 'NotFound')) throw error;
@@ -160,13 +160,13 @@ export async function revokeFederationAccess(
  * cluster.
  */
 async function acceptNewCertificate(
-  { client, term }: LocalWriter,
+  { client, term }: LocalClusterWriter,
   federation: Federation,
   cluster: string,
 ): Promise<void> {
   const certificate = certificateFor(federation, cluster);
   await trustRejoinedCluster({ client, term }, cluster, clusterAuthorId(cluster, certificate));
-  for (const resource of [FEDERATION_CLUSTER_BINDINGS, FEDERATION_ROLE_BINDINGS]) {
+  for (const resource of [FEDERATION_CLUSTER_ROLE_BINDINGS, FEDERATION_ROLE_BINDINGS]) {
     for (const binding of (await client.list<RoleBinding | ClusterRoleBinding>(resource)).items) {
       const subjects = binding.subjects?.map((one) =>
         clusterOfRbacSubject(one.name) === cluster
@@ -190,8 +190,11 @@ function certificateFor(federation: Federation, cluster: string): string {
 }
 
 /** Lists the grants to other clusters. It reads all bindings, including hand-written ones. */
-export async function listFederationGrants({ client }: LocalWriter, { name }: Federation): Promise<FederationGrant[]> {
-  const lists = [FEDERATION_CLUSTER_BINDINGS, FEDERATION_ROLE_BINDINGS].map((resource) =>
+export async function listFederationGrants(
+  { client }: LocalClusterWriter,
+  { name }: Federation,
+): Promise<FederationGrant[]> {
+  const lists = [FEDERATION_CLUSTER_ROLE_BINDINGS, FEDERATION_ROLE_BINDINGS].map((resource) =>
     client.list<RoleBinding | ClusterRoleBinding>(resource),
   );
   const found = (await Promise.all(lists)).flatMap(({ items }) => items);
@@ -229,7 +232,7 @@ interface Role extends KubeObject {
 }
 
 /** The role for a grant, with a `description` of what it allows. */
-function roleFor({ client }: LocalWriter, asked: GrantRequest): { role: Role; description: string } {
+function roleFor({ client }: LocalClusterWriter, asked: GrantRequest): { role: Role; description: string } {
   const { what, name, from } = asked;
   const role = (called: string, rules?: object[]): Role => ({
     apiVersion: `${RBAC}/v1`,
@@ -276,7 +279,7 @@ function kindOf(kinds: readonly ApiKind[], text: string): ApiKind | undefined {
   );
 }
 
-async function requireNamespace({ client }: LocalWriter, namespace: string): Promise<void> {
+async function requireNamespace({ client }: LocalClusterWriter, namespace: string): Promise<void> {
   try {
     await client.get(NAMESPACES, namespace);
   } catch (error) {
@@ -285,7 +288,11 @@ async function requireNamespace({ client }: LocalWriter, namespace: string): Pro
   }
 }
 
-async function apply({ client, term }: LocalWriter, object: KubeObject, resource = CLUSTER_ROLES): Promise<void> {
+async function apply(
+  { client, term }: LocalClusterWriter,
+  object: KubeObject,
+  resource = CLUSTER_ROLES,
+): Promise<void> {
   const { name = '', namespace } = object.metadata ?? {};
   const options = { ...(namespace && { namespace }), term, fieldManager: FEDERATION_FIELD_MANAGER, force: true };
   await client.patch(resource, name, { type: 'apply', body: object }, options);

@@ -10,11 +10,11 @@
  */
 import type { ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { matchesCluster } from '../placement/affinity.ts';
+import { matchesClusterAffinity } from '../placement/affinity.ts';
 import type { PlacementCluster } from '../placement/member.ts';
 import type { PropagationSpec } from '../placement/policy.ts';
 import { isPlacedInCluster } from './copies.ts';
-import type { ObjectRecord, PlacementRecord, PropagatedObjectKey } from './records.ts';
+import type { ClusterPlacementRecord, PropagatedObjectKey, PropagatedObjectRecord } from './records.ts';
 
 /**
  * The maximum number of helper clusters per standby cluster. Each can release a Secret's key to it; several are needed
@@ -22,7 +22,7 @@ import type { ObjectRecord, PlacementRecord, PropagatedObjectKey } from './recor
  */
 const HELPERS_MAX = 4;
 
-export interface ObjectAudience {
+export interface PropagationAudience {
   /**
    * The clusters that the object's policies allow, plus the clusters that still have an earlier copy. The owner cluster
    * is not included.
@@ -48,21 +48,21 @@ export interface SecretKeyHolders {
 }
 
 /** What the owner cluster knows about the other clusters. */
-export interface KnownMembers {
+export interface KnownFederationMembers {
   authorOf(cluster: ClusterName): ClusterAuthorId | undefined;
   /** Whether the cluster uses the name of an earlier cluster that had a different certificate. */
   isStranger(cluster: ClusterName): boolean;
   isEarlier(cluster: ClusterName): boolean;
 }
 
-type Records = Pick<ReadonlyMap<PropagatedObjectKey, ObjectRecord>, 'get'>;
+type Records = Pick<ReadonlyMap<PropagatedObjectKey, PropagatedObjectRecord>, 'get'>;
 
 /**
  * Whether an object may run in this cluster, according to its own policy or to the policy of a workload that depends on
  * it and has the same owner cluster.
  */
 export function policyAdmitsCluster(
-  record: ObjectRecord,
+  record: PropagatedObjectRecord,
   member: PlacementCluster,
   isStranger: boolean,
   records?: Records,
@@ -80,26 +80,26 @@ function policyAdmits({ placement = {} }: PropagationSpec, member: PlacementClus
   // another under its name.
   const isNamed = (one: { clusterNames?: string[] } | undefined): boolean => (one?.clusterNames ?? []).length > 0;
   return (groups.length > 0 ? groups : [clusterAffinity]).some(
-    (one) => matchesCluster(one, member) && !(isStranger && isNamed(one)),
+    (one) => matchesClusterAffinity(one, member) && !(isStranger && isNamed(one)),
   );
 }
 
-export interface AudienceInput {
-  record: ObjectRecord;
+export interface PropagationAudienceInput {
+  record: PropagatedObjectRecord;
   /** The shared records of all objects that the owner cluster propagates. */
   records: Records;
   /** The member clusters, excluding witnesses. */
   members: readonly PlacementCluster[];
   hasWitness: boolean;
-  placement: PlacementRecord | undefined;
+  placement: ClusterPlacementRecord | undefined;
   /** Whether a cluster reports that it has a copy. */
   hasCopy: (cluster: ClusterName) => boolean;
   /** The set of allowed clusters (the audience) that the owner cluster last signed. */
-  before: ObjectAudience | undefined;
-  known: KnownMembers;
+  before: PropagationAudience | undefined;
+  known: KnownFederationMembers;
 }
 
-export function computeObjectAudience(input: AudienceInput): ObjectAudience {
+export function computePropagationAudience(input: PropagationAudienceInput): PropagationAudience {
   const { record, records, members, before, hasCopy, known } = input;
   const others = members.filter(({ name }) => name !== record.home);
   const admitted = others.filter((one) => policyAdmitsCluster(record, one, known.isStranger(one.name), records));
@@ -113,7 +113,7 @@ export function computeObjectAudience(input: AudienceInput): ObjectAudience {
 }
 
 function keyHoldersOf(
-  input: AudienceInput,
+  input: PropagationAudienceInput,
   others: PlacementCluster[],
   admitted: PlacementCluster[],
 ): SecretKeyHolders {

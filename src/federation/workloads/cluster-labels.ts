@@ -9,11 +9,11 @@
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { readCachedRecords } from './records.ts';
+import { readCachedFederationRecords } from './records.ts';
 
 export const CLUSTER_LABELS_PREFIX = 'labels/';
 /** The annotation on a Cluster object that records the labels that it was written with. */
-export const SHARED_LABELS_ANNOTATION = 'kontiki/labels';
+export const SYNCED_CLUSTER_LABELS_ANNOTATION = 'kontiki/labels';
 const LABELS_MAX = 100;
 
 type Labels = Record<string, string>;
@@ -26,7 +26,7 @@ const isChanges = (value: unknown): value is ClusterLabelChanges =>
   Object.values(value).every((one) => one === null || (typeof one === 'string' && one.length <= 63));
 
 export function readClusterLabelChanges(view: StoreView): Map<ClusterName, ClusterLabelChanges> {
-  const all = [...readCachedRecords<{ labels?: unknown }>(view, CLUSTER_LABELS_PREFIX)];
+  const all = [...readCachedFederationRecords<{ labels?: unknown }>(view, CLUSTER_LABELS_PREFIX)];
   return new Map(all.flatMap(([cluster, { labels }]) => (isChanges(labels) ? [[cluster, labels]] : [])));
 }
 
@@ -73,7 +73,7 @@ export function reconcileClusterLabels(
 
 function notedIn(object: KubeObject): Labels | undefined {
   try {
-    const noted: unknown = JSON.parse(object.metadata?.annotations?.[SHARED_LABELS_ANNOTATION] ?? 'null');
+    const noted: unknown = JSON.parse(object.metadata?.annotations?.[SYNCED_CLUSTER_LABELS_ANNOTATION] ?? 'null');
     return isChanges(noted) ? applyClusterLabelChanges({}, noted) : undefined;
   } catch {
     return undefined; // The annotation is malformed.

@@ -17,10 +17,10 @@ import {
 } from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { type ClusterObjectTaints, SHARED_TAINTS_ANNOTATION } from './cluster-taints.ts';
-import { type ClusterObjectLabels, SHARED_LABELS_ANNOTATION } from './cluster-labels.ts';
-import type { LocalWriter } from './default-access.ts';
-import { performCopyStep } from './local-writes.ts';
+import { type ClusterObjectTaints, SYNCED_CLUSTER_TAINTS_ANNOTATION } from './cluster-taints.ts';
+import { type ClusterObjectLabels, SYNCED_CLUSTER_LABELS_ANNOTATION } from './cluster-labels.ts';
+import type { LocalClusterWriter } from './default-access.ts';
+import { performPropagatedCopyStep } from './local-writes.ts';
 import { CLUSTER_PROVIDER_LABEL, CLUSTER_UNREACHABLE_AFTER_MS } from './members.ts';
 import { apiVersionKindOf } from './records.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
@@ -48,7 +48,10 @@ const isOurs = ({ metadata }: KubeObject): boolean =>
 /**
  * Installs the federation's CRDs. CRDs that others installed stay unchanged; those from an earlier release are updated.
  */
-export async function installFederationCrds({ client, term }: LocalWriter, objects: KubeObject[]): Promise<void> {
+export async function installFederationCrds(
+  { client, term }: LocalClusterWriter,
+  objects: KubeObject[],
+): Promise<void> {
   for (const object of objects) {
     const resource = client.kinds().find((kind) => apiVersionKindOf(kind) === apiVersionKindOf(object));
     if (resource === undefined) continue;
@@ -74,7 +77,10 @@ function covers(stored: unknown, sent: unknown): boolean {
 }
 
 /** Writes the ClusterProperties of KEP-2149: the id of this cluster and the name of its cluster set. */
-export async function writeClusterProperties({ client, term }: LocalWriter, { self, name }: Federation): Promise<void> {
+export async function writeClusterProperties(
+  { client, term }: LocalClusterWriter,
+  { self, name }: Federation,
+): Promise<void> {
   const values = { 'id.k8s.io': self, 'clusterset.k8s.io': name };
   for (const [property, value] of Object.entries(values)) {
     const body = {
@@ -114,7 +120,7 @@ export interface ClusterObjectsInput {
  * with the same `shown` cache. Returns false if an object could not be written yet.
  */
 export async function syncClusterObjects(
-  writer: LocalWriter,
+  writer: LocalClusterWriter,
   { views, taints, labels, objects, nowMs }: ClusterObjectsInput,
   shown: Map<string, ClusterObject>,
 ): Promise<boolean> {
@@ -149,7 +155,7 @@ export async function syncClusterObjects(
 }
 
 async function writeClusterObject(
-  { client, term }: LocalWriter,
+  { client, term }: LocalClusterWriter,
   { status, ...fields }: ClusterObject,
   resourceVersion: string | undefined,
 ): Promise<void> {
@@ -202,9 +208,9 @@ function clusterObject(
       name,
       labels,
       annotations: {
-        [SHARED_LABELS_ANNOTATION]: JSON.stringify(noted),
+        [SYNCED_CLUSTER_LABELS_ANNOTATION]: JSON.stringify(noted),
         ...(taints !== undefined &&
-          taints.shared.length > 0 && { [SHARED_TAINTS_ANNOTATION]: JSON.stringify(taints.shared) }),
+          taints.shared.length > 0 && { [SYNCED_CLUSTER_TAINTS_ANNOTATION]: JSON.stringify(taints.shared) }),
       },
     },
     spec: {
@@ -243,7 +249,7 @@ interface Binding extends KubeObject {
  * ordinary objects: originals as their spec says, and copies with their share of the replicas. Imported Services are
  * deleted. Idempotent.
  */
-export async function cleanUpAfterLeaving(writer: LocalWriter): Promise<void> {
+export async function cleanUpAfterLeavingFederation(writer: LocalClusterWriter): Promise<void> {
   await releaseCopies(writer);
   await unmarkObjects(writer);
   await removeImports(writer);
@@ -253,13 +259,13 @@ export async function cleanUpAfterLeaving(writer: LocalWriter): Promise<void> {
   await remove(writer, PROPERTIES, { metadata: { name: 'clusterset.k8s.io' } });
 }
 
-async function releaseCopies(writer: LocalWriter): Promise<void> {
+async function releaseCopies(writer: LocalClusterWriter): Promise<void> {
   const seen = new Set<string>();
   for (const kind of writer.client.kinds()) {
     if (seen.has(kind.storagePrefix) || !kind.verbs.includes('list') || !kind.verbs.includes('patch')) continue;
     seen.add(kind.storagePrefix);
     for (const copy of await allOf(writer, kind, OWNER_CLUSTER_LABEL))
-      await unlessRefused(() => performCopyStep(writer, kind, { type: 'release', key: '', copy }));
+      await unlessRefused(() => performPropagatedCopyStep(writer, kind, { type: 'release', key: '', copy }));
   }
 }
 
@@ -267,7 +273,7 @@ async function releaseCopies(writer: LocalWriter): Promise<void> {
  * Removes the federation's annotations from the objects that this cluster propagated, which are found through their
  * bindings.
  */
-async function unmarkObjects(writer: LocalWriter): Promise<void> {
+async function unmarkObjects(writer: LocalClusterWriter): Promise<void> {
   const { client } = writer;
   for (const resource of BINDINGS) {
     const type = { group: 'work.karmada.io', version: 'v1alpha2', resource };
@@ -284,14 +290,14 @@ async function unmarkObjects(writer: LocalWriter): Promise<void> {
     for (const { metadata } of await allOf(writer, kind)) {
       if (metadata?.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] === undefined) continue;
       await unlessRefused(() =>
-        performCopyStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined }),
+        performPropagatedCopyStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined }),
       );
     }
   }
 }
 
 async function unmark(
-  writer: LocalWriter,
+  writer: LocalClusterWriter,
   kind: ApiKind,
   metadata: { name: string; namespace?: string },
 ): Promise<void> {
@@ -302,10 +308,10 @@ async function unmark(
     annotations[FEDERATION_LOCAL_STATUS_ANNOTATION] === undefined
   )
     return;
-  await performCopyStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined });
+  await performPropagatedCopyStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined });
 }
 
-async function removeImports(writer: LocalWriter): Promise<void> {
+async function removeImports(writer: LocalClusterWriter): Promise<void> {
   for (const service of await allOf(writer, SERVICES, MULTICLUSTER_SERVICE_LABEL)) {
     const { name = '', namespace = '', labels = {} } = service.metadata ?? {};
     const exported = labels[MULTICLUSTER_SERVICE_LABEL] ?? '';
@@ -319,7 +325,7 @@ async function removeImports(writer: LocalWriter): Promise<void> {
 
 /** Lists all objects of a kind; empty if the kind is not served. */
 async function allOf<T extends KubeObject>(
-  { client }: LocalWriter,
+  { client }: LocalClusterWriter,
   resource: ResourceRef,
   labelSelector?: string,
   namespace?: string,
@@ -330,7 +336,11 @@ async function allOf<T extends KubeObject>(
   return (await client.list<T>(resource, options)).items;
 }
 
-async function remove({ client, term }: LocalWriter, resource: ResourceRef, { metadata }: KubeObject): Promise<void> {
+async function remove(
+  { client, term }: LocalClusterWriter,
+  resource: ResourceRef,
+  { metadata }: KubeObject,
+): Promise<void> {
   const { name = '', namespace } = metadata ?? {};
   await unlessRefused(() => client.delete(resource, name, { term, ...(namespace && { namespace }) }));
 }

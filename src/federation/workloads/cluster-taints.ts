@@ -10,14 +10,14 @@ import { isListOf, isText, matchesShape, oneOfCheck, optionalCheck } from '#src/
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { ClusterTaint } from '../placement/member.ts';
-import { readCachedRecords } from './records.ts';
+import { readCachedFederationRecords } from './records.ts';
 
 export const CLUSTER_TAINTS_PREFIX = 'taints/';
 /**
  * The annotation on a Cluster object that records its taints in the shared state at the time when the object was
  * written.
  */
-export const SHARED_TAINTS_ANNOTATION = 'kontiki/taints';
+export const SYNCED_CLUSTER_TAINTS_ANNOTATION = 'kontiki/taints';
 const TAINTS_MAX = 100;
 
 /** The taints to write to a Cluster object, and those to record in its annotation. */
@@ -44,7 +44,7 @@ const isTaints = matchesShape({
 });
 
 export function readSharedClusterTaints(view: StoreView): Map<ClusterName, ClusterTaint[]> {
-  const all = [...readCachedRecords<{ taints: ClusterTaint[] }>(view, CLUSTER_TAINTS_PREFIX)];
+  const all = [...readCachedFederationRecords<{ taints: ClusterTaint[] }>(view, CLUSTER_TAINTS_PREFIX)];
   return new Map(all.flatMap(([cluster, record]) => (isTaints(record) ? [[cluster, record.taints]] : [])));
 }
 
@@ -64,7 +64,7 @@ export function reconcileClusterTaints(
 
 function taintsNotedIn(object: KubeObject | undefined): ClusterTaint[] {
   try {
-    const taints: unknown = JSON.parse(object?.metadata?.annotations?.[SHARED_TAINTS_ANNOTATION] ?? '[]');
+    const taints: unknown = JSON.parse(object?.metadata?.annotations?.[SYNCED_CLUSTER_TAINTS_ANNOTATION] ?? '[]');
     return isTaints({ taints }) ? (taints as ClusterTaint[]) : [];
   } catch {
     return [];

@@ -9,15 +9,19 @@ import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { PlacementCluster } from '../placement/member.ts';
 import { applyOverridePolicies } from '../placement/overrides.ts';
-import type { ClusterShare, ObjectRecord, PlacementRecord } from './records.ts';
-import { desiredWorkloadReplicas, specChangesForShare } from './replicas.ts';
+import type { ClusterPlacementRecord, ClusterReplicaShare, PropagatedObjectRecord } from './records.ts';
+import { desiredWorkloadReplicas, specChangesForReplicaShare } from './replicas.ts';
 import { toPropagatedForm } from './sent-form.ts';
 
 /** The annotation that marks a copy to be kept when the original object is deleted. */
-export const KEEP_COPY_ANNOTATION = 'kontiki/keep';
+export const KEEP_PROPAGATED_COPY_ANNOTATION = 'kontiki/keep';
 
 /** The desired object in this cluster, without the federation's labels and annotations. Faults: FEDERATION_OVERRIDE. */
-function formFor(record: ObjectRecord, placement: PlacementRecord, member: PlacementCluster): KubeObject {
+function formFor(
+  record: PropagatedObjectRecord,
+  placement: ClusterPlacementRecord,
+  member: PlacementCluster,
+): KubeObject {
   const share = placement.shares[member.name] ?? placement.lost?.[member.name] ?? keptIn(placement, member.name);
   const { object, overrides } = record;
   if (share === undefined) return withSpec(object, noPodsSpecPatch(object));
@@ -25,7 +29,7 @@ function formFor(record: ObjectRecord, placement: PlacementRecord, member: Place
   // The share is capped, because the federation's leader writes the placement and must not be able to assign more
   // replicas than the owner cluster asks for.
   const replicas = Math.min(share.replicas, desiredWorkloadReplicas(object) ?? Infinity);
-  const changes = specChangesForShare(object, { replicas }, total, placement.ordinals?.[member.name]);
+  const changes = specChangesForReplicaShare(object, { replicas }, total, placement.ordinals?.[member.name]);
   return applyOverridePolicies(withSpec(object, changes), overrides, member);
 }
 
@@ -36,8 +40,8 @@ function withSpec(object: KubeObject, changes: Record<string, unknown>): KubeObj
 
 /** The desired copy of an object in a cluster other than its owner cluster. */
 export function buildCopyForCluster(
-  record: ObjectRecord,
-  placement: PlacementRecord,
+  record: PropagatedObjectRecord,
+  placement: ClusterPlacementRecord,
   member: PlacementCluster,
 ): KubeObject {
   const form = withoutTtl(formFor(record, placement, member));
@@ -52,14 +56,17 @@ export function buildCopyForCluster(
       ...place,
       labels: { ...labels, ...preservedOf(record, placement), [OWNER_CLUSTER_LABEL]: record.home },
       ...(isKept
-        ? { annotations: { ...annotations, [KEEP_COPY_ANNOTATION]: 'true' } }
+        ? { annotations: { ...annotations, [KEEP_PROPAGATED_COPY_ANNOTATION]: 'true' } }
         : annotations && { annotations }),
     },
   };
 }
 
 /** The preserved labels of a placement, restricted to those that the policy names. */
-function preservedOf({ policy }: ObjectRecord, { preserved = {} }: PlacementRecord): Record<string, string> {
+function preservedOf(
+  { policy }: PropagatedObjectRecord,
+  { preserved = {} }: ClusterPlacementRecord,
+): Record<string, string> {
   const rules = policy?.spec.failover?.application?.statePreservation?.rules ?? [];
   return Object.fromEntries(
     Object.entries(preserved).filter(([name]) => rules.some(({ aliasLabelName }) => aliasLabelName === name)),
@@ -70,8 +77,8 @@ function preservedOf({ policy }: ObjectRecord, { preserved = {} }: PlacementReco
  * The merge patch from the object as users wrote it to its effective form in the owner cluster; `{}` if they are equal.
  */
 export function ownerClusterPatch(
-  record: ObjectRecord,
-  placement: PlacementRecord,
+  record: PropagatedObjectRecord,
+  placement: ClusterPlacementRecord,
   member: PlacementCluster,
   { isFinished = false }: { isFinished?: boolean } = {},
 ): object {
@@ -90,13 +97,13 @@ function withoutTtl(form: KubeObject): KubeObject {
   return { ...form, spec: rest } as KubeObject;
 }
 
-export const isPlacedInCluster = (placement: PlacementRecord, cluster: ClusterName): boolean =>
+export const isPlacedInCluster = (placement: ClusterPlacementRecord, cluster: ClusterName): boolean =>
   placement.shares[cluster] !== undefined ||
   placement.lost?.[cluster] !== undefined ||
   keptIn(placement, cluster) !== undefined;
 
 /** The replica share of a copy that has failed in this cluster but is temporarily kept running. */
-function keptIn({ failed }: PlacementRecord, cluster: ClusterName): ClusterShare | undefined {
+function keptIn({ failed }: ClusterPlacementRecord, cluster: ClusterName): ClusterReplicaShare | undefined {
   const failure = failed?.[cluster];
   return failure?.isKept === true ? { replicas: failure.replicas } : undefined;
 }

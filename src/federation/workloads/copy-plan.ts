@@ -16,61 +16,66 @@ import type { ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { propagatedCopyHealth } from '../placement/health.ts';
 import type { PlacementCluster } from '../placement/member.ts';
-import type { CopyRejection } from './acceptance.ts';
-import { buildCopyForCluster, isPlacedInCluster, KEEP_COPY_ANNOTATION, ownerClusterPatch } from './copies.ts';
-import { editOfChanges, unreportedCopyChanges } from './edit-log.ts';
-import { COPY_FORM_ANNOTATION, type CopyEdit, type CopyStep } from './edits.ts';
+import type { PropagatedCopyRejection } from './acceptance.ts';
+import {
+  buildCopyForCluster,
+  isPlacedInCluster,
+  KEEP_PROPAGATED_COPY_ANNOTATION,
+  ownerClusterPatch,
+} from './copies.ts';
+import { copyChangesAsMergePatch, unreportedCopyChanges } from './edit-log.ts';
+import { COPY_DESIRED_STATE_ANNOTATION, type CopyEditToReport, type PropagatedCopyStep } from './edits.ts';
 import { hasAggregatedStatus } from './home-status.ts';
 import {
   apiVersionKindOf,
+  type ClusterPlacementRecord,
+  type CopyStatusRecord,
   type KeyedMemo,
-  keyOfObject,
-  type ObjectRecord,
-  type PlacementRecord,
   type PropagatedObjectKey,
-  type ShareRecord,
+  propagatedObjectKeyOf,
+  type PropagatedObjectRecord,
 } from './records.ts';
-import { desiredWorkloadReplicas, keptReplicas } from './replicas.ts';
-import { FORMER_HOME_ANNOTATION } from './sent-form.ts';
+import { desiredWorkloadReplicas, replicasKeptInCluster } from './replicas.ts';
+import { FORMER_OWNER_CLUSTER_ANNOTATION } from './sent-form.ts';
 
-export interface CopyPlanInput {
+export interface PropagatedCopyPlanInput {
   self: PlacementCluster;
   author: ClusterAuthorId;
   /** All clusters of the federation. */
   members: ReadonlySet<ClusterName>;
   objects: Map<PropagatedObjectKey, KubeObject>;
-  records: Map<PropagatedObjectKey, ObjectRecord>;
+  records: Map<PropagatedObjectKey, PropagatedObjectRecord>;
   /** The records whose author could not be verified. Their existing copies stay unchanged. */
   unproven?: { has(key: PropagatedObjectKey): boolean };
-  placements: Map<PropagatedObjectKey, PlacementRecord>;
+  placements: Map<PropagatedObjectKey, ClusterPlacementRecord>;
   nowMs: number;
   /** The status that this cluster last reported for each of its shares. */
-  reported: ReadonlyMap<PropagatedObjectKey, ShareRecord>;
+  reported: ReadonlyMap<PropagatedObjectKey, CopyStatusRecord>;
   /** This cluster's objects that have no placement yet, and so run no Pods. */
   awaiting: ReadonlySet<PropagatedObjectKey>;
   /** The records of the objects that this cluster propagates, computed from its own store. */
-  own?: ReadonlyMap<PropagatedObjectKey, ObjectRecord>;
+  own?: ReadonlyMap<PropagatedObjectKey, PropagatedObjectRecord>;
   /** The objects that this cluster does not accept, with the reason. */
-  unaccepted?: ReadonlyMap<PropagatedObjectKey, CopyRejection>;
+  unaccepted?: ReadonlyMap<PropagatedObjectKey, PropagatedCopyRejection>;
   /** Returns the change that users made to a copy with this desired form, if any. */
   edited: (key: PropagatedObjectKey, form: KubeObject, stored: KubeObject) => object | undefined;
-  remembered: KeyedMemo<CopyPlanResult>;
+  remembered: KeyedMemo<PropagatedCopyPlanResult>;
   /** Returns a short hash of a desired form. */
   digest: (form: string) => string;
 }
 
-export interface CopyPlan {
-  steps: CopyStep[];
+export interface PropagatedCopyPlan {
+  steps: PropagatedCopyStep[];
   /** The changes made to local copies that must be propagated to all clusters. */
-  edits: Map<PropagatedObjectKey, CopyEdit>;
-  reported: Map<PropagatedObjectKey, ShareRecord>;
+  edits: Map<PropagatedObjectKey, CopyEditToReport>;
+  reported: Map<PropagatedObjectKey, CopyStatusRecord>;
 }
 
 /** Plans the copies of all objects, and yields after each object. */
-export function* planCopies(input: CopyPlanInput): Generator<undefined, CopyPlan> {
-  const steps: CopyStep[] = [];
-  const reported = new Map<PropagatedObjectKey, ShareRecord>();
-  const edits = new Map<PropagatedObjectKey, CopyEdit>();
+export function* planPropagatedCopies(input: PropagatedCopyPlanInput): Generator<undefined, PropagatedCopyPlan> {
+  const steps: PropagatedCopyStep[] = [];
+  const reported = new Map<PropagatedObjectKey, CopyStatusRecord>();
+  const edits = new Map<PropagatedObjectKey, CopyEditToReport>();
   for (const [key, placement] of input.placements) {
     const record = input.records.get(key);
     if (record === undefined) continue;
@@ -89,19 +94,19 @@ export function* planCopies(input: CopyPlanInput): Generator<undefined, CopyPlan
   return { steps, reported, edits };
 }
 
-export interface CopyPlanResult {
-  edit?: CopyEdit | undefined;
-  step?: CopyStep | undefined;
-  share?: ShareRecord;
+export interface PropagatedCopyPlanResult {
+  edit?: CopyEditToReport | undefined;
+  step?: PropagatedCopyStep | undefined;
+  share?: CopyStatusRecord;
 }
 
 /** Plans one copy, with a cache. A plan that has nothing to do is reused while its inputs are unchanged. */
 function cachedCopyPlan(
   key: PropagatedObjectKey,
-  record: ObjectRecord,
-  placement: PlacementRecord,
-  input: CopyPlanInput,
-): CopyPlanResult {
+  record: PropagatedObjectRecord,
+  placement: ClusterPlacementRecord,
+  input: PropagatedCopyPlanInput,
+): PropagatedCopyPlanResult {
   const inputs = [
     input.objects.get(key),
     record,
@@ -117,10 +122,10 @@ function cachedCopyPlan(
 
 function planCopy(
   key: PropagatedObjectKey,
-  record: ObjectRecord,
-  planned: PlacementRecord,
-  input: CopyPlanInput,
-): CopyPlanResult {
+  record: PropagatedObjectRecord,
+  planned: ClusterPlacementRecord,
+  input: PropagatedCopyPlanInput,
+): PropagatedCopyPlanResult {
   const { self, objects } = input;
   const object = objects.get(key);
   const placement = withKept(record, planned, self, object);
@@ -130,10 +135,10 @@ function planCopy(
     // The rejection is reported for as long as it lasts, so that other clusters keep running the replicas.
     const isCopy = object?.metadata?.labels?.[OWNER_CLUSTER_LABEL] === record.home;
     if (why !== undefined && why.isWaiting !== true && !isCopy)
-      return { share: { ...failedShareRecord(record, why.message), isRefused: true } };
+      return { share: { ...failedCopyStatusRecord(record, why.message), isRefused: true } };
     return { edit: lastEdit(key, record, placement, input) };
   }
-  const refusal = (message: string): CopyPlanResult => ({ share: failedShareRecord(record, message) });
+  const refusal = (message: string): PropagatedCopyPlanResult => ({ share: failedCopyStatusRecord(record, message) });
   try {
     if (isHome) {
       if (object === undefined) return {};
@@ -154,7 +159,7 @@ function planCopy(
       return object === undefined ? {} : shareOf(object, record, placement, input);
     const { copy, form } = formOf(record, placement, input);
     const takesOver = object !== undefined && object.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== record.home;
-    const isFormer = object?.metadata?.annotations?.[FORMER_HOME_ANNOTATION] === record.home;
+    const isFormer = object?.metadata?.annotations?.[FORMER_OWNER_CLUSTER_ANNOTATION] === record.home;
     if (takesOver && !isFormer && !mayTakeOver(record)) {
       return refusal(`${key} exists in this cluster already; conflictResolution: Overwrite would take it over`);
     }
@@ -165,13 +170,13 @@ function planCopy(
       // crashed during a write.
       const isInForm = (): boolean =>
         last === undefined &&
-        object.metadata?.annotations?.[COPY_FORM_ANNOTATION] === form &&
+        object.metadata?.annotations?.[COPY_DESIRED_STATE_ANNOTATION] === form &&
         input.edited(key, copy, object) === undefined;
       if (edit !== undefined || isInForm()) return { ...shareOf(object, record, placement, input), edit };
     }
     const annotations = {
       ...copy.metadata?.annotations,
-      [COPY_FORM_ANNOTATION]: form,
+      [COPY_DESIRED_STATE_ANNOTATION]: form,
       ...(last === undefined ? {} : { [PROPAGATED_EDITS_ANNOTATION]: last.id }),
     };
     const wanted = { ...copy, metadata: { ...copy.metadata, annotations } };
@@ -203,16 +208,21 @@ const GRANTS_PERMISSIONS = new Set([
  */
 function unaccepted(
   key: PropagatedObjectKey,
-  { message, isWaiting }: CopyRejection,
-  { record, placement, object }: { record: ObjectRecord; placement: PlacementRecord; object: KubeObject | undefined },
-  input: CopyPlanInput,
-): CopyPlanResult {
-  const refused = failedShareRecord(record, message);
+  { message, isWaiting }: PropagatedCopyRejection,
+  {
+    record,
+    placement,
+    object,
+  }: { record: PropagatedObjectRecord; placement: ClusterPlacementRecord; object: KubeObject | undefined },
+  input: PropagatedCopyPlanInput,
+): PropagatedCopyPlanResult {
+  const refused = failedCopyStatusRecord(record, message);
   if (object?.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== record.home)
     return { share: isWaiting === true ? refused : { ...refused, isRefused: true } };
   const share = shareOf(object, record, placement, input);
   // A copy that is already up to date needs no write, and so no confirmation.
-  const isAsWanted = object.metadata.annotations?.[COPY_FORM_ANNOTATION] === formOf(record, placement, input).form;
+  const isAsWanted =
+    object.metadata.annotations?.[COPY_DESIRED_STATE_ANNOTATION] === formOf(record, placement, input).form;
   if (isWaiting === true && isAsWanted) return share;
   if (isWaiting !== true && GRANTS_PERMISSIONS.has(object.kind ?? ''))
     return { step: { type: 'delete', key, copy: object }, share: refused };
@@ -221,33 +231,42 @@ function unaccepted(
 
 /** The placement, adjusted to keep the replicas that already run here but are not placed yet. */
 function withKept(
-  record: ObjectRecord,
-  placement: PlacementRecord,
+  record: PropagatedObjectRecord,
+  placement: ClusterPlacementRecord,
   { name }: PlacementCluster,
   object: KubeObject | undefined,
-): PlacementRecord {
+): ClusterPlacementRecord {
   const share = placement.shares[name];
   if (object === undefined || share === undefined) return placement;
-  const replicas = keptReplicas(record, placement, name, desiredWorkloadReplicas(localClusterView(object)) ?? 0);
+  const replicas = replicasKeptInCluster(
+    record,
+    placement,
+    name,
+    desiredWorkloadReplicas(localClusterView(object)) ?? 0,
+  );
   return replicas === share.replicas
     ? placement
     : { ...placement, shares: { ...placement.shares, [name]: { replicas } } };
 }
 
 interface Form {
-  placement: PlacementRecord;
+  placement: ClusterPlacementRecord;
   place: string;
   copy: KubeObject;
   form: string;
 }
 
-const forms = new WeakMap<ObjectRecord, Form>();
+const forms = new WeakMap<PropagatedObjectRecord, Form>();
 
 /**
  * Returns the desired copy and its digest, cached per shared record so that they are not recomputed in each
  * reconciliation round.
  */
-function formOf(record: ObjectRecord, placement: PlacementRecord, { self, digest }: CopyPlanInput): Form {
+function formOf(
+  record: PropagatedObjectRecord,
+  placement: ClusterPlacementRecord,
+  { self, digest }: PropagatedCopyPlanInput,
+): Form {
   const place = JSON.stringify([self.name, self.labels, self.region, self.provider, self.zones]);
   const known = forms.get(record);
   if (known?.placement === placement && known.place === place) return known;
@@ -258,7 +277,7 @@ function formOf(record: ObjectRecord, placement: PlacementRecord, { self, digest
 }
 
 /** The status to report for an object that could not be written here. */
-export const failedShareRecord = (record: ObjectRecord, message: string): ShareRecord => ({
+export const failedCopyStatusRecord = (record: PropagatedObjectRecord, message: string): CopyStatusRecord => ({
   type: apiVersionKindOf(record.object),
   uid: record.uid,
   generation: record.generation,
@@ -270,7 +289,7 @@ export const failedShareRecord = (record: ObjectRecord, message: string): ShareR
 
 const CONFLICT_ANNOTATION = 'work.karmada.io/conflict-resolution';
 
-function mayTakeOver({ object, policy }: ObjectRecord): boolean {
+function mayTakeOver({ object, policy }: PropagatedObjectRecord): boolean {
   const own = object.metadata?.annotations?.[CONFLICT_ANNOTATION];
   return own === undefined ? policy?.spec.conflictResolution === 'Overwrite' : own === 'overwrite';
 }
@@ -283,10 +302,10 @@ const runsNothing = (object: KubeObject): boolean =>
 function marking(
   key: PropagatedObjectKey,
   object: KubeObject,
-  record: ObjectRecord,
-  placement: PlacementRecord,
+  record: PropagatedObjectRecord,
+  placement: ClusterPlacementRecord,
   self: PlacementCluster,
-): CopyStep | undefined {
+): PropagatedCopyStep | undefined {
   const isFinished = isFinishedJob(object);
   const patch = ownerClusterPatch(record, placement, self, { isFinished });
   // If the status is not aggregated, an object that is unchanged here needs no annotation.
@@ -311,16 +330,16 @@ interface WithStatus extends KubeObject {
 /** The status to report for this cluster's share. In the owner cluster it covers only the part that runs there. */
 function shareOf(
   object: WithStatus,
-  record: ObjectRecord,
-  placement: PlacementRecord,
-  { self, nowMs, reported }: CopyPlanInput,
-): Pick<CopyPlanResult, 'share'> {
+  record: PropagatedObjectRecord,
+  placement: ClusterPlacementRecord,
+  { self, nowMs, reported }: PropagatedCopyPlanInput,
+): Pick<PropagatedCopyPlanResult, 'share'> {
   if (!isPlacedInCluster(placement, self.name)) return {};
   const { status } = localClusterView(object);
   const replicas = placement.shares[self.name]?.replicas;
   const seen = { ...object, status, ...(replicas === undefined ? {} : { spec: { ...object.spec, replicas } }) };
   const health = propagatedCopyHealth(seen);
-  const before = reported.get(keyOfObject(record.object));
+  const before = reported.get(propagatedObjectKeyOf(record.object));
   const since = (before?.uid === record.uid ? before.unhealthySince : undefined) ?? formatTime(nowMs);
   const available = status?.['availableReplicas'] ?? status?.['active'] ?? 0;
   return {
@@ -346,7 +365,11 @@ function shareOf(
  * cluster would delete its workloads in all the others. A copy is also released if its policy preserves it on deletion,
  * or if failover has released it.
  */
-function leftOver(key: PropagatedObjectKey, object: KubeObject, input: CopyPlanInput): CopyStep | undefined {
+function leftOver(
+  key: PropagatedObjectKey,
+  object: KubeObject,
+  input: PropagatedCopyPlanInput,
+): PropagatedCopyStep | undefined {
   const { self, members, records, placements } = input;
   const { labels, annotations, deletionTimestamp } = object.metadata ?? {};
   const record = records.get(key);
@@ -363,7 +386,7 @@ function leftOver(key: PropagatedObjectKey, object: KubeObject, input: CopyPlanI
   // An object whose placement is not known yet must not be treated as deleted.
   if (record !== undefined && (placement === undefined || isPlacedInCluster(placement, self.name))) return undefined;
   const isReleased = placement?.failed?.[self.name]?.isReleased === true;
-  const isKept = annotations?.[KEEP_COPY_ANNOTATION] === 'true' || isReleased || !members.has(home);
+  const isKept = annotations?.[KEEP_PROPAGATED_COPY_ANNOTATION] === 'true' || isReleased || !members.has(home);
   return { type: isKept ? 'release' : 'delete', key, copy: object };
 }
 
@@ -377,16 +400,27 @@ interface Noted {
  * The changes recorded on a copy that have not been reported to the other clusters yet. They are reported even if the
  * copy is about to be deleted.
  */
-function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: CopyPlanInput): CopyEdit | undefined {
+function reportOf(
+  record: PropagatedObjectRecord,
+  { key, copy, object }: Noted,
+  input: PropagatedCopyPlanInput,
+): CopyEditToReport | undefined {
   const changes = unreportedCopyChanges(object, record, input.author);
   const last = changes.at(-1);
   if (last === undefined) return undefined;
   const isWhole = changes.some(({ patch }) => patch === undefined);
-  return { id: last.id, change: isWhole ? input.edited(key, copy, object) : editOfChanges(record.object, changes) };
+  return {
+    id: last.id,
+    change: isWhole ? input.edited(key, copy, object) : copyChangesAsMergePatch(record.object, changes),
+  };
 }
 
 /** Whether a Secret was changed here, and this cluster cannot report the change until it gets the key. */
-const isWaitingForKey = (copy: KubeObject, record: ObjectRecord | undefined, self: ClusterAuthorId): boolean =>
+const isWaitingForKey = (
+  copy: KubeObject,
+  record: PropagatedObjectRecord | undefined,
+  self: ClusterAuthorId,
+): boolean =>
   record?.sealed !== undefined && record.isWithheld !== true && unreportedCopyChanges(copy, record, self).length > 0;
 
 /**
@@ -395,10 +429,10 @@ const isWaitingForKey = (copy: KubeObject, record: ObjectRecord | undefined, sel
  */
 function lastEdit(
   key: PropagatedObjectKey,
-  record: ObjectRecord,
-  placement: PlacementRecord,
-  input: CopyPlanInput,
-): CopyEdit | undefined {
+  record: PropagatedObjectRecord,
+  placement: ClusterPlacementRecord,
+  input: PropagatedCopyPlanInput,
+): CopyEditToReport | undefined {
   const { self, objects } = input;
   const object = objects.get(key);
   if (object?.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== record.home || record.sealed !== undefined) return undefined;

@@ -30,14 +30,14 @@ import {
   remoteUserName,
   remoteUsersGroupName,
 } from '#src/federation/identities.ts';
-import { objectRecords, shareRecords } from './records.ts';
+import { readCopyStatusRecords, readPropagatedObjectRecords } from './records.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 
 const RBAC = 'rbac.authorization.k8s.io';
 const access = (resource: string): ResourceRef => ({ group: RBAC, version: 'v1', resource });
 export const FEDERATION_ROLE_BINDINGS = access('rolebindings');
-export const FEDERATION_CLUSTER_BINDINGS = access('clusterrolebindings');
+export const FEDERATION_CLUSTER_ROLE_BINDINGS = access('clusterrolebindings');
 
 const WRITE = ['create', 'delete', 'deletecollection', 'patch', 'update'];
 const READ = ['get', 'list', 'watch'];
@@ -148,7 +148,7 @@ export type FederationIdentity = Pick<Federation, 'name' | 'certificateOf'>;
  * may have an unrelated namespace of this name; earlier grants are then kept.
  */
 export async function shareNamespace(
-  { client, term }: LocalWriter,
+  { client, term }: LocalClusterWriter,
   namespace: string,
   federation: FederationIdentity,
   homes?: readonly ClusterName[],
@@ -180,7 +180,7 @@ export async function shareNamespace(
 
 /** Stops sharing a namespace with the federation. Existing objects are kept. */
 export async function unshareNamespace(
-  { client, term }: LocalWriter,
+  { client, term }: LocalClusterWriter,
   namespace: string,
   federation: string,
 ): Promise<void> {
@@ -208,25 +208,25 @@ async function ignoreExisting(created: Promise<unknown>): Promise<void> {
  * The one-time setup of a federation's default access. It shares the namespaces in which other clusters have run
  * workloads since an earlier release, and `default` if this cluster has nothing in it. Returns these namespaces.
  */
-export async function setUpDefaultAccess(
-  writer: LocalWriter,
+export async function setUpDefaultFederationAccess(
+  writer: LocalClusterWriter,
   federation: FederationIdentity & { self: ClusterName },
   shared: StoreView,
 ): Promise<string[]> {
   const { client, term } = writer;
   const { name, self } = federation;
   const marker = federationGroupName(name);
-  await ignoreNotFound(client.delete(FEDERATION_CLUSTER_BINDINGS, FORMER_BINDING, { term }));
+  await ignoreNotFound(client.delete(FEDERATION_CLUSTER_ROLE_BINDINGS, FORMER_BINDING, { term }));
   try {
-    await client.get(FEDERATION_CLUSTER_BINDINGS, marker);
+    await client.get(FEDERATION_CLUSTER_ROLE_BINDINGS, marker);
     return [];
   } catch (error) {
     if (!isApiError(error, 'NotFound')) throw error;
   }
   /** For each namespace, the owner clusters of the copies that run in it. */
   const used = new Map<string, Set<ClusterName>>();
-  const records = objectRecords(shared);
-  for (const [key, { applied }] of shareRecords(shared, self)) {
+  const records = readPropagatedObjectRecords(shared);
+  for (const [key, { applied }] of readCopyStatusRecords(shared, self)) {
     const [type = '', namespace = '-'] = key.split('/');
     const home = records.get(key)?.home;
     if (!applied || home === undefined || home === self || namespace === '-' || type.endsWith(RBAC)) continue;
@@ -250,11 +250,11 @@ export async function setUpDefaultAccess(
     group(anyRemoteUserGroupName(name)),
   ]);
   await ignoreExisting(
-    client.create(FEDERATION_CLUSTER_BINDINGS, discovery, { term, fieldManager: FEDERATION_FIELD_MANAGER }),
+    client.create(FEDERATION_CLUSTER_ROLE_BINDINGS, discovery, { term, fieldManager: FEDERATION_FIELD_MANAGER }),
   );
   const everybody = bindingOf('ClusterRoleBinding', CLUSTER_NAMES, CLUSTER_NAMES, [group('system:authenticated')]);
   await ignoreExisting(
-    client.create(FEDERATION_CLUSTER_BINDINGS, everybody, { term, fieldManager: FEDERATION_FIELD_MANAGER }),
+    client.create(FEDERATION_CLUSTER_ROLE_BINDINGS, everybody, { term, fieldManager: FEDERATION_FIELD_MANAGER }),
   );
   // The last write marks the setup as complete.
   await setNewNamespacesAllowed(writer, name, true);
@@ -263,7 +263,7 @@ export async function setUpDefaultAccess(
 
 /** Sets whether other clusters may create namespaces here. */
 export async function setNewNamespacesAllowed(
-  { client, term }: LocalWriter,
+  { client, term }: LocalClusterWriter,
   federation: string,
   isAccepted: boolean,
 ): Promise<void> {
@@ -276,10 +276,10 @@ export async function setNewNamespacesAllowed(
   ) as ClusterRoleBinding;
   const { name = '' } = body.metadata;
   await ignoreExisting(
-    client.create(FEDERATION_CLUSTER_BINDINGS, body, { term, fieldManager: FEDERATION_FIELD_MANAGER }),
+    client.create(FEDERATION_CLUSTER_ROLE_BINDINGS, body, { term, fieldManager: FEDERATION_FIELD_MANAGER }),
   );
   const patch = { type: 'merge', body: { subjects: body.subjects } } as const;
-  await client.patch(FEDERATION_CLUSTER_BINDINGS, name, patch, { term, fieldManager: FEDERATION_FIELD_MANAGER });
+  await client.patch(FEDERATION_CLUSTER_ROLE_BINDINGS, name, patch, { term, fieldManager: FEDERATION_FIELD_MANAGER });
 }
 
 /**
@@ -290,7 +290,7 @@ const GIVEN = new Set(['kube-root-ca.crt', 'kubernetes']);
 
 const HOLDING = [SERVICES, SECRETS, CONFIG_MAPS, VOLUME_CLAIMS];
 
-async function isUnused({ client }: LocalWriter, namespace: string): Promise<boolean> {
+async function isUnused({ client }: LocalClusterWriter, namespace: string): Promise<boolean> {
   for (const resource of [PODS, ...HOLDING, FEDERATION_ROLE_BINDINGS]) {
     const { items } = await client.list(resource, { namespace, limit: GIVEN.size + 1, isLean: true });
     if (items.some(({ metadata }) => !GIVEN.has(metadata?.name ?? ''))) return false;
@@ -298,7 +298,7 @@ async function isUnused({ client }: LocalWriter, namespace: string): Promise<boo
   return true;
 }
 
-async function isOpenToAll({ client }: LocalWriter, namespace: string, federation: string): Promise<boolean> {
+async function isOpenToAll({ client }: LocalClusterWriter, namespace: string, federation: string): Promise<boolean> {
   const all = federationGroupName(federation);
   const { items } = await client.list<RoleBinding>(FEDERATION_ROLE_BINDINGS, {
     namespace,
@@ -308,7 +308,7 @@ async function isOpenToAll({ client }: LocalWriter, namespace: string, federatio
 }
 
 /** Whether this cluster's users have objects in a namespace that another cluster created. */
-export async function hasOwnObjects({ client }: LocalWriter, namespace: string): Promise<boolean> {
+export async function namespaceHasLocalObjects({ client }: LocalClusterWriter, namespace: string): Promise<boolean> {
   for (const resource of [...HOLDING, DEPLOYMENTS, STATEFUL_SETS, DAEMON_SETS, CRON_JOBS]) {
     const selector = `!${OWNER_CLUSTER_LABEL},!${MULTICLUSTER_SERVICE_LABEL}`;
     const { items } = await client.list(resource, { namespace, labelSelector: selector, isLean: true });
@@ -317,7 +317,7 @@ export async function hasOwnObjects({ client }: LocalWriter, namespace: string):
   return false;
 }
 
-export interface LocalWriter {
+export interface LocalClusterWriter {
   client: Client;
   /** The term in which this node leads the cluster. */
   term: number;

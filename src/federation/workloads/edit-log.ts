@@ -20,12 +20,12 @@ import { computeStrategicMergePatch } from '#src/api/patch/strategic-difference.
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
 import { ACCEPTED_EDITS_ANNOTATION } from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { clusterOfAuthor, type ClusterAuthorId } from '#src/federation/identities.ts';
-import type { ObjectRecord } from './records.ts';
+import { clusterOfAuthorId, type ClusterAuthorId } from '#src/federation/identities.ts';
+import type { PropagatedObjectRecord } from './records.ts';
 import { toPropagatedForm } from './sent-form.ts';
 
 /** The author and id of an edit. Edits from earlier releases have no stamp. */
-export interface EditStamp {
+export interface CopyEditAuthorship {
   author: ClusterAuthorId;
   /** The id of the last recorded user change that this edit includes. */
   id: string;
@@ -38,12 +38,12 @@ export interface EditStamp {
  */
 const STAMP = '$edit ';
 
-export const withEditStamp = (patch: object, { author, id, signature = '' }: EditStamp): object => ({
+export const withEditAuthorship = (patch: object, { author, id, signature = '' }: CopyEditAuthorship): object => ({
   ...patch,
   [`${STAMP}${author} ${id} ${signature}`]: null,
 });
 
-export function readEditStamp(edit: object): EditStamp | undefined {
+export function readEditAuthorship(edit: object): CopyEditAuthorship | undefined {
   const text = Object.keys(edit).find((key) => key.startsWith(STAMP));
   if (text === undefined) return undefined;
   const [author = '', id = '', signature = ''] = text.slice(STAMP.length).split(' ');
@@ -51,7 +51,7 @@ export function readEditStamp(edit: object): EditStamp | undefined {
 }
 
 /** The edit without its stamp. */
-export const withoutEditStamp = (edit: object): object =>
+export const withoutEditAuthorship = (edit: object): object =>
   Object.fromEntries(Object.entries(edit).filter(([key]) => !key.startsWith(STAMP)));
 
 // ── report ──────────────────────────────────────────────────────────────────
@@ -63,11 +63,11 @@ export const withoutEditStamp = (edit: object): object =>
  */
 export function unreportedCopyChanges(
   copy: KubeObject,
-  { heard = {} }: ObjectRecord,
+  { heard = {} }: PropagatedObjectRecord,
   self: ClusterAuthorId,
 ): PropagatedCopyEdit[] {
   const last = Number(heard[self] ?? -1);
-  return propagatedCopyEditsAfter(propagatedCopyEditsOf(copy), heard[clusterOfAuthor(self)]).filter(
+  return propagatedCopyEditsAfter(propagatedCopyEditsOf(copy), heard[clusterOfAuthorId(self)]).filter(
     ({ id }) => Number(id) > last,
   );
 }
@@ -77,14 +77,14 @@ export function unreportedCopyChanges(
  * effect; their id is still written, since the record that was read may be out of date.
  */
 export function withReportedEdit(
-  record: ObjectRecord,
-  { author, id }: EditStamp,
+  record: PropagatedObjectRecord,
+  { author, id }: CopyEditAuthorship,
   edit: object | undefined,
-): ObjectRecord {
-  const cluster = clusterOfAuthor(author);
-  const others = Object.entries(record.heard ?? {}).filter(([one]) => clusterOfAuthor(one) !== cluster);
+): PropagatedObjectRecord {
+  const cluster = clusterOfAuthorId(author);
+  const others = Object.entries(record.heard ?? {}).filter(([one]) => clusterOfAuthorId(one) !== cluster);
   const heard = { ...Object.fromEntries(others), [cluster]: id, [author]: id };
-  return { ...record, heard, ...(edit && { edits: appendEdit(record.edits, edit) }) };
+  return { ...record, heard, ...(edit && { edits: appendPropagatedEdit(record.edits, edit) }) };
 }
 
 /**
@@ -95,10 +95,10 @@ export function withReportedEdit(
 const EDITS_KEPT = 16;
 
 /** Appends an edit. Repeated changes of the same field, as by an autoscaler, collapse into one edit. */
-export function appendEdit(edits: readonly object[] = [], edit: object): object[] {
-  const later = withoutEditStamp(edit);
+export function appendPropagatedEdit(edits: readonly object[] = [], edit: object): object[] {
+  const later = withoutEditAuthorship(edit);
   const isDropped = (one: object, at: number): boolean => {
-    const earlier = withoutEditStamp(one);
+    const earlier = withoutEditAuthorship(one);
     return isReplaced(earlier, later) && (at >= EDITS_KEPT || isReplaced(later, withoutLists(earlier)));
   };
   return [...edits.filter((one, at) => !isDropped(one, at)), edit];
@@ -115,7 +115,7 @@ function isReplaced(earlier: unknown, later: unknown): boolean {
  * Returns an object's shared record with its pending edits applied, which are the edits that the owner cluster has not
  * published yet.
  */
-export function withPendingEditsApplied(record: ObjectRecord): ObjectRecord {
+export function withPendingEditsApplied(record: PropagatedObjectRecord): PropagatedObjectRecord {
   if (record.edits === undefined) return record;
   return { ...record, object: record.edits.reduce<unknown>(applyMergePatch, record.object) as KubeObject };
 }
@@ -126,7 +126,7 @@ const typeNameFor = ({ apiVersion = '', kind = '' }: KubeObject): string => type
  * Combines the user changes recorded on a copy into one merge patch for the effective object; undefined if the object
  * already contains them.
  */
-export function editOfChanges(object: KubeObject, changes: PropagatedCopyEdit[]): object | undefined {
+export function copyChangesAsMergePatch(object: KubeObject, changes: PropagatedCopyEdit[]): object | undefined {
   const type = typeNameFor(object);
   const changed = changes.reduce<unknown>((value, { patch = {} }) => applyStrategicMerge(value, patch, type), object);
   return computeMergePatch(restoreEmptyCollections(object, changed), restoreEmptyCollections(changed, object)) as
@@ -136,19 +136,22 @@ export function editOfChanges(object: KubeObject, changes: PropagatedCopyEdit[])
 
 // ── take ────────────────────────────────────────────────────────────────────
 
-export interface UnappliedEdit {
+export interface UnappliedCopyEdit {
   edit: object;
   /** The effective object at the time when the edit was made. */
   before: KubeObject;
 }
 
 /** The edits of a record that the owner cluster has not applied yet, in order. */
-export function findUnappliedEdits({ object, edits = [] }: ObjectRecord, atHome: KubeObject): UnappliedEdit[] {
+export function findUnappliedEdits(
+  { object, edits = [] }: PropagatedObjectRecord,
+  atHome: KubeObject,
+): UnappliedCopyEdit[] {
   const taken = takenBy(atHome);
-  const found: UnappliedEdit[] = [];
+  const found: UnappliedCopyEdit[] = [];
   let before = object;
   for (const edit of edits) {
-    const stamp = readEditStamp(edit);
+    const stamp = readEditAuthorship(edit);
     if (stamp === undefined || Number(stamp.id) > Number(taken[stamp.author] ?? -1)) found.push({ edit, before });
     // Edits are applied in order, so all edits before an applied one were applied or rejected too.
     else found.length = 0;
@@ -162,7 +165,7 @@ export function findUnappliedEdits({ object, edits = [] }: ObjectRecord, atHome:
  * items are merged, so that concurrent changes in the owner cluster are kept. Other fields are set even if `before` has
  * the same value, because the owner cluster may have applied an edit that this one replaced.
  */
-export function editPatchForOwner({ edit, before }: UnappliedEdit, atHome: KubeObject): object | undefined {
+export function editPatchForOwnerCluster({ edit, before }: UnappliedCopyEdit, atHome: KubeObject): object | undefined {
   const type = typeNameFor(before);
   const sent = toPropagatedForm(atHome);
   const change = computeStrategicMergePatch(
@@ -171,7 +174,7 @@ export function editPatchForOwner({ edit, before }: UnappliedEdit, atHome: KubeO
     type,
   );
   const merged = change === undefined ? sent : applyStrategicMerge(sent, change, type);
-  const wanted = applyMergePatch(merged, withoutLists(withoutEditStamp(edit)) ?? {});
+  const wanted = applyMergePatch(merged, withoutLists(withoutEditAuthorship(edit)) ?? {});
   return computeMergePatch(restoreEmptyCollections(sent, wanted), wanted) as object | undefined;
 }
 
@@ -189,12 +192,12 @@ function withoutLists(patch: unknown): unknown {
  * The patch that applies an edit in the owner cluster and, in the same write, marks the edit as applied. Undefined if
  * there is nothing to write.
  */
-export function editPatchWithReceipt(one: UnappliedEdit, atHome: KubeObject): object | undefined {
-  const change: KubeObject | undefined = editPatchForOwner(one, atHome);
-  const stamp = readEditStamp(one.edit);
+export function editPatchWithAcknowledgement(one: UnappliedCopyEdit, atHome: KubeObject): object | undefined {
+  const change: KubeObject | undefined = editPatchForOwnerCluster(one, atHome);
+  const stamp = readEditAuthorship(one.edit);
   if (stamp === undefined) return change;
-  const cluster = clusterOfAuthor(stamp.author);
-  const others = Object.entries(takenBy(atHome)).filter(([author]) => clusterOfAuthor(author) !== cluster);
+  const cluster = clusterOfAuthorId(stamp.author);
+  const others = Object.entries(takenBy(atHome)).filter(([author]) => clusterOfAuthorId(author) !== cluster);
   const receipt = JSON.stringify({ ...Object.fromEntries(others), [stamp.author]: stamp.id });
   const annotations = { ...change?.metadata?.annotations, [ACCEPTED_EDITS_ANNOTATION]: receipt };
   return { ...change, metadata: { ...change?.metadata, annotations } };

@@ -27,7 +27,7 @@ export function userEditOfCopy(kind: ApiKind, form: KubeObject, stored: KubeObje
 export const LOCAL_ADDITIONS_ANNOTATION = 'kontiki/added';
 
 /** Returns a copy's desired content plus the fields that this cluster adds to it, for example through webhooks. */
-export function withLocalAdditions(form: KubeObject, stored: KubeObject): KubeObject {
+export function withLocallyAddedFields(form: KubeObject, stored: KubeObject): KubeObject {
   const text = stored.metadata?.annotations?.[LOCAL_ADDITIONS_ANNOTATION];
   if (text === undefined) return form;
   try {
@@ -64,9 +64,9 @@ function comparable({ typeName }: ApiKind, object: KubeObject): object {
  * The annotation on a copy that identifies the desired form it was last written with, so that it is rewritten only when
  * that changes.
  */
-export const COPY_FORM_ANNOTATION = 'kontiki/form';
+export const COPY_DESIRED_STATE_ANNOTATION = 'kontiki/form';
 
-export type CopyStep =
+export type PropagatedCopyStep =
   /**
    * Creates or updates a copy. `takesOver` is true if it replaces an existing local object; `over` is the copy as the
    * plan saw it.
@@ -82,7 +82,7 @@ export type CopyStep =
   | { type: 'mark'; key: PropagatedObjectKey; object: KubeObject; here: string | undefined };
 
 /** A change that a copy has to report to the other clusters. */
-export interface CopyEdit {
+export interface CopyEditToReport {
   /** A merge patch for the effective object; undefined if the object already contains the changes. */
   change: object | undefined;
   /** The id of the last change that is recorded on the copy. */

@@ -5,7 +5,7 @@
  *
  * The federation's leader can write any record, so each cluster verifies this for itself, against the certificates that
  * it has pinned. Otherwise a compromised leader could forge an object in another cluster's name and have it run
- * everywhere. A record that fails verification is not the same as a deleted one: it is reported as `UnverifiedRecord`, and
+ * everywhere. A record that fails verification is not the same as a deleted one: it is reported as `UnverifiedObjectRecord`, and
  * existing copies stay unchanged, so that a damaged record cannot take a workload down.
  * Read next: audience.ts (which clusters may have an object), sealed-secrets.ts, known-clusters.ts (clusters that do
  * not sign yet).
@@ -19,25 +19,25 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { TimeSlicer } from '#src/base/slices.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { clusterOfAuthor, type ClusterAuthorId } from '#src/federation/identities.ts';
+import { clusterOfAuthorId, type ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { PlacementCluster } from '../placement/member.ts';
-import { policyAdmitsCluster, type KnownMembers, type ObjectAudience } from './audience.ts';
+import { policyAdmitsCluster, type KnownFederationMembers, type PropagationAudience } from './audience.ts';
 import { isPlacedInCluster } from './copies.ts';
-import type { LocalWriter } from './default-access.ts';
-import { readEditStamp, withEditStamp, withoutEditStamp, withReportedEdit } from './edit-log.ts';
-import type { CopyEdit } from './edits.ts';
+import type { LocalClusterWriter } from './default-access.ts';
+import { readEditAuthorship, withEditAuthorship, withoutEditAuthorship, withReportedEdit } from './edit-log.ts';
+import type { CopyEditToReport } from './edits.ts';
 import { SecretKeyExchange } from './key-exchange.ts';
 import { KnownClusters } from './known-clusters.ts';
 import {
-  keyOfObject,
-  type ObjectRecord,
-  type PlacementRecord,
+  type ClusterPlacementRecord,
   type PropagatedObjectKey,
-  type StoredRecord,
+  propagatedObjectKeyOf,
+  type PropagatedObjectRecord,
+  type StoredPropagatedObject,
 } from './records.ts';
 import {
-  keyHoldersOfAccess,
+  secretKeyHoldersOf,
   SecretRecordCipher,
   secretIdentityOnly,
   type SecretEncryptionKey,
@@ -49,43 +49,43 @@ import { ClusterSignatures, type SignedStatement } from './signatures.ts';
 const BATCH_RECORDS = 8;
 
 /** A record that failed verification. It is treated as absent, except that nothing is deleted because of it. */
-export interface UnverifiedRecord {
+export interface UnverifiedObjectRecord {
   /** The owner cluster that the record claims. */
   home: ClusterName;
   why: string;
 }
 
-export interface VerifiedRecords {
-  records: Map<PropagatedObjectKey, ObjectRecord>;
-  unproven: Map<PropagatedObjectKey, UnverifiedRecord>;
+export interface VerifiedObjectRecords {
+  records: Map<PropagatedObjectKey, PropagatedObjectRecord>;
+  unproven: Map<PropagatedObjectKey, UnverifiedObjectRecord>;
 }
 
-export interface RawSharedRecords {
-  records: ReadonlyMap<PropagatedObjectKey, StoredRecord>;
-  placements: ReadonlyMap<PropagatedObjectKey, PlacementRecord>;
+export interface RawFederationRecords {
+  records: ReadonlyMap<PropagatedObjectKey, StoredPropagatedObject>;
+  placements: ReadonlyMap<PropagatedObjectKey, ClusterPlacementRecord>;
   members: readonly PlacementCluster[];
 }
 
 /** The results of verifying a record, apart from its content. */
-export interface RecordVerification {
+export interface ObjectRecordVerification {
   /** The signed audience; undefined if an earlier release wrote the record. */
-  audience: ObjectAudience | undefined;
+  audience: PropagationAudience | undefined;
   /** The reasons why edits were rejected. */
   rejected: string[];
   /** True if an edit names an author whose certificate is not known yet. */
   isUndecided: boolean;
 }
 
-interface Reading extends RecordVerification {
-  stored: StoredRecord;
-  record: ObjectRecord;
+interface Reading extends ObjectRecordVerification {
+  stored: StoredPropagatedObject;
+  record: PropagatedObjectRecord;
   /** The shared record including its rejected edits, which the owner cluster may still be able to verify. */
-  whole: ObjectRecord;
+  whole: PropagatedObjectRecord;
   key?: SecretEncryptionKey;
 }
 
-export class RecordEnvelope {
-  readonly known: KnownMembers;
+export class FederationRecordEnvelope {
+  readonly known: KnownFederationMembers;
   readonly #federation: Federation;
   readonly #signatures: ClusterSignatures;
   readonly #clusters: KnownClusters;
@@ -93,10 +93,10 @@ export class RecordEnvelope {
   readonly #earlier = new LegacySecretKeys();
   readonly #exchange: SecretKeyExchange;
   /** Records with a verified author, still encrypted and with all edits. */
-  readonly #verified = new WeakMap<StoredRecord, ObjectRecord>();
+  readonly #verified = new WeakMap<StoredPropagatedObject, PropagatedObjectRecord>();
   /** The cached verification results that can no longer change. */
-  readonly #final = new WeakMap<StoredRecord, Reading>();
-  readonly #readings = new WeakMap<ObjectRecord, Reading>();
+  readonly #final = new WeakMap<StoredPropagatedObject, Reading>();
+  readonly #readings = new WeakMap<PropagatedObjectRecord, Reading>();
 
   constructor(options: { crypto: Crypto; clock: Clock; random: Random }, federation: Federation) {
     const { crypto, clock } = options;
@@ -137,7 +137,7 @@ export class RecordEnvelope {
    */
   async prepare(
     view: StoreView,
-    writer: LocalWriter,
+    writer: LocalClusterWriter,
     writes: { put(key: string, record: object): void },
   ): Promise<boolean> {
     this.#signatures.refresh();
@@ -151,12 +151,12 @@ export class RecordEnvelope {
    * Marks this cluster's upgrade to signed records as complete, and returns true, if all of its shared records are
    * signed. The given records must be up to date.
    */
-  async finishUpgrade({ records }: VerifiedRecords, writer: LocalWriter): Promise<boolean> {
+  async finishUpgrade({ records }: VerifiedObjectRecords, writer: LocalClusterWriter): Promise<boolean> {
     if (this.signs !== false) return false;
     const { self } = this.#federation;
     for (const record of records.values()) {
       if (record.home === self && this.originOf(record).audience === undefined) return false;
-      if (record.heard?.[self] !== undefined && record.edits?.some((one) => readEditStamp(one) === undefined))
+      if (record.heard?.[self] !== undefined && record.edits?.some((one) => readEditAuthorship(one) === undefined))
         return false;
     }
     await this.#earlier.retire(writer);
@@ -165,7 +165,7 @@ export class RecordEnvelope {
 
   // ── in ────────────────────────────────────────────────────────────────────
 
-  async open(state: RawSharedRecords, slices: TimeSlicer): Promise<VerifiedRecords> {
+  async open(state: RawFederationRecords, slices: TimeSlicer): Promise<VerifiedObjectRecords> {
     this.#signatures.refresh();
     this.#exchange.keep(state.records);
     const found = new Map<PropagatedObjectKey, Reading | string>();
@@ -178,7 +178,7 @@ export class RecordEnvelope {
       await Promise.all(lot);
       if (slices.isOver(lot.length)) await slices.next();
     }
-    const opened: VerifiedRecords = { records: new Map(), unproven: new Map() };
+    const opened: VerifiedObjectRecords = { records: new Map(), unproven: new Map() };
     for (const [key, stored] of state.records) {
       const reading = found.get(key) ?? this.#final.get(stored)!;
       if (typeof reading === 'string') opened.unproven.set(key, { home: stored.home, why: reading });
@@ -188,15 +188,15 @@ export class RecordEnvelope {
   }
 
   /** The verification results of a record that `open` has returned. */
-  originOf(record: ObjectRecord): RecordVerification {
+  originOf(record: PropagatedObjectRecord): ObjectRecordVerification {
     return this.#readings.get(record)!;
   }
 
   /** Verifies and decrypts one record. Returns a string with the reason if the record is rejected. */
   async #read(
     objectKey: PropagatedObjectKey,
-    stored: StoredRecord,
-    state: RawSharedRecords,
+    stored: StoredPropagatedObject,
+    state: RawFederationRecords,
   ): Promise<Reading | string> {
     const proven = this.#verified.get(stored) ?? (await this.#verify(objectKey, stored));
     if (typeof proven === 'string') return proven;
@@ -221,7 +221,7 @@ export class RecordEnvelope {
     return reading;
   }
 
-  async #verify(key: PropagatedObjectKey, stored: StoredRecord): Promise<ObjectRecord | string> {
+  async #verify(key: PropagatedObjectKey, stored: StoredPropagatedObject): Promise<PropagatedObjectRecord | string> {
     const { signature, sites, access, isWithheld: _local, ...record } = stored;
     const { home, sealed } = record;
     if (!isWellFormed(stored)) return 'it is damaged';
@@ -231,7 +231,7 @@ export class RecordEnvelope {
       return `cluster ${home} has not signed it`;
     }
     const { edits: _edits, refused: _refused, ...outside } = record;
-    const proven: ObjectRecord =
+    const proven: PropagatedObjectRecord =
       sealed === undefined
         ? record
         : {
@@ -243,11 +243,11 @@ export class RecordEnvelope {
     return proven;
   }
 
-  async #isSigned(key: PropagatedObjectKey, stored: StoredRecord): Promise<boolean> {
+  async #isSigned(key: PropagatedObjectKey, stored: StoredPropagatedObject): Promise<boolean> {
     // A Secret's name is signed only as part of its record key, so the two must match.
-    if (stored.sealed !== undefined && (stored.access === undefined || keyOfObject(stored.object) !== key))
+    if (stored.sealed !== undefined && (stored.access === undefined || propagatedObjectKeyOf(stored.object) !== key))
       return false;
-    return await this.#signatures.verify(stored.home, recordStatement(key, stored), stored.signature);
+    return await this.#signatures.verify(stored.home, objectRecordSigningPayload(key, stored), stored.signature);
   }
 
   async #mayBeUnsigned(cluster: ClusterName): Promise<boolean> {
@@ -258,7 +258,11 @@ export class RecordEnvelope {
    * Decrypts a Secret's shared record. Returns undefined if the key is wrong, or if the content is not what the owner
    * cluster signed; the owner cluster then writes the record again.
    */
-  #decrypt(objectKey: PropagatedObjectKey, stored: StoredRecord, key: SecretEncryptionKey): ObjectRecord | undefined {
+  #decrypt(
+    objectKey: PropagatedObjectKey,
+    stored: StoredPropagatedObject,
+    key: SecretEncryptionKey,
+  ): PropagatedObjectRecord | undefined {
     try {
       const record = this.#secrets.open(objectKey, this.#verified.get(stored)!, key);
       const isIntact = stored.access === undefined || this.#secrets.digestOf(record, key) === stored.access.digest;
@@ -270,9 +274,9 @@ export class RecordEnvelope {
 
   async #verifyEdits(
     key: PropagatedObjectKey,
-    record: ObjectRecord,
-    { audience, members }: { audience: ObjectAudience | undefined; members: readonly PlacementCluster[] },
-  ): Promise<Pick<RecordVerification, 'rejected' | 'isUndecided'> & { edits: object[] }> {
+    record: PropagatedObjectRecord,
+    { audience, members }: { audience: PropagationAudience | undefined; members: readonly PlacementCluster[] },
+  ): Promise<Pick<ObjectRecordVerification, 'rejected' | 'isUndecided'> & { edits: object[] }> {
     const { edits = [] } = record;
     const verdict = { edits: [] as object[], rejected: [] as string[], isUndecided: false };
     // An owner cluster that runs an earlier release applies edits from any cluster.
@@ -284,8 +288,8 @@ export class RecordEnvelope {
       .map(({ name }) => name)
       .filter((name) => name !== record.home);
     for (const edit of edits) {
-      const stamp = readEditStamp(edit);
-      verdict.isUndecided ||= stamp !== undefined && this.#signatures.isArriving(clusterOfAuthor(stamp.author));
+      const stamp = readEditAuthorship(edit);
+      verdict.isUndecided ||= stamp !== undefined && this.#signatures.isArriving(clusterOfAuthorId(stamp.author));
       const why = await this.#whyRejected(key, record, edit, editors);
       if (why === undefined) verdict.edits.push(edit);
       else verdict.rejected.push(why);
@@ -295,17 +299,17 @@ export class RecordEnvelope {
 
   async #whyRejected(
     key: PropagatedObjectKey,
-    record: ObjectRecord,
+    record: PropagatedObjectRecord,
     edit: object,
     editors: ClusterName[],
   ): Promise<string | undefined> {
-    const stamp = readEditStamp(edit);
+    const stamp = readEditAuthorship(edit);
     if (stamp === undefined) {
       const may = await Promise.all(editors.map((name) => this.#mayBeUnsigned(name)));
       return may.includes(true) ? undefined : 'no cluster has signed it';
     }
-    const cluster = clusterOfAuthor(stamp.author);
-    const statement = editStatement(key, record, withoutEditStamp(edit), stamp);
+    const cluster = clusterOfAuthorId(stamp.author);
+    const statement = editSigningPayload(key, record, withoutEditAuthorship(edit), stamp);
     const isAuthor = this.#signatures.authorOf(cluster) === stamp.author;
     if (!isAuthor || !(await this.#signatures.verify(cluster, statement, stamp.signature)))
       return 'its signature is not that of a cluster of the federation';
@@ -315,20 +319,32 @@ export class RecordEnvelope {
   // ── out ───────────────────────────────────────────────────────────────────
 
   /** Signs a record of this cluster for the shared state, and encrypts it if it is a Secret. */
-  async close(key: PropagatedObjectKey, record: ObjectRecord, { sites, keys }: ObjectAudience): Promise<StoredRecord> {
+  async close(
+    key: PropagatedObjectKey,
+    record: PropagatedObjectRecord,
+    { sites, keys }: PropagationAudience,
+  ): Promise<StoredPropagatedObject> {
     const stored = { ...(keys === undefined ? record : this.#secrets.sealAnew(key, record, keys)), sites };
-    return { ...stored, signature: await this.#signatures.sign(recordStatement(key, stored)) };
+    return { ...stored, signature: await this.#signatures.sign(objectRecordSigningPayload(key, stored)) };
   }
 
   /**
    * Adds this cluster's signed edit to another cluster's record, and returns its stored form. `record` is a decrypted
    * record that `open` has returned.
    */
-  async report(objectKey: PropagatedObjectKey, record: ObjectRecord, { change, id }: CopyEdit): Promise<StoredRecord> {
+  async report(
+    objectKey: PropagatedObjectKey,
+    record: PropagatedObjectRecord,
+    { change, id }: CopyEditToReport,
+  ): Promise<StoredPropagatedObject> {
     const { stored, whole, key } = this.#readings.get(record)!;
     const stamp = { author: this.author, id };
-    const signature = change && (await this.#signatures.sign(editStatement(objectKey, record, change, stamp)));
-    const next = withReportedEdit(whole, stamp, change && withEditStamp(change, { ...stamp, signature: signature! }));
+    const signature = change && (await this.#signatures.sign(editSigningPayload(objectKey, record, change, stamp)));
+    const next = withReportedEdit(
+      whole,
+      stamp,
+      change && withEditAuthorship(change, { ...stamp, signature: signature! }),
+    );
     const { heard = {}, edits } = next;
     if (key === undefined) return { ...stored, heard, ...(edits && { edits }) };
     const { sealed } = this.#secrets.seal(objectKey, next, key, stored.access?.hidesOverrides === true);
@@ -336,8 +352,8 @@ export class RecordEnvelope {
   }
 }
 
-const audienceIn = ({ sites, access }: StoredRecord): ObjectAudience | undefined =>
-  sites && { sites, ...(access && { keys: keyHoldersOfAccess(access) }) };
+const audienceIn = ({ sites, access }: StoredPropagatedObject): PropagationAudience | undefined =>
+  sites && { sites, ...(access && { keys: secretKeyHoldersOf(access) }) };
 
 /**
  * The fields that the owner's signature does not cover: other clusters write `edits` and `heard`, and the store writes
@@ -347,20 +363,20 @@ const UNSIGNED = ['edits', 'heard', 'signature', 'revision'];
 /** For a Secret the content is not signed directly either; `access.digest` covers it. */
 const UNSIGNED_OF_SECRETS = [...UNSIGNED, 'sealed', 'object', 'overrides'];
 
-export function recordStatement(key: PropagatedObjectKey, stored: StoredRecord): SignedStatement {
+export function objectRecordSigningPayload(key: PropagatedObjectKey, stored: StoredPropagatedObject): SignedStatement {
   const unsigned = stored.sealed === undefined ? UNSIGNED : UNSIGNED_OF_SECRETS;
   const fields = Object.entries(stored).filter(([name, value]) => value !== undefined && !unsigned.includes(name));
   return ['object', key, stored.sealed?.key ?? null, fields.toSorted(([a], [b]) => (a < b ? -1 : 1))];
 }
 
-export const editStatement = (
+export const editSigningPayload = (
   key: PropagatedObjectKey,
-  { uid }: ObjectRecord,
+  { uid }: PropagatedObjectRecord,
   patch: object,
   { author, id }: { author: ClusterAuthorId; id: string },
 ): SignedStatement => ['edit', key, uid, author, id, patch];
 
-function isWellFormed({ home, object, overrides, edits = [], heard = {}, sealed }: ObjectRecord): boolean {
+function isWellFormed({ home, object, overrides, edits = [], heard = {}, sealed }: PropagatedObjectRecord): boolean {
   const { apiVersion, kind, metadata } = (isRecord(object) ? object : {}) as KubeObject;
   const texts = [home, apiVersion, kind, ...(sealed === undefined ? [] : [sealed.key, sealed.text])];
   return (

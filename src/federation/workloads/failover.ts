@@ -8,7 +8,12 @@ import { sha256, toHex } from '#src/base/sha256.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { ReplicasByCluster } from '../placement/division.ts';
 import type { ApplicationFailover } from '../placement/policy.ts';
-import type { ApplicationFailure, ObjectRecord, PlacementRecord, ShareRecord } from './records.ts';
+import type {
+  ApplicationFailure,
+  ClusterPlacementRecord,
+  CopyStatusRecord,
+  PropagatedObjectRecord,
+} from './records.ts';
 
 const TOLERATION_SECONDS = 300;
 const GRACE_PERIOD_SECONDS = 600;
@@ -17,16 +22,17 @@ const DIGEST_DIGITS = 16;
 export type FailuresByCluster = Record<ClusterName, ApplicationFailure>;
 
 interface FailoverInput {
-  record: ObjectRecord;
-  previous: PlacementRecord | undefined;
-  reported: ReadonlyMap<ClusterName, ShareRecord>;
+  record: PropagatedObjectRecord;
+  previous: ClusterPlacementRecord | undefined;
+  reported: ReadonlyMap<ClusterName, CopyStatusRecord>;
   nowMs: number;
 }
 
-const rulesOf = ({ policy }: ObjectRecord): ApplicationFailover | undefined => policy?.spec.failover?.application;
+const rulesOf = ({ policy }: PropagatedObjectRecord): ApplicationFailover | undefined =>
+  policy?.spec.failover?.application;
 
 /** A digest of all fields that determine whether the object can run. The replica count is excluded. */
-function formOf({ object }: ObjectRecord): string {
+function formOf({ object }: PropagatedObjectRecord): string {
   const { replicas: _count, ...spec } = (object as KubeObject & { spec?: { replicas?: number } }).spec ?? {};
   return toHex(sha256(new TextEncoder().encode(JSON.stringify(spec)))).slice(0, DIGEST_DIGITS);
 }
@@ -55,7 +61,10 @@ export function newApplicationFailures(input: FailoverInput, known: FailuresByCl
 }
 
 /** Whether another cluster takes over the replicas; otherwise leaving the failed cluster is pointless. */
-export const isTakenOver = (wanted: ReplicasByCluster, previous: PlacementRecord | undefined): boolean =>
+export const hasFailoverTargetCluster = (
+  wanted: ReplicasByCluster,
+  previous: ClusterPlacementRecord | undefined,
+): boolean =>
   [...wanted].some(
     ([name, replicas]) => previous?.shares[name] === undefined || replicas > previous.shares[name].replicas,
   );
@@ -92,7 +101,7 @@ export function mustWaitForPurge(failures: FailuresByCluster, { record, reported
 }
 
 /** The labels to put on the replacement copies after a failover, with values from the status of the failed copy. */
-export function preservedLabels(
+export function failoverPreservedLabels(
   failures: FailuresByCluster,
   { record, reported }: FailoverInput,
 ): Record<string, string> {

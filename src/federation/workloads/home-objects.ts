@@ -7,30 +7,40 @@ import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import { runInTimeSlices } from '#src/base/slices.ts';
-import { type ClusterName, SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
-import { matchesOwnerConfirmation, OWNER_CONFIRM_PATH } from './acceptance.ts';
-import { computeObjectAudience, type ObjectAudience } from './audience.ts';
-import type { LocalWriter } from './default-access.ts';
-import { editPatchForOwner, editPatchWithReceipt, type UnappliedEdit, withoutEditStamp } from './edit-log.ts';
+import { type ClusterName, FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
+import { matchesOwnerConfirmation, OWNER_CLUSTER_CONFIRM_PATH } from './acceptance.ts';
+import { computePropagationAudience, type PropagationAudience } from './audience.ts';
+import type { LocalClusterWriter } from './default-access.ts';
+import {
+  editPatchForOwnerCluster,
+  editPatchWithAcknowledgement,
+  type UnappliedCopyEdit,
+  withoutEditAuthorship,
+} from './edit-log.ts';
 import { KARMADA_CLUSTER_TYPE } from './local-objects.ts';
-import { performCopyStep, writeEditToOriginal } from './local-writes.ts';
+import { performPropagatedCopyStep, writeEditToOriginal } from './local-writes.ts';
 import { mayRunWithoutPlacement } from './placements.ts';
-import { type ObjectWithPendingEdits, planPublication, type PublicationPlan } from './publication.ts';
-import { apiVersionKindOf, keyOfObject, type ObjectRecord, type PropagatedObjectKey } from './records.ts';
-import { createRoundSlices, type RoundContext, type SharedRoundState } from './round.ts';
-import { FORMER_HOME_ANNOTATION, toPropagatedForm } from './sent-form.ts';
-import type { SharedWrites } from './shared-writes.ts';
+import { type FederationPublishPlan, type ObjectWithPendingEdits, planFederationPublish } from './publication.ts';
+import {
+  apiVersionKindOf,
+  type PropagatedObjectKey,
+  propagatedObjectKeyOf,
+  type PropagatedObjectRecord,
+} from './records.ts';
+import { createFederationSyncTimeSlicer, type FederationSyncContext, type FederationSyncState } from './round.ts';
+import { FORMER_OWNER_CLUSTER_ANNOTATION, toPropagatedForm } from './sent-form.ts';
+import type { FederationStateWriter } from './shared-writes.ts';
 
 /**
  * How long a new object waits for its placement. After that it starts in its owner cluster, if its policy allows that.
  */
-export const PLACEMENT_WAIT_MS = 15_000;
+export const FEDERATION_PLACEMENT_WAIT_MS = 15_000;
 
 /** The HTTP statuses (400, 403, 422) for which a retry would be rejected again. */
 const REFUSALS = new Set([400, 403, 422]);
 
-export class ObjectPublisher {
-  readonly #context: RoundContext;
+export class FederatedObjectPublisher {
+  readonly #context: FederationSyncContext;
   /** The objects that another cluster already propagates, remembered so that each is reported only once. */
   #taken: ReadonlyMap<PropagatedObjectKey, ClusterName> = new Map();
   /**
@@ -38,17 +48,17 @@ export class ObjectPublisher {
    * whether the delay was reported.
    */
   #waiting = new Map<string, { sinceMs: number; isReported: boolean }>();
-  #selected: PublicationPlan['selected'] = new Map();
+  #selected: FederationPublishPlan['selected'] = new Map();
   /** The clusters that may read each selected Secret. */
   #readers: ReadonlyMap<PropagatedObjectKey, readonly string[]> = new Map();
 
   /** The keys of the objects that used to be copies and are not propagated, joined into one string. */
   #former = { keys: '', sinceMs: 0, isReported: false };
 
-  constructor(context: RoundContext) {
+  constructor(context: FederationSyncContext) {
     this.#context = context;
     context.federation.onAsk(
-      OWNER_CONFIRM_PATH,
+      OWNER_CLUSTER_CONFIRM_PATH,
       async (from, asked) => await Promise.resolve(this.#confirm(from, asked)),
     );
   }
@@ -57,7 +67,7 @@ export class ObjectPublisher {
     const { signs, known } = this.#context.envelope;
     if (signs === undefined) throw new Fault('FEDERATION_NOT_RUNNING', 'this cluster has a new leader', 'later');
     const { object } = (asked ?? {}) as { object?: KubeObject };
-    const key = object === undefined ? '' : keyOfObject(object);
+    const key = object === undefined ? '' : propagatedObjectKeyOf(object);
     // A Secret's content is confirmed only to clusters that may read it, because other clusters could use the response
     // to guess passwords.
     const mayKnow = object?.kind !== 'Secret' || this.#readers.get(key)?.includes(known.authorOf(from) ?? '') === true;
@@ -65,7 +75,7 @@ export class ObjectPublisher {
   }
 
   /** The records of the objects that this cluster propagates, computed from its own store. */
-  get selected(): ReadonlyMap<PropagatedObjectKey, ObjectRecord> {
+  get selected(): ReadonlyMap<PropagatedObjectKey, PropagatedObjectRecord> {
     return this.#selected;
   }
 
@@ -74,9 +84,9 @@ export class ObjectPublisher {
    * placement.
    */
   async publish(
-    shared: SharedRoundState,
-    writer: LocalWriter,
-    writes: SharedWrites,
+    shared: FederationSyncState,
+    writer: LocalClusterWriter,
+    writes: FederationStateWriter,
   ): Promise<Set<PropagatedObjectKey>> {
     const { records, unproven, placements, members } = shared;
     const { local, federation, errors } = this.#context;
@@ -84,10 +94,13 @@ export class ObjectPublisher {
     const objects = local.objects();
     const input = { self, objects, policies: local.policies(), overrides: local.overrides(), records, unproven };
     const names = new Set(members.map(({ name }) => name));
-    const plan = await runInTimeSlices(planPublication({ ...input, members: names }), createRoundSlices(this.#context));
+    const plan = await runInTimeSlices(
+      planFederationPublish({ ...input, members: names }),
+      createFederationSyncTimeSlicer(this.#context),
+    );
     this.#selected = plan.selected;
     await this.#putRecords({ plan, shared }, writer, writes);
-    for (const key of plan.remove) writes.remove(SHARED_OBJECTS_PREFIX + key);
+    for (const key of plan.remove) writes.remove(FEDERATION_OBJECTS_PREFIX + key);
     this.#warnTaken(plan, objects);
     this.#warnFormer(plan.former);
     const awaiting = new Set([...plan.selected.keys(), ...plan.held].filter((key) => !placements.has(key)));
@@ -100,7 +113,7 @@ export class ObjectPublisher {
       const nowMs = this.#context.options.clock.monotonicMs();
       const wait = this.#waiting.get(uid) ?? { sinceMs: nowMs, isReported: false };
       waiting.set(uid, wait);
-      if (nowMs - wait.sinceMs <= PLACEMENT_WAIT_MS) continue;
+      if (nowMs - wait.sinceMs <= FEDERATION_PLACEMENT_WAIT_MS) continue;
       const record = plan.selected.get(key);
       const isAllowed =
         record !== undefined &&
@@ -116,12 +129,12 @@ export class ObjectPublisher {
   }
 
   async #putRecords(
-    { plan, shared }: { plan: PublicationPlan; shared: SharedRoundState },
-    writer: LocalWriter,
-    writes: SharedWrites,
+    { plan, shared }: { plan: FederationPublishPlan; shared: FederationSyncState },
+    writer: LocalClusterWriter,
+    writes: FederationStateWriter,
   ): Promise<void> {
     const { envelope, federation, errors } = this.#context;
-    const slices = createRoundSlices(this.#context);
+    const slices = createFederationSyncTimeSlicer(this.#context);
     const hasWitness = federation.members().some(({ isWitness }) => isWitness);
     const readers = new Map<PropagatedObjectKey, readonly string[]>();
     /** A shared record from an earlier release lists no allowed clusters, and is treated as open to all. */
@@ -130,7 +143,7 @@ export class ObjectPublisher {
       if (slices.isOver(1)) await slices.next();
       const known = shared.records.get(key);
       const origin = known && envelope.originOf(known);
-      const audience: ObjectAudience = computeObjectAudience({
+      const audience: PropagationAudience = computePropagationAudience({
         record,
         records: plan.selected,
         members: shared.members,
@@ -148,7 +161,7 @@ export class ObjectPublisher {
         const next = behind === undefined ? record : await this.#applyEdits(writer, behind);
         // The object has just changed, so it is left to the next reconciliation round.
         if (next === undefined) return this.#context.again();
-        writes.put(SHARED_OBJECTS_PREFIX + key, await envelope.close(key, next, audience));
+        writes.put(FEDERATION_OBJECTS_PREFIX + key, await envelope.close(key, next, audience));
         for (const why of origin?.rejected ?? []) this.#warnRefused(this.#context.local.objects().get(key), why);
       });
     }
@@ -168,7 +181,10 @@ export class ObjectPublisher {
    * Applies the edits of an object's copies to the original, and returns its record; undefined after a write conflict.
    * An edit that is invalid for the original is invalid for its copies too.
    */
-  async #applyEdits(writer: LocalWriter, one: ObjectWithPendingEdits): Promise<ObjectRecord | undefined> {
+  async #applyEdits(
+    writer: LocalClusterWriter,
+    one: ObjectWithPendingEdits,
+  ): Promise<PropagatedObjectRecord | undefined> {
     let { object } = one;
     const refused: object[] = [];
     for (const edit of one.edits) {
@@ -176,7 +192,7 @@ export class ObjectPublisher {
       if (taken === 'conflict') return undefined;
       object = taken.object;
       if (taken.refusal === undefined) continue;
-      refused.push(withoutEditStamp(edit.edit));
+      refused.push(withoutEditAuthorship(edit.edit));
       this.#warnRefused(object, taken.refusal);
     }
     const generation = object.metadata?.generation ?? 0;
@@ -184,13 +200,13 @@ export class ObjectPublisher {
   }
 
   async #take(
-    writer: LocalWriter,
+    writer: LocalClusterWriter,
     object: KubeObject,
-    edit: UnappliedEdit,
+    edit: UnappliedCopyEdit,
   ): Promise<{ object: KubeObject; refusal?: string } | 'conflict'> {
     const { local, acceptance } = this.#context;
     const resource = local.resourceOf(apiVersionKindOf(object));
-    const change = editPatchWithReceipt(edit, object);
+    const change = editPatchWithAcknowledgement(edit, object);
     if (resource === undefined) return 'conflict';
     if (change === undefined) return { object };
     const changed = applyMergePatch(object, change) as KubeObject;
@@ -203,7 +219,7 @@ export class ObjectPublisher {
         kind,
         ...(await writeEditToOriginal(writer, resource, object, change)),
       } as KubeObject;
-      const isSetBack = editPatchForOwner(edit, written) !== undefined;
+      const isSetBack = editPatchForOwnerCluster(edit, written) !== undefined;
       return { object: written, ...(isSetBack && { refusal: 'something in its home cluster reverts it' }) };
     } catch (error) {
       if (isApiError(error, 'Conflict')) return 'conflict';
@@ -212,7 +228,7 @@ export class ObjectPublisher {
     }
   }
 
-  #warnTaken({ taken }: PublicationPlan, objects: Map<PropagatedObjectKey, KubeObject>): void {
+  #warnTaken({ taken }: FederationPublishPlan, objects: Map<PropagatedObjectKey, KubeObject>): void {
     const reported = this.#taken;
     this.#taken = taken;
     for (const [key, home] of taken) {
@@ -226,20 +242,20 @@ export class ObjectPublisher {
    * Records one warning Event about the objects that used to be copies, after their owner cluster has had time to
    * publish them again.
    */
-  #warnFormer(former: PublicationPlan['former']): void {
+  #warnFormer(former: FederationPublishPlan['former']): void {
     const { options, local, federation } = this.#context;
     const keys = [...former.keys()].toSorted().join(', ');
     const nowMs = options.clock.monotonicMs();
     if (keys !== this.#former.keys) this.#former = { keys, sinceMs: nowMs, isReported: false };
-    if (keys === '' || this.#former.isReported || nowMs - this.#former.sinceMs <= PLACEMENT_WAIT_MS) return;
+    if (keys === '' || this.#former.isReported || nowMs - this.#former.sinceMs <= FEDERATION_PLACEMENT_WAIT_MS) return;
     this.#former.isReported = true;
     const homes = [...new Set(former.values())].join(', ');
-    const message = `earlier copies that are not propagated, since their home (${homes}) no longer has them: ${keys}; delete them, or remove their annotation ${FORMER_HOME_ANNOTATION} to keep them as objects of this cluster`;
+    const message = `earlier copies that are not propagated, since their home (${homes}) no longer has them: ${keys}; delete them, or remove their annotation ${FORMER_OWNER_CLUSTER_ANNOTATION} to keep them as objects of this cluster`;
     const self = local.of(KARMADA_CLUSTER_TYPE).find(({ metadata }) => metadata?.name === federation.self);
     this.#context.note(self, 'Warning', 'FormerCopies', message);
   }
 
-  #warnLate(object: KubeObject, record: ObjectRecord | undefined, isAllowed: boolean): void {
+  #warnLate(object: KubeObject, record: PropagatedObjectRecord | undefined, isAllowed: boolean): void {
     const then = isAllowed ? 'it starts in this cluster only' : 'its policy does not let it run in this cluster alone';
     const why = record === undefined ? this.#missingOverrides(object) : `${this.#whyNotPlaced()}; ${then}`;
     this.#context.note(object, 'Warning', 'NotPlaced', why);
@@ -248,7 +264,7 @@ export class ObjectPublisher {
   #whyNotPlaced(): string {
     const { federation } = this.#context;
     const ageMs = federation.reader.ageMs();
-    if (ageMs === undefined || ageMs > PLACEMENT_WAIT_MS) return 'no majority of the clusters has placed it';
+    if (ageMs === undefined || ageMs > FEDERATION_PLACEMENT_WAIT_MS) return 'no majority of the clusters has placed it';
     const leader = federation.members().find(({ isLeader }) => isLeader);
     if (leader === undefined) return 'no cluster leads the federation now, so it cannot be placed';
     return `cluster ${leader.name}, which leads the federation, has not placed it; its log says why`;
@@ -264,8 +280,9 @@ export class ObjectPublisher {
     return `its policy ${policy?.metadata?.name} waits for overrides that are not there: ${missing.join(', ')}`;
   }
 
-  async #begin(writer: LocalWriter, key: PropagatedObjectKey, object: KubeObject): Promise<void> {
+  async #begin(writer: LocalClusterWriter, key: PropagatedObjectKey, object: KubeObject): Promise<void> {
     const resource = this.#context.local.resourceOf(apiVersionKindOf(object));
-    if (resource !== undefined) await performCopyStep(writer, resource, { type: 'mark', key, object, here: undefined });
+    if (resource !== undefined)
+      await performPropagatedCopyStep(writer, resource, { type: 'mark', key, object, here: undefined });
   }
 }

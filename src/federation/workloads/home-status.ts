@@ -7,21 +7,26 @@ import { localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { untilExpiredMs, watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
-import type { LocalWriter } from './default-access.ts';
-import { performCopyStep, writeAggregatedStatus, writeResourceBinding } from './local-writes.ts';
+import type { LocalClusterWriter } from './default-access.ts';
+import { performPropagatedCopyStep, writeAggregatedStatus, writeResourceBinding } from './local-writes.ts';
 import {
   apiVersionKindOf,
-  type ObjectRecord,
-  type PlacementRecord,
+  type ClusterPlacementRecord,
+  type CopyStatusRecord,
   type PropagatedObjectKey,
-  type ShareRecord,
+  type PropagatedObjectRecord,
 } from './records.ts';
 import { desiredWorkloadReplicas } from './replicas.ts';
-import { type RoundContext, type SharedRoundState, createRoundSlices, reportedSharesOf } from './round.ts';
+import {
+  type FederationSyncContext,
+  type FederationSyncState,
+  createFederationSyncTimeSlicer,
+  reportedCopyStatusesOf,
+} from './round.ts';
 import { aggregateCopyStatuses } from './status-summary.ts';
 
-export class OwnerStatusWriter {
-  readonly #context: RoundContext;
+export class OwnerClusterStatusWriter {
+  readonly #context: FederationSyncContext;
   /** The last written text of each binding, so that it is written only when it changes. */
   readonly #bindings = new Map<PropagatedObjectKey, string>();
   /** The inputs of each object's last status write. While they are unchanged, the status is not compared again. */
@@ -32,14 +37,14 @@ export class OwnerStatusWriter {
 
   readonly #readClock: () => ClockReading;
 
-  constructor(context: RoundContext) {
+  constructor(context: FederationSyncContext) {
     this.#context = context;
     this.#readClock = watchClockJumps(context.options.clock);
   }
 
-  async show(shared: SharedRoundState, writer: LocalWriter): Promise<void> {
+  async show(shared: FederationSyncState, writer: LocalClusterWriter): Promise<void> {
     const { federation, local, errors } = this.#context;
-    const slices = createRoundSlices(this.#context);
+    const slices = createFederationSyncTimeSlicer(this.#context);
     const objects = local.objects();
     for (const [key, record] of shared.current) {
       if (slices.isOver(1)) await slices.next();
@@ -50,7 +55,7 @@ export class OwnerStatusWriter {
         await errors.apart('end', key, () => this.#remove(writer, key, object));
         continue;
       }
-      const reported = reportedSharesOf(shared, key);
+      const reported = reportedCopyStatusesOf(shared, key);
       const inputs = [object, record, placement, ...reported.values()];
       const done = this.#done.get(key);
       if (done?.length === inputs.length && done.every((one, i) => one === inputs[i])) continue;
@@ -64,9 +69,10 @@ export class OwnerStatusWriter {
     for (const key of this.#done.keys()) if (!shared.current.has(key)) this.#done.delete(key);
   }
 
-  async #remove(writer: LocalWriter, key: PropagatedObjectKey, object: KubeObject): Promise<void> {
+  async #remove(writer: LocalClusterWriter, key: PropagatedObjectKey, object: KubeObject): Promise<void> {
     const resource = this.#context.local.resourceOf(apiVersionKindOf(object));
-    if (resource !== undefined) await performCopyStep(writer, resource, { type: 'delete', key, copy: object });
+    if (resource !== undefined)
+      await performPropagatedCopyStep(writer, resource, { type: 'delete', key, copy: object });
   }
 
   /** Records the warnings from other clusters as Events of the original object, once for each text. */
@@ -86,7 +92,7 @@ export class OwnerStatusWriter {
   }
 
   async #showOne(
-    writer: LocalWriter,
+    writer: LocalClusterWriter,
     key: PropagatedObjectKey,
     object: KubeObject & { status?: unknown },
     spread: PropagatedObject,
@@ -129,9 +135,9 @@ function isTtlExpired({ kind, spec, status }: Finished, now: ClockReading): bool
 }
 
 export interface PropagatedObject {
-  record: ObjectRecord;
-  placement: PlacementRecord;
-  reported: Map<ClusterName, ShareRecord>;
+  record: PropagatedObjectRecord;
+  placement: ClusterPlacementRecord;
+  reported: Map<ClusterName, CopyStatusRecord>;
 }
 
 /**
@@ -208,7 +214,7 @@ export function buildResourceBinding({ record, placement, reported }: Propagated
 }
 
 /** The clusters in which the object has failed, as Karmada's eviction tasks. */
-function evictions({ failed }: PlacementRecord): object {
+function evictions({ failed }: ClusterPlacementRecord): object {
   if (failed === undefined) return {};
   const gracefulEvictionTasks = Object.entries(failed).map(
     ([fromCluster, { at, replicas, isKept, isReleased = false }]) => ({
@@ -223,7 +229,7 @@ function evictions({ failed }: PlacementRecord): object {
   return { gracefulEvictionTasks };
 }
 
-function aggregated(clusterName: ClusterName, share: ShareRecord | undefined, isSuspended: boolean): object {
+function aggregated(clusterName: ClusterName, share: CopyStatusRecord | undefined, isSuspended: boolean): object {
   if (share === undefined) {
     const appliedMessage = isSuspended ? 'its policy suspends it there' : 'the cluster has not answered yet';
     return { clusterName, applied: false, appliedMessage, health: 'Unknown' };

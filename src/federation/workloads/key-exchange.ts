@@ -10,12 +10,21 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { clusterOfAuthor, type ClusterAuthorId } from '#src/federation/identities.ts';
-import { type ClusterName, SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
+import { clusterOfAuthorId, type ClusterAuthorId } from '#src/federation/identities.ts';
+import {
+  type ClusterName,
+  FEDERATION_OBJECTS_PREFIX,
+  FEDERATION_PLACEMENTS_PREFIX,
+} from '#src/federation/shared-records.ts';
 import { isPlacedInCluster } from './copies.ts';
-import type { LocalWriter } from './default-access.ts';
-import type { PlacementRecord, PropagatedObjectKey, StoredRecord } from './records.ts';
-import { decodeKeyBytes, objectOfKeyId, type SecretEncryptionKey, type SecretRecordCipher } from './sealed-secrets.ts';
+import type { LocalClusterWriter } from './default-access.ts';
+import type { ClusterPlacementRecord, PropagatedObjectKey, StoredPropagatedObject } from './records.ts';
+import {
+  decodeKeyBytes,
+  objectOfEncryptionKeyId,
+  type SecretEncryptionKey,
+  type SecretRecordCipher,
+} from './sealed-secrets.ts';
 import type { LegacySecretKeys } from './secret-keys.ts';
 import type { ClusterSignatures } from './signatures.ts';
 
@@ -42,7 +51,7 @@ export interface KeyExchangeDependencies {
   secrets: SecretRecordCipher;
   earlier: LegacySecretKeys;
   /** Checks that the owner cluster has signed this record. */
-  isSigned: (key: PropagatedObjectKey, stored: StoredRecord) => Promise<boolean>;
+  isSigned: (key: PropagatedObjectKey, stored: StoredPropagatedObject) => Promise<boolean>;
 }
 
 export class SecretKeyExchange {
@@ -67,11 +76,11 @@ export class SecretKeyExchange {
 
   async #answer(from: ClusterName, id: string): Promise<Answer> {
     const { federation, signatures, secrets, earlier, isSigned } = this.#parts;
-    const objectKey = objectOfKeyId(id);
+    const objectKey = objectOfEncryptionKeyId(id);
     if (objectKey === undefined) return { key: earlier.find(id)?.bytes.toBase64() };
     const view = federation.reader.local();
-    const stored = getClusterRecord<StoredRecord>(view, SHARED_OBJECTS_PREFIX + objectKey);
-    const placement = getClusterRecord<PlacementRecord>(view, SHARED_PLACEMENTS_PREFIX + objectKey);
+    const stored = getClusterRecord<StoredPropagatedObject>(view, FEDERATION_OBJECTS_PREFIX + objectKey);
+    const placement = getClusterRecord<ClusterPlacementRecord>(view, FEDERATION_PLACEMENTS_PREFIX + objectKey);
     const asker = signatures.authorOf(from);
     if (asker === undefined || stored?.access === undefined || stored.sealed?.key !== id) return {};
     if (!(await isSigned(objectKey, stored))) return {};
@@ -88,14 +97,17 @@ export class SecretKeyExchange {
     return this.#parts.signatures.authorOf(this.#parts.federation.self) ?? '';
   }
 
-  #ownKey(objectKey: PropagatedObjectKey, { home, sealed, access }: StoredRecord): SecretEncryptionKey | undefined {
+  #ownKey(
+    objectKey: PropagatedObjectKey,
+    { home, sealed, access }: StoredPropagatedObject,
+  ): SecretEncryptionKey | undefined {
     const released = this.#released.get(objectKey);
     if (released?.id === sealed!.key) return released;
     return this.#parts.secrets.keyOfReader(home, sealed!.key, access!.readers[this.#self()]);
   }
 
   /** Whether the owner cluster gives this cluster neither the Secret's key nor a way to request it. */
-  isWithheld({ access }: StoredRecord): boolean {
+  isWithheld({ access }: StoredPropagatedObject): boolean {
     return access !== undefined && [access.readers, access.standby].every((of) => !Object.hasOwn(of, this.#self()));
   }
 
@@ -105,7 +117,7 @@ export class SecretKeyExchange {
    */
   async keyFor(
     objectKey: PropagatedObjectKey,
-    stored: StoredRecord,
+    stored: StoredPropagatedObject,
     { isPlacedHere, fits }: { isPlacedHere: boolean; fits: (key: SecretEncryptionKey) => boolean },
   ): Promise<SecretEncryptionKey | undefined> {
     const { secrets, earlier } = this.#parts;
@@ -114,14 +126,14 @@ export class SecretKeyExchange {
     if (access === undefined) {
       const key = earlier.find(id);
       // The key of a single Secret must never be mixed with the legacy keys, which every member gets.
-      if (key === undefined && objectOfKeyId(id) === undefined) this.#missing.set(id, home);
+      if (key === undefined && objectOfEncryptionKeyId(id) === undefined) this.#missing.set(id, home);
       return key;
     }
     const own = this.#ownKey(objectKey, stored);
     const entries = access.standby[this.#self()];
     if (own !== undefined || entries === undefined || !isPlacedHere || !this.#isDue(id)) return own;
     for (const [helper, entry] of Object.entries(entries)) {
-      const { key, help } = await this.#ask(clusterOfAuthor(helper), id);
+      const { key, help } = await this.#ask(clusterOfAuthorId(helper), id);
       const bytes = decodeKeyBytes(key);
       const found = bytes === undefined ? secrets.keyOfStandby(home, id, { entry, help }) : { id, bytes };
       if (found === undefined || !fits(found)) continue;
@@ -132,7 +144,7 @@ export class SecretKeyExchange {
   }
 
   /** Requests the missing legacy keys, from their owner clusters first. Returns true if any key was received. */
-  async fetchEarlier(writer: LocalWriter): Promise<boolean> {
+  async fetchEarlier(writer: LocalClusterWriter): Promise<boolean> {
     const { federation, earlier } = this.#parts;
     const wanted = [...this.#missing].filter(([id]) => this.#isDue(id));
     this.#missing.clear();

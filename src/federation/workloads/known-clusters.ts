@@ -18,8 +18,8 @@ import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { OWNER_CONFIRM_PATH } from './acceptance.ts';
-import type { LocalWriter } from './default-access.ts';
+import { OWNER_CLUSTER_CONFIRM_PATH } from './acceptance.ts';
+import type { LocalClusterWriter } from './default-access.ts';
 import type { ClusterSignatures } from './signatures.ts';
 
 export const KNOWN_CLUSTERS_CONFIG_MAP = { name: 'kontiki-federation-clusters', namespace: 'kube-system' };
@@ -70,7 +70,7 @@ export class KnownClusters {
   /**
    * Updates the certificates and signing status stored for the other clusters. Called before each reconciliation round.
    */
-  async learn(view: StoreView, writer: LocalWriter): Promise<void> {
+  async learn(view: StoreView, writer: LocalClusterWriter): Promise<void> {
     this.#answers.clear();
     const names = this.#federation.members().flatMap(({ name, isWitness }) => (isWitness ? [] : [name]));
     // The entries are reloaded while a cluster is untrusted, because the administrator may have accepted its new
@@ -93,7 +93,7 @@ export class KnownClusters {
     this.#stored = entries;
   }
 
-  async #load({ client }: LocalWriter): Promise<void> {
+  async #load({ client }: LocalClusterWriter): Promise<void> {
     let data: Entries = {};
     try {
       const { name, namespace } = KNOWN_CLUSTERS_CONFIG_MAP;
@@ -145,7 +145,7 @@ export class KnownClusters {
     if (this.#signatures.authorOf(cluster) === undefined) return false;
     if (this.#clock.monotonicMs() - (this.#silentMs.get(cluster) ?? -Infinity) < SILENT_MS) return !this.signs(cluster);
     try {
-      const answer = await this.#federation.ask(cluster, OWNER_CONFIRM_PATH, {}, { timeoutMs: ASK_TIMEOUT_MS });
+      const answer = await this.#federation.ask(cluster, OWNER_CLUSTER_CONFIRM_PATH, {}, { timeoutMs: ASK_TIMEOUT_MS });
       if ((answer as { signs?: unknown }).signs !== true) return true;
       this.#noteSigner(cluster);
     } catch {
@@ -167,7 +167,7 @@ export class KnownClusters {
  * before.
  */
 export async function trustRejoinedCluster(
-  { client, term }: LocalWriter,
+  { client, term }: LocalClusterWriter,
   cluster: ClusterName,
   author: ClusterAuthorId,
 ): Promise<void> {
@@ -186,7 +186,7 @@ export async function trustRejoinedCluster(
   }
 }
 
-async function writeEntries({ client, term }: LocalWriter, data: Entries): Promise<void> {
+async function writeEntries({ client, term }: LocalClusterWriter, data: Entries): Promise<void> {
   const { name, namespace } = KNOWN_CLUSTERS_CONFIG_MAP;
   const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: KNOWN_CLUSTERS_CONFIG_MAP, data };
   const options = { namespace, term, fieldManager: FEDERATION_FIELD_MANAGER, force: true };

@@ -6,32 +6,32 @@ import type { Informer } from '#src/client/informer.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
 import type { PropagationPolicy } from '../placement/policy.ts';
 import {
+  type ApiVersionKind,
   apiVersionKindOf,
-  keyOfObject,
   type PropagatedObjectKey,
+  propagatedObjectKeyOf,
   sameItems,
   StableValue,
-  type TypeName,
 } from './records.ts';
 
 export const KARMADA_POLICY_GROUP = 'policy.karmada.io/v1alpha1';
 const POLICIES = ['PropagationPolicy', 'ClusterPropagationPolicy'];
 const OVERRIDES = ['OverridePolicy', 'ClusterOverridePolicy'];
 export const KARMADA_CLUSTER_TYPE = 'cluster.karmada.io/v1alpha1/Cluster';
-export const POLICY_TYPES = [...POLICIES, ...OVERRIDES].map((kind) => `${KARMADA_POLICY_GROUP}/${kind}`);
+export const KARMADA_POLICY_TYPES = [...POLICIES, ...OVERRIDES].map((kind) => `${KARMADA_POLICY_GROUP}/${kind}`);
 /** The maximum number of kinds that a federation propagates; each needs a cache in memory. */
 const KINDS_MAX = 100;
 
 /** The timeout for a watch to catch up. */
 const CATCH_UP_MS = 5_000;
 
-const typesOf = (kinds: readonly string[]): TypeName[] => kinds.map((kind) => `${KARMADA_POLICY_GROUP}/${kind}`);
+const typesOf = (kinds: readonly string[]): ApiVersionKind[] => kinds.map((kind) => `${KARMADA_POLICY_GROUP}/${kind}`);
 
 export class LocalObjectCache {
   readonly #setup: CacheSetup;
   readonly #cache: ServerCache;
   readonly #changed: () => void;
-  readonly #informers = new Map<TypeName, Informer<KubeObject>>();
+  readonly #informers = new Map<ApiVersionKind, Informer<KubeObject>>();
   readonly #policies = new StableValue<KubeObject[]>(sameItems);
   readonly #overrides = new StableValue<KubeObject[]>(sameItems);
   /** Caches the objects that lacked apiVersion and kind when they were listed, with these fields added. */
@@ -45,7 +45,7 @@ export class LocalObjectCache {
   }
 
   /** Watches these types from now on, and no others. Returns true when all of them have been listed. */
-  use(types: Iterable<TypeName>): boolean {
+  use(types: Iterable<ApiVersionKind>): boolean {
     const wanted = new Set([...types].slice(0, KINDS_MAX));
     const served = new Map(this.#setup.client.kinds().map((kind) => [apiVersionKindOf(kind), kind]));
     for (const [type, informer] of this.#informers) {
@@ -86,12 +86,12 @@ export class LocalObjectCache {
   }
 
   /** Whether the cache of a type has synced. */
-  has(type: TypeName): boolean {
+  has(type: ApiVersionKind): boolean {
     return this.#informers.get(type)?.isSynced() === true;
   }
 
   /** The resource of a type; undefined when this cluster does not serve it. */
-  resourceOf(type: TypeName): ResourceRef | undefined {
+  resourceOf(type: ApiVersionKind): ResourceRef | undefined {
     return this.#informers.get(type)?.resource;
   }
 
@@ -109,14 +109,14 @@ export class LocalObjectCache {
     const types = [...this.#informers.keys()].filter(
       (type) => type !== KARMADA_CLUSTER_TYPE && !type.startsWith(KARMADA_POLICY_GROUP),
     );
-    return new Map(this.#all(types).map((object) => [keyOfObject(object), object]));
+    return new Map(this.#all(types).map((object) => [propagatedObjectKeyOf(object), object]));
   }
 
-  of<T extends KubeObject>(type: TypeName): T[] {
+  of<T extends KubeObject>(type: ApiVersionKind): T[] {
     return this.#all([type]) as T[];
   }
 
-  #all(types: readonly TypeName[]): KubeObject[] {
+  #all(types: readonly ApiVersionKind[]): KubeObject[] {
     return types.flatMap((type) => {
       const slash = type.lastIndexOf('/');
       const head = { apiVersion: type.slice(0, slash), kind: type.slice(slash + 1) };

@@ -11,16 +11,16 @@ import {
   PROPAGATED_EDITS_ANNOTATION,
 } from '#src/api/well-known.ts';
 import type { Client } from '#src/client/client.ts';
-import { KEEP_COPY_ANNOTATION } from './copies.ts';
-import { hasOwnObjects, type LocalWriter, shareNamespace } from './default-access.ts';
+import { KEEP_PROPAGATED_COPY_ANNOTATION } from './copies.ts';
+import { type LocalClusterWriter, namespaceHasLocalObjects, shareNamespace } from './default-access.ts';
 import {
-  COPY_FORM_ANNOTATION,
-  type CopyStep,
+  COPY_DESIRED_STATE_ANNOTATION,
   excessFieldsPatch,
   LOCAL_ADDITIONS_ANNOTATION,
+  type PropagatedCopyStep,
   userEditOfCopy,
 } from './edits.ts';
-import { FORMER_HOME_ANNOTATION } from './sent-form.ts';
+import { FORMER_OWNER_CLUSTER_ANNOTATION } from './sent-form.ts';
 
 /** The maximum number of attempts to write a copy while other writers keep changing its status or annotations. */
 const TRIES_MAX = 8;
@@ -29,10 +29,10 @@ const TRIES_MAX = 8;
  * Executes one step, and returns the written copy. Throws the API's errors, except that an object that is already
  * deleted is no failure.
  */
-export async function performCopyStep(
-  writer: LocalWriter,
+export async function performPropagatedCopyStep(
+  writer: LocalClusterWriter,
   resource: ResourceRef,
-  step: CopyStep,
+  step: PropagatedCopyStep,
 ): Promise<KubeObject | undefined> {
   const { client, term } = writer;
   const {
@@ -60,8 +60,8 @@ export async function performCopyStep(
     }
     if (step.type === 'delete') {
       // Deleting a Namespace would delete everything in it, including this cluster's own objects.
-      if (step.copy.kind === 'Namespace' && (await hasOwnObjects(writer, name)))
-        return await performCopyStep(writer, resource, { ...step, type: 'release' });
+      if (step.copy.kind === 'Namespace' && (await namespaceHasLocalObjects(writer, name)))
+        return await performPropagatedCopyStep(writer, resource, { ...step, type: 'release' });
       // The deletion has preconditions, because a user may have just changed the copy, and that edit must be reported
       // first.
       const preconditions = { ...(uid && { uid }), ...(resourceVersion && { resourceVersion }) };
@@ -70,13 +70,13 @@ export async function performCopyStep(
       await change({
         labels: { [OWNER_CLUSTER_LABEL]: null },
         annotations: {
-          [COPY_FORM_ANNOTATION]: null,
-          [KEEP_COPY_ANNOTATION]: null,
+          [COPY_DESIRED_STATE_ANNOTATION]: null,
+          [KEEP_PROPAGATED_COPY_ANNOTATION]: null,
           [LOCAL_ADDITIONS_ANNOTATION]: null,
           [PROPAGATED_EDITS_ANNOTATION]: null,
-          ...(annotations?.[KEEP_COPY_ANNOTATION] === 'true'
+          ...(annotations?.[KEEP_PROPAGATED_COPY_ANNOTATION] === 'true'
             ? {}
-            : { [FORMER_HOME_ANNOTATION]: labels?.[OWNER_CLUSTER_LABEL] }),
+            : { [FORMER_OWNER_CLUSTER_ANNOTATION]: labels?.[OWNER_CLUSTER_LABEL] }),
         },
       });
     } else {
@@ -127,7 +127,7 @@ async function unlessEdited(
   }
 }
 
-async function applyCopy(writer: LocalWriter, resource: ResourceRef, copy: KubeObject): Promise<KubeObject> {
+async function applyCopy(writer: LocalClusterWriter, resource: ResourceRef, copy: KubeObject): Promise<KubeObject> {
   const { client, term, federation } = writer;
   const open = async (name: string): Promise<void> => {
     const home = copy.metadata?.labels?.[OWNER_CLUSTER_LABEL];
@@ -178,7 +178,7 @@ async function found(
  * that the next leader does not mistake them for an edit to propagate.
  */
 export async function removeExcessFields(
-  { client, term }: LocalWriter,
+  { client, term }: LocalClusterWriter,
   kind: ApiKind,
   { form, written }: { form: KubeObject; written: KubeObject },
 ): Promise<KubeObject> {
@@ -206,7 +206,7 @@ export async function removeExcessFields(
 
 /** Writes the aggregated status of an object in its owner cluster. */
 export async function writeAggregatedStatus(
-  writer: LocalWriter,
+  writer: LocalClusterWriter,
   resource: ResourceRef,
   object: KubeObject,
   status: object,
@@ -223,7 +223,7 @@ const bindingResource = (binding: KubeObject): ResourceRef => ({
   resource: binding.kind === 'ResourceBinding' ? 'resourcebindings' : 'clusterresourcebindings',
 });
 
-export async function writeResourceBinding({ client, term }: LocalWriter, binding: KubeObject): Promise<void> {
+export async function writeResourceBinding({ client, term }: LocalClusterWriter, binding: KubeObject): Promise<void> {
   const { name = '', namespace } = binding.metadata ?? {};
   const options = {
     ...(namespace === undefined ? {} : { namespace }),
@@ -242,7 +242,7 @@ export async function writeResourceBinding({ client, term }: LocalWriter, bindin
  * version of the object.
  */
 export async function writeEditToOriginal(
-  { client, term }: LocalWriter,
+  { client, term }: LocalClusterWriter,
   resource: ResourceRef,
   object: KubeObject,
   change: object,

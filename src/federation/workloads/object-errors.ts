@@ -15,7 +15,7 @@ const OBJECT_WAITS: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-export class ObjectErrors {
+export class PropagationErrors {
   readonly #log: Log;
   readonly #isLeading: () => boolean;
   #before: ReadonlyMap<string, string> = new Map();

@@ -1,6 +1,10 @@
 /** Plans where objects run: what their policies ask for, and how to get there without ever having too few replicas. */
 import { deepEqual, formatTime } from '#src/api/object.ts';
-import { type ClusterName, SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
+import {
+  type ClusterName,
+  FEDERATION_OBJECTS_PREFIX,
+  FEDERATION_PLACEMENTS_PREFIX,
+} from '#src/federation/shared-records.ts';
 import type { ReplicasByCluster } from '../placement/division.ts';
 import type { PlacementCluster } from '../placement/member.ts';
 import { placeOnClusters } from '../placement/place.ts';
@@ -8,41 +12,51 @@ import type { PropagationSpec } from '../placement/policy.ts';
 import { clusterEvictionTimeMs, hasUnreachableTaint } from '../placement/taints.ts';
 import {
   applyPurgeMode,
+  failoverPreservedLabels,
   type FailuresByCluster,
-  isTakenOver,
+  hasFailoverTargetCluster,
   knownApplicationFailures,
   mustWaitForPurge,
   newApplicationFailures,
-  preservedLabels,
 } from './failover.ts';
 import {
-  type ClusterShare,
+  type ClusterPlacementRecord,
+  type ClusterReplicaShare,
+  type CopyStatusRecord,
   KeyedMemo,
-  type ObjectRecord,
-  type PlacementRecord,
   type PropagatedObjectKey,
-  type ShareRecord,
+  type PropagatedObjectRecord,
 } from './records.ts';
-import { desiredWorkloadReplicas, hasDividedReplicas, keptReplicas, replicaResourceRequests } from './replicas.ts';
-import { type RoundContext, type SharedRoundState, createRoundSlices, reportedSharesOf } from './round.ts';
-import type { SharedWrites } from './shared-writes.ts';
+import {
+  desiredWorkloadReplicas,
+  hasDividedReplicas,
+  replicaResourceRequests,
+  replicasKeptInCluster,
+} from './replicas.ts';
+import {
+  type FederationSyncContext,
+  type FederationSyncState,
+  createFederationSyncTimeSlicer,
+  reportedCopyStatusesOf,
+} from './round.ts';
+import type { FederationStateWriter } from './shared-writes.ts';
 
 /**
  * Decides where objects run. It runs on the cluster that leads the federation, and its writes are fenced by that
  * leader's term.
  */
-export class PlacementPlanner {
-  readonly #context: RoundContext;
-  readonly #planned = new KeyedMemo<PlacementRecord | undefined>();
+export class ClusterPlacementPlanner {
+  readonly #context: FederationSyncContext;
+  readonly #planned = new KeyedMemo<ClusterPlacementRecord | undefined>();
 
-  constructor(context: RoundContext) {
+  constructor(context: FederationSyncContext) {
     this.#context = context;
   }
 
-  async place(shared: SharedRoundState, term: number, writes: SharedWrites): Promise<void> {
+  async place(shared: FederationSyncState, term: number, writes: FederationStateWriter): Promise<void> {
     const { current: records, unproven, placements, members } = shared;
     const fence = { type: 'entryTerm', term } as const;
-    const slices = createRoundSlices(this.#context);
+    const slices = createFederationSyncTimeSlicer(this.#context);
     const names = new Set(members.map(({ name }) => name));
     // Dependencies are planned last, so that they follow the objects that have just been placed.
     const ordered = [...records].toSorted(([, a], [, b]) => (a.neededBy?.length ?? 0) - (b.neededBy?.length ?? 0));
@@ -52,33 +66,37 @@ export class PlacementPlanner {
       if (!names.has(record.home)) {
         // The owner cluster has left, so nobody could change or delete the object any more. Its records are removed,
         // and each cluster keeps its copy.
-        writes.remove(SHARED_OBJECTS_PREFIX + key, fence);
-        if (placements.has(key)) writes.remove(SHARED_PLACEMENTS_PREFIX + key, fence);
+        writes.remove(FEDERATION_OBJECTS_PREFIX + key, fence);
+        if (placements.has(key)) writes.remove(FEDERATION_PLACEMENTS_PREFIX + key, fence);
         continue;
       }
       await this.#context.errors.apart('placement', key, () => {
         const next = this.#plan(key, record, { ...shared, placements: now });
         if (next === undefined) return;
         now.set(key, next);
-        writes.put(SHARED_PLACEMENTS_PREFIX + key, next, fence);
+        writes.put(FEDERATION_PLACEMENTS_PREFIX + key, next, fence);
       });
     }
-    for (const [key, { home }] of unproven) if (!names.has(home)) writes.remove(SHARED_OBJECTS_PREFIX + key, fence);
+    for (const [key, { home }] of unproven) if (!names.has(home)) writes.remove(FEDERATION_OBJECTS_PREFIX + key, fence);
     for (const key of placements.keys())
-      if (!records.has(key) && !unproven.has(key)) writes.remove(SHARED_PLACEMENTS_PREFIX + key, fence);
+      if (!records.has(key) && !unproven.has(key)) writes.remove(FEDERATION_PLACEMENTS_PREFIX + key, fence);
     this.#planned.keep(records);
   }
 
-  #plan(key: PropagatedObjectKey, record: ObjectRecord, shared: SharedRoundState): PlacementRecord | undefined {
+  #plan(
+    key: PropagatedObjectKey,
+    record: PropagatedObjectRecord,
+    shared: FederationSyncState,
+  ): ClusterPlacementRecord | undefined {
     const { placements, members } = shared;
     const previous = placements.get(key);
-    const reported = reportedSharesOf(shared, key);
+    const reported = reportedCopyStatusesOf(shared, key);
     const users = (record.neededBy ?? []).map((by) => placements.get(by));
     const inputs = [record, previous, members, ...users, ...reported.values()];
     const nowMs = this.#context.options.clock.wallMs();
     const next = this.#planned.of(key, inputs, () => {
       const needed = new Set(users.flatMap((placement) => Object.keys(placement?.shares ?? {})));
-      return planPlacement({ record, members, previous, needed, reported, nowMs });
+      return planClusterPlacement({ record, members, previous, needed, reported, nowMs });
     });
     // A placement that is waiting to leave a cluster cannot be cached, because it changes when a timeout expires, even
     // if no input does.
@@ -94,19 +112,19 @@ export class PlacementPlanner {
 /** The distance between a StatefulSet's ordinal ranges in different clusters. */
 const ORDINALS_EACH = 1000;
 
-export interface PlacementPlanInput {
-  record: ObjectRecord;
+export interface ClusterPlacementPlanInput {
+  record: PropagatedObjectRecord;
   members: PlacementCluster[];
-  previous: PlacementRecord | undefined;
+  previous: ClusterPlacementRecord | undefined;
   /** The clusters in which other objects depend on this one. */
   needed?: ReadonlySet<ClusterName>;
   /** The status that each cluster reports for its share. */
-  reported: Map<ClusterName, ShareRecord>;
+  reported: Map<ClusterName, CopyStatusRecord>;
   nowMs: number;
 }
 
 /** Plans an object's placement. Returns the record to write, or undefined if the previous one is still valid. */
-export function planPlacement(input: PlacementPlanInput): PlacementRecord | undefined {
+export function planClusterPlacement(input: ClusterPlacementPlanInput): ClusterPlacementRecord | undefined {
   const { record, members, previous, needed = new Set<ClusterName>(), nowMs } = input;
   const { lost, emptied } = leftClusters(members, record.policy?.spec, nowMs);
   const refused = refusing(input);
@@ -118,7 +136,7 @@ export function planPlacement(input: PlacementPlanInput): PlacementRecord | unde
   );
   for (const name of needed) if (!shares.has(name)) shares.set(name, desiredWorkloadReplicas(record.object) ?? 0);
   const missing = Object.entries({ ...previous?.lost, ...previous?.shares }).filter(([name]) => lost.has(name));
-  const next: PlacementRecord = {
+  const next: ClusterPlacementRecord = {
     uid: record.uid,
     generation: record.generation,
     shares: sharesOf(shares),
@@ -139,7 +157,7 @@ export function planPlacement(input: PlacementPlanInput): PlacementRecord | unde
  * The clusters that reject an object whose replicas are divided. For other objects rejections are ignored, since no
  * other cluster can make up for the missing copy.
  */
-const refusing = ({ record, reported }: PlacementPlanInput): ClusterName[] =>
+const refusing = ({ record, reported }: ClusterPlacementPlanInput): ClusterName[] =>
   [...reported]
     .flatMap(([name, { uid, isRefused }]) =>
       isRefused === true && uid === record.uid && hasDividedReplicas(record) ? [name] : [],
@@ -153,7 +171,7 @@ interface Moved {
 }
 
 /** The placement that the policy asks for, excluding the clusters in which the object has failed. */
-function withoutFailed(input: PlacementPlanInput, lost: ReadonlySet<ClusterName>): Moved {
+function withoutFailed(input: ClusterPlacementPlanInput, lost: ReadonlySet<ClusterName>): Moved {
   const { previous } = input;
   const known = knownApplicationFailures(input);
   const kept = previous?.uid === input.record.uid ? (previous.preserved ?? {}) : {};
@@ -161,8 +179,8 @@ function withoutFailed(input: PlacementPlanInput, lost: ReadonlySet<ClusterName>
   if (Object.keys(found).length > 0) {
     const failed = { ...known, ...found };
     const placed = placedBy(input, new Set([...lost, ...Object.keys(failed)]));
-    if (placed.reason === 'Success' && isTakenOver(placed.shares, previous))
-      return begun({ placed, failed, preserved: { ...kept, ...preservedLabels(found, input) } }, input);
+    if (placed.reason === 'Success' && hasFailoverTargetCluster(placed.shares, previous))
+      return begun({ placed, failed, preserved: { ...kept, ...failoverPreservedLabels(found, input) } }, input);
   }
   const away = Object.keys(known);
   if (away.length === 0) return { placed: placedBy(input, lost), failed: {}, preserved: kept };
@@ -172,7 +190,7 @@ function withoutFailed(input: PlacementPlanInput, lost: ReadonlySet<ClusterName>
   return begun({ placed, failed: known, preserved: kept }, input);
 }
 
-function begun({ placed, failed, preserved }: Moved, input: PlacementPlanInput): Moved {
+function begun({ placed, failed, preserved }: Moved, input: ClusterPlacementPlanInput): Moved {
   const next = { placed, preserved, failed: applyPurgeMode(failed, placed.shares, input) };
   if (!mustWaitForPurge(failed, input)) return next;
   const before = [...placed.shares].flatMap(([name, replicas]): [ClusterName, number][] => {
@@ -183,17 +201,17 @@ function begun({ placed, failed, preserved }: Moved, input: PlacementPlanInput):
 }
 
 /** Whether an object's policy lets it run in this cluster while no placement can be decided. */
-export function mayRunWithoutPlacement(record: ObjectRecord, self: PlacementCluster): boolean {
+export function mayRunWithoutPlacement(record: PropagatedObjectRecord, self: PlacementCluster): boolean {
   const input = { record, members: [self], previous: undefined, reported: new Map(), nowMs: 0 };
   return placedBy(input, new Set()).reason !== 'NoClusterFit';
 }
 
-interface Wanted extends Pick<PlacementRecord, 'reason' | 'message' | 'affinityName'> {
+interface Wanted extends Pick<ClusterPlacementRecord, 'reason' | 'message' | 'affinityName'> {
   shares: ReplicasByCluster;
 }
 
 /** The placement that the policy asks for. If the clusters lack capacity, the current one stays. */
-function placedBy({ record, members, previous }: PlacementPlanInput, lost: ReadonlySet<ClusterName>): Wanted {
+function placedBy({ record, members, previous }: ClusterPlacementPlanInput, lost: ReadonlySet<ClusterName>): Wanted {
   if (record.policy === undefined) return { reason: 'Success', shares: new Map() };
   const before = standing(previous, lost);
   const placed = placeOnClusters({
@@ -236,13 +254,13 @@ function leftClusters(members: PlacementCluster[], spec: PropagationSpec | undef
  * The current placement as input for the planner. A cluster that was unreachable and has returned still runs its
  * replicas, so they are assigned to it again and their replacements are removed.
  */
-function standing(previous: PlacementRecord | undefined, lost: ReadonlySet<ClusterName>): ReplicasByCluster {
+function standing(previous: ClusterPlacementRecord | undefined, lost: ReadonlySet<ClusterName>): ReplicasByCluster {
   const returned = Object.entries(previous?.lost ?? {}).filter(([name]) => !lost.has(name));
   const held = Object.entries(previous?.shares ?? {}).filter(([name]) => !lost.has(name));
   return new Map([...held, ...returned].map(([name, { replicas }]) => [name, replicas]));
 }
 
-const sharesOf = (shares: ReplicasByCluster): Record<ClusterName, ClusterShare> =>
+const sharesOf = (shares: ReplicasByCluster): Record<ClusterName, ClusterReplicaShare> =>
   Object.fromEntries(
     [...shares].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([name, replicas]) => [name, { replicas }]),
   );
@@ -256,7 +274,7 @@ const sharesOf = (shares: ReplicasByCluster): Record<ClusterName, ClusterShare> 
  */
 function keepReplicasUntilReplaced(
   wanted: ReplicasByCluster,
-  input: PlacementPlanInput,
+  input: ClusterPlacementPlanInput,
   lost: ReadonlySet<ClusterName>,
 ): ReplicasByCluster {
   const { record } = input;
@@ -280,7 +298,8 @@ function keepReplicasUntilReplaced(
   const shares = new Map(wanted);
   for (const [name, { replicas }] of Object.entries(previous.shares)) {
     const target = wanted.get(name) ?? 0;
-    const had = input.previous === undefined ? replicas : keptReplicas(record, input.previous, name, answering(name));
+    const had =
+      input.previous === undefined ? replicas : replicasKeptInCluster(record, input.previous, name, answering(name));
     if (lost.has(name) || had <= target) continue;
     const extra = Math.min(Math.max(0, missing), Math.max(0, Math.min(had, answering(name)) - target));
     if (extra > 0) shares.set(name, target + extra);
@@ -290,17 +309,22 @@ function keepReplicasUntilReplaced(
 }
 
 /** The implied previous placement of an object that ran only in its owner cluster before a policy selected it. */
-function atHome({ home, uid, began, object }: ObjectRecord): Pick<PlacementRecord, 'uid' | 'shares'> | undefined {
+function atHome({
+  home,
+  uid,
+  began,
+  object,
+}: PropagatedObjectRecord): Pick<ClusterPlacementRecord, 'uid' | 'shares'> | undefined {
   return began === undefined
     ? undefined
     : { uid, shares: { [home]: { replicas: desiredWorkloadReplicas(object) ?? 0 } } };
 }
 
 function ordinalsFor(
-  { object, home }: ObjectRecord,
+  { object, home }: PropagatedObjectRecord,
   shares: ReplicasByCluster,
-  previous: PlacementRecord | undefined,
-): Pick<PlacementRecord, 'ordinals'> {
+  previous: ClusterPlacementRecord | undefined,
+): Pick<ClusterPlacementRecord, 'ordinals'> {
   if (object.kind !== 'StatefulSet') return {};
   const ordinals: Record<ClusterName, number> = { [home]: 0, ...previous?.ordinals };
   for (const name of shares.keys()) {

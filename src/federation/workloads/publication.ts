@@ -3,12 +3,12 @@ import { findGoverningPropagationPolicy, isPropagatable, selectorMatchPrecision 
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { dependenciesOf } from '../placement/dependencies.ts';
+import { propagatedDependenciesOf } from '../placement/dependencies.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
 import type { PropagationPolicy } from '../placement/policy.ts';
-import { findUnappliedEdits, type UnappliedEdit } from './edit-log.ts';
-import { keyOfObject, type ObjectRecord, type PropagatedObjectKey } from './records.ts';
-import { FORMER_HOME_ANNOTATION, toPropagatedForm } from './sent-form.ts';
+import { findUnappliedEdits, type UnappliedCopyEdit } from './edit-log.ts';
+import { type PropagatedObjectKey, propagatedObjectKeyOf, type PropagatedObjectRecord } from './records.ts';
+import { FORMER_OWNER_CLUSTER_ANNOTATION, toPropagatedForm } from './sent-form.ts';
 
 interface Published {
   self: ClusterName;
@@ -16,7 +16,7 @@ interface Published {
   objects: Map<PropagatedObjectKey, KubeObject>;
   policies: PropagationPolicy[];
   overrides: OverridePolicy[];
-  records: Map<PropagatedObjectKey, ObjectRecord>;
+  records: Map<PropagatedObjectKey, PropagatedObjectRecord>;
   /**
    * The shared records whose author could not be verified. Any that name this cluster as their owner are replaced or
    * removed.
@@ -28,20 +28,20 @@ interface Published {
 
 export interface ObjectWithPendingEdits {
   object: KubeObject;
-  edits: UnappliedEdit[];
+  edits: UnappliedCopyEdit[];
   /** The object's shared record without its pending edits. */
-  without: ObjectRecord;
+  without: PropagatedObjectRecord;
 }
 
-export interface PublicationPlan {
-  put: Map<PropagatedObjectKey, ObjectRecord>;
+export interface FederationPublishPlan {
+  put: Map<PropagatedObjectKey, PropagatedObjectRecord>;
   remove: PropagatedObjectKey[];
   /** The objects that still lack changes that were made to their copies. */
   behind: Map<PropagatedObjectKey, ObjectWithPendingEdits>;
   /** The objects that another cluster already propagates, each with that cluster's name. */
   taken: Map<PropagatedObjectKey, ClusterName>;
   /** The records of all objects that this cluster propagates or is about to propagate. */
-  selected: Map<PropagatedObjectKey, ObjectRecord>;
+  selected: Map<PropagatedObjectKey, PropagatedObjectRecord>;
   /**
    * The selected objects that were copies before this cluster was restored or rejoined, each with its owner cluster.
    * They have since been deleted in the owner cluster, and must not be propagated again.
@@ -52,9 +52,9 @@ export interface PublicationPlan {
 }
 
 /** Plans the publication of all objects, and yields after each object. */
-export function* planPublication(input: Published): Generator<undefined, PublicationPlan> {
+export function* planFederationPublish(input: Published): Generator<undefined, FederationPublishPlan> {
   const { self, records } = input;
-  const wanted = new Map<PropagatedObjectKey, ObjectRecord>();
+  const wanted = new Map<PropagatedObjectKey, PropagatedObjectRecord>();
   const taken = new Map<PropagatedObjectKey, ClusterName>();
   const held = new Set<PropagatedObjectKey>();
   const former = new Map<PropagatedObjectKey, ClusterName>();
@@ -87,11 +87,11 @@ export function* planPublication(input: Published): Generator<undefined, Publica
 }
 
 function lackingEdits(
-  own: [PropagatedObjectKey, ObjectRecord][],
+  own: [PropagatedObjectKey, PropagatedObjectRecord][],
   objects: Published['objects'],
-  wanted: Map<PropagatedObjectKey, ObjectRecord>,
-): PublicationPlan['behind'] {
-  const behind: PublicationPlan['behind'] = new Map();
+  wanted: Map<PropagatedObjectKey, PropagatedObjectRecord>,
+): FederationPublishPlan['behind'] {
+  const behind: FederationPublishPlan['behind'] = new Map();
   for (const [key, record] of own) {
     const object = record.edits === undefined ? undefined : objects.get(key);
     const without = wanted.get(key);
@@ -105,7 +105,8 @@ function lackingEdits(
 const isPresent = ({ metadata }: KubeObject): boolean =>
   metadata?.deletionTimestamp === undefined && metadata?.labels?.[OWNER_CLUSTER_LABEL] === undefined;
 
-const formerHomeOf = ({ metadata }: KubeObject): ClusterName => metadata?.annotations?.[FORMER_HOME_ANNOTATION] ?? '';
+const formerHomeOf = ({ metadata }: KubeObject): ClusterName =>
+  metadata?.annotations?.[FORMER_OWNER_CLUSTER_ANNOTATION] ?? '';
 
 /**
  * Whether an object used to be a copy from a cluster that is still a member. If that owner cluster has left the
@@ -114,10 +115,10 @@ const formerHomeOf = ({ metadata }: KubeObject): ClusterName => metadata?.annota
 const isFormerCopy = (object: KubeObject, { self, members }: Published): boolean =>
   formerHomeOf(object) !== self && members?.has(formerHomeOf(object)) === true;
 
-const compared = new WeakMap<ObjectRecord, ObjectRecord>();
+const compared = new WeakMap<PropagatedObjectRecord, PropagatedObjectRecord>();
 
 /** Compares a record with the stored one, and memoizes the result. */
-function isSame(record: ObjectRecord, known: ObjectRecord | undefined): boolean {
+function isSame(record: PropagatedObjectRecord, known: PropagatedObjectRecord | undefined): boolean {
   if (known === undefined) return false;
   if (compared.get(record) === known) return true;
   const same = deepEqual(record, known);
@@ -125,7 +126,7 @@ function isSame(record: ObjectRecord, known: ObjectRecord | undefined): boolean 
   return same;
 }
 
-type Publishable = ObjectRecord | 'held' | undefined;
+type Publishable = PropagatedObjectRecord | 'held' | undefined;
 
 const made = new WeakMap<KubeObject, { from: unknown[]; record: Publishable }>();
 
@@ -133,7 +134,7 @@ const made = new WeakMap<KubeObject, { from: unknown[]; record: Publishable }>()
  * The record to publish for an object, computed once for each version of the object, the policies, the overrides and
  * the shared record.
  */
-function recordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Publishable {
+function recordFor(object: KubeObject, input: Published, known: PropagatedObjectRecord | undefined): Publishable {
   const from = [input.self, input.policies, input.overrides, known];
   const before = made.get(object);
   if (before?.from.every((one, i) => one === from[i]) === true) return before.record;
@@ -146,7 +147,7 @@ function recordFor(object: KubeObject, input: Published, known: ObjectRecord | u
  * Builds an object's record; undefined if no policy has ever selected it. When its policy is deleted, the object stays
  * where it is.
  */
-function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Publishable {
+function newRecordFor(object: KubeObject, input: Published, known: PropagatedObjectRecord | undefined): Publishable {
   // The record of an earlier object with this name must not cause a new object to be propagated.
   const own = known?.home === input.self && known.uid === object.metadata?.uid ? known : undefined;
   const found = findGoverningPropagationPolicy(object, input.policies, own?.policy?.uid);
@@ -164,13 +165,17 @@ const hasOverrides = ({ metadata, spec }: PropagationPolicy, overrides: Override
     overrides.some((one) => one.metadata?.name === name && one.metadata.namespace === metadata?.namespace),
   );
 
-function beganOf(object: KubeObject, own: ObjectRecord | undefined): Pick<ObjectRecord, 'began'> {
+function beganOf(object: KubeObject, own: PropagatedObjectRecord | undefined): Pick<PropagatedObjectRecord, 'began'> {
   const { availableReplicas = 0 } = (object as { status?: { availableReplicas?: number } }).status ?? {};
   const began = own === undefined ? availableReplicas : own.began;
   return began === undefined || began === 0 ? {} : { began };
 }
 
-const recordOf = (object: KubeObject, { self, overrides }: Published, own: ObjectRecord | undefined): ObjectRecord => ({
+const recordOf = (
+  object: KubeObject,
+  { self, overrides }: Published,
+  own: PropagatedObjectRecord | undefined,
+): PropagatedObjectRecord => ({
   home: self,
   ...(own?.heard && { heard: own.heard }),
   ...beganOf(object, own),
@@ -180,7 +185,7 @@ const recordOf = (object: KubeObject, { self, overrides }: Published, own: Objec
   overrides: overrides.filter((one) => concerns(one, object)).map(overrideOf),
 });
 
-function policyOf({ metadata = {}, spec }: PropagationPolicy): NonNullable<ObjectRecord['policy']> {
+function policyOf({ metadata = {}, spec }: PropagationPolicy): NonNullable<PropagatedObjectRecord['policy']> {
   const { uid = '', name = '', namespace } = metadata;
   return { uid, name, ...(namespace === undefined ? {} : { namespace }), spec };
 }
@@ -200,13 +205,13 @@ function overrideOf({ metadata = {}, spec }: OverridePolicy): OverridePolicy {
  */
 function addNeeds(
   key: PropagatedObjectKey,
-  record: ObjectRecord,
+  record: PropagatedObjectRecord,
   input: Published,
-  wanted: Map<PropagatedObjectKey, ObjectRecord>,
+  wanted: Map<PropagatedObjectKey, PropagatedObjectRecord>,
 ): void {
   const { namespace = '' } = record.object.metadata ?? {};
-  for (const { kind, name } of dependenciesOf(record.object)) {
-    const needed = keyOfObject({ apiVersion: 'v1', kind, metadata: { namespace, name } });
+  for (const { kind, name } of propagatedDependenciesOf(record.object)) {
+    const needed = propagatedObjectKeyOf({ apiVersion: 'v1', kind, metadata: { namespace, name } });
     const object = input.objects.get(needed);
     const held = input.records.get(needed);
     if (object === undefined || !isPresent(object) || !isPropagatable(object)) continue;

@@ -16,18 +16,18 @@ import type { PropagationSpec } from '../placement/policy.ts';
 import type { ClusterAuthorId } from '#src/federation/identities.ts';
 import {
   type ClusterName,
-  SHARED_OBJECTS_PREFIX,
-  SHARED_PLACEMENTS_PREFIX,
-  SHARED_SHARES_PREFIX,
-  sharedPrefixRangeEnd,
+  FEDERATION_COPY_STATUS_PREFIX,
+  FEDERATION_OBJECTS_PREFIX,
+  FEDERATION_PLACEMENTS_PREFIX,
+  federationPrefixRangeEnd,
 } from '#src/federation/shared-records.ts';
 
 export type PropagatedObjectKey = string;
 /** A type in the form `apiVersion/kind`. */
-export type TypeName = string;
-export const apiVersionKindOf = ({ apiVersion = '', kind = '' }: KubeObject): TypeName => `${apiVersion}/${kind}`;
+export type ApiVersionKind = string;
+export const apiVersionKindOf = ({ apiVersion = '', kind = '' }: KubeObject): ApiVersionKind => `${apiVersion}/${kind}`;
 
-export interface ObjectRecord {
+export interface PropagatedObjectRecord {
   home: ClusterName;
   /** The object without its status and without the fields that a cluster adds by itself. */
   object: KubeObject;
@@ -69,7 +69,7 @@ export interface ObjectRecord {
  * An object's record as stored in the shared state (envelope.ts). Earlier releases write none of the extra fields, but
  * keep them when they add an edit.
  */
-export interface StoredRecord extends ObjectRecord {
+export interface StoredPropagatedObject extends PropagatedObjectRecord {
   /** The other clusters that may run and change the object. */
   sites?: ClusterName[];
   access?: SecretKeyAccess;
@@ -87,20 +87,20 @@ export interface SecretKeyAccess {
   digest: string;
 }
 
-export interface ClusterShare {
+export interface ClusterReplicaShare {
   replicas: number;
 }
 
-export interface PlacementRecord {
+export interface ClusterPlacementRecord {
   /** The `uid` and `generation` of the object that this placement was planned for. */
   uid: string;
   generation: number;
-  shares: Record<ClusterName, ClusterShare>;
+  shares: Record<ClusterName, ClusterReplicaShare>;
   /**
    * The clusters that were unreachable for too long, with the replicas that they had. Their copies are not deleted;
    * that is decided when they are reachable again.
    */
-  lost?: Record<ClusterName, ClusterShare>;
+  lost?: Record<ClusterName, ClusterReplicaShare>;
   /** The clusters that the object has left because it failed there. */
   failed?: Record<ClusterName, ApplicationFailure>;
   /** The clusters that reject the object, whose replicas other clusters run instead. */
@@ -131,8 +131,8 @@ export interface ApplicationFailure {
   isReleased?: true;
 }
 
-export interface ShareRecord {
-  type: TypeName;
+export interface CopyStatusRecord {
+  type: ApiVersionKind;
   /** The `uid` and `generation` of the object version that is in effect in that cluster. */
   uid: string;
   generation: number;
@@ -147,17 +147,17 @@ export interface ShareRecord {
   /** The number of replicas that are available now. */
   available: number;
   /** The warnings about the copy's Pods, from the Events of that cluster. */
-  warnings?: ShareWarning[];
+  warnings?: CopyStatusWarning[];
   status?: Record<string, unknown>;
 }
 
-export interface ShareWarning {
+export interface CopyStatusWarning {
   reason: string;
   /** The warning's message, including the kind and name of the object that it is about. */
   message: string;
 }
 
-export function keyOfObject({ apiVersion = '', kind = '', metadata = {} }: KubeObject): PropagatedObjectKey {
+export function propagatedObjectKeyOf({ apiVersion = '', kind = '', metadata = {} }: KubeObject): PropagatedObjectKey {
   const slash = apiVersion.indexOf('/');
   const group = slash === -1 ? '' : apiVersion.slice(0, slash);
   return `${kind}.${group}/${metadata.namespace ?? '-'}/${metadata.name}`;
@@ -170,10 +170,13 @@ const decoded = new WeakMap<Uint8Array, object>();
  * Reads all records with a key prefix. The returned objects are cached and shared by all readers, so they must never be
  * modified.
  */
-export function readCachedRecords<T extends object>(view: StoreView, prefix: string): Map<string, T> {
+export function readCachedFederationRecords<T extends object>(view: StoreView, prefix: string): Map<string, T> {
   const found = new Map<string, T>();
-  for (const { key, value } of view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...UNLIMITED_RANGE_READ })
-    .items) {
+  for (const { key, value } of view.range({
+    from: prefix,
+    to: federationPrefixRangeEnd(prefix),
+    ...UNLIMITED_RANGE_READ,
+  }).items) {
     let record = decoded.get(value.bytes) as T | undefined;
     if (record === undefined) {
       // The `revision` field, which the store adds to each record, is removed.
@@ -187,12 +190,15 @@ export function readCachedRecords<T extends object>(view: StoreView, prefix: str
 }
 
 /** Reads all object records without verifying them; `Envelope.open` does that. */
-export const objectRecords = (view: StoreView): Map<PropagatedObjectKey, StoredRecord> =>
-  readCachedRecords(view, SHARED_OBJECTS_PREFIX);
-export const placementRecords = (view: StoreView): Map<PropagatedObjectKey, PlacementRecord> =>
-  readCachedRecords(view, SHARED_PLACEMENTS_PREFIX);
-export const shareRecords = (view: StoreView, cluster: ClusterName): Map<PropagatedObjectKey, ShareRecord> =>
-  readCachedRecords(view, `${SHARED_SHARES_PREFIX}${cluster}/`);
+export const readPropagatedObjectRecords = (view: StoreView): Map<PropagatedObjectKey, StoredPropagatedObject> =>
+  readCachedFederationRecords(view, FEDERATION_OBJECTS_PREFIX);
+export const readClusterPlacementRecords = (view: StoreView): Map<PropagatedObjectKey, ClusterPlacementRecord> =>
+  readCachedFederationRecords(view, FEDERATION_PLACEMENTS_PREFIX);
+export const readCopyStatusRecords = (
+  view: StoreView,
+  cluster: ClusterName,
+): Map<PropagatedObjectKey, CopyStatusRecord> =>
+  readCachedFederationRecords(view, `${FEDERATION_COPY_STATUS_PREFIX}${cluster}/`);
 
 /** Memoizes results by object key. A result is recomputed only if one of its inputs has changed. */
 export class KeyedMemo<T> {

@@ -3,7 +3,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { FreeNodeResources } from '../placement/member.ts';
-import type { ClusterShare, ObjectRecord, PlacementRecord } from './records.ts';
+import type { ClusterPlacementRecord, ClusterReplicaShare, PropagatedObjectRecord } from './records.ts';
 
 interface Workload extends KubeObject {
   spec?: {
@@ -31,9 +31,9 @@ export function desiredWorkloadReplicas(object: KubeObject): number | undefined 
 }
 
 /** The spec changes that reduce an object to one cluster's share. `total` is the number of replicas in all clusters. */
-export function specChangesForShare(
+export function specChangesForReplicaShare(
   object: KubeObject,
-  share: ClusterShare,
+  share: ClusterReplicaShare,
   total: number,
   ordinal = 0,
 ): Record<string, unknown> {
@@ -48,7 +48,7 @@ export function specChangesForShare(
 }
 
 /** Whether the replicas are divided among the clusters, instead of duplicated in each. */
-export function hasDividedReplicas({ policy }: ObjectRecord): boolean {
+export function hasDividedReplicas({ policy }: PropagatedObjectRecord): boolean {
   const scheduling = policy?.spec.placement?.replicaScheduling;
   return scheduling !== undefined && scheduling.replicaSchedulingType !== 'Duplicated';
 }
@@ -58,7 +58,12 @@ export function hasDividedReplicas({ policy }: ObjectRecord): boolean {
  * replicas that are not placed yet must not be removed in the meantime. Only the replica counts show whether it lags: a
  * placement may have been planned for an edit that was later reverted, which leaves the generation unchanged.
  */
-export function keptReplicas(record: ObjectRecord, placement: Placed, cluster: ClusterName, has: number): number {
+export function replicasKeptInCluster(
+  record: PropagatedObjectRecord,
+  placement: Placed,
+  cluster: ClusterName,
+  has: number,
+): number {
   const share = placement.shares[cluster]?.replicas ?? 0;
   const wanted = desiredWorkloadReplicas(record.object);
   // Jobs are excluded, because keeping extra replicas would also change each copy's `completions`.
@@ -69,7 +74,7 @@ export function keptReplicas(record: ObjectRecord, placement: Placed, cluster: C
   return Math.max(share, Math.min(has, share + wanted - placed));
 }
 
-type Placed = Pick<PlacementRecord, 'shares' | 'reason'>;
+type Placed = Pick<ClusterPlacementRecord, 'shares' | 'reason'>;
 
 /** The resource requests of one replica, with `cpu` in millicores. */
 export function replicaResourceRequests(object: KubeObject): FreeNodeResources {

@@ -14,7 +14,7 @@ const IDLE_ROUND_MS = 5_000;
 /** The delay before a failed reconciliation round is retried, even if nothing has changed. */
 const RETRY_ROUND_MS = 1_000;
 
-export interface RoundSchedulerOptions {
+export interface FederationSyncSchedulerOptions {
   clock: Clock;
   log: Log;
   /** Returns a number that changes whenever the shared state does. */
@@ -24,14 +24,14 @@ export interface RoundSchedulerOptions {
   what: string;
 }
 
-export class RoundScheduler {
-  readonly #options: RoundSchedulerOptions;
+export class FederationSyncScheduler {
+  readonly #options: FederationSyncSchedulerOptions;
   readonly #loop: PeriodicLoop;
   #isChanged = true;
   #seen = -1;
   #dueMs = 0;
 
-  constructor(options: RoundSchedulerOptions) {
+  constructor(options: FederationSyncSchedulerOptions) {
     this.#options = options;
     const { clock, log, what } = options;
     this.#loop = createLoop({

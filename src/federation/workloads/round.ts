@@ -8,29 +8,29 @@ import type { Federation } from '#src/federation/federation.ts';
 import type { FederatedClusterView } from '#src/federation/own-records.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { PlacementCluster } from '../placement/member.ts';
-import type { CopyAuthorizer } from './acceptance.ts';
+import type { PropagatedCopyAuthorizer } from './acceptance.ts';
 import { applyClusterLabelChanges, readClusterLabelChanges } from './cluster-labels.ts';
 import { readSharedClusterTaints } from './cluster-taints.ts';
 import { withPendingEditsApplied } from './edit-log.ts';
-import type { RecordEnvelope, VerifiedRecords } from './envelope.ts';
+import type { FederationRecordEnvelope, VerifiedObjectRecords } from './envelope.ts';
 import type { LocalObjectCache } from './local-objects.ts';
 import { type ClusterLivenessTimes, toPlacementClusters } from './members.ts';
-import type { ObjectErrors } from './object-errors.ts';
+import type { PropagationErrors } from './object-errors.ts';
 import {
-  type ObjectRecord,
-  objectRecords,
-  type PlacementRecord,
-  placementRecords,
+  type ClusterPlacementRecord,
+  type CopyStatusRecord,
   type PropagatedObjectKey,
-  type ShareRecord,
-  shareRecords,
+  type PropagatedObjectRecord,
+  readClusterPlacementRecords,
+  readCopyStatusRecords,
+  readPropagatedObjectRecords,
   StableValue,
 } from './records.ts';
 
 /** The maximum number of objects that are processed in one turn of the event loop. */
 const TURN_OBJECTS_MAX = 500;
 
-export interface WorkloadsOptions extends CacheSetup {
+export interface WorkloadPropagationOptions extends CacheSetup {
   /** The term in which this node leads its cluster; undefined once it no longer leads. */
   term: () => number | undefined;
   /** Signs propagated objects, and encrypts Secrets. */
@@ -41,50 +41,50 @@ export interface WorkloadsOptions extends CacheSetup {
   graceMs: () => number;
 }
 
-export interface RoundContext {
-  options: WorkloadsOptions;
+export interface FederationSyncContext {
+  options: WorkloadPropagationOptions;
   federation: Federation;
   local: LocalObjectCache;
-  errors: ObjectErrors;
-  envelope: RecordEnvelope;
-  acceptance: CopyAuthorizer;
+  errors: PropagationErrors;
+  envelope: FederationRecordEnvelope;
+  acceptance: PropagatedCopyAuthorizer;
   /** Records an Event on the object. */
   note(object: KubeObject | undefined, type: 'Normal' | 'Warning', reason: string, message: string): void;
   /** Requests another reconciliation round soon, because there is more to do. */
   again: () => void;
 }
 
-export const createRoundSlices = ({ options }: RoundContext): TimeSlicer =>
+export const createFederationSyncTimeSlicer = ({ options }: FederationSyncContext): TimeSlicer =>
   new TimeSlicer(options.clock, TURN_OBJECTS_MAX);
 
-export interface SharedRoundState extends VerifiedRecords {
+export interface FederationSyncState extends VerifiedObjectRecords {
   view: StoreView;
   /** The shared records, including the effect of pending edits that their owner clusters have not applied yet. */
-  current: Map<PropagatedObjectKey, ObjectRecord>;
-  placements: Map<PropagatedObjectKey, PlacementRecord>;
+  current: Map<PropagatedObjectKey, PropagatedObjectRecord>;
+  placements: Map<PropagatedObjectKey, ClusterPlacementRecord>;
   members: PlacementCluster[];
   /** The status that each cluster reports for its shares. */
-  reported: Map<ClusterName, Map<PropagatedObjectKey, ShareRecord>>;
+  reported: Map<ClusterName, Map<PropagatedObjectKey, CopyStatusRecord>>;
 }
 
-export class SharedStateReader {
-  readonly #context: RoundContext;
+export class FederationStateReader {
+  readonly #context: FederationSyncContext;
   readonly #members = new StableValue<PlacementCluster[]>(deepEqual);
-  readonly #current = new WeakMap<ObjectRecord, ObjectRecord>();
+  readonly #current = new WeakMap<PropagatedObjectRecord, PropagatedObjectRecord>();
 
-  constructor(context: RoundContext) {
+  constructor(context: FederationSyncContext) {
     this.#context = context;
   }
 
-  async read(view: StoreView, hearing: ClusterLivenessTimes): Promise<SharedRoundState> {
-    const slices = createRoundSlices(this.#context);
+  async read(view: StoreView, hearing: ClusterLivenessTimes): Promise<FederationSyncState> {
+    const slices = createFederationSyncTimeSlicer(this.#context);
     const { envelope } = this.#context;
-    const stored = objectRecords(view);
-    const placements = placementRecords(view);
+    const stored = readPropagatedObjectRecords(view);
+    const placements = readClusterPlacementRecords(view);
     const members = this.#members.of(toPlacementClusters(this.#clusters(view), hearing, readSharedClusterTaints(view)));
-    const reported: SharedRoundState['reported'] = new Map();
+    const reported: FederationSyncState['reported'] = new Map();
     for (const { name } of members) {
-      const shares = shareRecords(view, name);
+      const shares = readCopyStatusRecords(view, name);
       reported.set(name, shares);
       if (slices.isOver(shares.size)) await slices.next();
     }
@@ -101,7 +101,7 @@ export class SharedStateReader {
       .map((one) => ({ ...one, labels: applyClusterLabelChanges(one.labels, changes.get(one.name)) }));
   }
 
-  #inForce(record: ObjectRecord): ObjectRecord {
+  #inForce(record: PropagatedObjectRecord): PropagatedObjectRecord {
     if (record.edits === undefined) return record;
     let current = this.#current.get(record);
     if (current === undefined) this.#current.set(record, (current = withPendingEditsApplied(record)));
@@ -109,11 +109,11 @@ export class SharedStateReader {
   }
 }
 
-export function reportedSharesOf(
-  { reported }: SharedRoundState,
+export function reportedCopyStatusesOf(
+  { reported }: FederationSyncState,
   key: PropagatedObjectKey,
-): Map<ClusterName, ShareRecord> {
-  const found = new Map<ClusterName, ShareRecord>();
+): Map<ClusterName, CopyStatusRecord> {
+  const found = new Map<ClusterName, CopyStatusRecord>();
   for (const [cluster, shares] of reported) {
     const share = shares.get(key);
     if (share !== undefined) found.set(cluster, share);

@@ -13,9 +13,9 @@ import { createEventRecorder, type EventRecorder } from '#src/client/event-recor
 import { CLUSTER_RECORD_DEADLINE_MS } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { federationGroupName } from '#src/federation/identities.ts';
-import { SHARED_OBJECTS_PREFIX, SHARED_SHARES_PREFIX } from '#src/federation/shared-records.ts';
+import { FEDERATION_COPY_STATUS_PREFIX, FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import type { PlacementCluster } from '../placement/member.ts';
-import { ACCEPTANCE_WATCHED_TYPES, CopyAuthorizer, type CopyRejection } from './acceptance.ts';
+import { COPY_AUTHORIZER_WATCHED_TYPES, PropagatedCopyAuthorizer, type PropagatedCopyRejection } from './acceptance.ts';
 import { policyAdmitsCluster } from './audience.ts';
 import {
   CLUSTER_LABELS_PREFIX,
@@ -31,40 +31,45 @@ import {
   reconcileClusterTaints,
 } from './cluster-taints.ts';
 import { buildCopyForCluster, isPlacedInCluster } from './copies.ts';
-import { type CopyPlan, type CopyPlanResult, failedShareRecord, planCopies } from './copy-plan.ts';
 import {
-  FEDERATION_CLUSTER_BINDINGS,
+  failedCopyStatusRecord,
+  planPropagatedCopies,
+  type PropagatedCopyPlan,
+  type PropagatedCopyPlanResult,
+} from './copy-plan.ts';
+import {
+  FEDERATION_CLUSTER_ROLE_BINDINGS,
   FEDERATION_ROLES,
-  type LocalWriter,
+  type LocalClusterWriter,
   setNewNamespacesAllowed,
-  setUpDefaultAccess,
+  setUpDefaultFederationAccess,
 } from './default-access.ts';
 import { unreportedCopyChanges } from './edit-log.ts';
-import { type CopyStep, userEditOfCopy, withLocalAdditions } from './edits.ts';
-import { RecordEnvelope } from './envelope.ts';
-import { ObjectPublisher } from './home-objects.ts';
-import { OwnerStatusWriter } from './home-status.ts';
-import { KARMADA_CLUSTER_TYPE, LocalObjectCache, POLICY_TYPES } from './local-objects.ts';
-import { performCopyStep, removeExcessFields } from './local-writes.ts';
-import { ObjectErrors } from './object-errors.ts';
-import { RoundScheduler } from './round-scheduler.ts';
-import { PlacementPlanner } from './placements.ts';
+import { type PropagatedCopyStep, userEditOfCopy, withLocallyAddedFields } from './edits.ts';
+import { FederationRecordEnvelope } from './envelope.ts';
+import { FederatedObjectPublisher } from './home-objects.ts';
+import { OwnerClusterStatusWriter } from './home-status.ts';
+import { KARMADA_CLUSTER_TYPE, KARMADA_POLICY_TYPES, LocalObjectCache } from './local-objects.ts';
+import { performPropagatedCopyStep, removeExcessFields } from './local-writes.ts';
+import { PropagationErrors } from './object-errors.ts';
+import { FederationSyncScheduler } from './round-scheduler.ts';
+import { ClusterPlacementPlanner } from './placements.ts';
 import {
+  type ApiVersionKind,
   apiVersionKindOf,
+  type CopyStatusRecord,
   KeyedMemo,
-  type ObjectRecord,
   type PropagatedObjectKey,
-  type ShareRecord,
-  type TypeName,
+  type PropagatedObjectRecord,
 } from './records.ts';
 import {
-  createRoundSlices,
-  type RoundContext,
-  type SharedRoundState,
-  SharedStateReader,
-  type WorkloadsOptions,
+  createFederationSyncTimeSlicer,
+  FederationStateReader,
+  type FederationSyncContext,
+  type FederationSyncState,
+  type WorkloadPropagationOptions,
 } from './round.ts';
-import { SharedWrites } from './shared-writes.ts';
+import { FederationStateWriter } from './shared-writes.ts';
 import { CopyWarningCollector } from './warnings.ts';
 
 /** The kinds that are propagated as dependencies of a workload. */
@@ -82,42 +87,42 @@ const DIGEST_DIGITS = 16;
 
 const digest = (form: string): string => toHex(sha256(new TextEncoder().encode(form))).slice(0, DIGEST_DIGITS);
 
-export class PropagationRounds {
-  readonly #options: WorkloadsOptions;
+export class PropagationSyncLoop {
+  readonly #options: WorkloadPropagationOptions;
   readonly #federation: Federation;
   readonly #local: LocalObjectCache;
   readonly #recorder: EventRecorder;
   readonly #unfollow: () => void;
   /** The version of each copy when this process last wrote it. While it is unchanged, nobody has edited the copy. */
   readonly #written = new Map<PropagatedObjectKey, string>();
-  readonly #copyPlans = new KeyedMemo<CopyPlanResult>();
+  readonly #copyPlans = new KeyedMemo<PropagatedCopyPlanResult>();
   readonly #copies = new KeyedMemo<KubeObject | undefined>();
   /** The share statuses that are known to equal their published record, each mapped to that record. */
-  readonly #reported = new WeakMap<ShareRecord, ShareRecord>();
+  readonly #reported = new WeakMap<CopyStatusRecord, CopyStatusRecord>();
   readonly #warnings: CopyWarningCollector;
   /** The Cluster objects as they were last written. */
   readonly #clusters: Parameters<typeof syncClusterObjects>[2] = new Map();
   #hasKinds = false;
   /** True once the local shared state is at least as new as any that an earlier leader of this cluster has acted on. */
   #isCurrent = false;
-  readonly #errors: ObjectErrors;
+  readonly #errors: PropagationErrors;
   /** The term in which this cluster leads the federation, and since when; undefined if it does not lead. */
   #leading: { term: number; sinceMs: number } | undefined;
-  readonly #pace: RoundScheduler;
-  readonly #acceptance: CopyAuthorizer;
+  readonly #pace: FederationSyncScheduler;
+  readonly #acceptance: PropagatedCopyAuthorizer;
   /** The objects that were rejected, remembered so that each is reported only once. */
-  #unaccepted: ReadonlyMap<PropagatedObjectKey, CopyRejection> = new Map();
-  readonly #context: RoundContext;
-  readonly #reader: SharedStateReader;
-  readonly #publisher: ObjectPublisher;
-  readonly #planner: PlacementPlanner;
-  readonly #homeStatus: OwnerStatusWriter;
+  #unaccepted: ReadonlyMap<PropagatedObjectKey, PropagatedCopyRejection> = new Map();
+  readonly #context: FederationSyncContext;
+  readonly #reader: FederationStateReader;
+  readonly #publisher: FederatedObjectPublisher;
+  readonly #planner: ClusterPlacementPlanner;
+  readonly #homeStatus: OwnerClusterStatusWriter;
 
-  constructor(options: WorkloadsOptions, federation: Federation) {
+  constructor(options: WorkloadPropagationOptions, federation: Federation) {
     this.#options = options;
     this.#federation = federation;
-    this.#errors = new ObjectErrors(options.log, () => options.term() !== undefined);
-    this.#pace = new RoundScheduler({
+    this.#errors = new PropagationErrors(options.log, () => options.term() !== undefined);
+    this.#pace = new FederationSyncScheduler({
       clock: options.clock,
       log: options.log,
       what: 'objects of the federation',
@@ -126,7 +131,7 @@ export class PropagationRounds {
     });
     this.#local = new LocalObjectCache(options, this.#pace.changed);
     this.#recorder = createEventRecorder({ ...options, component: 'federation' });
-    this.#acceptance = new CopyAuthorizer({ client: options.client, federation, local: this.#local });
+    this.#acceptance = new PropagatedCopyAuthorizer({ client: options.client, federation, local: this.#local });
     this.#context = {
       acceptance: this.#acceptance,
       options,
@@ -134,14 +139,14 @@ export class PropagationRounds {
       local: this.#local,
       errors: this.#errors,
       again: this.#pace.changed,
-      envelope: new RecordEnvelope(options, federation),
+      envelope: new FederationRecordEnvelope(options, federation),
       note: (...event) => this.#note(...event),
     };
     this.#warnings = new CopyWarningCollector(options);
-    this.#reader = new SharedStateReader(this.#context);
-    this.#publisher = new ObjectPublisher(this.#context);
-    this.#planner = new PlacementPlanner(this.#context);
-    this.#homeStatus = new OwnerStatusWriter(this.#context);
+    this.#reader = new FederationStateReader(this.#context);
+    this.#publisher = new FederatedObjectPublisher(this.#context);
+    this.#planner = new ClusterPlacementPlanner(this.#context);
+    this.#homeStatus = new OwnerClusterStatusWriter(this.#context);
     this.#unfollow = federation.onLeadership((term) => {
       this.#leading = term === undefined ? undefined : { term, sinceMs: options.clock.wallMs() };
       this.#pace.changed();
@@ -164,7 +169,7 @@ export class PropagationRounds {
     await this.#give(writer);
     const isCurrent = await this.#becomeCurrent();
     const view = this.#federation.reader.local();
-    const writes = new SharedWrites(this.#federation, view);
+    const writes = new FederationStateWriter(this.#federation, view);
     if (await this.#context.envelope.prepare(view, writer, writes)) this.#pace.changed();
     const shared = await this.#read(view);
     // The informer caches must catch up first. They may be older than the records that this cluster has already
@@ -203,11 +208,15 @@ export class PropagationRounds {
     return this.#isCurrent;
   }
 
-  async #give(writer: LocalWriter): Promise<void> {
+  async #give(writer: LocalClusterWriter): Promise<void> {
     if (!this.#hasKinds) {
       await installFederationCrds(writer, [...(await this.#options.definitions()), ...FEDERATION_ROLES]);
       await writeClusterProperties(writer, this.#federation);
-      for (const name of await setUpDefaultAccess(writer, this.#federation, this.#federation.reader.local())) {
+      for (const name of await setUpDefaultFederationAccess(
+        writer,
+        this.#federation,
+        this.#federation.reader.local(),
+      )) {
         const message = `is shared with the federation, since other clusters run something in it; 'kontiki federation refuse --namespace ${name}' ends that`;
         this.#note({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } }, 'Normal', 'TakesPart', message);
       }
@@ -215,16 +224,17 @@ export class PropagationRounds {
     }
     // If an administrator deleted the binding that lets other clusters create namespaces, it is recreated so that it
     // allows none. Otherwise the next leader would mistake its absence for the first setup.
-    if (this.#local.has(ACCEPTANCE_WATCHED_TYPES[1]!) && !this.#acceptance.isReady()) await this.#keepClosed(writer);
+    if (this.#local.has(COPY_AUTHORIZER_WATCHED_TYPES[1]!) && !this.#acceptance.isReady())
+      await this.#keepClosed(writer);
   }
 
   /**
    * Recreates the new-namespaces binding so that it allows no new namespaces. It checks the API first, because the
    * informer may not have seen a recent write yet.
    */
-  async #keepClosed(writer: LocalWriter): Promise<void> {
+  async #keepClosed(writer: LocalClusterWriter): Promise<void> {
     try {
-      await writer.client.get(FEDERATION_CLUSTER_BINDINGS, federationGroupName(this.#federation.name));
+      await writer.client.get(FEDERATION_CLUSTER_ROLE_BINDINGS, federationGroupName(this.#federation.name));
     } catch (error) {
       if (!isApiError(error, 'NotFound')) throw error;
       await setNewNamespacesAllowed(writer, this.#federation.name, false);
@@ -232,7 +242,7 @@ export class PropagationRounds {
   }
 
   /** Syncs the Cluster objects, in which users also change the taints and labels of clusters. */
-  async #showClusters(view: StoreView, writer: LocalWriter, writes: SharedWrites): Promise<void> {
+  async #showClusters(view: StoreView, writer: LocalClusterWriter, writes: FederationStateWriter): Promise<void> {
     const nowMs = this.#options.clock.wallMs();
     const views = this.#federation.members();
     const shared = readSharedClusterTaints(view);
@@ -263,7 +273,7 @@ export class PropagationRounds {
       this.#pace.changed();
   }
 
-  async #read(view: StoreView): Promise<SharedRoundState> {
+  async #read(view: StoreView): Promise<FederationSyncState> {
     const { clock, graceMs } = this.#options;
     const nowMs = clock.wallMs();
     const hearing = { nowMs, leadingSinceMs: this.#leading?.sinceMs ?? nowMs, graceMs: graceMs() };
@@ -271,39 +281,42 @@ export class PropagationRounds {
   }
 
   /** The resource types to watch: the types that policies select, that are propagated, or that may have a copy here. */
-  #types({ records, reported }: SharedRoundState): Set<TypeName> {
+  #types({ records, reported }: FederationSyncState): Set<ApiVersionKind> {
     const isSharing = records.size > 0;
-    const types = new Set([...POLICY_TYPES, KARMADA_CLUSTER_TYPE]);
+    const types = new Set([...KARMADA_POLICY_TYPES, KARMADA_CLUSTER_TYPE]);
     for (const { object } of records.values()) types.add(apiVersionKindOf(object));
     for (const { spec } of this.#local.policies()) {
       for (const selector of spec.resourceSelectors) types.add(apiVersionKindOf(selector));
       if (spec.propagateDeps === true) for (const type of NEEDED_TYPES) types.add(type);
     }
     for (const { type } of reported.get(this.#federation.self)?.values() ?? []) types.add(type);
-    if (isSharing) for (const type of ACCEPTANCE_WATCHED_TYPES) types.add(type);
+    if (isSharing) for (const type of COPY_AUTHORIZER_WATCHED_TYPES) types.add(type);
     return types;
   }
 
   async #applyPlan(
-    { shared, awaiting }: { shared: SharedRoundState; awaiting: ReadonlySet<PropagatedObjectKey> },
-    writer: LocalWriter,
-    writes: SharedWrites,
+    { shared, awaiting }: { shared: FederationSyncState; awaiting: ReadonlySet<PropagatedObjectKey> },
+    writer: LocalClusterWriter,
+    writes: FederationStateWriter,
   ): Promise<void> {
     const { self } = this.#federation;
     await this.#authorize(shared);
     const planned = await this.#planCopies(shared, awaiting);
     /** The reason why each failed copy could not be written. */
     const refused = new Map<PropagatedObjectKey, string>();
-    const isApply = ({ type }: CopyStep): boolean => type === 'apply';
+    const isApply = ({ type }: PropagatedCopyStep): boolean => type === 'apply';
     for (const [key, edit] of planned.edits)
-      writes.put(SHARED_OBJECTS_PREFIX + key, await this.#context.envelope.report(key, shared.records.get(key)!, edit));
+      writes.put(
+        FEDERATION_OBJECTS_PREFIX + key,
+        await this.#context.envelope.report(key, shared.records.get(key)!, edit),
+      );
     const awaitedKeys = this.#awaitedKeys(shared);
     const present = awaitedKeys.length === 0 ? undefined : this.#local.objects();
     const absent = awaitedKeys.filter((key) => present?.has(key) !== true);
     const waiting = new Set(absent.flatMap((key) => shared.records.get(key)?.neededBy ?? []));
     this.#reportUnreadable(shared, awaitedKeys);
     // Dependencies are applied first, so that a Pod finds its Secret at once and does not fail first.
-    const isNeeded = ({ key }: CopyStep): boolean => shared.records.get(key)?.neededBy !== undefined;
+    const isNeeded = ({ key }: PropagatedCopyStep): boolean => shared.records.get(key)?.neededBy !== undefined;
     const applied = planned.steps.filter(isApply).toSorted((a, b) => Number(isNeeded(b)) - Number(isNeeded(a)));
     for (const step of applied) if (!waiting.has(step.key)) await this.#perform(writer, step, refused);
     if (!planned.steps.every(isApply)) {
@@ -325,20 +338,20 @@ export class PropagationRounds {
     const reported = new Map(planned.reported);
     for (const [key, message] of refused) {
       const record = shared.records.get(key);
-      if (record !== undefined) reported.set(key, failedShareRecord(record, message));
+      if (record !== undefined) reported.set(key, failedCopyStatusRecord(record, message));
     }
     const objects = this.#local.objects();
-    const isSick = ([key, share]: [PropagatedObjectKey, ShareRecord]): boolean =>
+    const isSick = ([key, share]: [PropagatedObjectKey, CopyStatusRecord]): boolean =>
       share.health === 'Unhealthy' && shared.records.get(key)?.home !== self && objects.has(key);
     const sick = new Map([...reported].filter(isSick).map(([key]) => [key, objects.get(key)!]));
     for (const [key, warnings] of await this.#warnings.about(sick))
       reported.set(key, { ...reported.get(key)!, warnings });
-    const before = shared.reported.get(self) ?? new Map<PropagatedObjectKey, ShareRecord>();
+    const before = shared.reported.get(self) ?? new Map<PropagatedObjectKey, CopyStatusRecord>();
     for (const [key, share] of reported) {
       const known = before.get(key);
       if (known !== undefined && this.#reported.get(share) === known) continue;
       if (deepEqual(share, known)) this.#reported.set(share, known!);
-      else writes.put(`${SHARED_SHARES_PREFIX}${self}/${key}`, share);
+      else writes.put(`${FEDERATION_COPY_STATUS_PREFIX}${self}/${key}`, share);
     }
     // A cluster's status record for a copy is removed only after the copy is gone, because the copy's type must be
     // watched until then.
@@ -349,14 +362,14 @@ export class PropagationRounds {
         placement === undefined
           ? !isMarked(object)
           : !isPlacedInCluster(placement, self) && !reported.has(key) && runsNothing(object, shared.records.get(key));
-      if (isGone) writes.remove(`${SHARED_SHARES_PREFIX}${self}/${key}`);
+      if (isGone) writes.remove(`${FEDERATION_COPY_STATUS_PREFIX}${self}/${key}`);
     }
     this.#copyPlans.keep(shared.records);
     for (const key of this.#written.keys()) if (!shared.records.has(key)) this.#written.delete(key);
   }
 
   /** The Secrets that are placed in this cluster, but whose keys have not arrived yet. */
-  #awaitedKeys({ records, placements }: SharedRoundState): PropagatedObjectKey[] {
+  #awaitedKeys({ records, placements }: FederationSyncState): PropagatedObjectKey[] {
     const { self } = this.#federation;
     return [...records].flatMap(([key, { home, sealed, isWithheld }]) => {
       if (sealed === undefined || isWithheld === true || home === self) return [];
@@ -365,7 +378,7 @@ export class PropagationRounds {
     });
   }
 
-  #reportUnreadable({ unproven, records }: SharedRoundState, awaitedKeys: PropagatedObjectKey[]): void {
+  #reportUnreadable({ unproven, records }: FederationSyncState, awaitedKeys: PropagatedObjectKey[]): void {
     const { problems } = this.#options.log;
     for (const [key, { why }] of unproven) problems.failed(UNREADABLE, `its record is ignored: ${why}`, key);
     for (const key of awaitedKeys)
@@ -376,7 +389,7 @@ export class PropagationRounds {
    * Warns that a change to a Secret's copy is lost, because this cluster may no longer read the Secret and so cannot
    * report the change.
    */
-  #warnUnreported(step: CopyStep, record: ObjectRecord | undefined): void {
+  #warnUnreported(step: PropagatedCopyStep, record: PropagatedObjectRecord | undefined): void {
     if (step.type !== 'delete' || record?.isWithheld !== true) return;
     if (unreportedCopyChanges(step.copy, record, this.#context.envelope.author).length === 0) return;
     const message = `a change that was made here is lost: cluster ${record.home} has taken this Secret away from this cluster`;
@@ -385,10 +398,10 @@ export class PropagationRounds {
 
   /** Rejects a placement in this cluster that the object's policy does not allow. */
   #misplaced(
-    record: ObjectRecord,
+    record: PropagatedObjectRecord,
     self: PlacementCluster,
-    records: SharedRoundState['records'],
-  ): CopyRejection | undefined {
+    records: FederationSyncState['records'],
+  ): PropagatedCopyRejection | undefined {
     const sites = this.#context.envelope.originOf(record).audience?.sites;
     if (sites === undefined || sites.includes(self.name) || policyAdmitsCluster(record, self, false, records))
       return undefined;
@@ -398,12 +411,12 @@ export class PropagationRounds {
   /**
    * Authorizes everything that other clusters want to run here, including existing copies, before any of it is applied.
    */
-  async #authorize({ records: bases, current: records, placements, members }: SharedRoundState): Promise<void> {
+  async #authorize({ records: bases, current: records, placements, members }: FederationSyncState): Promise<void> {
     const self = members.find(({ name }) => name === this.#federation.self);
     if (self === undefined) return;
-    const slices = createRoundSlices(this.#context);
+    const slices = createFederationSyncTimeSlicer(this.#context);
     const objects = this.#local.objects();
-    const unaccepted = new Map<PropagatedObjectKey, CopyRejection>();
+    const unaccepted = new Map<PropagatedObjectKey, PropagatedCopyRejection>();
     for (const [key, placement] of placements) {
       const record = records.get(key);
       const isAsked = isPlacedInCluster(placement, self.name) || placement.refused?.includes(self.name) === true;
@@ -435,12 +448,12 @@ export class PropagationRounds {
   }
 
   async #planCopies(
-    { current: records, unproven, placements, members, reported }: SharedRoundState,
+    { current: records, unproven, placements, members, reported }: FederationSyncState,
     awaiting: ReadonlySet<PropagatedObjectKey>,
-  ): Promise<CopyPlan> {
+  ): Promise<PropagatedCopyPlan> {
     const self = members.find(({ name }) => name === this.#federation.self);
     if (self === undefined) return { steps: [], reported: new Map(), edits: new Map() };
-    const work = planCopies({
+    const work = planPropagatedCopies({
       self,
       members: new Set(members.map(({ name }) => name)),
       objects: this.#local.objects(),
@@ -457,13 +470,13 @@ export class PropagationRounds {
       reported: reported.get(self.name) ?? new Map(),
       edited: (key, form, stored) => this.#edited(key, form, stored),
     });
-    return await runInTimeSlices(work, createRoundSlices(this.#context));
+    return await runInTimeSlices(work, createFederationSyncTimeSlicer(this.#context));
   }
 
   #edited(key: PropagatedObjectKey, form: KubeObject, stored: KubeObject): object | undefined {
     if (this.#written.get(key) === versionOf(stored)) return undefined;
     const kind = this.#kindOf(stored);
-    const edit = kind && userEditOfCopy(kind, withLocalAdditions(form, stored), stored);
+    const edit = kind && userEditOfCopy(kind, withLocallyAddedFields(form, stored), stored);
     // An unedited copy is not compared again until it changes.
     if (edit === undefined) this.#written.set(key, versionOf(stored));
     return edit;
@@ -473,7 +486,11 @@ export class PropagationRounds {
     return this.#options.client.kinds().find((one) => apiVersionKindOf(one) === apiVersionKindOf(object));
   }
 
-  async #perform(writer: LocalWriter, step: CopyStep, refused: Map<PropagatedObjectKey, string>): Promise<void> {
+  async #perform(
+    writer: LocalClusterWriter,
+    step: PropagatedCopyStep,
+    refused: Map<PropagatedObjectKey, string>,
+  ): Promise<void> {
     const object = step.type === 'mark' ? step.object : step.copy;
     const resource = this.#local.resourceOf(apiVersionKindOf(object));
     if (resource === undefined) {
@@ -481,7 +498,7 @@ export class PropagationRounds {
       return;
     }
     try {
-      const written = await this.#errors.attempt(() => performCopyStep(writer, resource, step));
+      const written = await this.#errors.attempt(() => performPropagatedCopyStep(writer, resource, step));
       const kind = this.#kindOf(object);
       if (written === undefined || kind === undefined) return;
       const exact = await removeExcessFields(writer, kind, { form: object, written });
@@ -517,7 +534,7 @@ const isMarked = ({ metadata }: KubeObject = {}): boolean =>
 /**
  * Whether nothing of an object runs here any more: its copy is deleted or, in the owner cluster, its last Pod is gone.
  */
-function runsNothing(object: KubeObject | undefined, record: ObjectRecord | undefined): boolean {
+function runsNothing(object: KubeObject | undefined, record: PropagatedObjectRecord | undefined): boolean {
   if (object === undefined) return true;
   const { replicas = 0, active = 0 } =
     (localClusterView(object) as { status?: { replicas?: number; active?: number } }).status ?? {};

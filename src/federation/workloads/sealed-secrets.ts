@@ -14,10 +14,10 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { clusterOfAuthor, type ClusterAuthorId } from '#src/federation/identities.ts';
+import { clusterOfAuthorId, type ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { SecretKeyHolders } from './audience.ts';
-import type { ObjectRecord, PropagatedObjectKey, SecretKeyAccess } from './records.ts';
+import type { PropagatedObjectKey, PropagatedObjectRecord, SecretKeyAccess } from './records.ts';
 import type { ClusterSignatures, SignedStatement } from './signatures.ts';
 
 const KEY_BYTES = 32;
@@ -30,15 +30,16 @@ export interface SecretEncryptionKey {
 }
 
 /** The object that a key id belongs to; undefined for the cluster-wide key of an earlier release. */
-export const objectOfKeyId = (id: string): PropagatedObjectKey | undefined => ID.exec(id)?.groups?.['key'];
+export const objectOfEncryptionKeyId = (id: string): PropagatedObjectKey | undefined => ID.exec(id)?.groups?.['key'];
 
-export const keyHoldersOfAccess = ({ readers, standby, hidesOverrides }: SecretKeyAccess): SecretKeyHolders => ({
+export const secretKeyHoldersOf = ({ readers, standby, hidesOverrides }: SecretKeyAccess): SecretKeyHolders => ({
   readers: Object.keys(readers),
   standby: Object.fromEntries(Object.entries(standby).map(([author, helpers]) => [author, Object.keys(helpers)])),
   hidesOverrides,
 });
 
-type Confidential = Pick<ObjectRecord, 'object' | 'edits' | 'refused'> & Partial<Pick<ObjectRecord, 'overrides'>>;
+type Confidential = Pick<PropagatedObjectRecord, 'object' | 'edits' | 'refused'> &
+  Partial<Pick<PropagatedObjectRecord, 'overrides'>>;
 
 export class SecretRecordCipher {
   readonly #crypto: Crypto;
@@ -54,13 +55,13 @@ export class SecretRecordCipher {
   /** Encrypts a record with a new key. Runs in the owner cluster. */
   sealAnew(
     objectKey: PropagatedObjectKey,
-    record: ObjectRecord,
+    record: PropagatedObjectRecord,
     holders: SecretKeyHolders,
-  ): ObjectRecord & { access: SecretKeyAccess } {
+  ): PropagatedObjectRecord & { access: SecretKeyAccess } {
     const id = `object:${this.#random.bytes(ID_BYTES).toHex()}:${objectKey}`;
     const key = { id, bytes: this.#random.bytes(KEY_BYTES) };
     const padOf = (author: ClusterAuthorId, statement: SignedStatement): Uint8Array | undefined =>
-      this.#signatures.padWith(clusterOfAuthor(author), statement);
+      this.#signatures.padWith(clusterOfAuthorId(author), statement);
     const each = <T>(authors: ClusterAuthorId[], entry: (author: ClusterAuthorId) => T): Record<ClusterAuthorId, T> =>
       Object.fromEntries(authors.map((author) => [author, entry(author)]));
     const masked = (...pads: (Uint8Array | undefined)[]): string => xor(key.bytes, ...pads)?.toBase64() ?? '';
@@ -79,10 +80,10 @@ export class SecretRecordCipher {
 
   seal(
     objectKey: PropagatedObjectKey,
-    record: ObjectRecord,
+    record: PropagatedObjectRecord,
     key: SecretEncryptionKey,
     hidesOverrides: boolean,
-  ): ObjectRecord {
+  ): PropagatedObjectRecord {
     const { object, edits, refused, overrides, ...open } = record;
     const hidden = JSON.stringify({ object, edits, refused, ...(hidesOverrides && { overrides }) });
     const text = this.#crypto.sealNow(key.bytes, new TextEncoder().encode(hidden), contextOf(objectKey)).toBase64();
@@ -91,7 +92,11 @@ export class SecretRecordCipher {
   }
 
   /** Decrypts a Secret's shared record. Throws if the key is wrong or the ciphertext is damaged. */
-  open(objectKey: PropagatedObjectKey, record: ObjectRecord, key: SecretEncryptionKey): ObjectRecord {
+  open(
+    objectKey: PropagatedObjectKey,
+    record: PropagatedObjectRecord,
+    key: SecretEncryptionKey,
+  ): PropagatedObjectRecord {
     const { sealed, edits: _edits, refused: _refused, ...open } = record;
     const bytes = this.#crypto.openNow(key.bytes, Uint8Array.fromBase64(sealed!.text), contextOf(objectKey));
     // Only these fields are copied from the plaintext, because every cluster that can read the Secret can also write
@@ -104,7 +109,7 @@ export class SecretRecordCipher {
    * The digest that the owner cluster signs instead of the content. It includes the key, so that nobody can guess
    * passwords from it.
    */
-  digestOf({ object, overrides }: ObjectRecord, key: SecretEncryptionKey): string {
+  digestOf({ object, overrides }: PropagatedObjectRecord, key: SecretEncryptionKey): string {
     const text = JSON.stringify([key.bytes.toBase64(), object, overrides]);
     return this.#crypto.sha256(new TextEncoder().encode(text)).toBase64();
   }

@@ -8,8 +8,8 @@ import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import { FEDERATION_FIELD_MANAGER } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import type { LocalWriter } from './default-access.ts';
-import { decodeKeyBytes, objectOfKeyId, type SecretEncryptionKey } from './sealed-secrets.ts';
+import type { LocalClusterWriter } from './default-access.ts';
+import { decodeKeyBytes, objectOfEncryptionKeyId, type SecretEncryptionKey } from './sealed-secrets.ts';
 
 export const LEGACY_KEYS_SECRET = { name: 'kontiki-federation', namespace: 'kube-system' };
 /** The maximum number of stored keys. The oldest are dropped first, and requested again when needed. */
@@ -28,7 +28,7 @@ export class LegacySecretKeys {
   #stored: Stored | undefined;
 
   /** Loads the keys that earlier leaders stored. */
-  async load({ client }: LocalWriter): Promise<void> {
+  async load({ client }: LocalClusterWriter): Promise<void> {
     if (this.#stored !== undefined) return;
     let text: string | undefined;
     try {
@@ -40,7 +40,7 @@ export class LegacySecretKeys {
     const stored = text === undefined ? { givenTo: [], keys: {} } : parsed(text);
     // A leader of an earlier release also stores the keys of single Secrets here. They are filtered out, because not
     // every member may have them.
-    const keys = Object.entries(stored.keys).filter(([id]) => objectOfKeyId(id) === undefined);
+    const keys = Object.entries(stored.keys).filter(([id]) => objectOfEncryptionKeyId(id) === undefined);
     this.#stored = { ...stored, keys: Object.fromEntries(keys) };
   }
 
@@ -53,7 +53,7 @@ export class LegacySecretKeys {
   }
 
   /** Drops this cluster's own legacy key, once everything that it has written is signed. */
-  async retire(writer: LocalWriter): Promise<void> {
+  async retire(writer: LocalClusterWriter): Promise<void> {
     await this.#keep(writer, { givenTo: [], keys: this.#stored!.keys });
   }
 
@@ -62,13 +62,13 @@ export class LegacySecretKeys {
     return bytes && { id, bytes };
   }
 
-  async add(writer: LocalWriter, found: SecretEncryptionKey[]): Promise<void> {
+  async add(writer: LocalClusterWriter, found: SecretEncryptionKey[]): Promise<void> {
     const stored = this.#stored!;
     const keys = Object.fromEntries(found.map(({ id, bytes }) => [id, bytes.toBase64()]));
     await this.#keep(writer, { ...stored, keys: { ...stored.keys, ...keys } });
   }
 
-  async #keep({ client, term }: LocalWriter, stored: Stored): Promise<void> {
+  async #keep({ client, term }: LocalClusterWriter, stored: Stored): Promise<void> {
     const newest = Object.entries(stored.keys).filter(
       ([id], at, all) => id === stored.own || all.length - at <= KEYS_MAX,
     );

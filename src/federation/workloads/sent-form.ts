@@ -16,11 +16,11 @@ import {
  * The annotation on an object that was a copy until this cluster or its owner cluster left the federation. If both
  * clusters are in one federation again, the object becomes a copy again.
  */
-export const FORMER_HOME_ANNOTATION = 'kontiki/former-home';
+export const FORMER_OWNER_CLUSTER_ANNOTATION = 'kontiki/former-home';
 
 const OWN_ANNOTATIONS = new Set([
   PROPAGATED_EDITS_ANNOTATION,
-  FORMER_HOME_ANNOTATION,
+  FORMER_OWNER_CLUSTER_ANNOTATION,
   FEDERATION_LOCAL_SHARE_ANNOTATION,
   FEDERATION_LOCAL_STATUS_ANNOTATION,
   ACCEPTED_EDITS_ANNOTATION,

@@ -12,7 +12,7 @@ import type { Federation } from '#src/federation/federation.ts';
 const WRITES_MAX = 500;
 const BYTES_MAX = 512 * 1024;
 
-export class SharedWrites {
+export class FederationStateWriter {
   readonly #federation: Federation;
   readonly #view: StoreView;
   readonly #revision: number;

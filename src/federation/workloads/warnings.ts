@@ -8,7 +8,7 @@ import { EVENTS, PODS } from '#src/api/resources.ts';
 import { formatLabelSelector } from '#src/api/selectors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
-import type { PropagatedObjectKey, ShareWarning } from './records.ts';
+import type { CopyStatusWarning, PropagatedObjectKey } from './records.ts';
 
 /** How often the Events of an unhealthy copy are read. */
 const CHECK_MS = 10_000;
@@ -19,7 +19,7 @@ const WARNINGS_MAX = 3;
 
 interface Check {
   atMs: number;
-  warnings: ShareWarning[];
+  warnings: CopyStatusWarning[];
 }
 
 type Selecting = KubeObject & { spec?: { selector?: LabelSelector } };
@@ -35,7 +35,7 @@ export class CopyWarningCollector {
   }
 
   /** Returns the warnings of each copy that has any. `copies` are the copies that are currently unhealthy. */
-  async about(copies: Map<PropagatedObjectKey, KubeObject>): Promise<Map<PropagatedObjectKey, ShareWarning[]>> {
+  async about(copies: Map<PropagatedObjectKey, KubeObject>): Promise<Map<PropagatedObjectKey, CopyStatusWarning[]>> {
     const nowMs = this.#clock.monotonicMs();
     for (const key of this.#checks.keys()) if (!copies.has(key)) this.#checks.delete(key);
     const due = [...copies].filter(([key]) => nowMs - (this.#checks.get(key)?.atMs ?? -Infinity) >= CHECK_MS);
@@ -47,7 +47,7 @@ export class CopyWarningCollector {
     );
   }
 
-  async #warningsOf({ metadata = {}, spec }: Selecting): Promise<ShareWarning[]> {
+  async #warningsOf({ metadata = {}, spec }: Selecting): Promise<CopyStatusWarning[]> {
     const { namespace, uid = '' } = metadata;
     if (namespace === undefined) return [];
     const about = new Set([uid]);
@@ -67,7 +67,7 @@ export class CopyWarningCollector {
     const found = items
       .filter(({ involvedObject }) => about.has(involvedObject?.uid ?? ''))
       .toSorted((a, b) => timeOf(b).localeCompare(timeOf(a)))
-      .map(({ involvedObject, reason = '', message = '' }): [string, ShareWarning] => [
+      .map(({ involvedObject, reason = '', message = '' }): [string, CopyStatusWarning] => [
         reason,
         { reason, message: `${involvedObject?.kind} ${involvedObject?.name}: ${message}` },
       ]);

@@ -10,12 +10,12 @@
  * Read next: records.ts, envelope.ts, edit-log.ts, home-objects.ts, placements.ts, copy-plan.ts, home-status.ts.
  */
 import type { FederationComponent } from '#src/federation/federation.ts';
-import { PropagationRounds } from './rounds.ts';
-import type { WorkloadsOptions } from './round.ts';
+import { PropagationSyncLoop } from './rounds.ts';
+import type { WorkloadPropagationOptions } from './round.ts';
 
 export const propagateWorkloads =
-  (options: WorkloadsOptions): FederationComponent =>
+  (options: WorkloadPropagationOptions): FederationComponent =>
   (federation) => {
-    const rounds = new PropagationRounds(options, federation);
+    const rounds = new PropagationSyncLoop(options, federation);
     return () => rounds.stop();
   };

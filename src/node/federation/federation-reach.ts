@@ -10,8 +10,8 @@ import { ENDPOINT_SLICES, NAMESPACES, NETWORK_POLICIES, NODES, PODS, SERVICES } 
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { RELAY_ANNOTATION } from '#src/federation/services/relay-keeper.ts';
-import type { RelayTable } from '#src/federation/services/relay-table.ts';
+import { RELAY_ADDRESS_ANNOTATION } from '#src/federation/services/relay-keeper.ts';
+import type { RelayRoutingTable } from '#src/federation/services/relay-table.ts';
 import { explainFlow, type FlowInputs, type FlowVerdict } from '#src/network/explain-flow.ts';
 
 const PATH = 'reach';
@@ -33,7 +33,7 @@ export interface RemoteClusterFlow extends FlowVerdict {
 
 export interface FederationTraceOptions {
   client: Client;
-  table: () => RelayTable | undefined;
+  table: () => RelayRoutingTable | undefined;
 }
 
 /** Validates a trace request. Faults: FEDERATION_REQUEST. */
@@ -97,7 +97,7 @@ async function fromRelay(
   const facts = await factsFrom(client);
   const node = facts.nodes.find(
     ({ metadata, status }) =>
-      metadata.annotations?.[RELAY_ANNOTATION] !== undefined &&
+      metadata.annotations?.[RELAY_ADDRESS_ANNOTATION] !== undefined &&
       findCondition(status?.conditions, 'Ready')?.status === 'True',
   );
   if (node === undefined) return refused('none of its nodes with a relay is ready');

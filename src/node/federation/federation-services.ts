@@ -9,11 +9,11 @@ import { NODES } from '#src/api/resources.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { allClusterKeys } from '#src/cluster/own-key.ts';
 import { getClusterRecord, putClusterRecord } from '#src/cluster/record-data.ts';
-import { issueLinkCredentials } from '#src/federation/links/credentials.ts';
+import { issueFederationLinkCredentials } from '#src/federation/links/credentials.ts';
 import { type FederationSelfRecord, membershipEndReason, readFederationSelf } from '#src/federation/own-records.ts';
-import { RELAY_ANNOTATION, RelaySupervisor } from '#src/federation/services/relay-keeper.ts';
-import type { RelayTable } from '#src/federation/services/relay-table.ts';
-import { cleanUpAfterLeaving } from '#src/federation/workloads/cluster-objects.ts';
+import { RELAY_ADDRESS_ANNOTATION, RelaySupervisor } from '#src/federation/services/relay-keeper.ts';
+import type { RelayRoutingTable } from '#src/federation/services/relay-table.ts';
+import { cleanUpAfterLeavingFederation } from '#src/federation/workloads/cluster-objects.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import type { ServerContext } from '../shared-parts.ts';
@@ -25,7 +25,7 @@ const DEADLINE_MS = 10_000;
 const PORT_STEP = 1_000;
 
 interface TableRecord {
-  table: RelayTable;
+  table: RelayRoutingTable;
   /** The federation and member that the table is for. A table from an earlier membership is ignored. */
   bond: string;
 }
@@ -65,10 +65,10 @@ export class NodeFederatedServices {
       credentials: async () => {
         const self = readFederationSelf(replica.reads.local());
         if (self === undefined) throw new Error('this cluster has just left its federation');
-        return await issueLinkCredentials(ports.crypto, allClusterKeys(own.keys), self);
+        return await issueFederationLinkCredentials(ports.crypto, allClusterKeys(own.keys), self);
       },
       async announce(port) {
-        const body = { metadata: { annotations: { [RELAY_ANNOTATION]: `${advertised}:${port}` } } };
+        const body = { metadata: { annotations: { [RELAY_ADDRESS_ANNOTATION]: `${advertised}:${port}` } } };
         const client = clientOf('system:apiserver', 'system:masters');
         await client.patch<KubeObject>(NODES, config.name, { type: 'merge', body });
       },
@@ -90,7 +90,7 @@ export class NodeFederatedServices {
   }
 
   /** Writes the relay table to the store. Runs on the leader. */
-  async keepTable(table: RelayTable | undefined): Promise<void> {
+  async keepTable(table: RelayRoutingTable | undefined): Promise<void> {
     const { reads, writes } = this.#ground.replica;
     const view = reads.local();
     const self = this.#membershipIn(view);
@@ -103,7 +103,7 @@ export class NodeFederatedServices {
   }
 
   /** The relays' current table. */
-  table(): RelayTable | undefined {
+  table(): RelayRoutingTable | undefined {
     const view = this.#ground.replica.reads.local();
     const self = this.#membershipIn(view);
     const record = self && getClusterRecord<TableRecord>(view, TABLE_KEY);
@@ -131,7 +131,7 @@ export class NodeFederatedServices {
     this.#isLeaving = true;
     const { clientOf, options } = this.#ground;
     try {
-      await cleanUpAfterLeaving({ client: clientOf('system:federation', 'system:masters'), term });
+      await cleanUpAfterLeavingFederation({ client: clientOf('system:federation', 'system:masters'), term });
       this.#hasMarks = false;
     } catch (error) {
       options.ports.log

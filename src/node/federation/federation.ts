@@ -259,7 +259,7 @@ export class NodeFederation {
       ([
         { FederationCoordinator: Loaded },
         { propagateWorkloads },
-        { shareServices },
+        { syncMultiClusterServices },
         services,
         proxy,
         { serveFederationTraces },
@@ -292,7 +292,7 @@ export class NodeFederation {
               };
             },
             reportFederationStaleness(leader),
-            shareServices({
+            syncMultiClusterServices({
               ...leader,
               keepTable: (table) => services.keepTable(table),
               addressOf: (node) => nodeApiAddressOf(node)?.ip,

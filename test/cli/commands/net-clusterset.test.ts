@@ -6,7 +6,7 @@ import test from 'ava';
 import { importedServiceName, relayEndpointSliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { explainClustersetFlow } from '#src/cli/commands/net-clusterset.ts';
-import type { RelayTable } from '#src/federation/services/relay-table.ts';
+import type { RelayRoutingTable } from '#src/federation/services/relay-table.ts';
 import {
   serveFederationTraces,
   parseTracedServicePort,
@@ -87,7 +87,7 @@ const there: FlowInputs = {
 
 interface World {
   facts?: FlowInputs;
-  exported?: RelayTable['exported'];
+  exported?: RelayRoutingTable['exported'];
   relays?: string[];
 }
 
@@ -112,7 +112,7 @@ function reachOf({
     servicePort,
     clusters: ['berlin'],
   });
-  const table: RelayTable = {
+  const table: RelayRoutingTable = {
     peers: { berlin: { authorityPem: '', addresses: relays } },
     outlets: [outlet('shop/web', 80), outlet('shop/db/db-0', 5432)],
     exported: exported ?? { 'shop/web': { ip: '10.65.0.3', ports: [80] } },

@@ -1,7 +1,11 @@
 import test from 'ava';
 
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import { openClusterDisk, clusterDiskRemovalOps, type ClusterDisk } from '#src/federation/disk/cluster-disk.ts';
+import {
+  openStoreBackedDisk,
+  storeBackedDiskRemovalOps,
+  type StoreBackedDisk,
+} from '#src/federation/disk/cluster-disk.ts';
 import { diskContract } from '#test/base/ports/contracts/disk.ts';
 import { memoryReplica, type MemoryReplica } from '#test/support/memory-replica.ts';
 
@@ -9,9 +13,13 @@ const PREFIX = '/kontiki/federation/disk/';
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 const read = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
-function open({ proposer, reader }: MemoryReplica, term = 1, isLate?: (path: string) => boolean): Promise<ClusterDisk> {
+function open(
+  { proposer, reader }: MemoryReplica,
+  term = 1,
+  isLate?: (path: string) => boolean,
+): Promise<StoreBackedDisk> {
   const late = isLate === undefined ? {} : { isLate };
-  return openClusterDisk({ proposer, reader, term, prefix: PREFIX, ...late });
+  return openStoreBackedDisk({ proposer, reader, term, prefix: PREFIX, ...late });
 }
 
 diskContract(test, 'cluster disk', async () => ({ disk: await open(memoryReplica()), run: (promise) => promise }), {
@@ -114,7 +122,7 @@ test("an append to the federation's store-backed disk proposes little more than 
       return cluster.proposer.propose(transactions, options);
     },
   };
-  const disk = await openClusterDisk({ proposer, reader: cluster.reader, term: 1, prefix: PREFIX });
+  const disk = await openStoreBackedDisk({ proposer, reader: cluster.reader, term: 1, prefix: PREFIX });
   const file = await disk.open('segment', { create: true });
   await file.write(0, [new Uint8Array(65_536)]);
   await file.sync();
@@ -159,7 +167,7 @@ test("removing a file or all of the federation's store-backed disk leaves none o
   await file.write(0, [text('nameless')]);
   await file.sync();
   t.deepEqual(keys(), [`${PREFIX}owner`], 'a handle outlives the name, and is kept nowhere');
-  cluster.apply([{ conditions: [], operations: clusterDiskRemovalOps(cluster.store, PREFIX) }]);
+  cluster.apply([{ conditions: [], operations: storeBackedDiskRemovalOps(cluster.store, PREFIX) }]);
   t.deepEqual(keys(), []);
 });
 

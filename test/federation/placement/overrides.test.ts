@@ -1,7 +1,7 @@
 /** Tests of override policies, which make the copies of a propagated object differ between clusters. */
 import test from 'ava';
 import { applyImageOverride, type ImageOverrider } from '#src/federation/placement/image-overrider.ts';
-import type { Overriders } from '#src/federation/placement/overriders.ts';
+import type { OverridePolicyOverriders } from '#src/federation/placement/overriders.ts';
 import { applyOverridePolicies, type OverridePolicy } from '#src/federation/placement/overrides.ts';
 import { isFault } from '#src/base/fault.ts';
 import { member } from './members.ts';
@@ -13,7 +13,12 @@ const web = {
   spec: { replicas: 2, template: { spec: { containers: [{ name: 'c', image: 'nginx:1.25', args: ['-q', '-v'] }] } } },
 };
 
-const policy = (name: string, overriders: Overriders, more: object = {}, namespace = 'shop'): OverridePolicy => ({
+const policy = (
+  name: string,
+  overriders: OverridePolicyOverriders,
+  more: object = {},
+  namespace = 'shop',
+): OverridePolicy => ({
   metadata: { name, ...(namespace === '' ? {} : { namespace }) },
   spec: { overrideRules: [{ overriders, ...more }] },
 });
@@ -89,7 +94,7 @@ test('a fieldOverrider preserves the meaning of the other YAML fields for kubect
 });
 
 test('the most specific OverridePolicy of the namespace wins, but only in its target clusters', (t) => {
-  const replicas = (value: number): Overriders => ({
+  const replicas = (value: number): OverridePolicyOverriders => ({
     plaintext: [{ path: '/spec/replicas', operator: 'replace', value }],
   });
   const precise = policy('a', replicas(3), { targetCluster: { clusterNames: ['a'] } });

@@ -9,14 +9,14 @@ import {
   type ClusterPlacementResult,
   placeOnClusters,
 } from '#src/federation/placement/place.ts';
-import type { PolicyPlacement } from '#src/federation/placement/policy.ts';
+import type { PropagationPolicyPlacement } from '#src/federation/placement/policy.ts';
 import { member } from './members.ts';
 
 const workload = { uid: 'u', type: 'apps/v1/Deployment', replicas: 6, request: {} };
 const THREE = [member('a'), member('b'), member('c')];
 
 function placed(
-  placement: PolicyPlacement | undefined,
+  placement: PropagationPolicyPlacement | undefined,
   more: Partial<ClusterPlacementInput> & { replicas?: number } = {},
 ): ClusterPlacementResult {
   const { replicas = 6, ...input } = more;
@@ -59,7 +59,7 @@ test('without replicaScheduling, every selected cluster runs all replicas', (t) 
   t.deepEqual(sharesOf(placed({ clusterAffinity: { clusterNames: ['a', 'c'], exclude: ['c'] } })), { a: 6 });
 });
 
-const weighted = (list: [string, number][]): PolicyPlacement => ({
+const weighted = (list: [string, number][]): PropagationPolicyPlacement => ({
   replicaScheduling: {
     replicaSchedulingType: 'Divided',
     replicaDivisionPreference: 'Weighted',
@@ -86,11 +86,11 @@ test('federation placement with static weights gives no replicas to an unlisted 
   t.deepEqual(sharesOf(placed(weighted([]), { members })), { a: 2, b: 2, c: 2 });
 });
 
-const dynamic = (more: PolicyPlacement = {}): PolicyPlacement => ({
+const dynamic = (more: PropagationPolicyPlacement = {}): PropagationPolicyPlacement => ({
   replicaScheduling: { weightPreference: { dynamicWeight: 'AvailableReplicas' } },
   ...more,
 });
-const aggregated: PolicyPlacement = { replicaScheduling: { replicaDivisionPreference: 'Aggregated' } };
+const aggregated: PropagationPolicyPlacement = { replicaScheduling: { replicaDivisionPreference: 'Aggregated' } };
 
 test('federation placement with dynamic weights leaves running replicas in place and divides only the difference by free capacity', (t) => {
   const members = [member('a', { pods: 10 }), member('b', { pods: 20 })];

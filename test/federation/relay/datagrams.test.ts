@@ -5,14 +5,14 @@ import { once } from 'node:events';
 import { createSocket } from 'node:dgram';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import test from 'ava';
-import { DatagramOutlet, type RelayConnection } from '#src/federation/relay/datagrams.ts';
+import { type RelayConnection, RelayUdpListener } from '#src/federation/relay/datagrams.ts';
 
 const HOST = '127.0.0.1';
 
 test('a DatagramOutlet that is closed while it dials another cluster destroys the late connection', async (t) => {
   const asked = Promise.withResolvers<void>();
   const dialled = Promise.withResolvers<RelayConnection | undefined>();
-  const outlet = new DatagramOutlet({
+  const outlet = new RelayUdpListener({
     clusters: () => ['b'],
     reach: async () => {
       asked.resolve();

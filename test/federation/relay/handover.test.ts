@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import test from 'ava';
 import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createLinkAuthority, issueLinkCredentials } from '#src/federation/links/credentials.ts';
-import { RELAY_FOLDER, RELAY_HOLDER_FILE } from '#src/federation/services/relay-keeper.ts';
+import { createFederationLinkCa, issueFederationLinkCredentials } from '#src/federation/links/credentials.ts';
+import { CURRENT_RELAY_ID_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
 import type { HelperProcess } from '#src/base/ports/companions.ts';
-import type { MessageFromRelay, MessageToRelay, RelayTable } from '#src/federation/services/relay-table.ts';
+import type { MessageFromRelay, MessageToRelay, RelayRoutingTable } from '#src/federation/services/relay-table.ts';
 import { eventually } from '#test/support/lab.ts';
 
 const host = '127.0.0.1';
@@ -43,7 +43,7 @@ test('a federation relay keeps serving after its node exits, hands its port to t
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   const companions = createHelperProcesses({ directory });
   const crypto = createCrypto();
-  const authority = await createLinkAuthority(crypto, KEY);
+  const authority = await createFederationLinkCa(crypto, KEY);
   const echo = createServer((socket) => socket.pipe(socket)).listen(0, host);
   await once(echo, 'listening');
   t.teardown(() => echo.close());
@@ -51,12 +51,12 @@ test('a federation relay keeps serving after its node exits, hands its port to t
   const outlet = await freePort();
   const service = (echo.address() as AddressInfo).port;
   // In this test, one relay acts as both the importing and the exporting cluster.
-  const table: RelayTable = {
+  const table: RelayRoutingTable = {
     peers: { self: { authorityPem: authority.certificatePem, addresses: [`${host}:${port}`] } },
     outlets: [{ port: outlet, service: 'shop/echo', servicePort: service, clusters: ['self'] }],
     exported: { 'shop/echo': { ip: host, ports: [service] } },
   };
-  const credentials = await issueLinkCredentials(crypto, KEY, authority);
+  const credentials = await issueFederationLinkCredentials(crypto, KEY, authority);
   const start = async (): Promise<{ relay: HelperProcess; port: number }> => {
     const bound = Promise.withResolvers<number>();
     const on = {
@@ -79,7 +79,7 @@ test('a federation relay keeps serving after its node exits, hands its port to t
 
   const first = await start();
   const old = await eventually('the first connection', 20_000, () => open(outlet));
-  const holder = join(directory, RELAY_FOLDER, RELAY_HOLDER_FILE);
+  const holder = join(directory, RELAY_FOLDER, CURRENT_RELAY_ID_FILE);
   const before = readFileSync(holder, 'utf8');
   first.relay.end();
   t.is(await say(old, 'still there'), 'still there', 'the node has ended');

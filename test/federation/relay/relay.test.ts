@@ -3,10 +3,10 @@ import { createSocket, type Socket as Datagrams } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import test from 'ava';
-import { createLinkAuthority, issueLinkCredentials } from '#src/federation/links/credentials.ts';
+import { createFederationLinkCa, issueFederationLinkCredentials } from '#src/federation/links/credentials.ts';
 import { FederationRelay } from '#src/federation/relay/relay.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import type { RelayTable } from '#src/federation/services/relay-table.ts';
+import type { RelayRoutingTable } from '#src/federation/services/relay-table.ts';
 import { eventually } from '#test/support/lab.ts';
 
 const host = '127.0.0.1';
@@ -16,7 +16,7 @@ const SERVICE = 'shop/web';
 /** Creates a cluster with a relay. `exported` returns the port of the cluster's exported Service. */
 async function cluster() {
   const crypto = createCrypto();
-  const authority = await createLinkAuthority(crypto, KEY);
+  const authority = await createFederationLinkCa(crypto, KEY);
   const { promise: port, resolve } = Promise.withResolvers<number>();
   const relay = new FederationRelay((message) => message.type === 'listening' && resolve(message.port));
   await relay.take({
@@ -25,7 +25,7 @@ async function cluster() {
     port: 0,
     podSide: host,
     datagramSide: host,
-    ...(await issueLinkCredentials(crypto, KEY, authority)),
+    ...(await issueFederationLinkCredentials(crypto, KEY, authority)),
   });
   return { relay, port, authorityPem: authority.certificatePem };
 }
@@ -86,7 +86,7 @@ test('the relay connects a client to a Service of another cluster, but only to S
   const hidden = await listen((socket) => socket.end('secret'));
   const here = await cluster();
   const there = await cluster();
-  const nothing: RelayTable = { peers: {}, outlets: [], exported: {} };
+  const nothing: RelayRoutingTable = { peers: {}, outlets: [], exported: {} };
   const exported = { [SERVICE]: { ip: host, ports: [web.port] } };
   const known = { here: { authorityPem: here.authorityPem, addresses: [] } };
   await there.relay.take({ type: 'table', table: { ...nothing, peers: known, exported } });
@@ -97,7 +97,7 @@ test('the relay connects a client to a Service of another cluster, but only to S
     gone: { authorityPem: there.authorityPem, addresses: [`${host}:1`] },
     there: { authorityPem: there.authorityPem, addresses: [`${host}:${await there.port}`] },
   };
-  const table = (change: object): RelayTable => ({ ...nothing, peers, outlets: [{ ...outlet, ...change }] });
+  const table = (change: object): RelayRoutingTable => ({ ...nothing, peers, outlets: [{ ...outlet, ...change }] });
   await here.relay.take({ type: 'table', table: table({}) });
   await here.port;
   const long = `hello${'x'.repeat(300_000)}`;
@@ -137,7 +137,7 @@ async function askDatagram(client: Datagrams, port: number, text: string): Promi
 test('the relay forwards UDP datagrams to a Service of another cluster and returns each response to the right client', async (t) => {
   const here = await cluster();
   const there = await cluster();
-  const nothing: RelayTable = { peers: {}, outlets: [], exported: {} };
+  const nothing: RelayRoutingTable = { peers: {}, outlets: [], exported: {} };
   const known = { here: { authorityPem: here.authorityPem, addresses: [] } };
   const service = await datagrams();
   service.socket.on('message', (text, { port }) => service.socket.send(`${port} ${text.toString()}`, port, host));

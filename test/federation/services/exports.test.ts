@@ -8,22 +8,22 @@ import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { readValidServiceExports } from '#src/federation/services/checked-exports.ts';
 import {
   buildServiceExportRecord,
-  type ExportRecord,
-  type ImportedPort,
-  invalidExportReason,
-  mergeExports,
+  type ImportedServicePort,
+  invalidServiceExportReason,
+  mergeServiceExports,
+  type ServiceExportRecord,
 } from '#src/federation/services/exports.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 
-const port = (name: string, number: number): ImportedPort => ({ name, port: number, protocol: 'TCP' });
-const exported = (second: number, more: Partial<ExportRecord> = {}): ExportRecord => ({
+const port = (name: string, number: number): ImportedServicePort => ({ name, port: number, protocol: 'TCP' });
+const exported = (second: number, more: Partial<ServiceExportRecord> = {}): ServiceExportRecord => ({
   createdAt: `2026-01-01T00:00:0${second}Z`,
   type: 'ClusterSetIP',
   ports: [port('http', 80)],
   ready: 1,
   ...more,
 });
-const merged = (some: Record<string, ExportRecord>) => mergeExports(new Map(Object.entries(some)));
+const merged = (some: Record<string, ServiceExportRecord>) => mergeServiceExports(new Map(Object.entries(some)));
 
 test('mergeExports merges identical exports into one Service without conflicts', (t) => {
   const all = merged({ b: exported(2), a: exported(1, { ready: 0 }) });
@@ -52,8 +52,8 @@ test('mergeExports takes conflicting type, session affinity and labels from the 
 
 test('invalidExportReason rejects a missing or ExternalName Service, and exportOf omits target and node ports', (t) => {
   const service = (spec: object): Service => ({ metadata: { name: 'web' }, spec }) as Service;
-  t.is(invalidExportReason(undefined), 'NoService');
-  t.is(invalidExportReason(service({ type: 'ExternalName' })), 'InvalidServiceType');
+  t.is(invalidServiceExportReason(undefined), 'NoService');
+  t.is(invalidServiceExportReason(service({ type: 'ExternalName' })), 'InvalidServiceType');
   const createdAt = '2026-01-01T00:00:00Z';
   const ports = [{ port: 80, targetPort: 8080, nodePort: 30_080 }];
   t.deepEqual(buildServiceExportRecord(service({ clusterIP: 'None', ports }), 3, { createdAt }), {

@@ -12,7 +12,7 @@ import {
   listFederationGrants,
   revokeFederationAccess,
 } from '#src/federation/workloads/accepts.ts';
-import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
+import { propagatedObjectKeyOf, type StoredPropagatedObject } from '#src/federation/workloads/records.ts';
 import { clusters, shareEdit, shareSigned, type Cluster, type Clusters } from './clusters.ts';
 
 const RBAC = 'rbac.authorization.k8s.io';
@@ -39,7 +39,7 @@ async function send(c: Clusters, object: Fields): Promise<void> {
     policy: { uid: 'p', name: 'p', spec: { resourceSelectors: [], placement: {} } },
     sites: ['a', 'c'],
   };
-  await shareSigned(c, 'b', record as StoredRecord);
+  await shareSigned(c, 'b', record as StoredPropagatedObject);
 }
 
 const podSpec = (spec: object = {}, container: object = {}) => ({
@@ -55,7 +55,7 @@ function workload(name: string, pod: object, namespace = 'new'): Fields {
 
 /** Returns the status that cluster `a` reports for the object, or undefined if it has reported none yet. */
 function told(c: Clusters, object: Fields): { applied: boolean; message?: string } | undefined {
-  return c.record(`shares/a/${keyOfObject(object as KubeObject)}`) as never;
+  return c.record(`shares/a/${propagatedObjectKeyOf(object as KubeObject)}`) as never;
 }
 
 const isThere = async ({ run, admin }: Cluster, { kind, apiVersion, metadata }: Fields): Promise<boolean> => {

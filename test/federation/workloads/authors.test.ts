@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { CONFIG_MAPS, DEPLOYMENTS, EVENTS } from '#src/api/resources.ts';
-import type { PlacementRecord, StoredRecord } from '#src/federation/workloads/records.ts';
+import type { ClusterPlacementRecord, StoredPropagatedObject } from '#src/federation/workloads/records.ts';
 import {
   clusters,
   createPolicy,
@@ -46,7 +46,7 @@ async function spread(t: ExecutionContext): Promise<Clusters> {
 test("a cluster cannot forge a workload in another cluster's name, even while that cluster is unreachable", async (t) => {
   const c = await spread(t);
   const real = storedRecord(c, WEB);
-  const forged = { ...real, object: applyMergePatch(real.object, withImage('forged')) } as StoredRecord;
+  const forged = { ...real, object: applyMergePatch(real.object, withImage('forged')) } as StoredPropagatedObject;
   const { signature: _signature, sites: _sites, ...unsigned } = forged;
   const fresh = { ...unsigned, object: { ...forged.object, metadata: { name: 'fresh', namespace } } };
   c.by['b']!.cut(true);
@@ -130,7 +130,9 @@ test('a forged record cannot make the owner cluster propagate an object that non
 test('the leading cluster cannot place a workload outside its policy, add replicas or inject labels', async (t) => {
   const c = await spread(t);
   c.by['a']!.stop();
-  const { revision: _own, ...placement } = c.record(`placements/${WEB}`) as PlacementRecord & { revision: number };
+  const { revision: _own, ...placement } = c.record(`placements/${WEB}`) as ClusterPlacementRecord & {
+    revision: number;
+  };
   const shares = { b: { replicas: 9 }, c: { replicas: 9 }, d: { replicas: 1 } };
   c.share(`placements/${WEB}`, { ...placement, shares, preserved: { forged: 'yes' } });
   await c.pass(3_000);

@@ -8,13 +8,13 @@ import type { Transaction } from '#src/base/store/command.ts';
 import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { getClusterRecord, putClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation, FederationComponent } from '#src/federation/federation.ts';
-import type { RelayTable } from '#src/federation/services/relay-table.ts';
-import { shareServices } from '#src/federation/services/service-rounds.ts';
-import { installFederationCrds, cleanUpAfterLeaving } from '#src/federation/workloads/cluster-objects.ts';
+import type { RelayRoutingTable } from '#src/federation/services/relay-table.ts';
+import { syncMultiClusterServices } from '#src/federation/services/service-rounds.ts';
+import { installFederationCrds, cleanUpAfterLeavingFederation } from '#src/federation/workloads/cluster-objects.ts';
 import { FEDERATION_ROLES } from '#src/federation/workloads/default-access.ts';
-import { withEditStamp } from '#src/federation/workloads/edit-log.ts';
-import { editStatement, recordStatement } from '#src/federation/workloads/envelope.ts';
-import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
+import { withEditAuthorship } from '#src/federation/workloads/edit-log.ts';
+import { editSigningPayload, objectRecordSigningPayload } from '#src/federation/workloads/envelope.ts';
+import { propagatedObjectKeyOf, type StoredPropagatedObject } from '#src/federation/workloads/records.ts';
 import { ClusterSignatures } from '#src/federation/workloads/signatures.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
@@ -38,7 +38,7 @@ export interface Cluster extends ControlPlane {
   name: string;
   federation: Federation;
   /** The routing tables sent to the relays of the cluster's nodes, newest last. */
-  tables: (RelayTable | undefined)[];
+  tables: (RelayRoutingTable | undefined)[];
   /** Disconnects the cluster's leader from the other clusters, or reconnects it. */
   cut(isCut: boolean): void;
   /** Makes the cluster's writes to the shared state fail, while its reads still work. */
@@ -206,14 +206,14 @@ export async function clusters(
       onStream: () => undefined,
     };
     const random = createSimRandom(createPrng(3, name));
-    const tables: (RelayTable | undefined)[] = [];
+    const tables: (RelayRoutingTable | undefined)[] = [];
     const crypto = createSimCrypto({ clock, prng: createPrng(names.indexOf(name)) });
     const services = { client: admin, clock, log, random, crypto, term: () => 1, addressOf: () => '10.0.0.1' };
-    const keepTable = async (table: RelayTable | undefined): Promise<void> =>
+    const keepTable = async (table: RelayRoutingTable | undefined): Promise<void> =>
       void (await Promise.resolve(tables.push(table)));
     const kinds = async (): Promise<KubeObject[]> => await Promise.resolve(definitions());
     const works = (spread = propagateWorkloads): FederationComponent[] => [
-      shareServices({ ...services, keepTable }),
+      syncMultiClusterServices({ ...services, keepTable }),
       spread({
         client: admin,
         clock,
@@ -237,7 +237,7 @@ export async function clusters(
       async leave() {
         stop();
         hasLeft = true;
-        await plane.run(cleanUpAfterLeaving({ client: admin, term: 1 }));
+        await plane.run(cleanUpAfterLeavingFederation({ client: admin, term: 1 }));
       },
       leadAnew(spread) {
         stop();
@@ -296,14 +296,14 @@ export async function clusters(
 }
 
 /** Writes an object's record signed by `signer`, without checking the record's content. */
-export async function shareSigned(c: Clusters, signer: string, record: StoredRecord): Promise<void> {
-  const key = keyOfObject(record.object);
-  const signature = await c.signaturesOf(signer).sign(recordStatement(key, record));
+export async function shareSigned(c: Clusters, signer: string, record: StoredPropagatedObject): Promise<void> {
+  const key = propagatedObjectKeyOf(record.object);
+  const signature = await c.signaturesOf(signer).sign(objectRecordSigningPayload(key, record));
   c.share(`objects/${key}`, { ...record, signature });
 }
 
-export function storedRecord(c: Clusters, key: string): StoredRecord {
-  const { revision: _own, ...record } = c.record(`objects/${key}`) as StoredRecord & { revision: number };
+export function storedRecord(c: Clusters, key: string): StoredPropagatedObject {
+  const { revision: _own, ...record } = c.record(`objects/${key}`) as StoredPropagatedObject & { revision: number };
   return record;
 }
 
@@ -319,10 +319,10 @@ export async function shareEdit(
   const record = storedRecord(c, key);
   const signatures = c.signaturesOf(by.signer);
   const stamp = { author: signatures.authorOf(by.author ?? by.signer)!, id: String((editId += 1)) };
-  const signature = await signatures.sign(editStatement(key, record, patch, stamp));
+  const signature = await signatures.sign(editSigningPayload(key, record, patch, stamp));
   c.share(`objects/${key}`, {
     ...record,
-    edits: [...(record.edits ?? []), withEditStamp(patch, { ...stamp, signature })],
+    edits: [...(record.edits ?? []), withEditAuthorship(patch, { ...stamp, signature })],
   });
 }
 

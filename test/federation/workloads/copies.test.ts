@@ -1,14 +1,19 @@
 /** Tests of how a propagated object is rendered in each of its clusters. */
 import test from 'ava';
 import { buildCopyForCluster, ownerClusterPatch } from '#src/federation/workloads/copies.ts';
-import type { ObjectRecord, PlacementRecord } from '#src/federation/workloads/records.ts';
+import type { ClusterPlacementRecord, PropagatedObjectRecord } from '#src/federation/workloads/records.ts';
 import { member } from '../placement/members.ts';
 
 test("a Job's ttlSecondsAfterFinished applies only in the owner cluster, and only after the Job has finished everywhere", (t) => {
   const spec = { parallelism: 2, ttlSecondsAfterFinished: 0 };
-  const object = { apiVersion: 'batch/v1', kind: 'Job', metadata: { name: 'j' }, spec } as ObjectRecord['object'];
-  const record: ObjectRecord = { home: 'a', object, uid: 'u', generation: 1, overrides: [] };
-  const placement: PlacementRecord = {
+  const object = {
+    apiVersion: 'batch/v1',
+    kind: 'Job',
+    metadata: { name: 'j' },
+    spec,
+  } as PropagatedObjectRecord['object'];
+  const record: PropagatedObjectRecord = { home: 'a', object, uid: 'u', generation: 1, overrides: [] };
+  const placement: ClusterPlacementRecord = {
     uid: 'u',
     generation: 1,
     reason: 'Success',

@@ -1,12 +1,12 @@
 /** Tests of the queue of edits that were made to copies and wait for the object's owner cluster. */
 import test from 'ava';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
-import { appendEdit } from '#src/federation/workloads/edit-log.ts';
+import { appendPropagatedEdit } from '#src/federation/workloads/edit-log.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
 test('appendEdit collapses repeated edits of the same field into one edit', (t) => {
   let edits: object[] = [{ spec: { paused: true } }];
-  for (let replicas = 1; replicas <= 100; replicas += 1) edits = appendEdit(edits, { spec: { replicas } });
+  for (let replicas = 1; replicas <= 100; replicas += 1) edits = appendPropagatedEdit(edits, { spec: { replicas } });
   t.deepEqual(edits, [{ spec: { paused: true } }, { spec: { replicas: 100 } }]);
 });
 
@@ -21,7 +21,7 @@ test('the edits that appendEdit keeps give the same result as applying all edits
   for (let i = 0; i < 3_000; i += 1) {
     const start = { a: { a: 1, b: { a: 2 } }, b: 3 };
     const changes = Array.from({ length: 4 }, () => ({ a: value(2) }));
-    const kept = changes.reduce<object[]>(appendEdit, []);
+    const kept = changes.reduce<object[]>(appendPropagatedEdit, []);
     t.deepEqual(kept.reduce<unknown>(applyMergePatch, start), changes.reduce<unknown>(applyMergePatch, start));
   }
 });

@@ -3,23 +3,34 @@
  * old copy.
  */
 import test from 'ava';
-import type { ApplicationFailover, PolicyPlacement } from '#src/federation/placement/policy.ts';
-import { planPlacement } from '#src/federation/workloads/placements.ts';
-import type { ObjectRecord, PlacementRecord, ShareRecord } from '#src/federation/workloads/records.ts';
+import type { ApplicationFailover, PropagationPolicyPlacement } from '#src/federation/placement/policy.ts';
+import { planClusterPlacement } from '#src/federation/workloads/placements.ts';
+import type {
+  ClusterPlacementRecord,
+  CopyStatusRecord,
+  PropagatedObjectRecord,
+} from '#src/federation/workloads/records.ts';
 import { member } from '../placement/members.ts';
 import { clusters, createPolicy, createWeb } from './clusters.ts';
 
 const START = Date.parse('2026-01-01T00:00:00Z');
-const ONE_CLUSTER: PolicyPlacement = { spreadConstraints: [{ spreadByField: 'cluster', minGroups: 1, maxGroups: 1 }] };
+const ONE_CLUSTER: PropagationPolicyPlacement = {
+  spreadConstraints: [{ spreadByField: 'cluster', minGroups: 1, maxGroups: 1 }],
+};
 
-function recordWith(application: ApplicationFailover, image = 'one'): ObjectRecord {
+function recordWith(application: ApplicationFailover, image = 'one'): PropagatedObjectRecord {
   const spec = { replicas: 2, template: { spec: { containers: [{ name: 'c', image }] } } };
   return {
     home: 'a',
     uid: 'u',
     generation: 1,
     overrides: [],
-    object: { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'web' }, spec } as ObjectRecord['object'],
+    object: {
+      apiVersion: 'apps/v1',
+      kind: 'Deployment',
+      metadata: { name: 'web' },
+      spec,
+    } as PropagatedObjectRecord['object'],
     policy: {
       uid: 'p',
       name: 'p',
@@ -28,7 +39,7 @@ function recordWith(application: ApplicationFailover, image = 'one'): ObjectReco
   };
 }
 
-const share = (health: ShareRecord['health'], more: Partial<ShareRecord> = {}): ShareRecord => ({
+const share = (health: CopyStatusRecord['health'], more: Partial<CopyStatusRecord> = {}): CopyStatusRecord => ({
   type: 'apps/v1/Deployment',
   uid: 'u',
   generation: 1,
@@ -43,13 +54,13 @@ const share = (health: ShareRecord['health'], more: Partial<ShareRecord> = {}): 
  * Returns a function that plans the placement as the leader does, given the elapsed seconds and the clusters' reports.
  */
 function story(
-  record: ObjectRecord,
-): (seconds: number, reported: Record<string, ShareRecord>, now?: ObjectRecord) => string {
-  let placement: PlacementRecord | undefined;
+  record: PropagatedObjectRecord,
+): (seconds: number, reported: Record<string, CopyStatusRecord>, now?: PropagatedObjectRecord) => string {
+  let placement: ClusterPlacementRecord | undefined;
   return (seconds, reported, now = record) => {
     const input = { record: now, members: [member('a', { pods: 9 }), member('b', { pods: 5 })], previous: placement };
     placement =
-      planPlacement({ ...input, reported: new Map(Object.entries(reported)), nowMs: START + seconds * 1000 }) ??
+      planClusterPlacement({ ...input, reported: new Map(Object.entries(reported)), nowMs: START + seconds * 1000 }) ??
       placement;
     const kept = Object.entries(placement?.failed ?? {}).filter(([, one]) => one.isKept);
     return `${Object.keys(placement?.shares ?? {}).join()} kept ${kept.map(([name]) => name).join()}`.trim();
@@ -87,8 +98,12 @@ test('failover with purgeMode Directly starts the new copy only after the old on
     statePreservation: { rules },
   });
   const members = [member('a', { pods: 9 }), member('b', { pods: 5 })];
-  const plan = (previous: PlacementRecord | undefined, reported: [string, ShareRecord][], seconds: number) =>
-    planPlacement({ record, members, previous, reported: new Map(reported), nowMs: START + seconds * 1000 }) ??
+  const plan = (
+    previous: ClusterPlacementRecord | undefined,
+    reported: [string, CopyStatusRecord][],
+    seconds: number,
+  ) =>
+    planClusterPlacement({ record, members, previous, reported: new Map(reported), nowMs: START + seconds * 1000 }) ??
     previous;
   const first = plan(undefined, [], 0);
   const left = plan(first, [['a', share('Unhealthy', { status: { jobs: [{ id: 7 }] } })]], 10);
@@ -100,8 +115,8 @@ test('failover with purgeMode Directly starts the new copy only after the old on
 test('failover leaves an unhealthy object in place when no other cluster can run it', (t) => {
   const record = recordWith({ decisionConditions: { tolerationSeconds: 10 } });
   const input = { record, members: [member('a', { pods: 9 })], reported: new Map([['a', share('Unhealthy')]]) };
-  const previous = planPlacement({ ...input, previous: undefined, nowMs: START });
-  t.is(planPlacement({ ...input, previous, nowMs: START + 60_000 }), undefined);
+  const previous = planClusterPlacement({ ...input, previous: undefined, nowMs: START });
+  t.is(planClusterPlacement({ ...input, previous, nowMs: START + 60_000 }), undefined);
 });
 
 test('a Deployment whose Pods do not become ready in one cluster fails over to the other cluster', async (t) => {

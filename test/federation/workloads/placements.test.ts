@@ -5,9 +5,13 @@
 import test from 'ava';
 import type { PlacementCluster } from '#src/federation/placement/member.ts';
 import { CLUSTER_UNREACHABLE_TAINT } from '#src/federation/placement/taints.ts';
-import { planPlacement } from '#src/federation/workloads/placements.ts';
-import type { ObjectRecord, PlacementRecord, ShareRecord } from '#src/federation/workloads/records.ts';
-import { keptReplicas } from '#src/federation/workloads/replicas.ts';
+import { planClusterPlacement } from '#src/federation/workloads/placements.ts';
+import type {
+  ClusterPlacementRecord,
+  CopyStatusRecord,
+  PropagatedObjectRecord,
+} from '#src/federation/workloads/records.ts';
+import { replicasKeptInCluster } from '#src/federation/workloads/replicas.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { member } from '../placement/members.ts';
 
@@ -17,14 +21,14 @@ const SEEDS = 40;
 /** More steps than all replicas need to reach their placement. */
 const SETTLED_STEPS = 60;
 
-const deployment = (replicas: number): ObjectRecord => ({
+const deployment = (replicas: number): PropagatedObjectRecord => ({
   home: 'a',
   object: {
     apiVersion: 'apps/v1',
     kind: 'Deployment',
     metadata: { name: 'web' },
     spec: { replicas },
-  } as ObjectRecord['object'],
+  } as PropagatedObjectRecord['object'],
   uid: 'u',
   generation: replicas,
   policy: {
@@ -40,7 +44,7 @@ const deployment = (replicas: number): ObjectRecord => ({
 
 class World {
   replicas = 6;
-  placement: PlacementRecord | undefined;
+  placement: ClusterPlacementRecord | undefined;
   readonly running = new Map(NAMES.map((name) => [name, 0]));
   readonly lost = new Set<string>();
 
@@ -56,12 +60,12 @@ class World {
    * replicas stop at once.
    */
   step(nowMs: number): void {
-    const reported = NAMES.filter((name) => !this.lost.has(name)).map((name): [string, ShareRecord] => [
+    const reported = NAMES.filter((name) => !this.lost.has(name)).map((name): [string, CopyStatusRecord] => [
       name,
       { type: '', uid: 'u', generation: 0, applied: true, health: 'Healthy', available: this.running.get(name) ?? 0 },
     ]);
     const input = { record: deployment(this.replicas), members: this.members(), reported: new Map(reported), nowMs };
-    this.placement = planPlacement({ ...input, previous: this.placement }) ?? this.placement;
+    this.placement = planClusterPlacement({ ...input, previous: this.placement }) ?? this.placement;
     for (const name of NAMES) {
       if (this.lost.has(name)) continue;
       const wanted = this.placement?.shares[name]?.replicas ?? this.placement?.lost?.[name]?.replicas ?? 0;
@@ -97,16 +101,24 @@ test('with random cluster outages, moving replicas between clusters never stops 
 });
 
 test('replicas that a user added in one cluster keep running there until their replacements are available elsewhere', (t) => {
-  const plan = (previous: PlacementRecord | undefined, available: Record<string, number>): PlacementRecord => {
-    const reported = Object.entries(available).map(([name, count]): [string, ShareRecord] => [
+  const plan = (
+    previous: ClusterPlacementRecord | undefined,
+    available: Record<string, number>,
+  ): ClusterPlacementRecord => {
+    const reported = Object.entries(available).map(([name, count]): [string, CopyStatusRecord] => [
       name,
       { type: '', uid: 'u', generation: 0, applied: true, health: 'Healthy', available: count },
     ]);
     const members = ['a', 'b'].map((name) => member(name, { pods: 20 }));
     const replicas = previous === undefined ? 2 : 6;
     return (
-      planPlacement({ record: deployment(replicas), members, previous, reported: new Map(reported), nowMs: 0 }) ??
-      previous!
+      planClusterPlacement({
+        record: deployment(replicas),
+        members,
+        previous,
+        reported: new Map(reported),
+        nowMs: 0,
+      }) ?? previous!
     );
   };
   const first = plan(undefined, {});
@@ -118,12 +130,12 @@ test('replicas that a user added in one cluster keep running there until their r
 
 test("keptReplicas exceeds a cluster's share only while some replicas are not placed yet, regardless of generations", (t) => {
   const placement = { generation: 5, shares: { a: { replicas: 2 }, b: { replicas: 2 } }, reason: 'Success' } as const;
-  t.is(keptReplicas({ ...deployment(4), generation: 6 }, placement, 'a', 3), 2);
-  t.is(keptReplicas({ ...deployment(5), generation: 6 }, placement, 'a', 4), 3);
+  t.is(replicasKeptInCluster({ ...deployment(4), generation: 6 }, placement, 'a', 3), 2);
+  t.is(replicasKeptInCluster({ ...deployment(5), generation: 6 }, placement, 'a', 4), 3);
   t.is(
-    keptReplicas({ ...deployment(5), generation: 5 }, placement, 'a', 4),
+    replicasKeptInCluster({ ...deployment(5), generation: 5 }, placement, 'a', 4),
     3,
     'planned for an edit that was changed back',
   );
-  t.is(keptReplicas(deployment(5), { ...placement, reason: 'Unschedulable' }, 'a', 4), 2);
+  t.is(replicasKeptInCluster(deployment(5), { ...placement, reason: 'Unschedulable' }, 'a', 4), 2);
 });

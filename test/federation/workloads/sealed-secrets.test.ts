@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
-import { OWNER_CONFIRM_PATH } from '#src/federation/workloads/acceptance.ts';
+import { OWNER_CLUSTER_CONFIRM_PATH } from '#src/federation/workloads/acceptance.ts';
 import { grantFederationAccess } from '#src/federation/workloads/accepts.ts';
 import {
   decodeKeyBytes,
@@ -122,8 +122,8 @@ test("an unauthorized cluster cannot test guesses of a Secret's content through 
   const metadata = { name: 'login', namespace };
   const data = { password: base64('first-password') };
   const guess = { object: { apiVersion: 'v1', kind: 'Secret', metadata, data, type: 'Opaque' }, overrides: [] };
-  t.like(await c.by['c']!.federation.ask('b', OWNER_CONFIRM_PATH, guess), { isMine: true });
-  t.like(await c.by['a']!.federation.ask('b', OWNER_CONFIRM_PATH, guess), { isMine: false });
+  t.like(await c.by['c']!.federation.ask('b', OWNER_CLUSTER_CONFIRM_PATH, guess), { isMine: true });
+  t.like(await c.by['a']!.federation.ask('b', OWNER_CLUSTER_CONFIRM_PATH, guess), { isMine: false });
 });
 
 test('a fallback cluster cannot decrypt a Secret until it is placed there, and then gets it even if the owner cluster is down', async (t) => {

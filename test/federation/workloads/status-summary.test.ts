@@ -1,6 +1,6 @@
 /** Tests of which dependencies are propagated with an object, and of how the statuses of its copies are aggregated. */
 import test from 'ava';
-import { dependenciesOf } from '#src/federation/placement/dependencies.ts';
+import { propagatedDependenciesOf } from '#src/federation/placement/dependencies.ts';
 import { propagatedCopyHealth } from '#src/federation/placement/health.ts';
 import { aggregateCopyStatuses } from '#src/federation/workloads/status-summary.ts';
 
@@ -16,7 +16,8 @@ test('the objects that a Pod template or an Ingress refers to are listed as depe
       { projected: { sources: [{ configMap: { name: 'env' } }, { secret: { name: 'tls' } }] } },
     ],
   };
-  const names = (object: object): string[] => dependenciesOf(object).map(({ kind, name }) => `${kind}/${name}`);
+  const names = (object: object): string[] =>
+    propagatedDependenciesOf(object).map(({ kind, name }) => `${kind}/${name}`);
   const want = [
     'ConfigMap/env',
     'PersistentVolumeClaim/data',

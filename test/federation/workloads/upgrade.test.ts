@@ -6,8 +6,8 @@ import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENTS, SECRETS } from '#src/api/resources.ts';
-import { OWNER_CONFIRM_PATH } from '#src/federation/workloads/acceptance.ts';
-import type { StoredRecord } from '#src/federation/workloads/records.ts';
+import { OWNER_CLUSTER_CONFIRM_PATH } from '#src/federation/workloads/acceptance.ts';
+import type { StoredPropagatedObject } from '#src/federation/workloads/records.ts';
 import { LEGACY_KEYS_SECRET } from '#src/federation/workloads/secret-keys.ts';
 import type { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE, storedRecord, type Cluster } from './clusters.ts';
@@ -18,12 +18,12 @@ const LOGIN = 'Secret./default/login';
 const KEY_PATH = 'workloads.secret-key';
 const { records, keys } = JSON.parse(
   readFileSync(new URL('../../fixtures/federation/unsigned-records.json', import.meta.url), 'utf8'),
-) as { records: Record<string, StoredRecord>; keys: { keys: Record<string, string> } };
+) as { records: Record<string, StoredPropagatedObject>; keys: { keys: Record<string, string> } };
 const PASSWORD = { data: { password: btoa('first-password') } };
 
 /** Stands in for the earlier release: it responds to requests as that release does, and the test writes its records. */
 const earlier: typeof propagateWorkloads = () => (federation) => {
-  federation.onAsk(OWNER_CONFIRM_PATH, async () => await Promise.resolve({ isMine: false }));
+  federation.onAsk(OWNER_CLUSTER_CONFIRM_PATH, async () => await Promise.resolve({ isMine: false }));
   federation.onAsk(
     KEY_PATH,
     async (_from, body) => await Promise.resolve({ key: keys.keys[(body as { id: string }).id] }),

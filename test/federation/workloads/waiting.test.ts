@@ -3,7 +3,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENTS, PODS } from '#src/api/resources.ts';
 import { FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
-import { PLACEMENT_WAIT_MS } from '#src/federation/workloads/home-objects.ts';
+import { FEDERATION_PLACEMENT_WAIT_MS } from '#src/federation/workloads/home-objects.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE, type Cluster } from './clusters.ts';
 
 const EVENTS = { group: '', version: 'v1', resource: 'events' };
@@ -72,7 +72,7 @@ test('without a federation majority, a new workload starts in its owner cluster 
   await b.run(
     b.admin.create(jobs, { metadata: { name: 'sum', namespace: NAMESPACE }, spec: { template } } as KubeObject),
   );
-  await c.pass(PLACEMENT_WAIT_MS - 2_000);
+  await c.pass(FEDERATION_PLACEMENT_WAIT_MS - 2_000);
   t.deepEqual(await c.pods(), { a: 0, b: 0 });
   await c.pass(8_000);
   t.deepEqual(await c.pods(), { a: 0, b: 1 }, 'the Job runs, and not the Deployment that may only run in a');
@@ -112,7 +112,7 @@ test('an object is not propagated until the dependentOverrides of its policy exi
   const a = c.by['a']!;
   await createPolicy(a, {}, { dependentOverrides: ['tags'] });
   await createWeb(a, 1);
-  await c.pass(PLACEMENT_WAIT_MS + 8_000);
+  await c.pass(FEDERATION_PLACEMENT_WAIT_MS + 8_000);
   t.deepEqual(await c.pods(), { a: 0 });
   const events = await a.run(a.admin.list<KubeObject & { reason: string; message: string }>(EVENTS));
   const told = events.items.find(({ reason }) => reason === 'NotPlaced');
@@ -134,7 +134,7 @@ test('while a policy suspends dispatching, its object is neither started nor upd
   const a = c.by['a']!;
   await createPolicy(a, {}, { suspension: { dispatching: true } });
   await createWeb(a, 2);
-  await c.pass(PLACEMENT_WAIT_MS + 5_000);
+  await c.pass(FEDERATION_PLACEMENT_WAIT_MS + 5_000);
   t.deepEqual(await c.pods(), { a: 0, b: 0 });
   const policies = { group: 'policy.karmada.io', version: 'v1alpha1', resource: 'propagationpolicies' };
   const suspend = async (dispatching: boolean): Promise<unknown> =>

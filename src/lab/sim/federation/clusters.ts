@@ -4,7 +4,7 @@
  * Read next: run.ts (a run of a seed).
  */
 import type { Peers } from '#src/base/ports/peers.ts';
-import { ClusterMember } from '#src/federation/cluster-member.ts';
+import { ClusterHostedFederationMember } from '#src/federation/cluster-member.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { type FederationMember, placeholderMemberAddress } from '#src/federation/member.ts';
 import type { FederationMembership } from '#src/federation/own-records.ts';
@@ -32,7 +32,7 @@ export interface SimFederatedCluster {
 /** The federation member that belongs to a node's process. */
 interface Attached {
   process: RunningGroupNode['process'];
-  member: ClusterMember;
+  member: ClusterHostedFederationMember;
   federation: Federation | undefined;
 }
 
@@ -136,7 +136,7 @@ export class SimFederation extends SynchronousSimRunner implements RaftGroupStat
     const attached: Attached = {
       process,
       federation: undefined,
-      member: new ClusterMember({
+      member: new ClusterHostedFederationMember({
         ports: { clock, log, random: createSimRandom(this.prng.fork(`${place}/${this.world.nowMs()}`)) },
         proposer: replica.writes,
         reader: replica.reads,

@@ -2,8 +2,8 @@
  * Planted bugs that the federation checks must detect. Each writes what a faulty planner or policy would have written,
  * and the clusters then act on it with the real code.
  */
-import { SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
-import type { ObjectRecord, PlacementRecord } from '#src/federation/workloads/records.ts';
+import { FEDERATION_OBJECTS_PREFIX, FEDERATION_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
+import type { ClusterPlacementRecord, PropagatedObjectRecord } from '#src/federation/workloads/records.ts';
 import type { SimViolation } from '../history.ts';
 import { readSharedSimRecord, sharedRecordOperation, unchangedSinceCondition } from './shared-records.ts';
 import { type FederationUsers, sharedKeyOfWorkload } from './users.ts';
@@ -35,15 +35,24 @@ export function plantSiteBug(
 ): () => void {
   switch (mistake) {
     case 'lost-placement':
-      return rewrite<PlacementRecord>(sites, SHARED_PLACEMENTS_PREFIX + sharedKeyOfWorkload('web'), () => 'removed');
+      return rewrite<ClusterPlacementRecord>(
+        sites,
+        FEDERATION_PLACEMENTS_PREFIX + sharedKeyOfWorkload('web'),
+        () => 'removed',
+      );
     case 'one-too-few':
       // Clusters keep replicas that a successful placement omits, so the bug also marks the placement as unschedulable.
-      return rewrite<PlacementRecord>(sites, SHARED_PLACEMENTS_PREFIX + sharedKeyOfWorkload('web'), (placement) =>
-        sumOf(placement) < shop.wanted.web ? placement : { ...withOneLess(placement), reason: 'Unschedulable' },
+      return rewrite<ClusterPlacementRecord>(
+        sites,
+        FEDERATION_PLACEMENTS_PREFIX + sharedKeyOfWorkload('web'),
+        (placement) =>
+          sumOf(placement) < shop.wanted.web ? placement : { ...withOneLess(placement), reason: 'Unschedulable' },
       );
     case 'dropped-edits':
-      return rewrite<ObjectRecord>(sites, SHARED_OBJECTS_PREFIX + sharedKeyOfWorkload('web'), ({ edits, ...record }) =>
-        edits === undefined ? undefined : record,
+      return rewrite<PropagatedObjectRecord>(
+        sites,
+        FEDERATION_OBJECTS_PREFIX + sharedKeyOfWorkload('web'),
+        ({ edits, ...record }) => (edits === undefined ? undefined : record),
       );
     case 'same-ordinals':
       void shop.override('db', [{ path: '/spec/ordinals/start', operator: 'replace', value: 0 }]);
@@ -79,10 +88,10 @@ function rewrite<T extends object>(sites: SimSites, key: string, change: (record
   };
 }
 
-const sumOf = ({ shares }: PlacementRecord): number =>
+const sumOf = ({ shares }: ClusterPlacementRecord): number =>
   Object.values(shares).reduce((sum, { replicas }) => sum + replicas, 0);
 
-function withOneLess(placement: PlacementRecord): PlacementRecord {
+function withOneLess(placement: ClusterPlacementRecord): ClusterPlacementRecord {
   const [largest] = Object.entries(placement.shares).toSorted(([, a], [, b]) => b.replicas - a.replicas);
   if (largest === undefined) return placement;
   const [name, { replicas }] = largest;

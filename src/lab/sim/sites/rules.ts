@@ -6,8 +6,12 @@
  *   return change nothing.
  * - A placement remains until its object is deleted, and the ordinals that it has assigned stay with their clusters.
  */
-import { readSharedRecords, SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
-import type { PlacementRecord } from '#src/federation/workloads/records.ts';
+import {
+  FEDERATION_OBJECTS_PREFIX,
+  FEDERATION_PLACEMENTS_PREFIX,
+  readFederationRecords,
+} from '#src/federation/shared-records.ts';
+import type { ClusterPlacementRecord } from '#src/federation/workloads/records.ts';
 import type { SimRuntimeHost } from '../runtime-host.ts';
 import { type FederationUsers, sharedKeyOfWorkload, SITE_WORKLOAD_NAMES, type SiteWorkloadName } from './users.ts';
 import type { SimSite, SimSites } from './sites.ts';
@@ -25,7 +29,7 @@ export class FederationInvariantChecks {
    * not fall below it.
    */
   readonly #reached = new Map<SiteWorkloadName, number>();
-  readonly #placements = new Map<string, PlacementRecord>();
+  readonly #placements = new Map<string, ClusterPlacementRecord>();
   #revision = -1;
   #isFounded = false;
   #reported = '';
@@ -149,10 +153,10 @@ export class FederationInvariantChecks {
     const { shared } = this.#sites;
     if (shared.revision === this.#revision) return;
     this.#revision = shared.revision;
-    const placements = readSharedRecords<PlacementRecord>(shared, SHARED_PLACEMENTS_PREFIX);
+    const placements = readFederationRecords<ClusterPlacementRecord>(shared, FEDERATION_PLACEMENTS_PREFIX);
     for (const [key, before] of this.#placements) {
       const now = placements.get(key);
-      if (now === undefined && shared.get(SHARED_OBJECTS_PREFIX + key) === undefined) this.#placements.delete(key);
+      if (now === undefined && shared.get(FEDERATION_OBJECTS_PREFIX + key) === undefined) this.#placements.delete(key);
       else if (now === undefined)
         this.#sites.report({
           kind: 'lost',
@@ -167,7 +171,7 @@ export class FederationInvariantChecks {
     }
   }
 
-  #compare(key: string, before: PlacementRecord, now: PlacementRecord): void {
+  #compare(key: string, before: ClusterPlacementRecord, now: ClusterPlacementRecord): void {
     if (now.uid !== before.uid) return;
     if (now.generation < before.generation) {
       const message = `the placement of ${key} is that of generation ${now.generation} again, after ${before.generation}`;
@@ -194,8 +198,8 @@ export class FederationInvariantChecks {
   }
 }
 
-function placed(key: string, { shares, lost, reason }: PlacementRecord): string {
-  const counts = (of: PlacementRecord['shares']): string =>
+function placed(key: string, { shares, lost, reason }: ClusterPlacementRecord): string {
+  const counts = (of: ClusterPlacementRecord['shares']): string =>
     formatSiteCounts(Object.entries(of).map(([name, { replicas }]) => [name, replicas] as const));
   const missing = lost === undefined ? '' : `; lost: ${counts(lost)}`;
   return `${key} is placed: ${reason === 'Success' ? counts(shares) : reason}${missing}`;

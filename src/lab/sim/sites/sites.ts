@@ -10,7 +10,7 @@ import type { StoreView } from '#src/base/store/view.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { FederationTimes } from '#src/federation/settings.ts';
-import { startWitness, type Witness } from '#src/federation/witness.ts';
+import { type FederationWitness, startFederationWitness } from '#src/federation/witness.ts';
 import type { NodeTimes } from '#src/node/settings/config.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
 import { SimApiClient } from '../api-client.ts';
@@ -78,7 +78,7 @@ export class SimSites extends SimRunner<Promise<boolean>> {
   readonly lost = new Set<SimSite>();
   readonly #ground: SimInfrastructure;
   readonly #options: SimSitesOptions;
-  #witness: Witness | undefined;
+  #witness: FederationWitness | undefined;
 
   constructor(options: SimSitesOptions) {
     super();
@@ -211,13 +211,13 @@ export class SimSites extends SimRunner<Promise<boolean>> {
     throw new Fault('SIM_UP', `${task} in ${site.name}: ${JSON.stringify(answer)}`, 'never');
   }
 
-  #startWitness(invitation: string): Promise<Witness> {
+  #startWitness(invitation: string): Promise<FederationWitness> {
     const prng = this.prng.fork(WITNESS);
     const clock = this.world.clock();
     const { network, http } = this.#ground;
     const transport = network.of(WITNESS, clock, WITNESS_HOST);
     const times = this.all[0]!.cluster.nodes[0]!.config.times as FederationTimes;
-    return startWitness({
+    return startFederationWitness({
       ports: {
         clock,
         transport,

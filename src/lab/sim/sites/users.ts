@@ -6,8 +6,8 @@
  */
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
-import type { ObjectRecord } from '#src/federation/workloads/records.ts';
+import { FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
+import type { PropagatedObjectRecord } from '#src/federation/workloads/records.ts';
 import { SimApiClient } from '../api-client.ts';
 import { newestStoreView } from '../node.ts';
 import { RecurringAction } from '../engine.ts';
@@ -251,7 +251,10 @@ export class FederationUsers {
   #knowsNumber(site: SimSite, name: SiteWorkloadName): boolean {
     const { sites, home } = this.#options;
     const { edits } =
-      readSharedSimRecord<ObjectRecord>(sites.shared, SHARED_OBJECTS_PREFIX + sharedKeyOfWorkload(name)) ?? {};
+      readSharedSimRecord<PropagatedObjectRecord>(
+        sites.shared,
+        FEDERATION_OBJECTS_PREFIX + sharedKeyOfWorkload(name),
+      ) ?? {};
     return !sites.lost.has(site) && (site !== home || edits === undefined);
   }
 
@@ -295,7 +298,10 @@ export class FederationUsers {
 
 /** Returns the shared replica count, including the edits that the owner cluster has not applied yet. */
 function replicasIn(shared: StoreView, name: SiteWorkloadName): number | undefined {
-  const record = readSharedSimRecord<ObjectRecord>(shared, SHARED_OBJECTS_PREFIX + sharedKeyOfWorkload(name));
+  const record = readSharedSimRecord<PropagatedObjectRecord>(
+    shared,
+    FEDERATION_OBJECTS_PREFIX + sharedKeyOfWorkload(name),
+  );
   if (record === undefined) return undefined;
   const object = (record.edits ?? []).reduce<unknown>(applyMergePatch, record.object);
   return (object as { spec?: { replicas?: number } }).spec?.replicas;

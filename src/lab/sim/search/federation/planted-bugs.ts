@@ -8,9 +8,9 @@ import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { ACCEPTED_EDITS_ANNOTATION, PROPAGATED_EDITS_ANNOTATION } from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Transaction } from '#src/base/store/command.ts';
-import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
-import { withoutEditStamp } from '#src/federation/workloads/edit-log.ts';
-import type { StoredRecord } from '#src/federation/workloads/records.ts';
+import { FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
+import { withoutEditAuthorship } from '#src/federation/workloads/edit-log.ts';
+import type { StoredPropagatedObject } from '#src/federation/workloads/records.ts';
 import { sharedRecordOperation } from '../../sites/shared-records.ts';
 
 export interface PlantedFederationBug {
@@ -65,14 +65,19 @@ const withMetadata = (body: KubeObject, metadata: object): KubeObject =>
 /** Returns true if both edits set the same fields. */
 function isAlike(a: object, b: object): boolean {
   const shape = (edit: object): string =>
-    JSON.stringify(withoutEditStamp(edit), (_key, one: unknown) => (isRecord(one) ? one : 0));
+    JSON.stringify(withoutEditAuthorship(edit), (_key, one: unknown) => (isRecord(one) ? one : 0));
   return shape(a) === shape(b);
 }
 
-function withRecord(transaction: Transaction, change: (record: StoredRecord) => StoredRecord): Transaction {
+function withRecord(
+  transaction: Transaction,
+  change: (record: StoredPropagatedObject) => StoredPropagatedObject,
+): Transaction {
   const operations = transaction.operations.map((one) => {
-    if (one.type !== 'put' || !one.key.startsWith(SHARED_OBJECTS_PREFIX)) return one;
-    const { revision: _own, ...record } = JSON.parse(`${new TextDecoder().decode(one.head)}0}`) as StoredRecord & {
+    if (one.type !== 'put' || !one.key.startsWith(FEDERATION_OBJECTS_PREFIX)) return one;
+    const { revision: _own, ...record } = JSON.parse(
+      `${new TextDecoder().decode(one.head)}0}`,
+    ) as StoredPropagatedObject & {
       revision: number;
     };
     return sharedRecordOperation(one.key, change(record));

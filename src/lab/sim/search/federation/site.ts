@@ -13,7 +13,7 @@ import type { StoreReader } from '#src/base/store/view.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { FederatedClusterView } from '#src/federation/own-records.ts';
-import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
+import { FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { createBareApi } from '#src/node/memory-cluster/bare-api.ts';
 import { createSimWorld, type NodeClock } from '../../clock.ts';
@@ -212,7 +212,7 @@ export class FederationSearchSite {
     const { shared, mistake, mark } = this.#ground;
     const transactions = proposed.map((one) => mistake.proposed?.(one) ?? one);
     const isOfObject = ({ operations: [first] }: Transaction): boolean =>
-      first?.type === 'put' && first.key.startsWith(SHARED_OBJECTS_PREFIX);
+      first?.type === 'put' && first.key.startsWith(FEDERATION_OBJECTS_PREFIX);
     this.#requireLink();
     if (transactions.some(isOfObject)) await this.#gate(transactions);
     const results = shared.commit(transactions);

@@ -10,9 +10,9 @@ import type { KubeObject } from '#src/api/object.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
-import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
+import { FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import { installFederationCrds } from '#src/federation/workloads/cluster-objects.ts';
-import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
+import { propagatedObjectKeyOf, type StoredPropagatedObject } from '#src/federation/workloads/records.ts';
 import { createSimCrypto } from '../../crypto.ts';
 import type { SimHost } from '../../engine.ts';
 import { createPrng, type Prng } from '../../random.ts';
@@ -424,10 +424,10 @@ class FederationRun implements SearchRun<FederationStep> {
     );
   }
 
-  #record(): StoredRecord | undefined {
-    return readSharedSimRecord<StoredRecord>(
+  #record(): StoredPropagatedObject | undefined {
+    return readSharedSimRecord<StoredPropagatedObject>(
       this.#ground.shared.store,
-      SHARED_OBJECTS_PREFIX + keyOfObject(this.#subject.object),
+      FEDERATION_OBJECTS_PREFIX + propagatedObjectKeyOf(this.#subject.object),
     );
   }
 }
