@@ -16,9 +16,9 @@ import { AGENT_STATUS_FILE, saveNodeAddresses } from './last-addresses.ts';
 import { startIdleGc } from './idle-gc.ts';
 import { runNodeUntilExit } from './running.ts';
 import { createInProcessTelemetry } from './in-process-telemetry.ts';
-import { announceSuccessor } from './waiting-proxy.ts';
+import { announceSuccessorToProxy } from './waiting-proxy.ts';
 import { createHostDrivers, logWriterOptions, type NodeProcessOptions } from './world.ts';
-import { keepProblemsFile } from './problems-file.ts';
+import { keepProblemsFileUpdated } from './problems-file.ts';
 
 const STATUS_MS = 1000;
 
@@ -26,7 +26,7 @@ export async function runAgent(options: NodeProcessOptions): Promise<never> {
   const { data, config, logFile } = options;
   const log = createLog({ level: config.logLevel, ...logWriterOptions(logFile) }, config.name);
   return await runNodeUntilExit(log, async (onFatal) => {
-    await announceSuccessor(data);
+    await announceSuccessorToProxy(data);
     const { ports, host } = await createHostDrivers(options, log);
     const telemetry = createInProcessTelemetry(resolve(data));
     const node = createAgent({
@@ -45,7 +45,7 @@ export async function runAgent(options: NodeProcessOptions): Promise<never> {
       node,
       isSpared: telemetry.hasFailed,
       async started() {
-        keepProblemsFile(data, log);
+        keepProblemsFileUpdated(data, log);
         await options.joined?.(log);
         await saveNodeAddresses(data, config, log);
         keepStatus(data, node, log);

@@ -23,7 +23,7 @@ export function findProgramCommit(root = ROOT): string | undefined {
 }
 
 /** An id that differs between releases, even if one replaces another in the same folder. */
-export const programId = (): string => `${ROOT} ${findProgramCommit() ?? ''}`;
+export const programReleaseId = (): string => `${ROOT} ${findProgramCommit() ?? ''}`;
 
 /** The commit that HEAD points to, read from the files described in gitrepository-layout(5). */
 function headOf(dotGit: string): string | undefined {

@@ -25,7 +25,7 @@ const CHECK_MS = 2_000;
 const FILE_NAME = /^[\w-]+(\.[\w-]+)+$/;
 const COMPRESSED = '.br';
 
-export function createPageFiles(): DashboardAssets {
+export function createDashboardAssets(): DashboardAssets {
   let folder: Promise<string> | undefined;
   let lookedMs = -Infinity;
   /** The build folders that are private to this process, keyed by the hash of the sources. */

@@ -41,7 +41,7 @@ export interface ExperimentOverrides {
  * Loads the rules, settings and fault injection that an experiment adds to a node; undefined unless the node belongs to
  * an experiment. Faults: CONFIG_INVALID, LAB_RULES.
  */
-export async function experimentFor(data: string, log: Log): Promise<ExperimentOverrides | undefined> {
+export async function experimentOverridesFor(data: string, log: Log): Promise<ExperimentOverrides | undefined> {
   const given = process.env[EXPERIMENT_ENV_VARIABLE];
   if (given === undefined) return undefined;
   if (!isExperimentDirectory(join(data, '..'), given)) {

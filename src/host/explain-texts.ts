@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 /** Returns a lookup that loads the descriptions on first use. If they are missing, everything else still works. */
-export function explainTexts(): (typeName: string, field: string) => string | undefined {
+export function createFieldDescriptionLookup(): (typeName: string, field: string) => string | undefined {
   let texts: Record<string, string> | undefined;
   return (typeName, field) => {
     if (!texts) {

@@ -16,17 +16,17 @@ import { createKontikiNode, type KontikiNode } from '#src/node/node.ts';
 import { KUBELET_PORT } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import { writeClusterFile } from './cluster-files.ts';
 import { disableBytecodeFlushing } from './compiled.ts';
-import { createPageFiles } from './dashboard-files.ts';
-import { explainTexts } from './explain-texts.ts';
-import { keepKubeconfig } from './kubeconfig-keeper.ts';
+import { createDashboardAssets } from './dashboard-files.ts';
+import { createFieldDescriptionLookup } from './explain-texts.ts';
+import { keepKubeconfigUpdated } from './kubeconfig-keeper.ts';
 import { collectLargeHeapInSteps } from './large-heap.ts';
 import { saveNodeAddresses } from './last-addresses.ts';
 import { readProcessStats } from './machine.ts';
-import { manifestsVersion, readFederationKinds, readManifests } from './manifests.ts';
-import { keepProblemsFile } from './problems-file.ts';
+import { manifestsVersion, readFederationCrds, readManifests } from './manifests.ts';
+import { keepProblemsFileUpdated } from './problems-file.ts';
 import { runNodeUntilExit } from './running.ts';
 import { startIdleGc } from './idle-gc.ts';
-import { announceSuccessor } from './waiting-proxy.ts';
+import { announceSuccessorToProxy } from './waiting-proxy.ts';
 import { createHostDrivers, logWriterOptions, type NodeProcessOptions } from './world.ts';
 
 /** The uptime after which a leader is assumed to have executed all of its code at least once. */
@@ -46,7 +46,7 @@ export async function runServerProcess(options: NodeProcessOptions): Promise<nev
   const { data, config, logFile, keepCode } = options;
   const log = createLog({ level: config.logLevel, ...logWriterOptions(logFile) }, config.name);
   return await runNodeUntilExit(log, async (onFatal) => {
-    await announceSuccessor(data);
+    await announceSuccessorToProxy(data);
     const { ports, host, ...experiment } = await createHostDrivers(options, log);
     const node = createKontikiNode({
       ...experiment,
@@ -56,13 +56,13 @@ export async function runServerProcess(options: NodeProcessOptions): Promise<nev
         policies: createUserPolicyRunner(),
         companions: createHelperProcesses({ directory: resolve(data) }),
       },
-      host: { ...host, kubeletPort: KUBELET_PORT, dashboard: createPageFiles() },
+      host: { ...host, kubeletPort: KUBELET_PORT, dashboard: createDashboardAssets() },
       config,
       processFacts: readProcessStats,
       manifests: readManifests,
       manifestsVersion: manifestsVersion(),
-      federationKinds: readFederationKinds,
-      describe: explainTexts(),
+      federationKinds: readFederationCrds,
+      describe: createFieldDescriptionLookup(),
       onFatal,
     });
     let hasLed = false;
@@ -70,12 +70,12 @@ export async function runServerProcess(options: NodeProcessOptions): Promise<nev
     return {
       node,
       async started() {
-        keepProblemsFile(data, log);
+        keepProblemsFileUpdated(data, log);
         disableBytecodeFlushing();
         startIdleGc(() => isCalm() || !isFollowed(node));
         await options.joined?.(log);
         await saveNodeAddresses(data, config, log);
-        keepKubeconfig({ data, own: node.status().clients ?? apiAddressOf(config), node, log });
+        keepKubeconfigUpdated({ data, own: node.status().clients ?? apiAddressOf(config), node, log });
       },
       async beginStop() {
         hasLed = process.uptime() > SETTLED_SECONDS && node.inspect()?.members.status().role === 'leader';

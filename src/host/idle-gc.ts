@@ -44,7 +44,7 @@ type Collect = (options: { type: 'major' | 'minor'; flavor: 'last-resort' | 'reg
  * Chooses the collection to run now. `use` is the fraction of a core that the process used recently, and `hasWorked` is
  * true if it was busy since the last full collection.
  */
-export function chooseIdleCollection(now: {
+export function chooseIdleGcKind(now: {
   sinceAllMs: number;
   use: number;
   heapBytes: number;
@@ -68,7 +68,7 @@ export function startIdleGc(mayStandStill: () => boolean = () => true): void {
     const { user, system } = process.cpuUsage(used);
     const use = (user + system) / 1000 / (nowMs - lookedMs);
     hasWorked ||= use > IDLE_USE_MAX;
-    const collection = chooseIdleCollection({
+    const collection = chooseIdleGcKind({
       sinceAllMs: allMs < settledMs && nowMs >= settledMs ? Infinity : nowMs - allMs,
       use,
       heapBytes: process.memoryUsage().heapUsed,

@@ -19,7 +19,7 @@ const CHECK_MS = 2000;
 const RENEWAL_CHECK_MS = 10_000;
 
 /** Keeps the kubeconfig updated until the process exits. `own` is the HOST:PORT of this node's API. */
-export function keepKubeconfig(options: {
+export function keepKubeconfigUpdated(options: {
   data: string;
   own: string;
   node: Pick<KontikiNode, 'status' | 'issueAdmin' | 'isOutdated' | 'noteKubeconfig'>;

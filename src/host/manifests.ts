@@ -65,7 +65,7 @@ function asLines(file: File): File {
 }
 
 /** Reads the CRDs that a cluster gets by joining a federation, one per line. */
-export async function readFederationKinds(): Promise<KubeObject[]> {
+export async function readFederationCrds(): Promise<KubeObject[]> {
   const text = await readFile(FEDERATION, 'utf8');
   return text
     .trim()

@@ -18,7 +18,7 @@ const SIGNALLED = 128;
 
 export type OutputChunkWriter = (chunk: Uint8Array) => void;
 
-export interface OutputOptions {
+export interface OutputFileOptions {
   /** If true, a new file is readable only by its owner, and git ignores it. */
   isSecret?: boolean;
   /** Validates a regular file before it replaces the old one. If this throws, the old file is kept. */
@@ -37,10 +37,10 @@ interface OutputTarget {
 export class OutputFile {
   readonly #name: string;
   readonly #place: OutputTarget;
-  readonly #options: OutputOptions;
+  readonly #options: OutputFileOptions;
 
   /** Do not call this directly; use `prepareOutputFile`. */
-  constructor(name: string, place: OutputTarget, options: OutputOptions) {
+  constructor(name: string, place: OutputTarget, options: OutputFileOptions) {
     this.#name = name;
     this.#place = place;
     this.#options = options;
@@ -127,7 +127,7 @@ export class OutputFile {
 }
 
 /** Tests whether the file can be written, and leaves it unchanged. Faults: CLI_CANNOT_WRITE. */
-export async function prepareOutputFile(name: string, options: OutputOptions = {}): Promise<OutputFile> {
+export async function prepareOutputFile(name: string, options: OutputFileOptions = {}): Promise<OutputFile> {
   try {
     return new OutputFile(name, await tried(await placeOf(name)), options);
   } catch (error) {
@@ -135,7 +135,7 @@ export async function prepareOutputFile(name: string, options: OutputOptions = {
   }
 }
 
-export async function writeOutputFile(name: string, content: string, options?: OutputOptions): Promise<void> {
+export async function writeOutputFile(name: string, content: string, options?: OutputFileOptions): Promise<void> {
   await (await prepareOutputFile(name, options)).write(content);
 }
 

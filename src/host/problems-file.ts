@@ -18,7 +18,7 @@ const CHECK_MS = 2000;
 const RESERVED_BYTES = 8192;
 
 /** Keeps the file updated until the process exits. Call this once the node holds the lock of the directory. */
-export function keepProblemsFile(data: string, log: Log): void {
+export function keepProblemsFileUpdated(data: string, log: Log): void {
   const path = join(data, PROBLEMS_FILE);
   let written = '';
   createLoop({

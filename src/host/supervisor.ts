@@ -14,9 +14,9 @@ const ASK_MS = 5000;
  * The environment variable that the unit of an installed node sets (src/node/membership/founding.ts). It is not a flag, because
  * earlier releases would reject that.
  */
-export const INSTALLED_VARIABLE = 'KONTIKI_INSTALLED';
+export const INSTALLED_NODE_ENV_VARIABLE = 'KONTIKI_INSTALLED';
 
-export const isInstalledNode = (): boolean => process.env[INSTALLED_VARIABLE] === '1';
+export const isInstalledNode = (): boolean => process.env[INSTALLED_NODE_ENV_VARIABLE] === '1';
 
 /** Whether systemd runs the machine, detected as in sd_booted(3). */
 export const hasSystemd = (): boolean => existsSync('/run/systemd/system');
@@ -67,7 +67,7 @@ export async function findSystemdUnit(pid: number): Promise<SystemdUnit | undefi
 }
 
 /** Restarts a unit. Faults: CLI_FORBIDDEN. */
-export const restartUnit = async (unit: SystemdUnit): Promise<void> => await controlSystemdUnit(unit, 'restart');
+export const restartSystemdUnit = async (unit: SystemdUnit): Promise<void> => await controlSystemdUnit(unit, 'restart');
 
 /** Runs a systemctl command on a unit. Faults: CLI_FORBIDDEN. */
 export async function controlSystemdUnit(
@@ -81,7 +81,7 @@ export async function controlSystemdUnit(
 }
 
 /** Makes systemd reload the machine's unit files. Faults: CLI_FORBIDDEN. */
-export async function reloadUnits(): Promise<void> {
+export async function reloadSystemdUnits(): Promise<void> {
   const { why } = await call('systemctl', ['--no-ask-password', 'daemon-reload'], STOP_MS);
   if (why !== undefined) throw new Fault('CLI_FORBIDDEN', `'systemctl daemon-reload' failed: ${why}`, 'never');
 }
@@ -136,7 +136,7 @@ async function call(program: string, args: string[], timeout: number): Promise<O
 const PRIORITIES: Readonly<Record<string, number>> = { DEBUG: 7, INFO: 6, WARN: 4, ERROR: 3 };
 
 /** Adds the journal's priority to a line of the log, for `journalctl -p warning`. */
-export function journalLine(line: string): string {
+export function withJournalPriority(line: string): string {
   const level = /^\S+ ([A-Z]+)/.exec(line)?.[1] ?? '';
   return `<${PRIORITIES[level] ?? PRIORITIES['INFO']}>${line}`;
 }

@@ -30,7 +30,7 @@ const EXIT_POLL_MS = 10;
 /**
  * Announces that this node will take over a waiting proxy's ports. Call it before the node locks its data directory.
  */
-export async function announceSuccessor(data: string): Promise<void> {
+export async function announceSuccessorToProxy(data: string): Promise<void> {
   if (!pathExistsOrThrow(join(data, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE))) return;
   // If the file cannot be written, the proxy exits and the ports are reopened.
   await writeClusterFile(join(data, INGRESS_PROXY_FOLDER, SUCCESSOR_FILE), String(process.pid)).catch(() => undefined);
@@ -40,7 +40,7 @@ export async function announceSuccessor(data: string): Promise<void> {
  * Stops an Ingress proxy that is waiting for a new node process. Resolves when the proxy has exited, or at once if
  * there is none. Until then the proxy may write its access log into the data directory.
  */
-export async function dismissProxy(data: string): Promise<void> {
+export async function stopWaitingProxy(data: string): Promise<void> {
   const pid = await cancelSocketHandover(resolve(data, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE));
   const started = pid === undefined ? undefined : processStartTime(pid);
   if (pid === undefined || started === undefined) return;
@@ -60,7 +60,7 @@ export async function dismissProxy(data: string): Promise<void> {
  * Runs in the proxy. Resolves when the data directory is locked by a process that is neither the proxy's own node nor a
  * successor.
  */
-export async function untilOtherHolder(handoverPath: string, ownNodePid: number): Promise<void> {
+export async function waitForNewDirectoryLockHolder(handoverPath: string, ownNodePid: number): Promise<void> {
   const folder = dirname(handoverPath);
   for (;;) {
     // A lock that cannot be read counts as having no holder.

@@ -31,18 +31,18 @@ import type { NodeConfig } from '#src/node/settings/config.ts';
 import type { HostUsage } from '#src/node/node.ts';
 import type { HostInfo, NodeOptions } from '#src/node/options.ts';
 import { createBackupDiskInspector } from './backup-disk.ts';
-import { findProgramCommit, programId } from './commit.ts';
+import { findProgramCommit, programReleaseId } from './commit.ts';
 import type { SaveCodeCache } from './compiled.ts';
 import { createCredentialProviders } from './credential-providers.ts';
-import { createExaminer, examinationConfigOf } from './examination/examination.ts';
-import { experimentFor } from './experiment.ts';
+import { createHostDiagnoser, hostDiagnosisConfigOf } from './examination/examination.ts';
+import { experimentOverridesFor } from './experiment.ts';
 import { hostDiskBytes, measureHostFreeResources } from './free-resources.ts';
 import { gitIgnoreDirectory } from './git-ignore.ts';
 import { createImageDirectoryCache } from './image-directory.ts';
 import { withEncryptedKeyFiles } from './locked-keys.ts';
 import { forwardedPodPorts } from '#src/drivers/system/node-container.ts';
 import { hostRoutes, ipsForEngine, readSystemInfo } from './machine.ts';
-import { isInstalledNode, isStderrJournal, journalLine } from './supervisor.ts';
+import { isInstalledNode, isStderrJournal, withJournalPriority } from './supervisor.ts';
 import { readManifestFile } from './user-files.ts';
 
 /** zstd compression, which runs in the thread pool and is fast enough for a whole disk. */
@@ -86,7 +86,7 @@ export async function createHostDrivers(
     clock,
     log,
   });
-  const experiment = await experimentFor(data, log);
+  const experiment = await experimentOverridesFor(data, log);
   gitIgnoreDirectory(data);
   const disk = withEncryptedKeyFiles(createDisk(data), createCrypto());
   const transport = createTransport();
@@ -110,7 +110,7 @@ export async function createHostDrivers(
       dataplane: choice.dataplane,
       log,
       plugins: createPlugins({ directory: kubeletFolder, log: log.scope('plugins') }),
-      volumeProcess: createVolumeProcess(resolve(data), programId()),
+      volumeProcess: createVolumeProcess(resolve(data), programReleaseId()),
       containerLogs: createContainerLogs({
         directory: join(resolve(data), 'logs'),
         isAlone,
@@ -120,7 +120,7 @@ export async function createHostDrivers(
     host: {
       ...hostFacts(options, imageDirectory),
       selfTestImage: () => ensureSelfTestImage(runtime),
-      examine: createExaminer({ data, config: examinationConfigOf(config), limited: choice.reason }),
+      examine: createHostDiagnoser({ data, config: hostDiagnosisConfigOf(config), limited: choice.reason }),
     },
     ...experiment?.options,
   };
@@ -157,7 +157,7 @@ function hostFacts({ data, ip }: NodeProcessOptions, imageDirectory: () => Promi
 /** The log writer. Without a file the log goes to stderr, in the journal's format if stderr is the journal. */
 export function logWriterOptions(file: string): { write?: (line: string) => void } {
   if (file !== '') return { write: createLogFile(file) };
-  return isStderrJournal() ? { write: (line) => void process.stderr.write(journalLine(line)) } : {};
+  return isStderrJournal() ? { write: (line) => void process.stderr.write(withJournalPriority(line)) } : {};
 }
 
 /** Measures the CPU time and memory of the machine, or only of this process if several nodes share the machine. */

@@ -11,7 +11,7 @@ import { PODS } from '#src/api/resources.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { createPageFiles } from '#src/host/dashboard-files.ts';
+import { createDashboardAssets } from '#src/host/dashboard-files.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
 import { CHROMIUM } from '#test/support/dashboard.ts';
 import { realServer, type RealServer } from '#test/support/real-server.ts';
@@ -33,7 +33,7 @@ interface Window {
 }
 
 export async function dashboardBench(): Promise<void> {
-  const files = createPageFiles();
+  const files = createDashboardAssets();
   const unused = undefined as never;
   const rest = { sessions: unused, objects: unused, find: unused, members: unused, network: unused, storage: unused };
   const server = await realServer(({ registry }) => ({

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, experimentFor } from '#src/host/experiment.ts';
+import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, experimentOverridesFor } from '#src/host/experiment.ts';
 import { stopExperiment } from '#src/cli/lab/local-cluster.ts';
 import { restartUnlessStopped } from '#src/cli/lab/restarts.ts';
 import { createLog } from '#src/drivers/log/log.ts';
@@ -17,14 +17,18 @@ test("a node that inherits a lab experiment's environment variable does not join
   const data = join(root, 'n1');
   const log = createLog({ write: () => undefined });
   mkdirSync(data);
-  t.is(await experimentFor(data, log), undefined);
+  t.is(await experimentOverridesFor(data, log), undefined);
   const tried = JSON.stringify({ settings: { electionMs: 100 } });
   process.env[EXPERIMENT_ENV_VARIABLE] = tried;
-  await t.throwsAsync(experimentFor(data, log), { code: 'CONFIG_INVALID' }, 'a cluster of somebody else');
+  await t.throwsAsync(experimentOverridesFor(data, log), { code: 'CONFIG_INVALID' }, 'a cluster of somebody else');
   writeFileSync(join(root, EXPERIMENT_OWNER_FILE), 'made by kontiki lab\n{"settings":{}}\n');
-  await t.throwsAsync(experimentFor(data, log), { code: 'CONFIG_INVALID' }, 'a later experiment in the same place');
+  await t.throwsAsync(
+    experimentOverridesFor(data, log),
+    { code: 'CONFIG_INVALID' },
+    'a later experiment in the same place',
+  );
   writeFileSync(join(root, EXPERIMENT_OWNER_FILE), `made by kontiki lab\n${tried}\n`);
-  t.deepEqual((await experimentFor(data, log))?.options, { replica: { electionMs: 100 }, rules: undefined });
+  t.deepEqual((await experimentOverridesFor(data, log))?.options, { replica: { electionMs: 100 }, rules: undefined });
 });
 
 test('stopExperiment removes the owner file first, so that no node starts any more, and then the whole directory', async (t) => {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { chooseIdleCollection } from '#src/host/idle-gc.ts';
+import { chooseIdleGcKind } from '#src/host/idle-gc.ts';
 
 const MB = 1024 * 1024;
 const IDLE = { sinceAllMs: Infinity, use: 0.01, heapBytes: 40 * MB, mayStandStill: true, hasWorked: false };
@@ -18,4 +18,4 @@ for (const [what, now, wanted] of [
   ['a large heap would take too long', { ...IDLE, heapBytes: 300 * MB }, 'young'],
   ['a leader that others would replace does not stand still', { ...IDLE, mayStandStill: false }, 'young'],
 ] as const)
-  test(what, (t) => t.is(chooseIdleCollection(now), wanted));
+  test(what, (t) => t.is(chooseIdleGcKind(now), wanted));

@@ -1,7 +1,7 @@
 /** Opens the dashboard of a lab's cluster in Chromium, signed in through `kontiki ui`. */
 import { existsSync } from 'node:fs';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
-import { createPageFiles } from '#src/host/dashboard-files.ts';
+import { createDashboardAssets } from '#src/host/dashboard-files.ts';
 import { createLab, type Lab } from './lab.ts';
 
 /**
@@ -28,7 +28,7 @@ const SIZE = { width: 1280, height: 800 };
  */
 export async function dashboardLab(nodes: number): Promise<{ lab: Lab; browser: Browser; close(): Promise<void> }> {
   // Build the page now. The unprivileged user cannot write into the checkout and would otherwise build it again.
-  await createPageFiles().read('index.html', { brotli: false });
+  await createDashboardAssets().read('index.html', { brotli: false });
   const lab = await createLab({ runtime: 'process', nodes, user: 'nobody', hostNetwork: true, telemetry: true });
   const browser = await launchBrowser();
   const close = async (): Promise<void> => {

@@ -11,7 +11,7 @@ import { createStorageSummarizer } from '#src/dashboard/storage/storage.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { createPageFiles } from '#src/host/dashboard-files.ts';
+import { createDashboardAssets } from '#src/host/dashboard-files.ts';
 import { realServer, type RealServer } from './real-server.ts';
 import { tokenKeys } from './token-keys.ts';
 import type { OidcSettings } from '#src/server/registry/config.ts';
@@ -44,7 +44,7 @@ export async function pageServer(
           random,
           objects,
           sessions: own,
-          files: createPageFiles(),
+          files: createDashboardAssets(),
           find: createObjectSearch({ registry, clock, view }),
           namespaces: (identity, listed) => listReadableNamespaces({ registry, clock, view }, identity, listed),
           members: () => Promise.resolve({ by: 'n1', nodes: [], silent: {}, survival: null }),

@@ -2,7 +2,7 @@
 import { fstatSync } from 'node:fs';
 import { json } from 'node:stream/consumers';
 import { runTemporaryRelay, type TemporaryRelayConfig } from '#src/drivers/relay-stand-in.ts';
-import { untilOtherHolder } from '#src/host/waiting-proxy.ts';
+import { waitForNewDirectoryLockHolder } from '#src/host/waiting-proxy.ts';
 import { UsageError } from '../usage.ts';
 
 export async function ingressRelayCommand(): Promise<number> {
@@ -14,7 +14,7 @@ export async function ingressRelayCommand(): Promise<number> {
   process.stdout.on('error', () => undefined); // The agent may have exited without waiting.
   await runTemporaryRelay(order, {
     onReady: () => process.stdout.write('ready\n'),
-    unwanted: untilOtherHolder(order.handoverPath, order.nodePid),
+    unwanted: waitForNewDirectoryLockHolder(order.handoverPath, order.nodePid),
   });
   process.exit(0);
 }

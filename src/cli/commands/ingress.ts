@@ -9,7 +9,7 @@ import { createExtraProxyWorker, type ExtraProxyWorker } from '#src/network/ingr
 import { createIngressProxy, type IngressProxy } from '#src/network/ingress/process/proxy.ts';
 import { socketHandover } from '#src/drivers/socket-handover.ts';
 import { startIdleGc } from '#src/host/idle-gc.ts';
-import { untilOtherHolder } from '#src/host/waiting-proxy.ts';
+import { waitForNewDirectoryLockHolder } from '#src/host/waiting-proxy.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 
@@ -44,7 +44,7 @@ export async function ingressCommand(): Promise<number> {
     if (proxy === undefined) return ended();
     if (!isSignalled && handoverPath !== undefined) {
       proxy.nodeExited();
-      await untilOtherHolder(handoverPath, nodePid);
+      await waitForNewDirectoryLockHolder(handoverPath, nodePid);
     }
     await proxy.take({ type: 'end' });
   };

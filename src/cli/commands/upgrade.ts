@@ -13,7 +13,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readDecryptedKeyFile } from '#src/host/locked-keys.ts';
-import { restartUnit } from '#src/host/supervisor.ts';
+import { restartSystemdUnit } from '#src/host/supervisor.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { readAdminCredentials, requestWithFailover, sendRequestToNode } from '../local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
@@ -174,7 +174,7 @@ export function requireReleaseCanReadRaftLog(
  */
 async function restarterOf({ directory }: ClusterFileLayout, program: string): Promise<() => Promise<void>> {
   const unit = (await findSupervisor(directory))?.unit;
-  if (unit !== undefined) return async () => await restartUnit(unit);
+  if (unit !== undefined) return async () => await restartSystemdUnit(unit);
   if (!hasBackgroundNode(directory)) {
     const message = `the node in ${directory} was started by hand, or does not run: no systemd unit can restart it`;
     throw new Fault(

@@ -9,7 +9,7 @@ import { constants, setPriority, totalmem } from 'node:os';
 import { resolve } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { loadFfi } from '#src/drivers/system/ffi.ts';
-import { programId } from '#src/host/commit.ts';
+import { programReleaseId } from '#src/host/commit.ts';
 import { startIdleGc } from '#src/host/idle-gc.ts';
 import type { VolumesProcess } from '#src/volumes/process/process.ts';
 import { readFlags } from '../usage.ts';
@@ -38,7 +38,7 @@ export async function volumeProcessCommand(args: string[]): Promise<number> {
   const log = (message: string): void => console.error(message);
   const volumes: VolumesProcess = new VolumesProcess({
     directory,
-    program: programId(),
+    program: programReleaseId(),
     log,
     serveCsi: () => serveCsi(volumes, resolve(directory, 'kubelet')),
     machine: createLinuxVolumeMachine(createClock()),

@@ -1,6 +1,6 @@
 /** Executes single runs in this process, for workers and for `lab trace`. */
 import { readFile } from 'node:fs/promises';
-import { readFederationKinds } from '#src/host/manifests.ts';
+import { readFederationCrds } from '#src/host/manifests.ts';
 import type { Outcome, Run } from '#src/lab/experiment.ts';
 import { shrinkRun } from '#src/lab/shrink.ts';
 import type { SimGroup } from '#src/lab/sim/consensus/group.ts';
@@ -112,7 +112,7 @@ async function withWorkload(run: Run, policy: unknown): Promise<Outcome> {
 
 async function withSites(run: Run): Promise<Outcome> {
   const { runFederationExperiment } = await import('#src/lab/sim/lab/sites-run.ts');
-  const federationKinds = await readFederationKinds();
+  const federationKinds = await readFederationCrds();
   return await runAsyncSimulation((settle) => runFederationExperiment(run, { federationKinds, settle }));
 }
 

@@ -16,7 +16,7 @@ import { removeSecretTmpfs } from '#src/drivers/volumes/secret-memory.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { chooseRuntime } from '#src/drivers/runtime.ts';
 import { CURRENT_RELAY_ID_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
-import { dismissProxy } from '#src/host/waiting-proxy.ts';
+import { stopWaitingProxy } from '#src/host/waiting-proxy.ts';
 import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp } from '#src/volumes/process/device.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
@@ -58,7 +58,7 @@ export async function removeNodeLeftovers(nodes: readonly StoppedNode[], { isHel
     remains.set(clusterId, left);
     const alone = isHeld ? async (_: string, work: () => Promise<void>) => await work() : whileLocked;
     await alone(node.directory, async () => {
-      await dismissProxy(node.directory);
+      await stopWaitingProxy(node.directory);
       try {
         left.podUids.push(...(await removeContainers(node, nodeName)));
       } finally {

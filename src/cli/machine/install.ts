@@ -7,7 +7,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
-import { controlSystemdUnit, hasSystemd, readSystemdUnitState, reloadUnits } from '#src/host/supervisor.ts';
+import { controlSystemdUnit, hasSystemd, readSystemdUnitState, reloadSystemdUnits } from '#src/host/supervisor.ts';
 import { PROGRAM_ROOT } from '../joined.ts';
 import { GLIBC_MALLOC_SETTINGS, PROGRAM_ENTRY_PATH, SERVER_V8_FLAGS } from '../local/processes.ts';
 import {
@@ -173,7 +173,7 @@ async function putFiles(files: ReadonlyMap<string, string | undefined>): Promise
     // Make the unit world-readable, because commands run by other users read it too.
     if (path !== INSTALLED_ENVIRONMENT_PATH) chmodSync(path, 0o644);
   }
-  await reloadUnits();
+  await reloadSystemdUnits();
 }
 
 /** Updates the text of an `EnvironmentFile` with this command's environment variables, keeping its other lines. */

@@ -12,7 +12,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { routedModeUnavailableReason } from '#src/drivers/dataplane/dataplane.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import { examineMachine } from '#src/host/examination/examination.ts';
+import { diagnoseHost } from '#src/host/examination/examination.ts';
 import { firewallOpenCommands } from '#src/host/examination/network.ts';
 import { API_ADDRESS_FILE } from '#src/host/last-addresses.ts';
 import { probeListenError } from '#src/host/own-addresses.ts';
@@ -41,7 +41,7 @@ export async function diagnoseThisHost(
   runtime: NodeConfig['runtime'] = 'auto',
 ): Promise<DiagnosticFinding[]> {
   const config = { runtime, tunnel: 'auto', electionMs: KUBERNETES_TIMES.electionMinMs };
-  return await examineMachine({ data, config, limited: await routedModeUnavailableReason() });
+  return await diagnoseHost({ data, config, limited: await routedModeUnavailableReason() });
 }
 
 /**

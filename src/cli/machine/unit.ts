@@ -1,5 +1,5 @@
 /** The systemd unit of an installed node, and the paths of its files. The Debian package ships the same unit text. */
-import { INSTALLED_VARIABLE } from '#src/host/supervisor.ts';
+import { INSTALLED_NODE_ENV_VARIABLE } from '#src/host/supervisor.ts';
 
 export const SYSTEMD_UNIT_NAME = 'kontiki.service';
 export const INSTALLED_DATA_DIRECTORY = '/var/lib/kontiki';
@@ -34,7 +34,7 @@ StartLimitIntervalSec=0
 [Service]
 ExecStart=${commandLine(program, data)}
 # An empty data directory then means a lost disk, not a new cluster.
-Environment=${[`${INSTALLED_VARIABLE}=1`, ...variables].join(' ')}
+Environment=${[`${INSTALLED_NODE_ENV_VARIABLE}=1`, ...variables].join(' ')}
 EnvironmentFile=-${INSTALLED_ENVIRONMENT_PATH}
 Restart=always
 RestartSec=2

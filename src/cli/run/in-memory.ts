@@ -11,7 +11,7 @@ import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
-import { explainTexts } from '#src/host/explain-texts.ts';
+import { createFieldDescriptionLookup } from '#src/host/explain-texts.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { FakeNodes, type ObservedObject, type ObservedObjectListener } from '#src/lab/controllers/pretended-nodes.ts';
 import { startMemoryCluster } from '#src/node/memory-cluster/memory-cluster.ts';
@@ -31,7 +31,7 @@ export async function startInMemoryTestCluster({
     controllers,
     commit: findProgramCommit(),
     manifests: readManifests,
-    describe: explainTexts(),
+    describe: createFieldDescriptionLookup(),
   });
   const cluster = connectToTestCluster(port, admin, clock);
   if (nodes > 0) await pretendNodes(cluster.api, { count: nodes, cache, log });

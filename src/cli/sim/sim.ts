@@ -6,7 +6,7 @@
  * Read next: event-loop.ts, consensus.ts; search.ts for `--search`.
  */
 import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
-import { readFederationKinds } from '#src/host/manifests.ts';
+import { readFederationCrds } from '#src/host/manifests.ts';
 import { faultProfiles } from '#src/lab/sim/faults.ts';
 import { isPlantedSiteBug, PLANTED_SITE_BUGS } from '#src/lab/sim/sites/planted-bugs.ts';
 import { runSitesSimulation, type SitesResult } from '#src/lab/sim/sites/run.ts';
@@ -190,7 +190,7 @@ function refuseMixtures({ values }: ParsedFlags, { tier, nodes, mistake, story, 
 async function runFederationSeed(seed: number, wanted: SimOptions): Promise<SimSeedOutcome> {
   const startedMs = performance.now();
   const { profile, nodes, mutation, mistake } = wanted;
-  const federationKinds = await readFederationKinds();
+  const federationKinds = await readFederationCrds();
   const mutations = mutation === 'none' ? [] : [mutation];
   const result = await runAsyncSimulation((settle) =>
     runSitesSimulation({ seed, profile, nodes, mutations, mistake, federationKinds, settle }),

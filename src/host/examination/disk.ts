@@ -45,7 +45,7 @@ export async function measureSyncTimesMs(directory: string): Promise<number[]> {
   return times;
 }
 
-export function diskSyncFinding(timesMs: readonly number[], electionMs: number): DiagnosticFinding {
+export function diagnoseDiskSync(timesMs: readonly number[], electionMs: number): DiagnosticFinding {
   const sorted = timesMs.toSorted((a, b) => a - b);
   const [median = 0, slowest = 0] = [sorted[Math.floor(sorted.length / 2)], sorted.at(-1)];
   const measured = `a synced write takes ${median.toFixed(1)} ms, the slowest of ${timesMs.length} took ${slowest.toFixed(1)} ms; the election timeout is ${electionMs} ms`;
@@ -80,7 +80,7 @@ export async function readDiskCapacity(directory: string): Promise<DiskSpace> {
   return { bytes: blocks * bsize, freeBytes: bavail * bsize, inodes: files, inodesFree: ffree };
 }
 
-export function diskSpaceFinding(
+export function diagnoseDiskSpace(
   { bytes, freeBytes, inodes, inodesFree }: DiskSpace,
   directory: string,
 ): DiagnosticFinding {

@@ -15,20 +15,20 @@ interface EngineInfo {
 type Runtime = NodeConfig['runtime'];
 
 /** Checks the Docker engine. containerd is not checked here, because the node queries it at startup. */
-export async function engineFinding(runtime: Runtime): Promise<DiagnosticFinding | undefined> {
+export async function diagnoseDockerEngine(runtime: Runtime): Promise<DiagnosticFinding | undefined> {
   if (runtime === 'process' || runtime === 'containerd') return undefined;
   try {
     // The client is imported lazily, because loading it takes a while.
     const { connectDockerEngine } = await import('#src/drivers/docker/engine.ts');
     const { health, calls } = connectDockerEngine();
-    return evaluateEngineInfo(runtime, await (health ?? calls).info());
+    return evaluateDockerEngineInfo(runtime, await (health ?? calls).info());
   } catch (error) {
-    return evaluateEngineInfo(runtime, error);
+    return evaluateDockerEngineInfo(runtime, error);
   }
 }
 
 /** Evaluates the engine's info. `said` is the engine's response, or the error if the request failed. */
-export function evaluateEngineInfo(runtime: Runtime, said: unknown): DiagnosticFinding {
+export function evaluateDockerEngineInfo(runtime: Runtime, said: unknown): DiagnosticFinding {
   const check = 'container-engine';
   const isForbidden = (said as NodeJS.ErrnoException | null)?.code === 'EACCES';
   if (said instanceof Error) {

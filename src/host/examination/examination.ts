@@ -9,11 +9,17 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
-import { diskSpaceFinding, diskSyncFinding, measureSyncTimesMs, readDiskCapacity, SLOW_DISK_ADVICE } from './disk.ts';
-import { engineFinding } from './engine.ts';
-import { cgroupFinding, inotifyFinding, openFilesFinding, swapFinding, volumesFinding } from './kernel.ts';
-import { linkFinding } from './link.ts';
-import { mtuFinding, podNetworkFinding, reachabilityFinding } from './network.ts';
+import { diagnoseDiskSpace, diagnoseDiskSync, measureSyncTimesMs, readDiskCapacity, SLOW_DISK_ADVICE } from './disk.ts';
+import { diagnoseDockerEngine } from './engine.ts';
+import {
+  diagnoseCgroupControllers,
+  diagnoseInotifyLimits,
+  diagnoseOpenFileLimit,
+  diagnoseReplicatedVolumeSupport,
+  diagnoseSwap,
+} from './kernel.ts';
+import { diagnosePeerLink } from './link.ts';
+import { diagnosePathMtu, diagnosePeerReachability, diagnosePodNetwork } from './network.ts';
 
 const PART_MS = 5000;
 /** The maximum number of other members that a node tests its connection to. */
@@ -21,7 +27,7 @@ const NEIGHBOURS_MAX = 8;
 /** How long the result of the machine checks is cached for repeated requests. */
 const FRESH_MS = 5000;
 
-export interface ExaminationTarget {
+export interface HostDiagnosisTarget {
   /** The data directory. */
   data: string;
   config: { runtime: NodeConfig['runtime']; tunnel: string; electionMs: number };
@@ -29,14 +35,14 @@ export interface ExaminationTarget {
   limited: string;
 }
 
-export const examinationConfigOf = ({ runtime, network, times }: NodeConfig): ExaminationTarget['config'] => ({
+export const hostDiagnosisConfigOf = ({ runtime, network, times }: NodeConfig): HostDiagnosisTarget['config'] => ({
   runtime,
   tunnel: network.tunnel,
   electionMs: times.electionMinMs,
 });
 
-export async function examineMachine(
-  of: ExaminationTarget,
+export async function diagnoseHost(
+  of: HostDiagnosisTarget,
   neighbours: readonly DiagnosedPeer[] = [],
 ): Promise<DiagnosticFinding[]> {
   const { data, config, limited } = of;
@@ -44,41 +50,43 @@ export async function examineMachine(
   const found = await Promise.all([
     runCheck(
       'disk-sync',
-      async () => diskSyncFinding(await measureSyncTimesMs(data), config.electionMs),
+      async () => diagnoseDiskSync(await measureSyncTimesMs(data), config.electionMs),
       SLOW_DISK_ADVICE,
     ),
-    runCheck('disk-space', async () => diskSpaceFinding(await readDiskCapacity(data), data)),
-    runCheck('container-engine', () => engineFinding(config.runtime)),
-    runCheck('replicated-volumes', () => volumesFinding(missingHere(), process.getuid?.() === 0)),
-    runCheck('pod-network', () => podNetworkFinding(limited, config.tunnel)),
+    runCheck('disk-space', async () => diagnoseDiskSpace(await readDiskCapacity(data), data)),
+    runCheck('container-engine', () => diagnoseDockerEngine(config.runtime)),
+    runCheck('replicated-volumes', () => diagnoseReplicatedVolumeSupport(missingHere(), process.getuid?.() === 0)),
+    runCheck('pod-network', () => diagnosePodNetwork(limited, config.tunnel)),
     ...(process.platform === 'linux' ? kernelParts() : []),
-    ...near.map((one) => runCheck(`ports of ${one.name}`, () => reachabilityFinding(one))),
-    ...near.map((one) => runCheck(`packets to ${one.name}`, () => mtuFinding(one))),
-    ...near.map((one) => runCheck(`link to ${one.name}`, () => linkFinding(one))),
+    ...near.map((one) => runCheck(`ports of ${one.name}`, () => diagnosePeerReachability(one))),
+    ...near.map((one) => runCheck(`packets to ${one.name}`, () => diagnosePathMtu(one))),
+    ...near.map((one) => runCheck(`link to ${one.name}`, () => diagnosePeerLink(one))),
   ]);
   return found.flatMap((finding) => finding ?? []);
 }
 
 /** Creates the function that runs the `kontiki doctor` checks on a running node. Concurrent requests share one run. */
-export function createExaminer(
-  of: ExaminationTarget,
+export function createHostDiagnoser(
+  of: HostDiagnosisTarget,
 ): (neighbours: readonly DiagnosedPeer[]) => Promise<DiagnosticFinding[]> {
   let last: { atMs: number; findings: Promise<DiagnosticFinding[]> } | undefined;
   return (neighbours) => {
     if (last === undefined || performance.now() - last.atMs > FRESH_MS)
-      last = { atMs: performance.now(), findings: examineMachine(of, neighbours) };
+      last = { atMs: performance.now(), findings: diagnoseHost(of, neighbours) };
     return last.findings;
   };
 }
 
 const kernelParts = (): Promise<DiagnosticFinding | undefined>[] => [
-  runCheck('open-files', () => openFilesFinding(readFileSync('/proc/self/limits', 'utf8'))),
+  runCheck('open-files', () => diagnoseOpenFileLimit(readFileSync('/proc/self/limits', 'utf8'))),
   runCheck('inotify', () => {
     const limit = (name: string): number => Number(readFileSync(`/proc/sys/fs/inotify/max_user_${name}`, 'utf8'));
-    return inotifyFinding({ instances: limit('instances'), watches: limit('watches') });
+    return diagnoseInotifyLimits({ instances: limit('instances'), watches: limit('watches') });
   }),
-  runCheck('swap', () => swapFinding(readFileSync('/proc/swaps', 'utf8'))),
-  runCheck('cgroups', () => cgroupFinding(textOf('/sys/fs/cgroup/cgroup.controllers'), textOf('/proc/cgroups') ?? '')),
+  runCheck('swap', () => diagnoseSwap(readFileSync('/proc/swaps', 'utf8'))),
+  runCheck('cgroups', () =>
+    diagnoseCgroupControllers(textOf('/sys/fs/cgroup/cgroup.controllers'), textOf('/proc/cgroups') ?? ''),
+  ),
 ];
 
 function textOf(path: string): string | undefined {

@@ -21,7 +21,7 @@ const CONTROLLERS = ['cpu', 'memory', 'pids'];
  * Checks the open file limit. `limits` is the content of /proc/self/limits. Node raises its own limit to the hard
  * limit.
  */
-export function openFilesFinding(limits: string): DiagnosticFinding {
+export function diagnoseOpenFileLimit(limits: string): DiagnosticFinding {
   const [, hard = ''] = /^Max open files\s+\S+\s+(\S+)/m.exec(limits) ?? [];
   const measured = `at most ${hard} open files`;
   if (hard === 'unlimited' || !(Number(hard) < OPEN_FILES_MIN)) return { check: 'open-files', level: 'ok', measured };
@@ -34,7 +34,13 @@ export function openFilesFinding(limits: string): DiagnosticFinding {
   };
 }
 
-export function inotifyFinding({ instances, watches }: { instances: number; watches: number }): DiagnosticFinding {
+export function diagnoseInotifyLimits({
+  instances,
+  watches,
+}: {
+  instances: number;
+  watches: number;
+}): DiagnosticFinding {
   const measured = `${instances} inotify instances and ${watches} watches for each user`;
   if (instances >= INOTIFY_INSTANCES_MIN && watches >= INOTIFY_WATCHES_MIN)
     return { check: 'inotify', level: 'ok', measured };
@@ -52,7 +58,7 @@ export function inotifyFinding({ instances, watches }: { instances: number; watc
  * Checks swap usage. `swaps` is the content of /proc/swaps, with sizes in KB. Swap that is compressed in RAM (zram) is
  * harmless.
  */
-export function swapFinding(swaps: string): DiagnosticFinding {
+export function diagnoseSwap(swaps: string): DiagnosticFinding {
   const areas = swaps
     .trim()
     .split('\n')
@@ -78,7 +84,7 @@ export function swapFinding(swaps: string): DiagnosticFinding {
  * Checks the cgroup controllers. `controllers` is /sys/fs/cgroup/cgroup.controllers, undefined with cgroup v1; `old` is
  * /proc/cgroups.
  */
-export function cgroupFinding(controllers: string | undefined, old: string): DiagnosticFinding {
+export function diagnoseCgroupControllers(controllers: string | undefined, old: string): DiagnosticFinding {
   const there =
     controllers?.trim().split(/\s+/) ??
     old.split('\n').flatMap((line) => {
@@ -103,7 +109,7 @@ export function cgroupFinding(controllers: string | undefined, old: string): Dia
  * Checks support for replicated volumes. `missing` names the prerequisite that this machine lacks. A node without root
  * gets no warning, since many features are unavailable to it anyway.
  */
-export function volumesFinding(missing: string | undefined, isRoot: boolean): DiagnosticFinding {
+export function diagnoseReplicatedVolumeSupport(missing: string | undefined, isRoot: boolean): DiagnosticFinding {
   const check = 'replicated-volumes';
   if (missing === undefined) return { check, level: 'ok', measured: 'this machine can host them' };
   if (!isRoot) return { check, level: 'ok', measured: missing };

@@ -22,18 +22,22 @@ const ROUND_TRIP_MS_MAX = 100;
  * Checks the link to a member. Undefined for a member on this machine, and if no ping is answered, in which case the
  * port check is more informative.
  */
-export async function linkFinding({ name, peer, link = {} }: DiagnosedPeer): Promise<DiagnosticFinding | undefined> {
+export async function diagnosePeerLink({
+  name,
+  peer,
+  link = {},
+}: DiagnosedPeer): Promise<DiagnosticFinding | undefined> {
   const ping = findProgram('ping');
   const host = peer.slice(0, peer.lastIndexOf(':'));
   const isHere = Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === host));
   if (isHere) return undefined;
-  const known = linkFindingFromStatistics(name, link);
+  const known = diagnosePeerLinkFromStats(name, link);
   // A warning from the nodes' own link statistics takes precedence over the ping test, because occasional loss may not
   // show in a one-second test.
   if (ping === undefined || known.level === 'warning') return known;
   const args = ['-q', '-n', '-c', String(PACKETS), '-i', String(INTERVAL_S), '-W', '1', host];
   const said = await runSystemCommand(ping, args).catch(() => undefined);
-  return said === undefined ? undefined : linkFindingFromPing(name, said);
+  return said === undefined ? undefined : diagnosePeerLinkFromPing(name, said);
 }
 
 const LOSS = {
@@ -42,7 +46,7 @@ const LOSS = {
 };
 
 /** Evaluates a link from the nodes' own statistics, which come from one ping per second. */
-export function linkFindingFromStatistics(name: string, link: LinkPingStats): DiagnosticFinding {
+export function diagnosePeerLinkFromStats(name: string, link: LinkPingStats): DiagnosticFinding {
   const check = `link to ${name}`;
   const { answers = 0, late = 0, rttMs = 0 } = link;
   const isPoor = isLossyPeerLink(link);
@@ -60,7 +64,7 @@ export function linkFindingFromStatistics(name: string, link: LinkPingStats): Di
 export const INSTALL_PING_COMMAND = 'apt install iputils-ping';
 
 /** Evaluates a link from `said`, the summary that ping prints. */
-export function linkFindingFromPing(name: string, said: string): DiagnosticFinding | undefined {
+export function diagnosePeerLinkFromPing(name: string, said: string): DiagnosticFinding | undefined {
   const [, sent, received] = /(\d+) packets transmitted, (\d+)(?: packets)? received/.exec(said) ?? [];
   const [, average] = /= [\d.]+\/([\d.]+)\//.exec(said) ?? [];
   if (sent === undefined || received === undefined || average === undefined) return undefined;

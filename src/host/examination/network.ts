@@ -7,13 +7,13 @@ import { findProgram } from '#src/drivers/system/commands.ts';
 import { setPauseTolerantTimeout } from '#src/drivers/system/fair-wait.ts';
 import { INSTALL_PING_COMMAND } from './link.ts';
 
-export const EXAMINATION_CONNECT_MS = 1500;
+export const DIAGNOSIS_CONNECT_TIMEOUT_MS = 1500;
 
 /**
  * Checks the Pod network. `limited` is the data plane's reason why Pods have no network of their own; empty if they
  * have one.
  */
-export function podNetworkFinding(limited: string, tunnel: string, has = findProgram): DiagnosticFinding {
+export function diagnosePodNetwork(limited: string, tunnel: string, has = findProgram): DiagnosticFinding {
   const check = 'pod-network';
   if (limited !== '')
     return {
@@ -43,7 +43,7 @@ export function podNetworkFinding(limited: string, tunnel: string, has = findPro
 }
 
 /** Checks that a member's ports are reachable, by connecting once to each without sending anything. */
-export async function reachabilityFinding({ name, peer, api }: DiagnosedPeer): Promise<DiagnosticFinding> {
+export async function diagnosePeerReachability({ name, peer, api }: DiagnosedPeer): Promise<DiagnosticFinding> {
   const places = [
     { address: peer, use: 'links between nodes' },
     ...(api === undefined ? [] : [{ address: api, use: 'API' }]),
@@ -76,7 +76,7 @@ export function firewallOpenCommands(addresses: readonly string[]): string {
   return `open port ${ports.join(' and ')} in the firewall: '${ufw}', or '${firewalld}'; in a cloud also in the security group`;
 }
 
-const SILENT = `no answer within ${(2 * EXAMINATION_CONNECT_MS) / 1000} s, as behind a firewall`;
+const SILENT = `no answer within ${(2 * DIAGNOSIS_CONNECT_TIMEOUT_MS) / 1000} s, as behind a firewall`;
 
 /**
  * The reason why an address is unreachable, or undefined. It tries twice, because on a lossy link one attempt may get
@@ -96,7 +96,7 @@ async function connectOnce(address: string): Promise<string | undefined> {
       socket.destroy();
       resolve(why);
     };
-    const stopWaiting = setPauseTolerantTimeout(EXAMINATION_CONNECT_MS, () => end(SILENT));
+    const stopWaiting = setPauseTolerantTimeout(DIAGNOSIS_CONNECT_TIMEOUT_MS, () => end(SILENT));
     socket.once('connect', () => end());
     socket.once('error', (error: NodeJS.ErrnoException) =>
       end(error.code === 'ECONNREFUSED' ? REFUSED : (error.code ?? error.message)),
@@ -105,7 +105,7 @@ async function connectOnce(address: string): Promise<string | undefined> {
 }
 
 /** Checks the path MTU to another machine; undefined for a member on this machine, or if it cannot be determined. */
-export async function mtuFinding({ name, peer }: DiagnosedPeer): Promise<DiagnosticFinding | undefined> {
+export async function diagnosePathMtu({ name, peer }: DiagnosedPeer): Promise<DiagnosticFinding | undefined> {
   const ip = findProgram('ip');
   const path =
     ip === undefined ? undefined : await createNetworkPathFinder(ip).to(peer.slice(0, peer.lastIndexOf(':')));

@@ -12,7 +12,7 @@ import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { createRestartSafeRelay } from '#src/drivers/lasting-relay.ts';
-import { dismissProxy } from '#src/host/waiting-proxy.ts';
+import { stopWaitingProxy } from '#src/host/waiting-proxy.ts';
 
 const BLOCK_BYTES = 256 * 1024;
 /**
@@ -103,7 +103,7 @@ test("an agent's Ingress ports close when the relay helper process is dismissed,
   const { directory, startAgent, dial } = machine(t);
   await (await startAgent([await targetNamed(t, 'old')])).leaveToStandIn();
   t.is(await answerTo(dial()), 'old');
-  await dismissProxy(directory);
+  await stopWaitingProxy(directory);
   await t.throwsAsync(once(dial(), 'connect'), { code: 'ECONNREFUSED' });
 
   const unused = await startAgent([]);

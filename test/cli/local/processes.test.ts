@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
 import { readNodeLogTail, runningNodePid } from '#src/cli/local/processes.ts';
-import { journalLine, parseUnitFromCgroups } from '#src/host/supervisor.ts';
+import { parseUnitFromCgroups, withJournalPriority } from '#src/host/supervisor.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kt-processes-'));
 const layout = clusterFileLayoutOf(directory);
@@ -40,7 +40,7 @@ test("parseUnitFromCgroups finds a process's systemd unit from its cgroup", (t) 
 });
 
 test('journalLine prefixes a log line with the syslog priority of its level', (t) => {
-  t.is(journalLine('12:03:44.120 WARN  raft: INFO\n'), '<4>12:03:44.120 WARN  raft: INFO\n');
-  t.is(journalLine('12:03:44.120 ERROR a: b\n').slice(0, 3), '<3>');
-  t.is(journalLine('something else\n').slice(0, 3), '<6>');
+  t.is(withJournalPriority('12:03:44.120 WARN  raft: INFO\n'), '<4>12:03:44.120 WARN  raft: INFO\n');
+  t.is(withJournalPriority('12:03:44.120 ERROR a: b\n').slice(0, 3), '<3>');
+  t.is(withJournalPriority('something else\n').slice(0, 3), '<6>');
 });

@@ -5,22 +5,22 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { diagnoseClockSkew, describeLossyPeerLinks, type DiagnosticFinding } from '#src/cluster/findings.ts';
-import { diskSpaceFinding, diskSyncFinding, measureSyncTimesMs } from '#src/host/examination/disk.ts';
-import { evaluateEngineInfo } from '#src/host/examination/engine.ts';
-import { examineMachine } from '#src/host/examination/examination.ts';
+import { diagnoseDiskSpace, diagnoseDiskSync, measureSyncTimesMs } from '#src/host/examination/disk.ts';
+import { evaluateDockerEngineInfo } from '#src/host/examination/engine.ts';
+import { diagnoseHost } from '#src/host/examination/examination.ts';
 import {
-  cgroupFinding,
-  inotifyFinding,
-  openFilesFinding,
-  swapFinding,
-  volumesFinding,
+  diagnoseCgroupControllers,
+  diagnoseInotifyLimits,
+  diagnoseOpenFileLimit,
+  diagnoseReplicatedVolumeSupport,
+  diagnoseSwap,
 } from '#src/host/examination/kernel.ts';
-import { linkFindingFromPing, linkFindingFromStatistics } from '#src/host/examination/link.ts';
+import { diagnosePeerLinkFromPing, diagnosePeerLinkFromStats } from '#src/host/examination/link.ts';
 import {
+  diagnosePeerReachability,
+  diagnosePodNetwork,
+  DIAGNOSIS_CONNECT_TIMEOUT_MS,
   evaluatePathMtu,
-  EXAMINATION_CONNECT_MS,
-  podNetworkFinding,
-  reachabilityFinding,
 } from '#src/host/examination/network.ts';
 import { standStill } from '#test/support/stand-still.ts';
 
@@ -34,31 +34,31 @@ const pinged = (received: number, averageMs: number): string =>
 const found = (): string => '/usr/bin/it';
 
 const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFinding['level'], says: RegExp][] = [
-  ['a quick disk', diskSyncFinding([1, 1, 2], 300), 'ok', /takes 1\.0 ms, the slowest of 3 took 2\.0 ms/],
-  ['one slow write', diskSyncFinding([1, 1, 200], 300), 'ok', /200\.0 ms/],
-  ['a slow disk', diskSyncFinding([90, 100, 120], 300), 'warning', /times\.electionMinMs to 500/],
-  ['a disk that is of no use', diskSyncFinding([2300], 300), 'warning', /faster disk.*\('iotop -o'\)$/],
-  ['a disk with room', diskSpaceFinding(room(50 * GB), '/d'), 'ok', /50\.0 GB of 100\.0 GB/],
-  ['a disk that gets full', diskSpaceFinding(room(GB / 2), '/d'), 'warning', /500 MB of .*evicts/],
-  ['a full disk', diskSpaceFinding(room(GB / 100), '/d'), 'error', /10 MB of .*free some space/],
-  ['a disk without inodes', diskSpaceFinding(room(50 * GB, 2), '/d'), 'warning', /2 of 100 inodes/],
-  ['files without a limit', openFilesFinding(limits('unlimited')), 'ok', /unlimited/],
-  ['few files', openFilesFinding(limits('4096')), 'warning', /4096.*LimitNOFILE/],
-  ["the kernel's inotify", inotifyFinding({ instances: 128, watches: 8192 }), 'warning', /128.*sysctl -w/],
-  ['more inotify', inotifyFinding({ instances: 1024, watches: 524_288 }), 'ok', /1024/],
-  ['no swap', swapFinding('Filename Type Size Used Priority\n'), 'ok', /none/],
-  ['swap that is used', swapFinding(swaps('/dev/sda2', 1_000_000)), 'warning', /1\.0 GB of 2\.1 GB.*swapoff -a/],
-  ['swap for the worst case', swapFinding(swaps('/dev/sda2', 1000)), 'ok', /1 MB of/],
-  ['swap in RAM', swapFinding(swaps('/dev/zram0', 1_000_000)), 'ok', /none/],
+  ['a quick disk', diagnoseDiskSync([1, 1, 2], 300), 'ok', /takes 1\.0 ms, the slowest of 3 took 2\.0 ms/],
+  ['one slow write', diagnoseDiskSync([1, 1, 200], 300), 'ok', /200\.0 ms/],
+  ['a slow disk', diagnoseDiskSync([90, 100, 120], 300), 'warning', /times\.electionMinMs to 500/],
+  ['a disk that is of no use', diagnoseDiskSync([2300], 300), 'warning', /faster disk.*\('iotop -o'\)$/],
+  ['a disk with room', diagnoseDiskSpace(room(50 * GB), '/d'), 'ok', /50\.0 GB of 100\.0 GB/],
+  ['a disk that gets full', diagnoseDiskSpace(room(GB / 2), '/d'), 'warning', /500 MB of .*evicts/],
+  ['a full disk', diagnoseDiskSpace(room(GB / 100), '/d'), 'error', /10 MB of .*free some space/],
+  ['a disk without inodes', diagnoseDiskSpace(room(50 * GB, 2), '/d'), 'warning', /2 of 100 inodes/],
+  ['files without a limit', diagnoseOpenFileLimit(limits('unlimited')), 'ok', /unlimited/],
+  ['few files', diagnoseOpenFileLimit(limits('4096')), 'warning', /4096.*LimitNOFILE/],
+  ["the kernel's inotify", diagnoseInotifyLimits({ instances: 128, watches: 8192 }), 'warning', /128.*sysctl -w/],
+  ['more inotify', diagnoseInotifyLimits({ instances: 1024, watches: 524_288 }), 'ok', /1024/],
+  ['no swap', diagnoseSwap('Filename Type Size Used Priority\n'), 'ok', /none/],
+  ['swap that is used', diagnoseSwap(swaps('/dev/sda2', 1_000_000)), 'warning', /1\.0 GB of 2\.1 GB.*swapoff -a/],
+  ['swap for the worst case', diagnoseSwap(swaps('/dev/sda2', 1000)), 'ok', /1 MB of/],
+  ['swap in RAM', diagnoseSwap(swaps('/dev/zram0', 1_000_000)), 'ok', /none/],
   [
     'control groups, version 2',
-    cgroupFinding('cpuset cpu io memory pids\n', ''),
+    diagnoseCgroupControllers('cpuset cpu io memory pids\n', ''),
     'ok',
     /version 2, with cpu, memory, pids/,
   ],
   [
     'version 1 without memory, as on small boards',
-    cgroupFinding(
+    diagnoseCgroupControllers(
       undefined,
       '#subsys_name\thierarchy\tnum_cgroups\tenabled\ncpu\t1\t1\t1\nmemory\t0\t1\t0\npids\t2\t1\t1\n',
     ),
@@ -67,15 +67,15 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
   ],
   [
     'replicated volumes without their modules',
-    volumesFinding('they need /dev/fuse', true),
+    diagnoseReplicatedVolumeSupport('they need /dev/fuse', true),
     'warning',
     /fuse.*no copies/,
   ],
-  ['… and without root', volumesFinding('they need root', false), 'ok', /root/],
-  ['a network for Pods', podNetworkFinding('', 'auto', found), 'ok', /nftables/],
-  ['no root', podNetworkFinding('not root', 'auto', found), 'warning', /not root.*NetworkPolicies/],
-  ['no conntrack', podNetworkFinding('', 'auto', () => undefined), 'warning', /apt install conntrack/],
-  ['no wg', podNetworkFinding('', 'wireguard', () => undefined), 'error', /apt install wireguard-tools/],
+  ['… and without root', diagnoseReplicatedVolumeSupport('they need root', false), 'ok', /root/],
+  ['a network for Pods', diagnosePodNetwork('', 'auto', found), 'ok', /nftables/],
+  ['no root', diagnosePodNetwork('not root', 'auto', found), 'warning', /not root.*NetworkPolicies/],
+  ['no conntrack', diagnosePodNetwork('', 'auto', () => undefined), 'warning', /apt install conntrack/],
+  ['no wg', diagnosePodNetwork('', 'wireguard', () => undefined), 'error', /apt install wireguard-tools/],
   [
     'a narrow way',
     evaluatePathMtu('b', { device: 'eth0', mtu: 1400, own: 1500, isMeasured: true }),
@@ -84,28 +84,28 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
   ],
   [
     'a good link',
-    linkFindingFromPing('b', pinged(40, 0.1))!,
+    diagnosePeerLinkFromPing('b', pinged(40, 0.1))!,
     'ok',
     /0 of 40 packets lost, the round trip takes 0\.1 ms/,
   ],
-  ['one packet lost by chance', linkFindingFromPing('b', pinged(39, 0.1))!, 'ok', /1 of 40/],
-  ['a link that loses packets', linkFindingFromPing('b', pinged(36, 0.1))!, 'warning', /4 of 40.*cable/],
+  ['one packet lost by chance', diagnosePeerLinkFromPing('b', pinged(39, 0.1))!, 'ok', /1 of 40/],
+  ['a link that loses packets', diagnosePeerLinkFromPing('b', pinged(36, 0.1))!, 'warning', /4 of 40.*cable/],
   [
     'a link that nobody measured',
-    linkFindingFromStatistics('b', {}),
+    diagnosePeerLinkFromStats('b', {}),
     'unknown',
     /^not measured: .*apt install iputils-ping/,
   ],
-  ['a link of a moment', linkFindingFromStatistics('b', { rttMs: 1, answers: 4, late: 2 }), 'unknown', /^not measured/],
+  ['a link of a moment', diagnosePeerLinkFromStats('b', { rttMs: 1, answers: 4, late: 2 }), 'unknown', /^not measured/],
   [
     'what the nodes know of a good link',
-    linkFindingFromStatistics('b', { rttMs: 1, answers: 60, late: 1 }),
+    diagnosePeerLinkFromStats('b', { rttMs: 1, answers: 60, late: 1 }),
     'ok',
     /^1 of the last 60/,
   ],
   [
     'what they know of one that loses a tenth',
-    linkFindingFromStatistics('b', { rttMs: 60, answers: 60, late: 12 }),
+    diagnosePeerLinkFromStats('b', { rttMs: 60, answers: 60, late: 12 }),
     'warning',
     /^12 of the last 60 answers came late.*retransmitted.*cable/,
   ],
@@ -116,11 +116,11 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
     /^not measured: the device says up to 1500 bytes.*iputils-ping/,
   ],
   ['a clock without others', diagnoseClockSkew(undefined), 'unknown', /no other clock/],
-  ['a long way', linkFindingFromPing('b', pinged(40, 203.4))!, 'warning', /203\.4 ms.*member demote b/],
-  ['an engine', evaluateEngineInfo('auto', { ServerVersion: '28', Driver: 'overlay2' }), 'ok', /docker 28/],
+  ['a long way', diagnosePeerLinkFromPing('b', pinged(40, 203.4))!, 'warning', /203\.4 ms.*member demote b/],
+  ['an engine', evaluateDockerEngineInfo('auto', { ServerVersion: '28', Driver: 'overlay2' }), 'ok', /docker 28/],
   [
     'bridges do not matter',
-    evaluateEngineInfo('auto', {
+    evaluateDockerEngineInfo('auto', {
       ServerVersion: '28',
       Driver: 'overlay2',
       Warnings: ['WARNING: bridge-nf-call-iptables is disabled'],
@@ -130,7 +130,7 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
   ],
   [
     'an engine without limits',
-    evaluateEngineInfo('auto', {
+    evaluateDockerEngineInfo('auto', {
       ServerVersion: '28',
       Driver: 'overlay2',
       Warnings: ['WARNING: No memory limit support'],
@@ -140,14 +140,19 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
   ],
   [
     'copies instead of layers',
-    evaluateEngineInfo('docker', { ServerVersion: '28', Driver: 'vfs' }),
+    evaluateDockerEngineInfo('docker', { ServerVersion: '28', Driver: 'vfs' }),
     'warning',
     /modprobe overlay/,
   ],
-  ['no engine', evaluateEngineInfo('auto', new Error('ENOENT')), 'warning', /plain processes.*apt install docker\.io/],
+  [
+    'no engine',
+    evaluateDockerEngineInfo('auto', new Error('ENOENT')),
+    'warning',
+    /plain processes.*apt install docker\.io/,
+  ],
   [
     'an engine that was asked for',
-    evaluateEngineInfo('docker', new Error('ENOENT')),
+    evaluateDockerEngineInfo('docker', new Error('ENOENT')),
     'error',
     /no container can start/,
   ],
@@ -188,9 +193,9 @@ test('the peer port check is ok for an open port and an error when nothing liste
   const server = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  t.is((await reachabilityFinding({ name: 'b', peer: address })).level, 'ok');
+  t.is((await diagnosePeerReachability({ name: 'b', peer: address })).level, 'ok');
   await new Promise((resolve) => server.close(resolve));
-  const closed = await reachabilityFinding({ name: 'b', peer: address });
+  const closed = await diagnosePeerReachability({ name: 'b', peer: address });
   t.is(closed.level, 'error');
   t.regex(closed.measured, /\(links between nodes\): nothing listens there/);
 });
@@ -199,14 +204,14 @@ test('the peer port check is ok for an open port even if this process was paused
   const server = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
-  const looked = reachabilityFinding({ name: 'b', peer: `127.0.0.1:${(server.address() as AddressInfo).port}` });
-  standStill(EXAMINATION_CONNECT_MS + 100);
+  const looked = diagnosePeerReachability({ name: 'b', peer: `127.0.0.1:${(server.address() as AddressInfo).port}` });
+  standStill(DIAGNOSIS_CONNECT_TIMEOUT_MS + 100);
   t.is((await looked).level, 'ok');
 });
 
 test('examineMachine reports a check that cannot be measured and still runs the other checks', async (t) => {
   const config = { runtime: 'process', tunnel: 'auto', electionMs: 300 } as const;
-  const findings = await examineMachine({ data: '/nowhere', config, limited: '' });
+  const findings = await diagnoseHost({ data: '/nowhere', config, limited: '' });
   t.regex(findings.find(({ check }) => check === 'disk-sync')?.measured ?? '', /could not be measured: ENOENT/);
   t.truthy(findings.find(({ check }) => check === 'pod-network'));
 });

@@ -13,7 +13,7 @@ import { INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE } from '#src/base/ports/sock
 import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { processStartTime } from '#src/drivers/system/process-identity.ts';
-import { announceSuccessor, dismissProxy } from '#src/host/waiting-proxy.ts';
+import { announceSuccessorToProxy, stopWaitingProxy } from '#src/host/waiting-proxy.ts';
 import type { MessageFromProxy, MessageToProxy } from '#src/network/ingress/messages.ts';
 import { listenerOf, pod, poolOf, routeOf } from '#test/support/ingress-proxy.ts';
 import { eventually } from '#test/support/lab.ts';
@@ -114,7 +114,7 @@ needs('ss (Debian: iproute2)', findProgram('ss') !== undefined)(
     const pid = Number(/pid=(\d+)/.exec(listening)?.[1]);
     t.not(processStartTime(pid), undefined);
     nodeExits();
-    await dismissProxy(directory);
+    await stopWaitingProxy(directory);
     t.is(processStartTime(pid), undefined);
   },
 );
@@ -133,7 +133,7 @@ test('a proxy that is told to stop finishes the request in flight, and does not 
   const response = await slow.promise;
   const idleClosed = once(Object.values(agent.freeSockets)[0]![0]!, 'close');
   nodeExits();
-  const dismissed = dismissProxy(directory);
+  const dismissed = stopWaitingProxy(directory);
   await idleClosed;
   response.end('slow');
   t.is(await fetched, 'slow');
@@ -142,7 +142,7 @@ test('a proxy that is told to stop finishes the request in flight, and does not 
 
 /** Locks the data directory from another process, as a node of an earlier release does. */
 async function lockAsOther(directory: string, t: ExecutionContext): Promise<void> {
-  await announceSuccessor(directory);
+  await announceSuccessorToProxy(directory);
   const lock = JSON.stringify(import.meta.resolve('#src/drivers/disk/lock.ts'));
   const program = `await (await import(${lock})).lockDataDirectory(process.argv[1]); console.log(); process.stdin.resume();`;
   const holder = spawn(process.execPath, ['--input-type=module', '-e', program, directory]);
@@ -151,7 +151,7 @@ async function lockAsOther(directory: string, t: ExecutionContext): Promise<void
 }
 
 for (const [how, end] of [
-  ['it is dismissed', dismissProxy],
+  ['it is dismissed', stopWaitingProxy],
   ['its folder is removed', (directory: string) => rmSync(join(directory, INGRESS_PROXY_FOLDER), { recursive: true })],
   ['a process that is no successor locks the data directory', lockAsOther],
 ] as const)
