@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { ImagePullServiceAccount, RegistryLogins } from '#src/kubelet/config.ts';
+import type { ImagePullServiceAccount, RegistryCredentialLookup } from '#src/kubelet/config.ts';
 import { matchesRegistryKey } from '#src/kubelet/pull-secrets.ts';
 import type { ImagePullCredentialSource, RegistryCredentials } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
@@ -67,7 +67,7 @@ export function parseCacheDurationMs(given: string): number {
  * Creates the credential lookup for a data directory. Faults: CLI_CREDENTIAL_PROVIDER, with the program and its error
  * output.
  */
-export function createCredentialProviders(data: string): RegistryLogins {
+export function createCredentialProviders(data: string): RegistryCredentialLookup {
   const file = join(data, 'credential-providers.yaml');
   const kept = new BoundedCache<string, { untilMs: number; answer: Answer }>({ bytesMax: 8 * MIB });
 

@@ -10,7 +10,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
 import { addResourceAmounts, nodeAllocatable, podRequests, type ResourceAmounts } from '#src/api/pod-requests.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { isCritical } from './preemption.ts';
+import { isCriticalPod } from './preemption.ts';
 import { checkSysctls } from './spec/sandbox-spec.ts';
 import { isStaticPod } from './static-pods.ts';
 
@@ -41,7 +41,7 @@ export function checkPodAdmission(pod: Pod, place: NodeAdmissionState): PodAdmis
 }
 
 function refusedForPressure(pod: Pod, pressures: readonly string[]): PodAdmissionRejection | undefined {
-  if (pressures.length === 0 || isCritical(pod)) return undefined;
+  if (pressures.length === 0 || isCriticalPod(pod)) return undefined;
   // Under memory pressure alone, a Pod that is not BestEffort is still admitted, as is one that tolerates the taint.
   const onlyMemory = pressures.every((type) => type === MEMORY_PRESSURE);
   if (onlyMemory && (qosClassOf(pod) !== 'BestEffort' || toleratesAllTaints(pod.spec?.tolerations, [MEMORY_TAINT])))
@@ -76,7 +76,7 @@ function refusedSystem({ metadata, spec }: Pod): PodAdmissionRejection | undefin
 }
 
 function refusedPlace(pod: Pod, { node, others }: NodeAdmissionState): PodAdmissionRejection | undefined {
-  const lack = isCritical(pod) ? undefined : lackingResource(pod, node, others);
+  const lack = isCriticalPod(pod) ? undefined : lackingResource(pod, node, others);
   if (lack) return lack;
   const failed = (predicate: string, why: string): PodAdmissionRejection => ({
     reason: predicate,

@@ -13,7 +13,7 @@ import { checkPodAdmission, type PodAdmissionRejection } from './admission-rules
 import { allocatableOf, type KubeletConfig } from './config.ts';
 import type { AdmissionCandidate, AdmitPod, KubeletDependencies } from './parts.ts';
 import type { PodWorkerContext } from './pod/pod-worker-context.ts';
-import { isCritical } from './preemption.ts';
+import { isCriticalPod } from './preemption.ts';
 
 const NODES = { group: '', version: 'v1', resource: 'nodes' };
 
@@ -81,7 +81,7 @@ export function createPodAdmission(options: {
     // get the same port.
     if (refusal) return { ...refusal, isHeld: isHeld(applicant.pod) };
     applicant.isAdmitted = true;
-    if (isCritical(applicant.pod)) options.makeRoom(applicant.pod, node);
+    if (isCriticalPod(applicant.pod)) options.makeRoom(applicant.pod, node);
     return undefined;
   };
 }

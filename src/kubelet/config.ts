@@ -51,7 +51,7 @@ export interface KubeletConfig {
   /** Measures the machine's free resources. If absent, no Pod is evicted for resource pressure. */
   room?: (() => Promise<HostFreeResources>) | undefined;
   /** Provides registry credentials in addition to those in a Pod's Secrets. */
-  logins?: RegistryLogins | undefined;
+  logins?: RegistryCredentialLookup | undefined;
   /** Reads the files of static Pods, which run regardless of the API; absent if there are none. */
   staticPods?: (() => Promise<StaticPodFile[]>) | undefined;
   /** The node's own resource usage, with or without its containers; absent if it cannot be measured. */
@@ -71,7 +71,7 @@ export interface ImagePullServiceAccount {
 /**
  * Looks up registry credentials for an image. `account` returns the Pod's ServiceAccount, or undefined if it has none.
  */
-export type RegistryLogins = (
+export type RegistryCredentialLookup = (
   image: string,
   account?: () => Promise<ImagePullServiceAccount | undefined>,
 ) => Promise<RegistryCredentials[]>;

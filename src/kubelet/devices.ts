@@ -34,7 +34,7 @@ export type PodDevices = ReadonlyMap<string, readonly { requests: readonly strin
 
 export const NO_DEVICES: PodDevices = new Map();
 
-export interface DeviceDrivers {
+export interface DraDeviceDrivers {
   register(plugin: PluginInfo): Promise<void>;
   gone(plugin: PluginInfo): void;
   /** Prepares the devices of a Pod's claims. Idempotent. Faults: KUBELET_DEVICES. */
@@ -56,7 +56,7 @@ interface Prepared {
   claims: Record<string, { devices: { requestNames: string[]; cdiDeviceIds: string[] }[]; error: string }>;
 }
 
-export function createDeviceDrivers(options: {
+export function createDraDeviceDrivers(options: {
   /** The plug-ins of this machine; if absent, no driver can register here. */
   plugins: Plugins | undefined;
   client: Client;
@@ -64,7 +64,7 @@ export function createDeviceDrivers(options: {
   nodeName: string;
   /** The device plug-ins, which register in the same way and whose devices are released at the same time. */
   devicePlugins?: Pick<DevicePlugins, 'register' | 'gone' | 'release' | 'sweep'> | undefined;
-}): DeviceDrivers {
+}): DraDeviceDrivers {
   const { plugins, client, log, nodeName, devicePlugins } = options;
   const drivers = new Map<string, PluginInfo>();
   /**

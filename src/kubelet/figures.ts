@@ -6,15 +6,15 @@ import type { MetricSampleSnapshot } from '#src/base/metrics.ts';
 import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';
 import { collectKubeletGauges, type KubeletGaugeSources } from './metrics/node-text.ts';
 import type { MeasuredNode } from './stats/measurements.ts';
-import { collectStats, type StatsOptions } from './stats/stats.ts';
+import { collectNodeStats, type NodeStatsOptions } from './stats/stats.ts';
 
 /** The number of metric series whose names the caller already has. */
-export interface KnownSeriesCounts {
+export interface KnownMetricSeriesCounts {
   own: number;
   probes: number;
 }
 
-export interface ReportedFigures {
+export interface KubeletMetricsReport {
   /**
    * The values of /metrics: `own` holds the counters since startup, and `present` the current gauges, whose positions
    * change.
@@ -26,19 +26,19 @@ export interface ReportedFigures {
   node: MeasuredNode;
 }
 
-export type KubeletFigures = (known: KnownSeriesCounts) => Promise<ReportedFigures>;
+export type KubeletMetricsReporter = (known: KnownMetricSeriesCounts) => Promise<KubeletMetricsReport>;
 
-export function kubeletFigures({
+export function createKubeletMetricsReporter({
   metrics,
   present,
   measured,
 }: {
   metrics: Pick<KubeletMetrics, 'own' | 'probes'>;
   present: () => Promise<KubeletGaugeSources>;
-  measured: StatsOptions;
-}): KubeletFigures {
+  measured: NodeStatsOptions;
+}): KubeletMetricsReporter {
   return async (known) => {
-    const { atMs, machine, own, disk, network, pods } = await collectStats(measured);
+    const { atMs, machine, own, disk, network, pods } = await collectNodeStats(measured);
     return {
       own: metrics.own.figures(known.own),
       present: (await collectKubeletGauges(await present())).figures(0),

@@ -47,7 +47,7 @@ export interface NodeImages {
  * The outcome of an image operation on one node. `later` means that the node is disconnected, and catches up when it
  * reconnects.
  */
-export interface ImageDelivery {
+export interface NodeImageDeliveryResult {
   node: string;
   result: 'given' | 'there' | 'removed' | 'absent' | 'later' | 'failed';
   why?: string;
@@ -60,7 +60,7 @@ export interface ImageLoadOptions {
   name?: string | undefined;
 }
 
-export interface ImageExchange {
+export interface ClusterImageDistributor {
   /** The installer of loaded images; absent if this node's runtime has no images. */
   readonly installer: ImageInstaller | undefined;
   list(): Promise<NodeImages[]>;
@@ -68,11 +68,11 @@ export interface ImageExchange {
   load(
     archive: AsyncIterable<Uint8Array>,
     options?: ImageLoadOptions,
-  ): Promise<{ images: string[]; architectures: string[]; deliveries: ImageDelivery[] }>;
+  ): Promise<{ images: string[]; architectures: string[]; deliveries: NodeImageDeliveryResult[] }>;
   /** Distributes an image that some node has, preferring this node's. Faults: KUBELET_NO_IMAGE, and those of `load`. */
-  push(image: string): Promise<ImageDelivery[]>;
+  push(image: string): Promise<NodeImageDeliveryResult[]>;
   /** Removes a name from the list of loaded images and from all nodes. Faults: KUBELET_NO_IMAGE. */
-  remove(image: string, namespace?: string): Promise<ImageDelivery[]>;
+  remove(image: string, namespace?: string): Promise<NodeImageDeliveryResult[]>;
   /**
    * Fetches an image from another node for a Pod with these credentials, provided that all nodes with this name have
    * the same image. Returns the source node and the image's name in the engine, or undefined if no node has it.
@@ -88,13 +88,13 @@ interface Agreed {
   servers: string[];
 }
 
-export function createImageExchange(options: {
+export function createClusterImageDistributor(options: {
   peers: Peers;
   runtime: Runtime;
   clock: Clock;
   log: Log;
   client: Pick<Client, 'get' | 'create' | 'update'>;
-}): ImageExchange {
+}): ClusterImageDistributor {
   const { peers, runtime, log, client } = options;
   const receipts = runtime.imageReceipts;
   const installer = receipts && createImageInstaller({ ...options, receipts });
@@ -147,7 +147,7 @@ export function createImageExchange(options: {
     return null;
   }
 
-  async function removeHere(name: string): Promise<ImageDelivery['result']> {
+  async function removeHere(name: string): Promise<NodeImageDeliveryResult['result']> {
     await installer?.refresh();
     receipts?.set(name, undefined);
     if (runtime.removeImage === undefined || !findImage(await runtime.listImages(), name)) return 'absent';
@@ -159,21 +159,24 @@ export function createImageExchange(options: {
   peers.onRequest('kubelet.images', async () => await runtime.listImages());
   peers.onRequest('kubelet.image.resolve', async (_from, image) => await agreeOn(nameIn(image)));
   peers.onRequest('kubelet.image.remove', async (_from, name) => await removeHere(nameIn(name)));
-  peers.onRequest('kubelet.image.install', async (_from, name): Promise<ImageDelivery['result']> => {
+  peers.onRequest('kubelet.image.install', async (_from, name): Promise<NodeImageDeliveryResult['result']> => {
     const image = (await requireInstaller().refresh()).find((one) => loadedImageEngineName(one) === name);
     if (image === undefined) throw new Fault('KUBELET_NO_IMAGE', `${nameIn(name)} was removed meanwhile`, 'never');
     return (await requireInstaller().install(image)) ? 'given' : 'there';
   });
 
-  async function askOthers(method: string, name: string, timeoutMs: number): Promise<ImageDelivery[]> {
+  async function askOthers(method: string, name: string, timeoutMs: number): Promise<NodeImageDeliveryResult[]> {
     const nodes = connected();
     const { answers, away } = await fanOut(nodes, (node) => peers.request(node, method, name, { timeoutMs }));
     const whyOf = (error: unknown): string =>
       isFault(error, 'WIRE_NO_METHOD') ? 'it runs an earlier release; upgrade it' : errorMessageOf(error);
     return [
-      ...answers.map(({ node, answer }): ImageDelivery => ({ node, result: answer as ImageDelivery['result'] })),
-      ...away.map(({ node, error }): ImageDelivery => ({ node, result: 'failed', why: whyOf(error) })),
-      ...others().flatMap(({ name: node }): ImageDelivery[] =>
+      ...answers.map(({ node, answer }): NodeImageDeliveryResult => ({
+        node,
+        result: answer as NodeImageDeliveryResult['result'],
+      })),
+      ...away.map(({ node, error }): NodeImageDeliveryResult => ({ node, result: 'failed', why: whyOf(error) })),
+      ...others().flatMap(({ name: node }): NodeImageDeliveryResult[] =>
         nodes.includes(node) ? [] : [{ node, result: 'later' }],
       ),
     ];
@@ -183,9 +186,9 @@ export function createImageExchange(options: {
    * Installs images on all nodes. Each node gets one result, with a failure outranking a transfer, and a transfer
    * outranking "already there".
    */
-  async function deliver(images: readonly LoadedImage[]): Promise<ImageDelivery[]> {
-    const rank = ({ result }: ImageDelivery): number => ['there', 'given', 'later', 'failed'].indexOf(result);
-    const all: ImageDelivery[] = [];
+  async function deliver(images: readonly LoadedImage[]): Promise<NodeImageDeliveryResult[]> {
+    const rank = ({ result }: NodeImageDeliveryResult): number => ['there', 'given', 'later', 'failed'].indexOf(result);
+    const all: NodeImageDeliveryResult[] = [];
     for (const image of images)
       all.push(...(await askOthers('kubelet.image.install', loadedImageEngineName(image), INSTALL_MS)));
     return [...new Map(all.toSorted((a, b) => rank(a) - rank(b)).map((one) => [one.node, one])).values()];
@@ -231,8 +234,12 @@ export function createImageExchange(options: {
         return kept;
       });
       const own = await removeHere(name).then(
-        (result): ImageDelivery => ({ node: peers.self, result }),
-        (error: unknown): ImageDelivery => ({ node: peers.self, result: 'failed', why: errorMessageOf(error) }),
+        (result): NodeImageDeliveryResult => ({ node: peers.self, result }),
+        (error: unknown): NodeImageDeliveryResult => ({
+          node: peers.self,
+          result: 'failed',
+          why: errorMessageOf(error),
+        }),
       );
       const deliveries = [own, ...(await askOthers('kubelet.image.remove', name, REMOVE_MS))];
       if (isListed || deliveries.some(({ result }) => result === 'removed' || result === 'failed')) return deliveries;

@@ -33,12 +33,12 @@ import type { KubeletConfig } from './config.ts';
 import { withVolumeMetrics } from './counted-volumes.ts';
 import { createCsi, type Csi } from './csi/csi.ts';
 import { createDevicePlugins, type DevicePlugins } from './device-plugins/device-plugins.ts';
-import { createDeviceDrivers, type DeviceDrivers } from './devices.ts';
+import { createDraDeviceDrivers, type DraDeviceDrivers } from './devices.ts';
 import { createEvictor, type Evictor } from './eviction/evictor.ts';
-import type { KubeletFigures } from './figures.ts';
-import { createImageExchange, type ImageExchange } from './images.ts';
+import type { KubeletMetricsReporter } from './figures.ts';
+import { type ClusterImageDistributor, createClusterImageDistributor } from './images.ts';
 import { OrphanedPodCleaner } from './leftovers.ts';
-import { createLogLinks } from './log-links.ts';
+import { createContainerLogLinks } from './log-links.ts';
 import { withRuntimeMetrics } from './metrics/counted-runtime.ts';
 import { createKubeletMetrics, type KubeletMetrics } from './metrics/kubelet-metrics.ts';
 import { createPodStartTimer, type PodStartTimer } from './metrics/pod-starts.ts';
@@ -52,14 +52,14 @@ import { listRuntimeState } from './runtime-view.ts';
 import { serveKubelet } from './serving.ts';
 import { coalesceCalls } from './shared-call.ts';
 import { shutDownPodsGracefully } from './shutdown.ts';
-import { createStartLimit } from './start-limit.ts';
+import { createConcurrentStartLimiter } from './start-limit.ts';
 import { createStaticPods, isStaticPod, type StaticPods } from './static-pods.ts';
-import { createStatusWriter, type StatusWriter } from './status-writer.ts';
+import { createPodStatusWriter, type PodStatusWriter } from './status-writer.ts';
 import {
-  createTestContainer,
-  type TestContainer,
-  type TestContainerOutcome,
-  type TestContainerRequest,
+  createSelfTestContainer,
+  type SelfTestContainer,
+  type SelfTestContainerOutcome,
+  type SelfTestContainerRequest,
 } from './test-container.ts';
 import { createVolumeRemover, type VolumeRemover } from './volumes/claims.ts';
 import { createNodeHostFolders } from './volumes/node-host-folders.ts';
@@ -78,11 +78,11 @@ const NOT_STARTED: ExpiringProblemKind = {
 export type { KubeletConfig } from './config.ts';
 
 export interface Kubelet {
-  readonly images: ImageExchange;
+  readonly images: ClusterImageDistributor;
   /** The metrics that the kubelet serves at /metrics. */
   readonly metrics: Metrics;
   /** The values of all of the kubelet's metrics pages, without the text format. */
-  readonly figures: KubeletFigures;
+  readonly figures: KubeletMetricsReporter;
   start(): void;
   /** Returns true if the Node object in the API is Ready. */
   isReady(): boolean;
@@ -90,7 +90,7 @@ export interface Kubelet {
   servedAt(port: number): void;
   /** Writes the Node object now, since the node's problems have changed. */
   problemsChanged(): void;
-  runTestContainer: TestContainer['run'];
+  runTestContainer: SelfTestContainer['run'];
   listActors(): PodWorkerView[];
   /**
    * Terminates the Pods because the machine is shutting down, so that traffic, Pods and volumes move to other nodes
@@ -147,7 +147,7 @@ class NodeKubelet implements Kubelet {
   readonly #evictor: Evictor;
   readonly #keeper: NodeObjectUpdater;
   readonly #devicePlugins: DevicePlugins | undefined;
-  readonly #devices: DeviceDrivers;
+  readonly #devices: DraDeviceDrivers;
   readonly #csi: Csi | undefined;
   readonly #volumeRemover: VolumeRemover;
   readonly #parts: KubeletDependencies;
@@ -155,11 +155,11 @@ class NodeKubelet implements Kubelet {
   readonly #abandonment: PodAbandonment;
   readonly #sync: PodSync;
   readonly #services: Informer<Service>;
-  readonly #testContainer: TestContainer;
+  readonly #testContainer: SelfTestContainer;
   /** The port of this kubelet's HTTP server; undefined if it is not listening yet. */
   #port: number | undefined;
-  readonly images: ImageExchange;
-  readonly figures: KubeletFigures;
+  readonly images: ClusterImageDistributor;
+  readonly figures: KubeletMetricsReporter;
 
   constructor(given: KubeletOptions) {
     const { cache = createServerCache(given), clock, config, peers, plugins } = given;
@@ -187,10 +187,10 @@ class NodeKubelet implements Kubelet {
     this.#keeper = this.#createKeeper();
     const pods = (): Pod[] => this.#workers.pods();
     this.#devicePlugins = plugins && createDevicePlugins({ plugins, clock, log, pods, changed });
-    this.#devices = createDeviceDrivers({ plugins, client, log, nodeName, devicePlugins: this.#devicePlugins });
+    this.#devices = createDraDeviceDrivers({ plugins, client, log, nodeName, devicePlugins: this.#devicePlugins });
     this.#csi = plugins && createCsi({ ...options, plugins, nodeName, devices: this.#devices, changed });
-    this.images = createImageExchange({ peers, runtime: this.#runtime, clock, log, client });
-    this.#testContainer = createTestContainer({
+    this.images = createClusterImageDistributor({ peers, runtime: this.#runtime, clock, log, client });
+    this.#testContainer = createSelfTestContainer({
       kubelet: () => this.#parts,
       runtime: given.runtime,
       services: () => this.#sync.services(),
@@ -271,8 +271,8 @@ class NodeKubelet implements Kubelet {
   }
 
   /** A static Pod's status is reported through its mirror Pod. */
-  #createStatusWriter(): StatusWriter {
-    const writer = createStatusWriter(this.#options);
+  #createStatusWriter(): PodStatusWriter {
+    const writer = createPodStatusWriter(this.#options);
     return {
       ...writer,
       write: (pod, isRestart) => {
@@ -330,8 +330,8 @@ class NodeKubelet implements Kubelet {
         pods: () => workers.pods(),
         references: (namespace) => objects.references(namespace, { isLocal: true }),
       }),
-      logLinks: createLogLinks({ logs: containerLogs, clock }),
-      limitStarts: createStartLimit(clock),
+      logLinks: createContainerLogLinks({ logs: containerLogs, clock }),
+      limitStarts: createConcurrentStartLimiter(clock),
       images: this.images,
       workers,
       admit: createPodAdmission({
@@ -373,7 +373,7 @@ class NodeKubelet implements Kubelet {
     this.#keeper.requestUpdate();
   }
 
-  runTestContainer(request: TestContainerRequest): Promise<TestContainerOutcome> {
+  runTestContainer(request: SelfTestContainerRequest): Promise<SelfTestContainerOutcome> {
     return this.#testContainer.run(request);
   }
 

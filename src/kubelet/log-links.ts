@@ -3,7 +3,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { ContainerLog, ContainerLogs, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import type { RuntimeView } from './runtime-view.ts';
 
-export interface LogLinks {
+export interface ContainerLogLinks {
   /** Links a container's log as soon as it has started, since its first lines often matter most. */
   started(container: RuntimeContainerState): void;
   looked(seen: Pick<RuntimeView, 'takenAtMs' | 'containers'>): void;
@@ -11,7 +11,13 @@ export interface LogLinks {
   clear(): void;
 }
 
-export function createLogLinks({ logs, clock }: { logs: ContainerLogs | undefined; clock: Clock }): LogLinks {
+export function createContainerLogLinks({
+  logs,
+  clock,
+}: {
+  logs: ContainerLogs | undefined;
+  clock: Clock;
+}): ContainerLogLinks {
   const known = new Map<string, { log: ContainerLog; sinceMs: number }>();
   const note = (state: RuntimeContainerState): void => {
     const log = logOf(state);

@@ -24,7 +24,7 @@ const RETRY_SHARE_MAX = 1 / 4;
 /** The number of attempts for the last renewal before a stop, which may conflict with one in progress. */
 const LAST_ATTEMPTS_MAX = 3;
 
-export interface LeaseLoop extends PeriodicLoop {
+export interface NodeLeaseRenewalLoop extends PeriodicLoop {
   /**
    * Renews the Lease with the full grace period, because this process is about to stop and the next one needs time to
    * start.
@@ -33,7 +33,7 @@ export interface LeaseLoop extends PeriodicLoop {
 }
 
 /** Renews the Lease at its interval, and calls `renewed` after each success. */
-export function createLeaseLoop(options: {
+export function createNodeLeaseRenewalLoop(options: {
   client: Client;
   clock: Clock;
   log: Log;
@@ -41,7 +41,7 @@ export function createLeaseLoop(options: {
   /** While this returns true, the node commits to the short grace period and renews more often. */
   hasReplicatedVolumes: () => boolean;
   renewed: () => void;
-}): LeaseLoop {
+}): NodeLeaseRenewalLoop {
   const { client, clock, log, config } = options;
   const { leaseRenewMs, leaseDurationSeconds: wholeSeconds } = config;
   const shortSeconds = Math.ceil(shortNodeGraceMs(wholeSeconds * 1000) / 1000);

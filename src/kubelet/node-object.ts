@@ -15,10 +15,10 @@ import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { Client } from '#src/client/client.ts';
 import { createRepeatedReadClient } from '#src/client/rereading.ts';
 import type { KubeletConfig } from './config.ts';
-import type { PluginResources } from './device-plugins/device-plugins.ts';
+import type { DevicePluginResources } from './device-plugins/device-plugins.ts';
 import type { Evictor } from './eviction/evictor.ts';
 import type { NodeImageList } from './node-images.ts';
-import { createLeaseLoop } from './node-lease.ts';
+import { createNodeLeaseRenewalLoop } from './node-lease.ts';
 import {
   buildKubeletNode,
   isNodeReady,
@@ -85,7 +85,7 @@ export interface NodeObjectUpdaterOptions {
   /** The port of the kubelet's own HTTP server; undefined if it has none. */
   port: () => number | undefined;
   /** The resources of device plug-ins; undefined if none can register here. */
-  pluginResources: () => PluginResources | undefined;
+  pluginResources: () => DevicePluginResources | undefined;
 }
 
 export function createNodeObjectUpdater(options: NodeObjectUpdaterOptions): NodeObjectUpdater {
@@ -94,7 +94,7 @@ export function createNodeObjectUpdater(options: NodeObjectUpdaterOptions): Node
   let ready = false;
   let isWriting = false;
   // The status is checked after each Lease renewal, so that an idle node wakes only once for both.
-  const lease = createLeaseLoop({ ...options, renewed: () => loop.soon() });
+  const lease = createNodeLeaseRenewalLoop({ ...options, renewed: () => loop.soon() });
   let isStopped = true;
   /** The callers that are waiting in `update`. */
   const waiting: (() => void)[] = [];

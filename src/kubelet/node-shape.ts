@@ -9,7 +9,7 @@ import {
   SERVER_NODE_LABEL,
 } from '#src/api/well-known.ts';
 import { allocatableOf, type KubeletConfig } from './config.ts';
-import type { PluginResources } from './device-plugins/device-plugins.ts';
+import type { DevicePluginResources } from './device-plugins/device-plugins.ts';
 import { diskEvictionThresholdBytes } from './eviction/pressure.ts';
 import {
   buildKubeletConditions,
@@ -28,7 +28,7 @@ export interface ObservedNodeState {
   /** The port of the kubelet's own HTTP server; undefined if it has none. */
   port: number | undefined;
   /** The resources of device plug-ins; undefined if none can register here. */
-  plugged: PluginResources | undefined;
+  plugged: DevicePluginResources | undefined;
 }
 
 /** Builds the Node, keeping the fields that other programs wrote. `before` is undefined if there is no Node yet. */
@@ -115,7 +115,7 @@ function statusOf(config: KubeletConfig, facts: ObservedNodeState, before: NodeS
 
 function resourcesOf(
   config: KubeletConfig,
-  plugged: PluginResources | undefined,
+  plugged: DevicePluginResources | undefined,
   before: NodeStatus | undefined,
 ): Required<Pick<NodeStatus, 'capacity' | 'allocatable'>> {
   const diskBytes = config.diskBytes ?? 0;

@@ -14,14 +14,14 @@ import type { PodAdmissionRejection } from './admission-rules.ts';
 import type { KubeletConfig } from './config.ts';
 import type { CsiVolumes } from './csi/volumes.ts';
 import type { DevicePlugins } from './device-plugins/device-plugins.ts';
-import type { DeviceDrivers } from './devices.ts';
-import type { ImageExchange } from './images.ts';
-import type { LogLinks } from './log-links.ts';
+import type { DraDeviceDrivers } from './devices.ts';
+import type { ClusterImageDistributor } from './images.ts';
+import type { ContainerLogLinks } from './log-links.ts';
 import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';
 import type { RuntimeView } from './runtime-view.ts';
 import type { PodReferences } from './spec/environment.ts';
 import type { MeasuredPod } from './stats/disk-meter.ts';
-import type { StatusWriter } from './status-writer.ts';
+import type { PodStatusWriter } from './status-writer.ts';
 import type { NodeHostFolders } from './volumes/node-host-folders.ts';
 import type { ExposedVolumes } from './volumes/exposed-volumes.ts';
 
@@ -56,7 +56,7 @@ export interface KubeletDependencies {
   dataplane: Dataplane;
   events: EventRecorder;
   addresses: PodIpAllocator;
-  statusWriter: StatusWriter;
+  statusWriter: PodStatusWriter;
   config: KubeletConfig;
   /** The information that the runtime reported when it first responded. */
   engine: Pick<RuntimeInfo, 'containers' | 'idScheme'>;
@@ -64,17 +64,17 @@ export interface KubeletDependencies {
   runtimeClass(name: string): Promise<RuntimeClass | undefined>;
   /** The CSI volumes; absent if there are no drivers here. */
   csi: CsiVolumes | undefined;
-  devices: DeviceDrivers;
+  devices: DraDeviceDrivers;
   /** The device plug-ins; absent if there are no plug-ins here. */
   devicePlugins: Pick<DevicePlugins, 'grant'> | undefined;
   folders: NodeHostFolders;
   shownVolumes: ExposedVolumes;
-  logLinks: LogLinks;
+  logLinks: ContainerLogLinks;
   references(namespace: string, options?: { isLocal: boolean }): PodReferences;
   /** Runs a sandbox start with limited concurrency, since starts cost CPU time. */
   limitStarts<T>(start: () => Promise<T>): Promise<T>;
   /** The component that exchanges images with the other nodes. */
-  images: ImageExchange;
+  images: ClusterImageDistributor;
   workers: NodePodWorkers;
   /** Lists the sandboxes and containers that the runtime has for this node, as of now or a moment later. */
   runtimeView(): Promise<RuntimeView>;

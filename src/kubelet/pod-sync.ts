@@ -16,7 +16,7 @@ import type { OrphanedPodCleaner } from './leftovers.ts';
 import type { PodStartTimer } from './metrics/pod-starts.ts';
 import type { KubeletDependencies } from './parts.ts';
 import { PodWorker } from './pod/pod-worker.ts';
-import { findLingeringPods, type LingeringPods, predecessorWaitReason } from './predecessors.ts';
+import { findLingeringPods, type LingeringPods, lingeringPodWaitReason } from './predecessors.ts';
 import { type RuntimeView, runtimeViewOfPod } from './runtime-view.ts';
 import { NODE_SHUTDOWN_POD_REASON } from './shutdown.ts';
 import { isMirrorPod, isStaticPod, type StaticPods } from './static-pods.ts';
@@ -229,7 +229,7 @@ export class PodSync {
   #hasPredecessor(pod: Pod, others: LingeringPods): boolean {
     const { kubelet, workers } = this.#parts;
     if (isStaticPod(pod)) return workers.hasFormerFile(pod);
-    const reason = predecessorWaitReason(pod, others);
+    const reason = lingeringPodWaitReason(pod, others);
     if (reason === undefined) return false;
     const { uid = '' } = pod.metadata;
     if (!this.#waiting.has(uid))

@@ -29,7 +29,7 @@ export function findLingeringPods(
 }
 
 /** A message that explains why the Pod has to wait; undefined if it may start. */
-export function predecessorWaitReason(pod: Pod, { left, strangers }: LingeringPods): string | undefined {
+export function lingeringPodWaitReason(pod: Pod, { left, strangers }: LingeringPods): string | undefined {
   if (!isPodActive(pod)) return undefined;
   const claims = new Set(volumeClaimNamesOf(pod));
   const { namespace = '', name = '' } = pod.metadata;

@@ -14,12 +14,13 @@ export const KUBELET_PREEMPTION_REASON = { reason: 'Preempting', message: 'Preem
  * The priority of system-cluster-critical. Pods with at least this priority, like static Pods, are never preempted or
  * evicted.
  */
-export const CRITICAL_PRIORITY = 2_000_000_000;
+export const CRITICAL_POD_PRIORITY = 2_000_000_000;
 
 /**
  * Whether a Pod is critical. The cluster needs such Pods, so the node admits them even if their requests do not fit.
  */
-export const isCritical = (pod: Pod): boolean => isStaticPod(pod) || (pod.spec?.priority ?? 0) >= CRITICAL_PRIORITY;
+export const isCriticalPod = (pod: Pod): boolean =>
+  isStaticPod(pod) || (pod.spec?.priority ?? 0) >= CRITICAL_POD_PRIORITY;
 
 const CLASSES = ['BestEffort', 'Burstable', 'Guaranteed'] as const;
 
@@ -28,7 +29,7 @@ const needsOf = (pod: Pod): ResourceAmounts => ({ ...podRequests(pod), pods: 1 }
 /** The Pods to preempt; empty if the Pod fits, or would not fit even without all the others. */
 export function podsToPreempt(pod: Pod, node: Node, others: readonly Pod[]): Pod[] {
   let missing = missingFor(pod, node, others);
-  const candidates = others.filter((other) => !isCritical(other));
+  const candidates = others.filter((other) => !isCriticalPod(other));
   const freed: ResourceAmounts = {};
   for (const other of candidates) addResourceAmounts(freed, needsOf(other));
   if (Object.entries(missing).some(([name, amount]) => amount > (freed[name] ?? 0))) return [];

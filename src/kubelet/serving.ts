@@ -5,11 +5,11 @@
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { KubeletConfig } from './config.ts';
 import type { KubeletDependencies } from './parts.ts';
-import { kubeletFigures, type KubeletFigures } from './figures.ts';
+import { createKubeletMetricsReporter, type KubeletMetricsReporter } from './figures.ts';
 import { type KubeletGaugeSources, renderKubeletMetrics } from './metrics/node-text.ts';
-import { createDiskMeter } from './stats/disk-meter.ts';
-import { createUsageMeter, serveUsage } from './stats/usage.ts';
-import { createStatsHandler, type StatsOptions } from './stats/stats.ts';
+import { createPodDiskUsageMeter } from './stats/disk-meter.ts';
+import { createResourceUsageMeter, serveResourceUsage } from './stats/usage.ts';
+import { createStatsHandler, type NodeStatsOptions } from './stats/stats.ts';
 import type { PodWorkers } from './workers.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
@@ -18,10 +18,10 @@ import type { DialedConnection, Runtime, ExecSession } from '#src/base/ports/run
 import type { PodWorker } from './pod/pod-worker.ts';
 import {
   validateStreamHeader,
-  type DialHeader,
+  type PodDialStreamHeader,
   isTerminalSize,
-  type ExecHeader,
-  type LogHeader,
+  type ExecStreamHeader,
+  type LogStreamHeader,
 } from './streams/headers.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
@@ -33,16 +33,16 @@ export function serveKubelet(options: {
   workers: PodWorkers;
   /** The port of the kubelet's own HTTP server, once it is known. */
   port: () => number | undefined;
-}): KubeletFigures {
+}): KubeletMetricsReporter {
   const { kubelet, peers, workers, port } = options;
   const { runtime, volumes, clock, log, config, metrics } = kubelet;
   const workerOf = workers.named.bind(workers);
   serveContainerStreams({ peers, clock, runtime, workerOf });
   servePodDials({ peers, runtime, workerOf, refusalOfAgent: config.refusalOfDial });
-  const meter = createUsageMeter({ runtime, clock, log, own: config.ownUsage });
-  serveUsage({ peers, meter });
-  const disk = createDiskMeter({ runtime, volumes, clock });
-  const measured: StatsOptions = {
+  const meter = createResourceUsageMeter({ runtime, clock, log, own: config.ownUsage });
+  serveResourceUsage({ peers, meter });
+  const disk = createPodDiskUsageMeter({ runtime, volumes, clock });
+  const measured: NodeStatsOptions = {
     runtime,
     meter,
     disk,
@@ -58,7 +58,7 @@ export function serveKubelet(options: {
     view: await kubelet.runtimeView(),
     disk,
   });
-  serveNodePaths({
+  serveKubeletHttpPaths({
     peers,
     pods: () => workers.pods(),
     stats: createStatsHandler(measured),
@@ -68,7 +68,7 @@ export function serveKubelet(options: {
       '/metrics/probes': () => Promise.resolve(metrics.probes.text()),
     },
   });
-  return kubeletFigures({ metrics, present, measured });
+  return createKubeletMetricsReporter({ metrics, present, measured });
 }
 
 const seconds = (ms: number): string => `${ms / 1000}s`;
@@ -117,7 +117,7 @@ const NODE_PATHS = [
  * Serves the kubelet's HTTP pages over the links between nodes, for the kubelet's own HTTP server and for the API's
  * `nodes/NAME/proxy/…`. Both callers authorize the request themselves (apiserver/kubelet/kubelet-server.ts).
  */
-export function serveNodePaths(options: {
+export function serveKubeletHttpPaths(options: {
   peers: Peers;
   pods: () => Pod[];
   /** Serves the paths with measurements (stats/stats.ts). */
@@ -174,7 +174,7 @@ export function servePodDials(options: {
 }): void {
   let open = 0;
 
-  async function dial(header: DialHeader, stream: ByteStream): Promise<void> {
+  async function dial(header: PodDialStreamHeader, stream: ByteStream): Promise<void> {
     const worker = options.workerOf(header.namespace, header.pod);
     const isOther = worker !== undefined && header.uid !== '' && worker.uid !== header.uid;
     if (worker?.sandboxId === undefined || isOther)
@@ -266,7 +266,7 @@ export function serveContainerStreams(options: {
     return tracked;
   }
 
-  async function serveLogs(header: LogHeader, stream: ByteStream): Promise<void> {
+  async function serveLogs(header: LogStreamHeader, stream: ByteStream): Promise<void> {
     const { current, previous, state } = containerOf(header);
     const wanted = header.previous
       ? state.value === 'backoff' || state.value === 'creating'
@@ -297,7 +297,7 @@ export function serveContainerStreams(options: {
     void pump(stream, () => source.pump((chunk) => stream.write(chunk)));
   }
 
-  async function serveExec(header: ExecHeader, stream: ByteStream): Promise<void> {
+  async function serveExec(header: ExecStreamHeader, stream: ByteStream): Promise<void> {
     const { current } = containerOf(header);
     if (current?.state !== 'running')
       throw new Fault(

@@ -10,14 +10,14 @@ import { pause } from '#src/base/loop.ts';
 import type { NodeObjectUpdater } from './node-object.ts';
 import type { KubeletDependencies } from './parts.ts';
 import type { PodWorker } from './pod/pod-worker.ts';
-import { CRITICAL_PRIORITY } from './preemption.ts';
+import { CRITICAL_POD_PRIORITY } from './preemption.ts';
 import { isStaticPod } from './static-pods.ts';
 
 /**
  * The time limit for all steps together. The leadership transfer and the rest of the node take up to 22 s more, and
  * systemd waits for 90 s.
  */
-export const SHUTDOWN_MS_MAX = 67_000;
+export const POD_SHUTDOWN_TOTAL_MS_MAX = 67_000;
 /** The longest grace period for Pods of ordinary priority; `CRITICAL_MS` is that for critical Pods. */
 const ORDINARY_MS = 40_000;
 const CRITICAL_MS = 20_000;
@@ -56,7 +56,7 @@ interface ShutdownParts {
  */
 const isReplaced = ({ pod }: PodWorker): boolean =>
   controllerOf(pod) !== undefined || isStaticPod(pod) || isPodBeingDeleted(pod);
-const isCritical = ({ pod }: PodWorker): boolean => (pod.spec?.priority ?? 0) >= CRITICAL_PRIORITY;
+const isCritical = ({ pod }: PodWorker): boolean => (pod.spec?.priority ?? 0) >= CRITICAL_POD_PRIORITY;
 
 export async function shutDownPodsGracefully(parts: ShutdownParts): Promise<void> {
   parts.sync.goDown();
@@ -80,7 +80,7 @@ class Shutdown {
 
   constructor(parts: ShutdownParts) {
     this.#parts = parts;
-    this.#deadlineMs = parts.kubelet.clock.monotonicMs() + SHUTDOWN_MS_MAX;
+    this.#deadlineMs = parts.kubelet.clock.monotonicMs() + POD_SHUTDOWN_TOTAL_MS_MAX;
   }
 
   /** Removes the node from load balancers and these Pods from their Services, while they can still respond. */

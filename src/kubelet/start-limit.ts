@@ -9,9 +9,9 @@ const AT_ONCE_MAX = 4;
  * How long a start may hold its slot. One that takes longer is waiting for something other than the CPU: a disk, a
  * network, or an engine that hangs.
  */
-export const START_SLOT_HOLD_MS = 10_000;
+export const START_LIMITER_SLOT_HOLD_MS = 10_000;
 
-export function createStartLimit(clock: Clock): <T>(start: () => Promise<T>) => Promise<T> {
+export function createConcurrentStartLimiter(clock: Clock): <T>(start: () => Promise<T>) => Promise<T> {
   let taken = 0;
   const waiting: (() => void)[] = [];
   return async (start) => {
@@ -24,7 +24,7 @@ export function createStartLimit(clock: Clock): <T>(start: () => Promise<T>) => 
       taken -= 1;
       waiting.shift()?.();
     };
-    const timer = clock.after(START_SLOT_HOLD_MS, leave);
+    const timer = clock.after(START_LIMITER_SLOT_HOLD_MS, leave);
     try {
       return await start();
     } finally {

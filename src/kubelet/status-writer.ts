@@ -15,7 +15,7 @@ const WAVE_MS = 20;
 const RETRY_MS = 500;
 const BATCH_MAX = 100;
 
-export interface StatusWriter {
+export interface PodStatusWriter {
   /**
    * Queues the newest status of a Pod; `pod` carries the metadata and the complete status. With `isRestart`, this
    * status is written before newer ones instead of being replaced by them.
@@ -36,7 +36,7 @@ interface Waiting {
   restart: Pod | undefined;
 }
 
-export function createStatusWriter(options: { client: Client; clock: Clock; log: Log }): StatusWriter {
+export function createPodStatusWriter(options: { client: Client; clock: Clock; log: Log }): PodStatusWriter {
   const { client, clock, log } = options;
   const waiting = new Map<string, Waiting>();
   /** The uids of the Pods in the batch that is being written. */

@@ -18,7 +18,7 @@ const POLL_MS = 50;
 const RUN_MS_MAX = 30_000;
 const OUTPUT_BYTES_MAX = 2000;
 
-export interface TestContainerRequest {
+export interface SelfTestContainerRequest {
   /** The image to run, which must already be on the node. */
   image: string;
   command: string[];
@@ -26,27 +26,27 @@ export interface TestContainerRequest {
   network: Pick<Dataplane, 'attachPod' | 'detachPod'>;
 }
 
-export interface TestContainerOutcome {
+export interface SelfTestContainerOutcome {
   exitCode: number | undefined;
   output: string;
 }
 
-export interface TestContainer {
+export interface SelfTestContainer {
   /** Resolves when the container has ended and is removed. One call at a time. Faults: those of the runtime, KUBELET_NO_ADDRESS. */
-  run(request: TestContainerRequest): Promise<TestContainerOutcome>;
+  run(request: SelfTestContainerRequest): Promise<SelfTestContainerOutcome>;
   isHidden: (podUid: string) => boolean;
   /** Aborts the current run and resolves when its container has been removed. No further run can start. */
   stop(): Promise<void>;
 }
 
-export function createTestContainer(parts: {
+export function createSelfTestContainer(parts: {
   kubelet: () => KubeletDependencies;
   /** The runtime without the kubelet's metrics, which count the work for Pods. */
   runtime: Runtime;
   services: () => Service[];
   /** Resolves when the addresses of running Pods are reserved. */
   addressesKnown: () => Promise<void>;
-}): TestContainer {
+}): SelfTestContainer {
   const { runtime } = parts;
   /**
    * The uid of the test Pod. It stays hidden after the run, because an earlier runtime listing may still contain it.
@@ -76,7 +76,7 @@ export function createTestContainer(parts: {
     return text.trim();
   }
 
-  async function run({ image, command, network }: TestContainerRequest): Promise<TestContainerOutcome> {
+  async function run({ image, command, network }: SelfTestContainerRequest): Promise<SelfTestContainerOutcome> {
     const kubelet = parts.kubelet();
     const { addresses, clock, config } = kubelet;
     const podUid = `${NAME}-${config.nodeName}-${Math.round(clock.wallMs())}`;

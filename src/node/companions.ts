@@ -2,7 +2,7 @@
 import { createRepeatedReadClient } from '#src/client/rereading.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { createHistoryRecorder, type ObjectHistoryRecorder } from '#src/dashboard/past/recorder.ts';
-import type { KnownSeriesCounts } from '#src/kubelet/figures.ts';
+import type { KnownMetricSeriesCounts } from '#src/kubelet/figures.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import { createIngressController, type IngressController } from '#src/network/ingress/ingress.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
@@ -101,7 +101,7 @@ export function createServerTelemetry(
       return together(follower, recorder);
     },
     async figures(known) {
-      const { node, kubelet: places } = known as { node: number; kubelet: KnownSeriesCounts };
+      const { node, kubelet: places } = known as { node: number; kubelet: KnownMetricSeriesCounts };
       return {
         node: metrics.figures(node),
         kubelet: await kubelet.figures(places),

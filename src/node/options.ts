@@ -9,7 +9,7 @@ import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts'
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import type { DashboardAssets } from '#src/dashboard/dashboard.ts';
-import type { RegistryLogins } from '#src/kubelet/config.ts';
+import type { RegistryCredentialLookup } from '#src/kubelet/config.ts';
 import type { StaticPodFile } from '#src/kubelet/static-pods.ts';
 import type { HostFreeResources } from '#src/kubelet/stats/disk-meter.ts';
 import type { NodeOwnUsage } from '#src/kubelet/stats/usage.ts';
@@ -51,7 +51,7 @@ export interface HostInfo {
   /** Returns the machine's free memory and disk space. If absent, no Pod is evicted for resource pressure. */
   room?: () => Promise<HostFreeResources>;
   /** Registry credentials from programs on this machine, if any. */
-  logins?: RegistryLogins;
+  logins?: RegistryCredentialLookup;
   /**
    * Opens a directory outside the node's data directory, for scheduled backups. Absent if the node has no such access.
    */

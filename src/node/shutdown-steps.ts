@@ -6,7 +6,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
-import { SHUTDOWN_MS_MAX } from '#src/kubelet/shutdown.ts';
+import { POD_SHUTDOWN_TOTAL_MS_MAX } from '#src/kubelet/shutdown.ts';
 
 /**
  * The default timeout of a step. All steps of a node together stay below the deadline after which its process exits
@@ -22,7 +22,7 @@ export const CLOSE_API_TIMEOUT_MS = 2500;
 /**
  * The timeout for terminating Pods when the machine shuts down. The individual Pods have their own, shorter timeouts.
  */
-export const TERMINATE_PODS_TIMEOUT_MS = SHUTDOWN_MS_MAX + 1000;
+export const TERMINATE_PODS_TIMEOUT_MS = POD_SHUTDOWN_TOTAL_MS_MAX + 1000;
 /** The timeout for extending the Lease: enough for one write on a busy machine. */
 const EXTEND_LEASE_MS = 2500;
 

@@ -5,7 +5,7 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { RESOURCE_CLAIMS } from '#src/api/resources.ts';
-import { createDeviceDrivers } from '#src/kubelet/devices.ts';
+import { createDraDeviceDrivers } from '#src/kubelet/devices.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
 import type { NodeClock } from '#src/lab/sim/clock.ts';
@@ -100,7 +100,7 @@ test('when two Pods that share a ResourceClaim end together, its devices are unp
     },
   };
   const client = { get: () => Promise.resolve(claim) } as unknown as Client;
-  const devices = createDeviceDrivers({ plugins, client, log: memoryLog(), nodeName: 'n1' });
+  const devices = createDraDeviceDrivers({ plugins, client, log: memoryLog(), nodeName: 'n1' });
   await devices.register({ type: 'DRAPlugin', name: driver, endpoint: '/gpu', versions: ['v1.DRAPlugin'] });
   const spec = { containers: [], resourceClaims: [{ name: 'g', resourceClaimName: 'shared' }] };
   for (const uid of ['a', 'b']) await devices.prepare({ metadata: { name: uid, uid, ...place }, spec });

@@ -1,6 +1,6 @@
 /** Tests that a container hanging in the engine affects only its own Pod, on the simulated engine in virtual time. */
 import test from 'ava';
-import { START_SLOT_HOLD_MS } from '#src/kubelet/start-limit.ts';
+import { START_LIMITER_SLOT_HOLD_MS } from '#src/kubelet/start-limit.ts';
 import { Fault } from '#src/base/fault.ts';
 import { app, bench, first } from './bench.ts';
 
@@ -15,7 +15,7 @@ test('hanging container starts do not block other Pods, even when they exceed th
   for (let at = 0; at < 6; at += 1) await b.create({ containers: [app({ image: 'hung' })] }, `hung-${at}`);
   await b.pass(1000);
   await b.create({ containers: [app()] });
-  await b.pass(2 * START_SLOT_HOLD_MS + 2000);
+  await b.pass(2 * START_LIMITER_SLOT_HOLD_MS + 2000);
   t.is((await b.pod()).status?.phase, 'Running');
   t.is((await b.pod('hung-0')).status?.phase, 'Pending');
   t.true(b.kubelet.isReady());

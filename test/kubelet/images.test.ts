@@ -19,7 +19,7 @@ import { createPulledImages } from '#src/drivers/engines/pulled-images.ts';
 import { tarBytes } from '#src/drivers/engines/tar.ts';
 import { createImageAccessControl } from '#src/drivers/image-access.ts';
 import { createImagePuller } from '#src/drivers/image-puller.ts';
-import { createImageExchange, fullName, isRegistryUnavailable } from '#src/kubelet/images.ts';
+import { createClusterImageDistributor, fullName, isRegistryUnavailable } from '#src/kubelet/images.ts';
 import { type LoadedImage, withLoadedImages } from '#src/client/loaded-images.ts';
 import type { KubeletDependencies } from '#src/kubelet/parts.ts';
 import { ensurePodImage, type PodImageRequest } from '#src/kubelet/pull.ts';
@@ -148,7 +148,7 @@ function cluster() {
     } as unknown as Peers;
     const own = engine(registry);
     const parts = { runtime: own.runtime, clock: createSimWorld().clock(), log: memoryLog(), client };
-    const images = createImageExchange({ ...parts, peers });
+    const images = createClusterImageDistributor({ ...parts, peers });
     /** Returns the id of the image that a container would start with. */
     const start = async (
       image: string,

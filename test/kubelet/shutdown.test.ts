@@ -7,7 +7,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
-import { SHUTDOWN_MS_MAX } from '#src/kubelet/shutdown.ts';
+import { POD_SHUTDOWN_TOTAL_MS_MAX } from '#src/kubelet/shutdown.ts';
 import { app, type Bench, bench, condition, PODS } from './bench.ts';
 import { csiLab } from './csi-lab.ts';
 
@@ -107,6 +107,6 @@ test('node shutdown stops Pods and finishes in time even when the API is unreach
   l.driver.hangs = () => true;
   const beganMs = l.clock.monotonicMs();
   await l.run(l.bench.kubelet.endPods());
-  t.true(l.clock.monotonicMs() - beganMs <= SHUTDOWN_MS_MAX + 100);
+  t.true(l.clock.monotonicMs() - beganMs <= POD_SHUTDOWN_TOTAL_MS_MAX + 100);
   t.deepEqual(l.host.signals, ['SIGTERM c']);
 });

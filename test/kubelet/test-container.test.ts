@@ -1,6 +1,6 @@
 /** Tests of the self-test container, which runs alongside a kubelet's Pods, on the simulated engine. */
 import test, { type ExecutionContext } from 'ava';
-import type { TestContainerOutcome } from '#src/kubelet/test-container.ts';
+import type { SelfTestContainerOutcome } from '#src/kubelet/test-container.ts';
 import { createSimDataplane } from '#src/lab/sim/dataplane.ts';
 import type { SimContainerProgram } from '#src/lab/sim/runtime-host.ts';
 import { app, bench, type Bench } from './bench.ts';
@@ -8,7 +8,7 @@ import { app, bench, type Bench } from './bench.ts';
 const benchWith = (t: ExecutionContext, program: SimContainerProgram): Promise<Bench> =>
   bench(t, (host) => host.programs.set('test', program));
 
-const start = (b: Bench): Promise<TestContainerOutcome> =>
+const start = (b: Bench): Promise<SelfTestContainerOutcome> =>
   b.kubelet.runTestContainer({ image: 'test', command: ['ask'], network: createSimDataplane(b.dataplane) });
 
 const remains = ({ host, dataplane }: Bench): number[] => [

@@ -17,7 +17,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { createProcessRuntime } from '#src/drivers/process/process.ts';
-import { serveContainerStreams, serveNodePaths, servePodDials } from '#src/kubelet/serving.ts';
+import { serveContainerStreams, serveKubeletHttpPaths, servePodDials } from '#src/kubelet/serving.ts';
 import type { PodWorker } from '#src/kubelet/pod/pod-worker.ts';
 import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
@@ -143,7 +143,7 @@ async function make({ tokens, ...extra }: Options): Promise<TwoNodes & { stop: (
     namespace === 'default' && name === 'p' ? (worker as unknown as PodWorker) : undefined;
   serveContainerStreams({ peers: b, clock: ports.clock, runtime, workerOf });
   servePodDials({ peers: b, runtime, workerOf });
-  serveNodePaths({ peers: b, pods: () => [] });
+  serveKubeletHttpPaths({ peers: b, pods: () => [] });
 
   const registry = createRegistry({
     ...ports,

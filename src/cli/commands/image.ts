@@ -4,7 +4,7 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { fetchHttpStreamed } from '#src/drivers/http/client.ts';
-import type { ImageDelivery } from '#src/kubelet/images.ts';
+import type { NodeImageDeliveryResult } from '#src/kubelet/images.ts';
 import { loadedImageEngineName } from '#src/client/loaded-images.ts';
 import type { ImageList } from '#src/node/routes/image-routes.ts';
 import { formatTextTable } from '../help.ts';
@@ -56,7 +56,7 @@ const LOAD_MS = 2 * 3_600_000;
 /** The time between two reports of progress, on a terminal and in a log. */
 const PROGRESS_MS = { terminal: 200, log: 5000 };
 
-const RESULTS: Record<ImageDelivery['result'], string> = {
+const RESULTS: Record<NodeImageDeliveryResult['result'], string> = {
   given: 'given',
   there: 'has it already',
   removed: 'removed',
@@ -111,7 +111,7 @@ async function push(args: string[]): Promise<number> {
   const { send } = await connect(flags);
   const body = ReadableStream.from([new TextEncoder().encode(JSON.stringify({ image }))]);
   const answer = await send({ method: 'POST', path: `${PATH}/push`, body, timeoutMs: LOAD_MS });
-  return report({ images: [image], ...(answer as { deliveries: ImageDelivery[] }) }, 'loaded', flags);
+  return report({ images: [image], ...(answer as { deliveries: NodeImageDeliveryResult[] }) }, 'loaded', flags);
 }
 
 async function load(args: string[]): Promise<number> {
@@ -143,7 +143,7 @@ async function remove(args: string[]): Promise<number> {
   const { send, namespace } = await connect(flags, 'delete');
   const answer = await send({ method: 'DELETE', path: pathWith({ namespace, image }), timeoutMs: ASK_MS });
   const done = namespace === undefined ? 'removed' : `removed from the namespace ${namespace}`;
-  return report({ images: [image], ...(answer as { deliveries: ImageDelivery[] }) }, done, flags);
+  return report({ images: [image], ...(answer as { deliveries: NodeImageDeliveryResult[] }) }, done, flags);
 }
 
 function pathWith(query: Record<string, string | undefined>): string {
@@ -230,7 +230,7 @@ async function* withProgress(chunks: AsyncIterable<Uint8Array>, totalBytes: numb
 
 interface Outcome {
   images: string[];
-  deliveries: ImageDelivery[];
+  deliveries: NodeImageDeliveryResult[];
   warnings?: string[];
 }
 

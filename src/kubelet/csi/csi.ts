@@ -10,7 +10,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import { findInvalidField, isText } from '#src/base/shape.ts';
 import type { Client } from '#src/client/client.ts';
-import type { DeviceDrivers } from '../devices.ts';
+import type { DraDeviceDrivers } from '../devices.ts';
 import { createCsiDriverRegistry } from './drivers.ts';
 import { CSI_CALL_TIMEOUT_MS } from './mount-calls.ts';
 import { createCsiVolumes, type CsiVolumes } from './volumes.ts';
@@ -44,7 +44,7 @@ export function createCsi(options: {
   peers: Peers;
   nodeName: string;
   /** Device drivers, which register in the same way as CSI drivers. */
-  devices: Pick<DeviceDrivers, 'register' | 'gone'>;
+  devices: Pick<DraDeviceDrivers, 'register' | 'gone'>;
   changed: () => void;
 }): Csi {
   const { plugins, peers, devices } = options;

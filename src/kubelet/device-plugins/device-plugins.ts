@@ -23,7 +23,7 @@ const ALLOCATIONS_UNKNOWN: ExpiringProblemKind = {
 };
 
 /** The plug-ins' resources, for the node's status. */
-export interface PluginResources {
+export interface DevicePluginResources {
   capacity: Record<string, string>;
   allocatable: Record<string, string>;
 }
@@ -31,7 +31,7 @@ export interface PluginResources {
 export interface DevicePlugins extends Pick<DeviceAllocations, 'grant' | 'release' | 'sweep'> {
   register: DevicePluginRegistry['registerFound'];
   gone: DevicePluginRegistry['gone'];
-  resources(): PluginResources;
+  resources(): DevicePluginResources;
   start(): void;
   stop(): void;
 }

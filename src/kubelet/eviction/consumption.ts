@@ -5,9 +5,9 @@ import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { PodWorker } from '../pod/pod-worker.ts';
 import type { HostFreeResources } from '../stats/disk-meter.ts';
-import type { PodConsumption, PressureResource } from './pressure.ts';
+import type { PodResourceConsumption, PressureResource } from './pressure.ts';
 
-export interface EvictionCandidate extends PodConsumption {
+export interface EvictionCandidate extends PodResourceConsumption {
   worker: PodWorker;
   /** The sentence about the Pod's usage, for its status message. */
   message: string;

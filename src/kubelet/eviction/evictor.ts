@@ -14,7 +14,7 @@ import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { PodWorker } from '../pod/pod-worker.ts';
 import type { HostFreeResources } from '../stats/disk-meter.ts';
 import { type EvictionCandidate, measurePodConsumption } from './consumption.ts';
-import { createEvictionCoordinator, type EvictionBid } from './local-nodes.ts';
+import { createEvictionCoordinator, type NodeEvictionProposal } from './local-nodes.ts';
 import {
   detectResourcePressure,
   evictionOrder,
@@ -139,7 +139,7 @@ export function createEvictor(options: {
   }
 
   /** Answers another node on this machine that asks which Pod this node would evict. */
-  async function bid(shortage: PressureResource): Promise<EvictionBid | undefined> {
+  async function bid(shortage: PressureResource): Promise<NodeEvictionProposal | undefined> {
     if (!room || stopped) return undefined;
     const now = await room();
     if (!detectResourcePressure(now).has(shortage)) return undefined;

@@ -24,7 +24,7 @@ const isRank = matchesShape({ isOver: isFlag, priority: isNumber, excess: isNumb
 const isBid = matchesShape({ rank: (value) => value === null || isRank(value), hasEvicted: isFlag });
 
 /** A node's response to another node on the same machine about a resource shortage that affects both. */
-export interface EvictionBid {
+export interface NodeEvictionProposal {
   /** The rank of the Pod that the node would evict first; null if it may evict none. */
   rank: EvictionRank | null;
   /** True if the node has just evicted a Pod, which may be enough. */
@@ -43,7 +43,7 @@ interface EvictionCoordinator {
 export function createEvictionCoordinator(options: {
   peers: Peers;
   bootId: string;
-  bid: (shortage: PressureResource) => Promise<EvictionBid | undefined>;
+  bid: (shortage: PressureResource) => Promise<NodeEvictionProposal | undefined>;
 }): EvictionCoordinator {
   const { peers, bootId, bid } = options;
   let yields = 0;
@@ -65,9 +65,9 @@ export function createEvictionCoordinator(options: {
         (name) => peers.request(name, METHOD, { bootId, shortage }, { timeoutMs: ANSWER_MS }),
       );
       const bids = answers.flatMap(({ node, answer }) =>
-        isBid(answer) ? [{ ...(answer as EvictionBid), name: node }] : [],
+        isBid(answer) ? [{ ...(answer as NodeEvictionProposal), name: node }] : [],
       );
-      const isBefore = (other: EvictionBid & { name: string }): boolean => {
+      const isBefore = (other: NodeEvictionProposal & { name: string }): boolean => {
         const order = other.rank === null ? -1 : compareEvictionRanks(rank, other.rank);
         return order < 0 || (order === 0 && peers.self < other.name);
       };

@@ -1,7 +1,7 @@
 /** Detects a shortage of memory, disk or process ids, and ranks the Pods for eviction. Pure. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { formatBinaryQuantity } from '#src/api/quantity.ts';
-import { CRITICAL_PRIORITY } from '../preemption.ts';
+import { CRITICAL_POD_PRIORITY } from '../preemption.ts';
 import { isStaticPod } from '../static-pods.ts';
 import type { HostFreeResources } from '../stats/disk-meter.ts';
 
@@ -69,7 +69,7 @@ export function detectResourcePressure({
 }
 
 /** A Pod's usage of a resource that is low, and its request. */
-export interface PodConsumption {
+export interface PodResourceConsumption {
   pod: Pod;
   used: number;
   requested: number;
@@ -85,7 +85,7 @@ export interface EvictionRank {
   excess: number;
 }
 
-export const evictionRankOf = ({ pod, used, requested }: PodConsumption): EvictionRank => ({
+export const evictionRankOf = ({ pod, used, requested }: PodResourceConsumption): EvictionRank => ({
   isOver: used > requested,
   priority: pod.spec?.priority ?? 0,
   excess: used - requested,
@@ -96,8 +96,8 @@ export const compareEvictionRanks = (a: EvictionRank, b: EvictionRank): number =
   Number(b.isOver) - Number(a.isOver) || a.priority - b.priority || b.excess - a.excess;
 
 /** Sorts Pods in eviction order, omitting critical and static Pods. */
-export function evictionOrder<T extends PodConsumption>(consumers: T[]): T[] {
+export function evictionOrder<T extends PodResourceConsumption>(consumers: T[]): T[] {
   return consumers
-    .filter(({ pod }) => (pod.spec?.priority ?? 0) < CRITICAL_PRIORITY && !isStaticPod(pod))
+    .filter(({ pod }) => (pod.spec?.priority ?? 0) < CRITICAL_POD_PRIORITY && !isStaticPod(pod))
     .toSorted((a, b) => compareEvictionRanks(evictionRankOf(a), evictionRankOf(b)));
 }

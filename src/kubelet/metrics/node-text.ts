@@ -5,7 +5,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import type { RuntimeView } from '../runtime-view.ts';
-import type { DiskMeter, MeasuredPod, VolumeStats } from '../stats/disk-meter.ts';
+import type { MeasuredPod, PodDiskUsageMeter, VolumeStats } from '../stats/disk-meter.ts';
 import { pluginOfVolume } from './volume-plugin.ts';
 
 const SPACE: [string, string, (volume: VolumeStats) => number][] = [
@@ -58,7 +58,7 @@ export interface KubeletGaugeSources {
   nodeName: string;
   pods: readonly MeasuredPod[];
   view: RuntimeView;
-  disk: DiskMeter;
+  disk: PodDiskUsageMeter;
 }
 
 export async function renderKubeletMetrics(from: KubeletGaugeSources & { own: Metrics }): Promise<string> {

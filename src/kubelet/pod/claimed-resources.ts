@@ -2,7 +2,7 @@
 import type { ResourceRequirements } from '#src/api/objects/container.ts';
 import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import type { ReservedResources } from '../parts.ts';
-import type { ResizeView } from './status.ts';
+import type { PodResizeView } from './status.ts';
 
 export const reservedResourcesOf = ({ requests }: ResourceRequirements): ReservedResources => ({
   cpuMillis: quantityMilliValue(parseQuantity(requests?.['cpu'] ?? '0')),
@@ -26,7 +26,7 @@ export function checkResizeFits(
   wanted: ReservedResources,
   others: ReservedResources,
   capacity: ReservedResources,
-): ResizeView['pending'] {
+): PodResizeView['pending'] {
   for (const [name, key] of [
     ['cpu', 'cpuMillis'],
     ['memory', 'memoryBytes'],

@@ -25,7 +25,7 @@ const AGAIN_MS = 60_000;
 /** The file system identity of each volume, keyed by the volume's name in the Pod. */
 type FileSystems = ReadonlyMap<string, string | undefined>;
 
-export class MountWatch {
+export class PodVolumeMountWatch {
   readonly #kubelet: KubeletDependencies;
   readonly #pod: PodWorkerContext;
   readonly #sandbox: PodSandbox;

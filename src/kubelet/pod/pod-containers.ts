@@ -11,7 +11,7 @@ import type { RuntimeView } from '../runtime-view.ts';
 import { resolveContainer } from '../spec/resolve.ts';
 import { mayStopContainerNow } from './container-order.ts';
 import { runLifecycleHook } from './hooks.ts';
-import { MountWatch } from './mount-watch.ts';
+import { PodVolumeMountWatch } from './mount-watch.ts';
 import { pullAndStartContainer } from './start-container.ts';
 import { ContainerStopper, resumedGraceDeadlineMs } from './stop-container.ts';
 import type { KubeletDependencies } from '../parts.ts';
@@ -30,7 +30,7 @@ export class PodContainers {
   readonly #kubelet: KubeletDependencies;
   readonly #pod: PodWorkerContext;
   readonly #sandbox: PodSandbox;
-  readonly #mounts: MountWatch;
+  readonly #mounts: PodVolumeMountWatch;
   /** The wall-clock deadline in ms of a termination that began before this process started. */
   readonly #dueMs: number | undefined;
 
@@ -38,7 +38,7 @@ export class PodContainers {
     this.#kubelet = kubelet;
     this.#pod = pod;
     this.#sandbox = sandbox;
-    this.#mounts = new MountWatch(kubelet, pod, sandbox);
+    this.#mounts = new PodVolumeMountWatch(kubelet, pod, sandbox);
     this.#dueMs = resumedGraceDeadlineMs(pod.pod);
   }
 

@@ -7,7 +7,7 @@ import type { SandboxState } from '#src/base/ports/runtime.ts';
 import { allocatableOf } from '../config.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import type { DownwardApiValues, PodReferences } from '../spec/environment.ts';
-import { buildPodStatus, isSamePodStatus, type PodTerminationReason, type ResizeView } from './status.ts';
+import { buildPodStatus, isSamePodStatus, type PodResizeView, type PodTerminationReason } from './status.ts';
 import { isPodInitialized, toContainerView, type TrackedContainer } from './tracked.ts';
 
 /** Accessors for the Pod that the reports are about; they are called again for each report. */
@@ -26,7 +26,7 @@ function hasRestarted(before: PodStatus | undefined, { containerStatuses = [] }:
   );
 }
 
-export class PodReports {
+export class PodStatusReporter {
   readonly #kubelet: KubeletDependencies;
   readonly #subject: PodReportSource;
 
@@ -68,7 +68,7 @@ export class PodReports {
     containers: readonly TrackedContainer[];
     ending: PodTerminationReason | undefined;
     isWithdrawn: boolean;
-    resize: ResizeView;
+    resize: PodResizeView;
   }): Pod | undefined {
     const pod = this.#subject.pod();
     const status = buildPodStatus(

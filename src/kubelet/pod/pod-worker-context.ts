@@ -4,10 +4,10 @@ import type { PodMachineEvent } from '#actors/pod/pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import { isStaticPod } from '../static-pods.ts';
-import type { PodReports } from './pod-reports.ts';
+import type { PodStatusReporter } from './pod-reports.ts';
 import type { PodTasks } from './pod-tasks.ts';
 import type { PodTerminationReason } from './status.ts';
-import type { StopRecord } from './stop-record.ts';
+import type { ContainerStopRecord } from './stop-record.ts';
 import type { TrackedContainer } from './tracked.ts';
 
 export interface PodWorkerContext {
@@ -18,10 +18,10 @@ export interface PodWorkerContext {
   readonly closed: boolean;
   /** The state of the Pod's state machine. */
   readonly phase: string;
-  readonly reports: PodReports;
+  readonly reports: PodStatusReporter;
   readonly tasks: PodTasks;
   readonly ending: EarlyPodTermination;
-  readonly stops: StopRecord;
+  readonly stops: ContainerStopRecord;
   /** Sends an event to the Pod's state machine. */
   dispatch(event: PodMachineEvent): void;
   /** Sends an event to a container's state machine. */

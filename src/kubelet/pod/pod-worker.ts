@@ -26,15 +26,21 @@ import { DEADLINE_EXCEEDED, type PodDeadlineWatch, watchPodDeadline } from './de
 import { PodTransitionJournal } from './journal.ts';
 import { markPodDeleted, PodRemoval } from './pod-removal.ts';
 import type { KubeletDependencies, ReservedResources } from '../parts.ts';
-import { PodReports } from './pod-reports.ts';
+import { PodStatusReporter } from './pod-reports.ts';
 import { PodTasks } from './pod-tasks.ts';
 import { type StorageLimitWatch, watchStorageLimits } from './size-limits.ts';
 import { describePodWorker, PodResize, type PodWorkerView } from './resize.ts';
-import { isPodInitialized, stopTracking, trackContainer, trackContainers, type TrackedContainer } from './tracked.ts';
+import {
+  isPodInitialized,
+  stopTrackingContainer,
+  trackContainer,
+  trackContainers,
+  type TrackedContainer,
+} from './tracked.ts';
 import { CONTAINER_GRACE_SECONDS_MIN, PodContainers } from './pod-containers.ts';
 import { EarlyPodTermination, POD_EVICTED_REASON, type PodWorkerContext } from './pod-worker-context.ts';
 import { PodSandbox } from './pod-sandbox.ts';
-import { StopRecord } from './stop-record.ts';
+import { ContainerStopRecord } from './stop-record.ts';
 import { tryAdmitPod } from '../admission.ts';
 import { isStaticPod } from '../static-pods.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -60,10 +66,10 @@ export class PodWorker implements PodWorkerContext {
   readonly #deadline: PodDeadlineWatch;
   readonly #sizeLimits: StorageLimitWatch;
   readonly #journal: PodTransitionJournal;
-  readonly reports: PodReports;
+  readonly reports: PodStatusReporter;
   #timer: Timer | undefined;
   readonly ending: EarlyPodTermination;
-  readonly stops: StopRecord;
+  readonly stops: ContainerStopRecord;
   readonly tasks: PodTasks;
   readonly #removal: PodRemoval;
   #handling = 0;
@@ -76,9 +82,9 @@ export class PodWorker implements PodWorkerContext {
     this.#kubelet = kubelet;
     this.#pod = pod;
     this.uid = pod.metadata.uid ?? '';
-    this.stops = new StopRecord(kubelet, this.uid);
+    this.stops = new ContainerStopRecord(kubelet, this.uid);
     this.#journal = new PodTransitionJournal(kubelet.clock);
-    this.reports = new PodReports(kubelet, { pod: () => this.#pod, sandbox: () => this.#sandbox.state });
+    this.reports = new PodStatusReporter(kubelet, { pod: () => this.#pod, sandbox: () => this.#sandbox.state });
     this.tasks = new PodTasks(kubelet.log, pod.metadata.name ?? '');
     this.#sandbox = new PodSandbox(kubelet, this, seen);
     this.#removal = new PodRemoval(kubelet, this.#sandbox, this.tasks);
@@ -253,7 +259,7 @@ export class PodWorker implements PodWorkerContext {
     this.#sizeLimits.stop();
     this.#sandbox.stop();
     this.#removal.stop();
-    for (const tracked of this.containers) stopTracking(tracked);
+    for (const tracked of this.containers) stopTrackingContainer(tracked);
   }
 
   /** Stops and removes the Pod at once, regardless of the API, for when the operator takes the cluster down. */

@@ -10,7 +10,7 @@ import { containerRuntimeResources } from '../spec/environment.ts';
 import { checkResizeFits, reservedResourcesOf, sumReservedResources } from './claimed-resources.ts';
 import type { PodJournalEntry, PodTransitionJournal } from './journal.ts';
 import type { PodWorkerContext } from './pod-worker-context.ts';
-import type { ResizeView } from './status.ts';
+import type { PodResizeView } from './status.ts';
 import { isMainContainer, type TrackedContainer } from './tracked.ts';
 
 /** The API type under which resources are compared, so that equal quantities match however they are written. */
@@ -21,7 +21,7 @@ const counts = (tracked: TrackedContainer): boolean => isMainContainer(tracked) 
 export class PodResize {
   readonly #kubelet: KubeletDependencies;
   readonly #pod: PodWorkerContext;
-  #pending: ResizeView['pending'];
+  #pending: PodResizeView['pending'];
   readonly #errors = new Map<string, string>();
   readonly #applying = new Set<string>();
 
@@ -30,7 +30,7 @@ export class PodResize {
     this.#pod = pod;
   }
 
-  get view(): ResizeView {
+  get view(): PodResizeView {
     const [error] = this.#errors.values();
     const isRunning = this.#errors.size > 0 || this.#applying.size > 0;
     return {

@@ -61,7 +61,7 @@ export interface PodView {
   hostIp: string;
   hasSandbox: boolean;
   initialized: boolean;
-  resize: ResizeView;
+  resize: PodResizeView;
   /** The reason why the node has terminated the Pod early. */
   ending: PodTerminationReason | undefined;
   /** True if the node is shutting down, so that the Pod must get no more traffic. */
@@ -217,7 +217,7 @@ function obstacleOf({ pod, isWithdrawn }: PodView): Omit<Wanted, 'type'> | undef
 /** The conditions that a Pod has only while they are true. */
 const RESIZE_CONDITIONS = ['PodResizePending', 'PodResizeInProgress'];
 
-function resizeConditions({ pending, running }: ResizeView): Wanted[] {
+function resizeConditions({ pending, running }: PodResizeView): Wanted[] {
   return [
     ...(pending ? [{ type: 'PodResizePending', holds: true, ...pending }] : []),
     ...(running
@@ -309,7 +309,7 @@ export function isSamePodStatus(a: PodStatus | undefined, b: PodStatus): boolean
 }
 
 /** The state of a resize, for the Pod's conditions. */
-export interface ResizeView {
+export interface PodResizeView {
   pending?: { reason: 'Deferred' | 'Infeasible'; message: string };
   /** Set while the resize is in progress. `error` is set if the last try failed and will be repeated. */
   running?: { error?: string };

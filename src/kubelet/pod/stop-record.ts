@@ -16,7 +16,7 @@ const NOT_SAVED: ExpiringProblemKind = {
   expiresMs: 120_000,
 };
 
-export interface ContainerStop {
+export interface ContainerStopRequest {
   containerId: string;
   cause: ContainerStopCause;
   /** A grace period that replaces the Pod's. */
@@ -26,10 +26,10 @@ export interface ContainerStop {
 interface Stops {
   pod?: { ending: PodTerminationReason; graceSeconds?: number | undefined };
   /** The last stop of each container, keyed by container name. */
-  containers: Record<string, ContainerStop>;
+  containers: Record<string, ContainerStopRequest>;
 }
 
-export class StopRecord {
+export class ContainerStopRecord {
   readonly #kubelet: KubeletDependencies;
   readonly #podUid: string;
   readonly #stops: Stops;
@@ -51,12 +51,12 @@ export class StopRecord {
     return this.#saved;
   }
 
-  of(name: string, containerId: string | undefined): ContainerStop | undefined {
+  of(name: string, containerId: string | undefined): ContainerStopRequest | undefined {
     const stop = this.#stops.containers[name];
     return containerId !== undefined && stop?.containerId === containerId ? stop : undefined;
   }
 
-  recordContainer(name: string, stop: ContainerStop): void {
+  recordContainer(name: string, stop: ContainerStopRequest): void {
     this.#stops.containers[name] = stop;
     this.#save();
   }

@@ -25,7 +25,7 @@ import { resolveContainer, type ResolvedContainer } from '../spec/resolve.ts';
 import type { ContainerProbes } from './probes.ts';
 import type { ContainerView } from './status.ts';
 import type { ContainerStopper } from './stop-container.ts';
-import type { StopRecord } from './stop-record.ts';
+import type { ContainerStopRecord } from './stop-record.ts';
 
 export interface TrackedContainer {
   spec: ResolvedContainer;
@@ -69,7 +69,7 @@ export interface ContainerTrackingInput {
   pod: Pod;
   sandboxId: string | undefined;
   seen: RuntimeView;
-  stops: Pick<StopRecord, 'of'>;
+  stops: Pick<ContainerStopRecord, 'of'>;
 }
 
 /** All containers of a Pod in the order in which they start. */
@@ -83,7 +83,7 @@ export function trackContainers(from: ContainerTrackingInput): TrackedContainer[
 }
 
 /** Stops tracking a container when the node stops. The container keeps running. */
-export function stopTracking({ timer, stop, prober }: TrackedContainer): void {
+export function stopTrackingContainer({ timer, stop, prober }: TrackedContainer): void {
   timer?.cancel();
   stop?.cancel();
   prober?.stop();

@@ -35,7 +35,7 @@ interface Measured {
   volumePaths: Map<string, string>;
 }
 
-export interface DiskMeter {
+export interface PodDiskUsageMeter {
   measure(asked: Measured): Promise<PodDiskUsage>;
   /** Measures only the PersistentVolumeClaim volumes, bypassing the cache. Used for alerts about full volumes. */
   claims(asked: Omit<Measured, 'containerIds'>): Promise<VolumeStats[]>;
@@ -50,7 +50,7 @@ interface DiskSources {
   clock: Clock;
 }
 
-export function createDiskMeter({ runtime, volumes: places, clock }: DiskSources): DiskMeter {
+export function createPodDiskUsageMeter({ runtime, volumes: places, clock }: DiskSources): PodDiskUsageMeter {
   const known = new Map<string, { untilMs: number; disk: Promise<PodDiskUsage> }>();
 
   /** Turns a failed measurement into undefined: an unresponsive or deleted volume has no statistics. */

@@ -4,16 +4,16 @@
  * taken only on request.
  */
 import type { InterfaceTraffic, Runtime } from '#src/base/ports/runtime.ts';
-import type { DiskMeter, HostFreeResources, MeasuredPod } from './disk-meter.ts';
+import type { HostFreeResources, MeasuredPod, PodDiskUsageMeter } from './disk-meter.ts';
 import type { NodeStats, PodStats } from './measurements.ts';
 import { buildStatsSummary } from './summary.ts';
 import { formatCadvisorMetrics, formatResourceMetrics } from './text.ts';
-import type { UsageMeter } from './usage.ts';
+import type { ResourceUsageMeter } from './usage.ts';
 
-export interface StatsOptions {
+export interface NodeStatsOptions {
   runtime: Pick<Runtime, 'traffic'>;
-  meter: UsageMeter;
-  disk: DiskMeter;
+  meter: ResourceUsageMeter;
+  disk: PodDiskUsageMeter;
   pods: () => MeasuredPod[];
   nodeName: string;
   startedAtMs: number;
@@ -21,7 +21,10 @@ export interface StatsOptions {
   room: (() => Promise<HostFreeResources>) | undefined;
 }
 
-export async function collectStats(options: StatsOptions, { withDisk } = { withDisk: false }): Promise<NodeStats> {
+export async function collectNodeStats(
+  options: NodeStatsOptions,
+  { withDisk } = { withDisk: false },
+): Promise<NodeStats> {
   const { runtime, meter, nodeName, machine, startedAtMs } = options;
   const { report, sample } = await meter.latest();
   const traffic = async (pid: number | 'self'): Promise<InterfaceTraffic[] | undefined> => await runtime.traffic?.(pid);
@@ -55,18 +58,18 @@ export async function collectStats(options: StatsOptions, { withDisk } = { withD
 
 /** Creates the handler for statistics requests. The handler returns undefined for any other path. */
 export function createStatsHandler(
-  options: StatsOptions,
+  options: NodeStatsOptions,
 ): (path: string) => Promise<{ type: string; body: string } | undefined> {
   return async (path) => {
     const [wanted] = path.split('?');
     if (wanted === '/stats/summary')
       return {
         type: 'application/json',
-        body: JSON.stringify(buildStatsSummary(await collectStats(options, { withDisk: true }))),
+        body: JSON.stringify(buildStatsSummary(await collectNodeStats(options, { withDisk: true }))),
       };
     const texts = { '/metrics/cadvisor': formatCadvisorMetrics, '/metrics/resource': formatResourceMetrics };
     if (wanted !== '/metrics/cadvisor' && wanted !== '/metrics/resource') return undefined;
     const type = 'text/plain; version=0.0.4; charset=utf-8';
-    return { type, body: texts[wanted](await collectStats(options)) };
+    return { type, body: texts[wanted](await collectNodeStats(options)) };
   };
 }

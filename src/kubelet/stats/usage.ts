@@ -25,31 +25,31 @@ export const USAGE_SAMPLE_GAP_MS = 1_000;
 /** The longest averaging window. An average over a longer time says little about current usage. */
 export const USAGE_WINDOW_MS_MAX = 60_000;
 
-export interface UsageSample {
+export interface ResourceUsageSample {
   monotonicMs: number;
   wallMs: number;
   own: NodeOwnUsage | undefined;
   containers: (RuntimeContainerState & { used: ContainerUsage })[];
 }
 
-export interface UsageMeter {
+export interface ResourceUsageMeter {
   report(): Promise<NodeUsageReport>;
   /** Returns the latest report and the sample from which it was computed. */
-  latest(): Promise<{ report: NodeUsageReport; sample: UsageSample }>;
+  latest(): Promise<{ report: NodeUsageReport; sample: ResourceUsageSample }>;
 }
 
-export function createUsageMeter(options: {
+export function createResourceUsageMeter(options: {
   runtime: Pick<Runtime, 'listContainers' | 'usage'>;
   clock: Clock;
   log: Log;
   own?: (() => NodeOwnUsage) | undefined;
-}): UsageMeter {
+}): ResourceUsageMeter {
   const { clock, runtime } = options;
-  let last: UsageSample | undefined;
+  let last: ResourceUsageSample | undefined;
   let ready: { atMs: number; report: NodeUsageReport } | undefined;
   let running: Promise<NodeUsageReport> | undefined;
 
-  async function sample(): Promise<UsageSample> {
+  async function sample(): Promise<ResourceUsageSample> {
     const containers = await measureContainers().catch((error: unknown) => {
       // The node can still be measured without its containers.
       options.log.debug('containers cannot be measured', { error: errorMessageOf(error) });
@@ -58,7 +58,7 @@ export function createUsageMeter(options: {
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs(), own: options.own?.(), containers };
   }
 
-  async function measureContainers(): Promise<UsageSample['containers']> {
+  async function measureContainers(): Promise<ResourceUsageSample['containers']> {
     const states = (await runtime.listContainers()).filter(({ state }) => state === 'running');
     const used = new Map((await runtime.usage(states.map(({ id }) => id))).map((one) => [one.containerId, one]));
     return states.flatMap((state) => {
@@ -95,7 +95,7 @@ export function createUsageMeter(options: {
 }
 
 /** Computes the average usage between two samples. Pure. */
-export function averageUsageBetween(before: UsageSample, now: UsageSample): NodeUsageReport {
+export function averageUsageBetween(before: ResourceUsageSample, now: ResourceUsageSample): NodeUsageReport {
   const windowMs = Math.max(1, Math.round(now.monotonicMs - before.monotonicMs));
   const earlier = new Map(before.containers.map(({ id, used }) => [id, used.cpuMicros]));
   const pods = new Map<string, NodeUsageReport['pods'][number]>();
@@ -122,8 +122,8 @@ export function averageUsageBetween(before: UsageSample, now: UsageSample): Node
 }
 
 function ownUsage(
-  { own: before }: UsageSample,
-  { own }: UsageSample,
+  { own: before }: ResourceUsageSample,
+  { own }: ResourceUsageSample,
   { windowMs, sum }: { windowMs: number; sum: CpuMemoryUsage },
 ): CpuMemoryUsage | undefined {
   if (own === undefined || before === undefined) return undefined;
@@ -137,6 +137,6 @@ function rate(cpuMicros: number, windowMs: number): number {
   return Math.max(0, Math.round((cpuMicros * 1_000_000) / windowMs));
 }
 
-export function serveUsage(options: { peers: Peers; meter: UsageMeter }): void {
+export function serveResourceUsage(options: { peers: Peers; meter: ResourceUsageMeter }): void {
   options.peers.onRequest('kubelet.usage', async () => await options.meter.report());
 }

@@ -11,7 +11,7 @@ import {
   optionalCheck,
 } from '#src/base/shape.ts';
 
-export interface LogHeader {
+export interface LogStreamHeader {
   namespace: string;
   pod: string;
   container: string;
@@ -26,7 +26,7 @@ export interface LogHeader {
   stream?: 'stdout' | 'stderr';
 }
 
-export interface ExecHeader {
+export interface ExecStreamHeader {
   namespace: string;
   pod: string;
   container: string;
@@ -36,7 +36,7 @@ export interface ExecHeader {
   tty: boolean;
 }
 
-export interface DialHeader {
+export interface PodDialStreamHeader {
   namespace: string;
   pod: string;
   /** The uid of the Pod; empty: any Pod of this name. */
@@ -47,9 +47,9 @@ export interface DialHeader {
 }
 
 interface Headers {
-  logs: LogHeader;
-  exec: ExecHeader;
-  dial: DialHeader;
+  logs: LogStreamHeader;
+  exec: ExecStreamHeader;
+  dial: PodDialStreamHeader;
 }
 
 const NAME = isText(253);

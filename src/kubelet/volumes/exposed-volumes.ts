@@ -12,7 +12,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { createPodResourceSweeper } from '../devices.ts';
 import type { ClaimReferences } from './claims.ts';
-import { HOST_PATHS_INCOMPLETE } from './node-host-folders.ts';
+import { HOST_PATHS_INCOMPLETE_PROBLEM } from './node-host-folders.ts';
 
 const FOLDERS = /^\/var\/lib\/kubelet(\/pods)?\/?$/;
 
@@ -104,7 +104,7 @@ export function createExposedVolumes(options: {
         log.warn(
           'backup agents do not find the volumes of Pods',
           { error: errorMessageOf(error) },
-          HOST_PATHS_INCOMPLETE,
+          HOST_PATHS_INCOMPLETE_PROBLEM,
         );
       hasReported = true;
     }

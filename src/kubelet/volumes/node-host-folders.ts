@@ -9,7 +9,7 @@ import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 
-export const HOST_PATHS_INCOMPLETE: ExpiringProblemKind = {
+export const HOST_PATHS_INCOMPLETE_PROBLEM: ExpiringProblemKind = {
   part: 'host-paths',
   effect: 'Collectors and backup agents that read host paths miss Pods of this node.',
   afterMs: 0,
@@ -54,7 +54,7 @@ export function createNodeHostFolders(options: {
         log.warn(
           `Pods do not see the files of this node at ${path}`,
           { error: errorMessageOf(error) },
-          HOST_PATHS_INCOMPLETE,
+          HOST_PATHS_INCOMPLETE_PROBLEM,
         );
       reported.add(path);
       return false;

@@ -4,7 +4,7 @@
  */
 import type { Client } from '#src/client/client.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
-import type { KnownSeriesCounts } from '#src/kubelet/figures.ts';
+import type { KnownMetricSeriesCounts } from '#src/kubelet/figures.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -60,7 +60,7 @@ export function createAgentTelemetry(
       settings: async () => (await ask('logs.settings')) as LogSettingsResponse,
     }),
     async figures(known) {
-      const { node, kubelet: places } = known as { node: number; kubelet: KnownSeriesCounts };
+      const { node, kubelet: places } = known as { node: number; kubelet: KnownMetricSeriesCounts };
       return {
         node: metrics.figures(node),
         kubelet: await kubelet.figures(places),

@@ -10,7 +10,7 @@ import { Fault } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
-import type { ImageExchange, NodeImages } from '#src/kubelet/images.ts';
+import type { ClusterImageDistributor, NodeImages } from '#src/kubelet/images.ts';
 import {
   loadedImageEngineName,
   type LoadedImage,
@@ -49,7 +49,7 @@ export function imageRoutes({
   client,
   clock,
 }: {
-  images: ImageExchange;
+  images: ClusterImageDistributor;
   client: Client;
   clock: Clock;
 }): NodeHttpRoute[] {

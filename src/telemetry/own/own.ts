@@ -9,7 +9,7 @@ import type { MetricSampleSnapshot } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { ReportedFigures } from '#src/kubelet/figures.ts';
+import type { KubeletMetricsReport } from '#src/kubelet/figures.ts';
 import { emitCadvisorMetrics } from '#src/kubelet/stats/text.ts';
 import {
   type MetricMetadata,
@@ -48,7 +48,7 @@ export interface KnownMetricSlots {
 export interface NodeMetricsReport {
   /** The metrics of the API server, the scheduler, the controllers and all other components. */
   node: MetricSampleSnapshot;
-  kubelet: ReportedFigures;
+  kubelet: KubeletMetricsReport;
   /** The metrics pages in Prometheus' text format, keyed by job. */
   pages: Record<string, string>;
   /** The node's role. If absent, the node is a server and reports metrics for all Prometheus jobs. */

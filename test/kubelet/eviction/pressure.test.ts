@@ -7,7 +7,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { isSameDisk } from '#src/host/free-resources.ts';
 import { createImageDirectoryCache } from '#src/host/image-directory.ts';
-import type { EvictionBid } from '#src/kubelet/eviction/local-nodes.ts';
+import type { NodeEvictionProposal } from '#src/kubelet/eviction/local-nodes.ts';
 import { detectResourcePressure, evictionOrder, needsImageCleanup } from '#src/kubelet/eviction/pressure.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
@@ -182,7 +182,7 @@ test("the engine's image directory is queried at intervals, and a hanging query 
 
 test('nodes on one machine coordinate to evict only one Pod, and a node evicts on its own if the other never does', async (t) => {
   /** The eviction bid that the machine's other node responds with. */
-  let other: EvictionBid | null = null;
+  let other: NodeEvictionProposal | null = null;
   const asked: unknown[] = [];
   const peers = {
     self: 'n1',

@@ -9,7 +9,7 @@ import { withRuntimeMetrics } from '#src/kubelet/metrics/counted-runtime.ts';
 import { createPodStartTimer } from '#src/kubelet/metrics/pod-starts.ts';
 import { foreignNodeConditions, patchedExtendedResources } from '#src/kubelet/node-conditions.ts';
 import { createNodeImageList } from '#src/kubelet/node-images.ts';
-import { createDiskMeter } from '#src/kubelet/stats/disk-meter.ts';
+import { createPodDiskUsageMeter } from '#src/kubelet/stats/disk-meter.ts';
 import { createKubeletMetrics } from '#src/kubelet/metrics/kubelet-metrics.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { renderKubeletMetrics } from '#src/kubelet/metrics/node-text.ts';
@@ -66,7 +66,7 @@ test('kubelet metrics report the current Pods, containers and volumes, and the u
   const clock = createSimWorld().clock();
   const metrics = createKubeletMetrics(clock);
   const space = { bytes: 1000, availableBytes: 10, inodes: 50, inodesFree: 20 };
-  const disk = createDiskMeter({
+  const disk = createPodDiskUsageMeter({
     runtime: {},
     volumes: { diskSpace: () => Promise.resolve(space), emptyDirBytes: () => Promise.resolve(0) },
     clock,

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { validateNodeUsageReport } from '#src/api/usage.ts';
 import {
-  createUsageMeter,
+  createResourceUsageMeter,
   USAGE_CACHE_MS,
   USAGE_SAMPLE_GAP_MS,
   USAGE_WINDOW_MS_MAX,
@@ -21,7 +21,7 @@ async function bench(own?: () => NodeOwnUsage) {
   const host = createSimRuntimeHost(world);
   host.programs.set('busy', { uses: { cpuMillis: 250, memoryBytes: 64 * 1024 * 1024 } });
   const runtime = createSimRuntime(host, { clock, node: 'n1' });
-  const meter = createUsageMeter({ runtime, clock, log: createSimLog(clock), own });
+  const meter = createResourceUsageMeter({ runtime, clock, log: createSimLog(clock), own });
   const start = async (podUid: string, name: string): Promise<string> => {
     const { id: sandboxId } = await runtime.runSandbox({ podUid, attempt: 0, labels: {} } as SandboxSpec);
     const common = { attempt: 0, env: [], mounts: [], resources: {}, tty: false, stdin: false, labels: {} };
