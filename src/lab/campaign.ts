@@ -5,7 +5,13 @@
  * do not depend on the number or speed of workers.
  */
 import { Fault } from '#src/base/fault.ts';
-import { type Experiment, type LabVariant, type Outcome, type Run, worldOfVariant } from './experiment.ts';
+import {
+  type Experiment,
+  type ExperimentRun,
+  type ExperimentRunOutcome,
+  type LabVariant,
+  worldOfVariant,
+} from './experiment.ts';
 import {
   LEADERLESS_RUNS_MAX,
   measuredOutcomesOf,
@@ -22,22 +28,22 @@ const PAIRS_MIN = 20;
 /** The default number of safety runs for a variant with its own rules or planted bugs. */
 const HUNTS = 4;
 
-export class Campaign {
+export class ExperimentCampaign {
   readonly experiment: Experiment;
   /** The outcomes of all runs, in the order in which they end. */
-  readonly outcomes: Outcome[] = [];
+  readonly outcomes: ExperimentRunOutcome[] = [];
   readonly total: number;
   /**
    * The target precision: the experiment stops early when every difference between variants is known to within this
    * fraction of the first variant's mean. 0 disables early stopping.
    */
   readonly precision: number;
-  readonly #runs: Generator<Run, void, void>;
+  readonly #runs: Generator<ExperimentRun, void, void>;
   /** The runs that were given to workers but are not yet included in the results, in order. */
-  readonly #open: { run: Run; outcome?: Outcome }[] = [];
+  readonly #open: { run: ExperimentRun; outcome?: ExperimentRunOutcome }[] = [];
   /** Verdicts from all runs that have ended. A variant that has failed gets no more runs. */
   readonly #verdicts = new Verdicts();
-  readonly #counted: Outcome[] = [];
+  readonly #counted: ExperimentRunOutcome[] = [];
   readonly #countedVerdicts = new Verdicts();
   #isOver = false;
 
@@ -65,7 +71,7 @@ export class Campaign {
     this.#isOver = true;
   }
 
-  next(): Run | undefined {
+  next(): ExperimentRun | undefined {
     while (!this.#isOver) {
       const { value } = this.#runs.next();
       if (value === undefined) this.#isOver = true;
@@ -78,7 +84,7 @@ export class Campaign {
   }
 
   /** Records the outcome of a run. Outcomes may arrive in any order. */
-  done(outcome: Outcome): void {
+  done(outcome: ExperimentRunOutcome): void {
     this.outcomes.push(outcome);
     this.#verdicts.add(outcome);
     const found = this.#open.filter(
@@ -91,7 +97,7 @@ export class Campaign {
   }
 
   /** Returns the outcomes that are included in the results, in run order. */
-  sorted(): Outcome[] {
+  sorted(): ExperimentRunOutcome[] {
     return [...this.#counted];
   }
 
@@ -112,7 +118,7 @@ export class Campaign {
   }
 
   /** Returns true if this is the last run of its seed, so that every variant has been run with that seed. */
-  #isLastOf({ variant }: Run): boolean {
+  #isLastOf({ variant }: ExperimentRun): boolean {
     const { variants } = this.experiment;
     const later = variants.slice(variants.findIndex(({ name }) => name === variant.name) + 1);
     return later.every(({ name }) => this.#countedVerdicts.isAgainst(name));
@@ -140,13 +146,13 @@ class Verdicts {
     return (this.#counts.get(variant) ?? 0) >= LEADERLESS_RUNS_MAX;
   }
 
-  add({ variant, ending }: Outcome): void {
+  add({ variant, ending }: ExperimentRunOutcome): void {
     if (ending === 'measured') return;
     this.#counts.set(variant, ending === 'leaderless' ? (this.#counts.get(variant) ?? 0) + 1 : LEADERLESS_RUNS_MAX);
   }
 }
 
-function* runsOf(experiment: Experiment): Generator<Run, void, void> {
+function* runsOf(experiment: Experiment): Generator<ExperimentRun, void, void> {
   const { variants, seeds, safety } = experiment;
   const { tier, profile } = safety;
   const most = Math.max(...variants.map((one) => huntsOf(one, safety.count)));
@@ -162,7 +168,10 @@ function* runsOf(experiment: Experiment): Generator<Run, void, void> {
  * Returns a run's simulated conditions (`world`) and its variant. The variant's own `world` is removed, so that the run
  * holds it only once.
  */
-export function worldAndVariantOf(experiment: Experiment, variant: LabVariant): Pick<Run, 'world' | 'variant'> {
+export function worldAndVariantOf(
+  experiment: Experiment,
+  variant: LabVariant,
+): Pick<ExperimentRun, 'world' | 'variant'> {
   const { world: _own, ...rest } = variant;
   return { world: worldOfVariant(experiment, variant), variant: rest };
 }

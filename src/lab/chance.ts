@@ -4,7 +4,7 @@
  * link.
  */
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import type { DelayDistribution, ExperimentWorld, FaultPlan, NetworkSpec } from './experiment.ts';
+import type { DelayDistribution, ExperimentNetworkSpec, ExperimentWorld, FaultTimelineEntry } from './experiment.ts';
 import type { InjectedFaultKind } from './faults.ts';
 
 export interface TimedFault {
@@ -26,13 +26,13 @@ export interface LoadRequest {
 }
 
 /** The most requests in one run. More would take hours. */
-export const RUN_REQUESTS_MAX = 1_000_000;
+export const EXPERIMENT_RUN_REQUESTS_MAX = 1_000_000;
 
 /**
  * Draws the faults of a run. Each timeline entry has its own random stream, so adding an entry does not change the
  * others.
  */
-export function drawTimedFaults(world: ExperimentWorld, seed: number): TimedFault[] {
+export function generateTimedFaults(world: ExperimentWorld, seed: number): TimedFault[] {
   const { faults, durationMs } = world;
   const planned = faults.flatMap((plan, at) =>
     momentsOf(plan, durationMs)
@@ -59,7 +59,7 @@ export function drawTimedFaults(world: ExperimentWorld, seed: number): TimedFaul
  * Expands a partition into a cut between every pair of members that share no group. Other faults are returned
  * unchanged.
  */
-function cutsOf(fault: TimedFault, { groups }: FaultPlan, names: readonly string[]): TimedFault[] {
+function cutsOf(fault: TimedFault, { groups }: FaultTimelineEntry, names: readonly string[]): TimedFault[] {
   if (fault.kind !== 'split' && fault.kind !== 'bridge') return [fault];
   const [middle = ''] = fault.victims;
   const others = names.filter((name) => name !== middle);
@@ -78,7 +78,7 @@ function cutsOf(fault: TimedFault, { groups }: FaultPlan, names: readonly string
   );
 }
 
-function momentsOf({ atMs = 0, everyMs }: FaultPlan, durationMs: number): number[] {
+function momentsOf({ atMs = 0, everyMs }: FaultTimelineEntry, durationMs: number): number[] {
   if (everyMs === undefined) return [atMs];
   return Array.from({ length: Math.max(0, Math.floor((durationMs - atMs) / everyMs)) }, (_, i) => atMs + i * everyMs);
 }
@@ -95,7 +95,7 @@ function drawn(victims: readonly string[], names: readonly string[], prng: Prng)
 }
 
 /** Generates the client requests of a run. Their times do not depend on how fast earlier requests complete. */
-export function* drawLoadRequests(
+export function* generateLoadRequests(
   { load, members, durationMs }: ExperimentWorld,
   seed: number,
 ): Generator<LoadRequest, void, void> {
@@ -103,7 +103,7 @@ export function* drawLoadRequests(
   const perSecond = load.writesPerSecond + load.readsPerSecond;
   if (perSecond <= 0) return;
   let atMs = 0;
-  for (let i = 0; i < RUN_REQUESTS_MAX; i += 1) {
+  for (let i = 0; i < EXPERIMENT_RUN_REQUESTS_MAX; i += 1) {
     atMs += (-Math.log(1 - prng.uint32() / 2 ** 32) * 1000) / perSecond;
     if (atMs >= durationMs) return;
     const kind = prng.uint32() / 2 ** 32 < load.writesPerSecond / perSecond ? 'write' : 'read';
@@ -127,19 +127,19 @@ export function createLinkConditions(
   const own = new Map(
     (network.links ?? []).map((link) => [memberIndexOf(link.from) * 64 + memberIndexOf(link.to), link]),
   );
-  const conditionsOf = (link: number): Omit<NetworkSpec, 'links'> =>
+  const conditionsOf = (link: number): Omit<ExperimentNetworkSpec, 'links'> =>
     own.size === 0 ? network : (own.get(link) ?? network);
   return {
     delayMs(from, to, nowMs) {
       const link = from * 64 + to;
       const { delayMs, jitterMs, delay } = conditionsOf(link);
-      if (delay !== undefined) return delayQuantile(delay, linkNoise(seed, link, nowMs));
-      return delayMs + (jitterMs === 0 ? 0 : jitterMs * linkNoise(seed, link, nowMs));
+      if (delay !== undefined) return delayQuantile(delay, deterministicLinkRandom(seed, link, nowMs));
+      return delayMs + (jitterMs === 0 ? 0 : jitterMs * deterministicLinkRandom(seed, link, nowMs));
     },
     isLost(from, to, nowMs) {
       const link = from * 64 + to;
       const { loss } = conditionsOf(link);
-      return loss > 0 && linkNoise(seed + 1, link ^ 0x5bd1, nowMs) < loss;
+      return loss > 0 && deterministicLinkRandom(seed + 1, link ^ 0x5bd1, nowMs) < loss;
     },
   };
 }
@@ -184,7 +184,7 @@ function normalBelow(z: number): number {
 }
 
 /** A number in [0, 1) that depends on the arguments alone: the last steps of MurmurHash3, twice. */
-export function linkNoise(seed: number, link: number, nowMs: number): number {
+export function deterministicLinkRandom(seed: number, link: number, nowMs: number): number {
   const slot = Math.floor(nowMs * SLOTS_PER_MS);
   return mix(mix(mix(seed | 0) ^ link) ^ (slot | 0) ^ Math.floor(slot / 2 ** 32)) / 2 ** 32;
 }

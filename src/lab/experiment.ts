@@ -11,7 +11,7 @@ export interface ExperimentWorld {
    */
   tier: (typeof EXPERIMENT_TIERS)[number];
   /** The clusters of the 'federation' tier, each in its own site. */
-  sites?: readonly SiteSpec[];
+  sites?: readonly ExperimentSiteSpec[];
   /**
    * The Deployment that runs in an experiment with complete nodes. `cpu` is each Pod's request in millicores, `quota`
    * the maximum number of Pods in its namespace, and `rollouts` the number of times that its template is changed.
@@ -23,11 +23,11 @@ export interface ExperimentWorld {
   members: number;
   /** The member that leads when the load begins; absent: whichever was elected. */
   leader?: string;
-  network: NetworkSpec;
+  network: ExperimentNetworkSpec;
   /** The duration of a disk sync. */
   disk: { syncMs: number };
   load: ClientLoadSpec;
-  faults: FaultPlan[];
+  faults: FaultTimelineEntry[];
   /** The time for the election of the first leader, the same for all variants. */
   warmupMs: number;
   /** The length of the measured period. */
@@ -35,7 +35,7 @@ export interface ExperimentWorld {
 }
 
 /** Delay and loss in one direction between two members, or two sites. */
-export interface NetworkSpec {
+export interface ExperimentNetworkSpec {
   /** The minimum delay, or the median delay if `delay` is set. */
   delayMs: number;
   /** The maximum extra delay, which is uniformly distributed. */
@@ -43,7 +43,7 @@ export interface NetworkSpec {
   loss: number;
   delay?: DelayDistribution;
   /** The links whose delay or loss differs from the default. */
-  links?: readonly LinkSpec[];
+  links?: readonly ExperimentLinkSpec[];
 }
 
 /**
@@ -56,7 +56,7 @@ export type DelayDistribution =
   | { longTailed: readonly [number, number] }
   | { measured: readonly number[] };
 
-export interface LinkSpec extends Omit<NetworkSpec, 'links'> {
+export interface ExperimentLinkSpec extends Omit<ExperimentNetworkSpec, 'links'> {
   from: string;
   to: string;
 }
@@ -74,7 +74,7 @@ export interface SchedulerWorkloadSpec {
   ask: number;
 }
 
-export interface SiteSpec {
+export interface ExperimentSiteSpec {
   name: string;
   /** The number of nodes in the site's cluster. */
   nodes: number;
@@ -90,7 +90,7 @@ export interface ClientLoadSpec {
 }
 
 /** One entry of the fault timeline: a fault at a given time, or one fault per period at a time drawn from the seed. */
-export interface FaultPlan {
+export interface FaultTimelineEntry {
   /** The kind of fault. If several are listed, one is drawn from the seed. */
   kinds: InjectedFaultKind[];
   /**
@@ -215,7 +215,7 @@ export interface Experiment {
 }
 
 /** One run of an experiment: one variant with one seed. */
-export interface Run {
+export interface ExperimentRun {
   world: ExperimentWorld;
   variant: LabVariant;
   seed: number;
@@ -228,14 +228,21 @@ export interface Run {
  * there was no progress although all faults had ended. `not-started`: the nodes never ran, which says nothing about the
  * variant.
  */
-export type RunEnding = 'measured' | 'unsafe' | 'stuck' | 'leaderless' | 'broken-rule' | 'hung' | 'not-started';
+export type ExperimentRunEnding =
+  | 'measured'
+  | 'unsafe'
+  | 'stuck'
+  | 'leaderless'
+  | 'broken-rule'
+  | 'hung'
+  | 'not-started';
 
-export interface Outcome {
+export interface ExperimentRunOutcome {
   variant: string;
   /** Set for a safety run, which only says whether the variant is safe. */
   isHunt?: true;
   seed: number;
-  ending: RunEnding;
+  ending: ExperimentRunEnding;
   /** The reasons why the run is excluded from the statistics; empty if it is included. */
   why: string[];
   /** The measured values, keyed by the name of the measure. */
@@ -254,6 +261,6 @@ export interface Outcome {
 }
 
 /** Executes runs, in the simulator or on real processes. */
-export interface Target {
-  play(run: Run): Promise<Outcome>;
+export interface ExperimentTarget {
+  play(run: ExperimentRun): Promise<ExperimentRunOutcome>;
 }

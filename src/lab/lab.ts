@@ -7,7 +7,7 @@
  * Read next: experiment.ts (the data), read.ts (the file), chance.ts (why runs with the same seed are comparable),
  * campaign.ts, results.ts, report.ts.
  */
-export { Campaign } from './campaign.ts';
-export type { Experiment, Outcome, Run, Target } from './experiment.ts';
+export { ExperimentCampaign } from './campaign.ts';
+export type { Experiment, ExperimentRun, ExperimentRunOutcome, ExperimentTarget } from './experiment.ts';
 export { readExperiment } from './read.ts';
-export { reportOf } from './report.ts';
+export { renderExperimentReport } from './report.ts';

@@ -9,7 +9,9 @@ import type { ExperimentResults } from './results.ts';
 /**
  * Merges the results of several executions of an experiment. Faults: LAB_RESULTS if their simulated conditions differ.
  */
-export function mergeResults(given: readonly { name: string; results: ExperimentResults }[]): ExperimentResults {
+export function mergeExperimentResults(
+  given: readonly { name: string; results: ExperimentResults }[],
+): ExperimentResults {
   const all = given.map(({ name, results }, i) => ({ name: ownName(name, i, given), results }));
   const [first] = all;
   if (first === undefined) throw new Fault('LAB_RESULTS', 'there are no results to compare', 'never');

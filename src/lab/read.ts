@@ -1,5 +1,5 @@
 /** Reads an experiment's file (docs/developers/laboratory.md), with the allowed values and the default of each field. */
-import { delayQuantile, memberOrSiteNames, RUN_REQUESTS_MAX } from './chance.ts';
+import { delayQuantile, EXPERIMENT_RUN_REQUESTS_MAX, memberOrSiteNames } from './chance.ts';
 import {
   type ClientLoadSpec,
   type ConsensusCoreChoice,
@@ -9,21 +9,21 @@ import {
   EXPERIMENT_FAULTS,
   EXPERIMENT_TIERS,
   type ExperimentExpectation,
+  type ExperimentLinkSpec,
+  type ExperimentNetworkSpec,
+  type ExperimentSiteSpec,
   type ExperimentWorld,
-  type FaultPlan,
+  type FaultTimelineEntry,
   type LabVariant,
-  type LinkSpec,
-  type NetworkSpec,
   SAFETY_RUN_PROFILES,
   SAFETY_RUN_TIERS,
   type SafetyRunSpec,
   type SchedulerWorkloadSpec,
-  type SiteSpec,
 } from './experiment.ts';
 import { type YamlField, YamlSource } from './fields.ts';
 import { EXPERIMENT_MEASURES } from './measures.ts';
 import { quantileOfSorted } from './statistics.ts';
-import { type LabCapabilities, rejectOtherTierFields } from './tiers.ts';
+import { type LabCapabilities, rejectOtherSimTierFields } from './tiers.ts';
 
 const MEMBERS_MAX = 9;
 const DURATION_MS_MAX = 24 * 3_600_000;
@@ -77,7 +77,7 @@ export function readExperiment(path: string, text: string, subject: LabCapabilit
   ]);
   const drafts = variantsOf(top, subject);
   const tier = top.tier.choice(EXPERIMENT_TIERS, 'consensus');
-  rejectOtherTierFields(top, tier, subject);
+  rejectOtherSimTierFields(top, tier, subject);
   const plain = drafts.map(({ varied: _varied, ...variant }) => variant);
   const read = (fields: WorldFields): ExperimentWorld => worldFrom(fields, { tier, variants: plain, subject });
   const world = read(top);
@@ -126,9 +126,9 @@ function worldFrom(
     durationMs: top.duration.duration(10_000, { minMs: 1, maxMs: DURATION_MS_MAX }),
   };
   const requests = ((world.load.writesPerSecond + world.load.readsPerSecond) * world.durationMs) / 1000;
-  if (requests > RUN_REQUESTS_MAX)
+  if (requests > EXPERIMENT_RUN_REQUESTS_MAX)
     top.load.fail(
-      `makes ${Math.round(requests)} requests in ${world.durationMs} ms; a run has at most ${RUN_REQUESTS_MAX}`,
+      `makes ${Math.round(requests)} requests in ${world.durationMs} ms; a run has at most ${EXPERIMENT_RUN_REQUESTS_MAX}`,
     );
   return world;
 }
@@ -188,14 +188,14 @@ const DELAY_MS_MAX = 60_000;
 function networkOf(
   network: YamlField,
   { names, tier, subject }: { names: readonly string[]; tier: ExperimentWorld['tier']; subject: LabCapabilities },
-): NetworkSpec {
+): ExperimentNetworkSpec {
   const { links, ...fields } = network.fields(['delay', 'jitter', 'loss', 'links']);
   const common = conditionsOf(fields, { delayMs: 0.3, jitterMs: 0.2, loss: 0 }, subject);
   if (tier === 'federation') {
     if (links.isGiven) links.refuse("belongs to 'tier: consensus': sites have equal links");
     if (common.delay !== undefined) fields.delay.fail('must be a time: sites know no other delays');
   }
-  const own = links.items().flatMap((field): LinkSpec[] => {
+  const own = links.items().flatMap((field): ExperimentLinkSpec[] => {
     const { between, from, to, ...rest } = field.fields(['between', 'from', 'to', 'delay', 'jitter', 'loss']);
     const conditions = conditionsOf(rest, common, subject);
     const [a = '', b = ''] = (between.isGiven ? between.items() : [from, to]).map((one) => one.choice(names, ''));
@@ -213,9 +213,9 @@ function networkOf(
 
 function conditionsOf(
   { delay, jitter, loss }: Record<'delay' | 'jitter' | 'loss', YamlField>,
-  others: Omit<NetworkSpec, 'links'>,
+  others: Omit<ExperimentNetworkSpec, 'links'>,
   subject: LabCapabilities,
-): Omit<NetworkSpec, 'links'> {
+): Omit<ExperimentNetworkSpec, 'links'> {
   const lost = loss.number(others.loss, { min: 0, max: 0.9 });
   if (delay.isMap) {
     if (jitter.isGiven) jitter.refuse('cannot be beside such a delay, which says how it varies');
@@ -288,7 +288,7 @@ function loadOf(field: YamlField): ClientLoadSpec {
 }
 
 /** Reads one fault: `kill: leader`, or `draw: [kill, pause]` with `whom`, and its times. */
-function faultOf(field: YamlField, own: readonly string[], tier: ExperimentWorld['tier']): FaultPlan {
+function faultOf(field: YamlField, own: readonly string[], tier: ExperimentWorld['tier']): FaultTimelineEntry {
   const members = tier === 'federation' ? own : ['leader', 'follower', ...own];
   const fault = field.fields(['at', 'every', 'for', 'by', 'loss', 'draw', 'whom', ...EXPERIMENT_FAULTS]);
   const named = EXPERIMENT_FAULTS.filter((kind) => fault[kind].isGiven);
@@ -538,13 +538,13 @@ function settingOf(field: YamlField, name: string, subject: LabCapabilities): nu
 const SITES_MAX = 7;
 const NODES_MAX = 5;
 const NAME = /^[a-z][a-z0-9]{0,20}$/;
-const DEFAULT: readonly SiteSpec[] = ['amsterdam', 'berlin', 'cairo'].map((name) => ({ name, nodes: 1 }));
+const DEFAULT: readonly ExperimentSiteSpec[] = ['amsterdam', 'berlin', 'cairo'].map((name) => ({ name, nodes: 1 }));
 
 /**
  * Reads the sites of a federation experiment: each cluster's name and number of nodes, as in `{ amsterdam: 3, berlin: 1
  * }`.
  */
-function readSites(field: YamlField): readonly SiteSpec[] {
+function readSites(field: YamlField): readonly ExperimentSiteSpec[] {
   if (!field.isGiven) return DEFAULT;
   const sites = [...field.entries()].map(([name, nodes]) => {
     if (!NAME.test(name) || name === 'any' || name === 'all')

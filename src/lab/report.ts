@@ -4,12 +4,12 @@ import { EXPERIMENT_MEASURES } from './measures.ts';
 import { addCaption, cumulativeSeries, plotHeatMap, plotLines, plotMeans, type PlotSeries } from './plots.ts';
 import {
   expectationHeadline,
+  experimentResultRows,
   experimentVerdictLines,
-  leaderTableRows,
+  initialLeaderTableRows,
   meetsExpectations,
   pairedDifferenceRows,
   provenanceLines,
-  resultTableRows,
 } from './text.ts';
 import {
   disqualifyingOutcome,
@@ -23,7 +23,10 @@ import {
 import type { LabVariant } from './experiment.ts';
 
 /** Renders the HTML report. `again` is the command that repeats the experiment; `source` is the text of its file. */
-export function reportOf(results: ExperimentResults, { again, source }: { again: string; source: string }): string {
+export function renderExperimentReport(
+  results: ExperimentResults,
+  { again, source }: { again: string; source: string },
+): string {
   const { experiment, outcomes, version, tookMs } = results;
   const { first, count } = experiment.seeds;
   const names = experiment.variants.filter(({ name }) => disqualifyingOutcome(results, name) === undefined);
@@ -35,7 +38,7 @@ export function reportOf(results: ExperimentResults, { again, source }: { again:
     `<pre>${escapeMarkup(experimentVerdictLines(results).join('\n'))}</pre>`,
     ...buildReportFigures(results).map(figure),
     '<h2>Figures</h2>',
-    table(resultTableRows(results)),
+    table(experimentResultRows(results)),
     ...(names.length > 1 ? ['<h2>In pairs of one seed</h2>', table(pairedDifferenceRows(results))] : []),
     leadersTable(results),
     '<h2>Again</h2>',
@@ -69,7 +72,7 @@ const figure = ({ title, text, drawing }: Figure): string =>
 
 /** Renders a table of how often each member became leader, and which member led first, for each variant. */
 function leadersTable(results: ExperimentResults): string {
-  const rows = leaderTableRows(results);
+  const rows = initialLeaderTableRows(results);
   return rows.length < 2 ? '' : `<h2>Who led</h2>${table(rows)}`;
 }
 

@@ -1,5 +1,11 @@
 /** Evaluates the outcomes of all runs: by variant, in pairs, and against the expectations. Pure. */
-import type { ExpectationStatistic, Experiment, ExperimentExpectation, Outcome, RunEnding } from './experiment.ts';
+import type {
+  ExpectationStatistic,
+  Experiment,
+  ExperimentExpectation,
+  ExperimentRunEnding,
+  ExperimentRunOutcome,
+} from './experiment.ts';
 import {
   sortAscending,
   groupedConfidenceInterval95,
@@ -12,12 +18,12 @@ import {
 
 export interface ExperimentResults {
   experiment: Experiment;
-  outcomes: Outcome[];
+  outcomes: ExperimentRunOutcome[];
   /** The version of the program. */
   version: string;
   tookMs: number;
   /** The smallest failing run of each variant that violated a safety property. */
-  cases: Record<string, ShrunkCase>;
+  cases: Record<string, ShrunkFailingRun>;
   /** The number of runs that were planned, when the experiment was ended early. */
   planned?: number;
   /** The information needed to reproduce the results; absent in results from earlier releases. */
@@ -38,7 +44,7 @@ export interface ExperimentProvenance {
   machine: { system: string; processor: string; cores: number; memoryGib: number; node: string };
 }
 
-export interface ShrunkCase {
+export interface ShrunkFailingRun {
   message: string;
   /** The events of the failing run, in order. */
   story: string[];
@@ -58,8 +64,10 @@ export interface MeasureSummary {
 }
 
 /** The measured outcomes of a variant. */
-export const measuredOutcomesOf = ({ outcomes }: Pick<ExperimentResults, 'outcomes'>, variant: string): Outcome[] =>
-  outcomes.filter((one) => one.variant === variant && one.isHunt !== true);
+export const measuredOutcomesOf = (
+  { outcomes }: Pick<ExperimentResults, 'outcomes'>,
+  variant: string,
+): ExperimentRunOutcome[] => outcomes.filter((one) => one.variant === variant && one.isHunt !== true);
 
 /**
  * Returns the outcome that disqualifies a variant, or undefined if there is none. One leaderless run is a valid result;
@@ -68,9 +76,10 @@ export const measuredOutcomesOf = ({ outcomes }: Pick<ExperimentResults, 'outcom
 export function disqualifyingOutcome(
   results: Pick<ExperimentResults, 'outcomes'>,
   variant: string,
-): Outcome | undefined {
+): ExperimentRunOutcome | undefined {
   const outcomes = results.outcomes.filter((one) => one.variant === variant);
-  const failed = (ending: RunEnding): Outcome | undefined => outcomes.find((one) => one.ending === ending);
+  const failed = (ending: ExperimentRunEnding): ExperimentRunOutcome | undefined =>
+    outcomes.find((one) => one.ending === ending);
   const leaderless = outcomes.filter(({ ending }) => ending === 'leaderless');
   const isNever =
     leaderless.length >= LEADERLESS_RUNS_MAX || leaderless.length === measuredOutcomesOf(results, variant).length;
@@ -82,7 +91,7 @@ export function disqualifyingOutcome(
 export const LEADERLESS_RUNS_MAX = 3;
 
 /** All values of a measure; some measures have several per run. */
-export function allMeasureValues(outcomes: readonly Outcome[], measure: string): number[] {
+export function allMeasureValues(outcomes: readonly ExperimentRunOutcome[], measure: string): number[] {
   return outcomes.flatMap(({ samples, values }) => {
     const many = samples[measure];
     const one = values[measure];
@@ -91,13 +100,13 @@ export function allMeasureValues(outcomes: readonly Outcome[], measure: string):
 }
 
 /** Returns a run's value for a measure, or the mean if the measure has several values per run. */
-export function measureValueOfRun({ samples, values }: Outcome, measure: string): number | undefined {
+export function measureValueOfRun({ samples, values }: ExperimentRunOutcome, measure: string): number | undefined {
   const many = samples[measure];
   if (many === undefined) return values[measure];
   return many.length === 0 ? undefined : arithmeticMean(many);
 }
 
-export function summarizeMeasure(outcomes: readonly Outcome[], measure: string): MeasureSummary {
+export function summarizeMeasure(outcomes: readonly ExperimentRunOutcome[], measure: string): MeasureSummary {
   const sorted = sortAscending(allMeasureValues(outcomes, measure));
   const at = (part: number): number => quantileOfSorted(sorted, part);
   return {
@@ -113,7 +122,7 @@ export function summarizeMeasure(outcomes: readonly Outcome[], measure: string):
 }
 
 /** The mean of all values with its interval. Runs are independent of each other; values of the same run are not. */
-export const meanIntervalOfMeasure = (outcomes: readonly Outcome[], measure: string): ConfidenceInterval =>
+export const meanIntervalOfMeasure = (outcomes: readonly ExperimentRunOutcome[], measure: string): ConfidenceInterval =>
   groupedConfidenceInterval95(outcomes.map((one) => allMeasureValues([one], measure)));
 
 /**

@@ -4,24 +4,24 @@
  * sim/consensus/run.ts.
  */
 import { shrinkFailingCase } from '#src/lab/sim/engine.ts';
-import { drawTimedFaults } from './chance.ts';
-import type { ExperimentWorld, FaultPlan, Outcome, Run } from './experiment.ts';
-import type { ShrunkCase } from './results.ts';
+import { generateTimedFaults } from './chance.ts';
+import type { ExperimentRun, ExperimentRunOutcome, ExperimentWorld, FaultTimelineEntry } from './experiment.ts';
+import type { ShrunkFailingRun } from './results.ts';
 
 const RUNS_MAX = 60;
 
 /** Returns the smallest run that still fails, or undefined if the failure cannot be reproduced. */
-export async function shrinkRun(
-  run: Run,
-  play: (run: Run) => Promise<Outcome>,
+export async function shrinkFailingRun(
+  run: ExperimentRun,
+  play: (run: ExperimentRun) => Promise<ExperimentRunOutcome>,
   isOver: () => boolean,
-): Promise<ShrunkCase | undefined> {
+): Promise<ShrunkFailingRun | undefined> {
   const first = await play(run);
   if (first.ending === 'measured') return undefined;
   const kind = kindOf(first);
   let outcome = first;
   let runs = 0;
-  const world = await shrinkFailingCase<ExperimentWorld, FaultPlan>(spelledOut(run), {
+  const world = await shrinkFailingCase<ExperimentWorld, FaultTimelineEntry>(spelledOut(run), {
     async fails(smaller) {
       if (runs >= RUNS_MAX || isOver()) return undefined;
       runs += 1;
@@ -42,11 +42,11 @@ export async function shrinkRun(
   return { message: outcome.why[0] ?? outcome.ending, story: storyOf(smaller, outcome), run: smaller };
 }
 
-const kindOf = ({ why }: Outcome): string => why[0]?.split(':')[0] ?? '';
+const kindOf = ({ why }: ExperimentRunOutcome): string => why[0]?.split(':')[0] ?? '';
 
 /** Expands the planned faults into one entry each, so that the shrinker can remove them individually. */
-function spelledOut({ world, seed }: Run): ExperimentWorld {
-  const faults = drawTimedFaults(world, seed).map(({ kind, victims, atMs, lastsMs, amount }) => ({
+function spelledOut({ world, seed }: ExperimentRun): ExperimentWorld {
+  const faults = generateTimedFaults(world, seed).map(({ kind, victims, atMs, lastsMs, amount }) => ({
     kinds: [kind],
     victims,
     atMs,
@@ -65,7 +65,7 @@ const SIMPLER: ((world: ExperimentWorld) => ExperimentWorld)[] = [
   ({ network, ...world }) => ({ ...world, network: { ...network, jitterMs: 0, loss: 0 } }),
 ];
 
-function storyOf({ world }: Run, outcome: Outcome): string[] {
+function storyOf({ world }: ExperimentRun, outcome: ExperimentRunOutcome): string[] {
   const { writesPerSecond, readsPerSecond } = world.load;
   return [
     `${world.members} members, ${writesPerSecond} writes and ${readsPerSecond} reads a second`,

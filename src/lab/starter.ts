@@ -43,7 +43,7 @@ expect:
   - { measure: failoverMs, of: p99, below: 1000 }
 `;
 
-export const STARTER_RULES_MODULE = `/**
+export const STARTER_RAFT_RULES_MODULE = `/**
  * The rules that differ from today's. Each is a function of the member that asks; leave one out, and it stays as it is.
  * All of them, with today's: src/consensus/raft/rules.ts.
  */

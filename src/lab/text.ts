@@ -1,7 +1,7 @@
 /** Writes results as tables for a terminal, and as CSV for other programs. */
 import { EXPERIMENT_MEASURES } from './measures.ts';
 import type { ConfidenceInterval } from './statistics.ts';
-import { worldOfVariant, type Outcome, type ExperimentWorld } from './experiment.ts';
+import { worldOfVariant, type ExperimentRunOutcome, type ExperimentWorld } from './experiment.ts';
 import {
   meanIntervalOfMeasure,
   isIntervalMeaningful,
@@ -20,7 +20,7 @@ import {
 const unitOf = (measure: string): string => EXPERIMENT_MEASURES[measure]?.unit ?? '';
 
 /** One row per variant and measure. */
-export function resultTableRows(results: ExperimentResults): string[][] {
+export function experimentResultRows(results: ExperimentResults): string[][] {
   const rows = [
     ['VARIANT', 'MEASURE', 'UNIT', 'MEAN', '95 % INTERVAL', 'MEDIAN', 'P90', 'P99', 'MAX', 'COUNT', 'RUNS'],
   ];
@@ -87,7 +87,7 @@ export function experimentVerdictLines(results: ExperimentResults): string[] {
 /** Explains why a variant is disqualified, and how to replay the failure. */
 function faultLines(
   { cases, experiment }: ExperimentResults,
-  { variant, ending, seed, why, isHunt }: Outcome,
+  { variant, ending, seed, why, isHunt }: ExperimentRunOutcome,
 ): string[] {
   const shrunk = cases[variant];
   const hunted = `again: lab run FILE, with 'first: ${seed}' and 'seeds: 1' under 'safety'`;
@@ -153,7 +153,7 @@ function notesOn(results: ExperimentResults, name: string): string[] {
 /**
  * Returns table rows that show how many runs began with each member as leader, and how often each member became leader.
  */
-export function leaderTableRows({ experiment, outcomes }: ExperimentResults): string[][] {
+export function initialLeaderTableRows({ experiment, outcomes }: ExperimentResults): string[][] {
   const members = [...new Set(outcomes.flatMap(({ leaders = [] }) => leaders.map(([member]) => member)))].sort();
   const rows = [['VARIANT', '', ...members]];
   if (members.length === 0) return rows;

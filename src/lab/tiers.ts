@@ -54,7 +54,7 @@ const isTierField = (name: string): name is TierField => Object.hasOwn(FIELDS, n
  * Rejects fields that only another tier uses, because they would have no effect and identical variants would be
  * compared.
  */
-export function rejectOtherTierFields(
+export function rejectOtherSimTierFields(
   top: Record<TierField | 'vary' | 'variants' | 'settings', YamlField>,
   tier: Tier,
   { nodeFaults, siteFaults = [], settings }: LabCapabilities,

@@ -6,7 +6,7 @@
  */
 import { availableParallelism } from 'node:os';
 import { runCampaignOnWorkers } from '#src/cli/lab/workers.ts';
-import { Campaign } from '#src/lab/campaign.ts';
+import { ExperimentCampaign } from '#src/lab/campaign.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { measuredOutcomesOf, summarizeMeasure } from '#src/lab/results.ts';
 import { row } from './load.ts';
@@ -37,7 +37,7 @@ export async function labBench({ quick }: { quick: boolean }): Promise<void> {
     measures: [],
     expectations: [],
   };
-  const campaign = new Campaign(experiment);
+  const campaign = new ExperimentCampaign(experiment);
   const startedMs = performance.now();
   let cpuMs = 0;
   await runCampaignOnWorkers(campaign, { spent: (ms) => (cpuMs += ms) });

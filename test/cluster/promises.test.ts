@@ -8,13 +8,13 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { describeFaultTolerance } from '#src/cluster/voters.ts';
-import type { RunningGroupNode } from '#src/lab/sim/consensus/group-state.ts';
+import type { RunningRaftGroupNode } from '#src/lab/sim/consensus/group-state.ts';
 import { diskFullAlarm } from '#src/node/health/disk-space.ts';
 import { type ClusterOverview, createClusterOverview } from '#src/node/health/overview.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import type { SimHost } from '#src/lab/sim/engine.ts';
-import { SimGroup } from '#src/lab/sim/consensus/group.ts';
-import type { ConsensusKnobs } from '#src/lab/sim/consensus/knobs.ts';
+import { SimRaftGroup } from '#src/lab/sim/consensus/group.ts';
+import type { ConsensusSimParams } from '#src/lab/sim/consensus/knobs.ts';
 import { calmPeerNetworkQuality } from '#src/lab/sim/consensus/network.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -27,7 +27,7 @@ const ANSWER_MS = 12_000;
 /** How long a write must go unanswered before it counts as waiting. */
 const SILENCE_MS = 4000;
 
-const knobsFor = (voters: number): ConsensusKnobs => ({
+const knobsFor = (voters: number): ConsensusSimParams => ({
   voters,
   safetyMs: 0,
   replica: { snapshotEntries: 200, trailingEntries: 20 },
@@ -45,7 +45,7 @@ const knobsFor = (voters: number): ConsensusKnobs => ({
 });
 
 class State {
-  readonly group: SimGroup;
+  readonly group: SimRaftGroup;
   readonly told: string[] = [];
   readonly #prng: Prng;
   #writes = 0;
@@ -53,7 +53,7 @@ class State {
   constructor(seed: number, host: SimHost) {
     this.#prng = createPrng(seed, 'promises');
     const voters = this.#pick([1, 2, 3, 3, 3, 4, 5, 5]);
-    this.group = new SimGroup({ seed, knobs: knobsFor(voters), host, powerCuts: false });
+    this.group = new SimRaftGroup({ seed, knobs: knobsFor(voters), host, powerCuts: false });
     this.told.push(`${voters} voters`);
     for (const id of this.ids) this.group.start(id);
   }
@@ -98,7 +98,7 @@ class State {
   }
 
   /** Builds the status that the node reports to the overview, as src/node/health/status.ts does. */
-  #statusOf({ id, process }: RunningGroupNode): KontikiNodeStatus {
+  #statusOf({ id, process }: RunningRaftGroupNode): KontikiNodeStatus {
     const { full, spaceBytes } = process.disk.faults;
     const isDiskFull = diskFullAlarm(full ? 0 : spaceBytes) !== undefined;
     const replica = { ...process.replica.members.status(), ...(isDiskFull ? { isDiskFull } : {}) };
@@ -114,7 +114,7 @@ class State {
     const request = (to: string): Promise<unknown> => {
       const there = this.group.nodes.get(to);
       return there && this.#isOpen(leader.id, to)
-        ? Promise.resolve(this.#statusOf(there as RunningGroupNode))
+        ? Promise.resolve(this.#statusOf(there as RunningRaftGroupNode))
         : Promise.reject(new Fault('WIRE_TIMEOUT', `${to} did not answer`, 'later'));
     };
     const ask = createClusterOverview({

@@ -4,13 +4,13 @@
  */
 import test, { type ExecutionContext } from 'ava';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import type { DiskMedium } from '#src/lab/sim/disk.ts';
+import type { SimDiskMedium } from '#src/lab/sim/disk.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { createClusterWorkload } from '#src/lab/sim/workload.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 import { Stage } from './stage.ts';
 
-const copyOf = (stage: Stage, name: string): DiskMedium | undefined =>
+const copyOf = (stage: Stage, name: string): SimDiskMedium | undefined =>
   stage.cluster.node(name).process?.disk.afterPowerCut(createPrng(1));
 
 /** Cuts a node's power and replaces its disk with an empty one. */

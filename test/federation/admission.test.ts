@@ -22,7 +22,7 @@ import {
   readFederationMembers,
 } from '#src/federation/shared-records.ts';
 import { toleratedClusterFailures } from '#src/federation/status.ts';
-import { createSimWorld, type NodeClock } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type SimNodeClock } from '#src/lab/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { found } from './founded.ts';
 
@@ -31,7 +31,7 @@ const HOUR_MS = 3_600_000;
 const request = (
   secret: string,
   cluster: string,
-  clock: NodeClock,
+  clock: SimNodeClock,
   more: Partial<FederationJoinRequest> = {},
 ): FederationJoinRequest => ({
   protocol: FEDERATION_PROTOCOL_VERSION,

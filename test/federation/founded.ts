@@ -5,7 +5,7 @@ import type { FederationAdmissionContext } from '#src/federation/admission.ts';
 import { openStoreBackedDisk } from '#src/federation/disk/cluster-disk.ts';
 import { openFederationMember, type FederationMember } from '#src/federation/member.ts';
 import { FEDERATION_TIMES } from '#src/federation/settings.ts';
-import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
 import { SimPeerNetwork } from '#src/lab/sim/consensus/network.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -18,7 +18,7 @@ export const DISK = '/disk/';
 
 export interface Founded extends FederationAdmissionContext {
   world: SimWorld;
-  clock: NodeClock;
+  clock: SimNodeClock;
   member: FederationMember;
   random: ReturnType<typeof createSimRandom>;
   cluster: MemoryReplica;

@@ -9,7 +9,7 @@ import type { Client } from '#src/client/client.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { HostFreeResources } from '#src/kubelet/stats/disk-meter.ts';
-import type { NodeClock } from '#src/lab/sim/clock.ts';
+import type { SimNodeClock } from '#src/lab/sim/clock.ts';
 import { createSimDataplane, createSimDataplaneHost, type SimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { createSimProber } from '#src/lab/sim/prober.ts';
 import { createSimRuntimeHost, type SimRuntimeHost } from '#src/lab/sim/runtime-host.ts';
@@ -57,8 +57,8 @@ export async function bench(
   t: ExecutionContext,
   prepare?: (host: SimRuntimeHost) => void,
   podCidr = '10.244.1.0/24',
-  wrap: (runtime: ContainerEngine, clock: NodeClock) => ContainerEngine = (runtime) => runtime,
-  plugins?: (clock: NodeClock) => Plugins,
+  wrap: (runtime: ContainerEngine, clock: SimNodeClock) => ContainerEngine = (runtime) => runtime,
+  plugins?: (clock: SimNodeClock) => Plugins,
   peers = nobody,
 ): Promise<Bench> {
   const fixture = await apiFixture();
@@ -67,7 +67,7 @@ export async function bench(
   prepare?.(host);
   const dataplane = createSimDataplaneHost();
   const node = registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes', 'system:authenticated'] });
-  let clock: NodeClock;
+  let clock: SimNodeClock;
   let seed = 0;
   const self: Bench = {
     ...fixture,

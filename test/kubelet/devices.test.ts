@@ -8,7 +8,7 @@ import { RESOURCE_CLAIMS } from '#src/api/resources.ts';
 import { createDraDeviceDrivers } from '#src/kubelet/devices.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
-import type { NodeClock } from '#src/lab/sim/clock.ts';
+import type { SimNodeClock } from '#src/lab/sim/clock.ts';
 import { exitSimContainer } from '#src/lab/sim/runtime-host.ts';
 import { memoryPlugins } from '#test/support/csi-driver.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -20,7 +20,7 @@ const driver = 'gpu.example.com';
 test('a container gets the CDI devices of the claims it names, and they are unprepared when the Pod has ended', async (t) => {
   const calls: string[] = [];
   const memory = memoryPlugins([]);
-  const plugins = (clock: NodeClock): Plugins => ({
+  const plugins = (clock: SimNodeClock): Plugins => ({
     ...memory(clock),
     watch({ register }) {
       const info = { type: 'DRAPlugin', name: driver, endpoint: '/gpu', versions: ['v1.DRAPlugin'] };

@@ -11,7 +11,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
-import type { NodeClock } from '#src/lab/sim/clock.ts';
+import type { SimNodeClock } from '#src/lab/sim/clock.ts';
 import { exitSimContainer, loseSimSandbox } from '#src/lab/sim/runtime-host.ts';
 import { app, bench, condition, first, PODS } from './bench.ts';
 
@@ -702,7 +702,7 @@ test('a container that exited just before a long engine outage restarts soon aft
 test('a stale engine listing that began before a container started does not cause that container to be restarted', async (t) => {
   // Each listing shows the state at its start and takes two seconds, so that listings constantly overlap with container
   // starts.
-  const slowLists = (runtime: ContainerEngine, clock: NodeClock): ContainerEngine => {
+  const slowLists = (runtime: ContainerEngine, clock: SimNodeClock): ContainerEngine => {
     const late = async <T>(list: Promise<T>): Promise<T> => {
       const seen = structuredClone(await list);
       await new Promise<void>((resolve) => clock.after(2000, resolve));

@@ -1,7 +1,7 @@
 /** Tests of how and in which order containers start and stop, and that every Pod deletion completes. */
 import test from 'ava';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
-import type { NodeClock } from '#src/lab/sim/clock.ts';
+import type { SimNodeClock } from '#src/lab/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import { app, bench, condition, first, PODS } from './bench.ts';
 
@@ -459,7 +459,7 @@ test('a Pod that the kubelet has failed does not run again after a node restart,
 
 test('a finished Pod has no network after a node restart, even if its volumes are slow to respond', async (t) => {
   let isLater = false;
-  const wrap = (runtime: ContainerEngine, clock: NodeClock): ContainerEngine => ({
+  const wrap = (runtime: ContainerEngine, clock: SimNodeClock): ContainerEngine => ({
     ...runtime,
     stopSandbox: (id) =>
       isLater ? runtime.stopSandbox(id) : Promise.reject(new Fault('RUNTIME_UNAVAILABLE', 'away', 'later')),

@@ -1,9 +1,9 @@
 /** Tests of how experiment results are presented: confidence intervals, verdicts, tables and the HTML report. */
 import test from 'ava';
 import { renderPdf, renderSvg } from '#src/lab/drawing.ts';
-import type { Experiment, LabVariant, Outcome, Run } from '#src/lab/experiment.ts';
-import { Campaign } from '#src/lab/campaign.ts';
-import { mergeResults } from '#src/lab/merge.ts';
+import type { Experiment, ExperimentRun, ExperimentRunOutcome, LabVariant } from '#src/lab/experiment.ts';
+import { ExperimentCampaign } from '#src/lab/campaign.ts';
+import { mergeExperimentResults } from '#src/lab/merge.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import {
   deriveLeadershipHistory,
@@ -11,7 +11,7 @@ import {
   type LeadershipHistory,
   type RoleLogRecord,
 } from '#src/lab/leadership-history.ts';
-import { buildFigureFiles, buildReportFigures, reportOf } from '#src/lab/report.ts';
+import { buildFigureFiles, buildReportFigures, renderExperimentReport } from '#src/lab/report.ts';
 import {
   checkExpectations,
   pairedDifference,
@@ -27,13 +27,13 @@ import {
 } from '#src/lab/statistics.ts';
 import { starterExperimentText } from '#src/lab/starter.ts';
 import {
+  experimentResultRows,
   experimentVerdictLines,
   formatRunsCsv,
   formatSamplesCsv,
   hasNoCommonSeeds,
-  leaderTableRows,
+  initialLeaderTableRows,
   meetsExpectations,
-  resultTableRows,
 } from '#src/lab/text.ts';
 import { renderTracePage } from '#src/lab/trace-page.ts';
 import { TraceViewer } from '#src/lab/trace-walk.ts';
@@ -48,10 +48,10 @@ const experimentOf = (text: string): Experiment => readExperiment('test.yaml', t
  */
 function resultsOf(
   experiment: Experiment,
-  ending: (variant: LabVariant) => Outcome['ending'] = () => 'measured',
+  ending: (variant: LabVariant) => ExperimentRunOutcome['ending'] = () => 'measured',
 ): ExperimentResults {
   const outcomes = experiment.variants.flatMap((variant, at) =>
-    Array.from({ length: 12 }, (_, i): Outcome => {
+    Array.from({ length: 12 }, (_, i): ExperimentRunOutcome => {
       const failoverMs = [100 * (i % 5) + 200 - 10 * at + (i % 2)];
       return {
         variant: variant.name,
@@ -122,7 +122,7 @@ test('many samples from one run count as one run, and too few runs give no verdi
 
 test('the results table shows units and intervals, and the CSV has the number of samples', (t) => {
   const results = resultsOf(experimentOf('measures: [failoverMs]'));
-  const [head, row] = resultTableRows(results);
+  const [head, row] = experimentResultRows(results);
   t.deepEqual(head?.slice(2, 5), ['UNIT', 'MEAN', '95 % INTERVAL']);
   t.deepEqual([row?.[2], row?.at(-1)], ['ms', '12']);
   t.regex(row?.[4] ?? '', /^\d+ to \d+$/);
@@ -134,7 +134,7 @@ test('the results table shows units and intervals, and the CSV has the number of
 test('an unsafe variant is reported with a verdict and a replay command instead of measurements', (t) => {
   const experiment = experimentOf('variants: [{ name: today }, { name: wrong }]');
   const results = resultsOf(experiment, ({ name }) => (name === 'wrong' ? 'unsafe' : 'measured'));
-  t.false(resultTableRows(results).some(([name]) => name === 'wrong'));
+  t.false(experimentResultRows(results).some(([name]) => name === 'wrong'));
   const lines = experimentVerdictLines(results).join('\n');
   t.regex(
     lines,
@@ -174,8 +174,10 @@ faults: [{ at: 3s, kill: leader }, { every: 4s, pause: any }, { at: 1s, kill: n1
   t.false(hasNoCommonSeeds(pair));
   for (const one of pair.outcomes) if (one.variant === 'after') one.seed += 1000;
   t.true(hasNoCommonSeeds(pair));
-  t.throws(() => new Campaign(experimentOf('seeds: 0')).requireRuns(), { message: /has no runs: 'seeds' is 0/ });
-  t.notThrows(() => new Campaign(experimentOf('seeds: 0\nsafety: { seeds: 1 }')).requireRuns());
+  t.throws(() => new ExperimentCampaign(experimentOf('seeds: 0')).requireRuns(), {
+    message: /has no runs: 'seeds' is 0/,
+  });
+  t.notThrows(() => new ExperimentCampaign(experimentOf('seeds: 0\nsafety: { seeds: 1 }')).requireRuns());
 });
 
 test('the HTML report loads nothing from the network and escapes text from the experiment', (t) => {
@@ -183,20 +185,20 @@ test('the HTML report loads nothing from the network and escapes text from the e
 name: <script>alert(1)</script>
 vary: { electionMs: [100, 200], electionSpread: [0.5, 1] }
 `);
-  const page = reportOf(resultsOf(experiment), { again: 'kontiki lab run x', source: 'a < b' });
+  const page = renderExperimentReport(resultsOf(experiment), { again: 'kontiki lab run x', source: 'a < b' });
   t.notRegex(page, /<script|<link|src=|https?:|url\(/);
   t.regex(page, /electionMs across, electionSpread down/);
   t.regex(page, /seeds 1 to 20/);
   t.true((page.match(/<svg/g) ?? []).length >= 3);
   t.regex(page, /in which nobody led/);
-  const nodes = reportOf(resultsOf(experimentOf('tier: nodes')), { again: '', source: '' });
+  const nodes = renderExperimentReport(resultsOf(experimentOf('tier: nodes')), { again: '', source: '' });
   t.regex(nodes, /in which Pods were missing/);
   t.notRegex(nodes, /nobody led/);
 });
 
 test('the report makes no claim about expectations when there are none, and lists the leaders and the machine with the results', (t) => {
   const results = resultsOf(experimentOf('measures: [failoverMs]'));
-  t.notRegex(reportOf(results, { again: '', source: '' }), /s expected/);
+  t.notRegex(renderExperimentReport(results, { again: '', source: '' }), /s expected/);
   for (const one of results.outcomes)
     one.leaders = [
       ['n1', -500],
@@ -212,13 +214,13 @@ test('the report makes no claim about expectations when there are none, and list
     hashes: { 'e.yaml': 'ff' },
     machine,
   };
-  t.deepEqual(leaderTableRows(results), [
+  t.deepEqual(initialLeaderTableRows(results), [
     ['VARIANT', '', 'n1', 'n3'],
     ['today', 'led at first', '0', '12'],
     ['today', 'took over', '12', '0'],
   ]);
   t.regex(
-    reportOf(results, { again: '', source: '' }),
+    renderExperimentReport(results, { again: '', source: '' }),
     /commit abc; Node v26\nLinux, 2 × Zx, 4 GiB\nsha256 ff {2}e\.yaml/,
   );
   const [head, ...rows] = formatSamplesCsv(results).trimEnd().split('\r\n');
@@ -331,15 +333,15 @@ for (const [what, account, wanted] of ACCOUNTS)
 
 test("the results of a lab experiment's runs do not depend on the number of workers or on the order in which the runs finish", (t) => {
   /** Keeps `workers` runs in progress at all times; the run that started last finishes first. */
-  const played = (workers: number): Campaign => {
+  const played = (workers: number): ExperimentCampaign => {
     const experiment = experimentOf(`
 variants: [{ name: today }, { name: quick }, { name: wrong }]
 safety: { seeds: 4 }
 seeds: 500
 measures: [failoverMs]
 `);
-    const campaign = new Campaign(experiment, { precision: 0.05 });
-    const open: Run[] = [];
+    const campaign = new ExperimentCampaign(experiment, { precision: 0.05 });
+    const open: ExperimentRun[] = [];
     for (let isOver = false; !isOver || open.length > 0;) {
       const run = isOver || open.length >= workers ? undefined : campaign.next();
       if (run === undefined) isOver = open.length < workers;
@@ -373,12 +375,12 @@ measures: [failoverMs]
 
 test('merging lab results pairs those from before and after a change, and rejects results from different simulated environments', (t) => {
   const results = resultsOf(experimentOf('variants: [{ name: today }]'));
-  const both = mergeResults([
+  const both = mergeExperimentResults([
     { name: 'before', results },
     { name: 'after', results },
   ]);
   t.is(pairedDifference(both, { first: 'before', second: 'after', measure: 'failoverMs' }).count, 12);
-  const alike = mergeResults([
+  const alike = mergeExperimentResults([
     { name: 'out', results },
     { name: 'out', results },
   ]);
@@ -386,7 +388,7 @@ test('merging lab results pairs those from before and after a change, and reject
   const other = resultsOf(experimentOf('members: 5'));
   t.throws(
     () =>
-      mergeResults([
+      mergeExperimentResults([
         { name: 'before', results },
         { name: 'after', results: other },
       ]),

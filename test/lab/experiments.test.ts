@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { loadExperimentFile } from '#src/cli/lab/file.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
-import { Campaign } from '#src/lab/campaign.ts';
+import { ExperimentCampaign } from '#src/lab/campaign.ts';
 import type { ExperimentWorld } from '#src/lab/experiment.ts';
 import { disqualifyingOutcome } from '#src/lab/results.ts';
 
@@ -42,7 +42,7 @@ for (const file of files)
     const variants = (world.tier === 'nodes' ? whole.variants.slice(-1) : whole.variants).map((variant) =>
       variant.world === undefined ? variant : { ...variant, world: inShort(variant.world) },
     );
-    const campaign = new Campaign({
+    const campaign = new ExperimentCampaign({
       ...whole,
       variants,
       world: inShort(world),

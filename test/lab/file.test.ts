@@ -1,7 +1,7 @@
 /** Tests of parsing an experiment file: what it means, and how its errors are reported. */
 import test from 'ava';
 import { requireLocalTargetSupport } from '#src/cli/lab/local.ts';
-import { createLinkConditions, drawTimedFaults } from '#src/lab/chance.ts';
+import { createLinkConditions, generateTimedFaults } from '#src/lab/chance.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import type { LabCapabilities } from '#src/lab/tiers.ts';
 import { isFault } from '#src/base/fault.ts';
@@ -83,7 +83,7 @@ network: { loss: 0.1 }
 
 test('a `split` or `bridge` fault cuts every pair of members that share no group', (t) => {
   const cuts = (fault: string): string[] =>
-    drawTimedFaults(read(`members: 4\nfaults: [{ at: 1s, ${fault} }]`).world, 1).map(
+    generateTimedFaults(read(`members: 4\nfaults: [{ at: 1s, ${fault} }]`).world, 1).map(
       ({ kind, victims }) => `${kind} ${victims.join(' ')}`,
     );
   t.deepEqual(cuts('split: [n1 n2, n3 n4]'), ['cut n1 n3', 'cut n1 n4', 'cut n2 n3', 'cut n2 n4']);

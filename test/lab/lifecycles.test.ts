@@ -3,8 +3,8 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
-import type { Outcome } from '#src/lab/experiment.ts';
-import { runNodesExperiment } from '#src/lab/sim/lab/nodes-run.ts';
+import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import { runFullNodeExperiment } from '#src/lab/sim/lab/nodes-run.ts';
 
 const path = fileURLToPath(new URL('../../cluster-config/experiments/trial.yaml', import.meta.url));
 const FILE = `
@@ -15,9 +15,14 @@ duration: 10s
 lifecycle: ./rules/slow-start.ts#never
 `;
 
-function playWith(lifecycle: object): Promise<Outcome> {
+function playWith(lifecycle: object): Promise<ExperimentRunOutcome> {
   const { world, variants } = parseExperimentText(path, FILE);
-  return runNodesExperiment({ world, variant: variants[0]!, seed: 1 }, undefined, waitForPromisesToSettle, lifecycle);
+  return runFullNodeExperiment(
+    { world, variant: variants[0]!, seed: 1 },
+    undefined,
+    waitForPromisesToSettle,
+    lifecycle,
+  );
 }
 
 test.serial("a rollout under a quota is measured with the variant's replacement lifecycle", async (t) => {

@@ -10,8 +10,8 @@ import test from 'ava';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { labTraceCommand } from '#src/cli/lab/trace.ts';
 import { runCampaignOnWorkers } from '#src/cli/lab/workers.ts';
-import { Campaign } from '#src/lab/campaign.ts';
-import type { LabVariant, Outcome, Run } from '#src/lab/experiment.ts';
+import { ExperimentCampaign } from '#src/lab/campaign.ts';
+import type { ExperimentRun, ExperimentRunOutcome, LabVariant } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import type { RunTrace } from '#src/lab/trace.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
@@ -44,10 +44,12 @@ const variant = (more: Partial<LabVariant> = {}): LabVariant => ({
   factors: {},
   ...more,
 });
-const runOf = (more: Partial<LabVariant>, seed = 7): Run => ({ world, variant: variant(more), seed });
+const runOf = (more: Partial<LabVariant>, seed = 7): ExperimentRun => ({ world, variant: variant(more), seed });
 
 /** Runs a seed and records its conditions: the injected faults, and the delay of each link at each moment. */
-async function seen(run: Run): Promise<{ outcome: Outcome; faults: string[]; delays: Map<string, number> }> {
+async function seen(
+  run: ExperimentRun,
+): Promise<{ outcome: ExperimentRunOutcome; faults: string[]; delays: Map<string, number> }> {
   const delays = new Map<string, number>();
   const latest = new Map<string, number>();
   let faults: { atMs: number; text: string }[] = [];
@@ -86,7 +88,7 @@ test('variants with different rules and settings get the same faults, requests a
   t.deepEqual(again.outcome, first.outcome);
 });
 
-const ENDINGS: [string, string, Outcome['ending'], RegExp][] = [
+const ENDINGS: [string, string, ExperimentRunOutcome['ending'], RegExp][] = [
   ['throws', 'throws', 'broken-rule', /the rule stands threw: a mistake in the module/],
   ['gives no number', 'nan', 'broken-rule', /^n\d: the rule electionWait gave NaN; it must give a number of ticks/],
   ['never stands for election', 'never-stands', 'leaderless', /nobody led/],
@@ -102,7 +104,10 @@ for (const [what, module, ending, why] of ENDINGS)
 test.serial(
   'a rule that throws only in joining members is reported as a broken rule, not as a consensus failure',
   async (t) => {
-    const run: Run = { ...runOf({ rules: rules('joiners') }, 3), hunt: { tier: 'consensus', profile: 'flaky' } };
+    const run: ExperimentRun = {
+      ...runOf({ rules: rules('joiners') }, 3),
+      hunt: { tier: 'consensus', profile: 'flaky' },
+    };
     const { ending, why } = await new ExperimentRunner().play(run);
     t.is(ending, 'broken-rule');
     t.regex(why.join(), /^n\d: the rule electionWait threw: it knows voters only$/);
@@ -119,13 +124,13 @@ faults: [{ at: 500ms, kill: n1, for: 1s }, { at: 700ms, kill: n1, for: 100ms }]
   t.like(values, { missedFaults: 0, idleFaults: 1 });
 });
 
-const PLAYED: [string, Partial<Run>][] = [
+const PLAYED: [string, Partial<ExperimentRun>][] = [
   ['measured', {}],
   ['under random faults', { hunt: { tier: 'consensus', profile: 'flaky' } }],
 ];
 for (const [where, more] of isLong ? PLAYED : PLAYED.slice(0, 1))
   test(`a rule that uses Math.random, Date.now and a counter gives identical results in two runs, ${where}`, async (t) => {
-    const run: Run = { ...runOf({ rules: rules('dice') }), ...more };
+    const run: ExperimentRun = { ...runOf({ rules: rules('dice') }), ...more };
     const player = new ExperimentRunner();
     const first = await player.play(run);
     t.is(first.ending, 'measured', first.why.join());
@@ -155,7 +160,7 @@ vary: { rules: [today, ${rules('hangs')}] }
 safety: { seeds: 0 }
 seeds: 2
 `);
-  const campaign = new Campaign(experiment);
+  const campaign = new ExperimentCampaign(experiment);
   await runCampaignOnWorkers(campaign, { count: 1, silenceMs: 800 });
   t.deepEqual(
     campaign.sorted().map((one) => [one.variant, one.seed, one.ending]),
@@ -170,7 +175,7 @@ seeds: 2
 test('a deliberately unsafe Raft rule is detected, and its failing run is shrunk', async (t) => {
   const trusting = fileURLToPath(new URL('../../cluster-config/experiments/rules/trusting-leader.ts', import.meta.url));
   const player = new ExperimentRunner();
-  const run: Run = {
+  const run: ExperimentRun = {
     variant: variant({ rules: trusting }),
     seed: 1,
     world: experimentOf(`

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { loadFreshModuleExport } from '#src/host/rules-module.ts';
-import type { Outcome, Run, SchedulerWorkloadSpec } from '#src/lab/experiment.ts';
+import type { ExperimentRun, ExperimentRunOutcome, SchedulerWorkloadSpec } from '#src/lab/experiment.ts';
 import { runSchedulerWorkload, type GpuNode, type GpuPod } from '#src/lab/workload/play.ts';
 import {
   generateSchedulerWorkload,
@@ -25,9 +25,9 @@ function play(
   of: Partial<SchedulerWorkloadSpec> = {},
   policy?: unknown,
   settings = {},
-): Outcome {
+): ExperimentRunOutcome {
   const run = { world: { workload: { order: 'arrival', ask: 1, ...of } }, variant: { name: 'v', settings }, seed: 3 };
-  return runSchedulerWorkload(run as unknown as Run, workload, policy, (act) => act());
+  return runSchedulerWorkload(run as unknown as ExperimentRun, workload, policy, (act) => act());
 }
 
 test('Pods wait for a share of a GPU, and get it in the order of their arrival', (t) => {
@@ -96,7 +96,7 @@ test('no example GPU policy overcommits a GPU, and `descend` leaves less fragmen
 
 test('gpuWeight changes the placement of the bin-packing scheduler, and a workload run is deterministic', (t) => {
   const workload = generateSchedulerWorkload(1);
-  const packed = (gpuWeight: number): Outcome =>
+  const packed = (gpuWeight: number): ExperimentRunOutcome =>
     play(workload, { order: 'random', ask: 0.6 }, undefined, { schedulerName: 'bin-packing-scheduler', gpuWeight });
   t.deepEqual(packed(10), packed(10));
   t.not(packed(10).traceHash, packed(0).traceHash);

@@ -4,7 +4,7 @@
  */
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import type { Client, Identity } from '#src/client/client.ts';
 import { IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';
@@ -22,7 +22,7 @@ export const ADMIN: Identity = { user: 'admin', groups: ['system:masters', 'syst
 
 export interface ApiFixture {
   world: SimWorld;
-  clock: NodeClock;
+  clock: SimNodeClock;
   replica: MemoryReplica;
   registry: Registry;
   admin: Client;

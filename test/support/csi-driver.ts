@@ -15,7 +15,7 @@ import { cpSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { PLUGIN_SERVICES } from '#src/drivers/plugins/schema.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
-import type { NodeClock } from '#src/lab/sim/clock.ts';
+import type { SimNodeClock } from '#src/lab/sim/clock.ts';
 
 type Request = Record<string, unknown> & {
   name: string;
@@ -183,7 +183,7 @@ export class TestDriver {
 }
 
 /** Implements the `Plugins` port with in-process drivers and an in-memory state folder that outlives the node. */
-export function memoryPlugins(drivers: readonly TestDriver[]): (clock: NodeClock) => Plugins {
+export function memoryPlugins(drivers: readonly TestDriver[]): (clock: SimNodeClock) => Plugins {
   const notes = new Map<string, string>();
   return (clock) => ({
     watch({ register }) {

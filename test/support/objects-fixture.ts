@@ -24,14 +24,14 @@ import type { WritePlan, WritePlanner } from '#src/server/registry/plan.ts';
 import { DecodedCache, type NamedObject } from '#src/server/registry/raw.ts';
 import { alreadyExistsError, notFoundError } from '#src/server/registry/refusals.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
-import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { memoryReplica, type MemoryReplica } from './memory-replica.ts';
 import { settle } from './virtual.ts';
 
 export interface ObjectsFixture {
   world: SimWorld;
-  clock: NodeClock;
+  clock: SimNodeClock;
   replica: MemoryReplica;
   admin: Client;
   log: ReturnType<typeof createSimLog>;

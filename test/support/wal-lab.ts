@@ -1,7 +1,7 @@
 /** Test fixture: a write-ahead log on a simulated disk, across crashes. Each `start` is the node's next incarnation. */
 import type { RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
-import { createSimDisk, type DiskMedium, type SimDisk, type SimDiskOptions } from '#src/lab/sim/disk.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
+import { createSimDisk, type SimDisk, type SimDiskMedium, type SimDiskOptions } from '#src/lab/sim/disk.ts';
 import { createSimLog, type SimLog } from '#src/lab/sim/log.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { openWal, type RecoveredRaftState, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
@@ -22,8 +22,8 @@ export interface Lab {
 export function createLab(seed = 1, diskOptions: Partial<SimDiskOptions> = {}): Lab {
   const world = createSimWorld();
   const prng = createPrng(seed);
-  let clock: NodeClock = world.clock();
-  const mount = (medium?: DiskMedium): SimDisk =>
+  let clock: SimNodeClock = world.clock();
+  const mount = (medium?: SimDiskMedium): SimDisk =>
     createSimDisk({ clock, prng, sha256: nativeSha256, ...diskOptions, ...(medium === undefined ? {} : { medium }) });
   const lab: Lab = {
     world,

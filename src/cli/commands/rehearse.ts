@@ -7,7 +7,7 @@ import { getHeapStatistics } from 'node:v8';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { VerifiedBackup } from '#src/backups/backup.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
-import { simulateRestore, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
+import { simulateRestore, type SimRestoreResult } from '#src/lab/sim/rehearsal.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
@@ -31,7 +31,7 @@ export async function rehearseBackup(
   const failures: unknown[] = [];
   const note = (reason: unknown): void => void failures.push(reason);
   process.on('unhandledRejection', note);
-  let result: RehearsalResult;
+  let result: SimRestoreResult;
   try {
     result = await simulateRestore({
       store,
@@ -54,7 +54,7 @@ export async function rehearseBackup(
   return isPassed ? 0 : 1;
 }
 
-function print(result: RehearsalResult, of: { isPassed: boolean; openedMs: number; tookMs: number }): void {
+function print(result: SimRestoreResult, of: { isPassed: boolean; openedMs: number; tookMs: number }): void {
   const { checks, workloads, notes, readyMs, explanations } = result;
   for (const { what, isOk, said } of checks) {
     const [first = '', ...others] = said;

@@ -14,8 +14,8 @@ import { tarBytes, type TarEntry } from '#src/drivers/engines/tar.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
-import { Campaign } from '#src/lab/campaign.ts';
-import type { Outcome } from '#src/lab/experiment.ts';
+import { ExperimentCampaign } from '#src/lab/campaign.ts';
+import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import type { ExperimentProvenance, ExperimentResults } from '#src/lab/results.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { integerFlag, quoteShellWord, readFlags, textFlag, UsageError } from '../usage.ts';
@@ -169,7 +169,7 @@ export async function labVerifyCommand(args: string[]): Promise<number> {
     const results = resultsIn(recorded[1], `${path}: ${RESULTS}`);
     const { origin } = results;
     const experiment = await loadExperimentFile(join(directory, dirname(recorded[0]), origin?.file ?? ''));
-    const campaign = new Campaign({ ...experiment, seeds: results.experiment.seeds });
+    const campaign = new ExperimentCampaign({ ...experiment, seeds: results.experiment.seeds });
     await runCampaignOnWorkers(campaign, count === 0 ? {} : { count });
     return reportDifferences(results, campaign.sorted()) ? 0 : 1;
   } finally {
@@ -201,11 +201,14 @@ async function unpacked(path: string): Promise<Map<string, Uint8Array>> {
 }
 
 /** Prints how the reruns differ from the recorded runs. Returns true if every run matches, down to the last event. */
-function reportDifferences({ outcomes, origin, version }: ExperimentResults, played: readonly Outcome[]): boolean {
+function reportDifferences(
+  { outcomes, origin, version }: ExperimentResults,
+  played: readonly ExperimentRunOutcome[],
+): boolean {
   const here = findProgramCommit();
   if (origin?.commit !== undefined && here !== undefined && origin.commit !== here)
     console.log(`! recorded with Kontiki ${version}, commit ${origin.commit}; this is commit ${here}`);
-  const keyOf = ({ variant, seed, isHunt }: Outcome): string =>
+  const keyOf = ({ variant, seed, isHunt }: ExperimentRunOutcome): string =>
     `${variant}, seed ${seed}${isHunt === true ? ' of the random faults' : ''}`;
   const found = new Map(played.map((one) => [keyOf(one), one]));
   const differences = outcomes.flatMap((before) => {
@@ -222,7 +225,7 @@ function reportDifferences({ outcomes, origin, version }: ExperimentResults, pla
   return differences.length === 0;
 }
 
-function differenceOf(before: Outcome, now: Outcome): string | undefined {
+function differenceOf(before: ExperimentRunOutcome, now: ExperimentRunOutcome): string | undefined {
   if (before.ending !== now.ending) return `ended as ${now.ending}, was ${before.ending}`;
   for (const [name, value] of Object.entries(before.values))
     if (now.values[name] !== value) return `${name} is ${now.values[name]}, was ${value}`;

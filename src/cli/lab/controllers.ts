@@ -23,7 +23,7 @@ import {
   formatIgnoredDifferences,
   formatInconclusiveReasons,
   formatMeasuredTiming,
-  summarizeVerdict,
+  summarizeControllerVerdict,
 } from '#src/lab/controllers/text.ts';
 import {
   type ControllerOutcome,
@@ -185,7 +185,7 @@ function verdictLines(
     ...formatMeasuredTiming(verdicts),
     ...formatIgnoredDifferences(verdicts),
     ...formatInconclusiveReasons(verdicts, unjudgedMax),
-    `${MARKS[worst]} ${title}: ${summarizeVerdict(variant, verdicts[outcomes.indexOf(worst)]!, unjudgedMax)}\n`,
+    `${MARKS[worst]} ${title}: ${summarizeControllerVerdict(variant, verdicts[outcomes.indexOf(worst)]!, unjudgedMax)}\n`,
   ];
 }
 

@@ -5,7 +5,7 @@
 import { resolve } from 'node:path';
 import { readYamlFile } from '#src/host/user-files.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { Campaign } from '#src/lab/campaign.ts';
+import { ExperimentCampaign } from '#src/lab/campaign.ts';
 import {
   disqualifyingOutcome,
   formatMeasurement,
@@ -108,8 +108,8 @@ variants: [{ name: given }, { name: yours, rules: ${JSON.stringify(resolve(path)
   },
 };
 
-async function played(text: string): Promise<Campaign> {
-  const campaign = new Campaign(parseExperimentText('course.yaml', text));
+async function played(text: string): Promise<ExperimentCampaign> {
+  const campaign = new ExperimentCampaign(parseExperimentText('course.yaml', text));
   await runCampaignOnWorkers(campaign);
   return campaign;
 }

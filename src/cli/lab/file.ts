@@ -10,7 +10,7 @@ import { isControllerExperiment } from '#src/lab/controllers/read.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
-import { NODE_FAULTS } from '#src/lab/sim/lab/nodes-run.ts';
+import { FULL_NODE_SIM_FAULTS } from '#src/lab/sim/lab/nodes-run.ts';
 import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
 import { SITE_FAULTS } from '#src/lab/sim/sites/site-faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -78,7 +78,7 @@ export function parseExperimentText(path: string, text: string, onFile?: (path: 
     mutations: REPLICA_PLANTED_BUGS,
     isProgram: isCourseProgramName,
     // The partition faults `split` and `bridge` are built from link cuts.
-    nodeFaults: [...NODE_FAULTS, 'split', 'bridge'],
+    nodeFaults: [...FULL_NODE_SIM_FAULTS, 'split', 'bridge'],
     siteFaults: [...SITE_FAULTS, 'split', 'bridge'],
     locate,
     read: readExperimentFileText,

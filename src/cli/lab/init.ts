@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { prepareOutputFile } from '#src/host/output-file.ts';
-import { STARTER_RULES_MODULE, starterExperimentText } from '#src/lab/starter.ts';
+import { STARTER_RAFT_RULES_MODULE, starterExperimentText } from '#src/lab/starter.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { quoteShellWord, readFlags, UsageError } from '../usage.ts';
 
@@ -42,7 +42,7 @@ function ruleFiles(path: string): Map<string, string> {
   const rules = path.replace(/\.ya?ml$/, '-rules.ts');
   return new Map([
     [path, starterExperimentText(basename(rules))],
-    [rules, STARTER_RULES_MODULE],
+    [rules, STARTER_RAFT_RULES_MODULE],
   ]);
 }
 

@@ -6,21 +6,21 @@
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
-import { Campaign, worldAndVariantOf } from '#src/lab/campaign.ts';
+import { ExperimentCampaign, worldAndVariantOf } from '#src/lab/campaign.ts';
 import { renderPdf, renderSvg } from '#src/lab/drawing.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
-import { mergeResults } from '#src/lab/merge.ts';
+import { mergeExperimentResults } from '#src/lab/merge.ts';
 import { disqualifyingOutcome, type ExperimentResults } from '#src/lab/results.ts';
-import { buildFigureFiles, reportOf } from '#src/lab/report.ts';
+import { buildFigureFiles, renderExperimentReport } from '#src/lab/report.ts';
 import {
+  experimentResultRows,
   experimentVerdictLines,
   formatRunsCsv,
   formatSamplesCsv,
   hasNoCommonSeeds,
-  leaderTableRows,
+  initialLeaderTableRows,
   meetsExpectations,
   pairedDifferenceRows,
-  resultTableRows,
 } from '#src/lab/text.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { type CommandUsageForm, formatTextTable } from '../help.ts';
@@ -178,7 +178,7 @@ async function compareCommand(args: string[]): Promise<number> {
   const all = await Promise.all(
     paths.map(async (path) => ({ name: basename(path, '.json'), results: await resultsFrom(path) })),
   );
-  const results = mergeResults(all);
+  const results = mergeExperimentResults(all);
   const again = `${KONTIKI_INVOCATION} lab compare ${paths.map(quoteShellWord).join(' ')}`;
   return (await outputResults(results, outputs, { again, source: '', compares: true })) ? 0 : 1;
 }
@@ -306,7 +306,7 @@ async function play(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): 
   if (choiceFlag(flags, 'target', 'simulator', ['simulator', 'local']) === 'local')
     return playOnMachine(experiment, flags, end);
   const percent = integerFlag(flags, 'precision', 0, { min: 0, max: 100 });
-  const campaign = new Campaign(experiment, { precision: percent / 100 });
+  const campaign = new ExperimentCampaign(experiment, { precision: percent / 100 });
   campaign.requireRuns();
   const count = integerFlag(flags, 'workers', 0, { min: 0, max: 256 });
   end.onEnd = () => {
@@ -378,7 +378,7 @@ async function casesOf({
 /** The interval between progress lines when the output is not a terminal. */
 const LINE_MS = 10_000;
 
-function progressOf(campaign: Campaign, startedMs: number): () => void {
+function progressOf(campaign: ExperimentCampaign, startedMs: number): () => void {
   let toldMs = startedMs;
   return () => {
     const nowMs = performance.now();
@@ -407,7 +407,7 @@ async function outputResults(
   return writeCommandOutputs(outputs, {
     csv: () => formatRunsCsv(results),
     samples: () => formatSamplesCsv(results),
-    html: () => reportOf(results, { again, source }),
+    html: () => renderExperimentReport(results, { again, source }),
     json: () => `${JSON.stringify(results)}\n`,
   });
 }
@@ -423,9 +423,9 @@ function printResults(results: ExperimentResults, compares: boolean): void {
       : `, ${(virtualMs / 1000 / seconds).toFixed(0)} s of virtual time a second`;
   console.log(`${experiment.name}: ${outcomes.length} runs in ${seconds.toFixed(1)} s${pace}\n`);
   const tables = [
-    resultTableRows(results),
+    experimentResultRows(results),
     ...(compares ? [pairedDifferenceRows(results)] : []),
-    leaderTableRows(results),
+    initialLeaderTableRows(results),
   ];
   for (const rows of tables) if (rows.length > 1) console.log(`${formatTextTable(rows)}\n`);
   if (compares && hasNoCommonSeeds(results)) console.log('! no differences: no seed was played with two variants');

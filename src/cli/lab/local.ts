@@ -7,9 +7,15 @@ import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deriveLeadershipHistory, type RoleLogRecord } from '#src/lab/leadership-history.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
-import { drawTimedFaults, type TimedFault } from '#src/lab/chance.ts';
-import { worldOfVariant, type Experiment, type Outcome, type Run, type LabVariant } from '#src/lab/experiment.ts';
-import { endingForViolations, formatViolationReasons } from '#src/lab/sim/lab/load.ts';
+import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
+import {
+  worldOfVariant,
+  type Experiment,
+  type ExperimentRunOutcome,
+  type ExperimentRun,
+  type LabVariant,
+} from '#src/lab/experiment.ts';
+import { formatViolationReasons, runEndingForViolations } from '#src/lab/sim/lab/load.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { LocalLabCluster, LOCALLY_INJECTABLE_FAULTS } from './local-cluster.ts';
 import { failedRunOutcome } from './player.ts';
@@ -64,10 +70,10 @@ export async function runExperimentLocally(
     note,
     onEarlyEnd = () => undefined,
   }: { data: string; port: number; note: (text: string) => void; onEarlyEnd?: (end: () => void) => void },
-): Promise<Outcome[]> {
+): Promise<ExperimentRunOutcome[]> {
   requireLocalTargetSupport(experiment);
   const { variants, seeds } = experiment;
-  const outcomes: Outcome[] = [];
+  const outcomes: ExperimentRunOutcome[] = [];
   const given = new Set<string>();
   let cluster: LocalLabCluster | undefined;
   const { promise: ended, resolve: end } = Promise.withResolvers<'ended'>();
@@ -124,10 +130,10 @@ export async function runExperimentLocally(
  * Starts the nodes, with one retry because the machine may be too busy. Returns a failed outcome if they do not start.
  */
 async function startFor(
-  { world, variant, seed }: Run,
+  { world, variant, seed }: ExperimentRun,
   { data, port, note }: { data: string; port: number; note: (text: string) => void },
   use: (cluster: LocalLabCluster) => void,
-): Promise<LocalLabCluster | Outcome> {
+): Promise<LocalLabCluster | ExperimentRunOutcome> {
   let why = '';
   for (const attempt of [1, 2]) {
     const cluster = new LocalLabCluster(data, variant);
@@ -150,11 +156,14 @@ async function startFor(
   return failedRunOutcome(variant.name, seed, 'not-started', why);
 }
 
-async function playOnce(cluster: LocalLabCluster, { world, variant, seed }: Run): Promise<Outcome> {
+async function playOnce(
+  cluster: LocalLabCluster,
+  { world, variant, seed }: ExperimentRun,
+): Promise<ExperimentRunOutcome> {
   if (world.leader !== undefined) await cluster.handOverTo(world.leader);
   const clients = new LocalLoad(cluster.layout, cluster.shape, seed);
   const { load } = clients;
-  const planned = drawTimedFaults(world, seed);
+  const planned = generateTimedFaults(world, seed);
   const startedMs = Date.now();
   const usedBefore = processorTimes();
   const struck: { atMs: number; members: string[] }[] = [];
@@ -191,7 +200,7 @@ async function playOnce(cluster: LocalLabCluster, { world, variant, seed }: Run)
   return {
     variant: variant.name,
     seed,
-    ending: endingForViolations(violations) ?? 'measured',
+    ending: runEndingForViolations(violations) ?? 'measured',
     why: formatViolationReasons(violations),
     values: {
       leaderlessMs: gaps.map(lengthOf).reduce((sum, ms) => sum + ms, 0),

@@ -1,13 +1,13 @@
 /** Executes single runs in this process, for workers and for `lab trace`. */
 import { readFile } from 'node:fs/promises';
 import { readFederationCrds } from '#src/host/manifests.ts';
-import type { Outcome, Run } from '#src/lab/experiment.ts';
-import { shrinkRun } from '#src/lab/shrink.ts';
-import type { SimGroup } from '#src/lab/sim/consensus/group.ts';
-import type { ShrunkCase } from '#src/lab/results.ts';
+import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import { shrinkFailingRun } from '#src/lab/shrink.ts';
+import type { SimRaftGroup } from '#src/lab/sim/consensus/group.ts';
+import type { ShrunkFailingRun } from '#src/lab/results.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { createDeterministicRunner } from '#src/lab/sim/lab/deterministic-code.ts';
-import { coreTimingOf, runConsensusExperiment, type LabHost } from '#src/lab/sim/lab/run.ts';
+import { consensusCoreTimingOf, runConsensusExperiment, type LabHost } from '#src/lab/sim/lab/run.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { resolvePlantedBugs } from './programs.ts';
 import { runWithRandomFaults, shrinkRandomFaultRun, FAILURE_SHRINK_MS_MAX } from './safety.ts';
@@ -18,19 +18,19 @@ import { decodeText } from '#src/base/text.ts';
 
 export class ExperimentRunner {
   /** Shrinks a failing run to the smallest test case that fails in the same way. */
-  async shrink(given: Run): Promise<ShrunkCase | undefined> {
+  async shrink(given: ExperimentRun): Promise<ShrunkFailingRun | undefined> {
     const run = resolvePlantedBugs(given);
     if (run.hunt?.tier === 'nodes' || run.world.tier !== 'consensus') return undefined;
     if (run.hunt !== undefined) return shrinkRandomFaultRun(run);
     const untilMs = performance.now() + FAILURE_SHRINK_MS_MAX;
-    return shrinkRun(
+    return shrinkFailingRun(
       run,
       (smaller) => this.play(smaller),
       () => performance.now() > untilMs,
     );
   }
 
-  async play(given: Run, watch?: LabHost['watch']): Promise<Outcome> {
+  async play(given: ExperimentRun, watch?: LabHost['watch']): Promise<ExperimentRunOutcome> {
     const run = resolvePlantedBugs(given);
     const { variant, seed } = run;
     let rules: Partial<RaftRules> | undefined;
@@ -45,7 +45,7 @@ export class ExperimentRunner {
     }
     const host = createSimHost();
     try {
-      const core = await loadConsensusCore(variant.core, { pace: coreTimingOf(variant.settings), rules });
+      const core = await loadConsensusCore(variant.core, { pace: consensusCoreTimingOf(variant.settings), rules });
       const { leader } = run.world;
       if (watch === undefined && leader === undefined) return await runConsensusExperiment(run, rules, host, core);
       const seen: LabHost['watch'] = (group, faults) => {
@@ -70,7 +70,7 @@ export class ExperimentRunner {
 const HAND_OVERS = 20;
 
 /** Transfers leadership during the warm-up to the member that the experiment names as the initial leader. */
-function handOverTo(member: string, group: SimGroup, warmupMs: number): void {
+function handOverTo(member: string, group: SimRaftGroup, warmupMs: number): void {
   for (let i = HAND_OVERS; i < 2 * HAND_OVERS; i += 1)
     group.world.after((warmupMs * i) / (2 * HAND_OVERS), () => {
       const leader = group.leader();
@@ -82,15 +82,15 @@ function handOverTo(member: string, group: SimGroup, warmupMs: number): void {
     });
 }
 
-async function withNodes(run: Run): Promise<Outcome> {
+async function withNodes(run: ExperimentRun): Promise<ExperimentRunOutcome> {
   const policy = await loadFreshModuleExport(run.variant.policy);
   const lifecycle = await loadFreshModuleExport(run.variant.lifecycle);
   // Imported on demand: this is most of the program, and runs of the consensus tier do not need it.
-  const { runNodesExperiment } = await import('#src/lab/sim/lab/nodes-run.ts');
-  return await runAsyncSimulation((settle) => runNodesExperiment(run, policy, settle, lifecycle));
+  const { runFullNodeExperiment } = await import('#src/lab/sim/lab/nodes-run.ts');
+  return await runAsyncSimulation((settle) => runFullNodeExperiment(run, policy, settle, lifecycle));
 }
 
-async function withWorkload(run: Run, policy: unknown): Promise<Outcome> {
+async function withWorkload(run: ExperimentRun, policy: unknown): Promise<ExperimentRunOutcome> {
   const { runSchedulerWorkload } = await import('#src/lab/workload/play.ts');
   const { generateSchedulerWorkload, readSchedulerWorkload } = await import('#src/lab/workload/workload.ts');
   const { pods, nodes } = run.world.workload ?? {};
@@ -110,14 +110,19 @@ async function withWorkload(run: Run, policy: unknown): Promise<Outcome> {
   );
 }
 
-async function withSites(run: Run): Promise<Outcome> {
+async function withSites(run: ExperimentRun): Promise<ExperimentRunOutcome> {
   const { runFederationExperiment } = await import('#src/lab/sim/lab/sites-run.ts');
   const federationKinds = await readFederationCrds();
   return await runAsyncSimulation((settle) => runFederationExperiment(run, { federationKinds, settle }));
 }
 
 /** Builds the outcome of a run that could not be executed. */
-export function failedRunOutcome(variant: string, seed: number, ending: Outcome['ending'], why: string): Outcome {
+export function failedRunOutcome(
+  variant: string,
+  seed: number,
+  ending: ExperimentRunOutcome['ending'],
+  why: string,
+): ExperimentRunOutcome {
   return {
     variant,
     seed,

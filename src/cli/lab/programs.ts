@@ -2,7 +2,7 @@
  * Anonymous programs with a planted bug, for course exercises: `program-7-B` is the second program of seed 7.
  * Experiments list them under `mutations`, and only the code that executes a run learns which bug each has.
  */
-import type { Run } from '#src/lab/experiment.ts';
+import type { ExperimentRun } from '#src/lab/experiment.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
@@ -40,7 +40,7 @@ export function plantedBugIndexOf(seed: number, letter: string): number {
 }
 
 /** Returns the run with each anonymous program replaced by its planted bug. */
-export function resolvePlantedBugs(run: Run): Run {
+export function resolvePlantedBugs(run: ExperimentRun): ExperimentRun {
   const { variant } = run;
   if (!variant.mutations.some(isCourseProgramName)) return run;
   const mutations = variant.mutations.flatMap((name) => {

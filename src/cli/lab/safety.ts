@@ -1,12 +1,12 @@
 /**
  * Tests an experiment variant with the simulator's random faults, and finds the smallest test case in which it fails.
  */
-import type { Outcome, Run } from '#src/lab/experiment.ts';
-import type { ShrunkCase } from '#src/lab/results.ts';
+import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import type { ShrunkFailingRun } from '#src/lab/results.ts';
 import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
-import { type ConsensusCase, type ConsensusResult, drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
+import { type ConsensusSimCase, type ConsensusSimResult, randomConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
 import { shrinkConsensusCase } from '#src/lab/sim/consensus/shrink.ts';
-import { endingForViolations, formatViolationReasons } from '#src/lab/sim/lab/load.ts';
+import { formatViolationReasons, runEndingForViolations } from '#src/lab/sim/lab/load.ts';
 import { runConsensusCase } from '../sim/consensus.ts';
 import { runFullNodeSimulation } from '../sim/event-loop.ts';
 
@@ -14,13 +14,13 @@ const SHRINK_RUNS_MAX = 120;
 /** The real-time limit for shrinking a failing simulator test case. */
 export const FAILURE_SHRINK_MS_MAX = 60_000;
 
-export async function runWithRandomFaults(run: Run): Promise<Outcome> {
+export async function runWithRandomFaults(run: ExperimentRun): Promise<ExperimentRunOutcome> {
   if (run.hunt?.tier === 'nodes') return huntNodes(run);
   const { violations, virtualMs, counts, traceHash } = await runConsensusCase(caseOf(run));
   return outcomeOf(run, { violations, virtualMs, traceHash, counts: { ...counts } });
 }
 
-async function huntNodes(run: Run): Promise<Outcome> {
+async function huntNodes(run: ExperimentRun): Promise<ExperimentRunOutcome> {
   const [mutation = 'none'] = run.variant.mutations as ReplicaPlantedBug[];
   const { profile = 'flaky' } = run.hunt ?? {};
   return outcomeOf(
@@ -30,17 +30,17 @@ async function huntNodes(run: Run): Promise<Outcome> {
 }
 
 function outcomeOf(
-  { variant, seed }: Run,
-  found: Pick<ConsensusResult, 'virtualMs' | 'traceHash'> & {
+  { variant, seed }: ExperimentRun,
+  found: Pick<ConsensusSimResult, 'virtualMs' | 'traceHash'> & {
     violations: { kind: string; message: string }[];
     counts: Record<string, number>;
   },
-): Outcome {
+): ExperimentRunOutcome {
   return {
     variant: variant.name,
     isHunt: true,
     seed,
-    ending: endingForViolations(found.violations) ?? 'measured',
+    ending: runEndingForViolations(found.violations) ?? 'measured',
     why: formatViolationReasons(found.violations),
     values: found.counts,
     samples: {},
@@ -54,7 +54,7 @@ function outcomeOf(
  * Shrinks a failing run with random faults to the smallest test case that still fails. Returns undefined if the
  * recorded run does not fail again.
  */
-export async function shrinkRandomFaultRun(run: Run): Promise<ShrunkCase | undefined> {
+export async function shrinkRandomFaultRun(run: ExperimentRun): Promise<ShrunkFailingRun | undefined> {
   const untilMs = performance.now() + FAILURE_SHRINK_MS_MAX;
   const failed = await runConsensusCase(caseOf(run));
   const found = await shrinkConsensusCase({
@@ -81,9 +81,9 @@ export async function shrinkRandomFaultRun(run: Run): Promise<ShrunkCase | undef
   };
 }
 
-function caseOf({ variant, seed, hunt: wanted }: Run): ConsensusCase {
+function caseOf({ variant, seed, hunt: wanted }: ExperimentRun): ConsensusSimCase {
   const { settings, mutations, rules: module, core } = variant;
-  const drawn = drawConsensusCase({
+  const drawn = randomConsensusSimCase({
     seed,
     profile: wanted?.profile ?? 'hostile',
     mutations: mutations as ReplicaPlantedBug[],

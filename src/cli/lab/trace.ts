@@ -3,10 +3,10 @@ import { readFile } from 'node:fs/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
-import type { Experiment, Run } from '#src/lab/experiment.ts';
+import type { Experiment, ExperimentRun } from '#src/lab/experiment.ts';
 import type { ExperimentResults } from '#src/lab/results.ts';
-import type { SimGroup } from '#src/lab/sim/consensus/group.ts';
-import type { ConsensusCase } from '#src/lab/sim/consensus/run.ts';
+import type { SimRaftGroup } from '#src/lab/sim/consensus/group.ts';
+import type { ConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
 import { RunTraceRecorder, type TraceTimeWindow } from '#src/lab/sim/lab/recorder.ts';
 import { renderTracePage } from '#src/lab/trace-page.ts';
 import { formatRunTrace, type RunTrace } from '#src/lab/trace.ts';
@@ -94,13 +94,13 @@ async function fromFile(path: string, flags: ParsedFlags): Promise<RunTrace> {
 
 /** Returns the trace of a recorded test case, which is either a measured run or a run with random faults. */
 async function ofCase(path: string, found: unknown, flags: ParsedFlags): Promise<RunTrace> {
-  const { world, variant, seed } = (found ?? {}) as Partial<Run>;
+  const { world, variant, seed } = (found ?? {}) as Partial<ExperimentRun>;
   if (world !== undefined && variant !== undefined && seed !== undefined)
     return ofRun(`${path}, ${variant.name}, seed ${seed}`, { world, variant, seed }, flags);
   return ofHunt(path, parseConsensusCase(found, path), flags);
 }
 
-async function ofHunt(path: string, played: ConsensusCase, flags: ParsedFlags): Promise<RunTrace> {
+async function ofHunt(path: string, played: ConsensusSimCase, flags: ParsedFlags): Promise<RunTrace> {
   return shown(flags, async (window) => {
     const rules = await loadRaftRules(played.rules);
     let recorder: RunTraceRecorder | undefined;
@@ -131,13 +131,13 @@ async function ofExperiment(path: string, experiment: Experiment, flags: ParsedF
   return ofRun(`${name}, ${variant.name}, seed ${seed}`, { world, variant, seed }, flags);
 }
 
-async function ofRun(title: string, run: Run, flags: ParsedFlags): Promise<RunTrace> {
+async function ofRun(title: string, run: ExperimentRun, flags: ParsedFlags): Promise<RunTrace> {
   const { world } = run;
   const player = new ExperimentRunner();
   return shown(flags, async (window) => {
     let recorder: RunTraceRecorder | undefined;
     let nowMs = 0;
-    const { ending, why } = await player.play(run, (group: SimGroup, faults) => {
+    const { ending, why } = await player.play(run, (group: SimRaftGroup, faults) => {
       recorder = new RunTraceRecorder(group, { window, zeroMs: world.warmupMs });
       faults.onFault = (text) => recorder?.fault(text);
       return () => {

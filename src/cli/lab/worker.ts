@@ -1,6 +1,6 @@
 /** A worker process that executes runs for `kontiki lab`, one at a time. It exits with its parent. */
 import { flushCompileCache } from 'node:module';
-import type { Run } from '#src/lab/experiment.ts';
+import type { ExperimentRun } from '#src/lab/experiment.ts';
 import { ExperimentRunner } from './player.ts';
 
 /**
@@ -24,7 +24,7 @@ const sendResult = (message: object): void => {
   if (!isWarm) flushCompileCache();
   isWarm = true;
 };
-process.on('message', ({ run, shrinks }: { run: Run; shrinks: boolean }) => {
+process.on('message', ({ run, shrinks }: { run: ExperimentRun; shrinks: boolean }) => {
   if (shrinks) void player.shrink(run).then((shrunk) => sendResult({ shrunk }));
   else void player.play(run).then((outcome) => sendResult({ outcome }));
 });

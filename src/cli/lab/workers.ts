@@ -6,9 +6,9 @@ import { fork } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import type { Campaign } from '#src/lab/campaign.ts';
-import type { Outcome, Run } from '#src/lab/experiment.ts';
-import type { ShrunkCase } from '#src/lab/results.ts';
+import type { ExperimentCampaign } from '#src/lab/campaign.ts';
+import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import type { ShrunkFailingRun } from '#src/lab/results.ts';
 import { failedRunOutcome } from './player.ts';
 import { COMPILE_CACHE } from '../local/processes.ts';
 
@@ -52,8 +52,8 @@ export interface LabWorkerPoolOptions {
 interface Answer {
   ready?: true;
   alive?: true;
-  outcome?: Outcome;
-  shrunk?: ShrunkCase | undefined;
+  outcome?: ExperimentRunOutcome;
+  shrunk?: ShrunkFailingRun | undefined;
 }
 
 /** A child process that executes one run after another. */
@@ -85,7 +85,7 @@ class Worker {
   }
 
   /** Sends a run to the worker and resolves with its response. Rejects with the reason if the process exits. */
-  async ask(run: Run, shrinks: boolean): Promise<Answer> {
+  async ask(run: ExperimentRun, shrinks: boolean): Promise<Answer> {
     await this.#isReady;
     try {
       return await new Promise((resolve, reject) => {
@@ -125,7 +125,10 @@ class Worker {
 }
 
 /** Executes all runs of a campaign on worker processes, and resolves when none is left. */
-export async function runCampaignOnWorkers(campaign: Campaign, options: LabWorkerPoolOptions = {}): Promise<void> {
+export async function runCampaignOnWorkers(
+  campaign: ExperimentCampaign,
+  options: LabWorkerPoolOptions = {},
+): Promise<void> {
   const { silenceMs = SILENCE_MS_MAX, progress = () => undefined } = options;
   const count = Math.min(options.count ?? availableParallelism(), Math.max(1, campaign.total));
   const work = async (): Promise<void> => {
@@ -153,13 +156,14 @@ export async function runCampaignOnWorkers(campaign: Campaign, options: LabWorke
   await Promise.all(Array.from({ length: count }, work));
 }
 
-const huntOf = ({ hunt }: Run): Pick<Outcome, 'isHunt'> => (hunt === undefined ? {} : { isHunt: true });
+const huntOf = ({ hunt }: ExperimentRun): Pick<ExperimentRunOutcome, 'isHunt'> =>
+  hunt === undefined ? {} : { isHunt: true };
 
 /**
  * Uses a worker process to shrink this run to the smallest test case with the same outcome. Returns undefined if there
  * is none.
  */
-export async function shrinkFailingRunInWorker(run: Run): Promise<ShrunkCase | undefined> {
+export async function shrinkFailingRunInWorker(run: ExperimentRun): Promise<ShrunkFailingRun | undefined> {
   const worker = new Worker(SILENCE_MS_MAX);
   try {
     return (await worker.ask(run, true)).shrunk;

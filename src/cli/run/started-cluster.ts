@@ -1,14 +1,14 @@
 /** The interface shared by both kinds of throw-away cluster: in-memory and with real nodes. */
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { StageApiClient, StageClock } from '#src/lab/controllers/stage.ts';
+import type { TestbedApiClient, TestbedClock } from '#src/lab/controllers/stage.ts';
 import { LabApiConnection } from '../lab/real-controller/api-connection.ts';
 
 export interface StartedTestCluster {
   /** The port of the API server on 127.0.0.1. */
   port: number;
   admin: { authorityPem: string; certificatePem: string; privateKeyPem: string };
-  api: StageApiClient & { time: StageClock };
+  api: TestbedApiClient & { time: TestbedClock };
 }
 
 export function connectToTestCluster(

@@ -2,11 +2,11 @@
 import { readFile } from 'node:fs/promises';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import {
-  type ConsensusCase,
-  type ConsensusResult,
-  drawConsensusCase,
-  type GroupRunObserver,
-  runConsensus,
+  type ConsensusSimCase,
+  type ConsensusSimResult,
+  type RaftGroupRunObserver,
+  randomConsensusSimCase,
+  simulateConsensusCase,
 } from '#src/lab/sim/consensus/run.ts';
 import { withCurrentFaultNames } from '#src/lab/sim/consensus/faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -90,30 +90,30 @@ export async function shrinkFirstFailingSeed(
   return 1;
 }
 
-export async function runConsensusCase(run: ConsensusCase): Promise<ConsensusResult> {
+export async function runConsensusCase(run: ConsensusSimCase): Promise<ConsensusSimResult> {
   return runConsensusCaseWithRules(run, await loadRaftRules(run.rules));
 }
 
 export async function runConsensusCaseWithRules(
-  run: ConsensusCase,
+  run: ConsensusSimCase,
   rules: Partial<RaftRules> | undefined,
-  watch?: GroupRunObserver,
-): Promise<ConsensusResult> {
+  watch?: RaftGroupRunObserver,
+): Promise<ConsensusSimResult> {
   const host = createSimHost();
   try {
-    return await runConsensus(run, host, { rules, core: await loadConsensusCore(run.core, { rules }), watch });
+    return await simulateConsensusCase(run, host, { rules, core: await loadConsensusCore(run.core, { rules }), watch });
   } finally {
     host.close();
   }
 }
 
-function caseOf(seed: number, { profile, nodes, mutation, core }: SimOptions): ConsensusCase {
-  const drawn = drawConsensusCase({ seed, profile, nodes, mutations: mutation === 'none' ? [] : [mutation] });
+function caseOf(seed: number, { profile, nodes, mutation, core }: SimOptions): ConsensusSimCase {
+  const drawn = randomConsensusSimCase({ seed, profile, nodes, mutations: mutation === 'none' ? [] : [mutation] });
   return core === undefined ? drawn : { ...drawn, core };
 }
 
 /** The simulation settings that every consensus test case must have. A run that lacks any of them would never end. */
-const KNOBS: Partial<Record<keyof ConsensusCase['knobs'], 'number' | 'object'>> = {
+const KNOBS: Partial<Record<keyof ConsensusSimCase['knobs'], 'number' | 'object'>> = {
   voters: 'number',
   safetyMs: 'number',
   walSegmentBytes: 'number',
@@ -130,7 +130,7 @@ const KNOBS: Partial<Record<keyof ConsensusCase['knobs'], 'number' | 'object'>> 
 /**
  * Reads a recorded consensus test case from a file. Faults: UsageError if the file is missing or contains no test case.
  */
-async function caseFrom(path: string): Promise<ConsensusCase> {
+async function caseFrom(path: string): Promise<ConsensusSimCase> {
   let read: unknown;
   try {
     read = JSON.parse(await readFile(path, 'utf8'));
@@ -143,9 +143,9 @@ async function caseFrom(path: string): Promise<ConsensusCase> {
 /**
  * Validates a parsed consensus test case. `name` is what error messages call it. Faults: UsageError if it is invalid.
  */
-export function parseConsensusCase(read: unknown, name: string): ConsensusCase {
+export function parseConsensusCase(read: unknown, name: string): ConsensusSimCase {
   const found = (read as { case?: unknown } | null)?.case ?? read ?? {};
-  const { seed, knobs, faults, mutations } = found as Partial<ConsensusCase>;
+  const { seed, knobs, faults, mutations } = found as Partial<ConsensusSimCase>;
   if (typeof seed !== 'number' || !isObject(knobs) || !Array.isArray(faults) || !Array.isArray(mutations))
     throw new UsageError(`${name} is not a recorded case: it needs 'seed', 'knobs', 'faults' and 'mutations'`);
   const wrong = Object.entries(KNOBS).find(([name, type]) => {
@@ -153,12 +153,12 @@ export function parseConsensusCase(read: unknown, name: string): ConsensusCase {
     return type === 'object' ? !isObject(value) : typeof value !== type;
   });
   if (wrong !== undefined) throw new UsageError(`${name}: 'knobs.${wrong[0]}' is required and must be ${wrong[1]}`);
-  return withCurrentFaultNames(found as ConsensusCase);
+  return withCurrentFaultNames(found as ConsensusSimCase);
 }
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
-const eventsOf = ({ counts }: ConsensusResult): number => counts.messages + counts.timers + counts.disk;
+const eventsOf = ({ counts }: ConsensusSimResult): number => counts.messages + counts.timers + counts.disk;
 
 function optionsOf({ profile, nodes, mutation, core }: SimOptions): string {
   return [
@@ -169,7 +169,7 @@ function optionsOf({ profile, nodes, mutation, core }: SimOptions): string {
   ].join(' ');
 }
 
-function linesOf(result: ConsensusResult, tookMs: number, next: string[]): string[] {
+function linesOf(result: ConsensusSimResult, tookMs: number, next: string[]): string[] {
   const { seed, counts, virtualMs, violations, traceHash, played: run } = result;
   const failed = violations.length > 0;
   const lines = [

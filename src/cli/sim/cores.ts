@@ -14,19 +14,19 @@ import { CpuWaitExcludingClock } from '#src/drivers/system/unloaded-clock.ts';
 import { loadFreshModuleExport } from '#src/host/rules-module.ts';
 import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
 import type { Core, CoreMaker, Start, Work } from '#src/lab/sim/cores/core.ts';
-import { type CoreTiming, createKontikiCoreMaker } from '#src/lab/sim/cores/kontiki.ts';
+import { type ConsensusCoreTiming, createBuiltInRaftCoreFactory } from '#src/lab/sim/cores/kontiki.ts';
 import { UsageError } from '../usage.ts';
 
 export const BUILT_IN_CONSENSUS_CORE_NAME = 'kontiki';
-const PACE: CoreTiming = { tickMs: 10, electionMs: 250, heartbeatMs: 50 };
+const PACE: ConsensusCoreTiming = { tickMs: 10, electionMs: 250, heartbeatMs: 50 };
 
 /** Loads the chosen consensus implementation. Faults: LAB_RULES if the module cannot be loaded. */
 export async function loadConsensusCore(
   choice: ConsensusCoreChoice | undefined,
-  { pace = PACE, rules }: { pace?: CoreTiming; rules?: Partial<RaftRules> | undefined } = {},
+  { pace = PACE, rules }: { pace?: ConsensusCoreTiming; rules?: Partial<RaftRules> | undefined } = {},
 ): Promise<CoreMaker | undefined> {
   if (choice === undefined) return undefined;
-  if (choice === BUILT_IN_CONSENSUS_CORE_NAME) return createKontikiCoreMaker(pace, rules);
+  if (choice === BUILT_IN_CONSENSUS_CORE_NAME) return createBuiltInRaftCoreFactory(pace, rules);
   if (typeof choice !== 'string') return { make: (start) => new ProgramCore(choice.run, start) };
   const make = await loadFreshModuleExport(choice);
   if (typeof make === 'function') return { make: make as CoreMaker['make'] };

@@ -1,6 +1,6 @@
 /** `kontiki sim --mutants`: plants each known bug in turn and measures how long the simulator needs to find it. */
 import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
-import { drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
+import { randomConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
 import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import { runConsensusCase } from './consensus.ts';
 
@@ -42,14 +42,14 @@ export async function findPlantedBugs(options: {
       while (found === undefined && cpuMs() - startedMs < shareMs && performance.now() < endMs) {
         const profile: FaultProfile = spent.at % 3 === 0 ? 'flaky' : 'hostile';
         const { violations } = await runConsensusCase(
-          drawConsensusCase({ seed: spent.at, profile, safetyMs: huntMs, mutations: [mutation] }),
+          randomConsensusSimCase({ seed: spent.at, profile, safetyMs: huntMs, mutations: [mutation] }),
         );
         spent.at += 1;
         const [first] = violations;
         if (first === undefined) continue;
         // Rerun without the planted bug: a seed that still fails has found a real bug.
         const { violations: baseline } = await runConsensusCase(
-          drawConsensusCase({ seed: spent.at - 1, profile, safetyMs: huntMs }),
+          randomConsensusSimCase({ seed: spent.at - 1, profile, safetyMs: huntMs }),
         );
         if (baseline[0] !== undefined) {
           console.log(

@@ -2,27 +2,30 @@
 import { readFile } from 'node:fs/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
-  validateSavedCase,
-  objectRule,
-  listRule,
-  optionalRule,
-  enumRule,
-  stringRule,
-  type CaseValidator,
+  validateSimCaseFile,
+  objectValidator,
+  listValidator,
+  optionalValidator,
+  enumValidator,
+  stringValidator,
+  type SimCaseValidator,
 } from '#src/lab/sim/search/case-fields.ts';
-import type { SearchCase } from '#src/lab/sim/search/world.ts';
+import type { ReplayableSimCase } from '#src/lab/sim/search/world.ts';
 import { UsageError } from '../usage.ts';
 import { SIM_SEARCH_WORLDS, type CodeUnderTest } from './worlds.ts';
 
-const core: CaseValidator = (value, place) =>
-  (typeof value === 'object' ? objectRule({ run: listRule(stringRule, 1) }) : stringRule)(value, place);
+const core: SimCaseValidator = (value, place) =>
+  (typeof value === 'object' ? objectValidator({ run: listValidator(stringValidator, 1) }) : stringValidator)(
+    value,
+    place,
+  );
 
 /**
  * Reads and validates a test case that the simulator's search has saved. Faults: UsageError that names the invalid
  * field.
  */
-export async function readSavedSimulationCase(path: string): Promise<SearchCase & { code: CodeUnderTest }> {
-  let read: Partial<SearchCase & { code: CodeUnderTest }> | null;
+export async function readSavedSimulationCase(path: string): Promise<ReplayableSimCase & { code: CodeUnderTest }> {
+  let read: Partial<ReplayableSimCase & { code: CodeUnderTest }> | null;
   try {
     read = JSON.parse(await readFile(path, 'utf8')) as typeof read;
   } catch (error) {
@@ -30,11 +33,14 @@ export async function readSavedSimulationCase(path: string): Promise<SearchCase 
   }
   const { world, setup, steps, code = {} } = read ?? {};
   try {
-    enumRule(Object.keys(SIM_SEARCH_WORLDS))(world, 'world');
+    enumValidator(Object.keys(SIM_SEARCH_WORLDS))(world, 'world');
     const { cases, mutations, takes } = SIM_SEARCH_WORLDS[world!]!;
-    const parts = takes.map((part) => [part, optionalRule(part === 'core' ? core : stringRule)] as const);
-    objectRule({ mutation: optionalRule(enumRule(mutations)), ...Object.fromEntries(parts) })(code, 'code');
-    validateSavedCase(cases, { setup, steps });
+    const parts = takes.map((part) => [part, optionalValidator(part === 'core' ? core : stringValidator)] as const);
+    objectValidator({ mutation: optionalValidator(enumValidator(mutations)), ...Object.fromEntries(parts) })(
+      code,
+      'code',
+    );
+    validateSimCaseFile(cases, { setup, steps });
   } catch (error) {
     throw new UsageError(`--replay ${path} is no case of --search: ${errorMessageOf(error)}`);
   }

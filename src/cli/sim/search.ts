@@ -6,15 +6,15 @@
 import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { describeSearchCase, shrinkSearchFinding } from '#src/lab/sim/search/finding.ts';
+import { describeSimCase, shrinkSimCounterexample } from '#src/lab/sim/search/finding.ts';
 import {
-  searchWorldsGuided,
-  searchWorldsExhaustively,
+  searchSimWorldsByCoverage,
+  searchSimWorldsExhaustively,
   type SimSearchOutcome,
-  type WorldSearchStats,
+  type SimWorldSearchStats,
   type SimSearchOptions,
 } from '#src/lab/sim/search/search.ts';
-import type { SearchFinding, SearchWorld } from '#src/lab/sim/search/world.ts';
+import type { SearchableSimWorld, SimCounterexample } from '#src/lab/sim/search/world.ts';
 import { outputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { choiceFlag, integerFlag, type ParsedFlags, quoteShellWord, textFlag, UsageError } from '../usage.ts';
@@ -104,7 +104,7 @@ async function searchWorlds(flags: ParsedFlags, code: CodeUnderTest): Promise<nu
       `--exhaustive needs a world with small bounds, and ${names.join(', ')} has none; leave it out`,
     );
   const { searched, finding, isInterrupted }: SimSearchOutcome & { isInterrupted?: boolean } = isExhaustive
-    ? searchWorldsExhaustively(worlds, { seconds, usedSeconds: usedCpuSeconds })
+    ? searchSimWorldsExhaustively(worlds, { seconds, usedSeconds: usedCpuSeconds })
     : await searchUntilInterrupt(worlds, {
         seed,
         seconds,
@@ -134,7 +134,7 @@ async function searchWorlds(flags: ParsedFlags, code: CodeUnderTest): Promise<nu
 
 /** Runs the simulator's search. The first Ctrl-C stops it as if its time were up; a second Ctrl-C exits the process. */
 async function searchUntilInterrupt(
-  worlds: readonly SearchWorld[],
+  worlds: readonly SearchableSimWorld[],
   options: SimSearchOptions,
 ): Promise<SimSearchOutcome & { isInterrupted: boolean }> {
   const stop = new AbortController();
@@ -142,7 +142,7 @@ async function searchUntilInterrupt(
   process.once('SIGINT', interrupt);
   try {
     return {
-      ...(await searchWorldsGuided(worlds, { ...options, signal: stop.signal })),
+      ...(await searchSimWorldsByCoverage(worlds, { ...options, signal: stop.signal })),
       isInterrupted: stop.signal.aborted,
     };
   } finally {
@@ -207,7 +207,7 @@ function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
  * Loads the simulated worlds. A module that cannot be loaded is reported as bad input, because exit code 1 would look
  * like a bug that the search found.
  */
-async function loaded(names: readonly string[], code: CodeUnderTest): Promise<SearchWorld[]> {
+async function loaded(names: readonly string[], code: CodeUnderTest): Promise<SearchableSimWorld[]> {
   try {
     return await Promise.all(names.map((name) => loadSimWorld(name, code)));
   } catch (error) {
@@ -217,7 +217,7 @@ async function loaded(names: readonly string[], code: CodeUnderTest): Promise<Se
 
 function progress(
   print: ((line: string) => void) | undefined,
-): (searched: readonly WorldSearchStats[]) => Promise<void> {
+): (searched: readonly SimWorldSearchStats[]) => Promise<void> {
   let nextSeconds = usedCpuSeconds() + PROGRESS_SECONDS;
   return async (searched) => {
     await setImmediate();
@@ -231,7 +231,7 @@ function progress(
 
 const count = (value: number): string => Math.round(value).toLocaleString('en-US');
 
-function lineOf({ world, coverage, seconds, bounds }: WorldSearchStats): string {
+function lineOf({ world, coverage, seconds, bounds }: SimWorldSearchStats): string {
   const { states, situations, setups, marksReached } = coverage;
   const pace = `${count(states)} states in ${seconds.toFixed(1)} s (${count(states / Math.max(seconds, 0.001))} a second)`;
   if (bounds !== undefined)
@@ -240,28 +240,28 @@ function lineOf({ world, coverage, seconds, bounds }: WorldSearchStats): string 
   return `${world.name}: ${pace}, ${count(situations)} situations in ${count(setups)} setups${marks}`;
 }
 
-function figuresOf({ world, coverage, seconds, bounds }: WorldSearchStats): object {
+function figuresOf({ world, coverage, seconds, bounds }: SimWorldSearchStats): object {
   const { states, situations, setups, marksMissed: missed } = coverage;
   return { world: world.name, seconds, states, situations, setups, marksMissed: missed, bounds };
 }
 
 /** Returns the coverage marks that the search has not reached in any simulated world. */
-function marksMissed(searched: readonly WorldSearchStats[]): string[] {
+function marksMissed(searched: readonly SimWorldSearchStats[]): string[] {
   const reached = new Set(searched.flatMap(({ coverage }) => coverage.marksReached));
   return [...new Set(searched.flatMap(({ world }) => world.marks))].filter((mark) => !reached.has(mark));
 }
 
 /** Shrinks and prints a failure that the simulator's search found. Returns the test case to save. */
 async function shrinkAndPrint(
-  world: SearchWorld,
-  found: SearchFinding,
+  world: SearchableSimWorld,
+  found: SimCounterexample,
   { seconds, print }: { seconds: number; print: (line: string) => void },
-): Promise<SearchFinding> {
+): Promise<SimCounterexample> {
   print(`found after ${found.steps.length} steps: ${found.broken.message.split('\n')[0]}`);
   const endSeconds = usedCpuSeconds() + Math.min(SHRINK_SECONDS_MAX, Math.max(SHRINK_SECONDS_MIN, seconds));
-  const smaller = await shrinkSearchFinding(world, found, () => usedCpuSeconds() > endSeconds);
+  const smaller = await shrinkSimCounterexample(world, found, () => usedCpuSeconds() > endSeconds);
   if (smaller === undefined) print('✘ the same steps do not break it again: the code under test is not deterministic');
-  else print((await describeSearchCase(world, smaller)).lines.join('\n'));
+  else print((await describeSimCase(world, smaller)).lines.join('\n'));
   return smaller ?? found;
 }
 
@@ -280,7 +280,7 @@ async function replayFile(path: string, given: CodeUnderTest): Promise<number> {
   }
   return runWithWatchdog(modulesOf(code), async () => {
     const [world] = await loaded([saved.world], code);
-    const { lines, broken } = await describeSearchCase(world!, saved).catch((error: unknown) => {
+    const { lines, broken } = await describeSimCase(world!, saved).catch((error: unknown) => {
       throw new UsageError(
         `--replay ${path} has a setup or step that the world '${saved.world}' cannot play: ${errorMessageOf(error)}`,
       );
@@ -302,7 +302,7 @@ async function huntMutants(
       { mutation },
     );
     const beganSeconds = usedCpuSeconds();
-    const { finding } = await searchWorldsGuided(worlds, {
+    const { finding } = await searchSimWorldsByCoverage(worlds, {
       seed,
       seconds,
       usedSeconds: usedCpuSeconds,
@@ -310,8 +310,7 @@ async function huntMutants(
     });
     const took = usedCpuSeconds() - beganSeconds;
     // A test case that also fails without the planted bug has not detected that bug.
-    const plain =
-      finding && (await describeSearchCase(await SIM_SEARCH_WORLDS[finding.world]!.load({}), finding)).broken;
+    const plain = finding && (await describeSimCase(await SIM_SEARCH_WORLDS[finding.world]!.load({}), finding)).broken;
     const found = finding !== undefined && plain === undefined;
     const what = plain ? `fails without the mistake: ${plain.message}` : (finding?.broken.message ?? 'not found');
     table.push({ mutation, found, seconds: took, world: finding?.world, violation: what });

@@ -9,7 +9,7 @@ import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/rep
 import { readFederationCrds } from '#src/host/manifests.ts';
 import { faultProfiles } from '#src/lab/sim/faults.ts';
 import { isPlantedSiteBug, PLANTED_SITE_BUGS } from '#src/lab/sim/sites/planted-bugs.ts';
-import { runSitesSimulation, type SitesResult } from '#src/lab/sim/sites/run.ts';
+import { type MultiSiteSimResult, runMultiSiteSimulation } from '#src/lab/sim/sites/run.ts';
 import { missedCoverageMarks } from '#src/lab/sim/state-checks.ts';
 import { outputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
@@ -193,7 +193,7 @@ async function runFederationSeed(seed: number, wanted: SimOptions): Promise<SimS
   const federationKinds = await readFederationCrds();
   const mutations = mutation === 'none' ? [] : [mutation];
   const result = await runAsyncSimulation((settle) =>
-    runSitesSimulation({ seed, profile, nodes, mutations, mistake, federationKinds, settle }),
+    runMultiSiteSimulation({ seed, profile, nodes, mutations, mistake, federationKinds, settle }),
   );
   const { virtualMs, events, edits, leaderChanges, faultsByKind, violations, traceHash } = result;
   return {
@@ -208,7 +208,7 @@ async function runFederationSeed(seed: number, wanted: SimOptions): Promise<SimS
   };
 }
 
-function linesOf(result: SitesResult, wanted: SimOptions, tookMs: number): string[] {
+function linesOf(result: MultiSiteSimResult, wanted: SimOptions, tookMs: number): string[] {
   const { seed, violations, story, details } = result;
   const failed = violations.length > 0;
   const faults = Object.values(result.faultsByKind).reduce((sum, times) => sum + times, 0);

@@ -6,27 +6,27 @@ import { RAFT_MUTATIONS } from '#src/consensus/raft/raft.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
-import type { SavedCaseSchema } from '#src/lab/sim/search/case-fields.ts';
+import type { SimCaseFileSchema } from '#src/lab/sim/search/case-fields.ts';
 import {
-  CORE_CASE_SCHEMA,
-  FEDERATION_CASE_SCHEMA,
-  REPLICAS_CASE_SCHEMA,
-  VOLUME_CASE_SCHEMA,
+  FEDERATION_SIM_CASE_SCHEMA,
+  RAFT_CORE_SIM_CASE_SCHEMA,
+  REPLICAS_SIM_CASE_SCHEMA,
+  VOLUME_SIM_CASE_SCHEMA,
 } from '#src/lab/sim/search/cases.ts';
 import type { RaftCodeUnderTest } from '#src/lab/sim/search/core/blueprints.ts';
-import { createCoreSearchWorld } from '#src/lab/sim/search/core/world.ts';
-import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/planted-bugs.ts';
-import { createFederationSearchWorld } from '#src/lab/sim/search/federation/world.ts';
-import { createLogSearchWorld, LOG_CASE_SCHEMA } from '#src/lab/sim/search/log/world.ts';
-import { createReplicasSearchWorld } from '#src/lab/sim/search/replicas.ts';
-import { combineCaseSchemas, combineSearchWorlds } from '#src/lab/sim/search/kinds.ts';
-import { createVolumeProcessWorld } from '#src/lab/sim/volumes/process/run.ts';
-import { VOLUME_PROCESS_CASE_SCHEMA } from '#src/lab/sim/volumes/process/setup.ts';
-import { createSharedVolumeWorld, SHARED_VOLUME_CASE_SCHEMA } from '#src/lab/sim/volumes/shared/search.ts';
-import { STORE_CASE_SCHEMA, storeSearchWorld } from '#src/lab/sim/search/store/world.ts';
-import { createVolumeSearchWorld } from '#src/lab/sim/search/volume.ts';
-import { createWireSearchWorld, WIRE_CASE_SCHEMA } from '#src/lab/sim/search/wire/world.ts';
-import type { SearchWorld } from '#src/lab/sim/search/world.ts';
+import { createRaftCoreSimWorld } from '#src/lab/sim/search/core/world.ts';
+import { PLANTED_FEDERATION_BUG_NAMES } from '#src/lab/sim/search/federation/planted-bugs.ts';
+import { createFederationSimWorld } from '#src/lab/sim/search/federation/world.ts';
+import { createWalSimWorld, WAL_SIM_CASE_SCHEMA } from '#src/lab/sim/search/log/world.ts';
+import { createReplicaSimWorld } from '#src/lab/sim/search/replicas.ts';
+import { combineSimCaseSchemas, combineSimWorlds } from '#src/lab/sim/search/kinds.ts';
+import { createVolumeProcessSimWorld } from '#src/lab/sim/volumes/process/run.ts';
+import { VOLUME_PROCESS_SIM_CASE_SCHEMA } from '#src/lab/sim/volumes/process/setup.ts';
+import { createSharedVolumeSimWorld, SHARED_VOLUME_SIM_CASE_SCHEMA } from '#src/lab/sim/volumes/shared/search.ts';
+import { STORE_SIM_CASE_SCHEMA, storeSimWorld } from '#src/lab/sim/search/store/world.ts';
+import { createVolumeSimWorld } from '#src/lab/sim/search/volume.ts';
+import { createWireSimWorld, WIRE_SIM_CASE_SCHEMA } from '#src/lab/sim/search/wire/world.ts';
+import type { SearchableSimWorld } from '#src/lab/sim/search/world.ts';
 import { VOLUME_MUTATIONS } from '#src/volumes/replication/safeguards.ts';
 import { UsageError } from '../usage.ts';
 import { loadConsensusCore } from './cores.ts';
@@ -50,8 +50,8 @@ interface Known {
   takes: readonly (keyof CodeUnderTest)[];
   /** The names of this simulated world's kinds of setup, which `kontiki sim --search` can search separately. */
   kinds?: readonly string[];
-  cases: SavedCaseSchema;
-  load(code: CodeUnderTest): Promise<SearchWorld>;
+  cases: SimCaseFileSchema;
+  load(code: CodeUnderTest): Promise<SearchableSimWorld>;
 }
 
 const planted = <Name extends string>(all: readonly Name[], { mutation }: CodeUnderTest): Name[] =>
@@ -61,9 +61,9 @@ export const SIM_SEARCH_WORLDS: Readonly<Record<string, Known>> = {
   core: {
     mutations: RAFT_MUTATIONS,
     takes: ['rules', 'older'],
-    cases: CORE_CASE_SCHEMA,
+    cases: RAFT_CORE_SIM_CASE_SCHEMA,
     load: async (code) =>
-      createCoreSearchWorld({
+      createRaftCoreSimWorld({
         mutations: planted(RAFT_MUTATIONS, code),
         rules: await loadRaftRules(code.rules),
         OlderRaft: await olderRaft(code.older),
@@ -72,11 +72,11 @@ export const SIM_SEARCH_WORLDS: Readonly<Record<string, Known>> = {
   replicas: {
     mutations: REPLICA_PLANTED_BUGS,
     takes: ['rules', 'core'],
-    cases: REPLICAS_CASE_SCHEMA,
+    cases: REPLICAS_SIM_CASE_SCHEMA,
     async load(code) {
       const rules = await loadRaftRules(code.rules);
       const core = await loadConsensusCore(code.core, { rules });
-      return createReplicasSearchWorld({
+      return createReplicaSimWorld({
         createHost: createSimHost,
         mutations: planted(REPLICA_PLANTED_BUGS, code),
         rules,
@@ -84,48 +84,51 @@ export const SIM_SEARCH_WORLDS: Readonly<Record<string, Known>> = {
       });
     },
   },
-  store: { mutations: [], takes: [], cases: STORE_CASE_SCHEMA, load: () => Promise.resolve(storeSearchWorld) },
+  store: { mutations: [], takes: [], cases: STORE_SIM_CASE_SCHEMA, load: () => Promise.resolve(storeSimWorld) },
   log: {
     mutations: [],
     takes: [],
-    cases: LOG_CASE_SCHEMA,
-    load: () => Promise.resolve(createLogSearchWorld(createSimHost)),
+    cases: WAL_SIM_CASE_SCHEMA,
+    load: () => Promise.resolve(createWalSimWorld(createSimHost)),
   },
   wire: {
     mutations: [],
     takes: [],
-    cases: WIRE_CASE_SCHEMA,
-    load: () => Promise.resolve(createWireSearchWorld(createSimHost)),
+    cases: WIRE_SIM_CASE_SCHEMA,
+    load: () => Promise.resolve(createWireSimWorld(createSimHost)),
   },
   volume: {
     mutations: VOLUME_MUTATIONS,
     takes: [],
     kinds: ['replication', 'process', 'shared'],
-    cases: combineCaseSchemas(VOLUME_CASE_SCHEMA, {
-      process: VOLUME_PROCESS_CASE_SCHEMA,
-      shared: SHARED_VOLUME_CASE_SCHEMA,
+    cases: combineSimCaseSchemas(VOLUME_SIM_CASE_SCHEMA, {
+      process: VOLUME_PROCESS_SIM_CASE_SCHEMA,
+      shared: SHARED_VOLUME_SIM_CASE_SCHEMA,
     }),
     load(code) {
       const [mutation] = planted(VOLUME_MUTATIONS, code);
       const kinds = {
-        process: { world: createVolumeProcessWorld(createSimHost), weight: 0.6 },
-        shared: { world: createSharedVolumeWorld(createSimHost), weight: 4 },
+        process: { world: createVolumeProcessSimWorld(createSimHost), weight: 0.6 },
+        shared: { world: createSharedVolumeSimWorld(createSimHost), weight: 4 },
       };
       // Only the replication setups have planted bugs.
       return Promise.resolve(
         mutation === undefined
-          ? combineSearchWorlds('replication', createVolumeSearchWorld(), kinds)
-          : createVolumeSearchWorld(mutation),
+          ? combineSimWorlds('replication', createVolumeSimWorld(), kinds)
+          : createVolumeSimWorld(mutation),
       );
     },
   },
   federation: {
-    mutations: FEDERATION_MUTATIONS,
+    mutations: PLANTED_FEDERATION_BUG_NAMES,
     takes: [],
-    cases: FEDERATION_CASE_SCHEMA,
+    cases: FEDERATION_SIM_CASE_SCHEMA,
     load: (code) =>
       Promise.resolve(
-        createFederationSearchWorld({ createHost: createSimHost, mutation: planted(FEDERATION_MUTATIONS, code)[0] }),
+        createFederationSimWorld({
+          createHost: createSimHost,
+          mutation: planted(PLANTED_FEDERATION_BUG_NAMES, code)[0],
+        }),
       ),
   },
 };
@@ -137,7 +140,7 @@ export const SIM_WORLD_NAMES = Object.entries(SIM_SEARCH_WORLDS).flatMap(([name,
 ]);
 
 /** Loads a simulated world with the given code under test. `name` must be one of SIM_WORLD_NAMES. */
-export async function loadSimWorld(name: string, code: CodeUnderTest): Promise<SearchWorld> {
+export async function loadSimWorld(name: string, code: CodeUnderTest): Promise<SearchableSimWorld> {
   const [whole = '', kind] = name.split('/');
   const world = await SIM_SEARCH_WORLDS[whole]!.load(code);
   return kind === undefined ? world : world.kinds![kind]!;

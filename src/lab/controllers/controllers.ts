@@ -11,7 +11,7 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import type { ControllerVariant } from './experiment.ts';
 import { type PlannedControllerFault, planControllerFaults } from './faults.ts';
 import { rankPlannedFaults } from './ranking.ts';
-import { ReferenceRuns } from './reference.ts';
+import { FaultFreeReferenceRuns } from './reference.ts';
 import {
   type ClusterInvariant,
   ControllerRun,
@@ -20,7 +20,7 @@ import {
   type DifferenceFilter,
 } from './run.ts';
 import type { ControllerLabTarget } from './stage.ts';
-import { type RunWaitTimes, type TimingSetup, WaitTimeEstimator } from './timing.ts';
+import { type ControllerRunWaitTimes, type ControllerTimingSetup, WaitTimeEstimator } from './timing.ts';
 import type { ControllerRunTrace } from './trace.ts';
 import type { ControllerFinding, ControllerVerdict } from './verdict.ts';
 
@@ -37,7 +37,7 @@ const REFERENCES_BEFORE_A_FINDING = 12;
  */
 const ATTEMPTS_TO_REACH = 3;
 
-export interface ControllerTrial extends TimingSetup {
+export interface ControllerTrial extends ControllerTimingSetup {
   target: ControllerLabTarget;
   variant: ControllerVariant;
   story: ControllerScenario;
@@ -81,7 +81,7 @@ class Examination {
   };
   /** The traces of the fault-free runs. */
   readonly #traces: ControllerRunTrace[] = [];
-  #reference: ReferenceRuns | undefined;
+  #reference: FaultFreeReferenceRuns | undefined;
   #planned: PlannedControllerFault[] = [];
   /** The categories of difference that persisted in a run with extended waits. */
   readonly #lasting = new Set<string>();
@@ -138,7 +138,7 @@ class Examination {
   }
 
   /** Executes fault-free runs until there are `count`. Returns undefined if one of them violates an invariant. */
-  async #playReferences(count: number, patient?: ControllerRunTrace): Promise<ReferenceRuns | undefined> {
+  async #playReferences(count: number, patient?: ControllerRunTrace): Promise<FaultFreeReferenceRuns | undefined> {
     const traces = this.#traces;
     const indexes = Array.from({ length: count }, (_, index) => index).slice(traces.length);
     const isBroken = ({ differences }: ControllerRunTrace): boolean => differences.length > 0;
@@ -149,7 +149,7 @@ class Examination {
     this.#seen.steps = traces[0]!.steps.map(({ title }) => title);
     this.#seen.writes = traces[0]!.writes.length;
     const broken = traces.find(isBroken);
-    if (broken === undefined) return (this.#reference = new ReferenceRuns([...traces]));
+    if (broken === undefined) return (this.#reference = new FaultFreeReferenceRuns([...traces]));
     await this.#report(findingOf(broken));
     return undefined;
   }
@@ -158,11 +158,11 @@ class Examination {
     return this.#seen.findings.some(({ fault }) => fault === undefined);
   }
 
-  async #playPlace(fault: PlannedControllerFault, { names }: ReferenceRuns): Promise<void> {
+  async #playPlace(fault: PlannedControllerFault, { names }: FaultFreeReferenceRuns): Promise<void> {
     const { target, excuse = () => undefined } = this.#trial;
     // In the simulator, a run with a fault repeats the fault-free run in which its injection point was found, up to
     // that point.
-    const play = (waits: RunWaitTimes): Promise<ControllerRunTrace> =>
+    const play = (waits: ControllerRunWaitTimes): Promise<ControllerRunTrace> =>
       this.#run(fault.reference ?? 0, waits, { fault, reference: this.#reference!, names, excuse });
     const waits = this.#timing.forFault;
     let trace = target.isDeterministic ? await play(waits) : await untilReached(play, waits);
@@ -186,7 +186,10 @@ class Examination {
    */
   async #confirm(
     { fault, differences }: ControllerFinding,
-    { play, waits }: { play: (waits: RunWaitTimes) => Promise<ControllerRunTrace>; waits: RunWaitTimes },
+    {
+      play,
+      waits,
+    }: { play: (waits: ControllerRunWaitTimes) => Promise<ControllerRunTrace>; waits: ControllerRunWaitTimes },
   ): Promise<'confirmed' | 'unconfirmed' | 'repaired'> {
     const sort = JSON.stringify([fault?.kind, differences.map(({ object, field }) => [object, field])]);
     for (let attempt = 1; attempt <= 2; attempt += 1) {
@@ -208,7 +211,11 @@ class Examination {
     await this.#trial.onFinding?.(finding, this.#seen.steps);
   }
 
-  #run(index: number, waits: RunWaitTimes, faulted?: ControllerRunSetup['faulted']): Promise<ControllerRunTrace> {
+  #run(
+    index: number,
+    waits: ControllerRunWaitTimes,
+    faulted?: ControllerRunSetup['faulted'],
+  ): Promise<ControllerRunTrace> {
     const { target, variant, story, seed, invariants = {} } = this.#trial;
     const setup = { ...waits, story, invariants, isDeterministic: target.isDeterministic, faulted };
     return target.withStage({ variant, seed: seed * 100 + index }, (stage) => new ControllerRun(stage, setup).play());
@@ -251,8 +258,8 @@ class Examination {
 }
 
 async function untilReached(
-  play: (waits: RunWaitTimes) => Promise<ControllerRunTrace>,
-  waits: RunWaitTimes,
+  play: (waits: ControllerRunWaitTimes) => Promise<ControllerRunTrace>,
+  waits: ControllerRunWaitTimes,
 ): Promise<ControllerRunTrace> {
   let trace = await play(waits);
   for (let attempt = 2; attempt <= ATTEMPTS_TO_REACH; attempt += 1) {

@@ -2,7 +2,7 @@
  * Resolves a kind or a name such as `deploy` to its API resource, as kubectl does. Results are cached for later runs.
  */
 import { Fault } from '#src/base/fault.ts';
-import type { StageApiClient, StageClock } from './stage.ts';
+import type { TestbedApiClient, TestbedClock } from './stage.ts';
 
 /** The longest wait for a new CustomResourceDefinition to be served. */
 const SERVED_MS_MAX = 10_000;
@@ -19,7 +19,7 @@ export interface DiscoveredResource {
   shortNames?: string[];
 }
 
-type Cluster = StageApiClient & { time: StageClock };
+type Cluster = TestbedApiClient & { time: TestbedClock };
 
 export class ResourceDiscovery {
   readonly #found = new Map<string, DiscoveredResource>();
@@ -50,7 +50,7 @@ export class ResourceDiscovery {
 }
 
 async function search(
-  api: StageApiClient,
+  api: TestbedApiClient,
   word: string,
   apiVersion: string | undefined,
 ): Promise<DiscoveredResource | undefined> {
@@ -69,7 +69,7 @@ async function search(
   return undefined;
 }
 
-async function preferredVersions(api: StageApiClient): Promise<string[]> {
+async function preferredVersions(api: TestbedApiClient): Promise<string[]> {
   const { groups = [] } = (await api.send('GET', '/apis')).body as {
     groups?: { preferredVersion: { groupVersion: string } }[];
   };

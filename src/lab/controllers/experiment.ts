@@ -66,7 +66,7 @@ export type ControllerSpec =
  * Selects objects. `kind` is anything that kubectl accepts: a kind, a plural or a short name. Without `name`, every
  * object that matches `selector` is selected.
  */
-export interface ScenarioSelection {
+export interface ScenarioObjectSelector {
   kind: string;
   namespace: string;
   name?: string;
@@ -75,14 +75,14 @@ export interface ScenarioSelection {
 
 export type ControllerScenarioStep =
   | { type: 'apply'; objects: KubeObject[] }
-  | { type: 'patch'; target: ScenarioSelection; patch: object; subresource?: string }
-  | { type: 'scale'; target: ScenarioSelection; replicas: number }
-  | { type: 'delete'; target: ScenarioSelection; cascade: 'background' | 'foreground' | 'orphan' }
+  | { type: 'patch'; target: ScenarioObjectSelector; patch: object; subresource?: string }
+  | { type: 'scale'; target: ScenarioObjectSelector; replicas: number }
+  | { type: 'delete'; target: ScenarioObjectSelector; cascade: 'background' | 'foreground' | 'orphan' }
   /** Waits until an object exists and has the fields of `until`, or until all selected objects are deleted. */
-  | { type: 'wait'; target: ScenarioSelection; until: object | 'deleted'; timeoutMs: number }
+  | { type: 'wait'; target: ScenarioObjectSelector; until: object | 'deleted'; timeoutMs: number }
   | { type: 'sleep'; ms: number }
   /** Sets the state of Pods on fake nodes (pretended-nodes.ts). */
-  | { type: 'pods'; target: ScenarioSelection; state: string };
+  | { type: 'pods'; target: ScenarioObjectSelector; state: string };
 
 /** A rule for differences that are left out of the verdict. `*` matches any text. */
 export interface IgnoredDifference {

@@ -37,7 +37,7 @@ function objectText(named: ObjectNameFields, names: RandomNamePatterns): string 
   return `${namespace === '' || namespace === 'default' ? '' : `${names.inText(namespace)}/`}${names.of(named)}`;
 }
 
-export function describeWrite(write: InterceptedWrite, names: RandomNamePatterns): string {
+export function describeInterceptedWrite(write: InterceptedWrite, names: RandomNamePatterns): string {
   const { verb, resource, subresource, by } = write;
   const what = subresource ? `${resource}/${subresource}` : resource;
   return `${verb} ${what} ${objectText(write, names)}${by === undefined ? '' : ` by ${by}`}`;
@@ -68,7 +68,7 @@ function faultsIn(
   names: RandomNamePatterns,
 ): PlannedControllerFault[] {
   if (kind === 'missed-state') return missedStates(trace, names);
-  const writes = numbered(trace.writes.map((write) => describeWrite(write, names)));
+  const writes = numbered(trace.writes.map((write) => describeInterceptedWrite(write, names)));
   if (kind !== 'stale-state') return writes.map((place) => ({ kind, ...place }));
   return writes.map((place, at) => ({ kind, ...place, afterStep: restartStepOf(trace.writes[at]!, trace) }));
 }
@@ -85,7 +85,7 @@ export function locateInjectionPoint(
   const all =
     fault.kind === 'missed-state'
       ? events.map((event) => ({ step: event.step, what: describeWatchEvent(event, names) }))
-      : writes.map((write) => ({ step: write.step, what: describeWrite(write, names) }));
+      : writes.map((write) => ({ step: write.step, what: describeInterceptedWrite(write, names) }));
   const found = all.filter(({ what }) => what === fault.what)[fault.nth - 1];
   return found && { step: found.step, isLastOfStep: all.findLast(({ step }) => step === found.step) === found };
 }

@@ -3,22 +3,22 @@
  * writes and watch events, and injects the run's fault when its injection point is reached. It implements every kind of
  * fault, for both the simulator and real processes.
  */
-import { describeWatchEvent, describeWrite, type PlannedControllerFault } from './faults.ts';
+import { describeInterceptedWrite, describeWatchEvent, type PlannedControllerFault } from './faults.ts';
 import type { RecordedWatchEvent, RecordedWrite } from './trace.ts';
 import type { RandomNamePatterns } from './names.ts';
-import { isJudgedResource, type ObservedCluster } from './observed.ts';
+import { isResourceInVerdict, type ObservedCluster } from './observed.ts';
 import type {
   ControllerInstance,
   ControllerRequestGate,
-  ControllerStage,
+  ControllerTestbed,
   InterceptedWrite,
   InterceptedWriteResponse,
   ResponseDisposition,
-  StageWatchEvent,
+  TestbedWatchEvent,
 } from './stage.ts';
 
-export interface InjectorSetup {
-  stage: ControllerStage;
+export interface ControllerFaultInjectorSetup {
+  stage: ControllerTestbed;
   cluster: ObservedCluster;
   isDeterministic: boolean;
   /** The fault to inject; absent in a fault-free run. */
@@ -50,7 +50,7 @@ export class ControllerFaultInjector {
   readonly events: RecordedWatchEvent[] = [];
   /** The step during which the fault's injection point was reached. */
   reachedInStep: number | undefined;
-  readonly #setup: InjectorSetup;
+  readonly #setup: ControllerFaultInjectorSetup;
   #current: Running = { state: 'working' };
   #step = 0;
   /** False until the first instance has started, because until then a fault has nothing to kill. */
@@ -71,7 +71,7 @@ export class ControllerFaultInjector {
   /** The number of the step in which the held watch events are released. */
   #holdsUntilStep: number | undefined;
 
-  constructor(setup: InjectorSetup) {
+  constructor(setup: ControllerFaultInjectorSetup) {
     this.#setup = setup;
   }
 
@@ -144,14 +144,14 @@ export class ControllerFaultInjector {
         const stale = this.#stale;
         // Only the initial list that fills a cache is stale. A controller that lists again gets a consistent response,
         // as the API guarantees.
-        if (stale === undefined || stale.listed.has(resource) || !isJudgedResource(resource)) return undefined;
+        if (stale === undefined || stale.listed.has(resource) || !isResourceInVerdict(resource)) return undefined;
         stale.listed.add(resource);
         return stale.revision;
       },
       event: async (resource, change) => {
         if (change !== undefined && running.state === 'working') this.#noteEvent(resource, change);
         const hold = this.#hold;
-        const isHeld = hold !== undefined && isJudgedResource(resource) && (hold.resource ?? resource) === resource;
+        const isHeld = hold !== undefined && isResourceInVerdict(resource) && (hold.resource ?? resource) === resource;
         const fate = isHeld ? await hold.over.promise : 'deliver';
         return running.state === 'working' ? fate : await never();
       },
@@ -163,8 +163,8 @@ export class ControllerFaultInjector {
     request: InterceptedWrite,
   ): Promise<(answer: InterceptedWriteResponse) => ResponseDisposition> {
     const fateOf = (): ResponseDisposition => (running.state === 'working' ? 'deliver' : 'never');
-    if (!this.#isArmed || !isJudgedResource(request.resource)) return fateOf;
-    const fault = this.#pending((names) => describeWrite(request, names));
+    if (!this.#isArmed || !isResourceInVerdict(request.resource)) return fateOf;
+    const fault = this.#pending((names) => describeInterceptedWrite(request, names));
     const revision = Math.max(this.#revision, this.#setup.cluster.revision);
     let arrived: (() => void) | undefined;
     if (fault !== undefined) {
@@ -216,11 +216,11 @@ export class ControllerFaultInjector {
     return arrived.resolve;
   }
 
-  #noteEvent(resource: string, { type, object }: StageWatchEvent): void {
+  #noteEvent(resource: string, { type, object }: TestbedWatchEvent): void {
     const { namespace, name, generateName, resourceVersion = '' } = object.metadata ?? {};
     this.#revision = Math.max(this.#revision, Number(resourceVersion));
     // Several watches may deliver the same event.
-    if (!this.#isArmed || !isJudgedResource(resource) || this.#seenVersions.has(resourceVersion)) return;
+    if (!this.#isArmed || !isResourceInVerdict(resource) || this.#seenVersions.has(resourceVersion)) return;
     this.#seenVersions.add(resourceVersion);
     const event = { resource, type, namespace, name, generateName, step: this.#step };
     this.events.push(event);

@@ -8,7 +8,7 @@ import {
   describeControllerFault,
   formatControllerFinding,
   formatInconclusiveReasons,
-  summarizeVerdict,
+  summarizeControllerVerdict,
 } from './text.ts';
 import { type ControllerFinding, type ControllerVerdict, decideControllerOutcome } from './verdict.ts';
 
@@ -69,7 +69,7 @@ function verdictCase({ variant, verdict }: JunitSuite, unjudgedMax: number): Cas
     ...withoutFault.flatMap((one) => formatControllerFinding(one, verdict.steps)),
     ...formatInconclusiveReasons([verdict], unjudgedMax),
   ];
-  const message = summarizeVerdict(variant, verdict, unjudgedMax);
+  const message = summarizeControllerVerdict(variant, verdict, unjudgedMax);
   return { name: 'verdict', result: { tag: outcome === 'failed' ? 'failure' : 'error', message, lines } };
 }
 

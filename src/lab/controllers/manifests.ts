@@ -4,7 +4,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { discoveredObjectPath, type DiscoveredResource } from './discovery.ts';
-import type { StageApiClient } from './stage.ts';
+import type { TestbedApiClient } from './stage.ts';
 
 /**
  * Requests strict field validation. Otherwise a misspelled field would be dropped, and the test would cover less than
@@ -30,7 +30,7 @@ export function serverSideApplyRequest(
   object: KubeObject,
   resource: DiscoveredResource,
   fieldManager: string,
-): Parameters<StageApiClient['send']> {
+): Parameters<TestbedApiClient['send']> {
   // A manifest that was exported from a cluster has these fields, and they would cause the apply to be rejected.
   const { managedFields: _managers, resourceVersion: _version, uid: _uid, ...metadata } = object.metadata ?? {};
   const path = discoveredObjectPath(resource, metadata.namespace ?? 'default', metadata.name ?? '');

@@ -3,7 +3,7 @@
  * random parts are learned from the fault-free runs, so it does not matter which component generates them.
  */
 import { GENERATED_NAME_SUFFIX_LENGTH } from '#src/api/names.ts';
-import type { ObservedSnapshot } from './observed.ts';
+import type { ObservedClusterSnapshot } from './observed.ts';
 
 const WORD = /[a-z0-9]+(?:-+[a-z0-9]+)*/g;
 
@@ -13,7 +13,7 @@ export class RandomNamePatterns {
   readonly #patterns = new Set<string>();
 
   /** Learns the random name parts from `runs`, which holds the last snapshot of each fault-free run. */
-  constructor(runs: readonly ObservedSnapshot[]) {
+  constructor(runs: readonly ObservedClusterSnapshot[]) {
     const words = runs.map(({ objects, deleted }) =>
       [...objects, ...deleted].flatMap((object) => namesIn(object).join(' ').match(WORD) ?? []),
     );

@@ -1,15 +1,16 @@
 /** The cluster of one run as the experiment sees it: its objects, what was created and deleted, and the time of the last change. */
 import type { ObservedObject, ObservedObjectListener, WatchedCluster } from './pretended-nodes.ts';
-import type { ControllerStage, StageApiClient, StageClock, StageWatchEvent } from './stage.ts';
+import type { ControllerTestbed, TestbedApiClient, TestbedClock, TestbedWatchEvent } from './stage.ts';
 
 export const TIMESTAMP_IN_TEXT = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?/g;
 
 /** The kinds that are left out of verdicts, because they change constantly. */
 const UNJUDGED_KINDS = new Set(['Event', 'Lease']);
-export const isJudgedResource = (resource: string): boolean => !/^(events|leases)(\.[a-z.]*k8s\.io)?$/.test(resource);
+export const isResourceInVerdict = (resource: string): boolean =>
+  !/^(events|leases)(\.[a-z.]*k8s\.io)?$/.test(resource);
 
 /** The cluster at the end of a step. Its objects are shared and never changed. */
-export interface ObservedSnapshot {
+export interface ObservedClusterSnapshot {
   objects: readonly ObservedObject[];
   /** The objects created since the run began. */
   created: readonly ObservedObject[];
@@ -19,8 +20,8 @@ export interface ObservedSnapshot {
 export class ObservedCluster implements WatchedCluster<ObservedObject> {
   readonly objects = new Map<string, ObservedObject>();
   readonly listeners = new Set<ObservedObjectListener<ObservedObject>>();
-  readonly time: StageClock;
-  readonly send: StageApiClient['send'];
+  readonly time: TestbedClock;
+  readonly send: TestbedApiClient['send'];
   /** The newest revision that was seen. */
   revision = 0;
   /** The time of the last change to an object. Writes that change only timestamps are ignored. */
@@ -33,13 +34,13 @@ export class ObservedCluster implements WatchedCluster<ObservedObject> {
   #created: ObservedObject[] = [];
   #deleted: ObservedObject[] = [];
 
-  constructor({ api, time }: ControllerStage) {
+  constructor({ api, time }: ControllerTestbed) {
     this.time = time;
     this.send = (...request) => api.send(...request);
     this.changedAtMs = time.nowMs();
   }
 
-  see({ type, object: changed }: StageWatchEvent): void {
+  see({ type, object: changed }: TestbedWatchEvent): void {
     const object = changed as ObservedObject;
     this.revision = Math.max(this.revision, Number(object.metadata.resourceVersion ?? 0));
     if (UNJUDGED_KINDS.has(object.kind)) return;
@@ -81,7 +82,7 @@ export class ObservedCluster implements WatchedCluster<ObservedObject> {
     this.#deleted = [];
   }
 
-  snapshot(): ObservedSnapshot {
+  snapshot(): ObservedClusterSnapshot {
     return { objects: [...this.objects.values()], created: [...this.#created], deleted: [...this.#deleted] };
   }
 

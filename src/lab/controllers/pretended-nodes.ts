@@ -5,7 +5,7 @@
  */
 import { type ConditionLike, formatTime, type ObjectMeta } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { StageApiClient, StageClock } from './stage.ts';
+import type { TestbedApiClient, TestbedClock } from './stage.ts';
 
 export const FAKE_POD_STATE = /^(ready|unready|nopull|restarts:\d+|exit:\d+)$/;
 const NODES = '/api/v1/nodes';
@@ -23,8 +23,8 @@ export interface ObservedObject {
 export type ObservedObjectListener<T> = (object: T, isGone: boolean) => void;
 
 /** A cluster with a live copy of its objects, by uid. */
-export interface WatchedCluster<T extends ObservedObject> extends StageApiClient {
-  readonly time: StageClock;
+export interface WatchedCluster<T extends ObservedObject> extends TestbedApiClient {
+  readonly time: TestbedClock;
   readonly objects: ReadonlyMap<string, T>;
   readonly listeners: Set<ObservedObjectListener<T>>;
 }

@@ -12,7 +12,7 @@ import {
   type ControllerSpec,
   type ControllerVariant,
   type IgnoredDifference,
-  type ScenarioSelection,
+  type ScenarioObjectSelector,
 } from './experiment.ts';
 import { extractManifestObjects, missingManifestFields } from './manifests.ts';
 import { FAKE_POD_STATE } from './pretended-nodes.ts';
@@ -203,7 +203,7 @@ function stepOf(field: YamlField, around: ExperimentFileContext): ControllerScen
 function selectionOf(
   field: YamlField,
   { namespace, selector }: Record<'namespace' | 'selector', YamlField>,
-): ScenarioSelection {
+): ScenarioObjectSelector {
   const [kind = '', name, ...rest] = field.text('Pod').split('/');
   if (kind === '' || name === '' || rest.length > 0)
     field.fail(`is ${field.told}; it must be Kind/name, or Kind for all of a kind`);

@@ -1,24 +1,24 @@
 /** The reference: what the fault-free runs have in common, and how another run differs from it. */
 import { RandomNamePatterns } from './names.ts';
-import type { ObservedSnapshot } from './observed.ts';
+import type { ObservedClusterSnapshot } from './observed.ts';
 import type { ControllerRunTrace, RunDifference } from './trace.ts';
 import {
-  emptyNormalizedEntry,
+  emptyNormalizedObjectState,
+  normalizeClusterSnapshot,
   type NormalizedClusterState,
-  type NormalizedEntry,
   normalizedObjectKey,
-  normalizeSnapshot,
+  type NormalizedObjectState,
   OBJECT_COUNT_FIELDS,
 } from './state.ts';
 
 const ABSENT = '(absent)';
-const NOTHING = emptyNormalizedEntry();
+const NOTHING = emptyNormalizedObjectState();
 
 /** Matches the names of fake nodes, any of which the scheduler may choose. */
 const PRETENDED_NODE = /^pretended-\d+$/;
 
 /** A count or field on which the fault-free runs disagree, other than values that are generated afresh in each run. */
-export interface ReferenceDisagreement {
+export interface FaultFreeRunDisagreement {
   object: string;
   /**
    * The name of one affected object. A name that is missing from some runs counts as random, so `object` may hold only
@@ -33,12 +33,12 @@ export interface ReferenceDisagreement {
   values: string[];
 }
 
-export class ReferenceRuns {
+export class FaultFreeReferenceRuns {
   readonly traces: readonly ControllerRunTrace[];
   readonly names: RandomNamePatterns;
   /** The field paths that differ between the runs after any step, keyed by object. */
   readonly varying = new Map<string, Set<string>>();
-  readonly disagreements: ReferenceDisagreement[] = [];
+  readonly disagreements: FaultFreeRunDisagreement[] = [];
   /** For each step, the state of each run. */
   readonly #steps: NormalizedClusterState[][];
 
@@ -47,7 +47,7 @@ export class ReferenceRuns {
     this.traces = traces;
     this.names = new RandomNamePatterns(traces.flatMap(({ steps }) => steps.at(-1)?.snapshot ?? []));
     this.#steps = traces[0]!.steps.map((_, at) =>
-      traces.map(({ steps }) => normalizeSnapshot(steps[at]!.snapshot, this.names)),
+      traces.map(({ steps }) => normalizeClusterSnapshot(steps[at]!.snapshot, this.names)),
     );
     for (const [step, states] of this.#steps.entries())
       for (const object of keysOf(states)) {
@@ -64,7 +64,7 @@ export class ReferenceRuns {
     return objects.find((object) => normalizedObjectKey(object, this.names) === key)?.metadata.name;
   }
 
-  #learn(key: string, entries: readonly NormalizedEntry[]): void {
+  #learn(key: string, entries: readonly NormalizedObjectState[]): void {
     for (const [first, ...others] of Map.groupBy(entries, ({ count }) => count).values())
       for (const { fields } of others)
         for (const { field } of differentFields(first!.fields, fields))
@@ -75,10 +75,10 @@ export class ReferenceRuns {
    * Compares a snapshot with the reference at a step. A count may be anywhere in the range of the reference runs.
    * Fields are compared with a run that has the same number of objects of that name.
    */
-  compare(step: number, snapshot: ObservedSnapshot): RunDifference[] {
+  compare(step: number, snapshot: ObservedClusterSnapshot): RunDifference[] {
     const states = this.#steps[step];
     if (states === undefined) return [{ object: 'story', field: 'steps', expected: `${step}`, found: 'more' }];
-    const state = normalizeSnapshot(snapshot, this.names);
+    const state = normalizeClusterSnapshot(snapshot, this.names);
     const differences: RunDifference[] = [];
     for (const object of keysOf([state, ...states])) {
       const entry = state.get(object) ?? NOTHING;
@@ -116,8 +116,8 @@ const keysOf = (states: readonly NormalizedClusterState[]): Set<string> =>
  * that exists in only some runs.
  */
 function* disagreementsOf(
-  entries: readonly NormalizedEntry[],
-): Generator<Pick<ReferenceDisagreement, 'field' | 'values'>> {
+  entries: readonly NormalizedObjectState[],
+): Generator<Pick<FaultFreeRunDisagreement, 'field' | 'values'>> {
   const counts = entries.map(({ count }) => `${count}`);
   if (new Set(counts).size > 1) return yield { field: 'count', values: counts };
   // Generated map keys appear as different fields in each run, but their number is the same.

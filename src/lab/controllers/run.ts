@@ -8,10 +8,10 @@ import { ControllerFaultInjector } from './injector.ts';
 import type { RandomNamePatterns } from './names.ts';
 import { ObservedCluster } from './observed.ts';
 import type { ObservedObject } from './pretended-nodes.ts';
-import type { ReferenceRuns } from './reference.ts';
+import type { FaultFreeReferenceRuns } from './reference.ts';
 import type { ControllerRunTrace, RunDifference } from './trace.ts';
-import type { ControllerStage } from './stage.ts';
-import type { RunWaitTimes } from './timing.ts';
+import type { ControllerTestbed } from './stage.ts';
+import type { ControllerRunWaitTimes } from './timing.ts';
 
 /** A cluster that is not quiet after this multiple of `patience` is assumed never to become quiet. */
 const PATIENCES_MAX = 4;
@@ -40,7 +40,7 @@ export type ClusterInvariant = (cluster: { objects: readonly ObservedObject[]; i
 /** Returns the reason why a difference from the fault-free runs is ignored, or undefined if it indicates a bug. */
 export type DifferenceFilter = (difference: RunDifference, fault: PlannedControllerFault) => string | undefined;
 
-export interface ControllerRunSetup extends RunWaitTimes {
+export interface ControllerRunSetup extends ControllerRunWaitTimes {
   story: ControllerScenario;
   invariants: Readonly<Record<string, ClusterInvariant>>;
   isDeterministic: boolean;
@@ -49,13 +49,18 @@ export interface ControllerRunSetup extends RunWaitTimes {
    * planned.
    */
   faulted?:
-    | { fault: PlannedControllerFault; names: RandomNamePatterns; reference: ReferenceRuns; excuse: DifferenceFilter }
+    | {
+        fault: PlannedControllerFault;
+        names: RandomNamePatterns;
+        reference: FaultFreeReferenceRuns;
+        excuse: DifferenceFilter;
+      }
     | undefined;
 }
 
 export class ControllerRun {
   readonly #setup: ControllerRunSetup;
-  readonly #stage: ControllerStage;
+  readonly #stage: ControllerTestbed;
   readonly #cluster: ObservedCluster;
   readonly #injector: ControllerFaultInjector;
   readonly #steps: ControllerRunTrace['steps'] = [];
@@ -64,7 +69,7 @@ export class ControllerRun {
   readonly #excused = new Map<string, ControllerRunTrace['excused'][number]>();
   #stepBeganMs = 0;
 
-  constructor(stage: ControllerStage, setup: ControllerRunSetup) {
+  constructor(stage: ControllerTestbed, setup: ControllerRunSetup) {
     const { calmMs, patienceMs, faulted, isDeterministic } = setup;
     this.#setup = setup;
     this.#stage = stage;

@@ -19,19 +19,19 @@ export interface ControllerLabTarget {
    */
   withStage<T>(
     run: { variant: ControllerVariant; seed: number },
-    play: (stage: ControllerStage) => Promise<T>,
+    play: (stage: ControllerTestbed) => Promise<T>,
   ): Promise<T>;
 }
 
-export interface ControllerStage {
+export interface ControllerTestbed {
   /** An administrator's API client, whose requests are never subject to faults. */
-  readonly api: StageApiClient;
-  readonly time: StageClock;
+  readonly api: TestbedApiClient;
+  readonly time: TestbedClock;
   /**
    * Reports each existing object as ADDED and then resolves. From then on it reports every change, also of kinds that are defined
    * later. Objects have `apiVersion` and `kind`. Events and Leases may be left out. Called once, before anything else.
    */
-  follow(listener: (change: StageWatchEvent) => void): Promise<void>;
+  follow(listener: (change: TestbedWatchEvent) => void): Promise<void>;
   /**
    * Starts an instance of the controller, all of whose requests pass through `gate`. Resolves when it has begun to work
    * or to wait for leadership. An instance that exits by itself is restarted behind the same gate, as a kubelet would
@@ -47,18 +47,18 @@ export interface ControllerInstance {
   loseLeadership?(): Promise<void>;
 }
 
-export interface StageApiClient {
+export interface TestbedApiClient {
   /** Sends a request with `body` as JSON, and returns the parsed response. */
   send(method: string, path: string, body?: unknown, contentType?: string): Promise<{ code: number; body: unknown }>;
 }
 
 /** A real or virtual clock. A stage aborts a run by rejecting `sleep`. */
-export interface StageClock {
+export interface TestbedClock {
   nowMs(): number;
   sleep(ms: number): Promise<void>;
 }
 
-export interface StageWatchEvent {
+export interface TestbedWatchEvent {
   type: 'ADDED' | 'MODIFIED' | 'DELETED';
   object: KubeObject;
 }
@@ -84,7 +84,7 @@ export interface ControllerRequestGate {
    * Call for each event of a watch, one after the other; a bookmark has no `change`. 'expire': drop the event, and end the watch
    * with 410 Expired.
    */
-  event(resource: string, change: StageWatchEvent | undefined): Promise<'deliver' | 'expire'>;
+  event(resource: string, change: TestbedWatchEvent | undefined): Promise<'deliver' | 'expire'>;
 }
 
 export interface InterceptedWrite {

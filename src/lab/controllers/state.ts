@@ -4,7 +4,7 @@
  * ignored.
  */
 import type { RandomNamePatterns } from './names.ts';
-import { type ObservedSnapshot, TIMESTAMP_IN_TEXT } from './observed.ts';
+import { type ObservedClusterSnapshot, TIMESTAMP_IN_TEXT } from './observed.ts';
 import type { ObservedObject } from './pretended-nodes.ts';
 
 const UID = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
@@ -14,13 +14,18 @@ const UNCOMPARED = new Set(['resourceVersion', 'managedFields', 'generation']);
 /** How many objects exist, were created and were deleted. */
 export const OBJECT_COUNT_FIELDS = ['count', 'created', 'deleted'] as const;
 
-export type NormalizedEntry = Record<(typeof OBJECT_COUNT_FIELDS)[number], number> & {
+export type NormalizedObjectState = Record<(typeof OBJECT_COUNT_FIELDS)[number], number> & {
   /** The sorted values of each path, such as `status.conditions[Ready].status`. */
   fields: Map<string, string[]>;
 };
-export type NormalizedClusterState = Map<string, NormalizedEntry>;
+export type NormalizedClusterState = Map<string, NormalizedObjectState>;
 
-export const emptyNormalizedEntry = (): NormalizedEntry => ({ count: 0, created: 0, deleted: 0, fields: new Map() });
+export const emptyNormalizedObjectState = (): NormalizedObjectState => ({
+  count: 0,
+  created: 0,
+  deleted: 0,
+  fields: new Map(),
+});
 
 /** Returns an object's key: `Kind/name`, with the namespace before the name unless it is `default`. */
 export function normalizedObjectKey(
@@ -31,10 +36,13 @@ export function normalizedObjectKey(
   return `${kind}/${namespace === 'default' ? '' : `${names.inText(namespace)}/`}${names.of(metadata)}`;
 }
 
-export function normalizeSnapshot(snapshot: ObservedSnapshot, names: RandomNamePatterns): NormalizedClusterState {
+export function normalizeClusterSnapshot(
+  snapshot: ObservedClusterSnapshot,
+  names: RandomNamePatterns,
+): NormalizedClusterState {
   const state: NormalizedClusterState = new Map();
-  const entryOf = (object: ObservedObject): NormalizedEntry =>
-    state.getOrInsertComputed(normalizedObjectKey(object, names), emptyNormalizedEntry);
+  const entryOf = (object: ObservedObject): NormalizedObjectState =>
+    state.getOrInsertComputed(normalizedObjectKey(object, names), emptyNormalizedObjectState);
   // A reference to an object that was replaced by another of its name must not equal a reference to the new one.
   const uids = new Map<string, string>();
   for (const object of snapshot.deleted)
@@ -62,7 +70,11 @@ export function normalizeSnapshot(snapshot: ObservedSnapshot, names: RandomNameP
   return state;
 }
 
-function addFields(object: ObservedObject, fields: NormalizedEntry['fields'], plain: (text: string) => string): void {
+function addFields(
+  object: ObservedObject,
+  fields: NormalizedObjectState['fields'],
+  plain: (text: string) => string,
+): void {
   const add = (path: string, text: string): void => void fields.getOrInsertComputed(path, () => []).push(text);
   const walk = (path: string, value: unknown): void => {
     if (value === null || value === undefined) return;

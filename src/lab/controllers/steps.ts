@@ -6,7 +6,7 @@ import type {
   ControllerExperiment,
   ControllerScenarioStep,
   ControllerVariant,
-  ScenarioSelection,
+  ScenarioObjectSelector,
 } from './experiment.ts';
 import { serverSideApplyRequest, STRICT_VALIDATION_QUERY } from './manifests.ts';
 import type { ObservedCluster } from './observed.ts';
@@ -69,7 +69,8 @@ function titleOf(step: ControllerScenarioStep): string {
   return `apply ${first?.kind}/${first?.metadata?.name}${others.length > 0 ? ` and ${others.length} more` : ''}`;
 }
 
-const selectionText = ({ kind, name }: ScenarioSelection): string => (name === undefined ? kind : `${kind}/${name}`);
+const selectionText = ({ kind, name }: ScenarioObjectSelector): string =>
+  name === undefined ? kind : `${kind}/${name}`;
 
 class Player {
   readonly #cluster: ObservedCluster;
@@ -133,7 +134,7 @@ class Player {
     throw new Fault('LAB_STORY', `${selectionText(target)} ${what} after ${timeoutMs / 1000}s`, 'never');
   }
 
-  async #select({ kind, namespace, name, selector = {} }: ScenarioSelection): Promise<ObservedObject[]> {
+  async #select({ kind, namespace, name, selector = {} }: ScenarioObjectSelector): Promise<ObservedObject[]> {
     const resource = await this.#discovery.find(this.#cluster, kind);
     return [...this.#cluster.objects.values()].filter(
       (object) =>
@@ -144,13 +145,13 @@ class Player {
     );
   }
 
-  async #require(target: ScenarioSelection): Promise<ObservedObject[]> {
+  async #require(target: ScenarioObjectSelector): Promise<ObservedObject[]> {
     const objects = await this.#select(target);
     if (objects.length > 0) return objects;
     throw new Fault('LAB_STORY', `no ${selectionText(target)} matches in the namespace ${target.namespace}`, 'never');
   }
 
-  async #paths(target: ScenarioSelection): Promise<string[]> {
+  async #paths(target: ScenarioObjectSelector): Promise<string[]> {
     const resource = await this.#discovery.find(this.#cluster, target.kind);
     const names =
       target.name === undefined ? (await this.#require(target)).map(({ metadata }) => metadata.name) : [target.name];

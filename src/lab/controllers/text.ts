@@ -181,7 +181,11 @@ export function formatInconclusiveReasons(verdicts: readonly ControllerVerdict[]
 }
 
 /** Summarizes a verdict's outcome in a few words. */
-export function summarizeVerdict(variant: ControllerVariant, verdict: ControllerVerdict, unjudgedMax: number): string {
+export function summarizeControllerVerdict(
+  variant: ControllerVariant,
+  verdict: ControllerVerdict,
+  unjudgedMax: number,
+): string {
   const outcome = decideControllerOutcome(variant, verdict, unjudgedMax);
   if (outcome === 'failed') return describeUnexpectedVerdict(variant, verdict) ?? '';
   if (outcome === 'not-judged')

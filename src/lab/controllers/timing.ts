@@ -20,7 +20,7 @@ const PATIENT_QUIET_MS = { real: 12_000, simulated: 45_000 };
 const PATIENT_RETRY_MS = 75_000;
 
 /** The wait times of one run. */
-export interface RunWaitTimes {
+export interface ControllerRunWaitTimes {
   /** A step is over when nothing has changed for this long. */
   quietMs: number;
   /** The shorter `quietMs` that applies before the fault, while the cluster matches the reference. */
@@ -36,7 +36,7 @@ export interface RunWaitTimes {
   calmMs: number;
 }
 
-export interface TimingSetup {
+export interface ControllerTimingSetup {
   target: Pick<ControllerLabTarget, 'isDeterministic' | 'defaults'>;
   quietMs?: number | undefined;
   patienceMs?: number | undefined;
@@ -46,7 +46,7 @@ export interface TimingSetup {
   measuresTimes?: boolean;
 }
 
-export interface TimingReport {
+export interface ControllerTimingReport {
   quietMs: number;
   patienceMs: number;
   /** The longest pause in the long-wait run; absent if there was no such run. */
@@ -56,28 +56,28 @@ export interface TimingReport {
 }
 
 export class WaitTimeEstimator {
-  readonly #setup: TimingSetup;
+  readonly #setup: ControllerTimingSetup;
   #pauseMs: number | undefined;
   #retryMs: number | undefined;
 
-  constructor(setup: TimingSetup) {
+  constructor(setup: ControllerTimingSetup) {
     this.#setup = setup;
   }
 
   /** The wait times of the run that measures pauses; undefined if no such run is needed. */
-  get forPatientRun(): RunWaitTimes | undefined {
+  get forPatientRun(): ControllerRunWaitTimes | undefined {
     if (this.#setup.measuresTimes !== true || this.#setup.quietMs !== undefined) return undefined;
     const quietMs = this.#patientQuietMs;
     return { ...this.forFault, quietMs, patienceMs: 2 * quietMs };
   }
 
-  get forReference(): RunWaitTimes {
+  get forReference(): ControllerRunWaitTimes {
     const waits = this.forFault;
     if (this.#setup.target.isDeterministic || this.#setup.quietMs !== undefined) return waits;
     return { ...waits, quietMs: waits.pauseMs, patienceMs: Math.max(waits.patienceMs, 2 * waits.pauseMs) };
   }
 
-  get forFault(): RunWaitTimes {
+  get forFault(): ControllerRunWaitTimes {
     const { target, ...given } = this.#setup;
     const { defaults, isDeterministic } = target;
     // The measured wait is capped, because the run with extended waits only showed that the cluster can stay quiet for
@@ -94,7 +94,7 @@ export class WaitTimeEstimator {
   }
 
   /** The wait times of a run that checks whether a late retry repairs a difference. */
-  get forPatientFault(): RunWaitTimes {
+  get forPatientFault(): ControllerRunWaitTimes {
     const waits = this.forFault;
     if (this.#setup.measuresTimes !== true || this.#setup.patienceMs !== undefined) return waits;
     return { ...waits, patienceMs: Math.max(waits.patienceMs, PATIENT_RETRY_MS) };
@@ -108,7 +108,7 @@ export class WaitTimeEstimator {
     this.#retryMs = Math.max(this.#retryMs ?? 0, ms);
   }
 
-  report(): TimingReport {
+  report(): ControllerTimingReport {
     const { quietMs, patienceMs } = this.forFault;
     return { quietMs, patienceMs, pauseMs: this.#pauseMs, retryMs: this.#retryMs };
   }

@@ -1,10 +1,10 @@
 /** The record of one scenario run: its steps, the controller's writes and watch events, and the differences found. */
-import type { ObservedSnapshot } from './observed.ts';
-import type { InterceptedWrite, StageWatchEvent } from './stage.ts';
+import type { ObservedClusterSnapshot } from './observed.ts';
+import type { InterceptedWrite, TestbedWatchEvent } from './stage.ts';
 
 /** A recorded write. `step` is the number of steps that had ended before it. */
 export type RecordedWrite = InterceptedWrite & { step: number };
-export type RecordedWatchEvent = { resource: string; type: StageWatchEvent['type']; step: number } & ObjectNameFields;
+export type RecordedWatchEvent = { resource: string; type: TestbedWatchEvent['type']; step: number } & ObjectNameFields;
 export type ObjectNameFields = Pick<InterceptedWrite, 'namespace' | 'name' | 'generateName'>;
 
 export interface RunDifference {
@@ -18,7 +18,7 @@ export interface RunDifference {
 
 export interface ControllerRunTrace {
   /** The completed steps. The first step is the start of the controller. */
-  steps: { title: string; snapshot: ObservedSnapshot; tookMs: number }[];
+  steps: { title: string; snapshot: ObservedClusterSnapshot; tookMs: number }[];
   writes: RecordedWrite[];
   events: RecordedWatchEvent[];
   /** The longest interval without a change after which a step still continued. */

@@ -1,8 +1,8 @@
 /** The observations of a controller experiment, and the resulting verdict: passed, failed or inconclusive. */
 import type { ControllerVariant } from './experiment.ts';
 import type { PlannedControllerFault } from './faults.ts';
-import type { ReferenceDisagreement } from './reference.ts';
-import type { TimingReport } from './timing.ts';
+import type { FaultFreeRunDisagreement } from './reference.ts';
+import type { ControllerTimingReport } from './timing.ts';
 import type { ControllerRunTrace, RunDifference } from './trace.ts';
 
 export interface ControllerFinding {
@@ -23,7 +23,7 @@ export interface ControllerVerdict {
   /** The number of writes in the first fault-free run. */
   writes: number;
   references: number;
-  timing: TimingReport;
+  timing: ControllerTimingReport;
   /** The faults whose injection point was reached. */
   played: PlannedControllerFault[];
   notReached: PlannedControllerFault[];
@@ -36,7 +36,7 @@ export interface ControllerVerdict {
   /** The fields that vary between the fault-free runs, as `Kind/name path`. */
   leftOut: string[];
   /** The differences among the fault-free runs, which could hide a bug. */
-  disagreements: ReferenceDisagreement[];
+  disagreements: FaultFreeRunDisagreement[];
   excused: (ControllerRunTrace['excused'][number] & { fault: PlannedControllerFault })[];
 }
 

@@ -4,7 +4,7 @@
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { HttpFetchResult } from '#src/base/ports/http.ts';
-import type { NodeClock } from './clock.ts';
+import type { SimNodeClock } from './clock.ts';
 import type { OperationOutcome, SimViolation } from './history.ts';
 import type { SimHttpClient, SimHttpStream } from './http.ts';
 import { simApiPort } from './node.ts';
@@ -38,7 +38,7 @@ export interface SimWatchHandlers {
 /** A client outside of the cluster, with the administrator's certificate. */
 export interface SimAdminClient {
   readonly http: SimHttpClient;
-  readonly clock: NodeClock;
+  readonly clock: SimNodeClock;
   readonly authorityPem: string;
   readonly certificatePem: string;
   readonly privateKeyPem: string;

@@ -37,10 +37,10 @@ export interface SimWorld {
   /** Schedules an event that belongs to no node, for the network, faults and workloads. */
   after(delayMs: number, fire: () => void): Timer;
   /** Creates a node's clock. By default it has no offset and no drift, and its monotonic time starts at 0 now. */
-  clock(options?: NodeClockOptions): NodeClock;
+  clock(options?: SimNodeClockOptions): SimNodeClock;
 }
 
-export interface NodeClockOptions {
+export interface SimNodeClockOptions {
   /** The offset added to the wall clock. */
   wallOffsetMs?: number;
   /**
@@ -50,7 +50,7 @@ export interface NodeClockOptions {
   driftPpm?: number;
 }
 
-export interface NodeClock extends Clock {
+export interface SimNodeClock extends Clock {
   /** Moves the wall clock, as an operator or NTP does. Monotonic time and timers are unaffected. */
   jumpWall(byMs: number): void;
   /** Changes the drift of the node's wall and monotonic clocks. Timers that are already set keep their due time. */
@@ -160,7 +160,7 @@ class VirtualWorld implements SimWorld {
     this.#endOfTurn.push(event);
   }
 
-  clock(options: NodeClockOptions = {}): NodeClock {
+  clock(options: SimNodeClockOptions = {}): SimNodeClock {
     return new VirtualClock(this, options);
   }
 
@@ -193,7 +193,7 @@ class VirtualWorld implements SimWorld {
   }
 }
 
-class VirtualClock implements NodeClock {
+class VirtualClock implements SimNodeClock {
   readonly #world: VirtualWorld;
   /** The world time at which this clock's monotonic time was `#baseMs`. Since then the clock has run at `#rate`. */
   #sinceMs: number;
@@ -222,7 +222,7 @@ class VirtualClock implements NodeClock {
   /** Set while the clock is frozen: timers that became due meanwhile. */
   #frozen: Event[] | undefined;
 
-  constructor(world: VirtualWorld, options: NodeClockOptions) {
+  constructor(world: VirtualWorld, options: SimNodeClockOptions) {
     this.#world = world;
     this.#sinceMs = world.nowMs();
     this.#rate = 1 + (options.driftPpm ?? 0) / 1e6;

@@ -17,7 +17,7 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { SimAdminClient } from './api-client.ts';
-import { createSimWorld, type NodeClock, type SimWorld } from './clock.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from './clock.ts';
 import { createSimCrypto } from './crypto.ts';
 import { createSimDatagrams } from './datagrams.ts';
 import { createSimDataplane } from './dataplane.ts';
@@ -26,7 +26,7 @@ import { createSimProber } from './prober.ts';
 import { loseSimSandbox } from './runtime-host.ts';
 import { createSimNetwork, type SimNetwork } from './transport.ts';
 import { createSimRuntime } from './runtime.ts';
-import { createSimDisk, type DiskMedium, type SimDisk } from './disk.ts';
+import { createSimDisk, type SimDisk, type SimDiskMedium } from './disk.ts';
 import { SimRunner } from './engine.ts';
 import { createSimHttp, type SimHttp } from './http.ts';
 import { createPrng, createSimRandom, type Prng } from './random.ts';
@@ -80,7 +80,7 @@ export interface SimClusterOptions {
   /**
    * Creates the helper-process port of a node from its other ports. By default a node cannot start helper processes.
    */
-  companionsOf?: (name: string, ports: Ports & { clock: NodeClock }) => HelperProcesses;
+  companionsOf?: (name: string, ports: Ports & { clock: SimNodeClock }) => HelperProcesses;
   /**
    * Called when a scheduling policy fails. That is not a bug in the cluster, which falls back to the built-in rules.
    */
@@ -120,7 +120,7 @@ export interface SimCluster extends SimRunner<Promise<boolean>> {
   up(): Promise<void>;
   start(name: string): void;
   /** Adds a cloned machine that has the given disk and the settings of the node `name`. */
-  clone(name: string, medium: DiskMedium | undefined): SimNode;
+  clone(name: string, medium: SimDiskMedium | undefined): SimNode;
   crash(name: string, kind: 'power' | 'process'): void;
   /**
    * Makes the servers' work take virtual time from now on: `stepMs` for each step (see `NodeClock.charge`). Pass 0 to
@@ -240,7 +240,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
     });
   }
 
-  clone(name: string, medium: DiskMedium | undefined): SimNode {
+  clone(name: string, medium: SimDiskMedium | undefined): SimNode {
     const index = this.nodes.length + 1;
     const machine = createSimNode(this.world, index);
     const { host } = machine;

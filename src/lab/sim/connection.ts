@@ -4,7 +4,7 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import type { NodeClock, SimWorld } from './clock.ts';
+import type { SimNodeClock, SimWorld } from './clock.ts';
 import type { Prng } from './random.ts';
 
 /** How long a sender waits on a cut link or an unreachable host before its connection breaks. */
@@ -24,10 +24,10 @@ const kernelBytes = 256 * 1024;
  * a partition to heal.
  */
 function connectHosts(
-  fabric: NetworkFabric,
-  from: FabricHost,
-  { to, stalled }: { to: FabricHost; stalled: Set<Pipe> },
-): FabricSocket {
+  fabric: SimTcpNetwork,
+  from: SimNetworkHost,
+  { to, stalled }: { to: SimNetworkHost; stalled: Set<Pipe> },
+): SimTcpSocket {
   const there = new Pipe(fabric, from, to, stalled);
   const back = new Pipe(fabric, to, from, stalled);
   const near = new ConnectionEnd(from, to, there);
@@ -51,9 +51,9 @@ interface Item {
 
 /** One direction of one connection. */
 class Pipe {
-  readonly from: FabricHost;
-  readonly to: FabricHost;
-  readonly #fabric: NetworkFabric;
+  readonly from: SimNetworkHost;
+  readonly to: SimNetworkHost;
+  readonly #fabric: SimTcpNetwork;
   readonly #stalled: Set<Pipe>;
   target: ConnectionEnd | undefined;
   readonly #items: Item[] = [];
@@ -66,7 +66,7 @@ class Pipe {
   #timeout: Timer | undefined;
   taken: () => void = () => undefined;
 
-  constructor(fabric: NetworkFabric, from: FabricHost, to: FabricHost, stalled: Set<Pipe>) {
+  constructor(fabric: SimTcpNetwork, from: SimNetworkHost, to: SimNetworkHost, stalled: Set<Pipe>) {
     this.#fabric = fabric;
     this.from = from;
     this.to = to;
@@ -162,9 +162,9 @@ class Pipe {
   }
 }
 
-class ConnectionEnd implements FabricSocket {
-  readonly place: FabricHost;
-  readonly remote: FabricHost;
+class ConnectionEnd implements SimTcpSocket {
+  readonly place: SimNetworkHost;
+  readonly remote: SimNetworkHost;
   readonly #out: Pipe;
   other!: ConnectionEnd;
   #handleItem: ((item: unknown) => void) | undefined;
@@ -173,7 +173,7 @@ class ConnectionEnd implements FabricSocket {
   #closing = false;
   #closedWith: string | undefined;
 
-  constructor(place: FabricHost, remote: FabricHost, out: Pipe) {
+  constructor(place: SimNetworkHost, remote: SimNetworkHost, out: Pipe) {
     this.place = place;
     this.remote = remote;
     this.#out = out;
@@ -253,37 +253,37 @@ export const lanLatency: LinkLatency = { minMs: 0.1, jitterMs: 0.3, slowChance: 
 const firstEphemeralPort = 32_768;
 
 /** One incarnation of a node or of an outside client on the network. */
-export interface FabricHost {
+export interface SimNetworkHost {
   readonly name: string;
-  readonly clock: NodeClock;
+  readonly clock: SimNodeClock;
   /**
    * `silent`: the host has lost power and peers are not notified. `gone`: the process has exited and the kernel refuses
    * connections.
    */
   state: 'up' | 'gone' | 'silent';
-  readonly ends: Set<FabricSocket>;
+  readonly ends: Set<SimTcpSocket>;
 }
 
 export type BindError = 'no such address' | 'no permission';
 
 /** The listener's response to a caller: either an answer or the fault with which the caller is rejected. */
-export type FabricAcceptResult = { answer: unknown } | { refused: Fault };
+export type SimAcceptResult = { answer: unknown } | { refused: Fault };
 
-export interface FabricListener {
-  readonly place: FabricHost;
+export interface SimTcpListener {
+  readonly place: SimNetworkHost;
   readonly port: number;
   /**
    * Accepts or rejects a caller based on its hello message. Returning an answer opens the connection; returning a
    * refusal closes it.
    */
-  accept: (end: FabricSocket, hello: unknown) => FabricAcceptResult | { later: Promise<FabricAcceptResult> };
+  accept: (end: SimTcpSocket, hello: unknown) => SimAcceptResult | { later: Promise<SimAcceptResult> };
   close(): void;
 }
 
 /** One end of a connection. Items are delivered in an event-loop turn of the receiving host. */
-export interface FabricSocket {
-  readonly place: FabricHost;
-  readonly remote: FabricHost;
+export interface SimTcpSocket {
+  readonly place: SimNetworkHost;
+  readonly remote: SimNetworkHost;
   send(item: unknown, bytes: number): void;
   /** Returns the bytes that were sent but not yet accepted by the kernel. */
   bufferedBytes(): number;
@@ -295,7 +295,7 @@ export interface FabricSocket {
   /** Closes the connection. Items that were already sent still arrive before the peer sees the close. */
   close(reason: string): void;
   /** The other end of the connection. */
-  readonly other: FabricSocket;
+  readonly other: SimTcpSocket;
   /** Drops the connection on this side without notifying the peer, whose items are then lost. */
   forget(): void;
   /** Simulates a corrupted byte: TLS closes the connection on both sides, and items in flight are lost. */
@@ -308,21 +308,21 @@ export interface FabricSocket {
  * Owns: hosts, listeners, latency, partitions.
  * Imports: ports, std.
  */
-export class NetworkFabric {
+export class SimTcpNetwork {
   readonly world: SimWorld;
   readonly #prng: Prng;
   readonly #cut = new Set<string>();
   readonly #unread = new Set<string>();
   readonly #refusing = new Set<string>();
   readonly #qualities = new Map<string, LinkLatency>();
-  readonly #places = new Map<string, FabricHost>();
-  readonly #listeners = new Map<string, FabricListener[]>();
+  readonly #places = new Map<string, SimNetworkHost>();
+  readonly #listeners = new Map<string, SimTcpListener[]>();
   readonly #stalled = new Set<Pipe>();
   /**
    * The host that owns each address. A host without a listener refuses connections, and a host without power does not
    * respond.
    */
-  readonly #homes = new Map<string, FabricHost>();
+  readonly #homes = new Map<string, SimNetworkHost>();
   #nextPort = firstEphemeralPort;
   quality: LinkLatency = lanLatency;
   /** Addresses that cannot be listened on, because the machine lacks the address or the process lacks the privilege. */
@@ -341,9 +341,9 @@ export class NetworkFabric {
    * Registers a new incarnation of a host. The connections and listeners of the previous incarnation respond with a
    * reset.
    */
-  enter(name: string, clock: NodeClock, host?: string): FabricHost {
+  enter(name: string, clock: SimNodeClock, host?: string): SimNetworkHost {
     const before = this.#places.get(name);
-    const place: FabricHost = { name, clock, state: 'up', ends: new Set() };
+    const place: SimNetworkHost = { name, clock, state: 'up', ends: new Set() };
     this.#places.set(name, place);
     if (host !== undefined) this.#homes.set(host, place);
     if (before) {
@@ -353,7 +353,7 @@ export class NetworkFabric {
     return place;
   }
 
-  place(name: string): FabricHost | undefined {
+  place(name: string): SimNetworkHost | undefined {
     return this.#places.get(name);
   }
 
@@ -406,7 +406,7 @@ export class NetworkFabric {
   }
 
   /** Returns this host's open connections to other hosts. */
-  endsOf(name: string): FabricSocket[] {
+  endsOf(name: string): SimTcpSocket[] {
     return [...(this.#places.get(name)?.ends ?? [])].filter((end) => end.remote !== end.place);
   }
 
@@ -442,14 +442,14 @@ export class NetworkFabric {
 
   /** Starts listening, or returns undefined if the address is in use. Each host has its own loopback addresses. */
   listen(
-    place: FabricHost,
-    options: { host: string; port: number; shared?: boolean; accept: FabricListener['accept'] },
-  ): FabricListener | undefined {
+    place: SimNetworkHost,
+    options: { host: string; port: number; shared?: boolean; accept: SimTcpListener['accept'] },
+  ): SimTcpListener | undefined {
     const port = options.port === 0 ? this.#nextPort++ : options.port;
     const key = addressKey(place, options.host, port);
     const present = this.#listeners.get(key) ?? [];
     if (present.length > 0 && options.shared !== true) return undefined;
-    const listener: FabricListener = {
+    const listener: SimTcpListener = {
       place,
       port,
       accept: options.accept,
@@ -467,7 +467,7 @@ export class NetworkFabric {
    * Opens a connection. The listener receives `hello`, and its answer is returned. Faults: FABRIC_REFUSED,
    * FABRIC_TIMEOUT, and the fault with which the listener rejects the caller.
    */
-  connect(from: FabricHost, call: FabricConnectRequest): Promise<{ end: FabricSocket; answer: unknown }> {
+  connect(from: SimNetworkHost, call: SimConnectRequest): Promise<{ end: SimTcpSocket; answer: unknown }> {
     const { host, port, timeoutMs } = call;
     const key = addressKey(from, host, port);
     const candidates = this.#listeners.get(key) ?? [];
@@ -504,7 +504,7 @@ export class NetworkFabric {
         }
         listener.place.clock.run(() => {
           const near = connectHosts(this, from, { to: listener.place, stalled: this.#stalled });
-          const judge = (verdict: FabricAcceptResult): void => {
+          const judge = (verdict: SimAcceptResult): void => {
             if ('refused' in verdict) {
               near.other.close(verdict.refused.message);
               refuse(verdict.refused);
@@ -524,7 +524,7 @@ export class NetworkFabric {
   }
 }
 
-export interface FabricConnectRequest {
+export interface SimConnectRequest {
   host: string;
   port: number;
   hello: unknown;
@@ -535,6 +535,6 @@ function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '0.0.0.0' || host === '::' || host === '::1' || host.startsWith('127.0.0.');
 }
 
-function addressKey(place: FabricHost, host: string, port: number): string {
+function addressKey(place: SimNetworkHost, host: string, port: number): string {
   return isLoopback(host) ? `${place.name}/${port}` : `${host}:${port}`;
 }

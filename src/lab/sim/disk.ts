@@ -7,15 +7,15 @@
  */
 import type { Disk, DiskFile, RunningHash } from '#src/base/ports/disk.ts';
 import { assert, Fault } from '#src/base/fault.ts';
-import type { NodeClock } from './clock.ts';
-import { SimInode, type InodeChange } from './inode.ts';
+import type { SimNodeClock } from './clock.ts';
+import { SimInode, type SimInodeChange } from './inode.ts';
 import type { Prng } from './random.ts';
 
 /**
  * The content that survives a crash: what is on the platter and, if only the process died, what is in the kernel's
  * cache.
  */
-export interface DiskMedium {
+export interface SimDiskMedium {
   readonly names: DiskNames;
 }
 
@@ -42,10 +42,10 @@ export interface DiskFaults {
 }
 
 export interface SimDiskOptions {
-  clock: NodeClock;
+  clock: SimNodeClock;
   prng: Prng;
   /** The medium that the previous incarnation left. Default: an empty disk. */
-  medium?: DiskMedium;
+  medium?: SimDiskMedium;
   /** The capacity of the disk; 1 TiB by default. */
   capacityBytes?: number;
   /** The virtual time that a read, a write and a sync take. The defaults are 0.02, 0.02 and 0.5 ms. */
@@ -70,14 +70,14 @@ export interface SimDisk extends Disk {
    * Crashes the node: none of its pending or future calls ever completes. `power` loses unsynced data as the seed
    * decides; `process` (kill -9) keeps what the kernel had accepted, still unsynced.
    */
-  crash(kind?: 'power' | 'process'): DiskMedium;
+  crash(kind?: 'power' | 'process'): SimDiskMedium;
   /** Makes all data durable now, for a disk that has been acknowledging syncs without performing them. */
   flush(): void;
   /**
    * Returns the content that a power cut at this moment would leave, drawn from a separate generator. This disk keeps
    * running.
    */
-  afterPowerCut(prng: Prng): DiskMedium;
+  afterPowerCut(prng: Prng): SimDiskMedium;
 }
 
 const loseAllChance = 0.6;
@@ -103,7 +103,7 @@ class MemoryDisk implements SimDisk {
   readonly sha256?: () => RunningHash;
   readonly #onCrash: () => void;
   readonly #names: DiskNames;
-  readonly #clock: NodeClock;
+  readonly #clock: SimNodeClock;
   readonly #prng: Prng;
   readonly #capacityBytes: number;
   readonly #delays: { read: number; write: number; sync: number };
@@ -203,7 +203,7 @@ class MemoryDisk implements SimDisk {
     inode.lose(offset);
   }
 
-  crash(kind: 'power' | 'process' = 'power'): DiskMedium {
+  crash(kind: 'power' | 'process' = 'power'): SimDiskMedium {
     assert(!this.#crashed, 'this disk has crashed before');
     this.#crashed = true;
     // A disk that fakes its syncs usually loses its whole cache.
@@ -217,7 +217,7 @@ class MemoryDisk implements SimDisk {
     this.#names.flush();
   }
 
-  afterPowerCut(prng: Prng): DiskMedium {
+  afterPowerCut(prng: Prng): SimDiskMedium {
     return { names: this.#names.afterPowerCut(prng) };
   }
 
@@ -249,7 +249,7 @@ class MemoryDisk implements SimDisk {
    * Starts a change. It counts as begun as soon as it is requested, because a crash while it is in flight may keep
    * parts of it.
    */
-  #begin(path: string, inode: SimInode, change: InodeChange): Promise<void> {
+  #begin(path: string, inode: SimInode, change: SimInodeChange): Promise<void> {
     if (this.#crashed) return never();
     if (this.faults.readOnly)
       return this.#call(this.#delays.write, () => {

@@ -187,7 +187,7 @@ export class RecurringAction {
 }
 
 /** A fault as plain data, so that a run can replay it or leave it out. */
-export interface FaultRecord<Kind extends string = InjectedFaultKind> {
+export interface RecordedSimFault<Kind extends string = InjectedFaultKind> {
   /** Virtual time since the faults began. */
   atMs: number;
   kind: Kind;
@@ -214,7 +214,7 @@ export interface FaultSource<Fault> {
  * Schedules faults, each of which lasts for a while. They are drawn from the seed or taken from a list, and may
  * overlap.
  */
-export class FaultScheduler<Fault extends Pick<FaultRecord<string>, 'atMs' | 'kind' | 'lastsMs'>> {
+export class FaultScheduler<Fault extends Pick<RecordedSimFault<string>, 'atMs' | 'kind' | 'lastsMs'>> {
   /** The faults that have begun so far. */
   readonly records: Fault[] = [];
   readonly #world: SimWorld;
@@ -294,7 +294,7 @@ export class FaultScheduler<Fault extends Pick<FaultRecord<string>, 'atMs' | 'ki
 }
 
 /** Draws a kind with a probability proportional to its weight; undefined if there are no kinds. */
-export function drawWeightedKind<Kind extends string>(
+export function pickWeightedKind<Kind extends string>(
   prng: Prng,
   weights: Partial<Record<Kind, number>>,
 ): Kind | undefined {

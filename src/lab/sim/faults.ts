@@ -4,8 +4,8 @@
  */
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { SimCluster } from './cluster.ts';
-import type { FabricSocket, LinkLatency } from './connection.ts';
-import { drawWeightedKind, type FaultRecord, FaultScheduler, RecurringAction } from './engine.ts';
+import type { LinkLatency, SimTcpSocket } from './connection.ts';
+import { FaultScheduler, pickWeightedKind, type RecordedSimFault, RecurringAction } from './engine.ts';
 import { beginNodeFault, cutNodeLinks } from './node-faults.ts';
 import type { SimNode, SimNodeProcess } from './node.ts';
 import type { Prng } from './random.ts';
@@ -81,8 +81,8 @@ export class ClusterFaultInjector {
   readonly #profile: FaultProfile;
   readonly #prng: Prng;
   readonly #hung = new Map<SimNodeProcess, string>();
-  readonly #faults: FaultScheduler<FaultRecord>;
-  readonly #connections: FaultScheduler<FaultRecord<ConnectionFaultKind>>;
+  readonly #faults: FaultScheduler<RecordedSimFault>;
+  readonly #connections: FaultScheduler<RecordedSimFault<ConnectionFaultKind>>;
   readonly #agents: RecurringAction[];
 
   constructor(cluster: SimCluster, profile: FaultProfile) {
@@ -152,9 +152,9 @@ export class ClusterFaultInjector {
     return up[this.#prng.below(Math.max(1, up.length))];
   }
 
-  #draw(atMs: number): FaultRecord | undefined {
+  #draw(atMs: number): RecordedSimFault | undefined {
     const { weights, lastsMs } = faultProfileSettings[this.#profile];
-    const kind = drawWeightedKind(this.#prng, weights);
+    const kind = pickWeightedKind(this.#prng, weights);
     const victim = this.#victim();
     if (kind === undefined || victim === undefined) return undefined;
     const drawn = { atMs, kind, lastsMs: 100 + this.#prng.below(lastsMs) };
@@ -180,7 +180,7 @@ export class ClusterFaultInjector {
   }
 
   /** Begins a fault and returns a function that ends it. */
-  #begin({ kind, nodes: [name = '', ...others], lastsMs, amount }: FaultRecord): () => void {
+  #begin({ kind, nodes: [name = '', ...others], lastsMs, amount }: RecordedSimFault): () => void {
     const cluster = this.#cluster;
     const { nodes, network, trace } = cluster;
     const victim = cluster.node(name);
@@ -279,7 +279,7 @@ const garbageBytesMax = 64;
 function connectionFaults(
   cluster: SimCluster,
   profile: FaultProfile,
-): FaultScheduler<FaultRecord<ConnectionFaultKind>> {
+): FaultScheduler<RecordedSimFault<ConnectionFaultKind>> {
   const { nodes, network, trace, world } = cluster;
   const { fabric } = network;
   const prng = cluster.prng.fork('connection-faults');
@@ -327,7 +327,7 @@ function connectionFaults(
 }
 
 /** Returns a random subset of the connection ends, with at least one if there are any. */
-function someEnds(ends: FabricSocket[], prng: Prng): FabricSocket[] {
+function someEnds(ends: SimTcpSocket[], prng: Prng): SimTcpSocket[] {
   const some = ends.filter(() => prng.chance(0.5));
   return some.length > 0 ? some : ends.slice(0, 1);
 }

@@ -18,7 +18,7 @@ import type {
   HttpServerIdentity,
   HttpStreamingResponse,
 } from '#src/base/ports/http.ts';
-import type { BindError, FabricHost, FabricListener, FabricSocket, NetworkFabric } from './connection.ts';
+import type { BindError, SimNetworkHost, SimTcpListener, SimTcpNetwork, SimTcpSocket } from './connection.ts';
 import { describeSimCertificate, simKeyMatchesCertificate, verifySimCertificate } from './crypto.ts';
 import type { SimNetwork } from './transport.ts';
 
@@ -71,24 +71,24 @@ export function createSimHttp({ network }: { network: SimNetwork }): SimHttp {
 }
 
 class HttpAt implements SimHttpClient {
-  readonly #fabric: NetworkFabric;
-  readonly #place: FabricHost;
+  readonly #fabric: SimTcpNetwork;
+  readonly #place: SimNetworkHost;
 
-  constructor(fabric: NetworkFabric, place: FabricHost) {
+  constructor(fabric: SimTcpNetwork, place: SimNetworkHost) {
     this.#fabric = fabric;
     this.#place = place;
   }
 
   serve(options: HttpServeOptions): ReturnType<Http['serve']> {
     const place = this.#place;
-    const active = new Set<FabricSocket>();
-    const listeners: FabricListener[] = [];
+    const active = new Set<SimTcpSocket>();
+    const listeners: SimTcpListener[] = [];
     let identity: HttpServerIdentity = options;
-    const known = new Map<FabricSocket, { fingerprint: string; certificatePem: string }>();
+    const known = new Map<SimTcpSocket, { fingerprint: string; certificatePem: string }>();
     const cutIf = (isUnwanted: (one: { fingerprint: string; certificatePem: string }) => boolean): void => {
       for (const [end, one] of [...known]) if (isUnwanted(one)) end.close('the certificate is not trusted any more');
     };
-    const accept: FabricListener['accept'] = (end, hello) => {
+    const accept: SimTcpListener['accept'] = (end, hello) => {
       const client = clientOf(hello as Hello, identity.clientAuthorityPem, place.clock.wallMs());
       const { certificatePem = '' } = hello as Hello;
       if (client?.fingerprint !== undefined) {
@@ -210,7 +210,7 @@ class HttpAt implements SimHttpClient {
   }
 
   stream(options: Omit<HttpFetchOptions, 'bodyBytesMax'>, handlers: SimHttpStreamHandlers): SimHttpStream {
-    let end: FabricSocket | undefined;
+    let end: SimTcpSocket | undefined;
     let over = false;
     const finish = (fault: Fault | undefined): void => {
       if (over) return;
@@ -263,7 +263,7 @@ class HttpAt implements SimHttpClient {
     };
   }
 
-  async #open(options: Omit<HttpFetchOptions, 'bodyBytesMax'>): Promise<FabricSocket> {
+  async #open(options: Omit<HttpFetchOptions, 'bodyBytesMax'>): Promise<SimTcpSocket> {
     const { protocol, hostname, port } = new URL(options.url);
     if (protocol !== 'https:') throw broken(options.url, 'only https is simulated');
     const hello: Hello = { certificatePem: options.certificatePem, privateKeyPem: options.privateKeyPem };
@@ -318,7 +318,7 @@ function requestOf(
 }
 
 /** Rejects with a timeout, for a client that sent a shorter body than it announced. */
-function missingBody({ clock }: FabricHost, response: HttpResponse, timeoutMs: number): Promise<never> {
+function missingBody({ clock }: SimNetworkHost, response: HttpResponse, timeoutMs: number): Promise<never> {
   return new Promise((_, reject) => {
     clock.after(timeoutMs, () =>
       reject(new Fault('HTTP_BODY_TIMEOUT', `the body did not arrive within ${timeoutMs} ms`, 'never')),
@@ -340,7 +340,7 @@ function listenFault(where: string, error: BindError | undefined): Fault {
   return new Fault('HTTP_ADDRESS_IN_USE', message, 'never');
 }
 
-function responseOf(end: FabricSocket, place: FabricHost, forget: () => void): HttpResponse {
+function responseOf(end: SimTcpSocket, place: SimNetworkHost, forget: () => void): HttpResponse {
   let closed = false;
   let hasHead = false;
   const closers: (() => void)[] = [];

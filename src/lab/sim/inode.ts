@@ -8,7 +8,7 @@ import type { Prng } from './random.ts';
 /** The size of a sector, which disks write atomically. */
 export const simSectorBytes = 512;
 
-export type InodeChange = WriteChange | TruncateChange;
+export type SimInodeChange = WriteChange | TruncateChange;
 type WriteChange = { kind: 'write'; offset: number; bytes: Uint8Array; done: boolean };
 type TruncateChange = { kind: 'truncate'; size: number; done: boolean };
 
@@ -16,7 +16,7 @@ export class SimInode {
   #current: PagedBytes;
   #durable: PagedBytes;
   /** Changes since the last sync, in the order in which they began. */
-  #changes: InodeChange[] = [];
+  #changes: SimInodeChange[] = [];
   /** Unreadable pages. A page becomes readable again when it is written as a whole. */
   readonly #lost: Set<number>;
 
@@ -35,12 +35,12 @@ export class SimInode {
   }
 
   /** Registers a change as in flight: a crash may keep parts of it, but no reader sees it yet. */
-  begin(change: InodeChange): InodeChange {
+  begin(change: SimInodeChange): SimInodeChange {
     this.#changes.push(change);
     return change;
   }
 
-  finish(change: InodeChange): void {
+  finish(change: SimInodeChange): void {
     change.done = true;
     if (change.kind === 'write' && this.#lost.size > 0)
       for (const page of pagesWithin(change.offset, change.bytes.length)) this.#lost.delete(page);
@@ -48,11 +48,11 @@ export class SimInode {
   }
 
   /** The changes a sync that begins now will make durable. */
-  syncable(): Set<InodeChange> {
+  syncable(): Set<SimInodeChange> {
     return new Set(this.#changes.filter((change) => change.done));
   }
 
-  finishSync(covered: Set<InodeChange>): void {
+  finishSync(covered: Set<SimInodeChange>): void {
     for (const change of this.#changes) if (covered.has(change)) applyTo(this.#durable, change);
     this.#changes = this.#changes.filter((change) => !covered.has(change));
   }
@@ -61,7 +61,7 @@ export class SimInode {
    * Simulates a failed sync, after which the kernel marks the pages as clean (Rebello et al., ATC 2020). Readers still
    * see the data, some sectors are on the platter, and no later sync writes the rest.
    */
-  failSync(covered: Set<InodeChange>, prng: Prng): void {
+  failSync(covered: Set<SimInodeChange>, prng: Prng): void {
     for (const change of this.#changes)
       if (covered.has(change)) applySectors(this.#durable, change, () => prng.chance(0.5));
     this.#changes = this.#changes.filter((change) => !covered.has(change));
@@ -243,13 +243,18 @@ function partOf(offset: number, length: number): { page: number; from: number; c
   return { page, from, count: Math.min(pageBytes - from, length) };
 }
 
-function applyTo(target: PagedBytes, change: InodeChange): void {
+function applyTo(target: PagedBytes, change: SimInodeChange): void {
   if (change.kind === 'write') target.write(change.offset, change.bytes);
   else target.resize(change.size);
 }
 
 /** Applies the sectors of a change that `keep` selects. */
-function applySectors(target: PagedBytes, change: InodeChange, keep: () => boolean, unitBytes = simSectorBytes): void {
+function applySectors(
+  target: PagedBytes,
+  change: SimInodeChange,
+  keep: () => boolean,
+  unitBytes = simSectorBytes,
+): void {
   if (change.kind === 'truncate') {
     if (keep()) applyTo(target, change);
     return;
@@ -263,7 +268,7 @@ function applySectors(target: PagedBytes, change: InodeChange, keep: () => boole
 }
 
 /** Returns a random prefix of a change, cut at a sector boundary. */
-function cutFront(change: InodeChange, prng: Prng): InodeChange {
+function cutFront(change: SimInodeChange, prng: Prng): SimInodeChange {
   if (change.kind === 'truncate') return change;
   const border = Math.ceil((change.offset + prng.below(change.bytes.length + 1)) / simSectorBytes) * simSectorBytes;
   const length = Math.min(change.bytes.length, Math.max(0, border - simSectorBytes - change.offset));

@@ -5,19 +5,19 @@ import { createAgent } from '#src/node/agent/agent.ts';
 import type { KontikiNode } from '#src/node/node.ts';
 import type { NodeOptions } from '#src/node/options.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { NodeClock, SimWorld } from './clock.ts';
+import type { SimNodeClock, SimWorld } from './clock.ts';
 import { createSimDatagramNet, type SimDatagramNet, type SimDatagrams } from './datagrams.ts';
 import { createSimDataplaneHost, type SimDataplane, type SimDataplaneHost } from './dataplane.ts';
 import type { SimLog } from './log.ts';
 import { createSimRuntimeHost, type SimRuntimeHost } from './runtime-host.ts';
-import type { DiskMedium, SimDisk } from './disk.ts';
+import type { SimDisk, SimDiskMedium } from './disk.ts';
 
 export const simApiPort = 6443;
 export const simPeerPort = 7443;
 
 /** A process of a node. */
 export interface SimNodeProcess {
-  readonly clock: NodeClock;
+  readonly clock: SimNodeClock;
   readonly disk: SimDisk;
   readonly log: SimLog;
   readonly dataplane: SimDataplane;
@@ -37,7 +37,7 @@ export interface SimNode {
   readonly dataplaneHost: SimDataplaneHost;
   /** Listeners on the machine's own addresses, including those of Services. */
   readonly datagramNet: SimDatagramNet;
-  medium: DiskMedium | undefined;
+  medium: SimDiskMedium | undefined;
   /** The most recently opened disk for each directory outside the node's own, keyed by path. */
   readonly directories: Map<string, SimDisk>;
   incarnations: number;

@@ -2,10 +2,10 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
-import { createEngineCallHelpers, programOfSimContainer, type SimRuntimeHost } from './runtime-host.ts';
+import { createSimRuntimeCallHelpers, programOfSimContainer, type SimRuntimeHost } from './runtime-host.ts';
 
 export function createSimProber(host: SimRuntimeHost, clock: Clock): Prober {
-  const { take } = createEngineCallHelpers(host, clock);
+  const { take } = createSimRuntimeCallHelpers(host, clock);
   return {
     async probe(target, timeoutMs) {
       await take(Math.min(host.latency.probe, timeoutMs));

@@ -47,15 +47,15 @@ const NOT_FOUND = 404;
 const CONFLICT = 409;
 const ENDING = { runMs: 500, exitCode: 0 };
 
-export interface RehearsalCheck {
+export interface SimRestoreCheck {
   what: string;
   isOk: boolean;
   /** The result of the check if it passed, or else the list of problems. */
   said: string[];
 }
 
-export interface RehearsalResult {
-  checks: RehearsalCheck[];
+export interface SimRestoreResult {
+  checks: SimRestoreCheck[];
   workloads: { name: string; before: number; now: number; nodes: string[] }[];
   /** Notes on what the rehearsal does not cover. */
   notes: string[];
@@ -65,7 +65,7 @@ export interface RehearsalResult {
   explanations: unknown[];
 }
 
-export interface RehearsalOptions {
+export interface SimRestoreOptions {
   store: KeyValueStore;
   header: { clusterKey: string; term: number; takenAtMs: number; voters: readonly string[] };
   crypto: Crypto;
@@ -74,9 +74,9 @@ export interface RehearsalOptions {
   patience?: { workMs: number; stillMs: number };
 }
 
-export async function simulateRestore(options: RehearsalOptions): Promise<RehearsalResult> {
+export async function simulateRestore(options: SimRestoreOptions): Promise<SimRestoreResult> {
   const state = summarizeBackupState(options.store, options.crypto, options.header.clusterKey);
-  const result: RehearsalResult = { checks: [], workloads: [], notes: [], readyMs: undefined, explanations: [] };
+  const result: SimRestoreResult = { checks: [], workloads: [], notes: [], readyMs: undefined, explanations: [] };
   const check = (what: string, problems: readonly string[], found: string): boolean => {
     const isOk = problems.length === 0;
     result.checks.push({ what, isOk, said: isOk ? [found] : problems.slice(0, PROBLEMS_MAX) });
@@ -129,7 +129,7 @@ function namesOf({ nodes }: BackupStateSummary, voters: readonly string[]): stri
 function clusterOf(
   state: BackupStateSummary,
   names: string[],
-  { header, crypto, settle }: RehearsalOptions,
+  { header, crypto, settle }: SimRestoreOptions,
 ): SimCluster {
   const cluster = createSimCluster({
     seed: SEED,
@@ -164,7 +164,7 @@ const sealingOf = (crypto: Crypto): Pick<Crypto, 'seal' | 'open' | 'sealNow' | '
 });
 
 /** Makes the data directory of the first node, as `kontiki snapshot restore` does. */
-async function begin(cluster: SimCluster, { store, header, crypto }: RehearsalOptions): Promise<void> {
+async function begin(cluster: SimCluster, { store, header, crypto }: SimRestoreOptions): Promise<void> {
   const [first] = cluster.nodes;
   if (first === undefined) return;
   const clock = cluster.world.clock();
@@ -241,7 +241,7 @@ async function leaveNodes(
   admin: Admin,
   { nodes }: BackupStateSummary,
   names: readonly string[],
-  { notes }: RehearsalResult,
+  { notes }: SimRestoreResult,
 ): Promise<void> {
   const left = nodes.map(({ name }) => name).filter((name) => !names.includes(name));
   for (const name of left) await admin.ask('DELETE', `/api/v1/nodes/${name}`);
@@ -304,8 +304,8 @@ async function followPods(of: {
   cluster: SimCluster;
   admin: Admin;
   state: BackupStateSummary;
-  result: RehearsalResult;
-  patience: RehearsalOptions['patience'];
+  result: SimRestoreResult;
+  patience: SimRestoreOptions['patience'];
 }): Promise<void> {
   const { cluster, admin, state, result, patience = { workMs: WORK_MS, stillMs: STILL_MS } } = of;
   const beganMs = cluster.world.nowMs();

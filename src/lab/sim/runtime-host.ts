@@ -150,7 +150,7 @@ export function emitSimRuntimeEvent(host: SimRuntimeHost, event: RuntimeEvent): 
 }
 
 /** Appends an item to one of the host's bounded lists, dropping the oldest item if the list is full. */
-export function appendToHostLog<T>(list: T[], line: T): void {
+export function appendToBoundedList<T>(list: T[], line: T): void {
   list.push(line);
   if (list.length > REMOVED_KEPT) list.shift();
 }
@@ -163,7 +163,7 @@ export function nextSimRuntimeId(host: SimRuntimeHost): string {
 }
 
 /** Returns helpers for calls to the engine: each call takes some time, and an engine that is down rejects it. */
-export function createEngineCallHelpers(
+export function createSimRuntimeCallHelpers(
   host: SimRuntimeHost,
   clock: Clock,
 ): { check: () => void; take: (ms: number) => Promise<void> } {

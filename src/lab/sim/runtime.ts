@@ -16,12 +16,12 @@ import type {
   SandboxState,
 } from '#src/base/ports/runtime.ts';
 import {
-  createEngineCallHelpers,
+  createSimRuntimeCallHelpers,
   exitSimContainer,
   loseSimSandbox,
   nextSimRuntimeId,
   programOfSimContainer,
-  appendToHostLog,
+  appendToBoundedList,
   SIGKILL_EXIT_CODE,
   type SimContainer,
   type SimRuntimeHost,
@@ -33,7 +33,7 @@ const SIGTERM_EXIT = 143;
 const WRITE_BYTES_MAX = 64 * 1024;
 
 /** The engine as one node sees it. */
-interface Access extends ReturnType<typeof createEngineCallHelpers> {
+interface Access extends ReturnType<typeof createSimRuntimeCallHelpers> {
   host: SimRuntimeHost;
   clock: Clock;
   node: string;
@@ -41,7 +41,7 @@ interface Access extends ReturnType<typeof createEngineCallHelpers> {
 
 /** Creates a node's Runtime. Its lists show only the sandboxes and containers that this node created. */
 export function createSimRuntime(host: SimRuntimeHost, options: { clock: Clock; node: string }): Runtime {
-  const access = { host, ...options, ...createEngineCallHelpers(host, options.clock) };
+  const access = { host, ...options, ...createSimRuntimeCallHelpers(host, options.clock) };
   return {
     info: () =>
       Promise.resolve({
@@ -72,7 +72,7 @@ function remove(host: SimRuntimeHost, { state }: SimContainer): void {
   if (state.state === 'running') host.removedRunning.push(state.podUid);
   exitSimContainer(host, state.id, SIGKILL_EXIT_CODE);
   host.containers.delete(state.id);
-  appendToHostLog(host.removed, `container ${state.podUid}/${state.name}`);
+  appendToBoundedList(host.removed, `container ${state.podUid}/${state.name}`);
 }
 
 function sandboxCalls({
@@ -96,7 +96,7 @@ function sandboxCalls({
       const sandbox = host.sandboxes.get(id);
       if (!sandbox) return;
       host.sandboxes.delete(id);
-      appendToHostLog(host.removed, `sandbox ${sandbox.podUid}`);
+      appendToBoundedList(host.removed, `sandbox ${sandbox.podUid}`);
     },
     async listSandboxes() {
       await take(1);
@@ -119,7 +119,7 @@ function runSandbox(host: SimRuntimeHost, node: string, spec: SandboxSpec): Sand
     labels: spec.labels,
   };
   host.sandboxes.set(id, sandbox);
-  appendToHostLog(host.sandboxSpecs, spec);
+  appendToBoundedList(host.sandboxSpecs, spec);
   return { ...sandbox };
 }
 
@@ -155,7 +155,7 @@ function containerCalls(
       await take(1);
       const container = find(access, id);
       const { termMs = 10, exitCode } = programOfSimContainer(host, container);
-      appendToHostLog(host.signals, `${signal} ${container.state.name}`);
+      appendToBoundedList(host.signals, `${signal} ${container.state.name}`);
       if (signal === 'SIGKILL') exitSimContainer(host, id, SIGKILL_EXIT_CODE);
       else if (termMs !== 'never') host.world.after(termMs, () => exitSimContainer(host, id, exitCode ?? SIGTERM_EXIT));
     },

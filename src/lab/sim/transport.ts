@@ -6,13 +6,13 @@
  */
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { LinkKind, LinkPeer, LinkTlsCredentials, Transport, TransportLink } from '#src/base/ports/transport.ts';
-import type { NodeClock, SimWorld } from './clock.ts';
+import type { SimNodeClock, SimWorld } from './clock.ts';
 import {
-  type FabricAcceptResult,
-  type FabricHost,
-  type FabricSocket,
   type LinkLatency,
-  NetworkFabric,
+  type SimAcceptResult,
+  type SimNetworkHost,
+  SimTcpNetwork,
+  type SimTcpSocket,
 } from './connection.ts';
 import { describeSimCertificate, simKeyMatchesCertificate, verifySimCertificate } from './crypto.ts';
 import type { Prng } from './random.ts';
@@ -20,9 +20,9 @@ import type { Prng } from './random.ts';
 const drainAboveBytes = 1024 * 1024;
 
 export interface SimNetwork {
-  readonly fabric: NetworkFabric;
+  readonly fabric: SimTcpNetwork;
   /** Returns the port for a new incarnation of this node. `host` is its non-loopback address. */
-  of(name: string, clock: NodeClock, host?: string): Transport;
+  of(name: string, clock: SimNodeClock, host?: string): Transport;
   /** Blocks traffic from `a` to `b`, and also from `b` to `a` unless `oneWay` is set. */
   partition(a: string, b: string, options?: { oneWay?: boolean }): void;
   heal(a: string, b: string): void;
@@ -49,13 +49,13 @@ interface Hello {
 interface Troubles {
   /** Nodes that refuse bulk links. */
   refused: Set<string>;
-  accepted: Map<string, FabricSocket[]>;
+  accepted: Map<string, SimTcpSocket[]>;
   /** Bytes that replace a node's next frame. */
   garbled: Map<string, Uint8Array>;
 }
 
 export function createSimNetwork({ world, prng }: { world: SimWorld; prng: Prng }): SimNetwork {
-  const fabric = new NetworkFabric(world, prng);
+  const fabric = new SimTcpNetwork(world, prng);
   const troubles: Troubles = { refused: new Set(), accepted: new Map(), garbled: new Map() };
   return {
     fabric,
@@ -84,7 +84,7 @@ export function createSimNetwork({ world, prng }: { world: SimWorld; prng: Prng 
   };
 }
 
-function networkOf(fabric: NetworkFabric, place: FabricHost, troubles: Troubles): Transport {
+function networkOf(fabric: SimTcpNetwork, place: SimNetworkHost, troubles: Troubles): Transport {
   const { refused, accepted: doors, garbled } = troubles;
   return {
     listen({ host, port, identity: first, frameBytesMax, accept, guests }) {
@@ -94,11 +94,11 @@ function networkOf(fabric: NetworkFabric, place: FabricHost, troubles: Troubles)
           new Fault('NETWORK_LISTEN', `cannot listen on peer address ${host}:${port}: ${error}`, 'never'),
         );
       let identity = first;
-      const accepted = new Set<FabricSocket>();
+      const accepted = new Set<SimTcpSocket>();
       const isTrusted = ({ certificatePem, privateKeyPem }: Hello, authorityPem: string): boolean =>
         verifySimCertificate(certificatePem, authorityPem, place.clock.wallMs()) &&
         simKeyMatchesCertificate(certificatePem, privateKeyPem);
-      const toGuests = async (end: FabricSocket, hello: Hello, name: string): Promise<FabricAcceptResult> => {
+      const toGuests = async (end: SimTcpSocket, hello: Hello, name: string): Promise<SimAcceptResult> => {
         const own = await guests?.identityFor(name);
         if (own === undefined || !isTrusted(hello, own.authorityPem)) return { refused: distrust(`${host}:${port}`) };
         accepted.add(end);
@@ -181,7 +181,7 @@ function connectFault(address: string, error: unknown): Fault {
 }
 
 function linkOf(
-  end: FabricSocket,
+  end: SimTcpSocket,
   peer: LinkPeer,
   { frameBytesMax, garbled }: { frameBytesMax: number; garbled: Map<string, Uint8Array> },
 ): TransportLink {

@@ -2,10 +2,10 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
-import { createEngineCallHelpers, type SimRuntimeHost } from './runtime-host.ts';
+import { createSimRuntimeCallHelpers, type SimRuntimeHost } from './runtime-host.ts';
 
 export function createSimVolumes(host: SimRuntimeHost, clock: Clock): Volumes {
-  const { take } = createEngineCallHelpers(host, clock);
+  const { take } = createSimRuntimeCallHelpers(host, clock);
   return {
     async makePodFolder({ podUid }) {
       host.podFolders.set(podUid, host.podFolders.get(podUid));

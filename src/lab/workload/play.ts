@@ -5,7 +5,7 @@
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Outcome, Run } from '#src/lab/experiment.ts';
+import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { createEventTraceHash, type EventTraceHash } from '#src/lab/sim/state-checks.ts';
 import type { SchedulerPlugin, SchedulerProfile } from '#actors/scheduler/framework.ts';
@@ -21,8 +21,8 @@ import {
   GPU_SHARE_UNITS,
   type GpuRequest,
   type SchedulerWorkload,
-  type WorkloadNode,
-  type WorkloadPod,
+  type SchedulerWorkloadNode,
+  type SchedulerWorkloadPod,
 } from './workload.ts';
 
 /**
@@ -38,7 +38,7 @@ export interface GpuPod extends PolicyPod {
 }
 
 /** A scheduling policy for workload experiments, which can also choose the GPU that a Pod shares on its node. */
-export interface WorkloadPolicy extends SchedulingPolicy {
+export interface GpuSchedulingPolicy extends SchedulingPolicy {
   /** Called before the first Pod. */
   begin?: (workload: {
     /** Free thousandths of a node's GPUs that an average Pod of the workload could not use. */
@@ -54,13 +54,18 @@ const MODEL_LABEL = 'gpu-model';
 
 interface Waiting {
   info: PodInfo & GpuPod;
-  pod: WorkloadPod;
+  pod: SchedulerWorkloadPod;
 }
 
 /** Wraps calls to a policy's functions, so that their random numbers follow the seed. */
 type Own = <T>(act: () => T) => T;
 
-export function runSchedulerWorkload(run: Run, workload: SchedulerWorkload, exported: unknown, own: Own): Outcome {
+export function runSchedulerWorkload(
+  run: ExperimentRun,
+  workload: SchedulerWorkload,
+  exported: unknown,
+  own: Own,
+): ExperimentRunOutcome {
   const { world, variant, seed } = run;
   const { order = 'arrival', ask = 1 } = world.workload ?? {};
   const values: Record<string, number> = {};
@@ -95,7 +100,7 @@ export function runSchedulerWorkload(run: Run, workload: SchedulerWorkload, expo
  */
 function fill(cluster: Cluster, { pods }: SchedulerWorkload, { ask, prng }: { ask: number; prng: Prng }): void {
   const { cpu, gpu } = cluster.offered;
-  const sizeOf = (pod: WorkloadPod): number => (gpu > 0 ? pod.gpus.count * pod.gpus.share : pod.cpu);
+  const sizeOf = (pod: SchedulerWorkloadPod): number => (gpu > 0 ? pod.gpus.count * pod.gpus.share : pod.cpu);
   const wanted = ask * (gpu > 0 ? gpu : cpu);
   if (pods.every((pod) => sizeOf(pod) === 0)) return;
   let asked = 0;
@@ -200,7 +205,7 @@ class Cluster {
   readonly #snapshot = new SchedulerSnapshot();
   readonly #profile: SchedulerProfile;
   readonly #search: FeasibleNodeSearchState;
-  readonly #policy: WorkloadPolicy | undefined;
+  readonly #policy: GpuSchedulingPolicy | undefined;
   readonly #fragments: GpuFragmentationMeter;
   readonly #used = { cpu: 0, memory: 0, gpu: 0 };
   /** The node of each Pod, and which of the node's GPUs it uses. */
@@ -214,7 +219,7 @@ class Cluster {
   constructor(
     { nodes, pods }: SchedulerWorkload,
     exported: unknown,
-    settings: Run['variant']['settings'],
+    settings: ExperimentRun['variant']['settings'],
     trace: EventTraceHash,
   ) {
     this.#trace = trace;
@@ -225,7 +230,7 @@ class Cluster {
     const name = typeof schedulerName === 'string' ? schedulerName : undefined;
     let profile = profileOf(name, profiles);
     if (exported !== undefined) {
-      const { begin, gpu: choice, ...policy } = exported as WorkloadPolicy;
+      const { begin, gpu: choice, ...policy } = exported as GpuSchedulingPolicy;
       profile = compilePolicy(policy);
       this.#policy = { ...policy, ...(choice === undefined ? {} : { gpu: choice }) };
       begin?.({ fragments: (freeCpu, freeGpus) => this.#fragments.of(freeCpu, freeGpus) });
@@ -245,7 +250,7 @@ class Cluster {
     }
   }
 
-  infoOf(pod: WorkloadPod, round: string): PodInfo & GpuPod {
+  infoOf(pod: SchedulerWorkloadPod, round: string): PodInfo & GpuPod {
     return Object.assign(buildPodInfo(podOf(pod, round)), { gpus: pod.gpus });
   }
 
@@ -336,7 +341,7 @@ const sharedGpus: SchedulerPlugin = {
   },
 };
 
-function nodeOf({ name, cpu, memoryMib, gpus, model }: WorkloadNode): Node {
+function nodeOf({ name, cpu, memoryMib, gpus, model }: SchedulerWorkloadNode): Node {
   return {
     apiVersion: 'v1',
     kind: 'Node',
@@ -351,7 +356,7 @@ function nodeOf({ name, cpu, memoryMib, gpus, model }: WorkloadNode): Node {
   } as Node;
 }
 
-function podOf({ name, cpu, memoryMib, gpus, models }: WorkloadPod, round: string): Pod {
+function podOf({ name, cpu, memoryMib, gpus, models }: SchedulerWorkloadPod, round: string): Pod {
   const requests = {
     cpu: `${cpu}m`,
     memory: `${memoryMib}Mi`,

@@ -9,7 +9,7 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
-export interface WorkloadPod {
+export interface SchedulerWorkloadPod {
   name: string;
   /** The CPU request, in millicores. */
   cpu: number;
@@ -29,7 +29,7 @@ export interface GpuRequest {
   share: number;
 }
 
-export interface WorkloadNode {
+export interface SchedulerWorkloadNode {
   name: string;
   cpu: number;
   memoryMib: number;
@@ -38,8 +38,8 @@ export interface WorkloadNode {
 }
 
 export interface SchedulerWorkload {
-  pods: readonly WorkloadPod[];
-  nodes: readonly WorkloadNode[];
+  pods: readonly SchedulerWorkloadPod[];
+  nodes: readonly SchedulerWorkloadNode[];
 }
 
 export const GPU_SHARE_UNITS = 1000;
@@ -56,12 +56,12 @@ const DRAWN_PODS_A_NODE = 8;
  */
 export function generateSchedulerWorkload(seed: number): SchedulerWorkload {
   const prng = createPrng(seed, 'lab/workload/drawn');
-  const nodes = Array.from({ length: DRAWN_NODES }, (_, i): WorkloadNode => {
+  const nodes = Array.from({ length: DRAWN_NODES }, (_, i): SchedulerWorkloadNode => {
     const isLarge = i % 2 === 0;
     return { name: `node-${i}`, cpu: isLarge ? 96_000 : 48_000, memoryMib: 393_216, gpus: isLarge ? 8 : 2, model: '' };
   });
   let atS = 0;
-  const pods = Array.from({ length: DRAWN_NODES * DRAWN_PODS_A_NODE }, (_, i): WorkloadPod => {
+  const pods = Array.from({ length: DRAWN_NODES * DRAWN_PODS_A_NODE }, (_, i): SchedulerWorkloadPod => {
     const kind = prng.below(100);
     const count = kind < 10 ? 0 : kind < 92 ? 1 : kind < 97 ? 2 : 8;
     const share = count === 0 ? 0 : count === 1 && kind < 55 ? 100 * (2 + prng.below(7)) : GPU_SHARE_UNITS;
@@ -165,7 +165,7 @@ export class GpuFragmentationMeter {
   readonly #kinds: readonly { cpu: number; count: number; share: number; part: number }[];
   readonly #known = new BoundedCache<string, number>({ bytesMax: 96 * MIB });
 
-  constructor(pods: readonly WorkloadPod[]) {
+  constructor(pods: readonly SchedulerWorkloadPod[]) {
     const asking = pods.filter(({ gpus }) => gpus.count > 0);
     const kinds = Map.groupBy(asking, ({ cpu, gpus }) => `${cpu} ${gpus.count} ${gpus.share}`);
     this.#kinds = [...kinds.values()].flatMap((alike) => {

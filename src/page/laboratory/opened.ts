@@ -1,5 +1,5 @@
 /** Reads the files of the laboratory: results of experiments, and traces of runs (docs/developers/laboratory.md). Pure. */
-import { mergeResults } from '#src/lab/merge.ts';
+import { mergeExperimentResults } from '#src/lab/merge.ts';
 import {
   reportedMeasures,
   measuredOutcomesOf,
@@ -9,10 +9,10 @@ import {
 } from '#src/lab/results.ts';
 import {
   expectationHeadline,
+  experimentResultRows,
   experimentVerdictLines,
   meetsExpectations,
   pairedDifferenceRows,
-  resultTableRows,
 } from '#src/lab/text.ts';
 import type { RunTrace, TraceStep } from '#src/lab/trace.ts';
 
@@ -64,7 +64,7 @@ export function parseLabFiles(texts: readonly OpenedFileText[]): OpenedLabFile {
   const [first] = all;
   if (first === undefined) throw new Error('no file was chosen');
   try {
-    return { kind: 'results', results: shownOf(all.length === 1 ? first.results : mergeResults(all)) };
+    return { kind: 'results', results: shownOf(all.length === 1 ? first.results : mergeExperimentResults(all)) };
   } catch (error) {
     // The laboratory's own Faults are rethrown, because they already include a remedy. Any other error comes from a
     // missing or invalid field.
@@ -102,7 +102,7 @@ function shownOf(results: ExperimentResults): LabResultsView {
     isAsExpected: meetsExpectations(results),
     headline: expectationHeadline(results),
     verdicts: experimentVerdictLines(results),
-    figures: resultTableRows(results),
+    figures: experimentResultRows(results),
     differences: names.length > 1 ? pairedDifferenceRows(results) : [],
     measures: reportedMeasures(results)
       .slice(0, PLOTS_MAX)

@@ -16,12 +16,12 @@ import type { PreemptionVictim } from '#actors/scheduler/preemption.ts';
 import { compilePolicy, type PolicyNode, type SchedulingPolicy } from '#actors/scheduler/policy.ts';
 import { createEngine } from '#actors/scheduler/policy-engine.ts';
 import { buildNodeInfo, SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
-import { createSimPolicies } from '#src/lab/sim/lab/policies.ts';
+import { createSimPolicyRunner } from '#src/lab/sim/lab/policies.ts';
 import { podOf, schedulerLab } from '#test/support/scheduler-lab.ts';
 import cheapAndQuiet from '../../../cluster-config/examples/cheap-and-quiet.ts';
 
 async function lab(policy: unknown, { mode = 'policy', hangs = false } = {}) {
-  const policies = createSimPolicies();
+  const policies = createSimPolicyRunner();
   policies.put('p.ts', policy, { hangs });
   const l = await schedulerLab({ policies, files: { [mode]: 'p.ts' } });
   await l.addNode('a', { labels: { 'example.com/cents-per-hour': '90' } });
@@ -61,7 +61,7 @@ test('a changed policy file takes effect without a restart, and an invalid one l
 });
 
 test('a new leader waits for the scheduling policy to load before it places pending Pods', async (t) => {
-  const sim = createSimPolicies();
+  const sim = createSimPolicyRunner();
   sim.put('p.ts', always('b'));
   const slow: typeof sim = {
     ...sim,

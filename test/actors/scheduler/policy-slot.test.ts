@@ -4,14 +4,14 @@ import type { SchedulerPolicyRequest } from '#actors/scheduler/policy-engine.ts'
 import { SchedulerPolicyHost } from '#actors/scheduler/policy-slot.ts';
 import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 import type { StorageInformers } from '#actors/scheduler/storage.ts';
-import { createSimPolicies } from '#src/lab/sim/lab/policies.ts';
+import { createSimPolicyRunner } from '#src/lab/sim/lab/policies.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { drained } from '#test/support/virtual.ts';
 
 function slotOf(policy: unknown) {
   const { clock, move } = byHand();
-  const sim = createSimPolicies();
+  const sim = createSimPolicyRunner();
   sim.put('p.ts', policy);
   const counts = { looked: 0, opened: 0 };
   /** The number of nodes that each request to the policy carried. */

@@ -12,8 +12,8 @@ import {
   type ReplicaPlantedBug,
   type ReplicaSettings,
 } from '#src/consensus/replica/replica.ts';
-import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
-import { createSimDisk, type DiskMedium, type SimDisk } from '#src/lab/sim/disk.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
+import { createSimDisk, type SimDisk, type SimDiskMedium } from '#src/lab/sim/disk.ts';
 import { createSimLog, type SimLog } from '#src/lab/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -25,7 +25,7 @@ const LATENCY_MS = 0.5;
 
 export type Member = {
   id: NodeId;
-  clock: NodeClock;
+  clock: SimNodeClock;
   disk: SimDisk;
   log: SimLog;
   replica: Replica;
@@ -42,9 +42,9 @@ class FakePeers implements Peers {
   readonly streams = new Map<string, (from: NodeId, header: unknown, stream: ByteStream) => Promise<void>>();
   readonly disconnects: ((name: NodeId, reason: string) => void)[] = [];
 
-  readonly clock: NodeClock;
+  readonly clock: SimNodeClock;
 
-  constructor(network: FakeNetwork, self: NodeId, clock: NodeClock) {
+  constructor(network: FakeNetwork, self: NodeId, clock: SimNodeClock) {
     this.#network = network;
     this.self = self;
     this.clock = clock;
@@ -245,7 +245,7 @@ export class Cluster {
   readonly world = createSimWorld();
   readonly network = new FakeNetwork(this.world);
   readonly members = new Map<NodeId, Member>();
-  readonly #media = new Map<NodeId, DiskMedium>();
+  readonly #media = new Map<NodeId, SimDiskMedium>();
   readonly #prng;
   readonly #settings: Partial<ReplicaSettings>;
   readonly #diskBytes: number | undefined;

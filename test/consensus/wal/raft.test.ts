@@ -6,8 +6,8 @@ import test from 'ava';
 
 import { bootstrapState, Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftEntry, RaftMessage, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
-import { createSimDisk, type DiskMedium, type SimDisk } from '#src/lab/sim/disk.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
+import { createSimDisk, type SimDisk, type SimDiskMedium } from '#src/lab/sim/disk.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { openWal, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
@@ -32,7 +32,7 @@ interface Cluster {
 class Node {
   readonly #name: NodeId;
   readonly #cluster: Cluster;
-  readonly #clock: NodeClock;
+  readonly #clock: SimNodeClock;
   readonly #disk: SimDisk;
   readonly #mutations: ReadonlySet<string>;
   #wal!: Wal;
@@ -42,7 +42,7 @@ class Node {
   #lastWrite: Promise<void> = Promise.resolve();
   #saving = false;
 
-  constructor(cluster: Cluster, name: NodeId, options: { medium?: DiskMedium; mutations: ReadonlySet<string> }) {
+  constructor(cluster: Cluster, name: NodeId, options: { medium?: SimDiskMedium; mutations: ReadonlySet<string> }) {
     this.#name = name;
     this.#cluster = cluster;
     this.#mutations = options.mutations;
@@ -52,7 +52,7 @@ class Node {
     this.#start().catch((error: unknown) => cluster.problems.push(`${name}: ${String(error)}`));
   }
 
-  crash(): DiskMedium {
+  crash(): SimDiskMedium {
     this.raft = undefined;
     this.#clock.revoke();
     return this.#disk.crash(this.#cluster.prng.chance(0.7) ? 'power' : 'process');

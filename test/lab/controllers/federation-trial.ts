@@ -17,7 +17,7 @@ import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
 import { CONTROLLER_FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
 import type { ControllerScenario, DifferenceFilter } from '#src/lab/controllers/run.ts';
 import type { ControllerRequestGate } from '#src/lab/controllers/stage.ts';
-import { BARE_CLUSTER_ADMIN, BareCluster } from '#src/lab/sim/controllers/bare-cluster.ts';
+import { API_ONLY_CLUSTER_ADMIN, ApiOnlyCluster } from '#src/lab/sim/controllers/bare-cluster.ts';
 import { type ControllerSimContext, createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
 import type { Process } from '#src/lab/sim/controllers/programs.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
@@ -51,7 +51,7 @@ const DEFINITIONS = readFileSync(new URL('../../../cluster-config/federation.jso
 
 class World {
   readonly shared = new CommittedLog();
-  readonly clusters: Record<Site, BareCluster>;
+  readonly clusters: Record<Site, ApiOnlyCluster>;
   readonly other: Site;
   /** Whether the scenario has deleted the workload. */
   isDeleted = false;
@@ -65,8 +65,8 @@ class World {
   ) {
     this.other = SITES.find((name) => name !== tested)!;
     this.#authorities = authorities;
-    const other = new BareCluster({ ...portsOf('other server'), isFederated: () => true });
-    this.clusters = { [tested]: cluster, [this.other]: other } as Record<Site, BareCluster>;
+    const other = new ApiOnlyCluster({ ...portsOf('other server'), isFederated: () => true });
+    this.clusters = { [tested]: cluster, [this.other]: other } as Record<Site, ApiOnlyCluster>;
   }
 
   /** Starts the reconcile loops of a new leader of the cluster. */
@@ -150,7 +150,7 @@ export async function tryFederation(tested: Site, choose: Choice): Promise<Contr
     world = new World(ground, tested, authorities);
     const other = world.clusters[world.other];
     await other.createNamespaces();
-    const clientOf = (user: string) => other.registry.clientFor({ ...BARE_CLUSTER_ADMIN, user });
+    const clientOf = (user: string) => other.registry.clientFor({ ...API_ONLY_CLUSTER_ADMIN, user });
     world.lead(world.other, { ...ground.portsOf('other leader'), clientOf, lead: () => other.log.term });
   };
   const usual = createDifferenceFilter([TAKEN]);
@@ -226,7 +226,7 @@ function storyOf(worldOf: () => World): ControllerScenario {
     },
     async play(scene) {
       const { amsterdam, berlin } = worldOf().clusters;
-      const step = async (title: string, ...requests: (() => ReturnType<BareCluster['send']>)[]): Promise<void> => {
+      const step = async (title: string, ...requests: (() => ReturnType<ApiOnlyCluster['send']>)[]): Promise<void> => {
         for (const request of requests) {
           const { code, body } = await request();
           if (code >= 300) throw new Fault('LAB_STORY', `${title}: ${JSON.stringify(body)}`, 'never');

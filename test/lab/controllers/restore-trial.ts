@@ -15,7 +15,7 @@ import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import { type ControllerVerdict, runControllerTrial } from '#src/lab/controllers/controllers.ts';
 import { FakeNodes } from '#src/lab/controllers/pretended-nodes.ts';
 import type { ClusterInvariant, ControllerScenario, DifferenceFilter } from '#src/lab/controllers/run.ts';
-import { BARE_CLUSTER_ADMIN } from '#src/lab/sim/controllers/bare-cluster.ts';
+import { API_ONLY_CLUSTER_ADMIN } from '#src/lab/sim/controllers/bare-cluster.ts';
 import { type ControllerSimContext, createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
 import { BUILT_INS, type Program } from '#src/lab/sim/controllers/programs.ts';
 import {
@@ -179,7 +179,7 @@ function planeOf({ cluster: { log, registry }, portsOf }: ControllerSimContext):
   const ports = portsOf('drivers');
   return {
     ...ports,
-    admin: registry.clientFor(BARE_CLUSTER_ADMIN),
+    admin: registry.clientFor(API_ONLY_CLUSTER_ADMIN),
     run: (promise) => promise,
     pass: (ms) => pause(ports.clock, ms),
     replica: { store: log.store, proposer: { propose: (transactions) => Promise.resolve(log.commit(transactions)) } },

@@ -12,7 +12,7 @@ import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
 import { formatJunitReport } from '#src/lab/controllers/junit.ts';
 import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
 import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
-import { formatInconclusiveReasons, summarizeVerdict } from '#src/lab/controllers/text.ts';
+import { formatInconclusiveReasons, summarizeControllerVerdict } from '#src/lab/controllers/text.ts';
 import { type ControllerVerdict, decideControllerOutcome } from '#src/lab/controllers/verdict.ts';
 import { createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
 import { ownController } from '#src/lab/sim/controllers/programs.ts';
@@ -131,7 +131,7 @@ test.serial(
   async (t) => {
     const target = () => targetOf(forgetful((run) => (run === 2 ? 5000 : 0)));
     const verdict = await play(target(), { quietMs: 2000, choose: (all) => all.slice(0, 1) });
-    t.is(summarizeVerdict(variant, verdict, 0), 'not judged: the runs without faults disagree');
+    t.is(summarizeControllerVerdict(variant, verdict, 0), 'not judged: the runs without faults disagree');
     t.regex(
       formatInconclusiveReasons([verdict]).join('\n'),
       /ConfigMap\/\* \(such as second\) count after step 1 \(.*\): 1 \| 0 \| 1\n.*raise 'quiet' above 2s/,
@@ -166,12 +166,12 @@ test.serial(
       targetOf(async ({ run, create, touch }) => (await create('first')) && isExtra(run) && touch(), { isReal: true });
     const missed = await play(sometimes((run) => run === 2));
     t.like(missed.notReached, [{ what: 'patch configmaps order' }]);
-    t.is(summarizeVerdict(variant, missed, 0), 'not judged: 1 place not reached');
+    t.is(summarizeControllerVerdict(variant, missed, 0), 'not judged: 1 place not reached');
     t.regex(
       formatInconclusiveReasons([missed]).join('\n'),
       /'patch configmaps order' did not happen again\n.*set 'unjudgedMax: 1'/,
     );
-    t.is(summarizeVerdict(variant, missed, 1), "no finding; 1 place not judged, as 'unjudgedMax' allows");
+    t.is(summarizeControllerVerdict(variant, missed, 1), "no finding; 1 place not judged, as 'unjudgedMax' allows");
     // Run 4 tests the other injection point, so run 7 is the third attempt at the injection point under test.
     t.is(decideControllerOutcome(variant, await play(sometimes((run) => run === 2 || run === 7)), 0), 'passed');
   },
@@ -179,7 +179,7 @@ test.serial(
 
 test.serial('an experiment without injection points is inconclusive', async (t) => {
   const verdict = await play(targetOf(() => Promise.resolve()));
-  t.is(summarizeVerdict(variant, verdict, 100), 'not judged: no fault was played');
+  t.is(summarizeControllerVerdict(variant, verdict, 100), 'not judged: no fault was played');
 });
 
 test.serial(
@@ -191,7 +191,7 @@ test.serial(
     let turns = 0;
     const verdict = await play(target, { isTimeUp: () => (turns += 1) > 1 });
     t.like(verdict.played, [{ what: 'create configmaps first' }]);
-    t.is(summarizeVerdict(variant, verdict, 0), 'not judged: 2 places not played in time');
+    t.is(summarizeControllerVerdict(variant, verdict, 0), 'not judged: 2 places not played in time');
     const report = formatJunitReport([{ title: 'a <b>', variant, verdict, tookMs: 1500 }], 0);
     t.regex(report, /<testsuite name="a &#60;b&#62;" tests="4" failures="0" errors="1" skipped="2" time="1.500">/);
   },

@@ -6,15 +6,15 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { runConsensusCase, runConsensusCaseWithRules } from '#src/cli/sim/consensus.ts';
-import { drawConsensusKnobs } from '#src/lab/sim/consensus/knobs.ts';
+import { randomConsensusSimParams } from '#src/lab/sim/consensus/knobs.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import { consensusFaultKinds } from '#src/lab/sim/consensus/knobs.ts';
-import { drawConsensusCase, type ConsensusResult } from '#src/lab/sim/consensus/run.ts';
+import { randomConsensusSimCase, type ConsensusSimResult } from '#src/lab/sim/consensus/run.ts';
 import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import { isLong, seedsOf } from './seeds.ts';
 
-const run = (seed: number, profile: FaultProfile, safetyMs?: number): Promise<ConsensusResult> =>
-  runConsensusCase(drawConsensusCase({ seed, profile, safetyMs }));
+const run = (seed: number, profile: FaultProfile, safetyMs?: number): Promise<ConsensusSimResult> =>
+  runConsensusCase(randomConsensusSimCase({ seed, profile, safetyMs }));
 
 const SEEDS: [FaultProfile, number, number][] = [
   ['calm', 1, seedsOf(0.1)],
@@ -79,14 +79,14 @@ test("replaying a run's recorded faults reproduces the same trace", async (t) =>
 });
 
 test('with the rule `completes`, a majority that is connected only through one member makes progress', async (t) => {
-  const drawn = drawConsensusCase({ seed: 4, profile: 'hostile', safetyMs: 3000 });
+  const drawn = randomConsensusSimCase({ seed: 4, profile: 'hostile', safetyMs: 3000 });
   const { violations, marks } = await runConsensusCaseWithRules(drawn, { completes: () => true });
   t.deepEqual(violations, []);
   t.true('raft: candidate was sent the entries that it lacked' in marks);
 });
 
 test('each seed draws its own settings and faults, and every kind of fault is drawn by some seeds', (t) => {
-  const knobs = Array.from({ length: 1000 }, (_, seed) => drawConsensusKnobs({ seed, profile: 'hostile' }));
+  const knobs = Array.from({ length: 1000 }, (_, seed) => randomConsensusSimParams({ seed, profile: 'hostile' }));
   // These faults are drawn rarely. A stall in the middle of an event-loop turn matters only with lease reads and when
   // nothing else is broken. A wrong value is injected only with two voters. A removed member seldom asks to rejoin.
   const rare: readonly InjectedFaultKind[] = ['stall', 'wrong-value', 'return'];
@@ -99,5 +99,8 @@ test('each seed draws its own settings and faults, and every kind of fault is dr
     [...new Set(knobs.map(({ voters }) => voters))].sort((a, b) => a - b),
     [1, 2, 3, 4, 5, 7],
   );
-  t.deepEqual(drawConsensusKnobs({ seed: 5, profile: 'flaky' }), drawConsensusKnobs({ seed: 5, profile: 'flaky' }));
+  t.deepEqual(
+    randomConsensusSimParams({ seed: 5, profile: 'flaky' }),
+    randomConsensusSimParams({ seed: 5, profile: 'flaky' }),
+  );
 });

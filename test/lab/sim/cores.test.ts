@@ -15,31 +15,31 @@ import { usedCpuSeconds } from '#src/cli/sim/search.ts';
 import { SIM_SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
 import {
-  drawConsensusCase,
-  runConsensus,
-  type ConsensusCase,
-  type ConsensusResult,
+  randomConsensusSimCase,
+  simulateConsensusCase,
+  type ConsensusSimCase,
+  type ConsensusSimResult,
 } from '#src/lab/sim/consensus/run.ts';
 import type { Core, CoreMaker, Start } from '#src/lab/sim/cores/core.ts';
 import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import type { Prng } from '#src/lab/sim/random.ts';
-import { replaySearchCase } from '#src/lab/sim/search/finding.ts';
-import type { ReplicasSetup } from '#src/lab/sim/search/replica-setup.ts';
-import { createReplicasSearchWorld } from '#src/lab/sim/search/replicas.ts';
-import { searchWorldsGuided } from '#src/lab/sim/search/search.ts';
+import { replaySimCase } from '#src/lab/sim/search/finding.ts';
+import type { ReplicaSimSetup } from '#src/lab/sim/search/replica-setup.ts';
+import { createReplicaSimWorld } from '#src/lab/sim/search/replicas.ts';
+import { searchSimWorldsByCoverage } from '#src/lab/sim/search/search.ts';
 import { isLong } from './seeds.ts';
 
-async function play(core: CoreMaker | undefined, played: ConsensusCase): Promise<ConsensusResult> {
+async function play(core: CoreMaker | undefined, played: ConsensusSimCase): Promise<ConsensusSimResult> {
   const host = createSimHost();
   try {
-    return await runConsensus(played, host, { core });
+    return await simulateConsensusCase(played, host, { core });
   } finally {
     host.close();
   }
 }
 
-const drawn = (seed: number, profile: FaultProfile, safetyMs = 2000): ConsensusCase =>
-  drawConsensusCase({ seed, profile, safetyMs });
+const drawn = (seed: number, profile: FaultProfile, safetyMs = 2000): ConsensusSimCase =>
+  randomConsensusSimCase({ seed, profile, safetyMs });
 
 const SEEDS: [number, FaultProfile][] = [
   [8, 'hostile'],
@@ -87,7 +87,7 @@ for (const [name, core, seeds] of [
   ['raft.py', { run: ['python3', `${FOLDER}/raft.py`] }, 1],
 ] as [string, ConsensusCoreChoice, number][])
   test.serial(`in ${name}, the other members replace a leader that can send but not receive`, async (t) => {
-    const saved = (await readSavedSimulationCase('test/lab/sim/search/paused-leader.json')).setup as ReplicasSetup;
+    const saved = (await readSavedSimulationCase('test/lab/sim/search/paused-leader.json')).setup as ReplicaSimSetup;
     const world = await SIM_SEARCH_WORLDS['replicas']!.load({ core });
     for (let seed = saved.seed; seed < saved.seed + seeds; seed += 1) {
       const run = await world.begin({ ...saved, seed }, () => undefined);
@@ -105,7 +105,7 @@ test.serial('in Multi-Paxos a member that restarts under the same leader catches
   for (const id of ['n1', 'n2']) {
     const kill = { do: 'fault', kind: 'kill', nodes: [id], lastsMs: 50, amount: 0 };
     const steps = [{ do: 'pass', ms: 300 }, kill, { do: 'pass', ms: 100 }, { do: 'heal' }];
-    t.is((await replaySearchCase(world, { setup, steps })).broken, undefined, id);
+    t.is((await replaySimCase(world, { setup, steps })).broken, undefined, id);
   }
 });
 
@@ -114,15 +114,15 @@ test.serial(
   async (t) => {
     const make = (start: Start): Core =>
       raft({ ...start, recovered: start.recovered.map((write) => ({ ...(write as object), votedFor: undefined })) });
-    const world = createReplicasSearchWorld({ createHost: createSimHost, core: { make } });
-    const drawSetup = (prng: Prng): ReplicasSetup => {
+    const world = createReplicaSimWorld({ createHost: createSimHost, core: { make } });
+    const drawSetup = (prng: Prng): ReplicaSimSetup => {
       for (let tries = 0; tries < 100; tries += 1) {
         const setup = world.drawSetup(prng);
         if (setup.atElections === true && setup.knobs.voters === 3) return setup;
       }
       throw new Error('no setup has faults at elections');
     };
-    const { finding } = await searchWorldsGuided([{ ...world, drawSetup }], {
+    const { finding } = await searchSimWorldsByCoverage([{ ...world, drawSetup }], {
       seed: 1,
       seconds: Infinity,
       usedSeconds: usedCpuSeconds,
@@ -208,7 +208,7 @@ test.serial(
     };
     const { violations } = await play(
       { make, isTrusted: true },
-      drawConsensusCase({ seed: 3, profile: 'calm', nodes: 3 }),
+      randomConsensusSimCase({ seed: 3, profile: 'calm', nodes: 3 }),
     );
     t.regex(violations[0]?.message ?? '', /do not come to rest: \d+ events in \d+ ms/);
   },

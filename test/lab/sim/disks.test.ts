@@ -4,8 +4,8 @@
  */
 import test from 'ava';
 import { runConsensusCase } from '#src/cli/sim/consensus.ts';
-import { drawConsensusCase, type ConsensusCase } from '#src/lab/sim/consensus/run.ts';
-import type { ConsensusKnobs } from '#src/lab/sim/consensus/knobs.ts';
+import { randomConsensusSimCase, type ConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
+import type { ConsensusSimParams } from '#src/lab/sim/consensus/knobs.ts';
 import { isLong } from './seeds.ts';
 
 const safetyMs = 8000;
@@ -15,11 +15,11 @@ const safetyMs = 8000;
  * all seeds from 1 on. `npm run test:long` runs all of them; otherwise the generator stops once `isSeen` returns true.
  */
 function* casesWith(
-  holds: (knobs: ConsensusKnobs) => boolean,
+  holds: (knobs: ConsensusSimParams) => boolean,
   { known, count, isSeen }: { known: number[]; count: number; isSeen: () => boolean },
-): Generator<ConsensusCase> {
+): Generator<ConsensusSimCase> {
   let found = 0;
-  const drawn = (seed: number): ConsensusCase => drawConsensusCase({ seed, profile: 'hostile', safetyMs });
+  const drawn = (seed: number): ConsensusSimCase => randomConsensusSimCase({ seed, profile: 'hostile', safetyMs });
   for (const run of known.map(drawn)) if (holds(run.knobs)) yield run;
   for (let seed = 1; found < count && (isLong || !isSeen()); seed += 1) {
     const run = drawn(seed);
@@ -47,7 +47,9 @@ test('a disk that loses acknowledged writes causes no violation, and its node de
 // reveals the loss to the member.
 for (const seed of isLong ? [1186, 1191] : [])
   test(`a member whose disk lost acknowledged writes catches up under the same leader (hostile ${seed})`, async (t) => {
-    const { violations, details } = await runConsensusCase(drawConsensusCase({ seed, profile: 'hostile', safetyMs }));
+    const { violations, details } = await runConsensusCase(
+      randomConsensusSimCase({ seed, profile: 'hostile', safetyMs }),
+    );
     t.deepEqual(violations, [], details);
   });
 

@@ -1,10 +1,10 @@
 /** Tests that simulation cases recorded by earlier releases are loaded with the current fault names. */
 import test from 'ava';
 import { parseConsensusCase } from '#src/cli/sim/consensus.ts';
-import { drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
+import { randomConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
 
 test('former fault names in a recorded simulation case are translated to the current names', (t) => {
-  const drawn = drawConsensusCase({ seed: 1, profile: 'calm', mutations: [] });
+  const drawn = randomConsensusSimCase({ seed: 1, profile: 'calm', mutations: [] });
   const fault = { atMs: 1, nodes: ['n1', 'n2'], lastsMs: 5, amount: 0 };
   const kinds = ['cut-pair', 'wall-jump', 'no-streams', 'one-way', 'kill'];
   const recorded = {

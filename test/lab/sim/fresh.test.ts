@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { runConsensusCase } from '#src/cli/sim/consensus.ts';
-import { drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
+import { randomConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
 import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import { missedCoverageMarks } from '#src/lab/sim/state-checks.ts';
 import { isLong, seedsOf } from './seeds.ts';
@@ -65,7 +65,7 @@ test(`simulation seeds from ${first} on run without a violation, and with enough
   const met = new Set<string>();
   for (const [profile, from, count] of LOTS) {
     for (let seed = from; seed < from + count; seed += 1) {
-      const { violations, details, marks } = await runConsensusCase(drawConsensusCase({ seed, profile }));
+      const { violations, details, marks } = await runConsensusCase(randomConsensusSimCase({ seed, profile }));
       t.deepEqual(violations, [], `kontiki sim --tier consensus --seed ${seed} --profile ${profile}\n${details}`);
       for (const mark of Object.keys(marks)) met.add(mark);
     }

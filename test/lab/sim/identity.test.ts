@@ -3,14 +3,14 @@
  * (docs/developers/raft-traps.md A3.12).
  */
 import test, { type ExecutionContext } from 'ava';
-import type { DiskMedium } from '#src/lab/sim/disk.ts';
+import type { SimDiskMedium } from '#src/lab/sim/disk.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import type { SimNode } from '#src/lab/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { isLong } from './seeds.ts';
 
 /** Returns the current content of a node's disk, as a copy of its files would have it. */
-const copyOf = ({ process }: SimNode): DiskMedium | undefined => process?.disk.afterPowerCut(createPrng(1));
+const copyOf = ({ process }: SimNode): SimDiskMedium | undefined => process?.disk.afterPowerCut(createPrng(1));
 
 /** How long the simulated supervisor keeps restarting a node that has exited. */
 const patienceMs = isLong ? 20_000 : 10_000;

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { runConsensusCase } from '#src/cli/sim/consensus.ts';
-import { drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
+import { randomConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
 import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import type { SimViolation } from '#src/lab/sim/history.ts';
 import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
@@ -98,7 +98,8 @@ const sound = new Map<string, boolean>();
 async function isSound(profile: FaultProfile, seed: number): Promise<boolean> {
   const key = `${profile} ${seed}`;
   const known =
-    sound.get(key) ?? (await runConsensusCase(drawConsensusCase({ profile, seed, safetyMs }))).violations.length === 0;
+    sound.get(key) ??
+    (await runConsensusCase(randomConsensusSimCase({ profile, seed, safetyMs }))).violations.length === 0;
   sound.set(key, known);
   return known;
 }
@@ -112,7 +113,9 @@ function* tries(profile: FaultProfile, seed: number): Generator<{ profile: Fault
 for (const [mutation, kind, profile, known] of isLong ? [...EACH_KIND, ...OTHERS] : EACH_KIND) {
   test.serial(`the consensus tier finds the planted bug ${mutation}`, async (t) => {
     for (const one of tries(profile, known)) {
-      const { violations } = await runConsensusCase(drawConsensusCase({ ...one, safetyMs, mutations: [mutation] }));
+      const { violations } = await runConsensusCase(
+        randomConsensusSimCase({ ...one, safetyMs, mutations: [mutation] }),
+      );
       const [first] = violations;
       if (first === undefined) continue;
       // A seed that also fails without the planted bug proves nothing about it.

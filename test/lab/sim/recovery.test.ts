@@ -17,7 +17,7 @@ import { CONSENSUS_DIRECTORY } from '#src/node/recovery/rebuild.ts';
 import { simApiPort } from '#src/lab/sim/node.ts';
 import type { SimCluster } from '#src/lab/sim/cluster.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createSimDisk, type DiskMedium, type SimDisk } from '#src/lab/sim/disk.ts';
+import { createSimDisk, type SimDisk, type SimDiskMedium } from '#src/lab/sim/disk.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createClusterWorkload } from '#src/lab/sim/workload.ts';
 import { Stage } from '#test/cluster/stage.ts';
@@ -210,7 +210,7 @@ test('an agent whose servers are still running does not switch to a recovered cl
 });
 
 /** Sets up three nodes of which two are lost. Two tests recover from copies of the surviving disk. */
-async function lastOfThree(): Promise<{ cluster: SimCluster; name: string; copy: (seed: number) => DiskMedium }> {
+async function lastOfThree(): Promise<{ cluster: SimCluster; name: string; copy: (seed: number) => SimDiskMedium }> {
   const { stage, left } = await disaster(5, 3);
   const { cluster } = stage;
   const [name = ''] = left;
@@ -258,14 +258,14 @@ test.serial(
 async function cutOff(
   cluster: SimCluster,
   name: string,
-  medium: DiskMedium,
+  medium: SimDiskMedium,
   calls: number,
 ): Promise<'untouched' | 'unfinished' | 'done'> {
   const { world } = cluster;
   cluster.node(name).medium = medium;
   const opened = await openLeft(cluster, name);
   const held = await settle(world, inspectDataDirectory(opened));
-  let cut: DiskMedium | undefined;
+  let cut: SimDiskMedium | undefined;
   let done = false;
   const disk = createSimDisk({
     clock: world.clock(),

@@ -8,7 +8,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import { createSimCluster } from '#src/lab/sim/cluster.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { simulateRestore, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
+import { simulateRestore, type SimRestoreResult } from '#src/lab/sim/rehearsal.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { isEncryptedValue } from '#src/server/registry/encryption/encrypted-value.ts';
@@ -84,7 +84,7 @@ async function save(): Promise<Saved> {
 
 let saved: Promise<Saved> | undefined;
 
-async function play(change: (store: KeyValueStore, of: Saved['header']) => void): Promise<RehearsalResult> {
+async function play(change: (store: KeyValueStore, of: Saved['header']) => void): Promise<SimRestoreResult> {
   const { chunks, header } = await (saved ??= save());
   const store = await loadStoreFromBackup(chunks);
   const given = { ...header };
@@ -93,7 +93,7 @@ async function play(change: (store: KeyValueStore, of: Saved['header']) => void)
   return await simulateRestore(isLong ? options : { ...options, patience: { workMs: 20_000, stillMs: 60_000 } });
 }
 
-const failedIn = (t: ExecutionContext, { checks }: RehearsalResult): string => {
+const failedIn = (t: ExecutionContext, { checks }: SimRestoreResult): string => {
   t.log(checks);
   return checks.flatMap(({ isOk, what, said }) => (isOk ? [] : [`${what}: ${said.join('; ')}`])).join('\n');
 };

@@ -5,7 +5,7 @@ import { loadExperimentFile } from '#src/cli/lab/file.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import { PLANTED_SITE_BUGS, type PlantedSiteBug, SITE_BUG_VIOLATION_KINDS } from '#src/lab/sim/sites/planted-bugs.ts';
-import { runSitesSimulation, SitesRun } from '#src/lab/sim/sites/run.ts';
+import { MultiSiteSimRun, runMultiSiteSimulation } from '#src/lab/sim/sites/run.ts';
 import { definitions } from '#test/scripts/federation/definitions.ts';
 import { isLong, seedsOf } from './seeds.ts';
 
@@ -16,7 +16,7 @@ test.serial(
   async (t) => {
     await runAsyncSimulation(async (settle) => {
       // Use one simulation for all checks, because startup takes most of the time. This seed runs quickly.
-      const run = new SitesRun({ seed: 4, rounds: 1, federationKinds, settle });
+      const run = new MultiSiteSimRun({ seed: 4, rounds: 1, federationKinds, settle });
       await run.play();
       const { violations, story, edits } = run.result();
       t.deepEqual(violations, [], story.join('\n'));
@@ -34,7 +34,7 @@ if (isLong) {
     for (let seed = 1; seed <= seedsOf(0.1); seed += 1) {
       const profile = seed % 2 === 0 ? 'flaky' : 'hostile';
       const { violations, story } = await runAsyncSimulation((settle) =>
-        runSitesSimulation({ seed, profile, federationKinds, settle }),
+        runMultiSiteSimulation({ seed, profile, federationKinds, settle }),
       );
       const again = `npm run -s kontiki -- sim --tier federation --seed ${seed} --profile ${profile}`;
       t.deepEqual(violations, [], `${again}\n${story.join('\n')}`);

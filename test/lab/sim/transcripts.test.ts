@@ -6,7 +6,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { runConsensusCase } from '#src/cli/sim/consensus.ts';
-import type { ConsensusCase } from '#src/lab/sim/consensus/run.ts';
+import type { ConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
 import { isLong } from './seeds.ts';
 
 const directory = new URL('transcripts/', import.meta.url);
@@ -14,7 +14,7 @@ const directory = new URL('transcripts/', import.meta.url);
 for (const name of readdirSync(directory).filter((one) => one.endsWith('.json'))) {
   const { kind, case: told } = JSON.parse(readFileSync(new URL(name, directory), 'utf8')) as {
     kind: string;
-    case: ConsensusCase;
+    case: ConsensusSimCase;
   };
   test.serial(`${name.replace('.json', '')}: ${told.mutations.join() || 'mended'}`, async (t) => {
     let { knobs } = told;

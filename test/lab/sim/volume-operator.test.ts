@@ -1,7 +1,11 @@
 /** Seeded tests of a replicated volume, with an operator's actions injected as faults. */
 import test from 'ava';
 
-import { OPERATOR_ACTIONS, runVolumeOperatorSim, type OperatorAction } from '#src/lab/sim/volumes/operator.ts';
+import {
+  VOLUME_OPERATOR_ACTIONS,
+  runVolumeOperatorSim,
+  type VolumeOperatorAction,
+} from '#src/lab/sim/volumes/operator.ts';
 import { VOLUME_RECORD_MUTATIONS, type VolumeRecordMutation } from '#src/volumes/replication/safeguards.ts';
 import { seedsOf } from './seeds.ts';
 
@@ -16,12 +20,12 @@ test("under any operator actions, flushed data stays in use or is set aside, and
     setAside += result.setAside;
     for (const kind of Object.keys(result.actions)) seen.add(kind);
   }
-  t.is(seen.size, OPERATOR_ACTIONS.length);
+  t.is(seen.size, VOLUME_OPERATOR_ACTIONS.length);
   t.true(setAside > 0);
 });
 
 /** The operator actions that expose each planted bug. */
-const SHOWN_BY: Record<VolumeRecordMutation, OperatorAction[]> = {
+const SHOWN_BY: Record<VolumeRecordMutation, VolumeOperatorAction[]> = {
   'flush-under-the-old-mark': ['recover'],
   'unknown-writes-overwritten': ['recover'],
   'recorded-size-believed': ['grow', 'restore'],

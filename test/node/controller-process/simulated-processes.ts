@@ -3,7 +3,7 @@
  * with a delay.
  */
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
-import type { NodeClock, SimWorld } from '#src/lab/sim/clock.ts';
+import type { SimNodeClock, SimWorld } from '#src/lab/sim/clock.ts';
 import type { SimClusterOptions } from '#src/lab/sim/cluster.ts';
 import type { ToControllerProcess } from '#src/node/controller-process/messages.ts';
 import { createControllerProcess } from '#src/node/controller-process/process.ts';
@@ -12,7 +12,7 @@ const MESSAGE_MS = 0.2;
 
 export interface SimulatedProcess {
   node: string;
-  clock: NodeClock;
+  clock: SimNodeClock;
   /** Whether the server has asked the process to exit. A hung process does not notice. */
   isEnded: boolean;
   kill(): void;
@@ -29,7 +29,7 @@ export function simulatedProcesses(world: () => SimWorld): {
     start(command, on) {
       if (command !== 'controller-process') throw new Error(`'${command}' is not simulated`);
       const clock = world().clock();
-      const deliver = (to: NodeClock, fire: () => void): void => void world().after(MESSAGE_MS, () => to.run(fire));
+      const deliver = (to: SimNodeClock, fire: () => void): void => void world().after(MESSAGE_MS, () => to.run(fire));
       const end = (why: string): void => {
         clock.revoke();
         if (!process.isEnded) deliver(ports.clock, () => on.ended(why));

@@ -7,10 +7,10 @@ import {
   memberStatesAtStep,
   traceStepForKey,
 } from '#src/page/laboratory/walk.ts';
-import type { Outcome } from '#src/lab/experiment.ts';
+import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import type { RunTrace, TracedMemberState } from '#src/lab/trace.ts';
 
-const outcome = (seed: number, failoverMs: number): Outcome => ({
+const outcome = (seed: number, failoverMs: number): ExperimentRunOutcome => ({
   variant: 'today',
   seed,
   ending: 'measured',

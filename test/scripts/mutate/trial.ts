@@ -9,7 +9,7 @@ import { enableCompileCache } from 'node:module';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import type { GuaranteeViolation, SearchFinding } from '#src/lab/sim/search/world.ts';
+import type { GuaranteeViolation, SimCounterexample } from '#src/lab/sim/search/world.ts';
 import type { Mistake } from './mistakes.ts';
 import { plantMistake } from './plant.ts';
 import { ROOT } from './scope.ts';
@@ -44,8 +44,8 @@ if (job.mistake !== undefined) plantMistake(job.mistake);
 const profiler = job.covers && (await startCoverage());
 const { loadSimWorld } = await import('#src/cli/sim/worlds.ts');
 const { sendWatchdogHeartbeat, runWithWatchdog } = await import('#src/cli/sim/watchdog.ts');
-const { searchWorldsGuided } = await import('#src/lab/sim/search/search.ts');
-const { replaySearchCase } = await import('#src/lab/sim/search/finding.ts');
+const { searchSimWorldsByCoverage } = await import('#src/lab/sim/search/search.ts');
+const { replaySimCase } = await import('#src/lab/sim/search/finding.ts');
 
 const result = await runWithWatchdog(
   [job.mistake?.file ?? 'the sources'],
@@ -64,14 +64,19 @@ async function searchWorlds(): Promise<TrialResult> {
   const worlds = await Promise.all(job.worlds.map((name) => loadSimWorld(name, {})));
   const beganSeconds = usedSeconds();
   const { seed, seconds } = job;
-  const { finding } = await searchWorldsGuided(worlds, { seed, seconds, usedSeconds, between: () => setImmediate() });
+  const { finding } = await searchSimWorldsByCoverage(worlds, {
+    seed,
+    seconds,
+    usedSeconds,
+    between: () => setImmediate(),
+  });
   if (finding !== undefined) writeFileSync(job.casePath, JSON.stringify({ code: {}, ...finding }));
   return { seconds: usedSeconds() - beganSeconds, broken: finding?.broken };
 }
 
 async function replayCase(): Promise<TrialResult> {
-  const saved = JSON.parse(readFileSync(job.casePath, 'utf8')) as SearchFinding;
-  const { broken } = await replaySearchCase(await loadSimWorld(saved.world, {}), saved);
+  const saved = JSON.parse(readFileSync(job.casePath, 'utf8')) as SimCounterexample;
+  const { broken } = await replaySimCase(await loadSimWorld(saved.world, {}), saved);
   return { seconds: usedSeconds(), broken };
 }
 

@@ -14,18 +14,22 @@ import { expectRejection } from '#src/lab/sim/volumes/process/bad-requests.ts';
 import {
   settleAndCheckVolumes,
   simCopyFolderPath,
-  waitUntilNothingLacks,
+  waitUntilSimConditionsMet,
 } from '#src/lab/sim/volumes/process/checks.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from '#src/lab/sim/volumes/process/claim.ts';
 import { VolumeProcessCluster } from '#src/lab/sim/volumes/process/cluster.ts';
 import { SIM_DISK_PAGE_BYTES } from '#src/lab/sim/volumes/process/files.ts';
-import { buildNumberedPages, writeNumberInPage } from '#src/lab/sim/volumes/process/ledger.ts';
+import { buildNumberedPages, writeIdOfPageBytes } from '#src/lab/sim/volumes/process/ledger.ts';
 import type { SimVolumeMachine } from '#src/lab/sim/volumes/process/node.ts';
 import { PAGES_PER_REGION } from '#src/lab/sim/volumes/process/pod.ts';
-import type { VolumeProcessSetup } from '#src/lab/sim/volumes/process/setup.ts';
-import { damageCopyHead, discardSetAsideCopies, moveSimPodTo } from '#src/lab/sim/volumes/process/stories.ts';
+import type { VolumeProcessSimSetup } from '#src/lab/sim/volumes/process/setup.ts';
+import {
+  damageVolumeCopyHead,
+  discardQuarantinedVolumeCopies,
+  moveSimPodTo,
+} from '#src/lab/sim/volumes/process/stories.ts';
 
-const SETUP: VolumeProcessSetup = {
+const SETUP: VolumeProcessSimSetup = {
   kind: 'process',
   seed: 1,
   nodes: 2,
@@ -198,7 +202,7 @@ story('a second attempt to fill a volume does not clear what the first has finis
   await first;
   sim.expectEqual(
     'the content',
-    writeNumberInPage(1, n1.disk.fileAt(`${simCopyFolderPath('filled')}/data`)!.pages.get(1)),
+    writeIdOfPageBytes(1, n1.disk.fileAt(`${simCopyFolderPath('filled')}/data`)!.pages.get(1)),
     7,
   );
 });
@@ -225,7 +229,7 @@ story('the scrub reads each of two regions', async ({ sim, claim, n2 }) => {
     offsets.add(at);
     return read(into, at);
   };
-  await waitUntilNothingLacks(sim, () => (offsets.size < 2 ? 'a region is not read' : undefined), 400_000);
+  await waitUntilSimConditionsMet(sim, () => (offsets.size < 2 ? 'a region is not read' : undefined), 400_000);
 });
 
 story('a volume that was deleted just before a recovery of the cluster does not come back', async ({ sim, claim }) => {
@@ -238,8 +242,8 @@ story('a volume that was deleted just before a recovery of the cluster does not 
 });
 
 story('a copy that was discarded does not come back after a power cut', async ({ sim, claim }) => {
-  await damageCopyHead(sim, claim);
-  await discardSetAsideCopies(sim, claim);
+  await damageVolumeCopyHead(sim, claim);
+  await discardQuarantinedVolumeCopies(sim, claim);
   sim.isCalm = false;
   sim.nodes.forEach(reboot);
   await settleAndCheckVolumes(sim);

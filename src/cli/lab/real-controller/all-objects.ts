@@ -4,7 +4,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { StageClock, StageWatchEvent } from '#src/lab/controllers/stage.ts';
+import type { TestbedClock, TestbedWatchEvent } from '#src/lab/controllers/stage.ts';
 import {
   type LabApiConnection,
   type LabObjectList,
@@ -34,19 +34,19 @@ interface Definition {
 export class ClusterObjectCache {
   /** The cached objects, keyed by API path. */
   readonly objects = new Map<string, KubeObject>();
-  readonly listeners = new Set<(change: StageWatchEvent) => void>();
+  readonly listeners = new Set<(change: TestbedWatchEvent) => void>();
   /** The revision of the last change that was reported. */
   revision = 0;
   readonly #api: LabApiConnection;
-  readonly #time: StageClock;
+  readonly #time: TestbedClock;
   readonly #failed: (error: unknown) => void;
   /** The abort controller for each custom resource's watch, keyed by the name of its CustomResourceDefinition. */
   readonly #custom = new Map<string, AbortController>();
   readonly #closed = new AbortController();
   /** Changes that have not been reported yet, sorted by revision. */
-  readonly #waiting: { revision: number; path: string; change: StageWatchEvent }[] = [];
+  readonly #waiting: { revision: number; path: string; change: TestbedWatchEvent }[] = [];
 
-  constructor(api: LabApiConnection, time: StageClock, failed: (error: unknown) => void) {
+  constructor(api: LabApiConnection, time: TestbedClock, failed: (error: unknown) => void) {
     this.#api = api;
     this.#time = time;
     this.#failed = failed;
@@ -102,7 +102,7 @@ export class ClusterObjectCache {
     }
   }
 
-  #arrived(revision: number, path: string, change: StageWatchEvent): void {
+  #arrived(revision: number, path: string, change: TestbedWatchEvent): void {
     const at = this.#waiting.findLastIndex((one) => one.revision < revision) + 1;
     this.#waiting.splice(at, 0, { revision, path, change });
     this.#report(0);
@@ -127,7 +127,7 @@ export class ClusterObjectCache {
     }
   }
 
-  #defined({ type, object }: StageWatchEvent): void {
+  #defined({ type, object }: TestbedWatchEvent): void {
     const { name = '', resourceVersion = '' } = object.metadata ?? {};
     if (type === 'DELETED') this.#custom.get(name)?.abort();
     if (type !== 'ADDED') return;

@@ -8,7 +8,7 @@ import { json } from 'node:stream/consumers';
 import { createSecureContext } from 'node:tls';
 import type { KubeObject } from '#src/api/object.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import type { StageApiClient } from '#src/lab/controllers/stage.ts';
+import type { TestbedApiClient } from '#src/lab/controllers/stage.ts';
 
 export interface LabApiRequest {
   method: string;
@@ -30,7 +30,7 @@ export interface LabObjectList {
   items: KubeObject[];
 }
 
-export class LabApiConnection implements StageApiClient {
+export class LabApiConnection implements TestbedApiClient {
   readonly #port: number;
   readonly #agent: Agent;
 
@@ -69,14 +69,14 @@ export class LabApiConnection implements StageApiClient {
     path: string,
     body?: unknown,
     type = 'application/json',
-  ): ReturnType<StageApiClient['send']> {
+  ): ReturnType<TestbedApiClient['send']> {
     const headers = { accept: 'application/json', 'content-type': type };
     const answer = await this.open({ method, path, headers, body: body === undefined ? body : JSON.stringify(body) });
     return { code: answer.statusCode ?? 0, body: await json(answer) };
   }
 
   /** Like `send`, for a request that must succeed. Faults: LAB_CLUSTER. */
-  async require<T>(...asked: Parameters<StageApiClient['send']>): Promise<T> {
+  async require<T>(...asked: Parameters<TestbedApiClient['send']>): Promise<T> {
     const { code, body } = await this.send(...asked);
     if (code < 300) return body as T;
     const message = `the experiment's cluster refuses ${asked[0]} ${asked[1]}: ${(body as { message?: string }).message}`;

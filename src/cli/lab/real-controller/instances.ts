@@ -5,7 +5,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
-import type { ControllerInstance, ControllerRequestGate, StageClock } from '#src/lab/controllers/stage.ts';
+import type { ControllerInstance, ControllerRequestGate, TestbedClock } from '#src/lab/controllers/stage.ts';
 import { ControllerCommandProcess } from './command.ts';
 import { CONTROLLER_INSTANCE_LABEL, ControllerUnderTestPod } from './deployment-pod.ts';
 import type { ControllerProgram } from './program.ts';
@@ -44,7 +44,7 @@ export interface ControllerInstancesSetup {
   manifests: readonly KubeObject[];
   cluster: LabClusterConnection;
   certificate: LabProxyCertificate;
-  time: StageClock;
+  time: TestbedClock;
   pids: Set<number>;
   /** The cluster's directory, where the kubeconfigs are written. */
   data: string;

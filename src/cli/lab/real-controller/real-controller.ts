@@ -10,7 +10,7 @@ import { rmSync } from 'node:fs';
 import { relative } from 'node:path';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
-import type { ControllerLabTarget, ControllerStage, StageWatchEvent } from '#src/lab/controllers/stage.ts';
+import type { ControllerLabTarget, ControllerTestbed, TestbedWatchEvent } from '#src/lab/controllers/stage.ts';
 import { createObjectNormalizer, type InitialClusterState } from './first-states.ts';
 import {
   ControllerInstances,
@@ -83,7 +83,7 @@ export function createParallelRunLane(
       });
       const { admin, all, first } = connected;
       const translate = createObjectNormalizer(first, standardOf(first));
-      const stage: ControllerStage = {
+      const stage: ControllerTestbed = {
         time: time.until(running),
         api: {
           // Reject requests from a finished run, so that they cannot affect the next run.
@@ -120,7 +120,7 @@ export function createParallelRunLane(
  * controller's own Pods.
  */
 function ofTheStory(
-  listener: (change: StageWatchEvent) => void,
+  listener: (change: TestbedWatchEvent) => void,
   own?: { namespace: string; name: string },
 ): typeof listener {
   let node = '';

@@ -5,7 +5,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
-import type { StageClock } from '#src/lab/controllers/stage.ts';
+import type { TestbedClock } from '#src/lab/controllers/stage.ts';
 import { readAdminCredentials } from '../../local/admin.ts';
 import { runningNodePid } from '../../local/processes.ts';
 import { LocalLabCluster } from '../local-cluster.ts';
@@ -58,7 +58,7 @@ export interface LabClusterConnection {
 
 export class ReusableLabCluster {
   readonly #setup: LabClusterSetup;
-  readonly #time: StageClock;
+  readonly #time: TestbedClock;
   #local: LocalLabCluster | undefined;
   #pid: number | undefined;
   #connected: LabClusterConnection | undefined;

@@ -3,7 +3,7 @@
  * CPU or a disk, so a busy machine makes a run take longer without changing its outcome.
  */
 import { CpuWaitExcludingClock } from '#src/drivers/system/unloaded-clock.ts';
-import type { StageClock } from '#src/lab/controllers/stage.ts';
+import type { TestbedClock } from '#src/lab/controllers/stage.ts';
 
 const TICK_MS = 50;
 
@@ -17,7 +17,7 @@ export class LoadCompensatedClock {
   #nowMs = 0;
 
   /** Returns a view of this clock whose `sleep` rejects with the signal's reason once the signal is aborted. */
-  until(signal: AbortSignal): StageClock {
+  until(signal: AbortSignal): TestbedClock {
     return { nowMs: () => this.#nowMs, sleep: (ms) => this.#sleep(ms, signal) };
   }
 

@@ -9,7 +9,7 @@ import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
 import { createClusterChecker, isDurableOnQuorum } from '#src/consensus/raft/invariants.ts';
 import { configurationInEntry, type Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
-import type { GroupNode, RaftGroupState } from './group-state.ts';
+import type { RaftGroupNode, RaftGroupState } from './group-state.ts';
 import type { PeerMessageDelivery } from './network.ts';
 import { findRaftRuleViolations, VoteRuleChecks } from './rules.ts';
 
@@ -146,7 +146,7 @@ export class RaftGroupChecks {
   }
 
   /** Checks that a restarted process finds on its disk everything that the node has promised. */
-  recovered(node: GroupNode, raft: Raft): void {
+  recovered(node: RaftGroupNode, raft: Raft): void {
     this.done += 1;
     this.#voteRules.watch(raft);
     const { log } = raft;
@@ -223,7 +223,7 @@ export class RaftGroupChecks {
       this.#report(`the leader said that ${id} was removed, and the committed configuration has it`);
   }
 
-  #changed(node: GroupNode, raft: Raft, seen: Seen | undefined): void {
+  #changed(node: RaftGroupNode, raft: Raft, seen: Seen | undefined): void {
     if (raft.role === 'leader' && !this.leaders.has(raft.currentTerm)) {
       this.leaders.set(raft.currentTerm, raft.id);
       // A candidate requests votes while its own vote is still being written. Others rely on that vote only once the

@@ -9,8 +9,8 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import { isFault, type Fault } from '#src/base/fault.ts';
 import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { Prng } from '../random.ts';
-import type { GroupProcess } from './group-state.ts';
-import type { SimGroup } from './group.ts';
+import type { RaftGroupProcess } from './group-state.ts';
+import type { SimRaftGroup } from './group.ts';
 
 const deadlineMs = 1500;
 /** How much longer a client waits than the deadline that it gave the node. */
@@ -26,25 +26,25 @@ const refusals = [
   'REPLICA_VERSION',
 ];
 
-export type GroupRequestResult<T> = { type: 'ok'; value: T } | { type: 'refused' } | { type: 'unknown' };
+export type RaftGroupRequestResult<T> = { type: 'ok'; value: T } | { type: 'refused' } | { type: 'unknown' };
 
 /** The state that all clients of a run share. */
-export interface GroupClientContext {
-  readonly group: SimGroup;
+export interface RaftGroupClientContext {
+  readonly group: SimRaftGroup;
   /** Returns the next logical timestamp, which orders the starts and ends of all requests. */
   readonly tick: () => number;
   readonly counts: { acknowledged: number; refused: number; unknown: number; reads: number; events: number };
   /** The unanswered requests, each with the process to which it was sent. */
-  readonly open: Map<number, { process: GroupProcess; sinceMs: number; what: string }>;
+  readonly open: Map<number, { process: RaftGroupProcess; sinceMs: number; what: string }>;
 }
 
 export class RaftGroupClient {
   readonly name: string;
   readonly prng: Prng;
-  readonly world: GroupClientContext;
-  #process: (GroupProcess & { replica: Replica }) | undefined;
+  readonly world: RaftGroupClientContext;
+  #process: (RaftGroupProcess & { replica: Replica }) | undefined;
 
-  constructor(world: GroupClientContext, name: string) {
+  constructor(world: RaftGroupClientContext, name: string) {
     this.world = world;
     this.name = name;
     this.prng = world.group.prng.fork(`client/${name}`);
@@ -60,7 +60,7 @@ export class RaftGroupClient {
   }
 
   /** Proposes a transaction. `answer` is called once, at the latest when the client times out. */
-  propose(transaction: Transaction, answer: (answer: GroupRequestResult<TransactionResult>) => void): void {
+  propose(transaction: Transaction, answer: (answer: RaftGroupRequestResult<TransactionResult>) => void): void {
     const { counts } = this.world;
     this.#ask(
       'proposal',
@@ -78,7 +78,7 @@ export class RaftGroupClient {
   }
 
   /** Reads the newest state. `look` runs in the turn in which the read was confirmed. */
-  read<T>(look: (view: StoreView) => T, answer: (answer: GroupRequestResult<T>) => void): void {
+  read<T>(look: (view: StoreView) => T, answer: (answer: RaftGroupRequestResult<T>) => void): void {
     this.#ask(
       'read',
       async (replica) => look(await replica.reads.confirm({ type: 'linearizable' }, { deadlineMs })),
@@ -93,7 +93,7 @@ export class RaftGroupClient {
    * Returns the process to which this client sends requests. The client switches nodes when its node is down, and
    * occasionally at random.
    */
-  process(): (GroupProcess & { replica: Replica }) | undefined {
+  process(): (RaftGroupProcess & { replica: Replica }) | undefined {
     if (this.#process !== undefined && !this.#process.dead && !this.prng.chance(0.05)) return this.#process;
     const running = [...this.world.group.running()];
     this.#process = running[this.prng.below(Math.max(1, running.length))]?.process;
@@ -104,7 +104,11 @@ export class RaftGroupClient {
     this.#process = undefined;
   }
 
-  #ask<T>(what: string, ask: (replica: Replica) => Promise<T>, answer: (answer: GroupRequestResult<T>) => void): void {
+  #ask<T>(
+    what: string,
+    ask: (replica: Replica) => Promise<T>,
+    answer: (answer: RaftGroupRequestResult<T>) => void,
+  ): void {
     const { group, open } = this.world;
     const process = this.process();
     if (process === undefined) {
@@ -113,7 +117,7 @@ export class RaftGroupClient {
     }
     const id = this.world.tick();
     let answered = false;
-    const end = (got: GroupRequestResult<T>): void => {
+    const end = (got: RaftGroupRequestResult<T>): void => {
       if (answered) return;
       answered = true;
       timer.cancel();

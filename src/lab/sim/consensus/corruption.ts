@@ -1,12 +1,12 @@
 /** Faults that corrupt data on disk or in memory. */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
-import type { FaultRecord } from '../engine.ts';
+import type { RecordedSimFault } from '../engine.ts';
 import { type SimInode, simSectorBytes } from '../inode.ts';
 import { encodeTextValue } from './clients.ts';
-import type { SimGroup } from './group.ts';
+import type { SimRaftGroup } from './group.ts';
 import { findLastWalBatch } from './last-write.ts';
-import { type GroupNetworkFaults, linksInBothDirections } from './network-faults.ts';
+import { linksInBothDirections, type RaftGroupNetworkFaults } from './network-faults.ts';
 
 /** Damage on a disk at rest. */
 type Damage = 'bit-flip' | 'misdirected';
@@ -25,21 +25,21 @@ const deadlineMs = 1500;
 
 /** Corrupts data: a bit on the disk of a node that is down, or a byte in the memory of a running node. */
 export class CorruptionFaults {
-  readonly #group: SimGroup;
-  readonly #ways: GroupNetworkFaults;
+  readonly #group: SimRaftGroup;
+  readonly #ways: RaftGroupNetworkFaults;
   readonly #isRunning: () => boolean;
   readonly #delayedUntilMs = new Map<NodeId, number>();
   #writes = 0;
 
   /** Creates the injector of corruption faults. `isRunning` returns true while new faults may still begin. */
-  constructor(group: SimGroup, ways: GroupNetworkFaults, isRunning: () => boolean) {
+  constructor(group: SimRaftGroup, ways: RaftGroupNetworkFaults, isRunning: () => boolean) {
     this.#group = group;
     this.#ways = ways;
     this.#isRunning = isRunning;
   }
 
   /** Called for each fault that begins. */
-  see({ kind, nodes: [victim = ''], lastsMs }: FaultRecord): void {
+  see({ kind, nodes: [victim = ''], lastsMs }: RecordedSimFault): void {
     if (!DELAYING.includes(kind)) return;
     const untilMs = this.#group.world.nowMs() + lastsMs;
     this.#delayedUntilMs.set(victim, Math.max(untilMs, this.#delayedUntilMs.get(victim) ?? 0));

@@ -6,15 +6,15 @@
  * has to rejoin. Otherwise the disk writes all its data after all.
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import type { GroupNode } from './group-state.ts';
-import type { SimGroup } from './group.ts';
+import type { RaftGroupNode } from './group-state.ts';
+import type { SimRaftGroup } from './group.ts';
 
 const restartMs = 50;
 
 export class FakeSyncFaults {
-  readonly #group: SimGroup;
+  readonly #group: SimRaftGroup;
 
-  constructor(group: SimGroup) {
+  constructor(group: SimRaftGroup) {
     this.#group = group;
   }
 
@@ -56,7 +56,7 @@ export class FakeSyncFaults {
   }
 
   /** Returns true if a majority of voters, excluding this node, holds this node's whole log, term and vote. */
-  #isCovered({ id, process, raft }: GroupNode): boolean {
+  #isCovered({ id, process, raft }: RaftGroupNode): boolean {
     if (process?.replica === undefined || raft === undefined) return false;
     const group = this.#group;
     const { log, currentTerm: term } = raft;

@@ -2,8 +2,8 @@
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../random.ts';
-import { drawWeightedKind, type FaultRecord } from '../engine.ts';
-import type { SimGroup } from './group.ts';
+import { pickWeightedKind, type RecordedSimFault } from '../engine.ts';
+import type { SimRaftGroup } from './group.ts';
 
 const leaderChance = 0.5;
 /** The chance that only one node is stopped. */
@@ -31,11 +31,11 @@ export const filterableMessageTypes = [
   'timeoutNow',
 ];
 
-export class GroupFaultGenerator {
-  readonly #group: SimGroup;
+export class RaftGroupFaultGenerator {
+  readonly #group: SimRaftGroup;
   readonly #prng: Prng;
 
-  constructor(group: SimGroup, prng = group.prng.fork('faults')) {
+  constructor(group: SimRaftGroup, prng = group.prng.fork('faults')) {
     this.#group = group;
     this.#prng = prng;
   }
@@ -46,9 +46,9 @@ export class GroupFaultGenerator {
   }
 
   /** Draws the next fault; undefined if it has no possible victim. */
-  draw(atMs: number): FaultRecord | undefined {
+  draw(atMs: number): RecordedSimFault | undefined {
     const { knobs } = this.#group;
-    const kind = drawWeightedKind(this.#prng, knobs.weights);
+    const kind = pickWeightedKind(this.#prng, knobs.weights);
     const nodes = kind === undefined ? [] : this.#victims(kind);
     if (kind === undefined || nodes.length === 0) return undefined;
     return {

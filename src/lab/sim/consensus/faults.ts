@@ -5,29 +5,29 @@
  */
 import { currentFaultName, type InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { GroupFaultGenerator } from './fault-draw.ts';
-import type { GroupProcess } from './group-state.ts';
-import { groupNodeAddress, type SimGroup } from './group.ts';
+import { RaftGroupFaultGenerator } from './fault-draw.ts';
+import type { RaftGroupProcess } from './group-state.ts';
+import { type SimRaftGroup, simRaftNodeAddress } from './group.ts';
 import { findLastWalBatch } from './last-write.ts';
-import { isDiskUnwritable, MachineFaults } from './machine-faults.ts';
-import { GroupNetworkFaults } from './network-faults.ts';
+import { isDiskUnwritable, SimHostMachineFaults } from './machine-faults.ts';
+import { RaftGroupNetworkFaults } from './network-faults.ts';
 import { calmPeerNetworkQuality } from './network.ts';
 import { CorruptionFaults } from './corruption.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { FaultScheduler, type FaultRecord } from '../engine.ts';
+import { FaultScheduler, type RecordedSimFault } from '../engine.ts';
 import { simSectorBytes } from '../inode.ts';
 
 const trickleMs = 200;
 
-export class GroupFaultInjector {
-  readonly #group: SimGroup;
-  readonly #links: GroupNetworkFaults;
-  readonly #machines: MachineFaults;
+export class RaftGroupFaultInjector {
+  readonly #group: SimRaftGroup;
+  readonly #links: RaftGroupNetworkFaults;
+  readonly #machines: SimHostMachineFaults;
   readonly #members: MemberFaults;
   readonly #lostWrites: LostWrites;
   readonly #stops: Stops;
-  readonly #script: readonly FaultRecord[] | undefined;
-  readonly #faults: FaultScheduler<FaultRecord>;
+  readonly #script: readonly RecordedSimFault[] | undefined;
+  readonly #faults: FaultScheduler<RecordedSimFault>;
   readonly #rot: CorruptionFaults;
   #trickles = true;
   /** The nodes whose faults have been healed while the faults of the other nodes continue. */
@@ -37,9 +37,9 @@ export class GroupFaultInjector {
    * Creates the fault injector of a Raft group. If `script` is given, its faults are injected at their recorded times
    * and none are drawn at random.
    */
-  constructor(group: SimGroup, script?: readonly FaultRecord[]) {
+  constructor(group: SimRaftGroup, script?: readonly RecordedSimFault[]) {
     this.#group = group;
-    const drawn = new GroupFaultGenerator(group);
+    const drawn = new RaftGroupFaultGenerator(group);
     this.#faults = new FaultScheduler(group.world, {
       waitMs: () => drawn.waitMs(),
       draw: (atMs) => drawn.draw(atMs),
@@ -47,16 +47,16 @@ export class GroupFaultInjector {
       isPossible: ({ kind, nodes }) => kind === 'join' || nodes.every((id) => group.nodes.has(id)),
       begin: (fault) => this.#begin(fault),
     });
-    this.#links = new GroupNetworkFaults(group);
+    this.#links = new RaftGroupNetworkFaults(group);
     this.#rot = new CorruptionFaults(group, this.#links, () => this.#faults.isOn);
-    this.#machines = new MachineFaults(group, this.#rot);
+    this.#machines = new SimHostMachineFaults(group, this.#rot);
     this.#members = new MemberFaults(group);
     this.#lostWrites = new LostWrites(group);
     this.#stops = new Stops(group);
     this.#script = script;
   }
 
-  get records(): FaultRecord[] {
+  get records(): RecordedSimFault[] {
     return this.#faults.records;
   }
 
@@ -122,7 +122,7 @@ export class GroupFaultInjector {
     this.#members.retireStrangers();
   }
 
-  happen(fault: FaultRecord): void {
+  happen(fault: RecordedSimFault): void {
     this.#faults.happen(fault);
   }
 
@@ -131,7 +131,7 @@ export class GroupFaultInjector {
   }
 
   /** Begins a fault and returns a function that ends it. */
-  #begin(record: FaultRecord): () => void {
+  #begin(record: RecordedSimFault): () => void {
     const { kind, nodes, lastsMs, amount } = record;
     const [victim = ''] = nodes;
     this.#group.trace.text(`fault ${kind} ${nodes.join()} ${lastsMs} ${amount}`);
@@ -142,7 +142,7 @@ export class GroupFaultInjector {
   }
 
   /** Begins a fault that terminates processes. Returns undefined for other kinds of fault. */
-  #endProcesses({ kind, nodes }: FaultRecord): (() => void) | undefined {
+  #endProcesses({ kind, nodes }: RecordedSimFault): (() => void) | undefined {
     const group = this.#group;
     const [victim = ''] = nodes;
     const startAll = (): void => {
@@ -172,10 +172,10 @@ const stopMs = 8000;
 
 /** Stops nodes as SIGTERM does, while other faults happen: a leader hands over, the log is closed, and the process ends. */
 class Stops {
-  readonly #group: SimGroup;
-  readonly #stopping = new Set<GroupProcess>();
+  readonly #group: SimRaftGroup;
+  readonly #stopping = new Set<RaftGroupProcess>();
 
-  constructor(group: SimGroup) {
+  constructor(group: SimRaftGroup) {
     this.#group = group;
   }
 
@@ -231,9 +231,9 @@ const removedLivesMs = 2000;
 
 /** Changes the members, leader and addresses of the Raft group while other faults happen. */
 class MemberFaults {
-  readonly #group: SimGroup;
+  readonly #group: SimRaftGroup;
 
-  constructor(group: SimGroup) {
+  constructor(group: SimRaftGroup) {
     this.#group = group;
   }
 
@@ -262,7 +262,7 @@ class MemberFaults {
     };
     if (kind === 'join')
       requestChange(async () => {
-        await committed(replica.members.addLearner(victim, groupNodeAddress(victim)));
+        await committed(replica.members.addLearner(victim, simRaftNodeAddress(victim)));
         group.checks.changeDone('join', victim);
       });
     if (kind === 'promote') requestChange(() => replica.members.promote(victim, { deadlineMs: promoteDeadlineMs }));
@@ -280,7 +280,7 @@ class MemberFaults {
       world.after(removedLivesMs / 2, () => group.start(victim));
       world.after(removedLivesMs, () => this.#retire(victim));
       if (kind !== 'return') return;
-      await replica.members.addLearner(victim, groupNodeAddress(victim));
+      await replica.members.addLearner(victim, simRaftNodeAddress(victim));
       group.report({ kind: 'consensus', message: `${victim} was removed, and is a member again under its old id` });
     });
   }
@@ -312,10 +312,10 @@ class MemberFaults {
  * marked as synced, because losing it counts as corruption (corruption.ts).
  */
 class LostWrites {
-  readonly #group: SimGroup;
+  readonly #group: SimRaftGroup;
   #last: NodeId | undefined;
 
-  constructor(group: SimGroup) {
+  constructor(group: SimRaftGroup) {
     this.#group = group;
   }
 
@@ -350,7 +350,9 @@ class LostWrites {
 }
 
 /** Updates the fault names in a saved simulator run to the current names. */
-export function withCurrentFaultNames<T extends { faults?: FaultRecord[]; knobs: { weights: object } }>(found: T): T {
+export function withCurrentFaultNames<T extends { faults?: RecordedSimFault[]; knobs: { weights: object } }>(
+  found: T,
+): T {
   const { faults, knobs } = found;
   const weights = Object.fromEntries(
     Object.entries(knobs.weights).map(([kind, weight]) => [currentFaultName(kind), weight]),

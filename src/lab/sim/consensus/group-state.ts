@@ -2,18 +2,18 @@
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import type { NodeClock, SimWorld } from '../clock.ts';
-import type { DiskMedium, SimDisk } from '../disk.ts';
+import type { SimNodeClock, SimWorld } from '../clock.ts';
+import type { SimDisk, SimDiskMedium } from '../disk.ts';
 import type { SimViolation } from '../history.ts';
 import type { SimLog } from '../log.ts';
 import type { Prng } from '../random.ts';
 import type { EventTraceHash } from '../state-checks.ts';
-import type { ConsensusKnobs } from './knobs.ts';
+import type { ConsensusSimParams } from './knobs.ts';
 import type { SimPeerNetwork } from './network.ts';
 
 /** A process of a node. */
-export interface GroupProcess {
-  readonly clock: NodeClock;
+export interface RaftGroupProcess {
+  readonly clock: SimNodeClock;
   readonly disk: SimDisk;
   readonly log: SimLog;
   /** The replica; undefined while the process is still reading its disk. */
@@ -21,12 +21,12 @@ export interface GroupProcess {
   dead: boolean;
 }
 
-export interface GroupNode {
+export interface RaftGroupNode {
   readonly id: NodeId;
-  medium: DiskMedium | undefined;
+  medium: SimDiskMedium | undefined;
   incarnations: number;
   /** The node's process; undefined while the node is down. */
-  process: GroupProcess | undefined;
+  process: RaftGroupProcess | undefined;
   /** The newest Raft core of the node, for checks while the node is down. */
   raft: Raft | undefined;
   /** True for a node that never runs again, because it was removed or its disk is lost. */
@@ -43,21 +43,21 @@ export interface GroupNode {
   commands: { min: number; max: number } | undefined;
 }
 
-export type RunningGroupNode = GroupNode & { process: GroupProcess & { replica: Replica } };
+export type RunningRaftGroupNode = RaftGroupNode & { process: RaftGroupProcess & { replica: Replica } };
 
 export interface RaftGroupState {
   readonly world: SimWorld;
   readonly prng: Prng;
   readonly trace: EventTraceHash;
   readonly network: SimPeerNetwork;
-  readonly knobs: ConsensusKnobs;
-  readonly nodes: ReadonlyMap<NodeId, GroupNode>;
+  readonly knobs: ConsensusSimParams;
+  readonly nodes: ReadonlyMap<NodeId, RaftGroupNode>;
   /** True if the group runs a custom protocol, so that only protocol-independent invariants are checked. */
   readonly isForeign: boolean;
   /** False if an experiment overrides the rule for granting votes. */
   readonly favoursAsEver: boolean;
   /** Nodes whose process has a running replica. */
-  running(): Iterable<RunningGroupNode>;
+  running(): Iterable<RunningRaftGroupNode>;
   /** Schedules a power-cut test for a node that has just made a promise to other nodes, such as a vote. */
   suspect(id: NodeId): void;
   report(violation: SimViolation): void;

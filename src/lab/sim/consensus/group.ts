@@ -20,16 +20,16 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 import { isFault, errorMessageOf, type Fault } from '#src/base/fault.ts';
 import { createSimWorld, type SimWorld } from '../clock.ts';
 import type { CoreMaker } from '../cores/core.ts';
-import { createCoreHost } from '../cores/host.ts';
+import { createConsensusCoreHost } from '../cores/host.ts';
 import { createSimDisk } from '../disk.ts';
 import { type SimHost, SynchronousSimRunner } from '../engine.ts';
 import { createSimLog, type SimLogLine } from '../log.ts';
 import { createPrng, createSimRandom, type Prng } from '../random.ts';
 import { createEventTraceHash, type EventTraceHash } from '../state-checks.ts';
 import { RaftGroupChecks } from './checks.ts';
-import type { GroupNode, GroupProcess, RaftGroupState, RunningGroupNode } from './group-state.ts';
+import type { RaftGroupNode, RaftGroupProcess, RaftGroupState, RunningRaftGroupNode } from './group-state.ts';
 import { RaftGuaranteeChecks } from './promises.ts';
-import type { ConsensusKnobs } from './knobs.ts';
+import type { ConsensusSimParams } from './knobs.ts';
 import { SimPeerNetwork } from './network.ts';
 
 /** The delay before a process that exited by itself is restarted, as a supervisor would restart it. */
@@ -45,11 +45,11 @@ const snapshotsToCut = 4;
  */
 const calmStepsMax = 200_000;
 const calmStepsPerMs = 20;
-export const groupNodeAddress = (id: NodeId): string => `${id}:1`;
+export const simRaftNodeAddress = (id: NodeId): string => `${id}:1`;
 
-export interface SimGroupOptions {
+export interface SimRaftGroupOptions {
   seed: number;
-  knobs: ConsensusKnobs;
+  knobs: ConsensusSimParams;
   host: SimHost;
   mutations?: readonly ReplicaPlantedBug[];
   /** Raft rule overrides for every member. Rules that are not given are those of this release. */
@@ -65,17 +65,17 @@ export interface SimGroupOptions {
   world?: SimWorld;
 }
 
-export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
+export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState {
   readonly world: SimWorld;
   readonly prng: Prng;
   readonly trace: EventTraceHash = createEventTraceHash();
   readonly network: SimPeerNetwork;
-  readonly nodes = new Map<NodeId, GroupNode>();
+  readonly nodes = new Map<NodeId, RaftGroupNode>();
   readonly marks = new Map<string, number>();
-  readonly knobs: ConsensusKnobs;
+  readonly knobs: ConsensusSimParams;
   readonly checks: RaftGroupChecks;
   readonly promises: RaftGuaranteeChecks;
-  readonly #options: SimGroupOptions;
+  readonly #options: SimRaftGroupOptions;
   readonly #rules: Partial<RaftRules>;
   readonly #founders: NodeId[];
   readonly #mark = (name: string): void => void this.marks.set(name, (this.marks.get(name) ?? 0) + 1);
@@ -98,7 +98,7 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
 
   protected override readonly keepsTimers = true;
 
-  constructor(options: SimGroupOptions) {
+  constructor(options: SimRaftGroupOptions) {
     super(options.host);
     this.#options = options;
     this.world = options.world ?? createSimWorld();
@@ -137,13 +137,13 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
   }
 
   /** Yields the nodes that have a running replica. */
-  *running(): Generator<RunningGroupNode> {
-    for (const node of this.nodes.values()) if (node.process?.replica !== undefined) yield node as RunningGroupNode;
+  *running(): Generator<RunningRaftGroupNode> {
+    for (const node of this.nodes.values()) if (node.process?.replica !== undefined) yield node as RunningRaftGroupNode;
   }
 
   /** Returns the leader with the highest term, if there is one. */
-  leader(): RunningGroupNode | undefined {
-    let best: RunningGroupNode | undefined;
+  leader(): RunningRaftGroupNode | undefined {
+    let best: RunningRaftGroupNode | undefined;
     for (const node of this.running()) {
       const { raft } = node.process.replica;
       if (raft.role === 'leader' && raft.currentTerm > (best?.process.replica.raft.currentTerm ?? 0)) best = node;
@@ -151,8 +151,8 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
     return best;
   }
 
-  add(id: NodeId, founder: boolean): GroupNode {
-    const node: GroupNode = {
+  add(id: NodeId, founder: boolean): RaftGroupNode {
+    const node: RaftGroupNode = {
       id,
       founder,
       medium: undefined,
@@ -192,7 +192,7 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
     );
   }
 
-  #create(node: GroupNode, process: GroupProcess): Promise<Replica> {
+  #create(node: RaftGroupNode, process: RaftGroupProcess): Promise<Replica> {
     const { id } = node;
     const peers = this.network.enter(id, process.clock);
     const { knobs, mutations, core } = this.#options;
@@ -217,7 +217,7 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
           ? {
               bootstrap: {
                 voters: founders,
-                addresses: Object.fromEntries(founders.map((one) => [one, groupNodeAddress(one)])),
+                addresses: Object.fromEntries(founders.map((one) => [one, simRaftNodeAddress(one)])),
               },
             }
           : {}),
@@ -231,13 +231,13 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
 
   #host(
     maker: CoreMaker,
-    { node, process, peers }: { node: GroupNode; process: GroupProcess; peers: Peers },
+    { node, process, peers }: { node: RaftGroupNode; process: RaftGroupProcess; peers: Peers },
   ): Promise<Replica> {
     const { id: self, incarnations: incarnation } = node;
     const prng = this.prng.fork(`${self}/${incarnation}/random`);
     const records = this.#records.get(self) ?? [];
     this.#records.set(self, records);
-    return createCoreHost({
+    return createConsensusCoreHost({
       maker,
       self,
       incarnation,
@@ -253,7 +253,7 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
     });
   }
 
-  #spawn(node: GroupNode): GroupProcess {
+  #spawn(node: RaftGroupNode): RaftGroupProcess {
     const { clocks, syncMs } = this.knobs;
     const skew = this.prng.fork(`${node.id}/clock`);
     const between = (max: number): number => (max === 0 ? 0 : skew.below(2 * max + 1) - max);
@@ -301,7 +301,7 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
   }
 
   /** Handles a process that exits by itself, and restarts it as a supervisor would. */
-  #ended(node: GroupNode, process: GroupProcess, error: unknown): void {
+  #ended(node: RaftGroupNode, process: RaftGroupProcess, error: unknown): void {
     if (process.dead) return;
     const why = errorMessageOf(error);
     node.fatals.push(why);
@@ -309,7 +309,7 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
     if (isFault(error, 'LAB_CORE')) this.report({ kind: 'rule', message: why });
     else if (cause instanceof Error && !isFault(cause))
       this.report({ kind: 'consensus', message: `${node.id}: ${cause.stack ?? cause.message}` });
-    else if (mustRejoinGroup(node.fatals) && node.id !== this.knobs.rotten && node.id !== this.knobs.liar)
+    else if (mustRejoinRaftGroup(node.fatals) && node.id !== this.knobs.rotten && node.id !== this.knobs.liar)
       this.report({
         kind: 'consensus',
         message: `${node.id} has to join anew, although its disk keeps its data: ${why}`,
@@ -399,7 +399,7 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
  * Returns true if the node permanently refuses to start, because its disk damage may include its newest vote. An
  * operator would make the node rejoin. This is allowed only for a node whose disk is corrupted or fakes its syncs.
  */
-export function mustRejoinGroup(fatals: readonly string[]): boolean {
+export function mustRejoinRaftGroup(fatals: readonly string[]): boolean {
   return fatals.at(-1)?.includes('let it rejoin') === true;
 }
 
@@ -415,7 +415,7 @@ const describeShown = (shown: object): string =>
     .map(([name, value]) => `${name} ${value}`)
     .join(', ') || 'shows nothing';
 
-function describeNode({ id, process, raft, retired, fatals }: GroupNode): string {
+function describeNode({ id, process, raft, retired, fatals }: RaftGroupNode): string {
   const where =
     raft === undefined
       ? 'never ran'
@@ -447,7 +447,7 @@ const openingStepsMax = 20_000;
  * Checks what a power cut would leave on a node's disk. `cut` is the number of this check in the run, and gives each
  * check its own random stream.
  */
-function tryPowerCut(group: RaftGroupState, node: RunningGroupNode, cut: number, options: PowerCutOptions): void {
+function tryPowerCut(group: RaftGroupState, node: RunningRaftGroupNode, cut: number, options: PowerCutOptions): void {
   const { id } = node;
   const { knobs } = group;
   const { host, mutations, checks } = options;

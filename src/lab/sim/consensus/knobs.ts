@@ -9,7 +9,7 @@ import type { FaultProfile } from '../faults.ts';
 import { createPrng, type Prng } from '../random.ts';
 import type { PeerNetworkQuality } from './network.ts';
 
-export interface ConsensusKnobs {
+export interface ConsensusSimParams {
   voters: number;
   /** The length of the fault phase, in virtual ms. */
   safetyMs: number;
@@ -78,7 +78,7 @@ export interface ConsensusKnobs {
   };
 }
 
-export interface ConsensusKnobOptions {
+export interface ConsensusSimParamOptions {
   seed: number;
   profile: FaultProfile;
   /** The number of voters at the beginning; by default the seed draws 1 to 7. */
@@ -183,7 +183,12 @@ const pickFrom =
   <T>(values: readonly T[]): T =>
     values[prng.below(values.length)] as T;
 
-export function drawConsensusKnobs({ seed, profile, nodes, safetyMs }: ConsensusKnobOptions): ConsensusKnobs {
+export function randomConsensusSimParams({
+  seed,
+  profile,
+  nodes,
+  safetyMs,
+}: ConsensusSimParamOptions): ConsensusSimParams {
   const streams: Streams = {
     first: createPrng(seed, 'knobs'),
     later: createPrng(seed, 'knobs/later'),
@@ -243,7 +248,7 @@ export function drawConsensusKnobs({ seed, profile, nodes, safetyMs }: Consensus
 function drawFlaws(
   { first, later, disks, states, load }: Streams,
   { seed, profile, voters }: { seed: number; profile: FaultProfile; voters: number },
-  weights: ConsensusKnobs['weights'],
+  weights: ConsensusSimParams['weights'],
 ): Omit<Flaws, 'unordered'> {
   const without = (...kinds: InjectedFaultKind[]): void => {
     for (const kind of kinds) delete weights[kind];
@@ -335,7 +340,7 @@ function drawDistance(seed: number, profile: FaultProfile): Partial<PeerNetworkQ
   return profile !== 'calm' && prng.chance(0.08) ? { minMs: pickFrom(prng)([15, 40]) } : {};
 }
 
-function drawClients(prng: Prng, { lies, hurries }: Flaws): ConsensusKnobs['clients'] {
+function drawClients(prng: Prng, { lies, hurries }: Flaws): ConsensusSimParams['clients'] {
   const pick = pickFrom(prng);
   return {
     registers: 1 + prng.below(4),
@@ -350,8 +355,8 @@ function drawClients(prng: Prng, { lies, hurries }: Flaws): ConsensusKnobs['clie
   };
 }
 
-function drawWeights(prng: Prng, profile: FaultProfile, onChance: number): ConsensusKnobs['weights'] {
-  const weights: ConsensusKnobs['weights'] = {};
+function drawWeights(prng: Prng, profile: FaultProfile, onChance: number): ConsensusSimParams['weights'] {
+  const weights: ConsensusSimParams['weights'] = {};
   for (const kind of consensusFaultKinds) {
     if (drawnApart.includes(kind)) continue;
     const on = prng.chance(onChance);

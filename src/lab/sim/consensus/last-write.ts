@@ -1,5 +1,5 @@
 /** Finds the last batch of a log on a simulated disk, for faults that damage it or have to spare it. */
-import type { DiskMedium } from '../disk.ts';
+import type { SimDiskMedium } from '../disk.ts';
 import { simSectorBytes, type SimInode } from '../inode.ts';
 
 const recordHeadBytes = 24;
@@ -20,7 +20,7 @@ interface Batch {
  * recorded that the batch was synced.
  */
 export function findLastWalBatch(
-  medium: DiskMedium | undefined,
+  medium: SimDiskMedium | undefined,
 ): (Batch & { file: SimInode; isNoted: boolean }) | undefined {
   const names = medium?.names;
   const newest = names?.list('raft').findLast((name) => name.startsWith('segment-'));

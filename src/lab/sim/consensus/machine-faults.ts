@@ -1,8 +1,8 @@
 /** Faults inside one machine: of its process, clock, disk, memory, or program version. */
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import type { GroupProcess } from './group-state.ts';
-import type { SimGroup } from './group.ts';
+import type { RaftGroupProcess } from './group-state.ts';
+import type { SimRaftGroup } from './group.ts';
 import { FakeSyncFaults } from './fake-syncs.ts';
 import type { CorruptionFaults } from './corruption.ts';
 
@@ -13,12 +13,12 @@ const oldCommands = { min: 1, max: 1 } as const;
 const suspectAfterMs = [20, 60, 150] as const;
 const restartMs = 50;
 
-export class MachineFaults {
-  readonly #group: SimGroup;
+export class SimHostMachineFaults {
+  readonly #group: SimRaftGroup;
   readonly #rot: CorruptionFaults;
   readonly #lies: FakeSyncFaults;
 
-  constructor(group: SimGroup, rot: CorruptionFaults) {
+  constructor(group: SimRaftGroup, rot: CorruptionFaults) {
     this.#group = group;
     this.#rot = rot;
     this.#lies = new FakeSyncFaults(group);
@@ -135,12 +135,12 @@ export class MachineFaults {
   }
 }
 
-export function isDiskUnwritable({ disk }: GroupProcess): boolean {
+export function isDiskUnwritable({ disk }: RaftGroupProcess): boolean {
   const { full, spaceBytes, syncDelayMs } = disk.faults;
   return full || spaceBytes !== Number.POSITIVE_INFINITY || syncDelayMs === Number.POSITIVE_INFINITY;
 }
 
-function mendProcess(process: GroupProcess): void {
+function mendProcess(process: RaftGroupProcess): void {
   process.clock.resume();
   process.clock.thaw();
   process.clock.setDrift(0);

@@ -4,20 +4,20 @@
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { filterableMessageTypes } from './fault-draw.ts';
-import type { FaultRecord } from '../engine.ts';
-import type { SimGroup } from './group.ts';
+import type { RecordedSimFault } from '../engine.ts';
+import type { SimRaftGroup } from './group.ts';
 
 const flapEveryMs = 60;
 
-export class GroupNetworkFaults {
-  readonly #group: SimGroup;
+export class RaftGroupNetworkFaults {
+  readonly #group: SimRaftGroup;
 
-  constructor(group: SimGroup) {
+  constructor(group: SimRaftGroup) {
     this.#group = group;
   }
 
   /** Begins a network fault, and returns a function that ends it; undefined for other kinds of fault. */
-  begin({ kind, nodes, amount, lastsMs }: FaultRecord): (() => void) | undefined {
+  begin({ kind, nodes, amount, lastsMs }: RecordedSimFault): (() => void) | undefined {
     const { network, nodes: all } = this.#group;
     const [victim = '', ...others] = nodes;
     const everyone = [...all.keys()];

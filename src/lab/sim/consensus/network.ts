@@ -10,7 +10,7 @@ import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { PING_INTERVAL_MS } from '#src/consensus/wire/heartbeat.ts';
-import type { NodeClock, SimWorld } from '../clock.ts';
+import type { SimNodeClock, SimWorld } from '../clock.ts';
 import type { Prng } from '../random.ts';
 import type { EventTraceHash } from '../state-checks.ts';
 import { createStreamPair } from './plain-stream.ts';
@@ -141,7 +141,7 @@ export class SimPeerNetwork {
   }
 
   /** Adds a new process of this node. */
-  enter(id: NodeId, clock: NodeClock): Peers {
+  enter(id: NodeId, clock: SimNodeClock): Peers {
     const place = this.place(id);
     const peers = new PlainPeers(this, place, clock);
     place.peers = peers;
@@ -360,7 +360,7 @@ type StreamHandler = (from: NodeId, header: unknown, stream: ByteStream) => Prom
 /** The Peers of one process. */
 class PlainPeers implements Peers {
   readonly self: NodeId;
-  readonly clock: NodeClock;
+  readonly clock: SimNodeClock;
   alive = true;
   readonly #network: SimPeerNetwork;
   readonly #place: NetworkNode;
@@ -374,7 +374,7 @@ class PlainPeers implements Peers {
   /** The pending requests: maps the function that fails each request to its target node. */
   readonly #waiting = new Map<(fault: Fault) => void, NodeId>();
 
-  constructor(network: SimPeerNetwork, place: NetworkNode, clock: NodeClock) {
+  constructor(network: SimPeerNetwork, place: NetworkNode, clock: SimNodeClock) {
     this.#network = network;
     this.#place = place;
     this.self = place.id;

@@ -6,7 +6,7 @@
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftMessage, RaftReady } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import type { NodeClock } from '../clock.ts';
+import type { SimNodeClock } from '../clock.ts';
 import type { RaftGroupState } from './group-state.ts';
 
 /** The maximum number of pending reads that are tracked per core. Further reads are not checked. */
@@ -65,7 +65,7 @@ export class RaftGuaranteeChecks {
   }
 
   /** Intercepts the calls of this core. */
-  watch({ raft, state }: Replica, clock: NodeClock): void {
+  watch({ raft, state }: Replica, clock: SimNodeClock): void {
     this.#watchInstalls(raft, () => state.snapshotReceiver.installing !== undefined);
     this.#watchReads(raft);
     this.#watchWrites(raft);
@@ -177,7 +177,7 @@ export class RaftGuaranteeChecks {
    * Checks that a member grants its vote to an equally long log when it is free to (Raft §5.2, §5.4.1), and that with
    * read leases no member votes too early.
    */
-  #watchVotes(raft: Raft, clock: NodeClock): void {
+  #watchVotes(raft: Raft, clock: SimNodeClock): void {
     const { readMode, electionTimeoutTicks } = raft.config;
     const startedMs = clock.monotonicMs();
     const { tickMs = 1 } = this.#group.knobs.replica;

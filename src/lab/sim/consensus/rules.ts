@@ -5,8 +5,8 @@
 import { isJoint, isVoter } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
-import type { NodeClock } from '../clock.ts';
-import type { ConsensusKnobs } from './knobs.ts';
+import type { SimNodeClock } from '../clock.ts';
+import type { ConsensusSimParams } from './knobs.ts';
 import type { PeerMessageDelivery } from './network.ts';
 
 /** The state of a node after the previous event. */
@@ -65,7 +65,7 @@ export function findRaftRuleViolations(raft: Raft, before: PreviousRaftState | u
 /** Checks that votes are refused while a leader is live, and that leadership is handed only to a member with every entry. */
 export class VoteRuleChecks {
   readonly #raftOf: (id: NodeId) => Raft | undefined;
-  readonly #clockOf: (id: NodeId) => NodeClock | undefined;
+  readonly #clockOf: (id: NodeId) => SimNodeClock | undefined;
   /** For each received vote request: whether the receiver had a live leader at every delivery. */
   readonly #heard = new Map<string, boolean>();
 
@@ -87,8 +87,8 @@ export class VoteRuleChecks {
 
   constructor(
     raftOf: (id: NodeId) => Raft | undefined,
-    clockOf: (id: NodeId) => NodeClock | undefined,
-    { liar }: Pick<ConsensusKnobs, 'liar'>,
+    clockOf: (id: NodeId) => SimNodeClock | undefined,
+    { liar }: Pick<ConsensusSimParams, 'liar'>,
     heedsLeaders = true,
   ) {
     this.#heedsLeaders = heedsLeaders;

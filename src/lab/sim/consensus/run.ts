@@ -11,23 +11,23 @@ import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { CoreMaker } from '../cores/core.ts';
-import type { FaultRecord, SimHost } from '../engine.ts';
+import type { RecordedSimFault, SimHost } from '../engine.ts';
 import type { FaultProfile } from '../faults.ts';
 import type { SimViolation } from '../history.ts';
 import { createDeterministicRunner, wrapDeterministically } from '../lab/deterministic-code.ts';
-import { GroupFaultInjector } from './faults.ts';
-import { mustRejoinGroup, SimGroup } from './group.ts';
-import { type ConsensusKnobs, drawConsensusKnobs } from './knobs.ts';
-import { createGroupWorkload, type GroupWorkload } from './workload.ts';
+import { RaftGroupFaultInjector } from './faults.ts';
+import { mustRejoinRaftGroup, SimRaftGroup } from './group.ts';
+import { type ConsensusSimParams, randomConsensusSimParams } from './knobs.ts';
+import { createRaftGroupWorkload, type RaftGroupWorkload } from './workload.ts';
 
 /** The description of a simulator run, from which it can be replayed completely or in part. */
-export interface ConsensusCase {
+export interface ConsensusSimCase {
   seed: number;
   profile: FaultProfile;
-  knobs: ConsensusKnobs;
+  knobs: ConsensusSimParams;
   mutations: ReplicaPlantedBug[];
   /** The faults to replay. If undefined, they are drawn from the seed during the run. */
-  faults?: FaultRecord[];
+  faults?: RecordedSimFault[];
   /**
    * A custom consensus protocol, as named on the command line and in experiments; undefined uses Kontiki's replicas.
    * The caller loads it.
@@ -38,9 +38,9 @@ export interface ConsensusCase {
 }
 
 /** Called with the group before the first event. Returns a function that is called after each event. */
-export type GroupRunObserver = (group: SimGroup) => () => void;
+export type RaftGroupRunObserver = (group: SimRaftGroup) => () => void;
 
-export interface ConsensusCounts {
+export interface ConsensusSimCounts {
   /** The number of messages delivered to nodes. */
   messages: number;
   timers: number;
@@ -72,17 +72,17 @@ export interface ConsensusCounts {
   liesTold: number;
 }
 
-export interface ConsensusResult {
+export interface ConsensusSimResult {
   seed: number;
   virtualMs: number;
-  counts: ConsensusCounts;
+  counts: ConsensusSimCounts;
   faultsByKind: Partial<Record<InjectedFaultKind, number>>;
   marks: Record<string, number>;
   violations: SimViolation[];
   /** A hash of all events, which is the same each time a saved run is replayed. */
   traceHash: string;
   /** The run as it happened, including its faults, in a form that can be replayed. */
-  played: ConsensusCase;
+  played: ConsensusSimCase;
   /** Details for a run with violations. */
   details: string;
 }
@@ -100,7 +100,7 @@ const comparedMs = 6000;
  * Reduces the knobs to those that a custom protocol supports: membership is fixed, and disks never lose acknowledged
  * data.
  */
-export function knobsForCustomCore(knobs: ConsensusKnobs): ConsensusKnobs {
+export function simParamsForCustomProtocol(knobs: ConsensusSimParams): ConsensusSimParams {
   const { rotten: _r, liar: _l, forgetful: _f, losesWrites: _w, workMs: _o, weights, clients, ...rest } = knobs;
   const { undone: _u, hurried: _h, failing: _c, ...kinds } = clients;
   return {
@@ -118,7 +118,7 @@ const CORE_FAULTS: ReadonlySet<InjectedFaultKind> = new Set<InjectedFaultKind>([
   ...(['slow-disk', 'hung-disk', 'late-power', 'full-disk', 'little-space', 'drift', 'clock-jump'] as const),
 ]);
 
-export interface ConsensusCaseOptions {
+export interface ConsensusSimCaseOptions {
   seed: number;
   profile?: FaultProfile;
   nodes?: number | undefined;
@@ -126,18 +126,23 @@ export interface ConsensusCaseOptions {
   mutations?: readonly ReplicaPlantedBug[];
 }
 
-export function drawConsensusCase({
+export function randomConsensusSimCase({
   seed,
   profile = 'flaky',
   nodes,
   safetyMs,
   mutations = [],
-}: ConsensusCaseOptions): ConsensusCase {
-  return { seed, profile, knobs: drawConsensusKnobs({ seed, profile, nodes, safetyMs }), mutations: [...mutations] };
+}: ConsensusSimCaseOptions): ConsensusSimCase {
+  return {
+    seed,
+    profile,
+    knobs: randomConsensusSimParams({ seed, profile, nodes, safetyMs }),
+    mutations: [...mutations],
+  };
 }
 
-export async function runConsensus(
-  played: ConsensusCase,
+export async function simulateConsensusCase(
+  played: ConsensusSimCase,
   host: SimHost,
   {
     rules,
@@ -146,14 +151,14 @@ export async function runConsensus(
   }: {
     rules?: Partial<RaftRules> | undefined;
     core?: CoreMaker | undefined;
-    watch?: GroupRunObserver | undefined;
+    watch?: RaftGroupRunObserver | undefined;
   } = {},
-): Promise<ConsensusResult> {
+): Promise<ConsensusSimResult> {
   const { seed } = played;
-  const group = createGroupForCase(played, host, { rules, core });
+  const group = createRaftGroupForSimCase(played, host, { rules, core });
   group.afterEvent = watch?.(group);
-  const faults = new GroupFaultInjector(group, played.faults);
-  const workload = createGroupWorkload(group);
+  const faults = new RaftGroupFaultInjector(group, played.faults);
+  const workload = createRaftGroupWorkload(group);
   await group.play(() => describeRun(group, faults, workload));
   return {
     seed,
@@ -169,17 +174,17 @@ export async function runConsensus(
 }
 
 /** Creates the Raft group for a simulator run. Custom code gets its time and its random numbers from the run. */
-export function createGroupForCase(
-  { seed, knobs, mutations }: Pick<ConsensusCase, 'seed' | 'knobs' | 'mutations'>,
+export function createRaftGroupForSimCase(
+  { seed, knobs, mutations }: Pick<ConsensusSimCase, 'seed' | 'knobs' | 'mutations'>,
   host: SimHost,
   { rules, core }: { rules?: Partial<RaftRules> | undefined; core?: CoreMaker | undefined },
-): SimGroup {
+): SimRaftGroup {
   const nowMs = (): number => group.world.nowMs();
-  const group: SimGroup = new SimGroup({
+  const group: SimRaftGroup = new SimRaftGroup({
     seed,
     mutations,
     host,
-    knobs: core === undefined ? knobs : knobsForCustomCore(knobs),
+    knobs: core === undefined ? knobs : simParamsForCustomProtocol(knobs),
     rules: rules === undefined ? undefined : wrapDeterministically(rules, createDeterministicRunner(seed, nowMs)),
     core:
       core !== undefined && core.isTrusted !== true
@@ -189,19 +194,23 @@ export function createGroupForCase(
   return group;
 }
 
-async function describeRun(group: SimGroup, faults: GroupFaultInjector, workload: GroupWorkload): Promise<void> {
-  await startGroupScenario(group, faults, workload);
+async function describeRun(
+  group: SimRaftGroup,
+  faults: RaftGroupFaultInjector,
+  workload: RaftGroupWorkload,
+): Promise<void> {
+  await startRaftGroupScenario(group, faults, workload);
   await group.pass(group.knobs.safetyMs, () => group.steps > stepsMax);
-  await healAndCheckGroup(group, faults, workload);
+  await healAndCheckRaftGroup(group, faults, workload);
 }
 
 /**
  * The first phase of a consensus simulation: waits until a leader is elected, then starts the clients and the faults.
  */
-export async function startGroupScenario(
-  group: SimGroup,
-  faults: GroupFaultInjector,
-  workload: GroupWorkload,
+export async function startRaftGroupScenario(
+  group: SimRaftGroup,
+  faults: RaftGroupFaultInjector,
+  workload: RaftGroupWorkload,
 ): Promise<void> {
   for (const id of [...group.nodes.keys()]) group.start(id);
   group.boundEvents(true);
@@ -215,10 +224,10 @@ export async function startGroupScenario(
  * The last phase of a consensus simulation: ends the faults, first in a quorum of the group, and checks the client
  * histories.
  */
-export async function healAndCheckGroup(
-  group: SimGroup,
-  faults: GroupFaultInjector,
-  workload: GroupWorkload,
+export async function healAndCheckRaftGroup(
+  group: SimRaftGroup,
+  faults: RaftGroupFaultInjector,
+  workload: RaftGroupWorkload,
 ): Promise<void> {
   faults.stop();
   group.boundEvents(true);
@@ -245,7 +254,9 @@ export async function healAndCheckGroup(
   await group.demand('no leader has committed all it has, although everything is mended', recoveryMs, isCommitted);
   faults.retireStrangers();
   const isRunning = (): boolean =>
-    [...group.nodes.values()].every((node) => node.retired || node.process?.replica || mustRejoinGroup(node.fatals));
+    [...group.nodes.values()].every(
+      (node) => node.retired || node.process?.replica || mustRejoinRaftGroup(node.fatals),
+    );
   await group.demand('not every node runs, although everything is mended', recoveryMs, isRunning);
   await group.demand('clients still wait for answers', recoveryMs, () => workload.isIdle());
   await group.demand('a last write did not come to every watcher', recoveryMs, probe.done);
@@ -272,12 +283,12 @@ export async function healAndCheckGroup(
 }
 
 /** Draws members in random order until every known configuration has a quorum. */
-function drawCore(group: SimGroup): NodeId[] {
+function drawCore(group: SimRaftGroup): NodeId[] {
   const prng = group.prng.fork('core');
   const rafts = [...group.nodes.values()].flatMap(({ raft }) => (raft === undefined ? [] : [raft]));
   const configurations = rafts.map(({ configuration }) => configuration).filter(({ voters }) => voters.length > 0);
   const able = [...group.nodes.values()]
-    .filter(({ retired, raft, fatals }) => !retired && raft !== undefined && !mustRejoinGroup(fatals))
+    .filter(({ retired, raft, fatals }) => !retired && raft !== undefined && !mustRejoinRaftGroup(fatals))
     .map(({ id }) => id);
   for (let i = able.length - 1; i > 0; i -= 1) {
     const j = prng.below(i + 1);
@@ -302,7 +313,7 @@ function drawCore(group: SimGroup): NodeId[] {
  * member has missed entries. The hub must not lack more entries than the others still have in their logs, because then
  * only a leader could help it.
  */
-function drawHub(group: SimGroup, core: readonly NodeId[]): NodeId | undefined {
+function drawHub(group: SimRaftGroup, core: readonly NodeId[]): NodeId | undefined {
   const { knobs } = group;
   const prng = group.prng.fork('hub');
   const isDamaged = [knobs.rotten, knobs.liar, knobs.forgetful].some((id) => id !== undefined) || knobs.losesWrites;
@@ -322,7 +333,7 @@ function drawHub(group: SimGroup, core: readonly NodeId[]): NodeId | undefined {
  * Returns a predicate that is true once the healed quorum (`core`) has committed a new entry. The leader may be outside
  * that quorum.
  */
-function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
+function coreWorks(group: SimRaftGroup, core: readonly NodeId[]): () => boolean {
   const wanted = group.checks.committed + 1;
   return () => {
     const leader = group.leader();
@@ -337,7 +348,7 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
         voters.includes(id) &&
         !network.isCut(leader.id, id) &&
         !network.isCut(id, leader.id) &&
-        !mustRejoinGroup(group.nodes.get(id)?.fatals ?? []),
+        !mustRejoinRaftGroup(group.nodes.get(id)?.fatals ?? []),
     );
     // A leader whose state is corrupt cannot send a snapshot, and only a member outside the healed quorum could replace
     // that state.
@@ -354,18 +365,18 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
   };
 }
 
-function members(group: SimGroup): NodeId[] {
+function members(group: SimRaftGroup): NodeId[] {
   const configuration = group.leader()?.process.replica.raft.configuration;
   return configuration === undefined ? [] : [...configuration.voters, ...configuration.learners];
 }
 
-function isLevel(group: SimGroup): boolean {
+function isLevel(group: SimRaftGroup): boolean {
   const ids = members(group);
   if (ids.length === 0) return false;
   let level: number | undefined;
   for (const id of ids) {
     const node = group.nodes.get(id);
-    if (node?.retired === true || mustRejoinGroup(node?.fatals ?? [])) continue;
+    if (node?.retired === true || mustRejoinRaftGroup(node?.fatals ?? [])) continue;
     const store = node?.process?.replica?.raft;
     if (store === undefined || store.appliedIndex !== store.commitIndex) return false;
     level ??= store.appliedIndex;
@@ -374,17 +385,17 @@ function isLevel(group: SimGroup): boolean {
   return true;
 }
 
-function noLeases(group: SimGroup): boolean {
+function noLeases(group: SimRaftGroup): boolean {
   const store = group.leader()?.process.replica.store;
   return store !== undefined && store.leases.size === 0;
 }
 
-function alarmsOf(group: SimGroup, id: NodeId): string[] {
+function alarmsOf(group: SimRaftGroup, id: NodeId): string[] {
   return group.nodes.get(id)?.process?.replica?.members.status().alarms ?? [];
 }
 
 /** Checks that states restored from snapshots and from replayed logs are byte-for-byte equal. */
-function compareDeeply(group: SimGroup): void {
+function compareDeeply(group: SimRaftGroup): void {
   let first: { id: NodeId; hash: string } | undefined;
   for (const id of members(group)) {
     const store = group.nodes.get(id)?.process?.replica?.store;
@@ -397,7 +408,7 @@ function compareDeeply(group: SimGroup): void {
   }
 }
 
-function countsOf(group: SimGroup, workload: GroupWorkload): ConsensusCounts {
+function countsOf(group: SimRaftGroup, workload: RaftGroupWorkload): ConsensusSimCounts {
   const { world, network, checks } = group;
   const { counts, judged } = workload;
   return {

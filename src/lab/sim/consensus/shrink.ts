@@ -2,16 +2,16 @@
  * Shrinks a failing simulator run to the smallest run that still fails in the same way: fewer faults, clients, nodes
  * and network failures.
  */
-import { type FaultRecord, shrinkFailingCase } from '../engine.ts';
+import { type RecordedSimFault, shrinkFailingCase } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
-import type { ConsensusKnobs } from './knobs.ts';
+import type { ConsensusSimParams } from './knobs.ts';
 import { calmPeerNetworkQuality } from './network.ts';
-import type { ConsensusCase, ConsensusResult } from './run.ts';
+import type { ConsensusSimCase, ConsensusSimResult } from './run.ts';
 
 export interface ConsensusShrinkOptions {
   /** The failed run. */
-  failed: ConsensusResult;
-  run: (played: ConsensusCase) => Promise<ConsensusResult>;
+  failed: ConsensusSimResult;
+  run: (played: ConsensusSimCase) => Promise<ConsensusSimResult>;
   runsMax: number;
   note?: (progress: { runs: number; faults: number; clients: number; voters: number }) => void;
 }
@@ -19,7 +19,7 @@ export interface ConsensusShrinkOptions {
 export interface ShrunkConsensusCase {
   kind: SimViolation['kind'];
   message: string;
-  played: ConsensusCase;
+  played: ConsensusSimCase;
   runs: number;
 }
 
@@ -36,7 +36,7 @@ export async function shrinkConsensusCase({
   const shape = violationSignature(violation.message);
   let runs = 0;
   let { message } = violation;
-  const played = await shrinkFailingCase<ConsensusCase, FaultRecord>(failed.played, {
+  const played = await shrinkFailingCase<ConsensusSimCase, RecordedSimFault>(failed.played, {
     async fails(smaller) {
       if (runs >= runsMax) return undefined;
       runs += 1;
@@ -57,7 +57,7 @@ export async function shrinkConsensusCase({
     },
     faultsOf: ({ faults = [] }) => faults,
     withFaults: (of, faults) => ({ ...of, faults }),
-    simpler: consensusKnobSimplifiers.map((simpler) => (of) => {
+    simpler: consensusSimParamSimplifiers.map((simpler) => (of) => {
       const knobs = simpler(of.knobs, of.faults ?? []);
       return knobs && { ...of, knobs };
     }),
@@ -72,17 +72,17 @@ export function violationSignature(message: string): string {
 }
 
 /** Each function simplifies one knob, or returns undefined if that knob is already simple. */
-export const consensusKnobSimplifiers: ((
-  knobs: ConsensusKnobs,
-  faults: readonly FaultRecord[],
-) => ConsensusKnobs | undefined)[] = [
+export const consensusSimParamSimplifiers: ((
+  knobs: ConsensusSimParams,
+  faults: readonly RecordedSimFault[],
+) => ConsensusSimParams | undefined)[] = [
   (knobs, faults) => {
     const last = faults.at(-1);
     const safetyMs = Math.ceil((last?.atMs ?? 0) + 2 * (last?.lastsMs ?? 0) + 100);
     return safetyMs < knobs.safetyMs ? { ...knobs, safetyMs } : undefined;
   },
   ...(['registers', 'lists', 'bank', 'watchers', 'locks'] as const).flatMap((kind) =>
-    [0, 1].map((count) => (knobs: ConsensusKnobs) => {
+    [0, 1].map((count) => (knobs: ConsensusSimParams) => {
       const { clients } = knobs;
       return clients[kind] > count ? { ...knobs, clients: { ...clients, [kind]: count } } : undefined;
     }),
@@ -94,7 +94,7 @@ export const consensusKnobSimplifiers: ((
       ? undefined
       : { ...knobs, quality: calmPeerNetworkQuality },
   ...(['dropChance', 'duplicateChance', 'replayChance', 'tailChance'] as const).map(
-    (key) => (knobs: ConsensusKnobs) =>
+    (key) => (knobs: ConsensusSimParams) =>
       knobs.quality[key] > 0 ? { ...knobs, quality: { ...knobs.quality, [key]: 0 } } : undefined,
   ),
   (knobs) =>

@@ -5,8 +5,8 @@
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../random.ts';
 import { decodeTextValue, encodeTextValue, type RaftGroupClient } from './clients.ts';
-import type { GroupProcess } from './group-state.ts';
-import type { SimGroup } from './group.ts';
+import type { RaftGroupProcess } from './group-state.ts';
+import type { SimRaftGroup } from './group.ts';
 
 const lockKey = 'lock/one';
 /** The fraction of a lease's TTL that is guaranteed even if the leader's clock runs up to 10% fast. */
@@ -35,13 +35,13 @@ interface Holding {
  * is that, in world time, no other client gets the lock and no lease expires before the holder's time is over.
  */
 export class LockClients {
-  readonly #group: SimGroup;
+  readonly #group: SimRaftGroup;
   readonly #holdings: Holding[] = [];
   readonly counts = { taken: 0, renewed: 0, lost: 0 };
   #running = true;
   #leases = 0;
 
-  constructor(group: SimGroup) {
+  constructor(group: SimRaftGroup) {
     this.#group = group;
   }
 
@@ -143,10 +143,10 @@ const neverWritten = 'undo/never-written';
 
 /** Sends transactions whose second part fails. No effect of their first part may ever be visible. */
 export class RollbackClients {
-  readonly #group: SimGroup;
+  readonly #group: SimRaftGroup;
   #running = true;
 
-  constructor(group: SimGroup) {
+  constructor(group: SimRaftGroup) {
     this.#group = group;
   }
 
@@ -214,13 +214,13 @@ const counterMax = 2 ** 40;
  * request must be answered `unknown` and never executed. Each write adds one to a counter.
  */
 export class BurstWriter {
-  readonly #group: SimGroup;
+  readonly #group: SimRaftGroup;
   readonly #prng: Prng;
   #running = false;
   #asked = 0;
   #acknowledged = 0;
 
-  constructor(group: SimGroup) {
+  constructor(group: SimRaftGroup) {
     this.#group = group;
     this.#prng = group.prng.fork('hurry');
   }
@@ -254,7 +254,7 @@ export class BurstWriter {
   }
 
   /** Sends one write per event-loop turn, so that each has its own sequence number. */
-  #write(process: GroupProcess, left: number): void {
+  #write(process: RaftGroupProcess, left: number): void {
     if (left === 0 || process.dead || !this.#running) {
       this.#next();
       return;

@@ -8,8 +8,8 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { decodeTextValue, type RaftGroupClient } from './clients.ts';
-import type { GroupProcess } from './group-state.ts';
-import type { SimGroup } from './group.ts';
+import type { RaftGroupProcess } from './group-state.ts';
+import type { SimRaftGroup } from './group.ts';
 
 const queueBytesMax = 64 * 1024;
 const resumeMs = 30;
@@ -34,7 +34,7 @@ interface Segment {
   ends: Set<number>;
 }
 
-export class GroupWatchClient {
+export class RaftGroupWatchClient {
   readonly segments: Segment[] = [];
   readonly name: string;
   readonly #client: RaftGroupClient;
@@ -85,7 +85,7 @@ export class GroupWatchClient {
     group.world.after(resumeMs * 3, checkLiveness);
   }
 
-  #open(process: GroupProcess & { replica: Replica }, attempt: number): void {
+  #open(process: RaftGroupProcess & { replica: Replica }, attempt: number): void {
     const view = process.replica.reads.local();
     let segment = this.segments.at(-1);
     if (segment === undefined) {
@@ -158,7 +158,7 @@ export class GroupWatchClient {
 
 /** The true sequence of events, read from the history of the node that has applied the most entries. */
 export class CommittedEventHistory {
-  readonly #group: SimGroup;
+  readonly #group: SimRaftGroup;
   /** The events, keyed by revision. */
   readonly #events = new Map<number, WatchedEvent>();
   /** The first and last revision of acknowledged transactions with several writes. */
@@ -166,7 +166,7 @@ export class CommittedEventHistory {
   readonly contradictions: string[] = [];
   #revision = 0;
 
-  constructor(group: SimGroup) {
+  constructor(group: SimRaftGroup) {
     this.#group = group;
   }
 
@@ -261,7 +261,7 @@ export class CommittedEventHistory {
 
   readonly #acknowledged: WatchedEvent[] = [];
 
-  judge(watcher: GroupWatchClient): string[] {
+  judge(watcher: RaftGroupWatchClient): string[] {
     const wrong = [...watcher.wrong];
     this.#checkAcknowledged();
     const sorted = [...this.#events.values()].sort((a, b) => a.revision - b.revision);

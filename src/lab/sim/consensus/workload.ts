@@ -6,13 +6,13 @@ import {
   RaftGroupClient,
   decodeTextValue,
   encodeTextValue,
-  type GroupRequestResult,
-  type GroupClientContext,
+  type RaftGroupRequestResult,
+  type RaftGroupClientContext,
 } from './clients.ts';
-import type { SimGroup } from './group.ts';
+import type { SimRaftGroup } from './group.ts';
 import { checkListAppend, type ListTransaction } from '../list-append.ts';
 import { BurstWriter, LockClients, readBurstCounter, RollbackClients } from './special-clients.ts';
-import { CommittedEventHistory, GroupWatchClient } from './watches.ts';
+import { CommittedEventHistory, RaftGroupWatchClient } from './watches.ts';
 
 /** The number of registers in use at one time. They are replaced by new ones after some operations. */
 const registersAtOnce = 3;
@@ -24,8 +24,8 @@ const openingBalance = 1000;
 const balanceMax = accounts * openingBalance;
 export const workloadKeyRange = { from: 'd/', to: 'd0' };
 
-export interface GroupWorkload {
-  readonly counts: GroupClientContext['counts'];
+export interface RaftGroupWorkload {
+  readonly counts: RaftGroupClientContext['counts'];
   start(): void;
   /** Stops sending new requests. */
   stop(): void;
@@ -43,20 +43,20 @@ export interface GroupWorkload {
   readonly judged: { registers: number; lists: number; watches: number; events: number };
 }
 
-export function createGroupWorkload(group: SimGroup): GroupWorkload {
+export function createRaftGroupWorkload(group: SimRaftGroup): RaftGroupWorkload {
   return new Workload(group);
 }
 
-class Workload implements GroupWorkload {
+class Workload implements RaftGroupWorkload {
   readonly counts = { acknowledged: 0, refused: 0, unknown: 0, reads: 0, events: 0 };
   readonly judged = { registers: 0, lists: 0, watches: 0, events: 0 };
-  readonly #group: SimGroup;
-  readonly #world: GroupClientContext;
+  readonly #group: SimRaftGroup;
+  readonly #world: RaftGroupClientContext;
   readonly #registers = new Map<string, HistoryOperation<RegisterInput>[]>();
   /** The number of the current set of registers. Registers of earlier sets are no longer written. */
   #epochNow = 0;
   readonly #lists: ListTransaction[] = [];
-  readonly #watchers: GroupWatchClient[] = [];
+  readonly #watchers: RaftGroupWatchClient[] = [];
   readonly #truth: CommittedEventHistory;
   readonly locks: LockClients;
   readonly #undo: RollbackClients;
@@ -66,7 +66,7 @@ class Workload implements GroupWorkload {
   #running = false;
   #tokens = 0;
 
-  constructor(group: SimGroup) {
+  constructor(group: SimRaftGroup) {
     this.#group = group;
     this.#world = { group, counts: this.counts, open: new Map(), tick: () => (this.#tick += 1) };
     this.#truth = new CommittedEventHistory(group);
@@ -85,7 +85,7 @@ class Workload implements GroupWorkload {
     each(clients.lists, 'list', (client) => this.#listLoop(client));
     if (clients.bank > 0) this.#openBank(new RaftGroupClient(this.#world, 'teller'));
     each(clients.watchers, 'watcher', (client) => {
-      const watcher = new GroupWatchClient(client, workloadKeyRange);
+      const watcher = new RaftGroupWatchClient(client, workloadKeyRange);
       this.#watchers.push(watcher);
       watcher.start();
     });
@@ -367,7 +367,7 @@ class Workload implements GroupWorkload {
     }
   }
 
-  #acknowledged(got: GroupRequestResult<TransactionResult> & { type: 'ok' }, transaction: Transaction): void {
+  #acknowledged(got: RaftGroupRequestResult<TransactionResult> & { type: 'ok' }, transaction: Transaction): void {
     if (!got.value.ok) return;
     const { revisions } = got.value;
     this.#truth.acknowledge(revisions, transaction);

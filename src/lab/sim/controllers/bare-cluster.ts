@@ -8,14 +8,14 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { StageApiClient, StageWatchEvent } from '#src/lab/controllers/stage.ts';
+import type { TestbedApiClient, TestbedWatchEvent } from '#src/lab/controllers/stage.ts';
 import { CommittedLog, type CommittedLogEntry } from '#src/lab/sim/search/federation/log.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
 import { decodeStoredObject } from '#src/server/registry/bytes.ts';
 import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry, type Registry, type RegistryPorts } from '#src/server/registry/registry.ts';
 
-export const BARE_CLUSTER_ADMIN: Identity = { user: 'admin', groups: ['system:masters', 'system:authenticated'] };
+export const API_ONLY_CLUSTER_ADMIN: Identity = { user: 'admin', groups: ['system:masters', 'system:authenticated'] };
 /**
  * The latency of a request. Without it, a scenario's next request would arrive before any controller had seen the
  * previous one.
@@ -35,12 +35,12 @@ const VERSION = {
   platform: 'simulator',
 };
 
-export type BareClusterPorts = { clock: Clock; log: Log; random: Random } & Pick<
+export type ApiOnlyClusterPorts = { clock: Clock; log: Log; random: Random } & Pick<
   RegistryPorts,
   'tokens' | 'isFederated' | 'measureNode'
 >;
 
-export class BareCluster implements StageApiClient {
+export class ApiOnlyCluster implements TestbedApiClient {
   /** The committed log, whose term serves as the leader's term. */
   readonly log: CommittedLog;
   readonly registry: Registry;
@@ -48,7 +48,7 @@ export class BareCluster implements StageApiClient {
   readonly #handle: (request: HttpRequest, response: HttpResponse) => void;
 
   /** Creates the cluster. If `entries` is given, the cluster continues from that log of another cluster. */
-  constructor(ports: BareClusterPorts, entries?: readonly CommittedLogEntry[]) {
+  constructor(ports: ApiOnlyClusterPorts, entries?: readonly CommittedLogEntry[]) {
     const { clock, log } = ports;
     this.log = new CommittedLog(entries);
     const { store } = this.log;
@@ -71,7 +71,7 @@ export class BareCluster implements StageApiClient {
   }
 
   async createNamespaces(): Promise<void> {
-    await createMissingObjects(this.registry.clientFor(BARE_CLUSTER_ADMIN), defaultNamespaceObjects(), {
+    await createMissingObjects(this.registry.clientFor(API_ONLY_CLUSTER_ADMIN), defaultNamespaceObjects(), {
       isChecked: true,
     });
   }
@@ -81,7 +81,7 @@ export class BareCluster implements StageApiClient {
     url: string,
     body?: unknown,
     contentType = 'application/json',
-  ): ReturnType<StageApiClient['send']> {
+  ): ReturnType<TestbedApiClient['send']> {
     await pause(this.#clock, LATENCY_MS);
     const bytes = new TextEncoder().encode(body === undefined ? '' : JSON.stringify(body));
     const { response, answer } = collected();
@@ -92,7 +92,7 @@ export class BareCluster implements StageApiClient {
         headers: { 'content-type': contentType },
         httpVersion: '2',
         remoteAddress: '127.0.0.1:1',
-        client: { commonName: BARE_CLUSTER_ADMIN.user, organizations: ['system:masters'] },
+        client: { commonName: API_ONLY_CLUSTER_ADMIN.user, organizations: ['system:masters'] },
         body: () => Promise.resolve(bytes),
       },
       response,
@@ -101,9 +101,9 @@ export class BareCluster implements StageApiClient {
   }
 
   /** Reports all object changes from a single store watch, in log order. Event objects are omitted. */
-  follow(listener: (change: StageWatchEvent) => void): void {
+  follow(listener: (change: TestbedWatchEvent) => void): void {
     const { store } = this.log;
-    const report = (type: StageWatchEvent['type'], key: string, value: StoredValue): void => {
+    const report = (type: TestbedWatchEvent['type'], key: string, value: StoredValue): void => {
       if (!key.startsWith('/registry/core/events/'))
         listener({ type, object: decodeStoredObject(value, true) as KubeObject });
     };
@@ -118,7 +118,7 @@ export class BareCluster implements StageApiClient {
   }
 }
 
-function collected(): { response: HttpResponse; answer: ReturnType<StageApiClient['send']> } {
+function collected(): { response: HttpResponse; answer: ReturnType<TestbedApiClient['send']> } {
   const { promise, resolve, reject } = Promise.withResolvers<{ code: number; text: string }>();
   const decoder = new TextDecoder();
   const closers: (() => void)[] = [];

@@ -12,13 +12,13 @@ import type {
   ControllerInstance,
   ControllerLabTarget,
   ControllerRequestGate,
-  ControllerStage,
+  ControllerTestbed,
 } from '#src/lab/controllers/stage.ts';
 import { createSimWorld, simEpochMs, type SimWorld } from '#src/lab/sim/clock.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng, createSimRandom, type Prng } from '#src/lab/sim/random.ts';
 import type { CommittedLogEntry } from '#src/lab/sim/search/federation/log.ts';
-import { BARE_CLUSTER_ADMIN, BareCluster, type BareClusterPorts } from './bare-cluster.ts';
+import { API_ONLY_CLUSTER_ADMIN, ApiOnlyCluster, type ApiOnlyClusterPorts } from './bare-cluster.ts';
 import { createGatedClient, sendUnbatchedWrite } from './gated-client.ts';
 import { BUILT_INS, type BuiltInOptions, builtIns, type Process, type Program } from './programs.ts';
 
@@ -47,11 +47,11 @@ export interface ControllerSimulation {
   surround?: ((ground: ControllerSimContext) => Promise<void>) | undefined;
   /** If true, runs start from a cluster in which no controller has run yet. */
   isNew?: boolean;
-  registry?: Omit<BareClusterPorts, 'clock' | 'log' | 'random'>;
+  registry?: Omit<ApiOnlyClusterPorts, 'clock' | 'log' | 'random'>;
 }
 
 export interface ControllerSimContext {
-  cluster: BareCluster;
+  cluster: ApiOnlyCluster;
   /** Creates a clock, a log and a random source for an additional simulated component. */
   portsOf: (name: string) => Pick<Process, 'clock' | 'log' | 'random'>;
 }
@@ -76,9 +76,9 @@ export function createSimControllerTarget(simulation: ControllerSimulation): Con
   };
 }
 
-class SimulatedStage implements ControllerStage {
-  readonly api: BareCluster;
-  readonly time: ControllerStage['time'];
+class SimulatedStage implements ControllerTestbed {
+  readonly api: ApiOnlyCluster;
+  readonly time: ControllerTestbed['time'];
   readonly #simulation: ControllerSimulation;
   readonly #world: SimWorld;
   readonly #prng: Prng;
@@ -96,7 +96,7 @@ class SimulatedStage implements ControllerStage {
     this.#world = createSimWorld(simEpochMs + (seed % 10_000) * HOUR_MS);
     this.#prng = createPrng(seed, 'controllers');
     const ports = this.#portsOf('server');
-    this.api = new BareCluster({ ...ports, ...registry }, entries);
+    this.api = new ApiOnlyCluster({ ...ports, ...registry }, entries);
     this.time = {
       nowMs: () => ports.clock.wallMs(),
       sleep: (ms) => Promise.race([this.#thrown.promise, pause(ports.clock, ms)]),
@@ -106,7 +106,7 @@ class SimulatedStage implements ControllerStage {
     this.#others = simulation.others ?? BUILT_INS.filter((name) => !isSubject(name));
   }
 
-  async run<T>(play: (stage: ControllerStage) => Promise<T>, settle: () => Promise<void>): Promise<T> {
+  async run<T>(play: (stage: ControllerTestbed) => Promise<T>, settle: () => Promise<void>): Promise<T> {
     let isOver = false;
     const played = this.#prepare().then(() => play(this));
     const end = (): void => void (isOver = true);
@@ -141,12 +141,12 @@ class SimulatedStage implements ControllerStage {
       this.#simulation.builtIn,
     )({
       ...this.#portsOf('others'),
-      clientOf: (user) => unfenced(api.registry.clientFor({ ...BARE_CLUSTER_ADMIN, user })),
+      clientOf: (user) => unfenced(api.registry.clientFor({ ...API_ONLY_CLUSTER_ADMIN, user })),
       lead: () => api.log.term,
     });
   }
 
-  follow(listener: Parameters<ControllerStage['follow']>[0]): Promise<void> {
+  follow(listener: Parameters<ControllerTestbed['follow']>[0]): Promise<void> {
     return Promise.resolve(this.api.follow(listener));
   }
 
@@ -159,7 +159,7 @@ class SimulatedStage implements ControllerStage {
     this.#subject({
       ...ports,
       clientOf: (user, by) =>
-        createGatedClient(this.api.registry.clientFor({ ...BARE_CLUSTER_ADMIN, user }), {
+        createGatedClient(this.api.registry.clientFor({ ...API_ONLY_CLUSTER_ADMIN, user }), {
           gate,
           travel,
           by,

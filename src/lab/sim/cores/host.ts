@@ -12,12 +12,12 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
-import type { NodeClock } from '../clock.ts';
+import type { SimNodeClock } from '../clock.ts';
 import type { SimDisk } from '../disk.ts';
 import { CheckedCore, type CoreMaker, type Letter } from './core.ts';
 
 /** The channel for the core's own messages. Traces and counts show this channel. */
-export const CORE_CHANNEL = 'raft';
+export const CONSENSUS_CORE_CHANNEL = 'raft';
 const PROPOSE = 'core/propose';
 const READ = 'core/read';
 const READABLE = 'core/readable';
@@ -33,13 +33,13 @@ const FULL_MS = 100;
 const HUNG_MS = 2000;
 const VERSION = 2;
 
-export interface CoreHostOptions {
+export interface ConsensusCoreHostOptions {
   maker: CoreMaker;
   self: NodeId;
   members: readonly NodeId[];
   /** A number that differs for each process of the member. */
   incarnation: number;
-  clock: NodeClock;
+  clock: SimNodeClock;
   disk: SimDisk;
   peers: Peers;
   random: () => number;
@@ -66,7 +66,7 @@ interface PendingRequest<T> {
 type Proposal = PendingRequest<TransactionResult[]> & { command: Uint8Array };
 type Reading = PendingRequest<StoreView> & { id: number; slot: number | undefined };
 
-export async function createCoreHost(options: CoreHostOptions): Promise<Replica> {
+export async function createConsensusCoreHost(options: ConsensusCoreHostOptions): Promise<Replica> {
   const journal = await Journal.open(options);
   const host = new CoreHost(options, journal);
   // The cast is safe, because clients, faults and checks use only the parts of a replica that the host implements.
@@ -90,7 +90,7 @@ class CoreHost {
     // transferred.
     ...Object.fromEntries(CHANGES.map((name) => [name, () => Promise.reject(new Fault('LAB_CORE', name, 'never'))])),
   };
-  readonly #options: CoreHostOptions;
+  readonly #options: ConsensusCoreHostOptions;
   readonly #journal: Journal;
   readonly #core: CheckedCore;
   readonly #session: string;
@@ -109,7 +109,7 @@ class CoreHost {
   leader: NodeId | undefined;
   shown: Record<string, string | number> = {};
 
-  constructor(options: CoreHostOptions, journal: Journal) {
+  constructor(options: ConsensusCoreHostOptions, journal: Journal) {
     const { maker, self, members, clock, random, peers } = options;
     this.#options = options;
     this.#journal = journal;
@@ -124,7 +124,7 @@ class CoreHost {
     this.raft = seenAsRaft(this, options);
     const on = (channel: string, act: (from: NodeId, message: never) => void): void =>
       peers.onMessage(channel, (from, message) => this.#do(() => act(from, message as never)));
-    on(CORE_CHANNEL, (from, message) => this.#core.receive(from, this.#own(message)));
+    on(CONSENSUS_CORE_CHANNEL, (from, message) => this.#core.receive(from, this.#own(message)));
     on(PROPOSE, (_from, command: Uint8Array) => void this.#core.propose(command));
     on(READ, (from, id: number) => {
       this.#lastRead += 1;
@@ -227,7 +227,7 @@ class CoreHost {
 
   #post(letters: readonly Letter[]): void {
     if (this.#isStopped) return;
-    for (const { to, message } of letters) this.#options.peers.send(to, CORE_CHANNEL, this.#own(message));
+    for (const { to, message } of letters) this.#options.peers.send(to, CONSENSUS_CORE_CHANNEL, this.#own(message));
   }
 
   #apply(command: Uint8Array): void {
@@ -367,7 +367,7 @@ const RECORD_BYTES = 64;
  */
 class Journal {
   readonly found: unknown[] = [];
-  readonly #clock: NodeClock;
+  readonly #clock: SimNodeClock;
   readonly #file: DiskFile;
   readonly #records: unknown[];
   #waiting: { record: unknown; then: () => void }[] = [];
@@ -378,13 +378,13 @@ class Journal {
   #length = 0;
   #written = 0;
 
-  private constructor(file: DiskFile, records: unknown[], clock: NodeClock) {
+  private constructor(file: DiskFile, records: unknown[], clock: SimNodeClock) {
     this.#clock = clock;
     this.#file = file;
     this.#records = records;
   }
 
-  static async open({ disk, records, clock }: CoreHostOptions): Promise<Journal> {
+  static async open({ disk, records, clock }: ConsensusCoreHostOptions): Promise<Journal> {
     const journal = new Journal(await disk.open('journal', { create: true }), records, clock);
     await disk.syncDirectory('');
     const size = await journal.#file.size();
@@ -453,7 +453,7 @@ class Journal {
 // ── what others see ─────────────────────────────────────────────────────────────────────────────
 
 /** Presents the member with the fields of a Raft core that faults, phases and traces expect. */
-function seenAsRaft(host: Pick<CoreHost, 'slot' | 'leader' | 'shown'>, { self, members }: CoreHostOptions) {
+function seenAsRaft(host: Pick<CoreHost, 'slot' | 'leader' | 'shown'>, { self, members }: ConsensusCoreHostOptions) {
   const log = {
     firstIndex: 1,
     configurationIndex: 0,

@@ -11,13 +11,13 @@ interface Written {
   entries: RaftEntry[];
 }
 
-export interface CoreTiming {
+export interface ConsensusCoreTiming {
   tickMs: number;
   electionMs: number;
   heartbeatMs: number;
 }
 
-export const createKontikiCoreMaker = (pace: CoreTiming, rules?: Partial<RaftRules>): CoreMaker => ({
+export const createBuiltInRaftCoreFactory = (pace: ConsensusCoreTiming, rules?: Partial<RaftRules>): CoreMaker => ({
   isTrusted: true,
   make: (start) => new KontikiCore(start, pace, rules),
 });
@@ -30,7 +30,7 @@ class KontikiCore implements Core {
   #written = 0;
   #tickedMs: number;
 
-  constructor({ self, members, now, recovered, random }: Start, pace: CoreTiming, rules?: Partial<RaftRules>) {
+  constructor({ self, members, now, recovered, random }: Start, pace: ConsensusCoreTiming, rules?: Partial<RaftRules>) {
     const { tickMs, electionMs, heartbeatMs } = pace;
     this.#tickMs = tickMs;
     this.#tickedMs = now();

@@ -9,11 +9,11 @@ import type { Federation } from '#src/federation/federation.ts';
 import { type FederationMember, placeholderMemberAddress } from '#src/federation/member.ts';
 import type { FederationMembership } from '#src/federation/own-records.ts';
 import { RaftGroupChecks } from '../consensus/checks.ts';
-import type { GroupNode, RaftGroupState, RunningGroupNode } from '../consensus/group-state.ts';
-import { SimGroup } from '../consensus/group.ts';
-import { type ConsensusKnobs, drawConsensusKnobs } from '../consensus/knobs.ts';
+import type { RaftGroupNode, RaftGroupState, RunningRaftGroupNode } from '../consensus/group-state.ts';
+import { SimRaftGroup } from '../consensus/group.ts';
+import { type ConsensusSimParams, randomConsensusSimParams } from '../consensus/knobs.ts';
 import { calmPeerNetworkQuality, SimPeerNetwork, type PeerMessageDelivery } from '../consensus/network.ts';
-import { createSimWorld, type SimWorld, type NodeClock } from '../clock.ts';
+import { createSimWorld, type SimWorld, type SimNodeClock } from '../clock.ts';
 import { type SimHost, SynchronousSimRunner } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import { createPrng, createSimRandom, type Prng } from '../random.ts';
@@ -26,12 +26,12 @@ const WIDE = { ...calmPeerNetworkQuality, minMs: 15, jitterMs: 20, chunkMs: 15 }
 
 export interface SimFederatedCluster {
   name: string;
-  group: SimGroup;
+  group: SimRaftGroup;
 }
 
 /** The federation member that belongs to a node's process. */
 interface Attached {
-  process: RunningGroupNode['process'];
+  process: RunningRaftGroupNode['process'];
   member: ClusterHostedFederationMember;
   federation: Federation | undefined;
 }
@@ -43,8 +43,8 @@ export class SimFederation extends SynchronousSimRunner implements RaftGroupStat
   /** The messages between clusters, addressed by cluster name. */
   readonly network: SimPeerNetwork;
   readonly wide: WideLinks;
-  readonly knobs: ConsensusKnobs;
-  readonly nodes = new Map<string, GroupNode>();
+  readonly knobs: ConsensusSimParams;
+  readonly nodes = new Map<string, RaftGroupNode>();
   readonly isForeign = false;
   readonly favoursAsEver = true;
   readonly clusters: SimFederatedCluster[];
@@ -61,11 +61,11 @@ export class SimFederation extends SynchronousSimRunner implements RaftGroupStat
     this.network = network('seen');
     this.wide = new WideLinks(network('wide'), this.network);
     this.wide.network.quality = WIDE;
-    const knobs = drawConsensusKnobs({ seed, profile: 'calm', nodes: NODES });
+    const knobs = randomConsensusSimParams({ seed, profile: 'calm', nodes: NODES });
     this.knobs = { ...knobs, liar: undefined, replica: federationReplicaSettings(FEDERATION_TIMES) };
     this.checks = new RaftGroupChecks(this, () => undefined);
     this.clusters = names.map((name, at) => {
-      const group = new SimGroup({ seed: seed * 10 + at, knobs, host, world: this.world, powerCuts: false });
+      const group = new SimRaftGroup({ seed: seed * 10 + at, knobs, host, world: this.world, powerCuts: false });
       this.nodes.set(name, {
         id: name,
         founder: at === 0,
@@ -82,8 +82,8 @@ export class SimFederation extends SynchronousSimRunner implements RaftGroupStat
     });
   }
 
-  *running(): Generator<RunningGroupNode> {
-    for (const node of this.nodes.values()) if (node.process?.replica !== undefined) yield node as RunningGroupNode;
+  *running(): Generator<RunningRaftGroupNode> {
+    for (const node of this.nodes.values()) if (node.process?.replica !== undefined) yield node as RunningRaftGroupNode;
   }
 
   suspect(): void {
@@ -129,7 +129,7 @@ export class SimFederation extends SynchronousSimRunner implements RaftGroupStat
   }
 
   /** Makes a newly started replica run the cluster's federation member whenever it is leader. */
-  #attach({ name }: SimFederatedCluster, { id, process }: RunningGroupNode): void {
+  #attach({ name }: SimFederatedCluster, { id, process }: RunningRaftGroupNode): void {
     const place = qualifiedNodeName(name, id);
     if (this.#attached.get(place)?.process === process) return;
     const { replica, clock, log } = process;
@@ -228,7 +228,7 @@ class WideLinks {
     return this.#processes.get(clusterOf(place))?.[0]?.place === place;
   }
 
-  enter(place: string, clock: NodeClock, term: number): { peers: Peers; leave: () => void } {
+  enter(place: string, clock: SimNodeClock, term: number): { peers: Peers; leave: () => void } {
     const cluster = clusterOf(place);
     const process = { place, term };
     const others = (this.#processes.get(cluster) ?? []).filter((one) => one.place !== place);

@@ -3,7 +3,7 @@
  * cut off and recover. At the end, every cluster must have every acknowledged record.
  */
 import type { SimPeerNetwork } from '../consensus/network.ts';
-import { FaultScheduler, RecurringAction, type FaultRecord, type SimHost } from '../engine.ts';
+import { FaultScheduler, RecurringAction, type RecordedSimFault, type SimHost } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import type { Prng } from '../random.ts';
 import { SimFederation, qualifiedNodeName, type SimFederatedCluster } from './clusters.ts';
@@ -169,7 +169,7 @@ class Clients {
  * A federation fault. The first of its `nodes` is a cluster; for `link-cut`, the second is the cluster on the other
  * side.
  */
-type FederationFault = FaultRecord<Kind>;
+type FederationFault = RecordedSimFault<Kind>;
 
 function drawFault({ clusters }: SimFederation, prng: Prng, atMs: number): FederationFault | undefined {
   const cluster = clusters[prng.below(clusters.length)]!;

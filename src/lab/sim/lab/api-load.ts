@@ -3,7 +3,7 @@
  * planned time, to one node after another until one responds. The responses are checked like any other history in the
  * simulator.
  */
-import { drawLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
+import { generateLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
 import type { ExperimentWorld } from '#src/lab/experiment.ts';
 import {
   checkClientHistory,
@@ -65,7 +65,7 @@ export class ApiLoadGenerator {
       else await this.#read(request, world.load.reads === 'local');
       this.#open -= 1;
     };
-    for (const request of drawLoadRequests(world, seed)) {
+    for (const request of generateLoadRequests(world, seed)) {
       await host.wait(Math.max(0, startedMs + request.atMs - host.nowMs()));
       void begin(request);
     }

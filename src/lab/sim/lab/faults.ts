@@ -6,8 +6,8 @@ import type { ExperimentWorld } from '#src/lab/experiment.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import { createLinkConditions, type TimedFault, type SeededLinkConditions } from '#src/lab/chance.ts';
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
-import { GroupFaultInjector } from '../consensus/faults.ts';
-import type { SimGroup } from '../consensus/group.ts';
+import { RaftGroupFaultInjector } from '../consensus/faults.ts';
+import type { SimRaftGroup } from '../consensus/group.ts';
 import type { PeerMessageDelivery } from '../consensus/network.ts';
 
 /**
@@ -31,8 +31,8 @@ interface LinkTrouble {
 }
 
 export class LabFaultInjector {
-  readonly #group: SimGroup;
-  readonly #faults: GroupFaultInjector;
+  readonly #group: SimRaftGroup;
+  readonly #faults: RaftGroupFaultInjector;
   readonly #links = new Set<LinkTrouble>();
   /** The faults that have happened, with their victims. */
   readonly told: { atMs: number; text: string }[] = [];
@@ -42,9 +42,9 @@ export class LabFaultInjector {
   /** The number of process faults whose victims were all down. */
   idle = 0;
 
-  constructor(group: SimGroup, world: ExperimentWorld, seed: number) {
+  constructor(group: SimRaftGroup, world: ExperimentWorld, seed: number) {
     this.#group = group;
-    this.#faults = new GroupFaultInjector(group, []);
+    this.#faults = new RaftGroupFaultInjector(group, []);
     group.network.conditions = this.#troubled(createLinkConditions(world, seed), seed);
   }
 

@@ -4,13 +4,13 @@
  * read must return at least the newest revision that any client knew before the read began, and each revision must have
  * the text that was written with it.
  */
-import type { ClientLoadSpec, ExperimentWorld, RunEnding } from '#src/lab/experiment.ts';
-import { drawLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
+import type { ClientLoadSpec, ExperimentRunEnding, ExperimentWorld } from '#src/lab/experiment.ts';
+import { generateLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { isFault } from '#src/base/fault.ts';
 import { decodeTextValue, encodeTextValue } from '../consensus/clients.ts';
-import type { GroupProcess } from '../consensus/group-state.ts';
-import type { SimGroup } from '../consensus/group.ts';
+import type { RaftGroupProcess } from '../consensus/group-state.ts';
+import type { SimRaftGroup } from '../consensus/group.ts';
 
 /**
  * The base threshold for recording a period without responses. The full threshold adds `LONG_TRIPS` one-way delays and
@@ -23,9 +23,9 @@ const giveUpMs = 10_000;
 const retryMs = 20;
 const noticeMs = 25;
 
-type Asked = GroupProcess & { replica: Replica };
+type Asked = RaftGroupProcess & { replica: Replica };
 
-export class GroupLoadGenerator {
+export class RaftGroupLoadGenerator {
   readonly writesMs: number[] = [];
   readonly readsMs: number[] = [];
   readonly counts = { writes: 0, reads: 0, staleReads: 0, refusedReads: 0, refusedWrites: 0, unknownWrites: 0 };
@@ -37,7 +37,7 @@ export class GroupLoadGenerator {
   #waitingSinceMs: number | undefined;
   readonly #longMs: number;
   #endMs = Infinity;
-  readonly #group: SimGroup;
+  readonly #group: SimRaftGroup;
   readonly #load: ClientLoadSpec;
   /** The newest revision that any client knows, by key. */
   readonly #newest = new Map<string, number>();
@@ -47,7 +47,7 @@ export class GroupLoadGenerator {
   readonly #open = new Map<number, { asked: Asked | undefined; lost: () => void }>();
   #asked = 0;
 
-  constructor(group: SimGroup, { load, network, disk }: ExperimentWorld) {
+  constructor(group: SimRaftGroup, { load, network, disk }: ExperimentWorld) {
     this.#group = group;
     this.#load = load;
     this.#longMs = LONG_MS + LONG_TRIPS * (network.delayMs + network.jitterMs + disk.syncMs);
@@ -65,7 +65,7 @@ export class GroupLoadGenerator {
     const startedMs = this.#group.world.nowMs();
     this.#endMs = startedMs + world.durationMs;
     this.#group.world.after(world.durationMs, () => this.#answered());
-    const requests = drawLoadRequests(world, seed);
+    const requests = generateLoadRequests(world, seed);
     const next = (): void => {
       const { value } = requests.next();
       if (value === undefined) return;
@@ -234,7 +234,7 @@ const WHY_MAX = 3;
 type Found = readonly { kind: string; message: string }[];
 
 /** Returns how a run with these violations ended; undefined if there are none. */
-export function endingForViolations(violations: Found): RunEnding | undefined {
+export function runEndingForViolations(violations: Found): ExperimentRunEnding | undefined {
   const [first] = violations;
   if (first === undefined) return undefined;
   // A broken user-defined rule takes precedence, because all other violations may follow from it.

@@ -6,8 +6,8 @@
 import { loadStateMachineOverrides } from '#actors/lifecycles.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
-import { drawTimedFaults, type TimedFault } from '#src/lab/chance.ts';
-import type { Outcome, Run, RunEnding } from '#src/lab/experiment.ts';
+import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
+import type { ExperimentRun, ExperimentRunEnding, ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeTimes } from '#src/node/settings/config.ts';
 import { SimApiClient } from '../api-client.ts';
@@ -21,7 +21,7 @@ import { createEventTraceHash } from '../state-checks.ts';
 import { ApiLoadGenerator, type ApiLoadHost } from './api-load.ts';
 import { PROCESS_FAULT_KINDS } from './faults.ts';
 import { createDeterministicRunner } from './deterministic-code.ts';
-import { createSimPolicies } from './policies.ts';
+import { createSimPolicyRunner } from './policies.ts';
 import { RolloutMeter } from './rollouts.ts';
 import { podHostsOfCluster, RunningPodMeter } from './running-pods.ts';
 
@@ -34,7 +34,7 @@ const whyMax = 3;
 /** The time after the end of the run within which all nodes must reach the same state. */
 const levelMs = 60_000;
 /** The faults that can be injected in experiments with complete nodes. */
-export const NODE_FAULTS: readonly InjectedFaultKind[] = [
+export const FULL_NODE_SIM_FAULTS: readonly InjectedFaultKind[] = [
   'kill',
   'power',
   'pause',
@@ -49,12 +49,12 @@ export const NODE_FAULTS: readonly InjectedFaultKind[] = [
  * Runs an experiment with complete simulated nodes. `policy` and `lifecycle` are the exports of the variant's modules,
  * if it names any. Faults: LAB_LIFECYCLE.
  */
-export async function runNodesExperiment(
-  run: Run,
+export async function runFullNodeExperiment(
+  run: ExperimentRun,
   policy: unknown,
   settle: () => Promise<void>,
   lifecycle?: unknown,
-): Promise<Outcome> {
+): Promise<ExperimentRunOutcome> {
   const { world, variant, seed } = run;
   /**
    * The failures of the variant's modules. After such a failure the run would measure something else, so it is excluded
@@ -74,7 +74,7 @@ export async function runNodesExperiment(
     },
   });
   const rollouts = world.pods.rollouts ? new RolloutMeter(cluster, `${deploymentsPath}/web`) : undefined;
-  const planned = drawTimedFaults(world, seed);
+  const planned = generateTimedFaults(world, seed);
   const pods = new RunningPodMeter(podHostsOfCluster(cluster), world.pods.replicas);
   const told = { missed: 0, idle: 0 };
   const faults = new FaultScheduler<TimedFault>(cluster.world, { begin: (fault) => begin(cluster, fault, told) });
@@ -102,7 +102,7 @@ export async function runNodesExperiment(
     pods.end();
     if (isAsked && moduleFaults.size === 0) await judge(cluster, load);
   });
-  const [ending, why] = endingOfNodesRun(cluster.violations, [...moduleFaults]);
+  const [ending, why] = endingOfFullNodeRun(cluster.violations, [...moduleFaults]);
   const trace = createEventTraceHash();
   trace.text(JSON.stringify(planned));
   return {
@@ -135,12 +135,12 @@ export async function runNodesExperiment(
 }
 
 function clusterFor(
-  { world, variant, seed }: Run,
+  { world, variant, seed }: ExperimentRun,
   policy: unknown,
   options: Pick<SimClusterOptions, 'settle' | 'onPolicyFault' | 'controllers'>,
 ): SimCluster {
   const hasPolicy = variant.policy !== undefined;
-  const policies = createSimPolicies(createDeterministicRunner(seed, () => cluster.world.nowMs()));
+  const policies = createSimPolicyRunner(createDeterministicRunner(seed, () => cluster.world.nowMs()));
   if (hasPolicy) policies.put(policyFile, policy);
   const cluster: SimCluster = createSimCluster({
     seed,
@@ -157,10 +157,10 @@ function clusterFor(
 }
 
 /** How a run with these violations ended, and why. */
-export function endingOfNodesRun(
+export function endingOfFullNodeRun(
   violations: readonly SimViolation[],
   moduleFaults: readonly string[] = [],
-): [RunEnding, string[]] {
+): [ExperimentRunEnding, string[]] {
   const [first] = violations;
   const why = violations.slice(0, whyMax).map(({ kind, message }) => `${kind}: ${message.split('\n')[0]}`);
   if (first !== undefined && first.kind !== 'liveness' && !(first.kind === 'mistake' && moduleFaults.length > 0))
@@ -200,7 +200,7 @@ async function judge(cluster: SimCluster, load: ApiLoadGenerator): Promise<void>
   for (const violation of load.judge(readFinalNodeStates(cluster))) cluster.report(violation);
 }
 
-function timesOf(settings: Run['variant']['settings']): Partial<NodeTimes> {
+function timesOf(settings: ExperimentRun['variant']['settings']): Partial<NodeTimes> {
   const names = ['nodeGraceMs', 'podEvictionMs', 'leaseRenewMs'] as const;
   return Object.fromEntries(names.flatMap((name) => (settings[name] === undefined ? [] : [[name, settings[name]]])));
 }
@@ -213,7 +213,7 @@ function schedulerOf(policy: unknown): { schedulerName?: string } {
 
 async function deploy(
   cluster: SimCluster,
-  { replicas, cpu, quota }: Run['world']['pods'],
+  { replicas, cpu, quota }: ExperimentRun['world']['pods'],
   more: { schedulerName?: string },
 ): Promise<void> {
   const client = new SimApiClient(cluster, 'operator');

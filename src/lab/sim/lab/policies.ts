@@ -10,7 +10,7 @@ interface SimPolicies extends UserPolicyRunner {
 }
 
 /** Creates the simulated policy host. `run` wraps every call to a policy's code. */
-export function createSimPolicies(run: <T>(act: () => T) => T = (act) => act()): SimPolicies {
+export function createSimPolicyRunner(run: <T>(act: () => T) => T = (act) => act()): SimPolicies {
   const files = new Map<string, { policy: unknown; hangs: boolean; version: number }>();
   const read = (file: string) => {
     const found = files.get(file);

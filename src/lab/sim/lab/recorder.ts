@@ -2,7 +2,7 @@
 import { formatUserValue } from '#src/base/shape.ts';
 import type { RaftMessage } from '#src/consensus/raft/types.ts';
 import type { RunTrace, TracedMemberState, TraceStep } from '#src/lab/trace.ts';
-import type { SimGroup } from '../consensus/group.ts';
+import type { SimRaftGroup } from '../consensus/group.ts';
 import type { CheckedCore } from '../cores/core.ts';
 
 /** The limit for the number of steps. */
@@ -14,7 +14,7 @@ export interface TraceTimeWindow {
 }
 
 export class RunTraceRecorder {
-  readonly #group: SimGroup;
+  readonly #group: SimRaftGroup;
   readonly #window: TraceTimeWindow;
   readonly #steps: TraceStep[] = [];
   readonly #states = new Map<string, string>();
@@ -22,7 +22,7 @@ export class RunTraceRecorder {
   readonly #zeroMs: number;
   #isCut = false;
 
-  constructor(group: SimGroup, { window, zeroMs }: { window: TraceTimeWindow; zeroMs: number }) {
+  constructor(group: SimRaftGroup, { window, zeroMs }: { window: TraceTimeWindow; zeroMs: number }) {
     this.#group = group;
     this.#window = window;
     this.#zeroMs = zeroMs;

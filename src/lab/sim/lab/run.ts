@@ -3,22 +3,27 @@
  * seed. All checks of the simulator run after every event.
  * Read next: load.ts, faults.ts; src/lab/chance.ts (the conditions).
  */
-import { drawTimedFaults, linkNoise, drawLoadRequests, type TimedFault } from '#src/lab/chance.ts';
-import type { ExperimentWorld, Outcome, Run, RunEnding } from '#src/lab/experiment.ts';
+import {
+  generateTimedFaults,
+  deterministicLinkRandom,
+  generateLoadRequests,
+  type TimedFault,
+} from '#src/lab/chance.ts';
+import type { ExperimentRun, ExperimentRunEnding, ExperimentRunOutcome, ExperimentWorld } from '#src/lab/experiment.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { ReplicaPlantedBug, ReplicaSettings, Replica } from '#src/consensus/replica/replica.ts';
-import type { GroupProcess, RunningGroupNode } from '../consensus/group-state.ts';
-import { SimGroup } from '../consensus/group.ts';
-import type { ConsensusKnobs } from '../consensus/knobs.ts';
+import type { RaftGroupProcess, RunningRaftGroupNode } from '../consensus/group-state.ts';
+import { SimRaftGroup } from '../consensus/group.ts';
+import type { ConsensusSimParams } from '../consensus/knobs.ts';
 import { calmPeerNetworkQuality } from '../consensus/network.ts';
 import type { TimedPeerMessage } from '../consensus/network.ts';
 import type { CoreMaker } from '../cores/core.ts';
-import type { CoreTiming } from '../cores/kontiki.ts';
+import type { ConsensusCoreTiming } from '../cores/kontiki.ts';
 import type { SimHost } from '../engine.ts';
 import { createEventTraceHash } from '../state-checks.ts';
 import { LabFaultInjector } from './faults.ts';
-import { GroupLoadGenerator, endingForViolations, formatViolationReasons } from './load.ts';
+import { RaftGroupLoadGenerator, runEndingForViolations, formatViolationReasons } from './load.ts';
 import { createDeterministicRunner, wrapDeterministically } from './deterministic-code.ts';
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 
@@ -29,18 +34,18 @@ const stepsMax = 20_000_000;
 
 export interface LabHost extends SimHost {
   /** For `lab trace`: gets the group before the first event. The function that it returns is called after each event. */
-  watch?: (group: SimGroup, faults: LabFaultInjector) => (() => void) | undefined;
+  watch?: (group: SimRaftGroup, faults: LabFaultInjector) => (() => void) | undefined;
 }
 
 export async function runConsensusExperiment(
-  run: Run,
+  run: ExperimentRun,
   rules: Partial<RaftRules> | undefined,
   host: LabHost,
   core?: CoreMaker,
-): Promise<Outcome> {
+): Promise<ExperimentRunOutcome> {
   const { world, variant, seed } = run;
   const nowMs = (): number => group.world.nowMs();
-  const group: SimGroup = new SimGroup({
+  const group: SimRaftGroup = new SimRaftGroup({
     seed,
     host,
     knobs: knobsOf(run),
@@ -52,16 +57,16 @@ export async function runConsensusExperiment(
         : { ...core, within: createDeterministicRunner(seed, nowMs) },
     powerCuts: false,
   });
-  const planned = drawTimedFaults(world, seed);
+  const planned = generateTimedFaults(world, seed);
   const faults = new LabFaultInjector(group, world, seed);
-  const load = new GroupLoadGenerator(group, world);
+  const load = new RaftGroupLoadGenerator(group, world);
   const leaders = new LeaderGaps(group);
   const traffic = new Traffic();
   group.network.witness = (passage) => traffic.note(passage);
   const after = host.watch?.(group, faults);
   // Members start at different times, because members with equal waits would never elect a leader.
   for (const [place, id] of [...group.nodes.keys()].entries())
-    group.world.after(linkNoise(seed, place, 0) * (world.warmupMs / 4), () => group.start(id));
+    group.world.after(deterministicLinkRandom(seed, place, 0) * (world.warmupMs / 4), () => group.start(id));
   const endMs = world.warmupMs + world.durationMs;
   const before = { term: 0, messages: 0, bytes: 0, steps: 0 };
   group.world.after(world.warmupMs, () => {
@@ -102,14 +107,14 @@ export async function runConsensusExperiment(
 }
 
 function resultsOf(played: {
-  group: SimGroup;
+  group: SimRaftGroup;
   world: ExperimentWorld;
-  load: GroupLoadGenerator;
+  load: RaftGroupLoadGenerator;
   faults: LabFaultInjector;
   /** The numbers of elections, messages and bytes during the measured period. */
   counted: { elections: number; messages: number; bytes: number };
   gaps: [number, number][];
-}): Pick<Outcome, 'ending' | 'why' | 'values' | 'gaps' | 'samples'> {
+}): Pick<ExperimentRunOutcome, 'ending' | 'why' | 'values' | 'gaps' | 'samples'> {
   const { group, world, load, faults, counted, gaps } = played;
   const { elections, messages, bytes } = counted;
   const failoverMs = gaps.map(([fromMs, toMs]) => toMs - fromMs);
@@ -136,9 +141,9 @@ function resultsOf(played: {
   };
 }
 
-function endingOf(group: SimGroup, isLeaderless: boolean): [RunEnding, string[]] {
+function endingOf(group: SimRaftGroup, isLeaderless: boolean): [ExperimentRunEnding, string[]] {
   const { violations } = group;
-  const ending = endingForViolations(violations);
+  const ending = runEndingForViolations(violations);
   if (ending !== undefined) return [ending, formatViolationReasons(violations)];
   if (group.steps > stepsMax) return ['hung', [`more than ${stepsMax} events`]];
   if (isLeaderless) return ['leaderless', ['nobody led at any time']];
@@ -179,7 +184,7 @@ const ENTRY_BYTES = 20;
 function hashOf(world: ExperimentWorld, seed: number, planned: readonly TimedFault[]): string {
   const trace = createEventTraceHash();
   trace.text(JSON.stringify(planned));
-  for (const { atMs, key, member, kind } of drawLoadRequests(world, seed)) {
+  for (const { atMs, key, member, kind } of generateLoadRequests(world, seed)) {
     trace.number(atMs);
     trace.text(`${kind} ${key} ${member}`);
   }
@@ -187,7 +192,7 @@ function hashOf(world: ExperimentWorld, seed: number, planned: readonly TimedFau
 }
 
 /** The replica's settings. Heartbeats and ticks follow from the election timeout, as in a node. */
-function replicaOf(settings: Run['variant']['settings']): Partial<ReplicaSettings> {
+function replicaOf(settings: ExperimentRun['variant']['settings']): Partial<ReplicaSettings> {
   const given = settings as Partial<ReplicaSettings>;
   const electionMs = given.electionMs ?? 250;
   const heartbeatMs = given.heartbeatMs ?? electionMs / 5;
@@ -195,12 +200,12 @@ function replicaOf(settings: Run['variant']['settings']): Partial<ReplicaSetting
 }
 
 /** Returns the timing settings for running Kontiki's Raft core on its own. */
-export function coreTimingOf(settings: Run['variant']['settings']): CoreTiming {
+export function consensusCoreTimingOf(settings: ExperimentRun['variant']['settings']): ConsensusCoreTiming {
   const { tickMs = 10, electionMs = 250, heartbeatMs = 50 } = replicaOf(settings);
   return { tickMs, electionMs, heartbeatMs };
 }
 
-function knobsOf({ world, variant }: Run): ConsensusKnobs {
+function knobsOf({ world, variant }: ExperimentRun): ConsensusSimParams {
   return {
     voters: world.members,
     safetyMs: world.durationMs,
@@ -224,8 +229,8 @@ function knobsOf({ world, variant }: Run): ConsensusKnobs {
  * in both directions, because an isolated leader may not yet know that it has lost its followers.
  */
 class LeaderGaps {
-  readonly #group: SimGroup;
-  #holder: { process: GroupProcess & { replica: Replica }; term: number; changes: number } | undefined;
+  readonly #group: SimRaftGroup;
+  #holder: { process: RaftGroupProcess & { replica: Replica }; term: number; changes: number } | undefined;
   #emptySinceMs = 0;
   /** Times from the loss of a leader, or from the beginning, to the next leader. */
   readonly gaps: { fromMs: number; toMs: number }[] = [];
@@ -234,7 +239,7 @@ class LeaderGaps {
   /** The highest term of any member. Each election begins a new term. */
   termMax = 0;
 
-  constructor(group: SimGroup) {
+  constructor(group: SimRaftGroup) {
     this.#group = group;
   }
 
@@ -268,8 +273,8 @@ class LeaderGaps {
     if (this.#holder === undefined) this.gaps.push({ fromMs: this.#emptySinceMs, toMs: this.#group.world.nowMs() });
   }
 
-  #find(): RunningGroupNode | undefined {
-    let best: RunningGroupNode | undefined;
+  #find(): RunningRaftGroupNode | undefined {
+    let best: RunningRaftGroupNode | undefined;
     let newest = 0;
     for (const node of this.#group.running()) {
       const { raft } = node.process.replica;
@@ -282,7 +287,7 @@ class LeaderGaps {
     return best;
   }
 
-  #reachesQuorum({ id, process }: RunningGroupNode): boolean {
+  #reachesQuorum({ id, process }: RunningRaftGroupNode): boolean {
     const { network, nodes } = this.#group;
     const reaches = (other: NodeId): boolean =>
       other === id ||

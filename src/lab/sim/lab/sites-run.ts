@@ -4,16 +4,16 @@
  * Read next: sites/sites.ts (the clusters), nodes-run.ts (the same for one cluster).
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { drawTimedFaults, type TimedFault } from '#src/lab/chance.ts';
-import type { Outcome, Run } from '#src/lab/experiment.ts';
+import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
+import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import { FaultScheduler } from '../engine.ts';
 import type { SimNode } from '../node.ts';
 import { FederationInvariantChecks } from '../sites/rules.ts';
-import { FederationUsers } from '../sites/users.ts';
+import { SimFederationUsers } from '../sites/users.ts';
 import { beginSiteFault, type SiteFaultKind } from '../sites/site-faults.ts';
 import { type SimSite, SimSites } from '../sites/sites.ts';
 import { createEventTraceHash } from '../state-checks.ts';
-import { endingOfNodesRun } from './nodes-run.ts';
+import { endingOfFullNodeRun } from './nodes-run.ts';
 import { type PodHosts, RunningPodMeter } from './running-pods.ts';
 
 const SETTLED_MS = 60_000;
@@ -24,7 +24,7 @@ interface SitesHost {
   settle: () => Promise<void>;
 }
 
-export async function runFederationExperiment(run: Run, host: SitesHost): Promise<Outcome> {
+export async function runFederationExperiment(run: ExperimentRun, host: SitesHost): Promise<ExperimentRunOutcome> {
   const { world, variant, seed } = run;
   const { replicaDivisionPreference = 'Weighted', clusterGraceMs } = variant.settings;
   const { delayMs: minMs, jitterMs, loss } = world.network;
@@ -41,7 +41,7 @@ export async function runFederationExperiment(run: Run, host: SitesHost): Promis
     replicaDivisionPreference,
     ...(replicaDivisionPreference === 'Weighted' ? DYNAMIC : {}),
   };
-  const shop = new FederationUsers({
+  const shop = new SimFederationUsers({
     sites,
     home: sites.all[0]!,
     placement: { replicaScheduling },
@@ -58,7 +58,7 @@ export async function runFederationExperiment(run: Run, host: SitesHost): Promis
     },
   });
   const pods = new RunningPodMeter(hostsIn(sites, isolated), world.pods.replicas);
-  const planned = drawTimedFaults(world, seed);
+  const planned = generateTimedFaults(world, seed);
   let beganMs = 0;
   await sites.play(async () => {
     await sites.form();
@@ -72,7 +72,7 @@ export async function runFederationExperiment(run: Run, host: SitesHost): Promis
     await sites.pass(world.durationMs);
   });
   pods.end();
-  const [ending, why] = endingOfNodesRun(sites.violations);
+  const [ending, why] = endingOfFullNodeRun(sites.violations);
   const trace = createEventTraceHash();
   trace.text(JSON.stringify(planned));
   return {

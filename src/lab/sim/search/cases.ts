@@ -1,40 +1,40 @@
 /** The schemas of saved simulator runs, one for each simulated world. */
 import { DEFAULT_REPLICA_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
-import { DRILL_NAMES } from '../consensus/drills/drills.ts';
-import type { ConsensusKnobs } from '../consensus/knobs.ts';
-import { VOLUME_LOADS } from '../volumes/pods.ts';
+import { CONSENSUS_DRILL_NAMES } from '../consensus/drills/drills.ts';
+import type { ConsensusSimParams } from '../consensus/knobs.ts';
+import { VOLUME_LOAD_PATTERN_NAMES } from '../volumes/pods.ts';
 import { VOLUME_FAULTS } from '../volumes/run.ts';
 import {
-  booleanRule,
-  countRule,
-  integerRangeRule,
-  listRule,
-  mapRule,
-  nonNegativeRule,
-  numberRule,
-  objectRule,
-  optionalRule,
+  booleanValidator,
+  integerRangeValidator,
+  listValidator,
+  mapValidator,
+  nonNegativeValidator,
+  numberValidator,
+  objectValidator,
+  optionalValidator,
   recordWithSameValue,
+  wholeNumberValidator,
 } from './case-fields.ts';
 import {
-  enumRule,
-  positiveRule,
-  taggedUnionRule,
-  stringRule,
-  type SavedCaseSchema,
-  type CaseValidator,
-  type CaseFieldValidators,
+  enumValidator,
+  positiveNumberValidator,
+  taggedUnionValidator,
+  stringValidator,
+  type SimCaseFileSchema,
+  type SimCaseValidator,
+  type SimCaseFieldValidators,
 } from './case-fields.ts';
-import { CORE_SEARCH_FEATURES, coreSetupMemberIds, type CoreSetup, type CoreStep } from './core/setup.ts';
-import { PROPAGATION_SUBJECTS } from './federation/subjects.ts';
-import { FEDERATION_SITE_NAMES, type FederationSearchSetup, type FederationStep } from './federation/world.ts';
-import type { ReplicasStep } from './replicas.ts';
-import type { VolumeSearchStep } from './volume.ts';
+import { RAFT_SIM_FEATURES, raftSimMemberIds, type RaftSimSetup, type RaftSimStep } from './core/setup.ts';
+import { PROPAGATION_TEST_FIXTURES } from './federation/subjects.ts';
+import { FEDERATION_SITE_NAMES, type FederationSimSetup, type FederationSimStep } from './federation/world.ts';
+import type { ReplicaSimStep } from './replicas.ts';
+import type { VolumeSimStep } from './volume.ts';
 
 /** Builds the validator for steps. The type forces an entry for every kind of step. */
-const steps = <Step extends { do: string }>(kinds: Record<Step['do'], CaseFieldValidators>): CaseValidator =>
-  taggedUnionRule('do', kinds);
+const steps = <Step extends { do: string }>(kinds: Record<Step['do'], SimCaseFieldValidators>): SimCaseValidator =>
+  taggedUnionValidator('do', kinds);
 
 /** At most nine members, because entry names use one digit per member. */
 const MEMBERS_MAX = 9;
@@ -43,135 +43,146 @@ const MESSAGES = [
   ...['vote', 'voteReply', 'missing', 'append', 'appendReply', 'heartbeat', 'heartbeatReply'],
   ...['readIndex', 'readIndexReply', 'snapshot', 'timeoutNow'],
 ];
-const member = enumRule(Array.from({ length: MEMBERS_MAX }, (_, i) => `n${i + 1}`));
+const member = enumValidator(Array.from({ length: MEMBERS_MAX }, (_, i) => `n${i + 1}`));
 
-export const CORE_CASE_SCHEMA: SavedCaseSchema = {
+export const RAFT_CORE_SIM_CASE_SCHEMA: SimCaseFileSchema = {
   setup(value, place) {
-    objectRule({
-      voters: integerRangeRule(1, MEMBERS_MAX),
-      ...recordWithSameValue(['learners', 'joiners', 'termMax', 'entriesMax', 'crashesMax'], countRule),
-      older: listRule(member),
-      features: listRule(enumRule(CORE_SEARCH_FEATURES)),
-      effort: optionalRule(positiveRule),
-    } satisfies Record<keyof CoreSetup, CaseValidator>)(value, place);
-    const { voters, learners, joiners } = value as CoreSetup;
-    integerRangeRule(0, MEMBERS_MAX - voters)(learners, `${place}.learners`);
-    integerRangeRule(0, MEMBERS_MAX - voters - learners)(joiners, `${place}.joiners`);
+    objectValidator({
+      voters: integerRangeValidator(1, MEMBERS_MAX),
+      ...recordWithSameValue(['learners', 'joiners', 'termMax', 'entriesMax', 'crashesMax'], wholeNumberValidator),
+      older: listValidator(member),
+      features: listValidator(enumValidator(RAFT_SIM_FEATURES)),
+      effort: optionalValidator(positiveNumberValidator),
+    } satisfies Record<keyof RaftSimSetup, SimCaseValidator>)(value, place);
+    const { voters, learners, joiners } = value as RaftSimSetup;
+    integerRangeValidator(0, MEMBERS_MAX - voters)(learners, `${place}.learners`);
+    integerRangeValidator(0, MEMBERS_MAX - voters - learners)(joiners, `${place}.joiners`);
   },
-  step(setup: CoreSetup) {
-    const on = enumRule(coreSetupMemberIds(setup));
+  step(setup: RaftSimSetup) {
+    const on = enumValidator(raftSimMemberIds(setup));
     // A step may name a member that is not in the setup, except as the acting member. Such a change is skipped on
     // replay.
-    const change = taggedUnionRule('type', {
-      ...recordWithSameValue(['addLearner', 'setAddress'], { id: member, address: stringRule }),
+    const change = taggedUnionValidator('type', {
+      ...recordWithSameValue(['addLearner', 'setAddress'], { id: member, address: stringValidator }),
       ...recordWithSameValue(['promote', 'demote', 'remove'], { id: member }),
-      setVoters: { voters: listRule(member) },
+      setVoters: { voters: listValidator(member) },
     });
-    return steps<CoreStep>({
+    return steps<RaftSimStep>({
       ...recordWithSameValue(['time-out', 'tick', 'lose-leader', 'step-down', 'propose', 'snapshot', 'read-late'], {
         on,
       }),
       ...recordWithSameValue(['sync', 'sync-all', 'install', 'crash', 'tear-write', 'lose-write'], { on }),
       ...recordWithSameValue(['transfer', 'lose-link'], { on, to: member }),
-      read: { on, count: optionalRule(integerRangeRule(1, READS_MAX)) },
-      damage: { on, entries: positiveRule },
+      read: { on, count: optionalValidator(integerRangeValidator(1, READS_MAX)) },
+      damage: { on, entries: positiveNumberValidator },
       change: { on, change },
-      deliver: { on, from: on, type: enumRule(MESSAGES), id: countRule },
-      heal: { hub: optionalRule(member), down: optionalRule(listRule(member)), dropsMail: optionalRule(booleanRule) },
+      deliver: { on, from: on, type: enumValidator(MESSAGES), id: wholeNumberValidator },
+      heal: {
+        hub: optionalValidator(member),
+        down: optionalValidator(listValidator(member)),
+        dropsMail: optionalValidator(booleanValidator),
+      },
     });
   },
 };
 
-const settings = objectRule({
-  ...recordWithSameValue(Object.keys(DEFAULT_REPLICA_SETTINGS), optionalRule(nonNegativeRule)),
-  ...recordWithSameValue(['tickMs', 'heartbeatMs', 'electionMs'], optionalRule(positiveRule)),
-  reads: optionalRule(enumRule(['index', 'lease'])),
+const settings = objectValidator({
+  ...recordWithSameValue(Object.keys(DEFAULT_REPLICA_SETTINGS), optionalValidator(nonNegativeValidator)),
+  ...recordWithSameValue(['tickMs', 'heartbeatMs', 'electionMs'], optionalValidator(positiveNumberValidator)),
+  reads: optionalValidator(enumValidator(['index', 'lease'])),
 });
 
-const knobs = objectRule({
-  voters: integerRangeRule(1, MEMBERS_MAX),
-  ...recordWithSameValue(['safetyMs', 'syncMs', 'faultEveryMs', 'faultLastsMs'], nonNegativeRule),
-  ...recordWithSameValue(['rotten', 'liar', 'forgetful'], optionalRule(stringRule)),
+const knobs = objectValidator({
+  voters: integerRangeValidator(1, MEMBERS_MAX),
+  ...recordWithSameValue(['safetyMs', 'syncMs', 'faultEveryMs', 'faultLastsMs'], nonNegativeValidator),
+  ...recordWithSameValue(['rotten', 'liar', 'forgetful'], optionalValidator(stringValidator)),
   replica: settings,
-  replicaOf: optionalRule(mapRule(settings)),
-  walSegmentBytes: positiveRule,
-  quality: objectRule({
-    ...recordWithSameValue(['minMs', 'jitterMs', 'tailChance', 'tailMax', 'chunkMs'], nonNegativeRule),
-    ...recordWithSameValue(['dropChance', 'duplicateChance', 'replayChance'], nonNegativeRule),
-    ...recordWithSameValue(['lateRequestChance', 'breakChance', 'overloadChance'], optionalRule(nonNegativeRule)),
-    reorder: booleanRule,
-  } satisfies Record<keyof ConsensusKnobs['quality'], CaseValidator>),
-  clocks: objectRule({ wallOffsetMs: nonNegativeRule, driftPpm: nonNegativeRule }),
-  weights: mapRule(nonNegativeRule),
-  losesWrites: optionalRule(booleanRule),
-  workMs: optionalRule(nonNegativeRule),
-  clients: objectRule({
-    ...recordWithSameValue(['registers', 'lists', 'bank', 'watchers', 'locks', 'padBytes'], countRule),
-    ...recordWithSameValue(['undone', 'failing', 'idleMs', 'watchPauseMs'], optionalRule(countRule)),
-    ...recordWithSameValue(['hurried', 'hotKey'], optionalRule(booleanRule)),
-    thinkMs: nonNegativeRule,
-  } satisfies Record<keyof ConsensusKnobs['clients'], CaseValidator>),
-} satisfies Record<keyof ConsensusKnobs, CaseValidator>);
+  replicaOf: optionalValidator(mapValidator(settings)),
+  walSegmentBytes: positiveNumberValidator,
+  quality: objectValidator({
+    ...recordWithSameValue(['minMs', 'jitterMs', 'tailChance', 'tailMax', 'chunkMs'], nonNegativeValidator),
+    ...recordWithSameValue(['dropChance', 'duplicateChance', 'replayChance'], nonNegativeValidator),
+    ...recordWithSameValue(
+      ['lateRequestChance', 'breakChance', 'overloadChance'],
+      optionalValidator(nonNegativeValidator),
+    ),
+    reorder: booleanValidator,
+  } satisfies Record<keyof ConsensusSimParams['quality'], SimCaseValidator>),
+  clocks: objectValidator({ wallOffsetMs: nonNegativeValidator, driftPpm: nonNegativeValidator }),
+  weights: mapValidator(nonNegativeValidator),
+  losesWrites: optionalValidator(booleanValidator),
+  workMs: optionalValidator(nonNegativeValidator),
+  clients: objectValidator({
+    ...recordWithSameValue(['registers', 'lists', 'bank', 'watchers', 'locks', 'padBytes'], wholeNumberValidator),
+    ...recordWithSameValue(['undone', 'failing', 'idleMs', 'watchPauseMs'], optionalValidator(wholeNumberValidator)),
+    ...recordWithSameValue(['hurried', 'hotKey'], optionalValidator(booleanValidator)),
+    thinkMs: nonNegativeValidator,
+  } satisfies Record<keyof ConsensusSimParams['clients'], SimCaseValidator>),
+} satisfies Record<keyof ConsensusSimParams, SimCaseValidator>);
 
-export const REPLICAS_CASE_SCHEMA: SavedCaseSchema = {
-  setup: objectRule({
-    seed: countRule,
+export const REPLICAS_SIM_CASE_SCHEMA: SimCaseFileSchema = {
+  setup: objectValidator({
+    seed: wholeNumberValidator,
     knobs,
-    completes: booleanRule,
-    walkMs: optionalRule(nonNegativeRule),
-    atElections: optionalRule(booleanRule),
-    drills: optionalRule(countRule),
-    checksRules: optionalRule(booleanRule),
+    completes: booleanValidator,
+    walkMs: optionalValidator(nonNegativeValidator),
+    atElections: optionalValidator(booleanValidator),
+    drills: optionalValidator(wholeNumberValidator),
+    checksRules: optionalValidator(booleanValidator),
   }),
   step: () =>
-    steps<ReplicasStep>({
-      pass: { changes: optionalRule(positiveRule), ms: nonNegativeRule },
-      ...recordWithSameValue(['await', 'await-leader'], { ms: nonNegativeRule }),
+    steps<ReplicaSimStep>({
+      pass: { changes: optionalValidator(positiveNumberValidator), ms: nonNegativeValidator },
+      ...recordWithSameValue(['await', 'await-leader'], { ms: nonNegativeValidator }),
       fault: {
-        kind: enumRule(Object.keys(FAULT_DESCRIPTIONS)),
-        nodes: listRule(stringRule),
-        lastsMs: nonNegativeRule,
-        amount: numberRule,
+        kind: enumValidator(Object.keys(FAULT_DESCRIPTIONS)),
+        nodes: listValidator(stringValidator),
+        lastsMs: nonNegativeValidator,
+        amount: numberValidator,
       },
       mend: {},
-      drill: { name: enumRule(DRILL_NAMES), seed: countRule },
+      drill: { name: enumValidator(CONSENSUS_DRILL_NAMES), seed: wholeNumberValidator },
       heal: {},
     }),
 };
 
-export const VOLUME_CASE_SCHEMA: SavedCaseSchema = {
-  setup: objectRule({
-    seed: countRule,
-    faults: listRule(enumRule(VOLUME_FAULTS)),
-    cuts: booleanRule,
-    load: optionalRule(enumRule(VOLUME_LOADS)),
+export const VOLUME_SIM_CASE_SCHEMA: SimCaseFileSchema = {
+  setup: objectValidator({
+    seed: wholeNumberValidator,
+    faults: listValidator(enumValidator(VOLUME_FAULTS)),
+    cuts: booleanValidator,
+    load: optionalValidator(enumValidator(VOLUME_LOAD_PATTERN_NAMES)),
   }),
   step: () =>
-    steps<VolumeSearchStep>({
-      pass: { changes: positiveRule, ms: nonNegativeRule },
-      fault: { kind: enumRule(VOLUME_FAULTS), nodes: listRule(stringRule, 1), lastsMs: nonNegativeRule },
+    steps<VolumeSimStep>({
+      pass: { changes: positiveNumberValidator, ms: nonNegativeValidator },
+      fault: {
+        kind: enumValidator(VOLUME_FAULTS),
+        nodes: listValidator(stringValidator, 1),
+        lastsMs: nonNegativeValidator,
+      },
       heal: {},
     }),
 };
 
-const site = enumRule(FEDERATION_SITE_NAMES);
+const site = enumValidator(FEDERATION_SITE_NAMES);
 
-export const FEDERATION_CASE_SCHEMA: SavedCaseSchema = {
-  setup: taggedUnionRule(
+export const FEDERATION_SIM_CASE_SCHEMA: SimCaseFileSchema = {
+  setup: taggedUnionValidator(
     'kind',
     Object.fromEntries(
-      Object.entries(PROPAGATION_SUBJECTS).map(([kind, subject]) => [
+      Object.entries(PROPAGATION_TEST_FIXTURES).map(([kind, subject]) => [
         kind,
-        { home: site, fields: listRule(enumRule(Object.keys(subject.fields)), 1) },
+        { home: site, fields: listValidator(enumValidator(Object.keys(subject.fields)), 1) },
       ]),
     ),
   ),
-  step: (setup: FederationSearchSetup) =>
-    steps<FederationStep>({
-      change: { site, field: enumRule(setup.fields), value: stringRule },
-      work: { site, writes: countRule, hears: booleanRule },
+  step: (setup: FederationSimSetup) =>
+    steps<FederationSimStep>({
+      change: { site, field: enumValidator(setup.fields), value: stringValidator },
+      work: { site, writes: wholeNumberValidator, hears: booleanValidator },
       ...recordWithSameValue(['time-out', 'arrive', 'cut', 'exclude'], { site }),
-      'fail-over': { site, rewound: countRule },
+      'fail-over': { site, rewound: wholeNumberValidator },
       heal: {},
     }),
 };

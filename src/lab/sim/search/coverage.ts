@@ -2,9 +2,9 @@
 import { fnv1aHashOfText } from '../random.ts';
 
 /** The maximum number of distinct situations (state summaries) that the simulator's search counts. */
-export const COVERED_SITUATIONS_MAX = 4_000_000;
+export const SIM_COVERAGE_STATES_MAX = 4_000_000;
 
-export class SearchCoverage {
+export class SimSearchCoverage {
   /** The number of states that were reached and checked, excluding those that were only replayed. */
   states = 0;
   setups = 0;
@@ -19,7 +19,7 @@ export class SearchCoverage {
   readonly mark = (name: string): void => void this.#marks.add(name);
 
   met(situation: string): void {
-    if (this.#situations.size < COVERED_SITUATIONS_MAX) this.#situations.add(fnv1aHashOfText(situation));
+    if (this.#situations.size < SIM_COVERAGE_STATES_MAX) this.#situations.add(fnv1aHashOfText(situation));
   }
 
   get situations(): number {

@@ -2,9 +2,9 @@
  * Visits every state of a small setup. Among states that differ only in their `options` (the steps available), those
  * with the most options subsume the others.
  */
-import type { SearchCoverage } from './coverage.ts';
-import { extendSearchPath, searchPathSteps, type SearchPath } from './path.ts';
-import type { CopyableSearchState, GuaranteeViolation } from './world.ts';
+import type { SimSearchCoverage } from './coverage.ts';
+import { extendSimStepChain, simStepChainToArray, type SimStepChain } from './path.ts';
+import type { CopyableSimState, GuaranteeViolation } from './world.ts';
 
 /**
  * The maximum number of states that fit into memory. Beyond it, the exhaustive search reports that it is incomplete.
@@ -13,8 +13,8 @@ const STATES_MAX = 3_000_000;
 const STATES_PER_LOOK = 256;
 
 interface Reached<Step> {
-  state: CopyableSearchState<Step>;
-  path: SearchPath<Step>;
+  state: CopyableSimState<Step>;
+  path: SimStepChain<Step>;
 }
 
 interface Kept<Step> {
@@ -29,9 +29,9 @@ export interface ExhaustiveSearchResult<Step> {
   found?: { steps: Step[]; broken: GuaranteeViolation };
 }
 
-export function searchExhaustively<Step>(
-  first: CopyableSearchState<Step>,
-  { coverage, isOver }: { coverage: SearchCoverage; isOver: () => boolean },
+export function exploreStatesExhaustively<Step>(
+  first: CopyableSimState<Step>,
+  { coverage, isOver }: { coverage: SimSearchCoverage; isOver: () => boolean },
 ): ExhaustiveSearchResult<Step> {
   const seen = new Map<string, Kept<Step>[]>();
   const stack: Kept<Step>[] = [];
@@ -60,7 +60,7 @@ export function searchExhaustively<Step>(
     if (count > STATES_MAX || (count % STATES_PER_LOOK === 0 && isOver())) return { isComplete: false };
     for (const next of successors(open)) {
       const { broken } = next.state;
-      if (broken !== undefined) return { isComplete: false, found: { steps: searchPathSteps(next.path), broken } };
+      if (broken !== undefined) return { isComplete: false, found: { steps: simStepChainToArray(next.path), broken } };
       keep(next);
     }
   }
@@ -77,9 +77,9 @@ function successors<Step>(from: Reached<Step>): Reached<Step>[] {
   for (const step of state.steps()) {
     const next = state.after(step);
     if (next === undefined) continue;
-    if (next.broken !== undefined) return [{ state: next, path: extendSearchPath(path, step) }];
-    if (next.key === state.key) [state, path] = [next, extendSearchPath(path, step)];
-    else branches.push({ state: next, path: extendSearchPath(path, step) });
+    if (next.broken !== undefined) return [{ state: next, path: extendSimStepChain(path, step) }];
+    if (next.key === state.key) [state, path] = [next, extendSimStepChain(path, step)];
+    else branches.push({ state: next, path: extendSimStepChain(path, step) });
   }
   return state === from.state ? branches : [{ state, path }];
 }

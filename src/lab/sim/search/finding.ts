@@ -1,8 +1,8 @@
 /** Replays a saved simulator run, shrinks a run that violated a guarantee, and describes it step by step. */
 import { shrinkFailingCase } from '../engine.ts';
-import type { GuaranteeViolation, SearchCase, SearchFinding, SearchWorld } from './world.ts';
+import type { GuaranteeViolation, ReplayableSimCase, SearchableSimWorld, SimCounterexample } from './world.ts';
 
-export interface CaseReplayResult<Step> {
+export interface SimCaseReplayResult<Step> {
   /** The steps that were possible, up to the one that broke a guarantee. */
   steps: Step[];
   broken: GuaranteeViolation | undefined;
@@ -12,11 +12,11 @@ export interface CaseReplayResult<Step> {
   skipped: number;
 }
 
-export async function replaySearchCase<Setup, Step>(
-  world: SearchWorld<Setup, Step>,
-  { setup, steps }: Pick<SearchCase<Setup, Step>, 'setup' | 'steps'>,
+export async function replaySimCase<Setup, Step>(
+  world: SearchableSimWorld<Setup, Step>,
+  { setup, steps }: Pick<ReplayableSimCase<Setup, Step>, 'setup' | 'steps'>,
   { tells = false } = {},
-): Promise<CaseReplayResult<Step>> {
+): Promise<SimCaseReplayResult<Step>> {
   const run = await world.begin(setup, () => undefined);
   const taken: Step[] = [];
   const story: string[] = [];
@@ -40,18 +40,18 @@ export async function replaySearchCase<Setup, Step>(
  * Shrinks a failing run to the smallest run that breaks the same rule, as far as time allows. Returns undefined if the
  * failure cannot be reproduced.
  */
-export function shrinkSearchFinding<Setup, Step>(
-  world: SearchWorld<Setup, Step>,
-  found: SearchFinding<Setup, Step>,
+export function shrinkSimCounterexample<Setup, Step>(
+  world: SearchableSimWorld<Setup, Step>,
+  found: SimCounterexample<Setup, Step>,
   isOver: () => boolean,
-): Promise<SearchFinding<Setup, Step> | undefined> {
-  type Found = SearchFinding<Setup, Step>;
+): Promise<SimCounterexample<Setup, Step> | undefined> {
+  type Found = SimCounterexample<Setup, Step>;
   const simplerCount = world.simpler?.(found.setup).length ?? 0;
   const signatureOf = (broken: GuaranteeViolation): string => world.signatureOf?.(broken) ?? broken.rule;
   return shrinkFailingCase<Found, Step>(found, {
     async fails(smaller) {
       if (smaller !== found && isOver()) return undefined;
-      const { steps, broken } = await replaySearchCase(world, smaller);
+      const { steps, broken } = await replaySimCase(world, smaller);
       const isSame = broken !== undefined && signatureOf(broken) === signatureOf(found.broken);
       return isSame ? { ...smaller, steps, broken } : undefined;
     },
@@ -65,11 +65,11 @@ export function shrinkSearchFinding<Setup, Step>(
 }
 
 /** The lines that describe a simulator run: its setup, each step with its effect, and the verdict. */
-export async function describeSearchCase<Setup, Step>(
-  world: SearchWorld<Setup, Step>,
-  played: SearchCase<Setup, Step>,
+export async function describeSimCase<Setup, Step>(
+  world: SearchableSimWorld<Setup, Step>,
+  played: ReplayableSimCase<Setup, Step>,
 ): Promise<{ lines: string[]; broken: GuaranteeViolation | undefined }> {
-  const { story, broken, skipped } = await replaySearchCase(world, played, { tells: true });
+  const { story, broken, skipped } = await replaySimCase(world, played, { tells: true });
   const passed =
     skipped === 0
       ? '✔ no guarantee is broken'

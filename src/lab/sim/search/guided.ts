@@ -5,9 +5,9 @@
  * pays the product.
  */
 import type { Prng } from '../random.ts';
-import type { SearchCoverage } from './coverage.ts';
-import { extendSearchPath, searchPathLength, searchPathSteps, type SearchPath } from './path.ts';
-import type { SearchFinding, SearchSituation, SearchWorld } from './world.ts';
+import type { SimSearchCoverage } from './coverage.ts';
+import { extendSimStepChain, simStepChainLength, simStepChainToArray, type SimStepChain } from './path.ts';
+import type { SearchableSimWorld, SimCounterexample, SimStateSummary } from './world.ts';
 
 /**
  * The number of step sequences stored for reaching one situation. They differ in details that the situation's summary
@@ -21,14 +21,14 @@ const TOURNAMENT = 30;
 const LOOKS_PER_SETUP = 100;
 
 interface Cell<Step> {
-  readonly paths: SearchPath<Step>[];
+  readonly paths: SimStepChain<Step>[];
   readonly worth: number;
   tried: number;
 }
 
-export interface GuidedSearchOptions {
+export interface CoverageGuidedSearchOptions {
   prng: Prng;
-  coverage: SearchCoverage;
+  coverage: SimSearchCoverage;
   isOver: () => boolean;
 }
 
@@ -36,11 +36,11 @@ export interface GuidedSearchOptions {
  * Runs the simulator's guided search on one setup. Returns the first failing run, not yet shrunk, or undefined when the
  * setup's step budget or the time runs out.
  */
-export async function runGuidedSearch<Setup, Step>(
-  world: SearchWorld<Setup, Step>,
+export async function runCoverageGuidedSearch<Setup, Step>(
+  world: SearchableSimWorld<Setup, Step>,
   setup: Setup,
-  { prng, coverage, isOver }: GuidedSearchOptions,
-): Promise<SearchFinding<Setup, Step> | undefined> {
+  { prng, coverage, isOver }: CoverageGuidedSearchOptions,
+): Promise<SimCounterexample<Setup, Step> | undefined> {
   const archive = new Archive<Step>(prng, coverage);
   coverage.setups += 1;
   const stepsMax = world.stepsPerSetup * (world.effortFor?.(setup) ?? 1);
@@ -53,7 +53,7 @@ export async function runGuidedSearch<Setup, Step>(
     let path = archive.next();
     const run = await world.begin(setup, coverage.mark);
     try {
-      for (const step of searchPathSteps(path)) {
+      for (const step of simStepChainToArray(path)) {
         // The step is awaited only if it returns a promise, because a synchronous world is many times faster without
         // `await`.
         const taking = run.take(step);
@@ -63,7 +63,7 @@ export async function runGuidedSearch<Setup, Step>(
       for (const step of run.broken === undefined ? run.walk(prng) : []) {
         const taking = run.take(step);
         if (!(taking instanceof Promise ? await taking : taking)) continue;
-        path = extendSearchPath(path, step);
+        path = extendSimStepChain(path, step);
         coverage.states += 1;
         if (run.broken !== undefined) break;
         const situation = run.situation();
@@ -71,18 +71,18 @@ export async function runGuidedSearch<Setup, Step>(
         last = situation?.name;
       }
       if (run.broken !== undefined)
-        return { world: world.name, setup, steps: searchPathSteps(path), broken: run.broken };
+        return { world: world.name, setup, steps: simStepChainToArray(path), broken: run.broken };
     } finally {
       run.close?.();
     }
-    spent += searchPathLength(path) + 1;
+    spent += simStepChainLength(path) + 1;
   }
   return undefined;
 }
 
 class Archive<Step> {
   readonly #prng: Prng;
-  readonly #coverage: SearchCoverage;
+  readonly #coverage: SimSearchCoverage;
   /**
    * The stored situations (cells), grouped by score. A group is drawn first, because the few cells close to a violation
    * would otherwise be lost among thousands.
@@ -91,12 +91,12 @@ class Archive<Step> {
   readonly #classOfWorth = new Map([[0, this.#classes[0]!]]);
   readonly #byName = new Map<string, Cell<Step>>();
 
-  constructor(prng: Prng, coverage: SearchCoverage) {
+  constructor(prng: Prng, coverage: SimSearchCoverage) {
     this.#prng = prng;
     this.#coverage = coverage;
   }
 
-  add({ name, worth = 1 }: SearchSituation, path: SearchPath<Step>): void {
+  add({ name, worth = 1 }: SimStateSummary, path: SimStepChain<Step>): void {
     const cell = this.#byName.get(name);
     if (cell === undefined) {
       const fresh = { paths: [path], worth, tried: 0 };
@@ -107,7 +107,8 @@ class Archive<Step> {
     else {
       // Short paths are cheaper to replay. A longer path is accepted occasionally, to keep the paths diverse.
       const at = this.#prng.below(PATHS_MAX);
-      if (searchPathLength(path) <= searchPathLength(cell.paths[at]) || this.#prng.chance(0.05)) cell.paths[at] = path;
+      if (simStepChainLength(path) <= simStepChainLength(cell.paths[at]) || this.#prng.chance(0.05))
+        cell.paths[at] = path;
     }
   }
 
@@ -122,7 +123,7 @@ class Archive<Step> {
   }
 
   /** Returns the path to the situation from which the next walk begins. */
-  next(): SearchPath<Step> {
+  next(): SimStepChain<Step> {
     const pick = <T>(values: readonly T[]): T => values[this.#prng.below(values.length)]!;
     // Half of the walks choose a group uniformly, because the cells that seem closest to a violation may all be dead
     // ends.

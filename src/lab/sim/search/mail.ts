@@ -5,7 +5,7 @@
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../random.ts';
 
-export interface SearchEnvelope<Message = unknown> {
+export interface SimMessageEnvelope<Message = unknown> {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly type: string;
@@ -29,7 +29,7 @@ export interface DeliverMessageStep {
 /** The maximum number of messages in flight. Beyond it, the oldest are lost. */
 const LETTERS_MAX = 96;
 
-export const deliveryStepFor = ({ from, to, type, id }: SearchEnvelope): DeliverMessageStep => ({
+export const deliveryStepFor = ({ from, to, type, id }: SimMessageEnvelope): DeliverMessageStep => ({
   do: 'deliver',
   on: to,
   from,
@@ -39,11 +39,11 @@ export const deliveryStepFor = ({ from, to, type, id }: SearchEnvelope): Deliver
 
 export class InFlightMessages<Message> {
   /** Messages that have not arrived yet, the oldest first. */
-  readonly pending: SearchEnvelope<Message>[] = [];
+  readonly pending: SimMessageEnvelope<Message>[] = [];
   /** Messages that have arrived, and may do so again. */
-  readonly #arrived: SearchEnvelope<Message>[] = [];
+  readonly #arrived: SimMessageEnvelope<Message>[] = [];
 
-  post(letter: SearchEnvelope<Message>): void {
+  post(letter: SimMessageEnvelope<Message>): void {
     const { id, from, to, type } = letter;
     if (this.pending.some((other) => other.id === id && other.to === to && other.from === from && other.type === type))
       return;
@@ -54,22 +54,22 @@ export class InFlightMessages<Message> {
    * Removes and returns the message that the step names. If it no longer exists because the run was shrunk, the newest
    * message of that type on that link is used instead.
    */
-  take({ on, from, type, id }: DeliverMessageStep): SearchEnvelope<Message> | undefined {
-    const isAlike = (letter: SearchEnvelope): boolean =>
+  take({ on, from, type, id }: DeliverMessageStep): SimMessageEnvelope<Message> | undefined {
+    const isAlike = (letter: SimMessageEnvelope): boolean =>
       letter.to === on && letter.from === from && letter.type === type;
-    const isSame = (letter: SearchEnvelope): boolean => letter.id === id && isAlike(letter);
+    const isSame = (letter: SimMessageEnvelope): boolean => letter.id === id && isAlike(letter);
     let at = this.pending.findIndex(isSame);
     const again = at < 0 ? this.#arrived.find(isSame) : undefined;
     if (again !== undefined) return again;
     if (at < 0) at = this.pending.findLastIndex(isAlike);
     if (at < 0) return undefined;
-    const [letter] = this.pending.splice(at, 1) as [SearchEnvelope<Message>];
+    const [letter] = this.pending.splice(at, 1) as [SimMessageEnvelope<Message>];
     if (this.#arrived.push(letter) > LETTERS_MAX) this.#arrived.shift();
     return letter;
   }
 
   /** Draws a message that the current network conditions let through. */
-  draw(weather: WalkNetworkConditions, prng: Prng): DeliverMessageStep | undefined {
+  draw(weather: RandomWalkNetworkConditions, prng: Prng): DeliverMessageStep | undefined {
     const isAgain = prng.chance(weather.repeats);
     const passing = (isAgain ? this.#arrived : this.pending).filter((letter) => weather.passes(letter));
     if (passing.length === 0) return undefined;
@@ -80,7 +80,7 @@ export class InFlightMessages<Message> {
 }
 
 /** Which members and links work for a part of a walk. Messages that cannot pass wait. */
-export class WalkNetworkConditions {
+export class RandomWalkNetworkConditions {
   /** The members that take steps. */
   readonly awake: NodeId[];
   /** The probability that a message is delivered again. */
@@ -116,7 +116,7 @@ export class WalkNetworkConditions {
     this.#held = prng.chance(0.35) ? pick(holdable) : [];
   }
 
-  passes({ from, to, type }: SearchEnvelope): boolean {
+  passes({ from, to, type }: SimMessageEnvelope): boolean {
     return !this.#held.includes(type) && this.#links.get(from)?.includes(to) === true;
   }
 }

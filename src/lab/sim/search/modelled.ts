@@ -5,36 +5,36 @@
  * Read next: store/world.ts, log/world.ts, wire/world.ts.
  */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { drawWeightedKind } from '../engine.ts';
+import { pickWeightedKind } from '../engine.ts';
 import { createPrng, type Prng } from '../random.ts';
 import {
-  nonNegativeRule,
-  countRule,
+  nonNegativeValidator,
+  wholeNumberValidator,
   recordWithSameValue,
-  objectRule,
-  mapRule,
-  taggedUnionRule,
-  type SavedCaseSchema,
-  type CaseFieldValidators,
+  objectValidator,
+  mapValidator,
+  taggedUnionValidator,
+  type SimCaseFileSchema,
+  type SimCaseFieldValidators,
 } from './case-fields.ts';
-import type { GuaranteeViolation, SearchRun, SearchWorld } from './world.ts';
+import type { GuaranteeViolation, SearchableSimWorld, SimSearchRun } from './world.ts';
 
 /**
  * A step of a model-based world. Its details are derived from its seed and the current state, so it stays possible when
  * earlier steps are removed.
  */
-export interface ModelledStep<Kind extends string> {
+export interface ModelBasedTestStep<Kind extends string> {
   do: Kind | 'heal';
   seed: number;
 }
 
-export type ModelledSetup<Sizes> = Sizes & {
+export type ModelBasedTestSetup<Sizes> = Sizes & {
   seed: number;
   /** How often each kind of step is drawn. */
   weights: Record<string, number>;
 };
 
-export interface ModelledComponent<Kind extends string> {
+export interface ModelTestedComponent<Kind extends string> {
   /**
    * Performs a step and returns a description of what happened. `heal` ends all faults and checks everything. Throws if
    * a guarantee is broken.
@@ -43,7 +43,7 @@ export interface ModelledComponent<Kind extends string> {
   close?(): void;
 }
 
-export interface ModelledWorldSpec<Kind extends string, Sizes> {
+export interface ModelBasedWorldSpec<Kind extends string, Sizes> {
   name: string;
   marks: readonly string[];
   /** The usual weight of each kind of step. */
@@ -51,7 +51,7 @@ export interface ModelledWorldSpec<Kind extends string, Sizes> {
   stepsPerWalk: number;
   drawSizes: (prng: Prng) => Sizes;
   describe: (sizes: Sizes) => string;
-  open: (setup: ModelledSetup<Sizes>, mark: (name: string) => void) => ModelledComponent<Kind>;
+  open: (setup: ModelBasedTestSetup<Sizes>, mark: (name: string) => void) => ModelTestedComponent<Kind>;
 }
 
 export class BrokenGuarantee extends Error {
@@ -86,9 +86,9 @@ export function assertEqualToModel(
 
 export const pickWithPrng = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
 
-export function createModelledWorld<Kind extends string, Sizes>(
-  modelled: ModelledWorldSpec<Kind, Sizes>,
-): SearchWorld<ModelledSetup<Sizes>, ModelledStep<Kind>> {
+export function createModelBasedWorld<Kind extends string, Sizes>(
+  modelled: ModelBasedWorldSpec<Kind, Sizes>,
+): SearchableSimWorld<ModelBasedTestSetup<Sizes>, ModelBasedTestStep<Kind>> {
   const { name, marks, weights, stepsPerWalk, drawSizes, describe, open } = modelled;
   const drawWeights = (prng: Prng): Record<string, number> =>
     Object.fromEntries(
@@ -105,32 +105,33 @@ export function createModelledWorld<Kind extends string, Sizes>(
 }
 
 /** Returns the schema for saved runs of a model-based world. */
-export const modelledCaseSchema = (weights: object, sizes: CaseFieldValidators): SavedCaseSchema => ({
-  setup: objectRule({ seed: countRule, weights: mapRule(nonNegativeRule), ...sizes }),
-  step: () => taggedUnionRule('do', recordWithSameValue([...Object.keys(weights), 'heal'], { seed: countRule })),
+export const modelBasedCaseSchema = (weights: object, sizes: SimCaseFieldValidators): SimCaseFileSchema => ({
+  setup: objectValidator({ seed: wholeNumberValidator, weights: mapValidator(nonNegativeValidator), ...sizes }),
+  step: () =>
+    taggedUnionValidator('do', recordWithSameValue([...Object.keys(weights), 'heal'], { seed: wholeNumberValidator })),
 });
 
-class ModelledRun<Kind extends string> implements SearchRun<ModelledStep<Kind>> {
+class ModelledRun<Kind extends string> implements SimSearchRun<ModelBasedTestStep<Kind>> {
   broken: GuaranteeViolation | undefined;
-  readonly #subject: ModelledComponent<Kind>;
+  readonly #subject: ModelTestedComponent<Kind>;
   readonly #weights: Record<string, number>;
   readonly #stepsPerWalk: number;
   #outcome = '';
 
-  constructor(subject: ModelledComponent<Kind>, weights: Record<string, number>, stepsPerWalk: number) {
+  constructor(subject: ModelTestedComponent<Kind>, weights: Record<string, number>, stepsPerWalk: number) {
     this.#subject = subject;
     this.#weights = weights;
     this.#stepsPerWalk = stepsPerWalk;
   }
 
-  *walk(prng: Prng): Generator<ModelledStep<Kind>, void, void> {
+  *walk(prng: Prng): Generator<ModelBasedTestStep<Kind>, void, void> {
     const isEmpty = Object.values(this.#weights).every((weight) => weight === 0);
     for (let left = isEmpty ? 0 : this.#stepsPerWalk; left > 0; left -= 1)
-      yield { do: drawWeightedKind(prng, this.#weights) as Kind, seed: prng.uint32() };
+      yield { do: pickWeightedKind(prng, this.#weights) as Kind, seed: prng.uint32() };
     yield { do: 'heal', seed: prng.uint32() };
   }
 
-  async take(step: ModelledStep<Kind>): Promise<boolean> {
+  async take(step: ModelBasedTestStep<Kind>): Promise<boolean> {
     try {
       this.#outcome = await this.#subject.perform(step.do, createPrng(step.seed));
     } catch (error) {
@@ -147,7 +148,7 @@ class ModelledRun<Kind extends string> implements SearchRun<ModelledStep<Kind>> 
     return undefined;
   }
 
-  tell(step: ModelledStep<Kind>): string {
+  tell(step: ModelBasedTestStep<Kind>): string {
     return `${step.do}: ${this.#outcome}`;
   }
 

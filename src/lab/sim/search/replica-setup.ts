@@ -1,12 +1,12 @@
 /** The conditions of the world `replicas`, and how they are drawn. */
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
-import { DRILL_NAMES } from '../consensus/drills/drills.ts';
-import { type ConsensusKnobs, drawConsensusKnobs } from '../consensus/knobs.ts';
+import { CONSENSUS_DRILL_NAMES } from '../consensus/drills/drills.ts';
+import { type ConsensusSimParams, randomConsensusSimParams } from '../consensus/knobs.ts';
 import type { Prng } from '../random.ts';
 
-export interface ReplicasSetup {
+export interface ReplicaSimSetup {
   seed: number;
-  knobs: ConsensusKnobs;
+  knobs: ConsensusSimParams;
   /** True if the members use the rule `completes`. */
   completes: boolean;
   /** If set, a single walk of this virtual duration is taken. Otherwise the search takes many short, guided walks. */
@@ -51,7 +51,7 @@ const THEMES = [broad, broad, narrow, narrow, narrow, narrow, lagging, lagging, 
 /** The generators of short setups, which get most of the draws and about a third of the time. */
 const SHORT_THEMES = [drilled, drilled, drilled, drilled, drilled, breakingLinks];
 
-export function drawReplicasSetup(prng: Prng): ReplicasSetup {
+export function randomReplicaSimSetup(prng: Prng): ReplicaSimSetup {
   const other = prng.fork('variation');
   const setup = pick(other.chance(0.27) ? THEMES : SHORT_THEMES, prng)(prng.uint32(), prng);
   const { knobs, walkMs } = setup;
@@ -71,7 +71,7 @@ export function drawReplicasSetup(prng: Prng): ReplicasSetup {
   };
 }
 
-function drawWorkload(prng: Prng): Partial<ConsensusKnobs['clients']> {
+function drawWorkload(prng: Prng): Partial<ConsensusSimParams['clients']> {
   return {
     ...(prng.chance(0.25) && { failing: 1 }),
     ...(prng.chance(0.25) && { hotKey: true }),
@@ -81,8 +81,8 @@ function drawWorkload(prng: Prng): Partial<ConsensusKnobs['clients']> {
 }
 
 /** A setup with hardly any faults or clients, followed by every drill (scripted check of a fault-free group). */
-function drilled(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawConsensusKnobs({ seed, profile: 'calm', nodes: pick([1, 2, 3, 3, 3, 3, 4], prng) });
+function drilled(seed: number, prng: Prng): ReplicaSimSetup {
+  const knobs = randomConsensusSimParams({ seed, profile: 'calm', nodes: pick([1, 2, 3, 3, 3, 3, 4], prng) });
   const early = { ...knobs, ...(prng.chance(0.5) && earlySnapshots(knobs, prng)) };
   const { sessionIdleMs: _short, ...replica } = early.replica;
   return {
@@ -96,14 +96,14 @@ function drilled(seed: number, prng: Prng): ReplicasSetup {
     },
     completes: false,
     walkMs: 300,
-    drills: DRILL_NAMES.length,
+    drills: CONSENSUS_DRILL_NAMES.length,
     checksRules: prng.chance(0.3),
   };
 }
 
 /** A setup in which links break during forwarded writes and reads, so that their outcome is unknown. */
-function breakingLinks(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawConsensusKnobs({ seed, profile: 'calm', nodes: 3 });
+function breakingLinks(seed: number, prng: Prng): ReplicaSimSetup {
+  const knobs = randomConsensusSimParams({ seed, profile: 'calm', nodes: 3 });
   return {
     seed,
     knobs: {
@@ -122,15 +122,15 @@ function breakingLinks(seed: number, prng: Prng): ReplicasSetup {
  * Draws a setup for a custom protocol core. It favours elections, which the `core` world cannot search for such a core,
  * and has no membership changes.
  */
-export const drawCustomCoreSetup = (prng: Prng): ReplicasSetup =>
+export const randomCustomProtocolSetup = (prng: Prng): ReplicaSimSetup =>
   pick([broad, narrow, narrow, lagging, electing, electing, electing, guided], prng)(prng.uint32(), prng);
 
 /**
  * A setup in which members restart and links fail after the votes are cast but before the new leader's first message
  * arrives.
  */
-function electing(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawConsensusKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
+function electing(seed: number, prng: Prng): ReplicaSimSetup {
+  const knobs = randomConsensusSimParams({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
   return {
     seed,
     knobs: {
@@ -145,8 +145,8 @@ function electing(seed: number, prng: Prng): ReplicasSetup {
 }
 
 /** A setup with the conditions of a random run, which finds bugs that need rare settings or long histories. */
-function broad(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawConsensusKnobs({ seed, profile: pick(['hostile', 'hostile', 'flaky'] as const, prng) });
+function broad(seed: number, prng: Prng): ReplicaSimSetup {
+  const knobs = randomConsensusSimParams({ seed, profile: pick(['hostile', 'hostile', 'flaky'] as const, prng) });
   return { seed, knobs, completes: prng.chance(0.2), walkMs: 6000 };
 }
 
@@ -154,8 +154,8 @@ function broad(seed: number, prng: Prng): ReplicasSetup {
  * A long setup with a few kinds of fault and one kind of slow client. Each fault occurs often, combines with the others
  * in many ways, and can outlast a timeout before another fault kills its victim (Groce et al., "Swarm testing", 2012).
  */
-function narrow(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawConsensusKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3], prng) });
+function narrow(seed: number, prng: Prng): ReplicaSimSetup {
+  const knobs = randomConsensusSimParams({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3], prng) });
   const all = Object.entries(knobs.weights);
   const special = all.filter(([kind, weight]) => weight > COMMON_WEIGHT_MAX || OF_ROT.includes(kind));
   const common = Array.from({ length: 2 + prng.below(4) }, () => pick(all, prng));
@@ -176,8 +176,8 @@ function narrow(seed: number, prng: Prng): ReplicasSetup {
 }
 
 /** A setup in which members miss entries and need snapshots, while leadership changes. */
-function lagging(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawConsensusKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
+function lagging(seed: number, prng: Prng): ReplicaSimSetup {
+  const knobs = randomConsensusSimParams({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
   return {
     seed,
     knobs: {
@@ -194,8 +194,8 @@ function lagging(seed: number, prng: Prng): ReplicasSetup {
 }
 
 /** A setup in which the membership changes while leadership changes. */
-function changing(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawConsensusKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 4, 5], prng) });
+function changing(seed: number, prng: Prng): ReplicaSimSetup {
+  const knobs = randomConsensusSimParams({ seed, profile: 'flaky', nodes: pick([3, 3, 4, 5], prng) });
   const changes = CHANGES.filter(() => prng.chance(0.6)).map((kind) => [kind, 1] as const);
   return {
     seed,
@@ -213,8 +213,8 @@ function changing(seed: number, prng: Prng): ReplicasSetup {
 }
 
 /** A setup in which disks hang, fail or fill up for longer than the timeouts that detect this. */
-function failingDisks(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawConsensusKnobs({ seed, profile: 'hostile', nodes: pick([3, 3, 5], prng) });
+function failingDisks(seed: number, prng: Prng): ReplicaSimSetup {
+  const knobs = randomConsensusSimParams({ seed, profile: 'hostile', nodes: pick([3, 3, 5], prng) });
   const faults = Array.from({ length: 3 }, () => [pick(OF_DISKS, prng), 2] as const);
   return {
     seed,
@@ -231,11 +231,11 @@ function failingDisks(seed: number, prng: Prng): ReplicasSetup {
   };
 }
 
-const absences = (count: number, prng: Prng): ConsensusKnobs['weights'] =>
+const absences = (count: number, prng: Prng): ConsensusSimParams['weights'] =>
   Object.fromEntries(Array.from({ length: count }, () => [pick(ABSENCES, prng), 2]));
 
-function guided(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawConsensusKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 3, 5], prng) });
+function guided(seed: number, prng: Prng): ReplicaSimSetup {
+  const knobs = randomConsensusSimParams({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 3, 5], prng) });
   // Only a few of the common faults are enabled, so that they overlap often.
   const weights = Object.entries(knobs.weights).filter(
     ([kind, weight]) => weight >= COMMON_WEIGHT_MAX || kind === 'kill' || prng.chance(0.4),
@@ -258,7 +258,7 @@ function guided(seed: number, prng: Prng): ReplicasSetup {
  * Lowers the snapshot thresholds, because few entries are written. Members get different settings, since they would
  * otherwise all drop the same entries.
  */
-function earlySnapshots({ replica, voters }: ConsensusKnobs, prng: Prng): Partial<ConsensusKnobs> {
+function earlySnapshots({ replica, voters }: ConsensusSimParams, prng: Prng): Partial<ConsensusSimParams> {
   const early = { snapshotEntries: pick([10, 10, 25, 60], prng), trailingEntries: pick([1, 5, 20], prng) };
   const keepers = Array.from({ length: voters }, (_, i) => `n${i + 1}`).filter(() => prng.chance(0.35));
   return {

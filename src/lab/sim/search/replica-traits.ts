@@ -1,8 +1,8 @@
 /** Summarizes the state of the `replicas` world as a few traits of each node, one bit per trait. */
 import { isJoint } from '#src/consensus/raft/configuration.ts';
-import type { GroupNode } from '../consensus/group-state.ts';
-import type { SimGroup } from '../consensus/group.ts';
-import type { SearchSituation } from './world.ts';
+import type { RaftGroupNode } from '../consensus/group-state.ts';
+import type { SimRaftGroup } from '../consensus/group.ts';
+import type { SimStateSummary } from './world.ts';
 
 const TRAITS = {
   'is down': 1,
@@ -40,20 +40,20 @@ const BRIEF =
   TRAITS['hands over'];
 
 /** A bitmask of the short-lived traits that any member has now. */
-export function briefReplicaTraits({ nodes, isForeign }: SimGroup): number {
+export function transientReplicaTraits({ nodes, isForeign }: SimRaftGroup): number {
   let all = 0;
   for (const node of nodes.values()) all |= ownTraits(node, isForeign);
   return all & BRIEF;
 }
 
 /** One bit for each member that leads. */
-export function leaderBitmask({ nodes }: SimGroup): number {
+export function leaderBitmask({ nodes }: SimRaftGroup): number {
   let bits = 0;
   for (const { process } of nodes.values()) bits = 2 * bits + (process?.replica?.raft.role === 'leader' ? 1 : 0);
   return bits;
 }
 
-export function replicaTraitBits({ nodes, isForeign }: SimGroup): number[] {
+export function replicaTraitBits({ nodes, isForeign }: SimRaftGroup): number[] {
   const all: number[] = [];
   // A custom protocol core exposes only its role.
   for (const node of nodes.values())
@@ -61,7 +61,7 @@ export function replicaTraitBits({ nodes, isForeign }: SimGroup): number[] {
   return all;
 }
 
-function ownTraits({ process }: GroupNode, isForeign: boolean): number {
+function ownTraits({ process }: RaftGroupNode, isForeign: boolean): number {
   if (process?.replica === undefined) return process === undefined ? TRAITS['is down'] : TRAITS.starts;
   const { raft, state } = process.replica;
   const { role, log } = raft;
@@ -78,7 +78,7 @@ function ownTraits({ process }: GroupNode, isForeign: boolean): number {
   );
 }
 
-function lagOf({ raft }: GroupNode, others: Iterable<GroupNode>): number {
+function lagOf({ raft }: RaftGroupNode, others: Iterable<RaftGroupNode>): number {
   if (raft === undefined) return 0;
   const { lastIndex } = raft.log;
   let isDropped = false;
@@ -94,7 +94,7 @@ function lagOf({ raft }: GroupNode, others: Iterable<GroupNode>): number {
   );
 }
 
-export function sketchReplicasSituation(group: SimGroup): SearchSituation {
+export function summarizeReplicaSimState(group: SimRaftGroup): SimStateSummary {
   const all = replicaTraitBits(group);
   const rarest = Math.max(...all.map((traits) => RARE.filter((trait) => traits & trait).length));
   // Nodes with equal traits are merged. Otherwise five nodes would yield too many distinct situations for the
@@ -102,7 +102,7 @@ export function sketchReplicasSituation(group: SimGroup): SearchSituation {
   return { name: [...new Set(all)].sort((a, b) => a - b).join(), worth: 5 ** rarest };
 }
 
-export function describeReplicaTraits(group: SimGroup): string {
+export function describeReplicaTraits(group: SimRaftGroup): string {
   const all = replicaTraitBits(group);
   const lines = [...group.nodes.values()].map(({ id, process }, at) => {
     const words = Object.entries(TRAITS).flatMap(([name, bit]) => (all[at]! & bit ? [name] : []));

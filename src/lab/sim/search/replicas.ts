@@ -9,41 +9,41 @@ import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
-import { runDrill, DRILL_NAMES, type DrillName } from '../consensus/drills/drills.ts';
-import { GroupFaultGenerator } from '../consensus/fault-draw.ts';
-import { GroupFaultInjector } from '../consensus/faults.ts';
-import type { SimGroup } from '../consensus/group.ts';
-import { createGroupForCase, healAndCheckGroup, startGroupScenario } from '../consensus/run.ts';
-import { consensusKnobSimplifiers, violationSignature } from '../consensus/shrink.ts';
-import { createGroupWorkload, type GroupWorkload } from '../consensus/workload.ts';
+import { runConsensusDrill, CONSENSUS_DRILL_NAMES, type ConsensusDrillName } from '../consensus/drills/drills.ts';
+import { RaftGroupFaultGenerator } from '../consensus/fault-draw.ts';
+import { RaftGroupFaultInjector } from '../consensus/faults.ts';
+import type { SimRaftGroup } from '../consensus/group.ts';
+import { createRaftGroupForSimCase, healAndCheckRaftGroup, startRaftGroupScenario } from '../consensus/run.ts';
+import { consensusSimParamSimplifiers, violationSignature } from '../consensus/shrink.ts';
+import { createRaftGroupWorkload, type RaftGroupWorkload } from '../consensus/workload.ts';
 import type { CoreMaker } from '../cores/core.ts';
-import type { FaultRecord, SimHost } from '../engine.ts';
+import type { RecordedSimFault, SimHost } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { knownCoverageMarks } from '../state-checks.ts';
-import { drawCustomCoreSetup, drawReplicasSetup, type ReplicasSetup } from './replica-setup.ts';
+import { randomCustomProtocolSetup, randomReplicaSimSetup, type ReplicaSimSetup } from './replica-setup.ts';
 import {
-  briefReplicaTraits,
   describeReplicaTraits,
   leaderBitmask,
   replicaTraitBits,
-  sketchReplicasSituation,
+  summarizeReplicaSimState,
+  transientReplicaTraits,
 } from './replica-traits.ts';
-import type { GuaranteeViolation, SearchRun, SearchSituation, SearchWorld } from './world.ts';
+import type { GuaranteeViolation, SearchableSimWorld, SimSearchRun, SimStateSummary } from './world.ts';
 
-export type ReplicasStep =
+export type ReplicaSimStep =
   /** Waits until the situation has changed `changes` times, for at most `ms`. */
   | { do: 'pass'; changes?: number; ms: number }
   /** Waits until a short-lived trait appears, for at most `ms`. */
   | { do: 'await'; ms: number }
   /** Waits until a member becomes leader, for at most `ms`. */
   | { do: 'await-leader'; ms: number }
-  | ({ do: 'fault' } & Omit<FaultRecord, 'atMs'>)
+  | ({ do: 'fault' } & Omit<RecordedSimFault, 'atMs'>)
   /** Ends the active faults early. */
   | { do: 'mend' }
   /** Ends all faults, waits for the group to recover, and checks the responses that clients got. */
   | { do: 'heal' }
   /** Runs a drill: calls that must succeed or fail in a specific way. Allowed only after `heal`. */
-  | { do: 'drill'; name: DrillName; seed: number };
+  | { do: 'drill'; name: ConsensusDrillName; seed: number };
 
 export interface ReplicasCodeUnderTest {
   /** Creates a simulation host; each run gets its own. */
@@ -68,20 +68,22 @@ const ELECTION_WAIT_MS = 1000;
 /** The length of the message prefix that identifies a violation. The details after it differ in a shrunk run. */
 const SIGNATURE_CHARS = 60;
 
-export function createReplicasSearchWorld(code: ReplicasCodeUnderTest): SearchWorld<ReplicasSetup, ReplicasStep> {
+export function createReplicaSimWorld(
+  code: ReplicasCodeUnderTest,
+): SearchableSimWorld<ReplicaSimSetup, ReplicaSimStep> {
   return {
     name: 'replicas',
     marks: code.core === undefined ? [...knownCoverageMarks, ...COMPLETES_MARKS] : [],
     stepsPerSetup: 800,
     effortFor: ({ walkMs }) => (walkMs === undefined ? 1 : Number.EPSILON),
-    drawSetup: code.core === undefined ? drawReplicasSetup : drawCustomCoreSetup,
+    drawSetup: code.core === undefined ? randomReplicaSimSetup : randomCustomProtocolSetup,
     describe: ({ knobs: { voters, replica }, completes }) =>
       `${voters} voters, elections after ${replica.electionMs} ms, a snapshot every ${replica.snapshotEntries} entries` +
       `${replica.reads === 'lease' ? ', leases' : ''}${completes ? ', missing' : ''}`,
     signatureOf: ({ rule, message }) => `${rule} ${violationSignature(message).slice(0, SIGNATURE_CHARS)}`,
     simpler: (setup) => [
       ...(setup.completes ? [{ ...setup, completes: false }] : []),
-      ...consensusKnobSimplifiers
+      ...consensusSimParamSimplifiers
         .slice(1)
         .flatMap((simpler) => simpler(setup.knobs, []) ?? [])
         .map((knobs) => ({ ...setup, knobs })),
@@ -90,7 +92,7 @@ export function createReplicasSearchWorld(code: ReplicasCodeUnderTest): SearchWo
   };
 }
 
-function stepOf({ kind, nodes, lastsMs, amount }: FaultRecord, prng: Prng): ReplicasStep {
+function stepOf({ kind, nodes, lastsMs, amount }: RecordedSimFault, prng: Prng): ReplicaSimStep {
   // A bit drawn from the whole log is seldom in the newest batch, where damage is hardest to distinguish from a torn
   // write.
   const isAtEnd = kind === 'bit-flip' && prng.chance(0.5);
@@ -101,7 +103,7 @@ function stepOf({ kind, nodes, lastsMs, amount }: FaultRecord, prng: Prng): Repl
  * Yields the steps after an election: members that missed it return, the winner becomes unreachable, and its voters
  * restart before they learn that it won.
  */
-function* afterElection(group: SimGroup, prng: Prng): Generator<ReplicasStep, void, void> {
+function* afterElection(group: SimRaftGroup, prng: Prng): Generator<ReplicaSimStep, void, void> {
   const leader = group.leader()?.id;
   const running = [...group.running()].map(({ id }) => id);
   if (prng.chance(0.8)) yield { do: 'mend' };
@@ -119,11 +121,11 @@ function* afterElection(group: SimGroup, prng: Prng): Generator<ReplicasStep, vo
   yield { do: 'await-leader', ms: ELECTION_WAIT_MS };
 }
 
-class ReplicasRun implements SearchRun<ReplicasStep> {
+class ReplicasRun implements SimSearchRun<ReplicaSimStep> {
   readonly #host: SimHost & { close(): void };
-  readonly #group: SimGroup;
-  readonly #faults: GroupFaultInjector;
-  readonly #workload: GroupWorkload;
+  readonly #group: SimRaftGroup;
+  readonly #faults: RaftGroupFaultInjector;
+  readonly #workload: RaftGroupWorkload;
   readonly #mark: (name: string) => void;
   readonly #walkMs: number | undefined;
   readonly #isAtElections: boolean;
@@ -131,19 +133,19 @@ class ReplicasRun implements SearchRun<ReplicasStep> {
   #isHealed = false;
 
   constructor(
-    { seed, knobs, completes, walkMs, atElections, drills = 0, checksRules }: ReplicasSetup,
+    { seed, knobs, completes, walkMs, atElections, drills = 0, checksRules }: ReplicaSimSetup,
     code: ReplicasCodeUnderTest,
     mark: (name: string) => void,
   ) {
     const own = checksRules === true ? { ...TODAYS_RULES, ...code.rules } : code.rules;
     const rules = completes ? { ...own, completes: () => true, ...code.rules } : own;
     this.#host = code.createHost();
-    this.#group = createGroupForCase({ seed, knobs, mutations: [...(code.mutations ?? [])] }, this.#host, {
+    this.#group = createRaftGroupForSimCase({ seed, knobs, mutations: [...(code.mutations ?? [])] }, this.#host, {
       rules,
       core: code.core,
     });
-    this.#faults = new GroupFaultInjector(this.#group, []);
-    this.#workload = createGroupWorkload(this.#group);
+    this.#faults = new RaftGroupFaultInjector(this.#group, []);
+    this.#workload = createRaftGroupWorkload(this.#group);
     this.#mark = mark;
     this.#walkMs = walkMs;
     // Skip the drills for custom rules, which may be slower than the drills allow without being wrong.
@@ -152,7 +154,7 @@ class ReplicasRun implements SearchRun<ReplicasStep> {
   }
 
   async formed(): Promise<this> {
-    await this.#group.play(() => startGroupScenario(this.#group, this.#faults, this.#workload));
+    await this.#group.play(() => startRaftGroupScenario(this.#group, this.#faults, this.#workload));
     return this;
   }
 
@@ -161,13 +163,13 @@ class ReplicasRun implements SearchRun<ReplicasStep> {
     return first && { rule: first.kind, message: first.message };
   }
 
-  walk(prng: Prng): Iterable<ReplicasStep> {
+  walk(prng: Prng): Iterable<ReplicaSimStep> {
     return this.#walkMs === undefined ? this.#shortWalk(prng) : this.#longWalk(prng, this.#walkMs);
   }
 
-  *#longWalk(prng: Prng, walkMs: number): Generator<ReplicasStep, void, void> {
+  *#longWalk(prng: Prng, walkMs: number): Generator<ReplicaSimStep, void, void> {
     const group = this.#group;
-    const faults = new GroupFaultGenerator(group, prng);
+    const faults = new RaftGroupFaultGenerator(group, prng);
     const endMs = group.world.nowMs() + walkMs;
     while (group.world.nowMs() < endMs && group.steps < LONG_EVENTS) {
       if (this.#isAtElections) {
@@ -180,13 +182,13 @@ class ReplicasRun implements SearchRun<ReplicasStep> {
       if (fault !== undefined) yield stepOf(fault, prng);
     }
     yield { do: 'heal' };
-    const names = [...DRILL_NAMES];
+    const names = [...CONSENSUS_DRILL_NAMES];
     for (let left = Math.min(this.#drills, names.length); left > 0; left -= 1)
       yield { do: 'drill', name: names.splice(prng.below(names.length), 1)[0]!, seed: prng.uint32() };
   }
 
-  *#shortWalk(prng: Prng): Generator<ReplicasStep, void, void> {
-    const faults = new GroupFaultGenerator(this.#group, prng);
+  *#shortWalk(prng: Prng): Generator<ReplicaSimStep, void, void> {
+    const faults = new RaftGroupFaultGenerator(this.#group, prng);
     const untilEvents = this.#group.steps + EVENTS_MAX / 2;
     for (let count = 4 + prng.below(16); count > 0 && this.#group.steps < untilEvents; count -= 1) {
       const fault = prng.chance(0.55) ? faults.draw(0) : undefined;
@@ -197,21 +199,21 @@ class ReplicasRun implements SearchRun<ReplicasStep> {
     if (prng.chance(HEAL_CHANCE)) yield { do: 'heal' };
   }
 
-  async take(step: ReplicasStep): Promise<boolean> {
+  async take(step: ReplicaSimStep): Promise<boolean> {
     const group = this.#group;
     if (this.#isHealed !== (step.do === 'drill')) return false;
-    if (step.do === 'drill') await group.play(() => runDrill(group, step.name, step.seed));
+    if (step.do === 'drill') await group.play(() => runConsensusDrill(group, step.name, step.seed));
     else if (step.do === 'fault') {
       if (step.kind !== 'join' && !step.nodes.every((id) => group.nodes.has(id))) return false;
       const { do: _do, ...fault } = step;
       await this.#asEvent(() => this.#faults.happen({ ...fault, atMs: group.world.nowMs() }));
     } else if (step.do === 'mend') await this.#asEvent(() => this.#faults.endPresent());
     else if (step.do === 'pass') await this.#pass(step);
-    else if (step.do === 'await') await this.#awaitBit(briefReplicaTraits, step.ms);
+    else if (step.do === 'await') await this.#awaitBit(transientReplicaTraits, step.ms);
     else if (step.do === 'await-leader') await this.#awaitBit(leaderBitmask, step.ms);
     else {
       this.#isHealed = true;
-      await group.play(() => healAndCheckGroup(group, this.#faults, this.#workload));
+      await group.play(() => healAndCheckRaftGroup(group, this.#faults, this.#workload));
     }
     return true;
   }
@@ -226,7 +228,7 @@ class ReplicasRun implements SearchRun<ReplicasStep> {
     await this.#group.until(() => isDone, 1);
   }
 
-  async #pass({ changes, ms }: ReplicasStep & { do: 'pass' }): Promise<void> {
+  async #pass({ changes, ms }: ReplicaSimStep & { do: 'pass' }): Promise<void> {
     const group = this.#group;
     if (changes === undefined) {
       await group.until(() => group.violations.length > 0 || group.steps > LONG_EVENTS, ms);
@@ -242,7 +244,7 @@ class ReplicasRun implements SearchRun<ReplicasStep> {
     }, ms);
   }
 
-  async #awaitBit(bitsOf: (group: SimGroup) => number, ms: number): Promise<void> {
+  async #awaitBit(bitsOf: (group: SimRaftGroup) => number, ms: number): Promise<void> {
     const group = this.#group;
     let last = bitsOf(group);
     await group.until(() => {
@@ -263,16 +265,16 @@ class ReplicasRun implements SearchRun<ReplicasStep> {
     return code;
   }
 
-  situation(): SearchSituation | undefined {
-    return this.#isHealed || this.#group.steps > EVENTS_MAX ? undefined : sketchReplicasSituation(this.#group);
+  situation(): SimStateSummary | undefined {
+    return this.#isHealed || this.#group.steps > EVENTS_MAX ? undefined : summarizeReplicaSimState(this.#group);
   }
 
-  tell(step: ReplicasStep): string {
+  tell(step: ReplicaSimStep): string {
     const { staleRead } = this.#group.promises;
     return this.#inWords(step) + (staleRead === undefined ? '' : `\n      ${staleRead}`);
   }
 
-  #inWords(step: ReplicasStep): string {
+  #inWords(step: ReplicaSimStep): string {
     const { world } = this.#group;
     const at = `${world.nowMs().toFixed(1)} ms:`;
     if (step.do === 'fault')

@@ -4,10 +4,10 @@
  * Read next: world.ts (the interface), guided.ts, exhaustive.ts, finding.ts; the worlds: core/world.ts, replicas.ts.
  */
 import { createPrng } from '../random.ts';
-import { SearchCoverage } from './coverage.ts';
-import { searchExhaustively } from './exhaustive.ts';
-import { runGuidedSearch } from './guided.ts';
-import type { SearchFinding, SearchWorld } from './world.ts';
+import { SimSearchCoverage } from './coverage.ts';
+import { exploreStatesExhaustively } from './exhaustive.ts';
+import { runCoverageGuidedSearch } from './guided.ts';
+import type { SearchableSimWorld, SimCounterexample } from './world.ts';
 
 export interface SimSearchOptions {
   seed: number;
@@ -23,38 +23,38 @@ export interface SimSearchOptions {
   /** The signal that aborts the simulator's search early. */
   signal?: AbortSignal;
   /** Awaited after each setup, so that the caller can print progress and handle signals. */
-  between?: (searched: readonly WorldSearchStats[]) => Promise<void>;
+  between?: (searched: readonly SimWorldSearchStats[]) => Promise<void>;
 }
 
 /** The statistics of the simulator's search for one simulated world. */
-export interface WorldSearchStats {
-  readonly world: SearchWorld;
-  readonly coverage: SearchCoverage;
+export interface SimWorldSearchStats {
+  readonly world: SearchableSimWorld;
+  readonly coverage: SimSearchCoverage;
   seconds: number;
   /** For an exhaustive search: the setup, and whether all its states were visited. */
   bounds?: { setup: unknown; isComplete: boolean };
 }
 
 export interface SimSearchOutcome {
-  searched: WorldSearchStats[];
+  searched: SimWorldSearchStats[];
   /** The first run that violated a guarantee, not yet shrunk. */
-  finding: SearchFinding | undefined;
+  finding: SimCounterexample | undefined;
 }
 
 /**
  * Runs the guided search, giving each simulated world an equal share of the time until the first violation. A world's
  * setups follow from the seed and its name.
  */
-export async function searchWorldsGuided(
-  worlds: readonly SearchWorld[],
+export async function searchSimWorldsByCoverage(
+  worlds: readonly SearchableSimWorld[],
   options: SimSearchOptions,
 ): Promise<SimSearchOutcome> {
   const { seed, seconds, usedSeconds, setups = Infinity, signal, between } = options;
   const endSeconds = usedSeconds() + seconds;
   const isOver = (): boolean => usedSeconds() >= endSeconds || signal?.aborted === true;
-  const searched: WorldSearchStats[] = worlds.map((world) => ({
+  const searched: SimWorldSearchStats[] = worlds.map((world) => ({
     world,
-    coverage: new SearchCoverage(world.marks),
+    coverage: new SimSearchCoverage(world.marks),
     seconds: 0,
   }));
   while (!isOver()) {
@@ -63,7 +63,7 @@ export async function searchWorldsGuided(
     const { world, coverage } = next;
     const prng = createPrng(seed, `${world.name}/${coverage.setups}`);
     const beganSeconds = usedSeconds();
-    const finding = await runGuidedSearch(world, world.drawSetup(prng), { prng, coverage, isOver });
+    const finding = await runCoverageGuidedSearch(world, world.drawSetup(prng), { prng, coverage, isOver });
     next.seconds += usedSeconds() - beganSeconds;
     if (finding !== undefined) return { searched, finding };
     await between?.(searched);
@@ -72,21 +72,21 @@ export async function searchWorldsGuided(
 }
 
 /** Visits all states of each small setup of these simulated worlds, until the first violation or the time limit. */
-export function searchWorldsExhaustively(
-  worlds: readonly SearchWorld[],
+export function searchSimWorldsExhaustively(
+  worlds: readonly SearchableSimWorld[],
   options: Pick<SimSearchOptions, 'seconds' | 'usedSeconds'>,
 ): SimSearchOutcome {
   const { seconds, usedSeconds } = options;
   const endSeconds = usedSeconds() + seconds;
   const isOver = (): boolean => usedSeconds() >= endSeconds;
-  const searched: WorldSearchStats[] = [];
+  const searched: SimWorldSearchStats[] = [];
   for (const world of worlds) {
     const { small } = world;
     if (small === undefined) continue;
     for (const setup of small.setups) {
-      const coverage = new SearchCoverage(world.marks);
+      const coverage = new SimSearchCoverage(world.marks);
       const beganSeconds = usedSeconds();
-      const { isComplete, found } = searchExhaustively(small.begin(setup, coverage.mark), { coverage, isOver });
+      const { isComplete, found } = exploreStatesExhaustively(small.begin(setup, coverage.mark), { coverage, isOver });
       searched.push({ world, coverage, seconds: usedSeconds() - beganSeconds, bounds: { setup, isComplete } });
       if (found !== undefined) return { searched, finding: { world: world.name, setup, ...found } };
     }

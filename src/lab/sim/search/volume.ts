@@ -5,25 +5,25 @@
  * without knowing it.
  */
 import type { VolumeMutation } from '#src/volumes/replication/safeguards.ts';
-import type { FaultRecord } from '../engine.ts';
+import type { RecordedSimFault } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { VOLUME_LOADS, type VolumeLoad } from '../volumes/pods.ts';
-import { prepareVolumeRun, VOLUME_FAULTS, type PreparedVolumeRun, type VolumeFault } from '../volumes/run.ts';
+import { VOLUME_LOAD_PATTERN_NAMES, type VolumeLoadPatternName } from '../volumes/pods.ts';
+import { prepareVolumeSim, VOLUME_FAULTS, type PreparedVolumeSim, type VolumeFault } from '../volumes/run.ts';
 import type { SimVolume, SimVolumeNode } from '../volumes/world.ts';
-import type { GuaranteeViolation, SearchRun, SearchSituation, SearchWorld } from './world.ts';
+import type { GuaranteeViolation, SearchableSimWorld, SimSearchRun, SimStateSummary } from './world.ts';
 
-export interface VolumeSearchSetup {
+export interface VolumeSimSetup {
   seed: number;
   faults: VolumeFault[];
   cuts: boolean;
   /** The write pattern; absent in simulator runs saved by earlier releases. */
-  load?: VolumeLoad;
+  load?: VolumeLoadPatternName;
 }
 
-export type VolumeSearchStep =
+export type VolumeSimStep =
   /** Waits until the situation has changed `changes` times, for at most `ms`. */
   | { do: 'pass'; changes: number; ms: number }
-  | ({ do: 'fault' } & Pick<FaultRecord<VolumeFault>, 'kind' | 'nodes' | 'lastsMs'>)
+  | ({ do: 'fault' } & Pick<RecordedSimFault<VolumeFault>, 'kind' | 'nodes' | 'lastsMs'>)
   /** Ends all faults. All volume copies must then get back in sync, and flushed data must survive a power cut. */
   | { do: 'heal' };
 
@@ -68,7 +68,7 @@ const RARE = [
 ];
 const markOf = (trait: string): string => `volume: a fault hits while a node ${trait}`;
 
-export function createVolumeSearchWorld(mutation?: VolumeMutation): SearchWorld<VolumeSearchSetup, VolumeSearchStep> {
+export function createVolumeSimWorld(mutation?: VolumeMutation): SearchableSimWorld<VolumeSimSetup, VolumeSimStep> {
   return {
     name: 'volume',
     marks: Object.keys(TRAITS).map(markOf),
@@ -82,25 +82,25 @@ export function createVolumeSearchWorld(mutation?: VolumeMutation): SearchWorld<
         seed: prng.uint32(),
         faults: [...new Set(faults)],
         cuts: prng.chance(0.3),
-        load: pick(prng, VOLUME_LOADS),
+        load: pick(prng, VOLUME_LOAD_PATTERN_NAMES),
       };
     },
     describe: ({ seed, cuts, load = 'mixed' }) =>
       `disks, links and Pods of seed ${seed}, with the load ${load}${cuts ? ', with cuts' : ''}`,
     simpler: (setup) => (setup.cuts ? [{ ...setup, cuts: false }] : []),
-    begin: (setup, mark) => new VolumeRun(setup, prepareVolumeRun({ ...setup, ...(mutation && { mutation }) }), mark),
+    begin: (setup, mark) => new VolumeRun(setup, prepareVolumeSim({ ...setup, ...(mutation && { mutation }) }), mark),
   };
 }
 
 const pick = <T>(prng: Prng, values: readonly T[]): T => values[prng.below(values.length)]!;
 
-class VolumeRun implements SearchRun<VolumeSearchStep> {
-  readonly #setup: VolumeSearchSetup;
-  readonly #volume: PreparedVolumeRun;
+class VolumeRun implements SimSearchRun<VolumeSimStep> {
+  readonly #setup: VolumeSimSetup;
+  readonly #volume: PreparedVolumeSim;
   readonly #mark: (name: string) => void;
   #isHealed = false;
 
-  constructor(setup: VolumeSearchSetup, volume: PreparedVolumeRun, mark: (name: string) => void) {
+  constructor(setup: VolumeSimSetup, volume: PreparedVolumeSim, mark: (name: string) => void) {
     this.#setup = setup;
     this.#volume = volume;
     this.#mark = mark;
@@ -112,7 +112,7 @@ class VolumeRun implements SearchRun<VolumeSearchStep> {
     return first && { rule: first.kind, message: first.message };
   }
 
-  *walk(prng: Prng): Generator<VolumeSearchStep, void, void> {
+  *walk(prng: Prng): Generator<VolumeSimStep, void, void> {
     const { sim } = this.#volume;
     const names = [...sim.nodes.keys()];
     if (!sim.isUsed) yield { do: 'pass', changes: 8, ms: 1_000 };
@@ -127,7 +127,7 @@ class VolumeRun implements SearchRun<VolumeSearchStep> {
     if (prng.chance(HEAL_CHANCE)) yield { do: 'heal' };
   }
 
-  async take(step: VolumeSearchStep): Promise<boolean> {
+  async take(step: VolumeSimStep): Promise<boolean> {
     const { sim, faults, isPossible, heal } = this.#volume;
     if (this.#isHealed || (step.do === 'fault' && !isPossible(step.kind, step.nodes[0]!))) return false;
     this.#isHealed = step.do === 'heal';
@@ -163,7 +163,7 @@ class VolumeRun implements SearchRun<VolumeSearchStep> {
     return [...sim.nodes.values()].map((node) => traitsOf(sim, node));
   }
 
-  situation(): SearchSituation | undefined {
+  situation(): SimStateSummary | undefined {
     if (this.#isHealed || this.#volume.sim.world.nowMs() > MS_MAX) return undefined;
     const all = this.#traits();
     const rare = all.reduce((sum, traits) => sum | traits, 0);
@@ -171,7 +171,7 @@ class VolumeRun implements SearchRun<VolumeSearchStep> {
     return { name: all.toSorted((a, b) => a - b).join(), worth };
   }
 
-  tell(step: VolumeSearchStep): string {
+  tell(step: VolumeSimStep): string {
     const { sim } = this.#volume;
     const at = `${sim.world.nowMs().toFixed(1)} ms:`;
     if (step.do === 'fault') return `${at} ${step.kind} ${step.nodes.join(', ')} for ${step.lastsMs} ms`;

@@ -7,7 +7,7 @@
  */
 import type { Prng } from '../random.ts';
 
-export interface SearchWorld<Setup = unknown, Step = unknown> {
+export interface SearchableSimWorld<Setup = unknown, Step = unknown> {
   /** The world's name, as used in `--world` and in saved runs. */
   readonly name: string;
   /** The rare code branches that this world reports. The simulator's search lists those that it never reached. */
@@ -16,7 +16,7 @@ export interface SearchWorld<Setup = unknown, Step = unknown> {
    * The world's kinds of setup (kinds.ts), each as a world that draws only that kind. `--world NAME/KIND` searches one
    * of them.
    */
-  readonly kinds?: Readonly<Record<string, SearchWorld>>;
+  readonly kinds?: Readonly<Record<string, SearchableSimWorld>>;
   /**
    * The number of steps, including replayed steps, after which the simulator's search draws another setup. Aim at a
    * second or two.
@@ -27,7 +27,7 @@ export interface SearchWorld<Setup = unknown, Step = unknown> {
   /** Draws the conditions of some runs: sizes, settings, kinds of faults. */
   drawSetup(prng: Prng): Setup;
   /** Starts a run. The run must call `mark` for each marked branch that it takes. */
-  begin(setup: Setup, mark: (name: string) => void): SearchRun<Step> | Promise<SearchRun<Step>>;
+  begin(setup: Setup, mark: (name: string) => void): SimSearchRun<Step> | Promise<SimSearchRun<Step>>;
   /** Describes the setup, for the heading of a failing run's description. */
   describe(setup: Setup): string;
   /** Explains the abbreviations in the description of a failing run. */
@@ -42,7 +42,7 @@ export interface SearchWorld<Setup = unknown, Step = unknown> {
   /** The setups that are small enough for an exhaustive search, smallest first. */
   readonly small?: {
     readonly setups: readonly Setup[];
-    begin(setup: Setup, mark: (name: string) => void): CopyableSearchState<Step>;
+    begin(setup: Setup, mark: (name: string) => void): CopyableSimState<Step>;
   };
 }
 
@@ -53,7 +53,7 @@ export interface GuaranteeViolation {
   message: string;
 }
 
-export interface SearchRun<Step = unknown> {
+export interface SimSearchRun<Step = unknown> {
   /** The first guarantee that was broken. No step is taken after it. */
   readonly broken: GuaranteeViolation | undefined;
   /**
@@ -68,13 +68,13 @@ export interface SearchRun<Step = unknown> {
    */
   take(step: Step): boolean | Promise<boolean>;
   /** Summarizes the current state; undefined if it is not worth returning to, as after the final check. */
-  situation(): SearchSituation | undefined;
+  situation(): SimStateSummary | undefined;
   /** Describes the step that was just taken and its effect. Called only when a run is being described to the user. */
   tell(step: Step): string;
   close?(): void;
 }
 
-export interface SearchSituation {
+export interface SimStateSummary {
   /**
    * A coarse summary of the state: roles, which members lack what, and what is in flight. Leave out names, times and
    * counters. The search continues from the summaries that it has tried least. A few thousand per setup work well; with
@@ -92,7 +92,7 @@ export interface SearchSituation {
  * A run that can be copied, for the exhaustive search. Its steps must also be replayable on a run from the world's
  * `begin`.
  */
-export interface CopyableSearchState<Step = unknown> {
+export interface CopyableSimState<Step = unknown> {
   readonly broken: GuaranteeViolation | undefined;
   /** A key that is equal for two states that allow the same futures, given equal `options`. */
   readonly key: string;
@@ -103,16 +103,16 @@ export interface CopyableSearchState<Step = unknown> {
   readonly options: bigint;
   steps(): Step[];
   /** Returns the state after this step; undefined if the step changes nothing or exceeds the bounds. */
-  after(step: Step): CopyableSearchState<Step> | undefined;
+  after(step: Step): CopyableSimState<Step> | undefined;
 }
 
 /** A simulator run that can be saved and replayed: a setup and its steps. */
-export interface SearchCase<Setup = unknown, Step = unknown> {
+export interface ReplayableSimCase<Setup = unknown, Step = unknown> {
   world: string;
   setup: Setup;
   steps: Step[];
 }
 
-export interface SearchFinding<Setup = unknown, Step = unknown> extends SearchCase<Setup, Step> {
+export interface SimCounterexample<Setup = unknown, Step = unknown> extends ReplayableSimCase<Setup, Step> {
   broken: GuaranteeViolation;
 }

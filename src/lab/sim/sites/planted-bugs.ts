@@ -5,8 +5,8 @@
 import { FEDERATION_OBJECTS_PREFIX, FEDERATION_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
 import type { ClusterPlacementRecord, PropagatedObjectRecord } from '#src/federation/workloads/records.ts';
 import type { SimViolation } from '../history.ts';
-import { readSharedSimRecord, sharedRecordOperation, unchangedSinceCondition } from './shared-records.ts';
-import { type FederationUsers, sharedKeyOfWorkload } from './users.ts';
+import { federationRecordWriteOp, readSimFederationRecord, unchangedSinceCondition } from './shared-records.ts';
+import { federationKeyOfWorkload, type SimFederationUsers } from './users.ts';
 import type { SimSites } from './sites.ts';
 
 const DEADLINE_MS = 5000;
@@ -31,27 +31,27 @@ export const SITE_BUG_VIOLATION_KINDS: Record<PlantedSiteBug, SimViolation['kind
 /** Plants a bug and returns a function that removes it. What the bug has already written remains. */
 export function plantSiteBug(
   mistake: PlantedSiteBug,
-  { sites, shop }: { sites: SimSites; shop: FederationUsers },
+  { sites, shop }: { sites: SimSites; shop: SimFederationUsers },
 ): () => void {
   switch (mistake) {
     case 'lost-placement':
       return rewrite<ClusterPlacementRecord>(
         sites,
-        FEDERATION_PLACEMENTS_PREFIX + sharedKeyOfWorkload('web'),
+        FEDERATION_PLACEMENTS_PREFIX + federationKeyOfWorkload('web'),
         () => 'removed',
       );
     case 'one-too-few':
       // Clusters keep replicas that a successful placement omits, so the bug also marks the placement as unschedulable.
       return rewrite<ClusterPlacementRecord>(
         sites,
-        FEDERATION_PLACEMENTS_PREFIX + sharedKeyOfWorkload('web'),
+        FEDERATION_PLACEMENTS_PREFIX + federationKeyOfWorkload('web'),
         (placement) =>
           sumOf(placement) < shop.wanted.web ? placement : { ...withOneLess(placement), reason: 'Unschedulable' },
       );
     case 'dropped-edits':
       return rewrite<PropagatedObjectRecord>(
         sites,
-        FEDERATION_OBJECTS_PREFIX + sharedKeyOfWorkload('web'),
+        FEDERATION_OBJECTS_PREFIX + federationKeyOfWorkload('web'),
         ({ edits, ...record }) => (edits === undefined ? undefined : record),
       );
     case 'same-ordinals':
@@ -74,10 +74,10 @@ function rewrite<T extends object>(sites: SimSites, key: string, change: (record
     const { leading } = sites;
     if (leading === undefined) return;
     seen = revision;
-    const record = readSharedSimRecord<T>(shared, key)!;
+    const record = readSimFederationRecord<T>(shared, key)!;
     const next = change(record);
     if (next === undefined || next === record) return;
-    const operations = [sharedRecordOperation(key, next === 'removed' ? undefined : next)];
+    const operations = [federationRecordWriteOp(key, next === 'removed' ? undefined : next)];
     // If another writer is faster, the record changes again and triggers another rewrite.
     leading.proposer
       .propose([{ conditions: [unchangedSinceCondition(key, revision)], operations }], { deadlineMs: DEADLINE_MS })

@@ -13,7 +13,12 @@ import {
 } from '#src/federation/shared-records.ts';
 import type { ClusterPlacementRecord } from '#src/federation/workloads/records.ts';
 import type { SimRuntimeHost } from '../runtime-host.ts';
-import { type FederationUsers, sharedKeyOfWorkload, SITE_WORKLOAD_NAMES, type SiteWorkloadName } from './users.ts';
+import {
+  federationKeyOfWorkload,
+  type SimFederationUsers,
+  SITE_WORKLOAD_NAMES,
+  type SiteWorkloadName,
+} from './users.ts';
 import type { SimSite, SimSites } from './sites.ts';
 import { formatSiteCounts } from './story.ts';
 
@@ -23,7 +28,7 @@ const CALM_MS = 400;
 export class FederationInvariantChecks {
   readonly running: Running;
   readonly #sites: SimSites;
-  readonly #shop: FederationUsers;
+  readonly #shop: SimFederationUsers;
   /**
    * For each workload, the desired replica count that has been reached in the placed clusters. The running count must
    * not fall below it.
@@ -35,7 +40,7 @@ export class FederationInvariantChecks {
   #reported = '';
   #changed = { text: '', atMs: 0 };
 
-  constructor({ sites, shop }: { sites: SimSites; shop: FederationUsers }) {
+  constructor({ sites, shop }: { sites: SimSites; shop: SimFederationUsers }) {
     this.#sites = sites;
     this.#shop = shop;
     this.running = new Running(sites);
@@ -75,7 +80,7 @@ export class FederationInvariantChecks {
   /** Lists the ResourceBindings in the owner cluster that differ from the placement agreed by the clusters. */
   #unshown(): string[] {
     return SITE_WORKLOAD_NAMES.flatMap((name) => {
-      const placement = this.#placements.get(sharedKeyOfWorkload(name));
+      const placement = this.#placements.get(federationKeyOfWorkload(name));
       const shown = this.#shop.bindingOf(name);
       const clusters = Object.entries(placement?.shares ?? {}).map(
         ([cluster, { replicas }]) => `${cluster} ${replicas}`,
@@ -141,7 +146,7 @@ export class FederationInvariantChecks {
 
   /** Returns true if all replicas run where they are placed. Extra replicas may briefly run elsewhere. */
   #isInPlace(workload: SiteWorkloadName, wanted: number): boolean {
-    const shares = Object.entries(this.#placements.get(sharedKeyOfWorkload(workload))?.shares ?? {});
+    const shares = Object.entries(this.#placements.get(federationKeyOfWorkload(workload))?.shares ?? {});
     const isThere = ([name, { replicas }]: (typeof shares)[number]): boolean => {
       const site = this.#sites.all.find((one) => one.name === name)!;
       return !this.#sites.lost.has(site) && this.running.podsOf(site, workload).length >= replicas;

@@ -15,7 +15,7 @@ import { describeSimNodes } from '../node.ts';
 import { createPrng, type Prng } from '../random.ts';
 import { PLANTED_SITE_BUGS, type PlantedSiteBug, plantSiteBug, SITE_BUG_VIOLATION_KINDS } from './planted-bugs.ts';
 import { FederationInvariantChecks } from './rules.ts';
-import { FederationUsers, SITE_WORKLOAD_NAMES } from './users.ts';
+import { SimFederationUsers, SITE_WORKLOAD_NAMES } from './users.ts';
 import { beginLeaderFault, beginSiteFault, leaderNodeOfSite, type SiteFaultKind } from './site-faults.ts';
 import { type SimSite, SimSites } from './sites.ts';
 
@@ -36,7 +36,7 @@ const TAKEN_OVER_MS = 20_000;
 const LEADER_EVERY_MS = 6000;
 const LEADER_LASTS_MS = 2500;
 
-export interface SitesRunOptions {
+export interface MultiSiteSimOptions {
   seed: number;
   profile?: FaultProfile;
   /** The number of nodes in each cluster; by default it is drawn from the seed. */
@@ -49,7 +49,7 @@ export interface SitesRunOptions {
   settle: () => Promise<void>;
 }
 
-export interface SitesResult {
+export interface MultiSiteSimResult {
   seed: number;
   virtualMs: number;
   events: number;
@@ -92,17 +92,17 @@ function draw(prng: Prng, nodes: number | undefined): Drawn {
   };
 }
 
-export async function runSitesSimulation(options: SitesRunOptions): Promise<SitesResult> {
-  const run = new SitesRun(options);
+export async function runMultiSiteSimulation(options: MultiSiteSimOptions): Promise<MultiSiteSimResult> {
+  const run = new MultiSiteSimRun(options);
   await run.play();
   return run.result();
 }
 
-export class SitesRun {
-  readonly #options: SitesRunOptions;
+export class MultiSiteSimRun {
+  readonly #options: MultiSiteSimOptions;
   readonly #sites: SimSites;
   readonly #prng: Prng;
-  readonly #shop: FederationUsers;
+  readonly #shop: SimFederationUsers;
   readonly #rules: FederationInvariantChecks;
   readonly #graceMs: number;
   readonly #faults: Record<string, number> = {};
@@ -113,7 +113,7 @@ export class SitesRun {
   #isWaiting = false;
   #events = 0;
 
-  constructor(options: SitesRunOptions) {
+  constructor(options: MultiSiteSimOptions) {
     this.#options = options;
     const { seed, settle, federationKinds, mutations = [], nodes } = options;
     const { graceMs, home, placement, replicas, ...drawn } = draw(createPrng(seed, 'knobs'), nodes);
@@ -122,7 +122,7 @@ export class SitesRun {
     this.#graceMs = graceMs;
     this.#sites = new SimSites({ seed, sites, times, settle, federationKinds, mutations, quality: WIDE });
     this.#prng = this.#sites.prng.fork('faults');
-    this.#shop = new FederationUsers({ sites: this.#sites, placement, replicas, home: this.#sites.all[home]! });
+    this.#shop = new SimFederationUsers({ sites: this.#sites, placement, replicas, home: this.#sites.all[home]! });
     this.#rules = new FederationInvariantChecks({ sites: this.#sites, shop: this.#shop });
     this.#leaderFaults = this.#faultsOfLeaders();
     this.#sites.story.tell(
@@ -181,7 +181,7 @@ export class SitesRun {
     return found;
   }
 
-  result(): SitesResult {
+  result(): MultiSiteSimResult {
     const { violations } = this.#sites;
     const leaderFaults = Object.entries(this.#leaderFaults.byKind).map(([kind, count]) => [`leader-${kind}`, count]);
     const clusters = this.#sites.all.map(({ cluster }) => cluster);

@@ -2,7 +2,7 @@
 import type { StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 
-export function readSharedSimRecord<T extends object>(view: StoreView, key: string): T | undefined {
+export function readSimFederationRecord<T extends object>(view: StoreView, key: string): T | undefined {
   const value = view.get(key);
   if (value === undefined) return undefined;
   // The store adds the revision to each record.
@@ -14,7 +14,7 @@ export function readSharedSimRecord<T extends object>(view: StoreView, key: stri
  * Builds the operation that writes a record, or deletes it if `record` is undefined. The store inserts the revision
  * between head and tail.
  */
-export function sharedRecordOperation(key: string, record: object | undefined): StoreOperation {
+export function federationRecordWriteOp(key: string, record: object | undefined): StoreOperation {
   if (record === undefined) return { type: 'delete', key };
   const head = `${JSON.stringify(record).slice(0, -1)},"revision":`;
   return { type: 'put', key, head: new TextEncoder().encode(head), tail: new TextEncoder().encode('}') };

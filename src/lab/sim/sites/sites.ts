@@ -24,7 +24,7 @@ import type { SimViolation } from '../history.ts';
 import { createSimLog } from '../log.ts';
 import { simApiPort } from '../node.ts';
 import { createPrng, createSimRandom, type Prng } from '../random.ts';
-import { RunNarrative } from './story.ts';
+import { SimRunNarrative } from './story.ts';
 
 const FEDERATION_PATH = '/cluster/v1/federation';
 const WITNESS = 'witness';
@@ -72,7 +72,7 @@ async function loadCode(): Promise<void> {
 export class SimSites extends SimRunner<Promise<boolean>> {
   readonly prng: Prng;
   /** The human-readable account of the run. */
-  readonly story: RunNarrative;
+  readonly story: SimRunNarrative;
   readonly all: readonly SimSite[];
   /** The sites that are currently unreachable from outside. */
   readonly lost = new Set<SimSite>();
@@ -86,7 +86,7 @@ export class SimSites extends SimRunner<Promise<boolean>> {
     const { seed, sites, settle, times, federationKinds, mutations = [] } = options;
     this.prng = createPrng(seed, 'sites');
     this.#ground = createSimInfrastructure({ prng: this.prng });
-    this.story = new RunNarrative(this.#ground.world);
+    this.story = new SimRunNarrative(this.#ground.world);
     this.all = sites.map(({ name, nodes }, at) => {
       const cluster = createSimCluster({
         seed: seed * sites.length + at,

@@ -3,7 +3,7 @@ import type { SimWorld } from '../clock.ts';
 
 const LINES_MAX = 2000;
 
-export class RunNarrative {
+export class SimRunNarrative {
   readonly lines: string[] = [];
   readonly #world: SimWorld;
 

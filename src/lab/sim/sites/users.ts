@@ -12,7 +12,7 @@ import { SimApiClient } from '../api-client.ts';
 import { newestStoreView } from '../node.ts';
 import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { readSharedSimRecord } from './shared-records.ts';
+import { readSimFederationRecord } from './shared-records.ts';
 import type { SimSite, SimSites } from './sites.ts';
 
 const MERGE_PATCH = 'application/merge-patch+json';
@@ -54,7 +54,7 @@ const KINDS: Record<string, Kind> = {
 };
 export const SITE_WORKLOAD_NAMES = ['web', 'db'] as const;
 export type SiteWorkloadName = (typeof SITE_WORKLOAD_NAMES)[number];
-export const sharedKeyOfWorkload = (name: string): string => KINDS[name]!.shared;
+export const federationKeyOfWorkload = (name: string): string => KINDS[name]!.shared;
 
 interface Edit {
   token: string;
@@ -62,7 +62,7 @@ interface Edit {
   site: string;
 }
 
-export interface FederationUsersOptions {
+export interface SimFederationUsersOptions {
   sites: SimSites;
   /** The owner cluster, in which all objects are created. */
   home: SimSite;
@@ -72,11 +72,11 @@ export interface FederationUsersOptions {
   cpuMillis?: number;
 }
 
-export class FederationUsers {
+export class SimFederationUsers {
   readonly edits: Edit[] = [];
   /** The last acknowledged replica count of each workload. */
   readonly wanted: Record<SiteWorkloadName, number>;
-  readonly #options: FederationUsersOptions;
+  readonly #options: SimFederationUsersOptions;
   readonly #prng: Prng;
   readonly #clients = new Map<SimSite, SimApiClient>();
   /**
@@ -88,7 +88,7 @@ export class FederationUsers {
   #isScaling = false;
   #tokens = 0;
 
-  constructor(options: FederationUsersOptions) {
+  constructor(options: SimFederationUsersOptions) {
     this.#options = options;
     this.#prng = options.sites.prng.fork('shop');
     const waitMs = (): number => 1 + this.#prng.below(ACT_EVERY_MS);
@@ -251,9 +251,9 @@ export class FederationUsers {
   #knowsNumber(site: SimSite, name: SiteWorkloadName): boolean {
     const { sites, home } = this.#options;
     const { edits } =
-      readSharedSimRecord<PropagatedObjectRecord>(
+      readSimFederationRecord<PropagatedObjectRecord>(
         sites.shared,
-        FEDERATION_OBJECTS_PREFIX + sharedKeyOfWorkload(name),
+        FEDERATION_OBJECTS_PREFIX + federationKeyOfWorkload(name),
       ) ?? {};
     return !sites.lost.has(site) && (site !== home || edits === undefined);
   }
@@ -298,9 +298,9 @@ export class FederationUsers {
 
 /** Returns the shared replica count, including the edits that the owner cluster has not applied yet. */
 function replicasIn(shared: StoreView, name: SiteWorkloadName): number | undefined {
-  const record = readSharedSimRecord<PropagatedObjectRecord>(
+  const record = readSimFederationRecord<PropagatedObjectRecord>(
     shared,
-    FEDERATION_OBJECTS_PREFIX + sharedKeyOfWorkload(name),
+    FEDERATION_OBJECTS_PREFIX + federationKeyOfWorkload(name),
   );
   if (record === undefined) return undefined;
   const object = (record.edits ?? []).reduce<unknown>(applyMergePatch, record.object);

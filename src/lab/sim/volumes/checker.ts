@@ -7,9 +7,9 @@ import type { VolumeWriter, WriterResponse } from '#src/volumes/replication/writ
 import { RecurringAction } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import type { Prng } from '../random.ts';
-import type { SimCopyProcess, SimVolume, SimVolumeNode } from './world.ts';
+import type { SimVolume, SimVolumeCopyProcess, SimVolumeNode } from './world.ts';
 
-export interface CellWrite {
+export interface SimVolumeCellWrite {
   value: number;
   generation: number;
   startMs: number;
@@ -20,17 +20,17 @@ export interface CellWrite {
   goneMs: number;
 }
 
-export interface CellRead {
+export interface SimVolumeCellRead {
   generation: number;
   startMs: number;
   endMs: number;
 }
 
-export class VolumeChecker {
+export class VolumeConsistencyChecker {
   readonly #report: (violation: SimViolation) => void;
-  readonly #cells = new Map<number, CellWrite[]>();
-  readonly #writes = new Map<number, CellWrite>();
-  readonly #unflushed = new Set<CellWrite>();
+  readonly #cells = new Map<number, SimVolumeCellWrite[]>();
+  readonly #writes = new Map<number, SimVolumeCellWrite>();
+  readonly #unflushed = new Set<SimVolumeCellWrite>();
   #newest = 0;
   #newestSinceMs = 0;
   /** Writes of this generation and older ones may be lost or reappear, because all in-sync copies were rolled back. */
@@ -45,7 +45,7 @@ export class VolumeChecker {
   }
 
   begin(cells: number[], value: number, { generation, startMs }: { generation: number; startMs: number }): void {
-    const write: CellWrite = {
+    const write: SimVolumeCellWrite = {
       value,
       generation,
       startMs,
@@ -117,7 +117,7 @@ export class VolumeChecker {
     }
   }
 
-  read(cell: number, value: number, { generation, startMs, endMs }: CellRead): void {
+  read(cell: number, value: number, { generation, startMs, endMs }: SimVolumeCellRead): void {
     if (generation <= this.#rolledBack) return;
     const found = this.#writes.get(cell * 2 ** 32 + value);
     const where = `writer ${generation} read ${value} in cell ${cell} from ${startMs} to ${endMs} ms`;
@@ -157,11 +157,11 @@ const DROPPED = 0.4;
  * Takes and checks cuts (point-in-time snapshots) of the simulated volume. A cut must equal a read of the whole volume
  * at one moment, on each copy that holds it, and must never change, whatever happens to the copy afterwards.
  */
-export class VolumeCutChecker {
+export class VolumeSnapshotChecker {
   made = 0;
   readonly #sim: SimVolume;
   readonly #prng: Prng;
-  readonly #checker: VolumeChecker;
+  readonly #checker: VolumeConsistencyChecker;
   /**
    * The pending requests for point-in-time snapshots (cuts), keyed by request number, which is also the snapshot's
    * name.
@@ -178,7 +178,10 @@ export class VolumeCutChecker {
     {
       checker,
       current,
-    }: { checker: VolumeChecker; current: () => { node: SimVolumeNode; process: SimCopyProcess } | undefined },
+    }: {
+      checker: VolumeConsistencyChecker;
+      current: () => { node: SimVolumeNode; process: SimVolumeCopyProcess } | undefined;
+    },
   ) {
     this.#sim = sim;
     this.#prng = prng;
@@ -202,11 +205,11 @@ export class VolumeCutChecker {
   }
 
   /** Requests a point-in-time snapshot (cut), unless this writer still has an unanswered snapshot request. */
-  askUnlessPending(writing: { node: SimVolumeNode; process: SimCopyProcess }): void {
+  askUnlessPending(writing: { node: SimVolumeNode; process: SimVolumeCopyProcess }): void {
     if ([...this.#asked.values()].every(({ writer }) => writer !== writing.process.writer)) this.#ask(writing);
   }
 
-  #ask({ node, process }: { node: SimVolumeNode; process: SimCopyProcess }): void {
+  #ask({ node, process }: { node: SimVolumeNode; process: SimVolumeCopyProcess }): void {
     const request = this.#next--;
     const startMs = this.#sim.world.nowMs();
     this.#checker.serves(process.writer!.generation, startMs);

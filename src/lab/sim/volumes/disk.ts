@@ -16,19 +16,19 @@ const CELLS_PER_REGION = REGION_BYTES / SIM_VOLUME_CELL_BYTES;
  * Simulated volume data, which the replication core passes on without inspecting it: the write numbers of some cells,
  * in an array as long as their real bytes would be.
  */
-export interface CellData extends Uint8Array {
+export interface SimVolumeCellData extends Uint8Array {
   cells: number[];
 }
 const nothing = new ArrayBuffer(REGION_BYTES);
-export const cellDataOf = (cells: number[]): CellData =>
+export const simVolumeCellDataOf = (cells: number[]): SimVolumeCellData =>
   Object.assign(new Uint8Array(nothing, 0, cells.length * SIM_VOLUME_CELL_BYTES), { cells });
 
 /** The files of a copy at one moment, in the page cache and on the platter. */
-export interface CopyDiskImage {
+export interface VolumeCopyDiskImage {
   cells: number[];
   durable: number[];
   unsynced: { cell: number; value: number }[];
-  stored: SimCopyDisk['stored'];
+  stored: SimVolumeCopyDisk['stored'];
   progress: CopyProgress | undefined;
   durableProgress: CopyProgress | undefined;
   life: number;
@@ -41,7 +41,7 @@ interface SimSnapshot extends ChainedSnapshot {
   kept: Map<number, number[]>;
 }
 
-export class SimCopyDisk {
+export class SimVolumeCopyDisk {
   /**
    * The value that a read of each cell returns now. `#durable` and `#unsynced` determine its possible values after a
    * power cut.
@@ -121,7 +121,7 @@ export class SimCopyDisk {
     );
   }
 
-  image(): CopyDiskImage {
+  image(): VolumeCopyDiskImage {
     return structuredClone({
       cells: this.cells,
       durable: this.#durable,
@@ -136,7 +136,7 @@ export class SimCopyDisk {
   }
 
   /** Restores an image, including its page cache and boot id. The process must have exited. */
-  restore(original: CopyDiskImage): void {
+  restore(original: VolumeCopyDiskImage): void {
     const image = structuredClone(original);
     this.cells.splice(0, Infinity, ...image.cells);
     this.#durable.splice(0, Infinity, ...image.durable);
@@ -152,7 +152,7 @@ export class SimCopyDisk {
   }
 
   /** Replaces the folder with a backup that read the data at one moment and the other files at another. */
-  restoreFolder({ data, metadata }: Record<'data' | 'metadata', CopyDiskImage>): void {
+  restoreFolder({ data, metadata }: Record<'data' | 'metadata', VolumeCopyDiskImage>): void {
     const { cells } = data;
     const origin = ++this.#lastNumber;
     this.restore({ ...metadata, cells, durable: [...cells], unsynced: [], life: this.life, origin, snapshots: [] });
@@ -186,7 +186,9 @@ export class SimCopyDisk {
       for (let cell = from; cell < from + work.length / SIM_VOLUME_CELL_BYTES; cell += 1)
         if (this.damaged.has(cell)) return { error: 'damaged' };
       const cells = this.cells.slice(from, from + work.length / SIM_VOLUME_CELL_BYTES);
-      return { data: work.type === 'read' ? cellDataOf(cells) : new Uint8Array(Float64Array.from(cells).buffer) };
+      return {
+        data: work.type === 'read' ? simVolumeCellDataOf(cells) : new Uint8Array(Float64Array.from(cells).buffer),
+      };
     }
     if (work.type === 'write') {
       this.#write(work, () => !this.isFull || this.#prng.chance(0.5));
@@ -215,7 +217,7 @@ export class SimCopyDisk {
   }
 
   #write({ at, data }: CopyDiskOperation & { type: 'write' }, isDone: () => boolean): void {
-    (data as CellData).cells.forEach((value, index) => {
+    (data as SimVolumeCellData).cells.forEach((value, index) => {
       if (!isDone()) return;
       const cell = at / SIM_VOLUME_CELL_BYTES + index;
       this.cells[cell] = value;

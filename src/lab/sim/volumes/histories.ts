@@ -5,10 +5,10 @@
  * must be true of the disks.
  */
 import { SIM_VOLUME_CELL_BYTES } from './disk.ts';
-import { OPERATED_VOLUME_ID, type OperatedVolume, type SimCopyFolder } from './operated.ts';
+import { OPERATOR_SIM_VOLUME_ID, type OperatorSimVolume, type SimVolumeCopyFolder } from './operated.ts';
 
 export class VolumeHistoryChecker {
-  readonly #sim: OperatedVolume;
+  readonly #sim: OperatorSimVolume;
   readonly #writes = new Map<number, { cell: number; parent: number; isFlushed: boolean }>();
   /** The flushed writes of all histories that have no flushed descendant. */
   readonly #owed = new Set<number>();
@@ -16,7 +16,7 @@ export class VolumeHistoryChecker {
   readonly #inUse = new Map<number, number>();
   #epoch: string | undefined;
 
-  constructor(sim: OperatedVolume) {
+  constructor(sim: OperatorSimVolume) {
     this.#sim = sim;
   }
 
@@ -57,13 +57,13 @@ export class VolumeHistoryChecker {
   }
 
   /** Returns true if these files hold a flushed write that no other files hold. */
-  isLastWith(files: readonly SimCopyFolder[]): boolean {
+  isLastWith(files: readonly SimVolumeCopyFolder[]): boolean {
     const others = this.#all().filter((stored) => !files.includes(stored));
     return [...this.#owed].some((value) => !others.some((stored) => this.#has(stored, value)));
   }
 
   /** Records that the operator has discarded the writes that this copy has beyond the history in use. */
-  discarded(stored: SimCopyFolder): void {
+  discarded(stored: SimVolumeCopyFolder): void {
     const used = new Set(this.#inUse.values());
     for (const value of this.#owed) if (!used.has(value) && this.#has(stored, value)) this.#owed.delete(value);
   }
@@ -96,7 +96,7 @@ export class VolumeHistoryChecker {
       const isInUse = isInside && view.copies.every(({ node }) => this.#has(holders.get(node)!.own, value));
       if (!isInUse && !named.some((stored) => this.#has(stored, value)))
         this.#lost(
-          `the flushed write ${value} is neither in ${OPERATED_VOLUME_ID} of ${view.bytes} bytes, nor in a copy that is named as set aside`,
+          `the flushed write ${value} is neither in ${OPERATOR_SIM_VOLUME_ID} of ${view.bytes} bytes, nor in a copy that is named as set aside`,
         );
     }
     for (const { id } of record.snapshots) {
@@ -108,11 +108,11 @@ export class VolumeHistoryChecker {
     }
   }
 
-  #all(): SimCopyFolder[] {
+  #all(): SimVolumeCopyFolder[] {
     return [...this.#sim.holders.values()].flatMap(({ own, setAside }) => [own, ...setAside.values()]);
   }
 
-  #has({ disk }: SimCopyFolder, value: number): boolean {
+  #has({ disk }: SimVolumeCopyFolder, value: number): boolean {
     return this.#descends(disk.cells[this.#writes.get(value)!.cell]!, value);
   }
 

@@ -17,10 +17,10 @@ import { replaceLostCopies, type CopyCandidateNode } from '#src/volumes/records/
 import { reportedCopyMetadata, buildVolumeView, type NodeStorageReports } from '#src/volumes/records/reports.ts';
 import type { VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
 import type { Prng } from '../random.ts';
-import type { SimCopyDisk } from './disk.ts';
+import type { SimVolumeCopyDisk } from './disk.ts';
 import { SimVolume } from './world.ts';
 
-export const OPERATED_VOLUME_ID = 'pvc-1';
+export const OPERATOR_SIM_VOLUME_ID = 'pvc-1';
 const NODE_MS = 400;
 const LEADER_MS = 2000;
 /**
@@ -30,15 +30,15 @@ const LEADER_MS = 2000;
 const FORGOTTEN_MS = 5000;
 
 /** The folder of a volume copy. */
-export interface SimCopyFolder {
-  disk: SimCopyDisk;
+export interface SimVolumeCopyFolder {
+  disk: SimVolumeCopyDisk;
   bytes: number;
   label?: Pick<VolumeCopyMetadata, 'cluster' | 'lineage'>;
 }
 
 interface Holder {
-  own: SimCopyFolder;
-  setAside: Map<string, SimCopyFolder>;
+  own: SimVolumeCopyFolder;
+  setAside: Map<string, SimVolumeCopyFolder>;
   /** The node's cached volume record. This field and those below are in the memory of its process. */
   record?: VolumeRecord | undefined;
   /** The epoch in which writers may use the copy; undefined if no writer may use it. */
@@ -48,7 +48,7 @@ interface Holder {
   room?: NodeStorageReport | undefined;
 }
 
-export class OperatedVolume extends SimVolume {
+export class OperatorSimVolume extends SimVolume {
   declare record: VolumeRecord;
   cluster = 'cluster-0';
   readonly holders = new Map<string, Holder>();
@@ -164,7 +164,7 @@ export class OperatedVolume extends SimVolume {
     }));
     const isNamed = record.copies.some(({ node }) => node === name);
     const state = { copy: this.#factsOf(name), setAside, ...(isNamed && { revision: record.revision! }) };
-    holder.room = { freeBytes: Infinity, reportsCopies: true, states: { [OPERATED_VOLUME_ID]: state } };
+    holder.room = { freeBytes: Infinity, reportsCopies: true, states: { [OPERATOR_SIM_VOLUME_ID]: state } };
   }
 
   // ── the leader (src/volumes/records/audit.ts, keeper.ts) ────────────────────────────────────
@@ -212,7 +212,7 @@ export class OperatedVolume extends SimVolume {
   }
 }
 
-function factsIn({ disk, bytes, label }: SimCopyFolder): VolumeCopyMetadata {
+function factsIn({ disk, bytes, label }: SimVolumeCopyFolder): VolumeCopyMetadata {
   const { generation = 0, even = 0 } = disk.stored?.head ?? {};
   return { ...label, bytes, generation, even, cuts: disk.cutNames };
 }

@@ -12,12 +12,12 @@ import type { VolumeCopyCommand } from '#src/volumes/records/placement.ts';
 import { describeLossWithNode } from '#src/volumes/records/reports.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { volumeSafeguardsWith, type VolumeRecordMutation } from '#src/volumes/replication/safeguards.ts';
-import { FaultScheduler, RecurringAction, type FaultRecord } from '../engine.ts';
+import { FaultScheduler, RecurringAction, type RecordedSimFault } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import { createPrng, type Prng } from '../random.ts';
 import { VolumeHistoryChecker } from './histories.ts';
-import { OPERATED_VOLUME_ID, OperatedVolume } from './operated.ts';
-import { OperatedVolumeWorkload } from './workload.ts';
+import { OPERATOR_SIM_VOLUME_ID, OperatorSimVolume } from './operated.ts';
+import { OperatorSimVolumeWorkload } from './workload.ts';
 
 const NODES = ['n1', 'n2', 'n3', 'n4'];
 const REGIONS = 4;
@@ -30,7 +30,7 @@ const HEAL_MS = 120_000;
 /** The time that nodes need to set aside the volume copies that no volume record lists. */
 const SETTLE_MS = 12_000;
 
-export const OPERATOR_ACTIONS = [
+export const VOLUME_OPERATOR_ACTIONS = [
   'replace-disk',
   'remove-member',
   'drain',
@@ -45,28 +45,34 @@ export const OPERATOR_ACTIONS = [
   'power',
   'no-cluster',
 ] as const;
-export type OperatorAction = (typeof OPERATOR_ACTIONS)[number];
+export type VolumeOperatorAction = (typeof VOLUME_OPERATOR_ACTIONS)[number];
 
 export interface VolumeOperatorResult {
   violations: SimViolation[];
   flushes: number;
   /** The number of copies that are set aside at the end. */
   setAside: number;
-  actions: Partial<Record<OperatorAction, number>>;
+  actions: Partial<Record<VolumeOperatorAction, number>>;
 }
 
 export async function runVolumeOperatorSim(options: {
   seed: number;
   faultsMs: number;
   mutation?: VolumeRecordMutation;
-  actions?: readonly OperatorAction[];
+  actions?: readonly VolumeOperatorAction[];
   log?: (line: string) => void;
 }): Promise<VolumeOperatorResult> {
-  const { seed, faultsMs, mutation, actions = OPERATOR_ACTIONS, log } = options;
+  const { seed, faultsMs, mutation, actions = VOLUME_OPERATOR_ACTIONS, log } = options;
   const prng = createPrng(seed, 'volume operator');
   const copies = NODES.slice(0, 1 + prng.below(3)).map((node) => ({ node, state: 'whole' as const }));
-  const about = { id: OPERATED_VOLUME_ID, bytes: REGION_BYTES, wanted: copies.length, generation: 0, snapshots: [] };
-  const sim = new OperatedVolume({
+  const about = {
+    id: OPERATOR_SIM_VOLUME_ID,
+    bytes: REGION_BYTES,
+    wanted: copies.length,
+    generation: 0,
+    snapshots: [],
+  };
+  const sim = new OperatorSimVolume({
     prng: prng.fork('world'),
     nodes: NODES,
     regions: REGIONS,
@@ -75,7 +81,7 @@ export async function runVolumeOperatorSim(options: {
   });
   if (log !== undefined) sim.log = (line) => log(`${sim.world.nowMs().toFixed(1)} ${line}`);
   const histories = new VolumeHistoryChecker(sim);
-  const workload = new OperatedVolumeWorkload(sim, prng.fork('workload'), histories);
+  const workload = new OperatorSimVolumeWorkload(sim, prng.fork('workload'), histories);
   const operator = new Operator(sim, prng.fork('operator'), { histories, workload });
   const faults = operator.faults(actions);
   const isWhole = (): boolean =>
@@ -109,7 +115,7 @@ export async function runVolumeOperatorSim(options: {
 }
 
 /** Wraps a condition so that it is evaluated at most once per `ms`, because it is too costly for every event. */
-function everyMs(sim: OperatedVolume, ms: number, holds: () => boolean): () => boolean {
+function everyMs(sim: OperatorSimVolume, ms: number, holds: () => boolean): () => boolean {
   let nextMs = 0;
   return () => {
     if (sim.world.nowMs() < nextMs) return false;
@@ -121,17 +127,17 @@ function everyMs(sim: OperatedVolume, ms: number, holds: () => boolean): () => b
 type End = (() => void) | undefined;
 
 class Operator {
-  readonly #sim: OperatedVolume;
+  readonly #sim: OperatorSimVolume;
   readonly #prng: Prng;
   readonly #histories: VolumeHistoryChecker;
-  readonly #workload: OperatedVolumeWorkload;
+  readonly #workload: OperatorSimVolumeWorkload;
   /** Every state that the volume record has had since the volume was first used. */
   readonly #past: VolumeRecord[] = [];
 
   constructor(
-    sim: OperatedVolume,
+    sim: OperatorSimVolume,
     prng: Prng,
-    { histories, workload }: { histories: VolumeHistoryChecker; workload: OperatedVolumeWorkload },
+    { histories, workload }: { histories: VolumeHistoryChecker; workload: OperatorSimVolumeWorkload },
   ) {
     this.#sim = sim;
     this.#prng = prng;
@@ -143,7 +149,7 @@ class Operator {
     };
   }
 
-  faults(kinds: readonly OperatorAction[]): FaultScheduler<FaultRecord<OperatorAction>> {
+  faults(kinds: readonly VolumeOperatorAction[]): FaultScheduler<RecordedSimFault<VolumeOperatorAction>> {
     const prng = this.#prng;
     return new FaultScheduler(this.#sim.world, {
       waitMs: () => prng.below(2 * ACTION_EVERY_MS),
@@ -163,7 +169,7 @@ class Operator {
     return some[this.#prng.below(some.length)]!;
   }
 
-  #begin(kind: OperatorAction, name: string, other: string): End {
+  #begin(kind: VolumeOperatorAction, name: string, other: string): End {
     const sim = this.#sim;
     const { record } = sim;
     switch (kind) {
@@ -232,7 +238,10 @@ class Operator {
     const sim = this.#sim;
     const { cluster, rooms } = sim;
     const epoch = sim.record.lineage?.epoch;
-    if (rooms.get(name)?.states[OPERATED_VOLUME_ID] === undefined || describeLossWithNode(name, sim.view).length > 0)
+    if (
+      rooms.get(name)?.states[OPERATOR_SIM_VOLUME_ID] === undefined ||
+      describeLossWithNode(name, sim.view).length > 0
+    )
       return undefined;
     sim.gone.add(name);
     let isAway = true;
@@ -298,7 +307,7 @@ class Operator {
     const [chosen] = sim.view.setAside ?? [];
     const found =
       chosen &&
-      sim.rooms.get(chosen.node)!.states[OPERATED_VOLUME_ID]!.setAside!.find(({ name }) => name === chosen.name)!;
+      sim.rooms.get(chosen.node)!.states[OPERATOR_SIM_VOLUME_ID]!.setAside!.find(({ name }) => name === chosen.name)!;
     if (found === undefined) return;
     sim.put(
       continueFromSetAsideCopy({ ...sim.record, cluster: sim.cluster }, chosen!.node, {

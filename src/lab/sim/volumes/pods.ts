@@ -3,9 +3,9 @@ import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import type { VolumeWriter, WriterResponse } from '#src/volumes/replication/writer.ts';
 import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { VolumeChecker } from './checker.ts';
-import { type CellData, cellDataOf, SIM_VOLUME_CELL_BYTES } from './disk.ts';
-import type { SimCopyProcess, SimVolume, SimVolumeNode } from './world.ts';
+import { VolumeConsistencyChecker } from './checker.ts';
+import { SIM_VOLUME_CELL_BYTES, type SimVolumeCellData, simVolumeCellDataOf } from './disk.ts';
+import type { SimVolume, SimVolumeCopyProcess, SimVolumeNode } from './world.ts';
 
 export const SIM_VOLUME_REGIONS = 4;
 export const SIM_VOLUME_CELLS = (SIM_VOLUME_REGIONS * REGION_BYTES) / SIM_VOLUME_CELL_BYTES;
@@ -43,21 +43,21 @@ export const VOLUME_LOAD_PATTERNS = {
     firstCell: (prng) => (1 + prng.below(SIM_VOLUME_REGIONS - 1)) * CELLS_PER_REGION - 1,
   },
 } satisfies Record<string, Load>;
-export type VolumeLoad = keyof typeof VOLUME_LOAD_PATTERNS;
-export const VOLUME_LOADS = Object.keys(VOLUME_LOAD_PATTERNS) as readonly VolumeLoad[];
+export type VolumeLoadPatternName = keyof typeof VOLUME_LOAD_PATTERNS;
+export const VOLUME_LOAD_PATTERN_NAMES = Object.keys(VOLUME_LOAD_PATTERNS) as readonly VolumeLoadPatternName[];
 
 interface Request {
   type: 'write' | 'read' | 'flush';
   value: number;
   cells: number[];
-  data: CellData;
+  data: SimVolumeCellData;
   startMs: number;
   generation: number;
 }
 
 /** The simulated Pods. Each serving writer has its own Pod, including a writer that was replaced without knowing it. */
 export class SimVolumePods {
-  readonly checker: VolumeChecker;
+  readonly checker: VolumeConsistencyChecker;
   answeredCut: (answer: WriterResponse) => void = () => undefined;
   acknowledged = 0;
   flushes = 0;
@@ -68,15 +68,15 @@ export class SimVolumePods {
   readonly #requests = new Map<VolumeWriter, Map<number, Request>>();
   readonly #generations = new Map<VolumeWriter, number>();
   /** The data of writes that copies may still read. */
-  readonly #written = new Map<VolumeWriter, Map<number, CellData>>();
+  readonly #written = new Map<VolumeWriter, Map<number, SimVolumeCellData>>();
   readonly #rounds: RecurringAction;
   #next = 1;
 
-  constructor(sim: SimVolume, prng: Prng, load: VolumeLoad) {
+  constructor(sim: SimVolume, prng: Prng, load: VolumeLoadPatternName) {
     this.#sim = sim;
     this.#load = VOLUME_LOAD_PATTERNS[load];
     this.#prng = prng;
-    this.checker = new VolumeChecker((violation) => sim.report(violation));
+    this.checker = new VolumeConsistencyChecker((violation) => sim.report(violation));
     this.#rounds = new RecurringAction(
       sim.world,
       () => this.#load.waitMs(prng),
@@ -94,7 +94,7 @@ export class SimVolumePods {
   }
 
   /** Returns the writer that the volume record names, if it is serving. */
-  current(): { node: SimVolumeNode; process: SimCopyProcess } | undefined {
+  current(): { node: SimVolumeNode; process: SimVolumeCopyProcess } | undefined {
     const node = this.#sim.nodes.get(this.#sim.record.writer ?? '');
     const process = node?.process;
     if (process?.writer?.state !== 'serving' || process.writer.generation !== this.#sim.record.generation)
@@ -152,7 +152,7 @@ export class SimVolumePods {
     }
   }
 
-  #ask(node: SimVolumeNode, process: SimCopyProcess, { type, cells }: Pick<Request, 'type' | 'cells'>): void {
+  #ask(node: SimVolumeNode, process: SimVolumeCopyProcess, { type, cells }: Pick<Request, 'type' | 'cells'>): void {
     const writer = process.writer!;
     const startMs = this.#sim.world.nowMs();
     const { generation } = writer;
@@ -160,11 +160,11 @@ export class SimVolumePods {
     let requests = this.#requests.get(writer);
     if (requests === undefined) this.#requests.set(writer, (requests = new Map()));
     const at = cells[0]! * SIM_VOLUME_CELL_BYTES;
-    const data = cellDataOf(cells.map(() => value));
+    const data = simVolumeCellDataOf(cells.map(() => value));
     requests.set(value, { type, value, cells, data, startMs, generation });
     if (type === 'write') {
       this.checker.begin(cells, value, { generation, startMs });
-      const written = this.#written.get(writer) ?? new Map<number, CellData>();
+      const written = this.#written.get(writer) ?? new Map<number, SimVolumeCellData>();
       this.#written.set(writer, written.set(value, data));
     }
     this.#sim.act(node, process, (one, nowMs) => {
@@ -192,7 +192,7 @@ export class SimVolumePods {
     } else {
       this.reads += 1;
       cells.forEach((cell, index) =>
-        this.checker.read(cell, (data as CellData).cells[index]!, { generation, startMs, endMs }),
+        this.checker.read(cell, (data as SimVolumeCellData).cells[index]!, { generation, startMs, endMs }),
       );
     }
   }

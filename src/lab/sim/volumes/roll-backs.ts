@@ -5,8 +5,8 @@
  */
 import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import type { VolumeChecker } from './checker.ts';
-import type { CopyDiskImage, SimCopyDisk } from './disk.ts';
+import type { VolumeConsistencyChecker } from './checker.ts';
+import type { SimVolumeCopyDisk, VolumeCopyDiskImage } from './disk.ts';
 import type { SimVolume } from './world.ts';
 
 /**
@@ -28,13 +28,13 @@ const IMAGES_MAX = 24;
 export class VolumeRollbackFaults {
   readonly #sim: SimVolume;
   readonly #prng: Prng;
-  readonly #checker: VolumeChecker;
+  readonly #checker: VolumeConsistencyChecker;
   readonly #rounds: RecurringAction;
   /** The disk images of each node, oldest first. */
-  readonly #images = new Map<string, CopyDiskImage[]>();
+  readonly #images = new Map<string, VolumeCopyDiskImage[]>();
   #hasLostWrites = false;
 
-  constructor(sim: SimVolume, prng: Prng, checker: VolumeChecker) {
+  constructor(sim: SimVolume, prng: Prng, checker: VolumeConsistencyChecker) {
     this.#sim = sim;
     this.#prng = prng;
     this.#checker = checker;
@@ -71,7 +71,7 @@ export class VolumeRollbackFaults {
     for (const name of names) {
       const images = this.#images.get(name);
       if (images === undefined) continue;
-      const pick = (): CopyDiskImage => images.at(this.#prng.chance(0.4) ? -1 : this.#prng.below(images.length))!;
+      const pick = (): VolumeCopyDiskImage => images.at(this.#prng.chance(0.4) ? -1 : this.#prng.below(images.length))!;
       const { disk } = sim.nodes.get(name)!;
       sim.stop(name, 'process');
       if (kind === 'folder-restored') disk.restoreFolder({ data: pick(), metadata: pick() });
@@ -113,12 +113,13 @@ export class VolumeRollbackFaults {
     const { record, nodes } = this.#sim;
     const inSync = record.copies.flatMap(({ node, state }) => (state === 'whole' ? [nodes.get(node)!.disk] : []));
     const rolledBack = inSync.filter(({ isRolledBack }) => isRolledBack);
-    const evenOf = ({ stored }: SimCopyDisk): number => stored?.head.even ?? 0;
+    const evenOf = ({ stored }: SimVolumeCopyDisk): number => stored?.head.even ?? 0;
     // Between two in-sync marks, only the file `progress` shows which volume copy is newer, and a power cut may revert
     // that file.
-    const isUndecided = (disk: SimCopyDisk): boolean =>
+    const isUndecided = (disk: SimVolumeCopyDisk): boolean =>
       disk.progress?.life !== String(disk.life) && rolledBack.some((other) => evenOf(other) >= evenOf(disk));
-    const isNoSource = (disk: SimCopyDisk): boolean => disk.isRolledBack || evenOf(disk) === 0 || isUndecided(disk);
+    const isNoSource = (disk: SimVolumeCopyDisk): boolean =>
+      disk.isRolledBack || evenOf(disk) === 0 || isUndecided(disk);
     if (rolledBack.length === 0 || !inSync.every(isNoSource)) return;
     this.#hasLostWrites = true;
     this.#checker.rolledBack(record.generation);

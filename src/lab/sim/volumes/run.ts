@@ -5,11 +5,11 @@
  */
 import { awaitsVerification } from '#src/volumes/record.ts';
 import { type VolumeMutation, volumeSafeguardsWith } from '#src/volumes/replication/safeguards.ts';
-import { FaultScheduler, type FaultRecord } from '../engine.ts';
+import { FaultScheduler, type RecordedSimFault } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import { createPrng, type Prng } from '../random.ts';
-import { VolumeCutChecker } from './checker.ts';
-import { SIM_VOLUME_REGIONS, SimVolumePods, type VolumeLoad } from './pods.ts';
+import { VolumeSnapshotChecker } from './checker.ts';
+import { SIM_VOLUME_REGIONS, SimVolumePods, type VolumeLoadPatternName } from './pods.ts';
 import { VOLUME_ROLLBACK_KINDS, VolumeRollbackFaults } from './roll-backs.ts';
 import { SimVolume } from './world.ts';
 
@@ -47,7 +47,7 @@ export const VOLUME_FAULTS = [
 ] as const;
 export type VolumeFault = (typeof VOLUME_FAULTS)[number];
 
-export interface VolumeRunResult {
+export interface VolumeSimResult {
   violations: SimViolation[];
   acknowledged: number;
   flushes: number;
@@ -59,33 +59,33 @@ export interface VolumeRunResult {
   faults: Partial<Record<VolumeFault, number>>;
 }
 
-export interface VolumeRunOptions {
+export interface VolumeSimOptions {
   seed: number;
   mutation?: VolumeMutation;
   faults?: readonly VolumeFault[];
-  load?: VolumeLoad;
+  load?: VolumeLoadPatternName;
   /** If false, no cuts (point-in-time snapshots) are taken. */
   cuts?: boolean;
   log?: (line: string) => void;
 }
 
 /** A run before its first event. */
-export interface PreparedVolumeRun {
+export interface PreparedVolumeSim {
   sim: SimVolume;
-  faults: FaultScheduler<FaultRecord<VolumeFault>>;
+  faults: FaultScheduler<RecordedSimFault<VolumeFault>>;
   isPossible: (kind: VolumeFault, node: string) => boolean;
   /**
    * Starts the run. If `script` is given, its faults are injected instead of random ones, and each lasts as long as the
    * script says.
    */
-  start(script?: readonly FaultRecord<VolumeFault>[]): void;
+  start(script?: readonly RecordedSimFault<VolumeFault>[]): void;
   /** The last phase of the volume simulation: ends all faults and checks the result. */
   heal: () => Promise<void>;
-  result(): VolumeRunResult;
+  result(): VolumeSimResult;
 }
 
-export async function runVolumeSimulation(options: VolumeRunOptions & { faultsMs: number }): Promise<VolumeRunResult> {
-  const volume = prepareVolumeRun(options);
+export async function runVolumeSimulation(options: VolumeSimOptions & { faultsMs: number }): Promise<VolumeSimResult> {
+  const volume = prepareVolumeSim(options);
   await volume.sim.play(async () => {
     volume.start();
     await volume.sim.pass(options.faultsMs);
@@ -94,7 +94,7 @@ export async function runVolumeSimulation(options: VolumeRunOptions & { faultsMs
   return volume.result();
 }
 
-export function prepareVolumeRun(options: VolumeRunOptions): PreparedVolumeRun {
+export function prepareVolumeSim(options: VolumeSimOptions): PreparedVolumeSim {
   const { seed, mutation, faults: kinds = VOLUME_FAULTS, log } = options;
   const prng = createPrng(seed, 'volume');
   const copies = NODES.slice(0, 2 + prng.below(2)).map((node) => ({ node, state: 'whole' as const }));
@@ -121,7 +121,10 @@ export function prepareVolumeRun(options: VolumeRunOptions): PreparedVolumeRun {
       });
   };
   const cluster = new Cluster(sim, prng.fork('cluster'));
-  const cuts = new VolumeCutChecker(sim, prng.fork('cuts'), { checker: pods.checker, current: () => pods.current() });
+  const cuts = new VolumeSnapshotChecker(sim, prng.fork('cuts'), {
+    checker: pods.checker,
+    current: () => pods.current(),
+  });
   pods.answeredCut = (answer) => cuts.answered(answer);
   const { faults, isPossible } = volumeFaults(sim, prng.fork('faults'), { kinds, pods, rollBacks });
   let healedMs = 0;
@@ -129,7 +132,7 @@ export function prepareVolumeRun(options: VolumeRunOptions): PreparedVolumeRun {
     sim.record.copies.every(({ state }) => state === 'whole') && pods.current() !== undefined;
   const demand = (what: string, holds: () => boolean): Promise<void> =>
     sim.demand(() => `without faults ${what}: ${JSON.stringify(sim.record)}`, HEAL_MS, holds);
-  const start: PreparedVolumeRun['start'] = (script) => {
+  const start: PreparedVolumeSim['start'] = (script) => {
     cluster.start();
     pods.start();
     faults.start(script);
@@ -176,7 +179,7 @@ export function prepareVolumeRun(options: VolumeRunOptions): PreparedVolumeRun {
     mustBeEqual = false;
     await checkVerification(sim, prng.fork('verification'), demand);
   };
-  const result = (): VolumeRunResult => ({
+  const result = (): VolumeSimResult => ({
     healedMs,
     violations: sim.violations,
     cuts: cuts.made,
@@ -260,10 +263,10 @@ function volumeFaults(
   sim: SimVolume,
   prng: Prng,
   { kinds, pods, rollBacks }: { kinds: readonly VolumeFault[]; pods: SimVolumePods; rollBacks: VolumeRollbackFaults },
-): Pick<PreparedVolumeRun, 'faults' | 'isPossible'> {
+): Pick<PreparedVolumeSim, 'faults' | 'isPossible'> {
   /** The time until the next fault, if it has already been drawn. */
   let drawnMs: number | undefined;
-  const faults = new FaultScheduler<FaultRecord<VolumeFault>>(sim.world, {
+  const faults = new FaultScheduler<RecordedSimFault<VolumeFault>>(sim.world, {
     waitMs() {
       const waitMs = drawnMs ?? prng.below(2 * FAULT_EVERY_MS);
       drawnMs = undefined;
@@ -312,7 +315,7 @@ function volumeFaults(
     }
   }
 
-  function begin({ kind, nodes: [name = '', other = ''] }: FaultRecord<VolumeFault>): () => void {
+  function begin({ kind, nodes: [name = '', other = ''] }: RecordedSimFault<VolumeFault>): () => void {
     const node = sim.nodes.get(name)!;
     const { disk, process } = node;
     sim.log(`${kind} ${name} ${other}`);

@@ -6,9 +6,9 @@
 import type { VolumeWriter, WriterResponse } from '#src/volumes/replication/writer.ts';
 import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { type CellData, cellDataOf, SIM_VOLUME_CELL_BYTES } from './disk.ts';
+import { SIM_VOLUME_CELL_BYTES, type SimVolumeCellData, simVolumeCellDataOf } from './disk.ts';
 import type { VolumeHistoryChecker } from './histories.ts';
-import type { OperatedVolume } from './operated.ts';
+import type { OperatorSimVolume } from './operated.ts';
 import type { SimVolumeNode } from './world.ts';
 
 const STEP_MS = 300;
@@ -25,11 +25,11 @@ interface Pod {
   next?: ((answer: WriterResponse) => void) | undefined;
 }
 
-export class OperatedVolumeWorkload {
+export class OperatorSimVolumeWorkload {
   flushes = 0;
   /** A counter that keeps all Pods off the volume while it is above 0. */
   idle = 0;
-  readonly #sim: OperatedVolume;
+  readonly #sim: OperatorSimVolume;
   readonly #prng: Prng;
   readonly #histories: VolumeHistoryChecker;
   readonly #pods = new WeakMap<VolumeWriter, Pod>();
@@ -38,7 +38,7 @@ export class OperatedVolumeWorkload {
   #servedMs = 0;
   #next = 1;
 
-  constructor(sim: OperatedVolume, prng: Prng, histories: VolumeHistoryChecker) {
+  constructor(sim: OperatorSimVolume, prng: Prng, histories: VolumeHistoryChecker) {
     this.#sim = sim;
     this.#prng = prng;
     this.#histories = histories;
@@ -118,7 +118,7 @@ export class OperatedVolumeWorkload {
   #read(node: SimVolumeNode, pod: Pod): void {
     const { generation } = node.process!.writer!;
     const next = ({ data }: WriterResponse): void => {
-      pod.cells.push(...(data as CellData).cells);
+      pod.cells.push(...(data as SimVolumeCellData).cells);
       if (pod.cells.length * SIM_VOLUME_CELL_BYTES === pod.bytes) this.#histories.read(pod.cells, generation);
     };
     const at = pod.cells.length * SIM_VOLUME_CELL_BYTES;
@@ -139,7 +139,7 @@ export class OperatedVolumeWorkload {
     };
     const flush = (): void => this.#ask(node, pod, flushed, (writer, nowMs) => writer.flush(this.#next++, nowMs));
     this.#ask(node, pod, flush, (writer, nowMs) =>
-      writer.write(value, cell * SIM_VOLUME_CELL_BYTES, cellDataOf([value]), nowMs),
+      writer.write(value, cell * SIM_VOLUME_CELL_BYTES, simVolumeCellDataOf([value]), nowMs),
     );
   }
 

@@ -13,10 +13,10 @@ import {
 } from '#src/volumes/replication/messages.ts';
 import type { VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
 import { VolumeWriter, type WriterRecord, type WriterResponse } from '#src/volumes/replication/writer.ts';
-import { createSimWorld, type NodeClock, type SimWorld } from '../clock.ts';
+import { createSimWorld, type SimNodeClock, type SimWorld } from '../clock.ts';
 import { SimRunner } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { SIM_VOLUME_CELL_BYTES, SimCopyDisk } from './disk.ts';
+import { SIM_VOLUME_CELL_BYTES, SimVolumeCopyDisk } from './disk.ts';
 
 /** How long a link without traffic takes to close. `LINK_OPENS_MS` is how long a node takes to open the next. */
 const LINK_ENDS_MS = 4000;
@@ -24,8 +24,8 @@ const LINK_OPENS_MS = 300;
 /** How long messages that were in flight when a link closed may wait in the receiver's buffers. */
 const LATE_MS = 8000;
 
-export interface SimCopyProcess {
-  clock: NodeClock;
+export interface SimVolumeCopyProcess {
+  clock: SimNodeClock;
   copy: CopyProtocol;
   writer: VolumeWriter | undefined;
   /** True if a sync has failed and no handshake has followed yet. */
@@ -34,8 +34,8 @@ export interface SimCopyProcess {
 
 export interface SimVolumeNode {
   name: string;
-  disk: SimCopyDisk;
-  process: SimCopyProcess | undefined;
+  disk: SimVolumeCopyDisk;
+  process: SimVolumeCopyProcess | undefined;
   /** False while the node cannot reach the cluster: its requests are delayed and its information is stale. */
   hasCluster: boolean;
   /** The newest volume record that the node has received. */
@@ -45,8 +45,8 @@ export interface SimVolumeNode {
 }
 
 interface Link {
-  from: SimCopyProcess;
-  to: SimCopyProcess;
+  from: SimVolumeCopyProcess;
+  to: SimVolumeCopyProcess;
   names: [writer: string, copy: string];
   /** The messages in flight: [to the copy, to the writer]. */
   queues: [(() => void)[], (() => void)[]];
@@ -107,8 +107,8 @@ export class SimVolume extends SimRunner {
 
   // ── nodes ───────────────────────────────────────────────────────────────────────────────────
 
-  protected newDisk(name: string): SimCopyDisk {
-    return new SimCopyDisk(this.#regions, this.#prng.fork(name), this.#safeguards);
+  protected newDisk(name: string): SimVolumeCopyDisk {
+    return new SimVolumeCopyDisk(this.#regions, this.#prng.fork(name), this.#safeguards);
   }
 
   /** Returns false if the node denies a writer of this generation access to its copy. */
@@ -187,7 +187,7 @@ export class SimVolume extends SimRunner {
   }
 
   /** Passes an input to this process's writer and carries out the resulting work. */
-  act(node: SimVolumeNode, process: SimCopyProcess, input: (writer: VolumeWriter, nowMs: number) => void): void {
+  act(node: SimVolumeNode, process: SimVolumeCopyProcess, input: (writer: VolumeWriter, nowMs: number) => void): void {
     const { writer, clock } = process;
     if (writer === undefined) return;
     input(writer, clock.monotonicMs());
@@ -204,7 +204,7 @@ export class SimVolume extends SimRunner {
     });
   }
 
-  #tick(node: SimVolumeNode, process: SimCopyProcess, writer: VolumeWriter): void {
+  #tick(node: SimVolumeNode, process: SimVolumeCopyProcess, writer: VolumeWriter): void {
     if (process.writer !== writer || writer.state === 'ended') return;
     this.act(node, process, (one, nowMs) => one.tick(nowMs));
     process.clock.after(WRITER_TICK_MS, () => this.#tick(node, process, writer));
@@ -260,7 +260,7 @@ export class SimVolume extends SimRunner {
 
   #isCut = (from: string, to: string): boolean => from !== to && this.cuts.has(`${from}>${to}`);
 
-  #open(from: SimCopyProcess, writer: string, copy: string): void {
+  #open(from: SimVolumeCopyProcess, writer: string, copy: string): void {
     const opened = from.writer;
     const to = this.nodes.get(copy)!.process;
     if (opened === undefined || opened.state === 'ended' || from.clock.revoked) return;
@@ -273,7 +273,7 @@ export class SimVolume extends SimRunner {
     from.clock.run(() => this.act(this.nodes.get(writer)!, from, (one, nowMs) => one.linked(copy, nowMs)));
   }
 
-  #send(from: SimCopyProcess, copy: string, message: MessageToCopy): void {
+  #send(from: SimVolumeCopyProcess, copy: string, message: MessageToCopy): void {
     const link = [...this.#links].find((one) => one.from === from && one.names[1] === copy && one.isOpen);
     if (link === undefined) return;
     const { to, names } = link;
@@ -329,7 +329,7 @@ export class SimVolume extends SimRunner {
       this.report({ kind: 'lost', message: `${names[1]} answers as if its sync had not failed` });
   }
 
-  #reply(copy: SimCopyProcess, writer: string, message: MessageFromCopy): void {
+  #reply(copy: SimVolumeCopyProcess, writer: string, message: MessageFromCopy): void {
     const link = [...this.#links].find((one) => one.to === copy && one.names[0] === writer && one.isOpen);
     if (link === undefined) return;
     const { from, names } = link;

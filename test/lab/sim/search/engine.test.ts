@@ -3,17 +3,17 @@
  * opens.
  */
 import test from 'ava';
-import { SearchCoverage } from '#src/lab/sim/search/coverage.ts';
-import { searchExhaustively } from '#src/lab/sim/search/exhaustive.ts';
-import { describeSearchCase, shrinkSearchFinding } from '#src/lab/sim/search/finding.ts';
-import { searchWorldsGuided } from '#src/lab/sim/search/search.ts';
-import type { CopyableSearchState, SearchWorld } from '#src/lab/sim/search/world.ts';
+import { SimSearchCoverage } from '#src/lab/sim/search/coverage.ts';
+import { exploreStatesExhaustively } from '#src/lab/sim/search/exhaustive.ts';
+import { describeSimCase, shrinkSimCounterexample } from '#src/lab/sim/search/finding.ts';
+import { searchSimWorldsByCoverage } from '#src/lab/sim/search/search.ts';
+import type { CopyableSimState, SearchableSimWorld } from '#src/lab/sim/search/world.ts';
 
 const CODE = [3, 1, 4, 1, 5, 9, 2, 6, 5, 3];
 const OPENED = { rule: 'Closed', message: 'the lock is open' };
 const advanced = (right: number, digit: number): number => (digit === CODE[right] ? right + 1 : 0);
 
-function lock({ showsProgress }: { showsProgress: boolean }): SearchWorld<null, number> {
+function lock({ showsProgress }: { showsProgress: boolean }): SearchableSimWorld<null, number> {
   return {
     name: 'lock',
     marks: ['half open', 'jammed'],
@@ -42,26 +42,26 @@ function lock({ showsProgress }: { showsProgress: boolean }): SearchWorld<null, 
 const once = { seed: 1, seconds: Infinity, usedSeconds: (): number => 0, setups: 1 };
 
 test("the simulator's guided search finds a state that unguided search misses, and shrinks and prints the steps that lead to it", async (t) => {
-  t.is((await searchWorldsGuided([lock({ showsProgress: false })], once)).finding, undefined);
+  t.is((await searchSimWorldsByCoverage([lock({ showsProgress: false })], once)).finding, undefined);
   const world = lock({ showsProgress: true });
-  const { finding, searched } = await searchWorldsGuided([world], once);
+  const { finding, searched } = await searchSimWorldsByCoverage([world], once);
   t.deepEqual(searched[0]?.coverage.marksMissed, ['jammed']);
   const padded = { world: 'lock', setup: null, steps: [7, 7, ...(finding!.steps as number[]), 7], broken: OPENED };
-  const smallest = (await shrinkSearchFinding(world, padded, () => false))!;
+  const smallest = (await shrinkSimCounterexample(world, padded, () => false))!;
   t.deepEqual(smallest.steps, CODE);
-  const { lines } = await describeSearchCase(world, smallest);
+  const { lines } = await describeSimCase(world, smallest);
   t.deepEqual([lines[0], lines[1], lines.at(-1)], ['lock: ten digits', '   1. dial 3', '✘ Closed: the lock is open']);
 });
 
 test("the simulator's search ends when its CPU time is used up", async (t) => {
   let seconds = 0;
   const options = { seed: 1, seconds: 50, usedSeconds: (): number => (seconds += 1) };
-  const { searched } = await searchWorldsGuided([lock({ showsProgress: false })], options);
+  const { searched } = await searchSimWorldsByCoverage([lock({ showsProgress: false })], options);
   t.is(searched[0]?.coverage.setups, 1);
 });
 
 test("the simulator's exhaustive search visits each state once, and reports when it has not visited all states", (t) => {
-  const state = (right: number, bound: number): CopyableSearchState<number> => ({
+  const state = (right: number, bound: number): CopyableSimState<number> => ({
     broken: right === CODE.length ? OPENED : undefined,
     key: `${right}`,
     options: 0n,
@@ -71,14 +71,14 @@ test("the simulator's exhaustive search visits each state once, and reports when
       return next === right || next > bound ? undefined : state(next, bound);
     },
   });
-  const coverage = new SearchCoverage([]);
-  t.deepEqual(searchExhaustively(state(0, 7), { coverage, isOver: () => false }), { isComplete: true });
+  const coverage = new SimSearchCoverage([]);
+  t.deepEqual(exploreStatesExhaustively(state(0, 7), { coverage, isOver: () => false }), { isComplete: true });
   t.is(coverage.states, 8);
-  t.deepEqual(searchExhaustively(state(0, 10), { coverage, isOver: () => false }).found?.steps, CODE);
-  const endless = (count: number): CopyableSearchState<number> => ({
+  t.deepEqual(exploreStatesExhaustively(state(0, 10), { coverage, isOver: () => false }).found?.steps, CODE);
+  const endless = (count: number): CopyableSimState<number> => ({
     ...state(0, 0),
     key: `${count}`,
     after: () => endless(count + 1),
   });
-  t.deepEqual(searchExhaustively(endless(0), { coverage, isOver: () => true }), { isComplete: false });
+  t.deepEqual(exploreStatesExhaustively(endless(0), { coverage, isOver: () => true }), { isComplete: false });
 });

@@ -7,10 +7,10 @@ import test from 'ava';
 import { usedCpuSeconds } from '#src/cli/sim/search.ts';
 import { loadSimWorld, SIM_SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { FederatedFieldHistory } from '#src/lab/sim/search/federation/field-history.ts';
-import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/planted-bugs.ts';
-import { replaySearchCase } from '#src/lab/sim/search/finding.ts';
-import { searchWorldsGuided } from '#src/lab/sim/search/search.ts';
-import type { SearchCase } from '#src/lab/sim/search/world.ts';
+import { PLANTED_FEDERATION_BUG_NAMES } from '#src/lab/sim/search/federation/planted-bugs.ts';
+import { replaySimCase } from '#src/lab/sim/search/finding.ts';
+import { searchSimWorldsByCoverage } from '#src/lab/sim/search/search.ts';
+import type { ReplayableSimCase } from '#src/lab/sim/search/world.ts';
 
 const options = { seed: 1, seconds: Infinity, usedSeconds: usedCpuSeconds };
 /**
@@ -19,7 +19,7 @@ const options = { seed: 1, seconds: Infinity, usedSeconds: usedCpuSeconds };
  */
 const cases = JSON.parse(readFileSync(new URL('federation-cases.json', import.meta.url), 'utf8')) as Record<
   string,
-  SearchCase
+  ReplayableSimCase
 >;
 const plain = await SIM_SEARCH_WORLDS['federation']!.load({});
 
@@ -29,7 +29,7 @@ for (const [name, stepsPerSetup] of [
 ] as const) {
   test.serial(`a short search of the simulated world ${name} finds no violated guarantee`, async (t) => {
     const world = { ...(name === 'federation' ? plain : await loadSimWorld(name, {})), stepsPerSetup };
-    const { finding, searched } = await searchWorldsGuided([world], { ...options, setups: 2 });
+    const { finding, searched } = await searchSimWorldsByCoverage([world], { ...options, setups: 2 });
     t.is(finding?.broken, undefined);
     t.true(searched[0]!.coverage.marksReached.length >= 3, 'it gets somewhere');
   });
@@ -37,16 +37,16 @@ for (const [name, stepsPerSetup] of [
 
 test.serial("the simulator's search finds a planted bug in the volume protocol, and its steps replay", async (t) => {
   const world = await SIM_SEARCH_WORLDS['volume']!.load({ mutation: 'flush-without-sync' });
-  const { finding } = await searchWorldsGuided([world], { ...options, setups: 5 });
-  t.is((await replaySearchCase(world, finding!)).broken?.rule, finding!.broken.rule);
-  t.is((await replaySearchCase(await SIM_SEARCH_WORLDS['volume']!.load({}), finding!)).broken, undefined);
+  const { finding } = await searchSimWorldsByCoverage([world], { ...options, setups: 5 });
+  t.is((await replaySimCase(world, finding!)).broken?.rule, finding!.broken.rule);
+  t.is((await replaySimCase(await SIM_SEARCH_WORLDS['volume']!.load({}), finding!)).broken, undefined);
 });
 
-for (const mutation of FEDERATION_MUTATIONS) {
+for (const mutation of PLANTED_FEDERATION_BUG_NAMES) {
   test.serial(
     `the saved federation simulation loses or reverts a change with the planted bug ${mutation}`,
     async (t) => {
-      const { broken } = await replaySearchCase(
+      const { broken } = await replaySimCase(
         await SIM_SEARCH_WORLDS['federation']!.load({ mutation }),
         cases[mutation]!,
       );
@@ -57,7 +57,7 @@ for (const mutation of FEDERATION_MUTATIONS) {
 
 for (const [name, saved] of Object.entries(cases)) {
   test.serial(`the saved federation simulation ${name} passes without a planted bug`, async (t) => {
-    const { broken, steps } = await replaySearchCase(plain, saved);
+    const { broken, steps } = await replaySimCase(plain, saved);
     t.deepEqual([broken, steps.length], [undefined, saved.steps.length]);
   });
 }

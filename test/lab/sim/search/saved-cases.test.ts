@@ -7,7 +7,7 @@ import test from 'ava';
 import { readSavedSimulationCase } from '#src/cli/sim/saved-case.ts';
 import { SIM_SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { validateSavedCase } from '#src/lab/sim/search/case-fields.ts';
+import { validateSimCaseFile } from '#src/lab/sim/search/case-fields.ts';
 
 const asSaved = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T;
 
@@ -24,7 +24,8 @@ for (const [name, known] of Object.entries(SIM_SEARCH_WORLDS))
   test.serial(
     `cases generated for the simulated world ${name} pass validation, and a wrong value in any field is named`,
     async (t) => {
-      const check = (setup: unknown, steps: unknown): void => validateSavedCase(known.cases, asSaved({ setup, steps }));
+      const check = (setup: unknown, steps: unknown): void =>
+        validateSimCaseFile(known.cases, asSaved({ setup, steps }));
       const world = await known.load({});
       const prng = createPrng(1, name);
       for (let i = 0; i < 200; i += 1) check(world.drawSetup(prng), []);

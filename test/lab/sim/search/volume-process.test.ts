@@ -5,15 +5,15 @@
 import test from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { replaySearchCase } from '#src/lab/sim/search/finding.ts';
-import { createVolumeProcessWorld } from '#src/lab/sim/volumes/process/run.ts';
+import { replaySimCase } from '#src/lab/sim/search/finding.ts';
+import { createVolumeProcessSimWorld } from '#src/lab/sim/volumes/process/run.ts';
 import {
   VOLUME_SCENARIO_NAMES,
-  type VolumeProcessSetup,
-  type VolumeProcessStep,
+  type VolumeProcessSimSetup,
+  type VolumeProcessSimStep,
 } from '#src/lab/sim/volumes/process/setup.ts';
 
-const SETUP: VolumeProcessSetup = {
+const SETUP: VolumeProcessSimSetup = {
   kind: 'process',
   seed: 1,
   nodes: 3,
@@ -28,7 +28,7 @@ const SETUP: VolumeProcessSetup = {
 
 for (const story of VOLUME_SCENARIO_NAMES)
   test.serial(`the simulated volume process scenario ${story} violates no guarantee`, async (t) => {
-    const { broken } = await replaySearchCase(createVolumeProcessWorld(createSimHost), {
+    const { broken } = await replaySimCase(createVolumeProcessSimWorld(createSimHost), {
       setup: SETUP,
       steps: [{ do: 'story', story }],
     });
@@ -40,17 +40,17 @@ test.serial(
   async (t) => {
     const found: string[] = [];
     const replayed: string[] = [];
-    const world = createVolumeProcessWorld(createSimHost, (line) => found.push(line));
+    const world = createVolumeProcessSimWorld(createSimHost, (line) => found.push(line));
     const prng = createPrng(3);
     const setup = world.drawSetup(prng);
     const run = await world.begin(setup, () => undefined);
-    const steps: VolumeProcessStep[] = [];
+    const steps: VolumeProcessSimStep[] = [];
     for (const step of run.walk(prng)) if (await run.take(step)) steps.push(step);
     run.close?.();
     t.is(run.broken, undefined);
     t.true(found.some((line) => line.includes('fault: ')));
-    await replaySearchCase(
-      createVolumeProcessWorld(createSimHost, (line) => replayed.push(line)),
+    await replaySimCase(
+      createVolumeProcessSimWorld(createSimHost, (line) => replayed.push(line)),
       { setup, steps },
     );
     const events = (lines: string[]): string[] => lines.filter((line) => !line.includes(' step: '));

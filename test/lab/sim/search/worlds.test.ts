@@ -6,14 +6,14 @@ import { simCommand } from '#src/cli/sim/sim.ts';
 import { SIM_SEARCH_WORLDS, type CodeUnderTest } from '#src/cli/sim/worlds.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import type { CoreSearchRun } from '#src/lab/sim/search/core/run.ts';
-import type { CoreSetup, CoreStep } from '#src/lab/sim/search/core/setup.ts';
-import { createCoreSearchWorld } from '#src/lab/sim/search/core/world.ts';
-import { SearchCoverage } from '#src/lab/sim/search/coverage.ts';
-import { searchExhaustively } from '#src/lab/sim/search/exhaustive.ts';
-import { describeSearchCase, replaySearchCase } from '#src/lab/sim/search/finding.ts';
-import { searchWorldsGuided } from '#src/lab/sim/search/search.ts';
-import type { SearchFinding } from '#src/lab/sim/search/world.ts';
+import type { RaftCoreSimRun } from '#src/lab/sim/search/core/run.ts';
+import type { RaftSimSetup, RaftSimStep } from '#src/lab/sim/search/core/setup.ts';
+import { createRaftCoreSimWorld } from '#src/lab/sim/search/core/world.ts';
+import { SimSearchCoverage } from '#src/lab/sim/search/coverage.ts';
+import { exploreStatesExhaustively } from '#src/lab/sim/search/exhaustive.ts';
+import { describeSimCase, replaySimCase } from '#src/lab/sim/search/finding.ts';
+import { searchSimWorldsByCoverage } from '#src/lab/sim/search/search.ts';
+import type { SimCounterexample } from '#src/lab/sim/search/world.ts';
 import { isLong } from '../seeds.ts';
 
 const DAY_MS = 86_400_000;
@@ -24,7 +24,7 @@ for (const [name, setups, stepsPerSetup] of [
 ] as const) {
   test.serial(`a short search of the simulated world ${name} finds no violated guarantee`, async (t) => {
     const world = { ...(await SIM_SEARCH_WORLDS[name]!.load({})), stepsPerSetup };
-    const { finding, searched } = await searchWorldsGuided([world], {
+    const { finding, searched } = await searchSimWorldsByCoverage([world], {
       seed: 1,
       seconds: Infinity,
       usedSeconds: usedCpuSeconds,
@@ -37,7 +37,7 @@ for (const [name, setups, stepsPerSetup] of [
 
 for (const name of ['store', 'log', 'wire'])
   test.serial(`a short search of the simulated world ${name} violates no guarantee`, async (t) => {
-    const { finding, searched } = await searchWorldsGuided([await SIM_SEARCH_WORLDS[name]!.load({})], {
+    const { finding, searched } = await searchSimWorldsByCoverage([await SIM_SEARCH_WORLDS[name]!.load({})], {
       seed: 1,
       seconds: Infinity,
       usedSeconds: usedCpuSeconds,
@@ -50,18 +50,20 @@ for (const name of ['store', 'log', 'wire'])
 test.serial(
   'an exhaustive search of a small Raft group finds no violation, and finds a Durability violation with a planted bug',
   async (t) => {
-    const setup = createCoreSearchWorld().small!.setups.find(({ features }) => features.includes('slow disks'))!;
-    const visit = (world: ReturnType<typeof createCoreSearchWorld>): ReturnType<typeof searchExhaustively<never>> =>
-      searchExhaustively(
+    const setup = createRaftCoreSimWorld().small!.setups.find(({ features }) => features.includes('slow disks'))!;
+    const visit = (
+      world: ReturnType<typeof createRaftCoreSimWorld>,
+    ): ReturnType<typeof exploreStatesExhaustively<never>> =>
+      exploreStatesExhaustively(
         world.small!.begin(setup, () => undefined),
-        { coverage: new SearchCoverage([]), isOver: () => false },
+        { coverage: new SimSearchCoverage([]), isOver: () => false },
       ) as never;
-    t.deepEqual(visit(createCoreSearchWorld()), { isComplete: true });
-    const planted = createCoreSearchWorld({ mutations: ['leader-counts-unsynced'] });
+    t.deepEqual(visit(createRaftCoreSimWorld()), { isComplete: true });
+    const planted = createRaftCoreSimWorld({ mutations: ['leader-counts-unsynced'] });
     const { found } = visit(planted);
     t.is(found?.broken.rule, 'Durability');
     t.is(
-      (await replaySearchCase(planted, { setup, steps: found!.steps })).broken?.rule,
+      (await replaySimCase(planted, { setup, steps: found!.steps })).broken?.rule,
       'Durability',
       'it replays on plain cores',
     );
@@ -77,9 +79,9 @@ for (const [when, reads] of Object.entries(STALE_READS)) {
   test.serial(
     `the simulator's search finds stale reads from a leader that trusts its leadership ${when}, even in a setup without reads`,
     async (t) => {
-      const setup = { ...createCoreSearchWorld().small!.setups.at(-1)!, voters: 5, entriesMax: 4 };
-      const world = { ...createCoreSearchWorld({ rules: { reads } }), drawSetup: () => setup };
-      const { finding } = await searchWorldsGuided([world], {
+      const setup = { ...createRaftCoreSimWorld().small!.setups.at(-1)!, voters: 5, entriesMax: 4 };
+      const world = { ...createRaftCoreSimWorld({ rules: { reads } }), drawSetup: () => setup };
+      const { finding } = await searchSimWorldsByCoverage([world], {
         seed: 1,
         seconds: Infinity,
         usedSeconds: usedCpuSeconds,
@@ -87,7 +89,7 @@ for (const [when, reads] of Object.entries(STALE_READS)) {
       });
       t.is(finding?.broken.rule, 'Linearizable reads');
       t.regex(
-        (await describeSearchCase(world, finding as never)).lines.join('\n'),
+        (await describeSimCase(world, finding as never)).lines.join('\n'),
         /gets reads → answers a read at entry \d/,
       );
     },
@@ -97,26 +99,26 @@ for (const [when, reads] of Object.entries(STALE_READS)) {
 test.serial(
   "the simulator's search finds the liveness bug when only a learner has the newest log, with 3 voters and a learner",
   async (t) => {
-    const setup = { ...createCoreSearchWorld().small!.setups.at(-1)!, learners: 1, termMax: 4, entriesMax: 4 };
+    const setup = { ...createRaftCoreSimWorld().small!.setups.at(-1)!, learners: 1, termMax: 4, entriesMax: 4 };
     setup.features = [...setup.features, 'changes'];
-    const world = { ...createCoreSearchWorld({ mutations: ['learner-ahead-of-voters'] }), drawSetup: () => setup };
-    const { finding } = await searchWorldsGuided([world], {
+    const world = { ...createRaftCoreSimWorld({ mutations: ['learner-ahead-of-voters'] }), drawSetup: () => setup };
+    const { finding } = await searchSimWorldsByCoverage([world], {
       seed: 1,
       seconds: Infinity,
       usedSeconds: usedCpuSeconds,
       setups: 3,
     });
     t.is(finding?.broken.rule, 'Liveness');
-    t.is((await replaySearchCase(createCoreSearchWorld(), finding as never)).broken, undefined);
+    t.is((await replaySimCase(createRaftCoreSimWorld(), finding as never)).broken, undefined);
   },
 );
 
 test("the simulator's search checks liveness with the leader down, and with the leader up while a follower is down", async (t) => {
-  const setup = createCoreSearchWorld().small!.setups.at(-1)!;
+  const setup = createRaftCoreSimWorld().small!.setups.at(-1)!;
   const prng = createPrng(1, 'walks');
   const seen = new Set<string>();
   for (let walks = 0; walks < 3000; walks += 1) {
-    const run = (await createCoreSearchWorld().begin(setup, () => undefined)) as CoreSearchRun;
+    const run = (await createRaftCoreSimWorld().begin(setup, () => undefined)) as RaftCoreSimRun;
     for (const step of run.walk(prng)) {
       const leader = run.views.find(({ role }) => role === 'leader');
       if (step.do === 'heal' && step.down !== undefined && leader !== undefined)
@@ -127,46 +129,46 @@ test("the simulator's search checks liveness with the leader down, and with the 
   t.deepEqual([...seen].toSorted(), ['down', 'up']);
 });
 
-const caseOf = (name: string): SearchFinding<CoreSetup, CoreStep> =>
+const caseOf = (name: string): SimCounterexample<RaftSimSetup, RaftSimStep> =>
   JSON.parse(readFileSync(new URL(`cases/${name}.json`, import.meta.url), 'utf8')) as never;
 
 test('replaying a saved simulation skips adding a member that the setup lacks, and lists only the members that really stay down', async (t) => {
   const { setup, steps } = caseOf('learner-ahead-of-voters');
   const at = steps.findIndex((step) => step.do === 'change');
-  const adding = (id: string): CoreStep[] => [
+  const adding = (id: string): RaftSimStep[] => [
     ...steps.slice(0, at),
     { do: 'change', on: 'n3', change: { type: 'addLearner', id, address: id } },
   ];
-  const world = createCoreSearchWorld({ mutations: ['learner-ahead-of-voters'] });
-  t.is((await replaySearchCase(world, { setup: { ...setup, joiners: 1 }, steps: adding('n6') })).skipped, 0);
-  t.is((await replaySearchCase(world, { setup, steps: adding('n6') })).skipped, 1);
+  const world = createRaftCoreSimWorld({ mutations: ['learner-ahead-of-voters'] });
+  t.is((await replaySimCase(world, { setup: { ...setup, joiners: 1 }, steps: adding('n6') })).skipped, 0);
+  t.is((await replaySimCase(world, { setup, steps: adding('n6') })).skipped, 1);
   const told = async (down: string[]): Promise<string> =>
-    (await describeSearchCase(world, { world: 'core', setup, steps: [{ do: 'heal', down }] })).lines.join('\n');
+    (await describeSimCase(world, { world: 'core', setup, steps: [{ do: 'heal', down }] })).lines.join('\n');
   t.regex(await told(['n1']), /n1 stays down\n +n1 .* \(down\)/);
   t.notRegex(await told(['n1', 'n2']), /down/, 'the others are no quorum');
 });
 
 test.serial("the simulator's search finds a leader that never resends a lost message", async (t) => {
-  const setup = { ...createCoreSearchWorld().small!.setups.at(-1)!, entriesMax: 4 };
+  const setup = { ...createRaftCoreSimWorld().small!.setups.at(-1)!, entriesMax: 4 };
   setup.features = [...setup.features, 'proposals'];
-  const world = { ...createCoreSearchWorld({ mutations: ['no-probe-after-loss'] }), drawSetup: () => setup };
-  const { finding } = await searchWorldsGuided([world], {
+  const world = { ...createRaftCoreSimWorld({ mutations: ['no-probe-after-loss'] }), drawSetup: () => setup };
+  const { finding } = await searchSimWorldsByCoverage([world], {
     seed: 1,
     seconds: Infinity,
     usedSeconds: usedCpuSeconds,
     setups: 1,
   });
   t.like(finding?.steps.at(-1), { do: 'heal', dropsMail: true });
-  t.is((await replaySearchCase(createCoreSearchWorld(), finding as never)).broken, undefined);
+  t.is((await replaySimCase(createRaftCoreSimWorld(), finding as never)).broken, undefined);
 });
 
 // Each file was written by `kontiki sim --search --mutation NAME --json FILE`.
 const cases = new URL('cases/', import.meta.url);
 for (const file of readdirSync(cases)) {
   test.serial(`the saved simulation ${file} fails with its planted bug and passes without it`, async (t) => {
-    const saved = JSON.parse(readFileSync(new URL(file, cases), 'utf8')) as SearchFinding & { code: CodeUnderTest };
+    const saved = JSON.parse(readFileSync(new URL(file, cases), 'utf8')) as SimCounterexample & { code: CodeUnderTest };
     const play = async (code: CodeUnderTest): Promise<string | undefined> =>
-      (await replaySearchCase(await SIM_SEARCH_WORLDS[saved.world]!.load(code), saved)).broken?.rule;
+      (await replaySimCase(await SIM_SEARCH_WORLDS[saved.world]!.load(code), saved)).broken?.rule;
     t.is(await play(saved.code), saved.broken.rule);
     t.is(await play({}), undefined);
   });
@@ -176,9 +178,9 @@ for (const file of readdirSync(cases)) {
 const fixed = new URL('fixed/', import.meta.url);
 for (const file of readdirSync(fixed)) {
   test.serial(`the saved simulation ${file} of a fixed bug replays completely and violates no guarantee`, async (t) => {
-    const saved = JSON.parse(readFileSync(new URL(file, fixed), 'utf8')) as SearchFinding;
+    const saved = JSON.parse(readFileSync(new URL(file, fixed), 'utf8')) as SimCounterexample;
     // A saved simulation whose steps are no longer possible would pass without testing anything.
-    t.like(await replaySearchCase(await SIM_SEARCH_WORLDS[saved.world]!.load({}), saved), {
+    t.like(await replaySimCase(await SIM_SEARCH_WORLDS[saved.world]!.load({}), saved), {
       broken: undefined,
       skipped: 0,
     });

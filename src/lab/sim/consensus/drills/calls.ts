@@ -8,8 +8,8 @@ import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/outgoing.ts';
 import * as limits from '#src/consensus/replica/settings.ts';
 import { RAFT_PROPOSE_RPC } from '#src/consensus/replica/writes/leader-batch.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
-import { GroupNetworkFaults, linksInBothDirections } from '../network-faults.ts';
-import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type DrillOperator } from './operator.ts';
+import { linksInBothDirections, RaftGroupNetworkFaults } from '../network-faults.ts';
+import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type ConsensusDrillDriver } from './operator.ts';
 
 const SHORT_DEADLINE_MS = 300;
 /** How long after its deadline a response may still arrive. */
@@ -23,7 +23,7 @@ const LEASE_TTL_MS = 1000;
 const ELECTION_MS_MAX = 7000;
 
 /** Checks that many concurrent calls each get their own result, and that any member can read the writes. */
-export async function drillConcurrentCalls(operator: DrillOperator): Promise<void> {
+export async function drillConcurrentCalls(operator: ConsensusDrillDriver): Promise<void> {
   const { group, members } = operator;
   const writer = operator.pick(members);
   const reader = operator.pick(members);
@@ -78,7 +78,7 @@ export async function drillConcurrentCalls(operator: DrillOperator): Promise<voi
 }
 
 /** Checks that a lease that is not renewed expires soon after its TTL, and not before. */
-export async function drillLeaseExpiry(operator: DrillOperator): Promise<void> {
+export async function drillLeaseExpiry(operator: ConsensusDrillDriver): Promise<void> {
   const { group } = operator;
   const { store } = operator.replica(operator.leader);
   if (store.commandVersion < 2) return;
@@ -98,7 +98,7 @@ export async function drillLeaseExpiry(operator: DrillOperator): Promise<void> {
 }
 
 /** Checks that oversized or malformed input is rejected and that the member keeps working. */
-export async function drillBadInput(operator: DrillOperator): Promise<void> {
+export async function drillBadInput(operator: ConsensusDrillDriver): Promise<void> {
   const { group, leader } = operator;
   const id = operator.pick(operator.members);
   const empty = Array.from({ length: limits.BATCH_ITEM_TRANSACTIONS_MAX + 1 }, () => ({
@@ -122,10 +122,10 @@ export async function drillBadInput(operator: DrillOperator): Promise<void> {
 }
 
 /** Isolates a voter until it has no leader. Returns its id and a function that heals the cut. */
-async function cutOff(operator: DrillOperator): Promise<{ id: string; heal: () => void }> {
+async function cutOff(operator: ConsensusDrillDriver): Promise<{ id: string; heal: () => void }> {
   const { group } = operator;
   const id = operator.pick(operator.voters);
-  const heal = new GroupNetworkFaults(group).cut(
+  const heal = new RaftGroupNetworkFaults(group).cut(
     linksInBothDirections(
       [id],
       operator.members.filter((other) => other !== id),
@@ -140,7 +140,7 @@ async function cutOff(operator: DrillOperator): Promise<{ id: string; heal: () =
  * Checks that a member without a quorum fails calls long before their deadline, serves stale reads, and does not
  * disrupt the group when it returns.
  */
-export async function drillIsolatedMember(operator: DrillOperator): Promise<void> {
+export async function drillIsolatedMember(operator: ConsensusDrillDriver): Promise<void> {
   if (operator.voters.length < 3) return;
   const { group } = operator;
   const { id, heal } = await cutOff(operator);
@@ -184,7 +184,7 @@ export async function drillIsolatedMember(operator: DrillOperator): Promise<void
  * Checks that the calls queued at a member are bounded, and that small writes are accepted while large ones fill the
  * queue.
  */
-export async function drillOverload(operator: DrillOperator): Promise<void> {
+export async function drillOverload(operator: ConsensusDrillDriver): Promise<void> {
   if (operator.voters.length < 3) return;
   const { id, heal } = await cutOff(operator);
   const kind = operator.pick(['bytes', 'bytes', 'writes', 'reads']);

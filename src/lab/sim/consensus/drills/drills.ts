@@ -4,7 +4,7 @@
  * correct response and a time limit.
  * Read next: operator.ts; calls.ts, members.ts and upkeep.ts (the drills).
  */
-import type { SimGroup } from '../group.ts';
+import type { SimRaftGroup } from '../group.ts';
 import { drillBadInput, drillConcurrentCalls, drillIsolatedMember, drillLeaseExpiry, drillOverload } from './calls.ts';
 import {
   drillCommandVersionChange,
@@ -12,7 +12,7 @@ import {
   drillLeadershipTransfer,
   drillMembershipChange,
 } from './members.ts';
-import { DrillOperator } from './operator.ts';
+import { ConsensusDrillDriver } from './operator.ts';
 import {
   drillCompaction,
   drillDiskFailure,
@@ -42,8 +42,8 @@ const DRILLS = {
   rot: drillMemoryCorruption,
 };
 
-export type DrillName = keyof typeof DRILLS;
-export const DRILL_NAMES = Object.keys(DRILLS) as readonly DrillName[];
+export type ConsensusDrillName = keyof typeof DRILLS;
+export const CONSENSUS_DRILL_NAMES = Object.keys(DRILLS) as readonly ConsensusDrillName[];
 
 /**
  * How long to wait for the Raft group to converge. It is long enough for timeouts that grew during the faults to have
@@ -53,8 +53,8 @@ const LEVEL_MS = 30_000;
 const SETTLE_MS = 300;
 
 /** Runs one drill as part of a scenario. Members and sizes are drawn from `seed`. */
-export async function runDrill(group: SimGroup, name: DrillName, seed: number): Promise<void> {
-  const operator = new DrillOperator(group, seed);
+export async function runConsensusDrill(group: SimRaftGroup, name: ConsensusDrillName, seed: number): Promise<void> {
+  const operator = new ConsensusDrillDriver(group, seed);
   group.boundEvents(false);
   await operator.level(LEVEL_MS);
   await group.pass(SETTLE_MS);

@@ -2,8 +2,8 @@
  * Drills (scripted checks of a fault-free Raft group) for operator actions: leadership transfers, graceful stops,
  * membership changes and command version changes.
  */
-import { groupNodeAddress } from '../group.ts';
-import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type DrillOperator } from './operator.ts';
+import { simRaftNodeAddress } from '../group.ts';
+import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type ConsensusDrillDriver } from './operator.ts';
 
 /** A wait that is long enough for a new member to start and to receive a snapshot. */
 const CATCH_UP_MS = 8000;
@@ -12,7 +12,7 @@ const CATCH_UP_MS = 8000;
  * Checks that the chosen voter becomes leader immediately, that no write fails meanwhile, and that both members notify
  * their controllers.
  */
-export async function drillLeadershipTransfer(operator: DrillOperator): Promise<void> {
+export async function drillLeadershipTransfer(operator: ConsensusDrillDriver): Promise<void> {
   const { group, leader, followers } = operator;
   if (followers.length === 0) {
     await operator.refused(leader, 'REPLICA_NO_SUCCESSOR', ({ members }) => members.transferLeadership());
@@ -46,7 +46,7 @@ export async function drillLeadershipTransfer(operator: DrillOperator): Promise<
  * Checks that after a graceful stop another member leads, and that the stopped member rejects every call and leaves
  * none pending.
  */
-export async function drillGracefulStop(operator: DrillOperator): Promise<void> {
+export async function drillGracefulStop(operator: ConsensusDrillDriver): Promise<void> {
   const { group, voters } = operator;
   const id = operator.prng.chance(0.7) ? operator.leader : operator.pick(operator.members);
   const { revision } = operator.replica(id).store;
@@ -75,7 +75,7 @@ export async function drillGracefulStop(operator: DrillOperator): Promise<void> 
  * Checks that a node can join, become a voter and leave. Each change must be in effect when it is reported as done, and
  * invalid changes must be rejected.
  */
-export async function drillMembershipChange(operator: DrillOperator): Promise<void> {
+export async function drillMembershipChange(operator: ConsensusDrillDriver): Promise<void> {
   const { group, leader } = operator;
   const id = `n${group.nodes.size + 1}`;
   const { members } = operator.replica(leader);
@@ -88,7 +88,7 @@ export async function drillMembershipChange(operator: DrillOperator): Promise<vo
   };
   const node = group.add(id, false);
   await operator.refused(leader, 'REPLICA_NOT_A_LEARNER', () => members.promote(id, { deadlineMs: drillDeadlineMs }));
-  await change('its addition', () => members.addLearner(id, groupNodeAddress(id), 'a drill'), 'learners');
+  await change('its addition', () => members.addLearner(id, simRaftNodeAddress(id), 'a drill'), 'learners');
   operator.expect(members.status().reason === 'a drill', 'the reason of a change is not kept');
   await operator.refused(leader, 'REPLICA_LEARNER_BEHIND', () =>
     members.promote(id, { deadlineMs: DRILL_RESPONSE_MS_MAX / 2 }),
@@ -123,7 +123,7 @@ export async function drillMembershipChange(operator: DrillOperator): Promise<vo
  * Checks that a lowered command version stays lowered and rejects commands that need a higher one, until it is raised
  * again.
  */
-export async function drillCommandVersionChange(operator: DrillOperator): Promise<void> {
+export async function drillCommandVersionChange(operator: ConsensusDrillDriver): Promise<void> {
   const { group, leader } = operator;
   const { store, members } = operator.replica(leader);
   const { max } = store.commands;

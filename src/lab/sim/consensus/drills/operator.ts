@@ -5,19 +5,19 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Prng } from '../../random.ts';
 import { encodeTextValue } from '../clients.ts';
-import type { SimGroup } from '../group.ts';
+import type { SimRaftGroup } from '../group.ts';
 
 /** The time within which a fault-free group must respond, even with the slowest disks that a seed can draw. */
 export const DRILL_RESPONSE_MS_MAX = 600;
 export const drillDeadlineMs = 20_000;
 
-export class DrillOperator {
-  readonly group: SimGroup;
+export class ConsensusDrillDriver {
+  readonly group: SimRaftGroup;
   readonly prng: Prng;
   readonly #name: string;
   #writes = 0;
 
-  constructor(group: SimGroup, seed: number) {
+  constructor(group: SimRaftGroup, seed: number) {
     this.group = group;
     this.#name = `drill${seed}`;
     this.prng = group.prng.fork(this.#name);

@@ -4,15 +4,15 @@
  */
 import { DEFAULT_REPLICA_SETTINGS, RETENTION_SAMPLE_INTERVAL_MS } from '#src/consensus/replica/settings.ts';
 import { decodeTextValue } from '../clients.ts';
-import { GroupNetworkFaults } from '../network-faults.ts';
-import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type DrillOperator } from './operator.ts';
+import { RaftGroupNetworkFaults } from '../network-faults.ts';
+import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type ConsensusDrillDriver } from './operator.ts';
 
 const IDLE_MS = 3000;
 /** The message budget per heartbeat: the heartbeat and its reply, and as many again for checkpoints and compactions. */
 const MESSAGES_PER_HEARTBEAT = 4;
 const RECOVERY_MS = 10_000;
 
-const settingsOf = ({ group }: DrillOperator): typeof DEFAULT_REPLICA_SETTINGS => ({
+const settingsOf = ({ group }: ConsensusDrillDriver): typeof DEFAULT_REPLICA_SETTINGS => ({
   ...DEFAULT_REPLICA_SETTINGS,
   ...group.knobs.replica,
 });
@@ -21,7 +21,7 @@ const settingsOf = ({ group }: DrillOperator): typeof DEFAULT_REPLICA_SETTINGS =
  * Checks that an idle group keeps its leader, sends few messages and logs no warnings, and that all members report the
  * same status.
  */
-export async function drillIdleGroup(operator: DrillOperator): Promise<void> {
+export async function drillIdleGroup(operator: ConsensusDrillDriver): Promise<void> {
   const { group, members, leader } = operator;
   const before = { status: operator.replica(leader).members.status(), sent: group.network.delivered };
   await group.pass(IDLE_MS);
@@ -63,7 +63,7 @@ export async function drillIdleGroup(operator: DrillOperator): Promise<void> {
  * Checks that history is retained for the configured time and then compacted, and that a watch of a kind without writes
  * is unaffected.
  */
-export async function drillCompaction(operator: DrillOperator): Promise<void> {
+export async function drillCompaction(operator: ConsensusDrillDriver): Promise<void> {
   const { group, leader } = operator;
   const { retainMs, compactionIntervalMs } = settingsOf(operator);
   const { store, state } = operator.replica(leader);
@@ -86,7 +86,7 @@ export async function drillCompaction(operator: DrillOperator): Promise<void> {
 }
 
 /** Checks that after a purge, no file of the member contains a value that was previously replaced and compacted. */
-export async function drillPurge(operator: DrillOperator): Promise<void> {
+export async function drillPurge(operator: ConsensusDrillDriver): Promise<void> {
   const { group, leader } = operator;
   const id = operator.pick(operator.members);
   const { store, state } = operator.replica(leader);
@@ -117,7 +117,7 @@ export async function drillPurge(operator: DrillOperator): Promise<void> {
  * Checks that the group continues without a member whose disk is full, and that the member reports why it stalls and
  * resumes when there is space.
  */
-export async function drillFullDisk(operator: DrillOperator): Promise<void> {
+export async function drillFullDisk(operator: ConsensusDrillDriver): Promise<void> {
   if (operator.voters.length < 3) return;
   const { group } = operator;
   const id = operator.pick(operator.voters);
@@ -146,7 +146,7 @@ export async function drillFullDisk(operator: DrillOperator): Promise<void> {
  * Checks that a value corrupted in memory is detected by a state comparison or by the next snapshot, and is replaced
  * from another voter.
  */
-export async function drillMemoryCorruption(operator: DrillOperator): Promise<void> {
+export async function drillMemoryCorruption(operator: ConsensusDrillDriver): Promise<void> {
   const { group } = operator;
   const id = operator.pick(operator.members);
   const { deepCheckMs } = settingsOf(operator);
@@ -176,10 +176,10 @@ export async function drillMemoryCorruption(operator: DrillOperator): Promise<vo
 }
 
 /** Checks that a follower that missed the last entries receives them without a further write. */
-export async function drillLostEntries(operator: DrillOperator): Promise<void> {
+export async function drillLostEntries(operator: ConsensusDrillDriver): Promise<void> {
   const { group, leader, followers } = operator;
   if (followers.length < 2) return;
-  const end = new GroupNetworkFaults(group).filter(operator.pick(followers), 'append');
+  const end = new RaftGroupNetworkFaults(group).filter(operator.pick(followers), 'append');
   await operator.write(leader);
   end();
   await operator.level(DRILL_RESPONSE_MS_MAX);
@@ -189,7 +189,7 @@ export async function drillLostEntries(operator: DrillOperator): Promise<void> {
  * Checks that a member whose disk fails exits, so that its supervisor restarts it, and that it does not treat its state
  * as corrupted.
  */
-export async function drillDiskFailure(operator: DrillOperator): Promise<void> {
+export async function drillDiskFailure(operator: ConsensusDrillDriver): Promise<void> {
   if (operator.voters.length < 3) return;
   const { group } = operator;
   const id = operator.pick(operator.voters);

@@ -1,17 +1,17 @@
 /**
  * Determines which actions the simulator's search may try for a Raft member in its current state, under a given setup.
  */
-import type { CoreRunHistory } from './history.ts';
-import type { CoreMemberView } from './member.ts';
-import type { CoreMemberAction, CoreSearchFeature, CoreSetup } from './setup.ts';
+import type { RaftSimHistory } from './history.ts';
+import type { RaftSimMemberView } from './member.ts';
+import type { RaftSimFeature, RaftSimMemberAction, RaftSimSetup } from './setup.ts';
 
-export type CoreActionKind = CoreMemberAction['do'];
+export type RaftSimActionKind = RaftSimMemberAction['do'];
 
 /**
  * For each kind of action: the feature that it needs, and its weight in a random walk. Disk and snapshot steps advance
  * like messages, so they have no weight.
  */
-export const CORE_ACTION_KINDS: Readonly<Record<CoreActionKind, { needs?: CoreSearchFeature; weight: number }>> = {
+export const RAFT_SIM_ACTION_KINDS: Readonly<Record<RaftSimActionKind, { needs?: RaftSimFeature; weight: number }>> = {
   'time-out': { weight: 1 },
   tick: { needs: 'heartbeats', weight: 2 },
   'lose-leader': { weight: 0.3 },
@@ -31,17 +31,17 @@ export const CORE_ACTION_KINDS: Readonly<Record<CoreActionKind, { needs?: CoreSe
   install: { weight: 0 },
 };
 
-export function enabledActionKinds({ features }: CoreSetup): CoreActionKind[] {
-  const has = ({ needs }: { needs?: CoreSearchFeature }): boolean =>
+export function enabledRaftSimActions({ features }: RaftSimSetup): RaftSimActionKind[] {
+  const has = ({ needs }: { needs?: RaftSimFeature }): boolean =>
     needs === undefined || features.includes(needs) || (needs === 'heartbeats' && features.includes('one clock'));
-  return (Object.keys(CORE_ACTION_KINDS) as CoreActionKind[]).filter((kind) => has(CORE_ACTION_KINDS[kind]));
+  return (Object.keys(RAFT_SIM_ACTION_KINDS) as RaftSimActionKind[]).filter((kind) => has(RAFT_SIM_ACTION_KINDS[kind]));
 }
 
-export function isCoreActionPossible(
-  kind: CoreActionKind,
-  view: CoreMemberView,
-  setup: CoreSetup,
-  history: CoreRunHistory,
+export function isRaftSimActionPossible(
+  kind: RaftSimActionKind,
+  view: RaftSimMemberView,
+  setup: RaftSimSetup,
+  history: RaftSimHistory,
 ): boolean {
   const leads = view.role === 'leader';
   const mayCrash = history.crashes < setup.crashesMax;
@@ -84,7 +84,7 @@ const READS_MAX = 2;
  * Returns true if the member may lose its last write. The losses that the manual documents as unprotected are excluded
  * (docs/repair.md): a second loss, a loss by the only voter, and a loss on the older release.
  */
-function mayLoseWrite({ id, log }: CoreMemberView, { older }: CoreSetup, history: CoreRunHistory): boolean {
+function mayLoseWrite({ id, log }: RaftSimMemberView, { older }: RaftSimSetup, history: RaftSimHistory): boolean {
   return !history.hasLostWrite && !older.includes(id) && !log.some((name) => ONE_VOTER.test(name));
 }
 

@@ -6,8 +6,8 @@ import { bootstrapState, Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts
 import type { RaftConfig, RaftMutation, RaftOptions, RaftRules } from '#src/consensus/raft/raft.ts';
 import type { RaftMessage } from '#src/consensus/raft/types.ts';
 import { createPrng } from '../../random.ts';
-import type { CoreMemberBlueprint } from './member.ts';
-import { coreSetupMemberIds, type CoreSetup } from './setup.ts';
+import type { RaftSimMemberBlueprint } from './member.ts';
+import { raftSimMemberIds, type RaftSimSetup } from './setup.ts';
 
 /** The code under test. */
 export interface RaftCodeUnderTest {
@@ -44,12 +44,12 @@ const NEVER_TICKS = 1_000_000;
  */
 const WAIT_TICKS_MAX = 100_000;
 
-export function buildMemberBlueprints(
-  setup: CoreSetup,
+export function buildRaftSimMemberBlueprints(
+  setup: RaftSimSetup,
   code: RaftCodeUnderTest,
   mark: (name: string) => void,
-): CoreMemberBlueprint[] {
-  const ids = coreSetupMemberIds(setup);
+): RaftSimMemberBlueprint[] {
+  const ids = raftSimMemberIds(setup);
   const founders = setup.voters + setup.learners;
   const voters = ids.slice(0, setup.voters);
   const learners = ids.slice(setup.voters, founders);
@@ -74,7 +74,7 @@ export function buildMemberBlueprints(
   });
 }
 
-function configOf({ features }: CoreSetup, code: RaftCodeUnderTest, isOlder: boolean): RaftConfig {
+function configOf({ features }: RaftSimSetup, code: RaftCodeUnderTest, isOlder: boolean): RaftConfig {
   const hasClock = features.includes('one clock');
   const rules: Partial<RaftRules> = {
     ...(features.includes('no pre-vote') ? { asksFirst: () => false } : {}),

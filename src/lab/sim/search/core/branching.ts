@@ -7,19 +7,19 @@
 import type { RaftCoreState } from '#src/consensus/raft/core.ts';
 import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import { deliveryStepFor } from '../mail.ts';
-import type { CopyableSearchState, GuaranteeViolation } from '../world.ts';
-import { isCoreActionPossible, enabledActionKinds, type CoreActionKind } from './actions.ts';
-import { entryShortName } from './disk.ts';
-import { CoreRunHistory } from './history.ts';
-import type { CoreMessageEnvelope } from './letters.ts';
+import type { CopyableSimState, GuaranteeViolation } from '../world.ts';
+import { isRaftSimActionPossible, enabledRaftSimActions, type RaftSimActionKind } from './actions.ts';
+import { raftEntryShortName } from './disk.ts';
+import { RaftSimHistory } from './history.ts';
+import type { RaftSimEnvelope } from './letters.ts';
 import {
-  CoreSearchMember,
-  type CoreMemberBlueprint,
-  type CoreStepEffect,
-  type CoreMemberInput,
-  type CoreMemberView,
+  RaftSimMember,
+  type RaftSimMemberBlueprint,
+  type RaftSimStepEffect,
+  type RaftSimMemberInput,
+  type RaftSimMemberView,
 } from './member.ts';
-import { coreSetupMemberIds, type CoreMemberAction, type CoreSetup, type CoreStep } from './setup.ts';
+import { raftSimMemberIds, type RaftSimMemberAction, type RaftSimSetup, type RaftSimStep } from './setup.ts';
 
 /**
  * Per-member bounds in addition to those of the setup: pending writes, times that a leader restarts replication to a
@@ -31,8 +31,8 @@ const INQUIRIES_MAX = 2;
 
 /** An action, or the arrival of a message. */
 interface Event {
-  readonly step: CoreStep;
-  readonly input: CoreMemberInput;
+  readonly step: RaftSimStep;
+  readonly input: RaftSimMemberInput;
   /** The index of the member. */
   readonly at: number;
   /** For a message, its bit in `options`. */
@@ -42,33 +42,33 @@ interface Event {
 /** A state of one member. */
 interface Local {
   readonly number: number;
-  readonly view: CoreMemberView;
-  readonly inputs: readonly CoreMemberInput[];
+  readonly view: RaftSimMemberView;
+  readonly inputs: readonly RaftSimMemberInput[];
   readonly isOutside: boolean;
-  readonly moves: Map<Event, { to: Local; effect: CoreStepEffect; sent: Event[] }>;
+  readonly moves: Map<Event, { to: Local; effect: RaftSimStepEffect; sent: Event[] }>;
 }
 
 const shown = (value: unknown): string =>
   JSON.stringify(value, (key, one: unknown) => {
-    if (key === 'entries') return (one as RaftEntry[]).map((entry) => `${entry.index} ${entryShortName(entry)}`);
+    if (key === 'entries') return (one as RaftEntry[]).map((entry) => `${entry.index} ${raftEntryShortName(entry)}`);
     return one instanceof Map || one instanceof Set ? [...one].map(shown).sort() : one;
   });
 
 /** All member states and events that the simulator's exhaustive search has encountered. */
 class Tables {
-  readonly setup: CoreSetup;
+  readonly setup: RaftSimSetup;
   readonly actions: Event[];
-  readonly events = new Map<CoreStep, Event>();
-  readonly #blueprints: readonly CoreMemberBlueprint[];
+  readonly events = new Map<RaftSimStep, Event>();
+  readonly #blueprints: readonly RaftSimMemberBlueprint[];
   readonly #locals = new Map<string, Local>();
   readonly #letters = new Map<string, Event>();
 
-  constructor(setup: CoreSetup, blueprints: readonly CoreMemberBlueprint[]) {
+  constructor(setup: RaftSimSetup, blueprints: readonly RaftSimMemberBlueprint[]) {
     this.setup = setup;
     this.#blueprints = blueprints;
-    const ids = coreSetupMemberIds(setup);
+    const ids = raftSimMemberIds(setup);
     this.actions = ids.flatMap((id, at) =>
-      enabledActionKinds(setup)
+      enabledRaftSimActions(setup)
         .flatMap((kind) => actionsOf(kind, id, ids))
         .map((step) => ({ step, input: step, at, bit: 0n })),
     );
@@ -76,13 +76,13 @@ class Tables {
   }
 
   first(): Local[] {
-    return this.#blueprints.map((blueprint) => this.#localOf(new CoreSearchMember(blueprint), []));
+    return this.#blueprints.map((blueprint) => this.#localOf(new RaftSimMember(blueprint), []));
   }
 
-  move(from: Local, event: Event): { to: Local; effect: CoreStepEffect; sent: Event[] } {
+  move(from: Local, event: Event): { to: Local; effect: RaftSimStepEffect; sent: Event[] } {
     let move = from.moves.get(event);
     if (move !== undefined) return move;
-    const member = new CoreSearchMember(this.#blueprints[event.at]!);
+    const member = new RaftSimMember(this.#blueprints[event.at]!);
     for (const input of from.inputs) member.take(input);
     const effect = member.take(event.input);
     const to = this.#localOf(member, [...from.inputs, event.input]);
@@ -91,7 +91,7 @@ class Tables {
     return move;
   }
 
-  #eventOf(letter: CoreMessageEnvelope): Event {
+  #eventOf(letter: RaftSimEnvelope): Event {
     const key = shown(letter);
     let event = this.#letters.get(key);
     if (event !== undefined) return event;
@@ -107,7 +107,7 @@ class Tables {
     return event;
   }
 
-  #localOf(member: CoreSearchMember, inputs: readonly CoreMemberInput[]): Local {
+  #localOf(member: RaftSimMember, inputs: readonly RaftSimMemberInput[]): Local {
     const { view } = member;
     const { raft, rest } = member.innards;
     const { core } = raft as unknown as { core: RaftCoreState };
@@ -144,7 +144,7 @@ function fingerprintOf(core: RaftCoreState): unknown[] {
   ];
 }
 
-function actionsOf(kind: CoreActionKind, on: string, ids: readonly string[]): CoreMemberAction[] {
+function actionsOf(kind: RaftSimActionKind, on: string, ids: readonly string[]): RaftSimMemberAction[] {
   const others = ids.filter((id) => id !== on);
   if (kind === 'transfer' || kind === 'lose-link') return others.map((to) => ({ do: kind, on, to }));
   if (kind === 'damage') return [{ do: kind, on, entries: 1 }];
@@ -159,24 +159,24 @@ function actionsOf(kind: CoreActionKind, on: string, ids: readonly string[]): Co
  * Returns true for a reply from an older term, which can no longer have any effect: even after a crash, a member has at
  * least the term on its disk.
  */
-function isIgnored({ input, at }: Event, views: readonly CoreMemberView[]): boolean {
+function isIgnored({ input, at }: Event, views: readonly RaftSimMemberView[]): boolean {
   if (input.do !== 'receive' || !input.letter.type.endsWith('Reply')) return false;
   return input.letter.message.term < (views[at]!.disk.hardState?.currentTerm ?? 0);
 }
 
-class GroupState implements CopyableSearchState<CoreStep> {
+class GroupState implements CopyableSimState<RaftSimStep> {
   broken: GuaranteeViolation | undefined;
   readonly options: bigint;
   readonly #tables: Tables;
   readonly #locals: readonly Local[];
   readonly #letters: readonly Event[];
-  readonly #history: CoreRunHistory;
+  readonly #history: RaftSimHistory;
   #key: string | undefined;
 
   constructor(
     tables: Tables,
     locals: readonly Local[],
-    history: CoreRunHistory,
+    history: RaftSimHistory,
     mail: { letters: readonly Event[]; bits: bigint },
   ) {
     this.#tables = tables;
@@ -192,15 +192,15 @@ class GroupState implements CopyableSearchState<CoreStep> {
     return (this.#key ??= `${numbers.join()} ${leaders.join()} ${committed.join()} ${committedIn.join()} ${crashes} ${hasLostWrite}`);
   }
 
-  steps(): CoreStep[] {
+  steps(): RaftSimStep[] {
     const { actions, setup } = this.#tables;
     const possible = actions.filter(({ input, at }) =>
-      isCoreActionPossible(input.do as CoreActionKind, this.#locals[at]!.view, setup, this.#history),
+      isRaftSimActionPossible(input.do as RaftSimActionKind, this.#locals[at]!.view, setup, this.#history),
     );
     return [...possible, ...this.#letters].map(({ step }) => step);
   }
 
-  after(step: CoreStep): GroupState | undefined {
+  after(step: RaftSimStep): GroupState | undefined {
     const event = this.#tables.events.get(step)!;
     const from = this.#locals[event.at]!;
     const { to, effect, sent } = this.#tables.move(from, event);
@@ -220,10 +220,10 @@ class GroupState implements CopyableSearchState<CoreStep> {
   }
 }
 
-export function initialCoreSearchState(
-  setup: CoreSetup,
-  blueprints: readonly CoreMemberBlueprint[],
-): CopyableSearchState<CoreStep> {
+export function initialRaftSimState(
+  setup: RaftSimSetup,
+  blueprints: readonly RaftSimMemberBlueprint[],
+): CopyableSimState<RaftSimStep> {
   const tables = new Tables(setup, blueprints);
-  return new GroupState(tables, tables.first(), new CoreRunHistory(setup), { letters: [], bits: 0n });
+  return new GroupState(tables, tables.first(), new RaftSimHistory(setup), { letters: [], bits: 0n });
 }

@@ -7,9 +7,9 @@ import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
 import type { HardState, NodeId, RaftEntry, RaftReady, SnapshotMeta } from '#src/consensus/raft/types.ts';
 
 type EntryId = { index: number; term: number };
-export type CoreDiskWrite = Pick<RaftReady, 'hardState' | 'entries'>;
+export type RaftSimDiskWrite = Pick<RaftReady, 'hardState' | 'entries'>;
 
-export interface CoreMemberDisk {
+export interface RaftSimDisk {
   readonly hardState: HardState | undefined;
   readonly snapshot: SnapshotMeta | undefined;
   /** The names of the entries that the snapshot replaces. */
@@ -27,7 +27,7 @@ const decoder = new TextDecoder();
  * Returns a short name made of an entry's term and content: `2` is a no-op, `2a` a command, `2{123&124}` a joint
  * configuration, and `2{12+3}` a configuration with a learner.
  */
-export function entryShortName(entry: RaftEntry): string {
+export function raftEntryShortName(entry: RaftEntry): string {
   let name = names.get(entry);
   if (name === undefined) names.set(entry, (name = `${entry.term}${contentOf(entry)}`));
   return name;
@@ -48,26 +48,26 @@ export function voterSetsOfEntryName(name: string): NodeId[][] {
   return sets.map((digits) => Array.from(digits, (digit) => `n${digit}`));
 }
 
-export function entryNameOnDisk({ prefix, entries }: CoreMemberDisk, index: number): string | undefined {
+export function raftEntryNameOnSimDisk({ prefix, entries }: RaftSimDisk, index: number): string | undefined {
   const entry = entries[index - prefix.length - 1];
-  return entry === undefined ? prefix[index - 1] : entryShortName(entry);
+  return entry === undefined ? prefix[index - 1] : raftEntryShortName(entry);
 }
 
-export function diskAfterWrite(
-  disk: CoreMemberDisk,
-  { hardState = disk.hardState, entries }: CoreDiskWrite,
-): CoreMemberDisk {
+export function simDiskAfterWrite(
+  disk: RaftSimDisk,
+  { hardState = disk.hardState, entries }: RaftSimDiskWrite,
+): RaftSimDisk {
   const fresh = entries.filter(({ index }) => index > disk.prefix.length);
   if (fresh[0] === undefined) return { ...disk, hardState };
   const kept = disk.entries.slice(0, fresh[0].index - disk.prefix.length - 1);
   return { ...disk, hardState, entries: [...kept, ...fresh] };
 }
 
-export function diskAfterSnapshot(
-  disk: CoreMemberDisk,
+export function simDiskAfterSnapshot(
+  disk: RaftSimDisk,
   snapshot: SnapshotMeta,
   prefix: readonly string[],
-): CoreMemberDisk {
+): RaftSimDisk {
   if (snapshot.index <= disk.prefix.length) return disk;
   const fits = disk.entries.some(({ index, term }) => index === snapshot.index && term === snapshot.term);
   return { ...disk, snapshot, prefix, entries: fits ? disk.entries.filter(({ index }) => index > snapshot.index) : [] };
@@ -77,7 +77,7 @@ export function diskAfterSnapshot(
  * Returns the disk after a batch that ends at this entry was torn. The start of the batch still shows how far it
  * reached.
  */
-export function diskAfterTornBatch(disk: CoreMemberDisk, { index, term }: EntryId): CoreMemberDisk {
+export function simDiskAfterTornBatch(disk: RaftSimDisk, { index, term }: EntryId): RaftSimDisk {
   const isNews = (than: EntryId | undefined): boolean =>
     than === undefined || logEndsBefore({ index, term }, { lastLogIndex: than.index, lastLogTerm: than.term });
   return isNews(disk.entries.at(-1) ?? disk.snapshot) && isNews(disk.doubt)
@@ -89,14 +89,14 @@ export function diskAfterTornBatch(disk: CoreMemberDisk, { index, term }: EntryI
  * Returns true if the loss of a log batch can be detected from the batch's start. That is not so if the batch holds a
  * term or vote that is newer than its last entry (docs/repair.md).
  */
-export function isBatchLossDetectable(before: CoreMemberDisk, after: CoreMemberDisk, last: EntryId): boolean {
+export function isBatchLossDetectable(before: RaftSimDisk, after: RaftSimDisk, last: EntryId): boolean {
   const old = before.hardState;
   const now = after.hardState;
   return now?.currentTerm === last.term || (old?.currentTerm === now?.currentTerm && old?.votedFor === now?.votedFor);
 }
 
 /** Returns the disk with its last `count` entries damaged. The term and vote survive, because they are stored twice. */
-export function diskAfterDamage(disk: CoreMemberDisk, count: number): CoreMemberDisk {
+export function simDiskAfterDamage(disk: RaftSimDisk, count: number): RaftSimDisk {
   return {
     ...disk,
     entries: disk.entries.slice(0, -count),

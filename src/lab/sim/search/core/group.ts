@@ -2,20 +2,20 @@
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { InFlightMessages } from '../mail.ts';
 import type { GuaranteeViolation } from '../world.ts';
-import type { CoreActionKind } from './actions.ts';
-import type { CoreRunHistory } from './history.ts';
-import type { CoreSnapshotMessage } from './letters.ts';
-import type { CoreMemberInput, CoreMemberView } from './member.ts';
-import type { CoreSetup } from './setup.ts';
+import type { RaftSimActionKind } from './actions.ts';
+import type { RaftSimHistory } from './history.ts';
+import type { RaftSimSnapshotMessage } from './letters.ts';
+import type { RaftSimMemberInput, RaftSimMemberView } from './member.ts';
+import type { RaftSimSetup } from './setup.ts';
 
-export interface CoreSearchGroup {
-  readonly setup: CoreSetup;
+export interface RaftCoreSimGroup {
+  readonly setup: RaftSimSetup;
   /** The kinds of actions that the setup has. */
-  readonly kinds: readonly CoreActionKind[];
-  readonly views: readonly CoreMemberView[];
-  readonly history: CoreRunHistory;
-  readonly mail: InFlightMessages<RaftMessage | CoreSnapshotMessage>;
+  readonly kinds: readonly RaftSimActionKind[];
+  readonly views: readonly RaftSimMemberView[];
+  readonly history: RaftSimHistory;
+  readonly mail: InFlightMessages<RaftMessage | RaftSimSnapshotMessage>;
   readonly broken: GuaranteeViolation | undefined;
-  give(on: NodeId, input: CoreMemberInput): void;
+  give(on: NodeId, input: RaftSimMemberInput): void;
   passTick(): boolean;
 }

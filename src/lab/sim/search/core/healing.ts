@@ -5,11 +5,11 @@
 import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { deliveryStepFor, type SearchEnvelope } from '../mail.ts';
+import { deliveryStepFor, type SimMessageEnvelope } from '../mail.ts';
 import type { GuaranteeViolation } from '../world.ts';
-import type { CoreSearchGroup } from './group.ts';
-import type { CoreMemberView } from './member.ts';
-import type { CoreHealStep, CoreSetup } from './setup.ts';
+import type { RaftCoreSimGroup } from './group.ts';
+import type { RaftSimMemberView } from './member.ts';
+import type { RaftSimHealStep, RaftSimSetup } from './setup.ts';
 import { voterSetsOfEntryName } from './disk.ts';
 
 /**
@@ -20,7 +20,7 @@ const ROUNDS_MAX = 400;
 const DELIVERIES_MAX = 2000;
 
 /** The conditions that held at the end of a liveness check, and the violation that it found, if any. */
-export interface CoreLivenessResult {
+export interface RaftSimLivenessResult {
   hub: NodeId | undefined;
   down: readonly NodeId[];
   broken: GuaranteeViolation | undefined;
@@ -30,17 +30,17 @@ export interface CoreLivenessResult {
  * Ends all faults and checks that the Raft group recovers. If `hub` names a member, only the links to that member work,
  * which the Raft rule `completes` must tolerate.
  */
-export function healAndCheckCoreLiveness(group: CoreSearchGroup, wanted: CoreHealStep): CoreLivenessResult {
+export function healAndCheckRaftLiveness(group: RaftCoreSimGroup, wanted: RaftSimHealStep): RaftSimLivenessResult {
   const hub = wanted.hub !== undefined && mayBeHub(group, wanted.hub) ? wanted.hub : undefined;
   let down = wanted.down !== undefined && mayStayDown(group, wanted.down) ? wanted.down : [];
-  const ended = (message?: string): CoreLivenessResult => ({
+  const ended = (message?: string): RaftSimLivenessResult => ({
     hub,
     down,
     broken: message === undefined ? undefined : { rule: 'Liveness', message },
   });
   if (wanted.dropsMail === true) group.mail.pending.length = 0;
-  const running = (): CoreMemberView[] => group.views.filter(({ id }) => !down.includes(id));
-  const passes = ({ from, to }: SearchEnvelope): boolean =>
+  const running = (): RaftSimMemberView[] => group.views.filter(({ id }) => !down.includes(id));
+  const passes = ({ from, to }: SimMessageEnvelope): boolean =>
     hub === undefined ? !down.includes(from) && !down.includes(to) : from === hub || to === hub;
   for (let round = 0; round < ROUNDS_MAX && group.broken === undefined; round += 1) {
     // Members that were left down may be needed after all, because a message in flight may have brought a configuration
@@ -77,14 +77,14 @@ export function healAndCheckCoreLiveness(group: CoreSearchGroup, wanted: CoreHea
  * shorter log, so the member stays uncertain about the write until a timeout (docs/repair.md), which never fires in
  * this simulated world.
  */
-function waitsOutDoubt(views: readonly CoreMemberView[]): boolean {
+function waitsOutDoubt(views: readonly RaftSimMemberView[]): boolean {
   return views.some(({ doubt }) => {
     if (doubt === undefined) return false;
     const holders = views.filter(
       ({ log }) =>
         !logEndsBefore(doubt, { lastLogIndex: log.length, lastLogTerm: Number.parseInt(log.at(-1) ?? '0', 10) }),
     );
-    const votes = ({ id, configuration }: CoreMemberView): boolean =>
+    const votes = ({ id, configuration }: RaftSimMemberView): boolean =>
       [...configuration.voters, ...configuration.votersOutgoing].includes(id);
     return holders.length > 0 && !holders.some(votes);
   });
@@ -94,7 +94,7 @@ function waitsOutDoubt(views: readonly CoreMemberView[]): boolean {
  * Detects a known loop: a leader of the previous release keeps probing a member that has lost entries, without a pause,
  * until its next heartbeat.
  */
-function repeatsProbes({ views, setup }: CoreSearchGroup): boolean {
+function repeatsProbes({ views, setup }: RaftCoreSimGroup): boolean {
   const isLedByOlder = views.some(({ id, role }) => role === 'leader' && setup.older.includes(id));
   return isLedByOlder && views.some(({ lost }) => lost.length > 0);
 }
@@ -103,7 +103,7 @@ function repeatsProbes({ views, setup }: CoreSearchGroup): boolean {
  * Detects a known loop: one member of the previous release keeps sending another the same missing entries until a
  * leader is elected.
  */
-function repeatsBatches({ mail: { pending }, setup: { older } }: CoreSearchGroup): boolean {
+function repeatsBatches({ mail: { pending }, setup: { older } }: RaftCoreSimGroup): boolean {
   return pending.some(
     ({ from, to, type }) => (type === 'missing' || type === 'vote') && older.includes(from) && older.includes(to),
   );
@@ -113,13 +113,13 @@ function repeatsBatches({ mail: { pending }, setup: { older } }: CoreSearchGroup
  * Returns true if the group must make progress when connected only through the member `hub`: it is a voter in a fixed
  * group whose members are undamaged and still have all entries in their logs.
  */
-function mayBeHub({ views, setup }: CoreSearchGroup, hub: NodeId): boolean {
-  const isPlain = ({ impaired, doubt, disk }: CoreMemberView): boolean =>
+function mayBeHub({ views, setup }: RaftCoreSimGroup, hub: NodeId): boolean {
+  const isPlain = ({ impaired, doubt, disk }: RaftSimMemberView): boolean =>
     !impaired && doubt === undefined && !disk.snapshot;
-  return setupAllowsHub(setup) && views.every(isPlain) && views.some(({ id }) => id === hub);
+  return setupAllowsHubTopology(setup) && views.every(isPlain) && views.some(({ id }) => id === hub);
 }
 
-export function setupAllowsHub({ features }: CoreSetup): boolean {
+export function setupAllowsHubTopology({ features }: RaftSimSetup): boolean {
   return features.includes('missing') && !features.includes('changes') && !features.includes('one clock');
 }
 
@@ -127,10 +127,10 @@ export function setupAllowsHub({ features }: CoreSetup): boolean {
  * Returns true if these members may stay down during the liveness check: no disk has lost anything, and the other
  * members are a majority of every voter set in any log.
  */
-function mayStayDown({ views, setup, history }: CoreSearchGroup, down: readonly NodeId[]): boolean {
+function mayStayDown({ views, setup, history }: RaftCoreSimGroup, down: readonly NodeId[]): boolean {
   // A leader of the previous release may leave a learner with an entry of a term in which nothing was committed
   // (docs/repair.md).
-  const isAhead = ({ id, log, configuration }: CoreMemberView): boolean => {
+  const isAhead = ({ id, log, configuration }: RaftSimMemberView): boolean => {
     const term = Number.parseInt(log.at(-1) ?? '0', 10);
     return (
       configuration.learners.includes(id) &&
@@ -144,7 +144,7 @@ function mayStayDown({ views, setup, history }: CoreSearchGroup, down: readonly 
   return sets.every((voters) => 2 * voters.filter((id) => !down.includes(id)).length > voters.length);
 }
 
-function elect(group: CoreSearchGroup, candidate: NodeId): void {
+function elect(group: RaftCoreSimGroup, candidate: NodeId): void {
   for (const { id, hearsLeader } of group.views) if (hearsLeader) group.give(id, { do: 'lose-leader', on: id });
   group.give(candidate, { do: 'time-out', on: candidate });
 }
@@ -152,7 +152,7 @@ function elect(group: CoreSearchGroup, candidate: NodeId): void {
 /**
  * Completes all writes and delivers all messages, in order. Returns false if the members never stop sending messages.
  */
-function settle(group: CoreSearchGroup, passes: (letter: SearchEnvelope) => boolean): boolean {
+function settle(group: RaftCoreSimGroup, passes: (letter: SimMessageEnvelope) => boolean): boolean {
   const { views, mail } = group;
   for (let count = 0; count < DELIVERIES_MAX; count += 1) {
     const busy = views.find(({ writes, isInstalling }) => writes > 0 || isInstalling);
@@ -168,7 +168,7 @@ function settle(group: CoreSearchGroup, passes: (letter: SearchEnvelope) => bool
   return false;
 }
 
-function isLevel({ log, configuration }: CoreMemberView, views: readonly CoreMemberView[]): boolean {
+function isLevel({ log, configuration }: RaftSimMemberView, views: readonly RaftSimMemberView[]): boolean {
   const members = configurationMembers(configuration);
   return views.every(({ id, commit }) => !members.includes(id) || commit === log.length);
 }

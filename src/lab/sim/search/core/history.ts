@@ -6,15 +6,20 @@ import { hasQuorum, isJoint } from '#src/consensus/raft/configuration.ts';
 import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
 import type { NodeId, RaftConfiguration } from '#src/consensus/raft/types.ts';
 import type { GuaranteeViolation } from '../world.ts';
-import { entryNameOnDisk } from './disk.ts';
-import { findMemberRuleViolation } from './member-rules.ts';
-import { isRestartInput, type CoreStepEffect, type CoreMemberInput, type CoreMemberView } from './member.ts';
-import type { CoreSetup } from './setup.ts';
+import { raftEntryNameOnSimDisk } from './disk.ts';
+import { findRaftStepViolation } from './member-rules.ts';
+import {
+  isMemberRestartInput,
+  type RaftSimStepEffect,
+  type RaftSimMemberInput,
+  type RaftSimMemberView,
+} from './member.ts';
+import type { RaftSimSetup } from './setup.ts';
 
 const broken = (rule: string, message: string): GuaranteeViolation => ({ rule, message });
 
 /** The history of a run. Its lists are replaced rather than mutated, so copying it is cheap. */
-export class CoreRunHistory {
+export class RaftSimHistory {
   /** The leader of each term. */
   leaders: readonly (NodeId | undefined)[] = [];
   /** The names of the committed entries, and the terms in which they were committed. */
@@ -29,22 +34,22 @@ export class CoreRunHistory {
   termMax = 1;
   crashes = 0;
   hasLostWrite = false;
-  readonly #setup: CoreSetup;
+  readonly #setup: RaftSimSetup;
 
-  constructor(setup: CoreSetup) {
+  constructor(setup: RaftSimSetup) {
     this.#setup = setup;
   }
 
-  copy(): CoreRunHistory {
-    return Object.assign(new CoreRunHistory(this.#setup), this);
+  copy(): RaftSimHistory {
+    return Object.assign(new RaftSimHistory(this.#setup), this);
   }
 
   /** Checks the invariants after one step. `views` already contains the member's new view. */
   judge(
-    input: CoreMemberInput,
-    before: CoreMemberView,
-    effect: CoreStepEffect,
-    views: readonly CoreMemberView[],
+    input: RaftSimMemberInput,
+    before: RaftSimMemberView,
+    effect: RaftSimStepEffect,
+    views: readonly RaftSimMemberView[],
   ): GuaranteeViolation | undefined {
     const { view } = effect;
     const { committed } = this;
@@ -60,20 +65,20 @@ export class CoreRunHistory {
       bothMajorities(before, view, views) ??
       removedStayOut(before, view) ??
       this.#freshReads(effect) ??
-      findMemberRuleViolation(input, before, effect, this.#setup.older.includes(view.id)) ??
+      findRaftStepViolation(input, before, effect, this.#setup.older.includes(view.id)) ??
       effect.broken
     );
   }
 
-  #note(input: CoreMemberInput, { id: on, reads }: CoreMemberView): void {
+  #note(input: RaftSimMemberInput, { id: on, reads }: RaftSimMemberView): void {
     if (input.do === 'read') this.reads = [...this.reads, { on, id: reads, least: this.committed.length }];
-    if (!isRestartInput(input)) return;
+    if (!isMemberRestartInput(input)) return;
     this.crashes += 1;
     this.hasLostWrite ||= input.do === 'lose-write';
     this.reads = this.reads.filter((read) => read.on !== on);
   }
 
-  #oneLeader({ id, role, term }: CoreMemberView): GuaranteeViolation | undefined {
+  #oneLeader({ id, role, term }: RaftSimMemberView): GuaranteeViolation | undefined {
     const known = this.leaders[term];
     if (role !== 'leader' || known === id) return undefined;
     if (known !== undefined) return broken('Election Safety', `${known} and ${id} both lead term ${term}`);
@@ -85,7 +90,7 @@ export class CoreRunHistory {
    * Checks that only an election begins a new term, because a new term deposes the leader. Between two members of the
    * previous release, a `missing` message may do so too.
    */
-  #newTerm({ id, term, votedFor }: CoreMemberView): GuaranteeViolation | undefined {
+  #newTerm({ id, term, votedFor }: RaftSimMemberView): GuaranteeViolation | undefined {
     if (term <= this.termMax) return undefined;
     this.termMax = term;
     const { older } = this.#setup;
@@ -93,7 +98,7 @@ export class CoreRunHistory {
     return broken('No disruption', `${id} begins term ${term} without standing in it, which deposes any leader`);
   }
 
-  #oneVote({ sent }: CoreStepEffect): GuaranteeViolation | undefined {
+  #oneVote({ sent }: RaftSimStepEffect): GuaranteeViolation | undefined {
     for (const { from: voter, to: candidate, message } of sent) {
       if (message.type !== 'voteReply' || message.preVote || !message.granted) continue;
       const { term } = message;
@@ -105,7 +110,7 @@ export class CoreRunHistory {
     return undefined;
   }
 
-  #sameCommits(before: CoreMemberView, view: CoreMemberView): GuaranteeViolation | undefined {
+  #sameCommits(before: RaftSimMemberView, view: RaftSimMemberView): GuaranteeViolation | undefined {
     const { id, log, commit, term } = view;
     if (commit === before.commit && log === before.log && this.committed.length > 0) return undefined;
     const known = Math.min(commit, this.committed.length);
@@ -125,7 +130,7 @@ export class CoreRunHistory {
   }
 
   /** Checks that a quorum still holds the newest committed entry, and therefore every committed entry. */
-  #durable(views: readonly CoreMemberView[]): GuaranteeViolation | undefined {
+  #durable(views: readonly RaftSimMemberView[]): GuaranteeViolation | undefined {
     const { committed } = this;
     const index = committed.length;
     const name = committed.at(-1);
@@ -139,7 +144,7 @@ export class CoreRunHistory {
     );
   }
 
-  #completeLeaders(views: readonly CoreMemberView[]): GuaranteeViolation | undefined {
+  #completeLeaders(views: readonly RaftSimMemberView[]): GuaranteeViolation | undefined {
     for (const { id, role, term, log } of views) {
       if (role !== 'leader') continue;
       const at = this.committed.findIndex((name, i) => this.committedIn[i]! < term && log[i] !== name);
@@ -152,7 +157,7 @@ export class CoreRunHistory {
     return undefined;
   }
 
-  #freshReads({ view: { id: on }, confirmed }: CoreStepEffect): GuaranteeViolation | undefined {
+  #freshReads({ view: { id: on }, confirmed }: RaftSimStepEffect): GuaranteeViolation | undefined {
     for (const { id, index } of confirmed) {
       const read = this.reads.find((one) => one.on === on && one.id === id);
       if (read === undefined) continue;
@@ -172,8 +177,8 @@ export class CoreRunHistory {
  * is a disk that has lost exactly this entry, if the member has marked the entry as damaged or possibly lost, or has it
  * in memory again.
  */
-function keepsEntry({ disk, lost, log, impaired, doubt }: CoreMemberView, index: number, name: string): boolean {
-  if (entryNameOnDisk(disk, index) === name) return true;
+function keepsEntry({ disk, lost, log, impaired, doubt }: RaftSimMemberView, index: number, name: string): boolean {
+  if (raftEntryNameOnSimDisk(disk, index) === name) return true;
   if (!lost.includes(`${index} ${name}`)) return false;
   if (log[index - 1] === name || (impaired && index <= (disk.repairTo ?? 0))) return true;
   const entry = { index, term: Number.parseInt(name, 10) };
@@ -184,9 +189,9 @@ function keepsEntry({ disk, lost, log, impaired, doubt }: CoreMemberView, index:
  * Checks that a leader commits a joint configuration only with majorities of both the old and the new voters (Raft §6).
  */
 function bothMajorities(
-  before: CoreMemberView,
-  { id, commit }: CoreMemberView,
-  views: readonly CoreMemberView[],
+  before: RaftSimMemberView,
+  { id, commit }: RaftSimMemberView,
+  views: readonly RaftSimMemberView[],
 ): GuaranteeViolation | undefined {
   if (before.role !== 'leader' || commit === before.commit || !isJoint(before.configuration)) return undefined;
   const index = before.log.findLastIndex((name) => name.includes('&')) + 1;
@@ -200,15 +205,15 @@ function bothMajorities(
 
 /** Checks that a removed member is never added again, because a copy of its disk could vote a second time. */
 function removedStayOut(
-  before: CoreMemberView,
-  { id, role, configuration }: CoreMemberView,
+  before: RaftSimMemberView,
+  { id, role, configuration }: RaftSimMemberView,
 ): GuaranteeViolation | undefined {
   if (role !== 'leader' || configuration === before.configuration) return undefined;
   const back = configuration.learners.find((one) => before.configuration.removed?.includes(one));
   return back === undefined ? undefined : broken('Removed members', `${id} adds ${back} again, which was removed`);
 }
 
-function matchingLogs(view: CoreMemberView, views: readonly CoreMemberView[]): GuaranteeViolation | undefined {
+function matchingLogs(view: RaftSimMemberView, views: readonly RaftSimMemberView[]): GuaranteeViolation | undefined {
   for (const other of views) {
     const differsAt = view.log.findIndex((name, at) => name !== other.log[at]);
     for (let at = differsAt; at >= 0 && at < Math.min(view.log.length, other.log.length); at += 1)

@@ -1,16 +1,16 @@
 /** The messages of the world `core`, each with a hash of its content. */
 import type { NodeId, RaftMessage, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import type { SearchEnvelope } from '../mail.ts';
+import type { SimMessageEnvelope } from '../mail.ts';
 
 /** A snapshot travels as one message, with the names of the entries that it replaces. */
-export type CoreSnapshotMessage = { type: 'snapshot'; term: number; meta: SnapshotMeta; prefix: readonly string[] };
-export type CoreMessageEnvelope = SearchEnvelope<RaftMessage | CoreSnapshotMessage>;
+export type RaftSimSnapshotMessage = { type: 'snapshot'; term: number; meta: SnapshotMeta; prefix: readonly string[] };
+export type RaftSimEnvelope = SimMessageEnvelope<RaftMessage | RaftSimSnapshotMessage>;
 
-export function createCoreEnvelope(
+export function createRaftSimEnvelope(
   from: NodeId,
   to: NodeId,
-  message: RaftMessage | CoreSnapshotMessage,
-): CoreMessageEnvelope {
+  message: RaftMessage | RaftSimSnapshotMessage,
+): RaftSimEnvelope {
   let id = message.term;
   for (const field of fieldsOf(message)) id = (Math.imul(id, 0x2c1b3c6d) + Number(field ?? -1) + (id >>> 17)) | 0;
   return { from, to, type: message.type, id: id >>> 2, message };
@@ -20,7 +20,7 @@ export function createCoreEnvelope(
  * Lists the fields to hash for each message type. A generic loop over the fields would take a third of the simulator
  * search's time.
  */
-function fieldsOf(one: RaftMessage | CoreSnapshotMessage): (number | boolean | undefined)[] {
+function fieldsOf(one: RaftMessage | RaftSimSnapshotMessage): (number | boolean | undefined)[] {
   switch (one.type) {
     case 'vote':
       return [one.preVote, one.lastLogIndex, one.lastLogTerm, one.transfer, one.commitIndex, one.inquiry];

@@ -3,17 +3,22 @@
  * bug shows up here many steps before it loses an entry.
  */
 import type { GuaranteeViolation } from '../world.ts';
-import { entryNameOnDisk } from './disk.ts';
-import { isRestartInput, type CoreStepEffect, type CoreMemberInput, type CoreMemberView } from './member.ts';
+import { raftEntryNameOnSimDisk } from './disk.ts';
+import {
+  isMemberRestartInput,
+  type RaftSimStepEffect,
+  type RaftSimMemberInput,
+  type RaftSimMemberView,
+} from './member.ts';
 
 /**
  * Returns the first rule that the step broke, if any. `isOlder` is true if the member runs the previous release, whose
  * lost writes are a documented limit (docs/repair.md).
  */
-export function findMemberRuleViolation(
-  input: CoreMemberInput,
-  before: CoreMemberView,
-  effect: CoreStepEffect,
+export function findRaftStepViolation(
+  input: RaftSimMemberInput,
+  before: RaftSimMemberView,
+  effect: RaftSimStepEffect,
   isOlder: boolean,
 ): GuaranteeViolation | undefined {
   const { view } = effect;
@@ -28,20 +33,20 @@ export function findMemberRuleViolation(
   );
 }
 
-function soundDisk({ id, impaired, lost }: CoreMemberView): GuaranteeViolation | undefined {
+function soundDisk({ id, impaired, lost }: RaftSimMemberView): GuaranteeViolation | undefined {
   if (!impaired || lost.length > 0) return undefined;
   const message = `${id} lacks an entry that it had acknowledged, although its disk has lost nothing`;
   return { rule: 'Kept promises', message };
 }
 
 /** Checks that a leader's own vote is on disk. Otherwise it could vote again in its term after a power cut. */
-function durableVote({ id, role, term, disk: { hardState } }: CoreMemberView): GuaranteeViolation | undefined {
+function durableVote({ id, role, term, disk: { hardState } }: RaftSimMemberView): GuaranteeViolation | undefined {
   if (role !== 'leader' || (hardState?.currentTerm === term && hardState.votedFor === id)) return undefined;
   return { rule: 'One vote', message: `${id} leads term ${term}, and its own vote is not on its disk` };
 }
 
 /** Checks that a vote is sent only after that vote, or a newer term, is on disk. */
-function durableAnswers({ view: { id, disk }, sent }: CoreStepEffect): GuaranteeViolation | undefined {
+function durableAnswers({ view: { id, disk }, sent }: RaftSimStepEffect): GuaranteeViolation | undefined {
   const { currentTerm = 0, votedFor } = disk.hardState ?? {};
   for (const { to, message } of sent) {
     if (message.type !== 'voteReply' || message.preVote || !message.granted) continue;
@@ -59,14 +64,14 @@ function durableAnswers({ view: { id, disk }, sent }: CoreStepEffect): Guarantee
  * any member applies them.
  */
 function truePersistedIndex(
-  before: CoreMemberView,
-  { id, log, disk, persisted }: CoreMemberView,
+  before: RaftSimMemberView,
+  { id, log, disk, persisted }: RaftSimMemberView,
 ): GuaranteeViolation | undefined {
   if (persisted === before.persisted && log === before.log && disk === before.disk) return undefined;
   // Only the last persisted entry is compared, because by Raft's Log Matching property the entries before it then match
   // too.
   const name = log[persisted - 1];
-  const stored = entryNameOnDisk(disk, persisted);
+  const stored = raftEntryNameOnSimDisk(disk, persisted);
   if (name === stored) return undefined;
   const message = `${id} takes entry ${persisted} (${name}) for durable, and its disk has ${stored ?? 'nothing'} there`;
   return { rule: 'Durability', message };
@@ -77,11 +82,11 @@ function truePersistedIndex(
  * already served.
  */
 function risingCommit(
-  input: CoreMemberInput,
-  before: CoreMemberView,
-  { id, commit }: CoreMemberView,
+  input: RaftSimMemberInput,
+  before: RaftSimMemberView,
+  { id, commit }: RaftSimMemberView,
 ): GuaranteeViolation | undefined {
-  if (commit >= before.commit || isRestartInput(input)) return undefined;
+  if (commit >= before.commit || isMemberRestartInput(input)) return undefined;
   return { rule: 'State Machine Safety', message: `${id} lowers its commit index from ${before.commit} to ${commit}` };
 }
 
@@ -89,9 +94,9 @@ function risingCommit(
  * Checks the two conditions under which a voter's entries may replace a candidate's (docs/developers/raft-traps.md).
  */
 function justifiedCut(
-  input: CoreMemberInput,
-  before: CoreMemberView,
-  { id, log, term, votedFor }: CoreMemberView,
+  input: RaftSimMemberInput,
+  before: RaftSimMemberView,
+  { id, log, term, votedFor }: RaftSimMemberView,
 ): GuaranteeViolation | undefined {
   if (input.do !== 'receive' || input.letter.message.type !== 'missing') return undefined;
   if (before.log.every((name, at) => name === log[at])) return undefined;
@@ -112,9 +117,9 @@ function justifiedCut(
  * committed entry of the write is intact on one other voter, which this member's own configuration may not list.
  */
 function allVotersHeard(
-  input: CoreMemberInput,
-  { doubt: was, log }: CoreMemberView,
-  { id, doubt }: CoreMemberView,
+  input: RaftSimMemberInput,
+  { doubt: was, log }: RaftSimMemberView,
+  { id, doubt }: RaftSimMemberView,
 ): GuaranteeViolation | undefined {
   if (was === undefined || input.do !== 'receive' || log.length >= was.index) return undefined;
   const { from, message } = input.letter;

@@ -14,21 +14,21 @@ import type {
 import { findRaftRuleViolations } from '../../consensus/rules.ts';
 import type { GuaranteeViolation } from '../world.ts';
 import {
-  diskAfterTornBatch,
-  diskAfterDamage,
-  entryShortName,
+  simDiskAfterTornBatch,
+  simDiskAfterDamage,
+  raftEntryShortName,
   isBatchLossDetectable,
-  diskAfterSnapshot,
-  diskAfterWrite,
-  type CoreMemberDisk,
+  simDiskAfterSnapshot,
+  simDiskAfterWrite,
+  type RaftSimDisk,
 } from './disk.ts';
-import { createCoreEnvelope, type CoreMessageEnvelope, type CoreSnapshotMessage } from './letters.ts';
-import type { CoreMemberAction } from './setup.ts';
+import { createRaftSimEnvelope, type RaftSimEnvelope, type RaftSimSnapshotMessage } from './letters.ts';
+import type { RaftSimMemberAction } from './setup.ts';
 
-export type CoreMemberInput = CoreMemberAction | { do: 'receive'; letter: CoreMessageEnvelope };
+export type RaftSimMemberInput = RaftSimMemberAction | { do: 'receive'; letter: RaftSimEnvelope };
 
 /** An immutable view of a Raft member, for the invariant checks and the simulator's search. */
-export interface CoreMemberView {
+export interface RaftSimMemberView {
   readonly id: NodeId;
   readonly role: RaftRole;
   readonly term: number;
@@ -40,7 +40,7 @@ export interface CoreMemberView {
   /** The last entry that the core believes to be on its disk. */
   readonly persisted: number;
   readonly configuration: RaftConfiguration;
-  readonly disk: CoreMemberDisk;
+  readonly disk: RaftSimDisk;
   /** The entries that the disk reported as durable and then lost, each as `index name`. */
   readonly lost: readonly string[];
   readonly writes: number;
@@ -58,16 +58,16 @@ export interface CoreMemberView {
   readonly reads: number;
 }
 
-export interface CoreStepEffect {
-  readonly view: CoreMemberView;
-  readonly sent: readonly CoreMessageEnvelope[];
+export interface RaftSimStepEffect {
+  readonly view: RaftSimMemberView;
+  readonly sent: readonly RaftSimEnvelope[];
   readonly confirmed: RaftReady['reads'];
   readonly broken: GuaranteeViolation | undefined;
 }
 
-export interface CoreMemberBlueprint {
+export interface RaftSimMemberBlueprint {
   id: NodeId;
-  disk: CoreMemberDisk;
+  disk: RaftSimDisk;
   /** Starts a Raft core. `life` is the number of earlier starts. */
   start(recovered: RaftOptions['recovered'], life: number): Raft;
   hasSlowDisk: boolean;
@@ -84,30 +84,30 @@ function answersOf({ answeredRounds = 0, lacking }: Partial<TornWriteDoubt>): nu
 const answeredOf = ({ lacking }: Partial<TornWriteDoubt>): NodeId[] => [...(lacking?.keys() ?? [])];
 
 /** Returns true if this input ends the member's process and starts a new one. */
-export const isRestartInput = (input: CoreMemberInput): boolean =>
+export const isMemberRestartInput = (input: RaftSimMemberInput): boolean =>
   input.do === 'crash' || input.do === 'tear-write' || input.do === 'lose-write' || input.do === 'damage';
 
-export class CoreSearchMember {
-  view: CoreMemberView;
-  readonly #blueprint: CoreMemberBlueprint;
+export class RaftSimMember {
+  view: RaftSimMemberView;
+  readonly #blueprint: RaftSimMemberBlueprint;
   #raft: Raft;
-  #disk: CoreMemberDisk;
+  #disk: RaftSimDisk;
   #life = 0;
   /** The Ready batches that wait for the disk, in order. */
   #writes: RaftReady[] = [];
   /** The disk before its last batch, and the entries of that batch. */
-  #lastBatch: { before: CoreMemberDisk; entries: RaftEntry[] } | undefined;
-  #installing: { from: NodeId; offer: CoreSnapshotMessage } | undefined;
+  #lastBatch: { before: RaftSimDisk; entries: RaftEntry[] } | undefined;
+  #installing: { from: NodeId; offer: RaftSimSnapshotMessage } | undefined;
   #lost: readonly string[] = [];
   #reads = 0;
   /** The ids under which this process has asked the leader for reads. */
   #asked: number[] = [];
   /** The tick of the common clock up to which the core's time was advanced. */
   #tick = 0;
-  #sent: CoreMessageEnvelope[] = [];
+  #sent: RaftSimEnvelope[] = [];
   #confirmed: RaftReady['reads'] = [];
 
-  constructor(blueprint: CoreMemberBlueprint) {
+  constructor(blueprint: RaftSimMemberBlueprint) {
     this.#blueprint = blueprint;
     this.#disk = blueprint.disk;
     this.#raft = this.#started();
@@ -142,7 +142,7 @@ export class CoreSearchMember {
   }
 
   /** Applies an input and returns its effect. `now` is the tick of the common clock, if there is one. */
-  take(input: CoreMemberInput, now?: number): CoreStepEffect {
+  take(input: RaftSimMemberInput, now?: number): RaftSimStepEffect {
     const before = this.view;
     const raft = this.#raft;
     const { configurationIndex: configuration, lastTerm } = raft.log;
@@ -168,7 +168,7 @@ export class CoreSearchMember {
    * Detects a confirmed read that this process never requested. That is a risk because read ids restart with each
    * process.
    */
-  #strangeAnswer(input: CoreMemberInput): GuaranteeViolation | undefined {
+  #strangeAnswer(input: RaftSimMemberInput): GuaranteeViolation | undefined {
     if (this.#confirmed.length === 0 || input.do !== 'receive') return undefined;
     const { message, to } = input.letter;
     if (message.type !== 'readIndexReply' || this.#asked.includes(message.id) || this.view.role === 'leader')
@@ -185,7 +185,7 @@ export class CoreSearchMember {
     this.#tick = now;
   }
 
-  #act(input: CoreMemberInput, now: number | undefined): void {
+  #act(input: RaftSimMemberInput, now: number | undefined): void {
     const raft = this.#raft;
     switch (input.do) {
       case 'receive':
@@ -223,7 +223,7 @@ export class CoreSearchMember {
     }
   }
 
-  #change({ change }: CoreMemberAction & { do: 'change' }): void {
+  #change({ change }: RaftSimMemberAction & { do: 'change' }): void {
     try {
       this.#raft.proposeConfiguration(change);
     } catch (error) {
@@ -232,24 +232,24 @@ export class CoreSearchMember {
     }
   }
 
-  #diskAfter(crash: CoreMemberAction): CoreMemberDisk {
+  #diskAfter(crash: RaftSimMemberAction): RaftSimDisk {
     const disk = this.#disk;
     const lose = (entries: readonly RaftEntry[]): void => {
-      this.#lost = [...this.#lost, ...entries.map((entry) => `${entry.index} ${entryShortName(entry)}`)];
+      this.#lost = [...this.#lost, ...entries.map((entry) => `${entry.index} ${raftEntryShortName(entry)}`)];
     };
     if (crash.do === 'damage') {
       lose(disk.entries.slice(-crash.entries));
-      return diskAfterDamage(disk, crash.entries);
+      return simDiskAfterDamage(disk, crash.entries);
     }
     if (crash.do === 'lose-write' && this.#lastBatch !== undefined) {
       const { before, entries } = this.#lastBatch;
       lose(entries);
       // The member's markers of damaged and possibly lost entries survive the torn write, because they are separate
       // files.
-      return diskAfterTornBatch({ ...disk, hardState: before.hardState, entries: before.entries }, entries.at(-1)!);
+      return simDiskAfterTornBatch({ ...disk, hardState: before.hardState, entries: before.entries }, entries.at(-1)!);
     }
     const last = crash.do === 'tear-write' ? this.#writes.flatMap(({ entries }) => entries).at(-1) : undefined;
-    return last === undefined ? disk : diskAfterTornBatch(disk, last);
+    return last === undefined ? disk : simDiskAfterTornBatch(disk, last);
   }
 
   #started(): Raft {
@@ -260,7 +260,7 @@ export class CoreSearchMember {
     return this.#blueprint.start({ ...this.#disk, entries: [...this.#disk.entries] }, this.#life);
   }
 
-  #receive({ from, message }: CoreMessageEnvelope): void {
+  #receive({ from, message }: RaftSimEnvelope): void {
     if (message.type !== 'snapshot') {
       if (this.#installing === undefined || !('entries' in message)) this.#raft.receive(from, message);
     } else if (this.#installing === undefined && this.#raft.offersSnapshot(from, message.term, message.meta))
@@ -287,7 +287,7 @@ export class CoreSearchMember {
   /** A snapshot's record is written to the log after the pending writes. */
   #keepSnapshot(meta: SnapshotMeta, prefix: readonly string[]): void {
     this.#sync(Infinity);
-    this.#disk = diskAfterSnapshot(this.#disk, meta, prefix);
+    this.#disk = simDiskAfterSnapshot(this.#disk, meta, prefix);
     this.#lastBatch = undefined;
   }
 
@@ -304,7 +304,9 @@ export class CoreSearchMember {
       const { snapshot: meta, prefix } = this.#disk;
       for (const to of ready.snapshotsFor)
         if (meta !== undefined)
-          this.#sent.push(createCoreEnvelope(raft.id, to, { type: 'snapshot', term: raft.currentTerm, meta, prefix }));
+          this.#sent.push(
+            createRaftSimEnvelope(raft.id, to, { type: 'snapshot', term: raft.currentTerm, meta, prefix }),
+          );
       if (!this.#blueprint.hasSlowDisk) this.#sync(Infinity);
     }
     this.#keepNotes();
@@ -318,7 +320,7 @@ export class CoreSearchMember {
       const ready = this.#writes.shift()!;
       if (ready.hardState !== undefined) {
         left -= 1;
-        this.#disk = diskAfterWrite(this.#disk, ready);
+        this.#disk = simDiskAfterWrite(this.#disk, ready);
         entries.push(...ready.entries);
         this.#raft.persisted(ready.id);
       }
@@ -345,10 +347,10 @@ export class CoreSearchMember {
   #send(messages: RaftReady['messages']): void {
     const { id, sends } = this.#blueprint;
     for (const { message } of messages) if (message.type === 'readIndex') this.#asked.push(message.id);
-    for (const { to, message } of messages) this.#sent.push(createCoreEnvelope(id, to, sends?.(message) ?? message));
+    for (const { to, message } of messages) this.#sent.push(createRaftSimEnvelope(id, to, sends?.(message) ?? message));
   }
 
-  #viewNow(before: CoreMemberView | undefined): CoreMemberView {
+  #viewNow(before: RaftSimMemberView | undefined): RaftSimMemberView {
     const raft = this.#raft;
     const { doubt } = raft;
     return {
@@ -385,10 +387,11 @@ export class CoreSearchMember {
   #namesOfLog(before: readonly string[] | undefined): readonly string[] {
     const { log } = this.#raft;
     const last = log.entryAt(log.lastIndex);
-    if (before?.length === log.lastIndex && last !== undefined && before.at(-1) === entryShortName(last)) return before;
+    if (before?.length === log.lastIndex && last !== undefined && before.at(-1) === raftEntryShortName(last))
+      return before;
     const names = this.#disk.prefix.slice(0, log.firstIndex - 1);
     for (let index = log.firstIndex; index <= log.lastIndex; index += 1)
-      names.push(entryShortName(log.entryAt(index)!));
+      names.push(raftEntryShortName(log.entryAt(index)!));
     return names;
   }
 }

@@ -2,60 +2,60 @@
 import type { ConfigurationChange, NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../../random.ts';
 import { InFlightMessages } from '../mail.ts';
-import type { GuaranteeViolation, SearchRun, SearchSituation } from '../world.ts';
-import { isCoreActionPossible, enabledActionKinds, type CoreActionKind } from './actions.ts';
-import { type CoreLivenessResult, healAndCheckCoreLiveness } from './healing.ts';
-import { CoreRunHistory } from './history.ts';
+import type { GuaranteeViolation, SimSearchRun, SimStateSummary } from '../world.ts';
+import { isRaftSimActionPossible, enabledRaftSimActions, type RaftSimActionKind } from './actions.ts';
+import { healAndCheckRaftLiveness, type RaftSimLivenessResult } from './healing.ts';
+import { RaftSimHistory } from './history.ts';
 import { isReplacedLeader, readFromReplacedLeader } from './late-reads.ts';
-import type { CoreSnapshotMessage } from './letters.ts';
+import type { RaftSimSnapshotMessage } from './letters.ts';
 import {
-  CoreSearchMember,
-  type CoreMemberBlueprint,
-  type CoreStepEffect,
-  type CoreMemberInput,
-  type CoreMemberView,
+  RaftSimMember,
+  type RaftSimMemberBlueprint,
+  type RaftSimStepEffect,
+  type RaftSimMemberInput,
+  type RaftSimMemberView,
 } from './member.ts';
-import type { CoreSetup, CoreStep } from './setup.ts';
-import { sketchCoreSituation } from './sketch.ts';
-import { walkCoreWorld } from './walk.ts';
-import { describeCoreStep, describeHealStep } from './words.ts';
+import type { RaftSimSetup, RaftSimStep } from './setup.ts';
+import { summarizeRaftSimState } from './sketch.ts';
+import { generateRandomRaftSimSteps } from './walk.ts';
+import { describeRaftSimHealStep, describeRaftSimStep } from './words.ts';
 
 const namedBy = (change: ConfigurationChange): readonly NodeId[] => ('voters' in change ? change.voters : [change.id]);
 
-export class CoreSearchRun implements SearchRun<CoreStep> {
+export class RaftCoreSimRun implements SimSearchRun<RaftSimStep> {
   broken: GuaranteeViolation | undefined;
-  readonly setup: CoreSetup;
-  readonly kinds: readonly CoreActionKind[];
-  readonly views: CoreMemberView[];
-  readonly history: CoreRunHistory;
-  readonly mail = new InFlightMessages<RaftMessage | CoreSnapshotMessage>();
-  readonly #members: CoreSearchMember[];
+  readonly setup: RaftSimSetup;
+  readonly kinds: readonly RaftSimActionKind[];
+  readonly views: RaftSimMemberView[];
+  readonly history: RaftSimHistory;
+  readonly mail = new InFlightMessages<RaftMessage | RaftSimSnapshotMessage>();
+  readonly #members: RaftSimMember[];
   /** The tick of the common clock; undefined if there is none. */
   #now: number | undefined;
   /** True once a final check has run. */
   #isOver = false;
-  #last: { input: CoreMemberInput; before: CoreMemberView; effect: CoreStepEffect } | undefined;
-  #healed: CoreLivenessResult | undefined;
-  #situation: SearchSituation | undefined;
+  #last: { input: RaftSimMemberInput; before: RaftSimMemberView; effect: RaftSimStepEffect } | undefined;
+  #healed: RaftSimLivenessResult | undefined;
+  #situation: SimStateSummary | undefined;
 
-  constructor(setup: CoreSetup, blueprints: readonly CoreMemberBlueprint[]) {
+  constructor(setup: RaftSimSetup, blueprints: readonly RaftSimMemberBlueprint[]) {
     this.setup = setup;
-    this.kinds = enabledActionKinds(setup);
-    this.history = new CoreRunHistory(setup);
-    this.#members = blueprints.map((blueprint) => new CoreSearchMember(blueprint));
+    this.kinds = enabledRaftSimActions(setup);
+    this.history = new RaftSimHistory(setup);
+    this.#members = blueprints.map((blueprint) => new RaftSimMember(blueprint));
     this.views = this.#members.map(({ view }) => view);
     this.#now = setup.features.includes('one clock') ? 0 : undefined;
   }
 
-  walk(prng: Prng): Iterable<CoreStep> {
-    return walkCoreWorld(this, prng);
+  walk(prng: Prng): Iterable<RaftSimStep> {
+    return generateRandomRaftSimSteps(this, prng);
   }
 
-  take(step: CoreStep): boolean {
+  take(step: RaftSimStep): boolean {
     if (this.#isOver && step.do !== 'read-late') return false;
     if (step.do === 'heal') {
       this.#isOver = true;
-      this.#healed = healAndCheckCoreLiveness(this, step);
+      this.#healed = healAndCheckRaftLiveness(this, step);
       this.broken ??= this.#healed.broken;
       return true;
     }
@@ -72,7 +72,8 @@ export class CoreSearchRun implements SearchRun<CoreStep> {
       if (letter !== undefined) this.give(step.on, { do: 'receive', letter });
       return letter !== undefined;
     }
-    if (!this.kinds.includes(step.do) || !isCoreActionPossible(step.do, view, this.setup, this.history)) return false;
+    if (!this.kinds.includes(step.do) || !isRaftSimActionPossible(step.do, view, this.setup, this.history))
+      return false;
     // Configuration changes that name a nonexistent member are skipped, because shrinking a failing run removes
     // members. Such a member would become a voter that never responds.
     if (step.do === 'change' && !namedBy(step.change).every((one) => this.views.some(({ id }) => id === one)))
@@ -90,7 +91,7 @@ export class CoreSearchRun implements SearchRun<CoreStep> {
   }
 
   /** Applies an input to a member, ignoring the bounds of the setup. */
-  give(on: NodeId, input: CoreMemberInput): void {
+  give(on: NodeId, input: RaftSimMemberInput): void {
     const at = this.views.findIndex(({ id }) => id === on);
     const before = this.views[at];
     if (before === undefined || this.broken !== undefined) return;
@@ -103,7 +104,7 @@ export class CoreSearchRun implements SearchRun<CoreStep> {
   }
 
   /** Checks that no member becomes leader while a leader of an older term still holds a lease. */
-  #leaseOfAnother(before: CoreMemberView, { id, role, term }: CoreMemberView): GuaranteeViolation | undefined {
+  #leaseOfAnother(before: RaftSimMemberView, { id, role, term }: RaftSimMemberView): GuaranteeViolation | undefined {
     const now = this.#now;
     if (now === undefined || role !== 'leader' || before.role === 'leader') return undefined;
     const holder = this.views.find((view, at) => view.term < term && this.#members[at]!.holdsLease(now));
@@ -114,13 +115,13 @@ export class CoreSearchRun implements SearchRun<CoreStep> {
     };
   }
 
-  situation(): SearchSituation | undefined {
-    return this.#isOver ? undefined : (this.#situation ??= sketchCoreSituation(this));
+  situation(): SimStateSummary | undefined {
+    return this.#isOver ? undefined : (this.#situation ??= summarizeRaftSimState(this));
   }
 
-  tell(step: CoreStep): string {
-    if (step.do === 'heal') return describeHealStep(step, this.#healed!, this.views);
+  tell(step: RaftSimStep): string {
+    if (step.do === 'heal') return describeRaftSimHealStep(step, this.#healed!, this.views);
     const { input, before, effect } = this.#last!;
-    return describeCoreStep(step.do === 'read-late' ? step : input, before, effect);
+    return describeRaftSimStep(step.do === 'read-late' ? step : input, before, effect);
   }
 }

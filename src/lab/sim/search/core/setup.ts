@@ -4,7 +4,7 @@ import type { Prng } from '../../random.ts';
 import type { DeliverMessageStep } from '../mail.ts';
 
 /** The optional features of a setup in the simulator's search, beyond elections and messages. */
-export const CORE_SEARCH_FEATURES = [
+export const RAFT_SIM_FEATURES = [
   'proposals',
   'heartbeats',
   'changes',
@@ -29,16 +29,16 @@ export const CORE_SEARCH_FEATURES = [
   'one clock',
   'leases',
 ] as const;
-export type CoreSearchFeature = (typeof CORE_SEARCH_FEATURES)[number];
+export type RaftSimFeature = (typeof RAFT_SIM_FEATURES)[number];
 
-export interface CoreSetup {
+export interface RaftSimSetup {
   voters: number;
   learners: number;
   /** The number of members with an empty disk that a leader may add. */
   joiners: number;
   /** The members that run the previous release. */
   older: NodeId[];
-  features: CoreSearchFeature[];
+  features: RaftSimFeature[];
   termMax: number;
   entriesMax: number;
   /** The maximum total number of crashes. */
@@ -48,7 +48,7 @@ export interface CoreSetup {
 }
 
 /** An action on one member. */
-export type CoreMemberAction = { on: NodeId } & (
+export type RaftSimMemberAction = { on: NodeId } & (
   | { do: 'time-out' | 'tick' | 'lose-leader' | 'step-down' | 'propose' | 'snapshot' }
   | { do: 'read'; count?: number }
   | { do: 'sync' | 'sync-all' | 'install' | 'crash' | 'tear-write' | 'lose-write' }
@@ -58,7 +58,7 @@ export type CoreMemberAction = { on: NodeId } & (
 );
 
 /** A step that ends all faults, after which the group must commit. */
-export interface CoreHealStep {
+export interface RaftSimHealStep {
   do: 'heal';
   /** If set, only the links to this member work. */
   hub?: NodeId;
@@ -77,9 +77,9 @@ export interface StaleLeaderReadStep {
   on: NodeId;
 }
 
-export type CoreStep = CoreMemberAction | DeliverMessageStep | CoreHealStep | StaleLeaderReadStep;
+export type RaftSimStep = RaftSimMemberAction | DeliverMessageStep | RaftSimHealStep | StaleLeaderReadStep;
 
-export const coreSetupMemberIds = ({ voters, learners, joiners }: CoreSetup): NodeId[] =>
+export const raftSimMemberIds = ({ voters, learners, joiners }: RaftSimSetup): NodeId[] =>
   Array.from({ length: voters + learners + joiners }, (_, i) => `n${i + 1}`);
 
 /**
@@ -87,7 +87,7 @@ export const coreSetupMemberIds = ({ voters, learners, joiners }: CoreSetup): No
  * relevant group sizes.
  */
 interface Theme {
-  chances: Partial<Record<CoreSearchFeature, number>>;
+  chances: Partial<Record<RaftSimFeature, number>>;
   voters: readonly number[];
   terms: readonly number[];
   learners?: readonly number[];
@@ -191,7 +191,7 @@ const THEMES: readonly Theme[] = [
   { chances: { 'slow disks': 1, proposals: 0.7, 'no pre-vote': 0.8 }, ...SHALLOW },
   { chances: { changes: 1, 'no pre-vote': 0.7 }, ...SHALLOW },
   {
-    chances: Object.fromEntries(CORE_SEARCH_FEATURES.map((name) => [name, 0.5])),
+    chances: Object.fromEntries(RAFT_SIM_FEATURES.map((name) => [name, 0.5])),
     voters: [3, 4, 5, 6, 7],
     terms: [3, 4, 5, 6],
     effort: 0.5,
@@ -202,11 +202,11 @@ const THEMES: readonly Theme[] = [
  * Draws a setup with only some features, because a bug that needs three of them is rarely hit when all are enabled
  * (Groce et al., "Swarm testing", 2012).
  */
-export function drawCoreSetup(prng: Prng): CoreSetup {
+export function randomRaftSimSetup(prng: Prng): RaftSimSetup {
   const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
   const theme = pick(THEMES);
   const features = new Set(
-    CORE_SEARCH_FEATURES.filter((feature) =>
+    RAFT_SIM_FEATURES.filter((feature) =>
       prng.chance(theme.chances[feature] ?? (theme.isPure === true ? 0 : OTHER_CHANCE)),
     ),
   );
@@ -230,7 +230,7 @@ export function drawCoreSetup(prng: Prng): CoreSetup {
     learners,
     joiners,
     older: Array.from({ length: olderCount }, (_, i) => `n${i + 1}`),
-    features: CORE_SEARCH_FEATURES.filter((feature) => features.has(feature)),
+    features: RAFT_SIM_FEATURES.filter((feature) => features.has(feature)),
     termMax: pick(theme.terms),
     entriesMax: pick(theme.entries ?? (hasChanges ? [5, 5, 6, 8] : [4, 4, 5])),
     crashesMax: pick([2, 4, 8]),
@@ -238,7 +238,7 @@ export function drawCoreSetup(prng: Prng): CoreSetup {
   };
 }
 
-export function describeCoreSetup({
+export function describeRaftSimSetup({
   voters,
   learners,
   joiners,
@@ -246,7 +246,7 @@ export function describeCoreSetup({
   features,
   termMax,
   entriesMax,
-}: CoreSetup): string {
+}: RaftSimSetup): string {
   return [
     `${voters} voters`,
     ...(learners > 0 ? [`${learners} learners`] : []),
@@ -257,7 +257,7 @@ export function describeCoreSetup({
   ].join(', ');
 }
 
-export function simplerCoreSetups(setup: CoreSetup): CoreSetup[] {
+export function simplerRaftSimSetups(setup: RaftSimSetup): RaftSimSetup[] {
   const { voters, learners, joiners, older, features } = setup;
   return [
     ...features.map((feature) => ({ ...setup, features: features.filter((other) => other !== feature) })),

@@ -3,11 +3,11 @@
  * depends on this.
  */
 import { isVoter } from '#src/consensus/raft/configuration.ts';
-import type { SearchSituation } from '../world.ts';
-import { entryNameOnDisk } from './disk.ts';
-import type { CoreSearchGroup } from './group.ts';
-import type { CoreSetup } from './setup.ts';
-import type { CoreMemberView } from './member.ts';
+import type { SimStateSummary } from '../world.ts';
+import { raftEntryNameOnSimDisk } from './disk.ts';
+import type { RaftCoreSimGroup } from './group.ts';
+import type { RaftSimSetup } from './setup.ts';
+import type { RaftSimMemberView } from './member.ts';
 
 const shapes = new WeakMap<readonly string[], string>();
 
@@ -24,15 +24,15 @@ function shapeOf(log: readonly string[]): string {
   return shape;
 }
 
-const isActive = ({ role }: CoreMemberView): boolean => role === 'leader' || role === 'candidate';
-const isHurt = ({ impaired, doubt, lost }: CoreMemberView): boolean =>
+const isActive = ({ role }: RaftSimMemberView): boolean => role === 'leader' || role === 'candidate';
+const isHurt = ({ impaired, doubt, lost }: RaftSimMemberView): boolean =>
   impaired || doubt !== undefined || lost.length > 0;
 
 /**
  * Returns the summary and score of a state for the simulator's guided search. A single kind of summary would yield too
  * many distinct situations to revisit any, so some kinds of setup have their own summary.
  */
-export function sketchCoreSituation(group: CoreSearchGroup): SearchSituation {
+export function summarizeRaftSimState(group: RaftCoreSimGroup): SimStateSummary {
   const { views, history, setup } = group;
   const { name, worth = 1 } = sketchFor(setup)(group);
   const termsLeft = Math.max(0, Math.min(2, setup.termMax - history.termMax));
@@ -41,7 +41,7 @@ export function sketchCoreSituation(group: CoreSearchGroup): SearchSituation {
   return { name: `${name} ${termsLeft} ${worth}`, worth: worth * (isDecided ? 0.1 : 5 ** termsLeft) };
 }
 
-function sketchFor({ features, voters, learners }: CoreSetup): (group: CoreSearchGroup) => SearchSituation {
+function sketchFor({ features, voters, learners }: RaftSimSetup): (group: RaftCoreSimGroup) => SimStateSummary {
   if (features.includes('a lost write')) return ofLogs;
   if (voters === 3 && learners > 0 && features.every((one) => one === 'changes' || one === 'no pre-vote'))
     return ofConfigurations;
@@ -52,7 +52,7 @@ function sketchFor({ features, voters, learners }: CoreSetup): (group: CoreSearc
  * Summarizes the logs of all members and how they diverge. With `missing`, even a follower's log can replace a
  * candidate's.
  */
-function ofForks({ views }: CoreSearchGroup): SearchSituation {
+function ofForks({ views }: RaftCoreSimGroup): SimStateSummary {
   let worth = 1;
   for (const { log, commit } of views)
     for (const { log: other } of views) {
@@ -66,7 +66,7 @@ function ofForks({ views }: CoreSearchGroup): SearchSituation {
 }
 
 /** Returns true if one log has a configuration where another log has a different entry. */
-export function hasContestedConfiguration(views: readonly CoreMemberView[]): boolean {
+export function hasContestedConfiguration(views: readonly RaftSimMemberView[]): boolean {
   return views.some(({ log }) =>
     log.some((name, at) => name.includes('{') && views.some((other) => (other.log[at] ?? name) !== name)),
   );
@@ -76,7 +76,7 @@ export function hasContestedConfiguration(views: readonly CoreMemberView[]): boo
  * Summarizes the logs of all members, including learners, because an uncommitted configuration can give any of them a
  * vote.
  */
-function ofConfigurations({ views, history }: CoreSearchGroup): SearchSituation {
+function ofConfigurations({ views, history }: RaftCoreSimGroup): SimStateSummary {
   const parts = views.map(
     ({ id, role, log, configuration }) => `${role[0]}${isVoter(configuration, id) ? 'v' : ''} ${shapeOf(log)}`,
   );
@@ -89,7 +89,7 @@ function ofConfigurations({ views, history }: CoreSearchGroup): SearchSituation 
 }
 
 /** Summarizes which members are candidates, leaders or damaged, their logs, and the committed entries. */
-function ofElections({ views, history: { committed, leaders, reads } }: CoreSearchGroup): SearchSituation {
+function ofElections({ views, history: { committed, leaders, reads } }: RaftCoreSimGroup): SimStateSummary {
   const parts: string[] = [];
   let rivals = 0;
   let longest = views[0]!;
@@ -121,7 +121,7 @@ function ofElections({ views, history: { committed, leaders, reads } }: CoreSear
  * Summarizes the log lengths in memory and on disk, the content of the last batch, and the progress of any inquiry
  * about a lost write.
  */
-function ofLogs(group: CoreSearchGroup): SearchSituation {
+function ofLogs(group: RaftCoreSimGroup): SimStateSummary {
   const { views, setup, mail, history } = group;
   const { committed, crashes, leaders, hasLostWrite } = history;
   const parts = new Set<string>();
@@ -146,19 +146,19 @@ function ofLogs(group: CoreSearchGroup): SearchSituation {
   return { name, worth };
 }
 
-const durableOf = ({ disk }: CoreMemberView): number => disk.prefix.length + disk.entries.length;
+const durableOf = ({ disk }: RaftSimMemberView): number => disk.prefix.length + disk.entries.length;
 
 /**
  * Scores how close to a violation the group would be if the member lost its last batch, or the batch that it is about
  * to write.
  */
-function worthOfBatch(view: CoreMemberView, { views, setup, history: { committed } }: CoreSearchGroup): number {
+function worthOfBatch(view: RaftSimMemberView, { views, setup, history: { committed } }: RaftCoreSimGroup): number {
   const isWritten = view.writes === 0;
   const last = view.log.length;
   const first = 1 + (isWritten ? last - view.batchEntries : durableOf(view));
   if (view.role === 'leader' || first > last) return 1;
   // The voters that this member would ask about a lost write, which are mostly the initial voters.
-  const isAsked = ({ id }: CoreMemberView, at: number): boolean => id !== view.id && at < setup.voters;
+  const isAsked = ({ id }: RaftSimMemberView, at: number): boolean => id !== view.id && at < setup.voters;
   const isOnlyHere = views.filter(isAsked).every((one) => durableOf(one) < last);
   const isAnyCommitted = first <= committed.length;
   const isBare = isAnyCommitted && views.some((one) => durableOf(one) < committed.length && one.id !== view.id);
@@ -174,21 +174,22 @@ function worthOfBatch(view: CoreMemberView, { views, setup, history: { committed
  * counts it towards a quorum.
  */
 function worthOfLoss(
-  { log, lost, doubt, configuration }: CoreMemberView,
-  views: readonly CoreMemberView[],
+  { log, lost, doubt, configuration }: RaftSimMemberView,
+  views: readonly RaftSimMemberView[],
   committed: readonly string[],
 ): number {
   // Among the lost entries, the newest committed one has the fewest copies.
   const index = Math.max(log.length + 1, Math.min(committed.length, Number.parseInt(lost.at(-1)!, 10)));
   const has = (names: readonly string[]): boolean => lost.includes(`${index} ${names[index - 1]}`);
-  const isOnDisk = ({ disk }: CoreMemberView): boolean => lost.includes(`${index} ${entryNameOnDisk(disk, index)}`);
+  const isOnDisk = ({ disk }: RaftSimMemberView): boolean =>
+    lost.includes(`${index} ${raftEntryNameOnSimDisk(disk, index)}`);
   const isCounted = has(committed) || views.some((one) => one.role === 'leader' && has(one.log));
   if (!isCounted || 2 * views.filter(isOnDisk).length >= views.length) return 1;
   if (doubt === undefined) return 4000;
   // A member's doubt about a lost write can be resolved only if no voter that has yet to reply has the end of that
   // write on disk.
   const awaited = views.filter(({ id }) => configuration.voters.includes(id) && !doubt.answered.includes(id));
-  if (awaited.some(({ disk }) => entryNameOnDisk(disk, doubt.index) !== undefined)) return 2;
+  if (awaited.some(({ disk }) => raftEntryNameOnSimDisk(disk, doubt.index) !== undefined)) return 2;
   const isForgotten = awaited.every((one) => one.log.length < doubt.index);
   return 30 * (has(committed) ? 8 : 1) * (isForgotten ? 4 : 1) * Math.min(3, 1 + doubt.answers);
 }

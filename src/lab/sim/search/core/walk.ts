@@ -5,13 +5,13 @@
 import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../../random.ts';
-import { WalkNetworkConditions } from '../mail.ts';
-import { isCoreActionPossible, CORE_ACTION_KINDS, type CoreActionKind } from './actions.ts';
-import type { CoreSearchGroup } from './group.ts';
-import { setupAllowsHub } from './healing.ts';
+import { RandomWalkNetworkConditions } from '../mail.ts';
+import { isRaftSimActionPossible, RAFT_SIM_ACTION_KINDS, type RaftSimActionKind } from './actions.ts';
+import type { RaftCoreSimGroup } from './group.ts';
+import { setupAllowsHubTopology } from './healing.ts';
 import { isReplacedLeader } from './late-reads.ts';
-import type { CoreMemberView } from './member.ts';
-import type { CoreHealStep, CoreMemberAction, CoreStep } from './setup.ts';
+import type { RaftSimMemberView } from './member.ts';
+import type { RaftSimHealStep, RaftSimMemberAction, RaftSimStep } from './setup.ts';
 import { hasContestedConfiguration } from './sketch.ts';
 
 const HEAL_CHANCE = 0.08;
@@ -34,16 +34,16 @@ const HOLDABLE = [
 
 const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
 
-export function* walkCoreWorld(group: CoreSearchGroup, prng: Prng): Generator<CoreStep, void, void> {
+export function* generateRandomRaftSimSteps(group: RaftCoreSimGroup, prng: Prng): Generator<RaftSimStep, void, void> {
   const ids = group.views.map(({ id }) => id);
   const actChance = pick([0.03, 0.1, 0.25], prng);
   // Most random walks leave out some kinds of action, so that the remaining kinds have time to take effect.
-  const kinds = group.kinds.filter((kind) => CORE_ACTION_KINDS[kind].weight > 0 && prng.chance(0.65));
+  const kinds = group.kinds.filter((kind) => RAFT_SIM_ACTION_KINDS[kind].weight > 0 && prng.chance(0.65));
   // Liveness is checked at the end of a walk. A contested configuration lasts only a few messages, so some walks end
   // immediately.
   const isBrief = hasContestedConfiguration(group.views) && prng.chance(0.3);
   for (let spells = isBrief ? 0 : 1 + prng.below(4); spells > 0; spells -= 1) {
-    const weather = new WalkNetworkConditions(ids, prng, HOLDABLE);
+    const weather = new RandomWalkNetworkConditions(ids, prng, HOLDABLE);
     // A leader may commit before its own disk has the entry.
     const busyDisks = group.views
       .filter(({ id, role }) => weather.awake.includes(id) && prng.chance(role === 'leader' ? 0.5 : 0.85))
@@ -62,11 +62,11 @@ export function* walkCoreWorld(group: CoreSearchGroup, prng: Prng): Generator<Co
   for (const view of group.views) if (isReplacedLeader(view, group.history)) yield { do: 'read-late', on: view.id };
 }
 
-function healing({ setup, views }: CoreSearchGroup, chance: number, prng: Prng): CoreHealStep[] {
+function healing({ setup, views }: RaftCoreSimGroup, chance: number, prng: Prng): RaftSimHealStep[] {
   const ids = views.map(({ id }) => id);
-  if (setupAllowsHub(setup) && prng.chance(HUB_CHANCE)) return [{ do: 'heal', hub: pick(ids, prng) }];
+  if (setupAllowsHubTopology(setup) && prng.chance(HUB_CHANCE)) return [{ do: 'heal', hub: pick(ids, prng) }];
   if (!prng.chance(chance)) return [];
-  const step: CoreHealStep = { do: 'heal', ...(prng.chance(0.3) && { dropsMail: true }) };
+  const step: RaftSimHealStep = { do: 'heal', ...(prng.chance(0.3) && { dropsMail: true }) };
   if (prng.chance(0.35)) return [step];
   // A leader that stays down is replaced without knowing it. A leader that stays up has to commit with fewer followers.
   const leaders = views.filter(({ role }) => role === 'leader').map(({ id }) => id);
@@ -74,7 +74,11 @@ function healing({ setup, views }: CoreSearchGroup, chance: number, prng: Prng):
   return [{ ...step, down: [...new Set(prng.chance(0.5) ? [first] : [first, pick(ids, prng)])] }];
 }
 
-function diskStep({ views }: CoreSearchGroup, working: readonly NodeId[], prng: Prng): CoreMemberAction | undefined {
+function diskStep(
+  { views }: RaftCoreSimGroup,
+  working: readonly NodeId[],
+  prng: Prng,
+): RaftSimMemberAction | undefined {
   const waiting = views.filter(({ id, writes, isInstalling }) => (writes > 0 || isInstalling) && working.includes(id));
   if (waiting.length === 0) return undefined;
   const { id: on, writes } = pick(waiting, prng);
@@ -82,22 +86,23 @@ function diskStep({ views }: CoreSearchGroup, working: readonly NodeId[], prng: 
 }
 
 function* act(
-  { views, setup, history }: CoreSearchGroup,
-  kinds: readonly CoreActionKind[],
+  { views, setup, history }: RaftCoreSimGroup,
+  kinds: readonly RaftSimActionKind[],
   awake: readonly NodeId[],
   prng: Prng,
-): Generator<CoreMemberAction, void, void> {
+): Generator<RaftSimMemberAction, void, void> {
   const present = views.filter(({ id }) => awake.includes(id));
   const isLed = present.some(({ role }) => role === 'leader');
-  let chosen: { kind: CoreActionKind; view: CoreMemberView } | undefined;
+  let chosen: { kind: RaftSimActionKind; view: RaftSimMemberView } | undefined;
   let sum = 0;
   for (const view of present)
     for (const kind of kinds) {
-      if (!isCoreActionPossible(kind, view, setup, history)) continue;
+      if (!isRaftSimActionPossible(kind, view, setup, history)) continue;
       // Timeouts are rarer while there is a leader, so that it can make progress. They are more frequent for a member
       // that may have lost a write, so that it soon asks the others about it.
       const weight =
-        CORE_ACTION_KINDS[kind].weight * (kind !== 'time-out' ? 1 : view.doubt?.answers === 0 ? 8 : isLed ? 0.3 : 1);
+        RAFT_SIM_ACTION_KINDS[kind].weight *
+        (kind !== 'time-out' ? 1 : view.doubt?.answers === 0 ? 8 : isLed ? 0.3 : 1);
       if (prng.chance(weight / (sum += weight))) chosen = { kind, view };
     }
   if (chosen === undefined) return;
@@ -110,11 +115,11 @@ function* act(
 }
 
 function actionOf(
-  kind: CoreActionKind,
-  view: CoreMemberView,
-  views: readonly CoreMemberView[],
+  kind: RaftSimActionKind,
+  view: RaftSimMemberView,
+  views: readonly RaftSimMemberView[],
   prng: Prng,
-): CoreMemberAction {
+): RaftSimMemberAction {
   const { id: on } = view;
   const others = views.map(({ id }) => id).filter((id) => id !== on);
   if (kind === 'transfer' || kind === 'lose-link') return { do: kind, on, to: pick(others, prng) };
@@ -123,7 +128,7 @@ function actionOf(
   return { do: kind, on };
 }
 
-function changeOf({ configuration }: CoreMemberView, others: readonly NodeId[], prng: Prng): ConfigurationChange {
+function changeOf({ configuration }: RaftSimMemberView, others: readonly NodeId[], prng: Prng): ConfigurationChange {
   const members = configurationMembers(configuration);
   const joiner = others.find((id) => !members.includes(id));
   if (joiner !== undefined && prng.chance(0.5)) return { type: 'addLearner', id: joiner, address: joiner };

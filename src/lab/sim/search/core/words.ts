@@ -1,19 +1,19 @@
 /** Formats the steps of the `core` world as text. Entries appear under their short names (disk.ts). */
 import type { ConfigurationChange, RaftEntry, RaftMessage } from '#src/consensus/raft/types.ts';
-import { entryShortName } from './disk.ts';
-import type { CoreLivenessResult } from './healing.ts';
-import type { CoreSnapshotMessage } from './letters.ts';
-import type { CoreMemberInput, CoreMemberView, CoreStepEffect } from './member.ts';
-import type { CoreHealStep, CoreMemberAction, StaleLeaderReadStep } from './setup.ts';
+import { raftEntryShortName } from './disk.ts';
+import type { RaftSimLivenessResult } from './healing.ts';
+import type { RaftSimSnapshotMessage } from './letters.ts';
+import type { RaftSimMemberInput, RaftSimMemberView, RaftSimStepEffect } from './member.ts';
+import type { RaftSimHealStep, RaftSimMemberAction, StaleLeaderReadStep } from './setup.ts';
 
-export const CORE_TRACE_LEGEND = [
+export const RAFT_SIM_TRACE_LEGEND = [
   '  An entry is shown by its term: 2 is empty, 2a has a command, 2{123+4} makes n1, n2, n3 voters and n4 a learner,',
   '  and 2{124&123} changes the voters from n1, n2, n3 to n1, n2, n4. 5/2 is the entry at index 5, of term 2.',
 ].join('\n');
 
 const ROLES = { follower: 'follows', preCandidate: 'asks for pre-votes', candidate: 'stands', leader: 'leads' };
 
-const ACTIONS: Readonly<Record<CoreMemberAction['do'], string>> = {
+const ACTIONS: Readonly<Record<RaftSimMemberAction['do'], string>> = {
   'time-out': 'times out',
   tick: 'sends heartbeats',
   'lose-leader': 'loses its link to the leader',
@@ -33,10 +33,10 @@ const ACTIONS: Readonly<Record<CoreMemberAction['do'], string>> = {
   damage: 'starts with damage at the end of its log',
 };
 
-export function describeCoreStep(
-  input: CoreMemberInput | StaleLeaderReadStep,
-  before: CoreMemberView,
-  { view: after, confirmed }: CoreStepEffect,
+export function describeRaftSimStep(
+  input: RaftSimMemberInput | StaleLeaderReadStep,
+  before: RaftSimMemberView,
+  { view: after, confirmed }: RaftSimStepEffect,
 ): string {
   const changes = factsOf(after).filter((fact, at) => fact !== factsOf(before)[at]);
   for (const index of new Set(confirmed.map((read) => read.index))) changes.push(`answers a read at entry ${index}`);
@@ -49,10 +49,10 @@ const NO_LOSS = 'no longer misses entries';
  * Describes the state of each member after a liveness check, and the conditions that applied, which may be milder than
  * the step requested.
  */
-export function describeHealStep(
-  { dropsMail }: CoreHealStep,
-  { hub, down }: CoreLivenessResult,
-  views: readonly CoreMemberView[],
+export function describeRaftSimHealStep(
+  { dropsMail }: RaftSimHealStep,
+  { hub, down }: RaftSimLivenessResult,
+  views: readonly RaftSimMemberView[],
 ): string {
   const conditions = [
     ...(dropsMail === true ? ['the messages in flight are lost'] : []),
@@ -63,12 +63,12 @@ export function describeHealStep(
   return [conditions.join('; '), ...states].join('\n');
 }
 
-const stateOf = (view: CoreMemberView): string =>
+const stateOf = (view: RaftSimMemberView): string =>
   `${view.id} ${factsOf(view)
     .filter((fact) => fact !== NO_LOSS)
     .join(', ')}`;
 
-function factsOf({ role, term, log, commit, doubt, impaired }: CoreMemberView): string[] {
+function factsOf({ role, term, log, commit, doubt, impaired }: RaftSimMemberView): string[] {
   const loss = impaired
     ? 'knows that it lost entries'
     : doubt
@@ -77,7 +77,7 @@ function factsOf({ role, term, log, commit, doubt, impaired }: CoreMemberView): 
   return [`${ROLES[role]} in term ${term}`, `log ${log.join(' ')}`, `commit ${commit}`, loss];
 }
 
-function eventOf(input: CoreMemberInput | StaleLeaderReadStep): string {
+function eventOf(input: RaftSimMemberInput | StaleLeaderReadStep): string {
   if (input.do === 'read-late') return 'is cut off, still takes itself for the leader, and gets reads';
   if (input.do === 'receive') return `gets from ${input.letter.from} ${messageOf(input.letter.message)}`;
   const object = 'to' in input ? ` ${input.to}` : 'change' in input ? ` ${changeOf(input.change)}` : '';
@@ -88,9 +88,9 @@ const changeOf = (change: ConfigurationChange): string =>
   change.type === 'setVoters' ? `the voters ${change.voters.join(', ')}` : `${change.type} ${change.id}`;
 
 const entriesOf = ({ prevIndex, entries }: { prevIndex: number; entries: RaftEntry[] }): string =>
-  `[${entries.map(entryShortName).join(' ')}] after entry ${prevIndex}`;
+  `[${entries.map(raftEntryShortName).join(' ')}] after entry ${prevIndex}`;
 
-function messageOf(message: RaftMessage | CoreSnapshotMessage): string {
+function messageOf(message: RaftMessage | RaftSimSnapshotMessage): string {
   const { term } = message;
   switch (message.type) {
     case 'vote':

@@ -5,22 +5,22 @@
  * (the checks), walk.ts and sketch.ts (search guidance), branching.ts (exhaustive search).
  */
 import { COMPLETES_MARKS, RAFT_MARKS } from '#src/consensus/raft/marks.ts';
-import type { SearchWorld } from '../world.ts';
-import { buildMemberBlueprints, type RaftCodeUnderTest } from './blueprints.ts';
-import { initialCoreSearchState } from './branching.ts';
-import type { CoreMemberBlueprint } from './member.ts';
-import { CoreSearchRun } from './run.ts';
+import type { SearchableSimWorld } from '../world.ts';
+import { buildRaftSimMemberBlueprints, type RaftCodeUnderTest } from './blueprints.ts';
+import { initialRaftSimState } from './branching.ts';
+import type { RaftSimMemberBlueprint } from './member.ts';
+import { RaftCoreSimRun } from './run.ts';
 import {
-  describeCoreSetup,
-  drawCoreSetup,
-  simplerCoreSetups,
-  type CoreSetup,
-  type CoreStep,
-  type CoreSearchFeature,
+  describeRaftSimSetup,
+  randomRaftSimSetup,
+  simplerRaftSimSetups,
+  type RaftSimSetup,
+  type RaftSimStep,
+  type RaftSimFeature,
 } from './setup.ts';
-import { CORE_TRACE_LEGEND } from './words.ts';
+import { RAFT_SIM_TRACE_LEGEND } from './words.ts';
 
-const small = (voters: number, termMax: number, entriesMax: number, ...features: CoreSearchFeature[]): CoreSetup => ({
+const small = (voters: number, termMax: number, entriesMax: number, ...features: RaftSimFeature[]): RaftSimSetup => ({
   voters,
   learners: 0,
   joiners: 0,
@@ -35,7 +35,7 @@ const small = (voters: number, termMax: number, entriesMax: number, ...features:
  * The setups for the exhaustive search. Their bounds include the first term and the first entry, with which every
  * member starts.
  */
-const SMALL: readonly CoreSetup[] = [
+const SMALL: readonly RaftSimSetup[] = [
   small(3, 2, 2),
   small(2, 3, 3, 'no pre-vote', 'missing'),
   small(2, 2, 3, 'no pre-vote', 'proposals', 'crashes', 'slow disks'),
@@ -44,25 +44,25 @@ const SMALL: readonly CoreSetup[] = [
   small(3, 3, 2, 'no pre-vote'),
 ];
 
-export function createCoreSearchWorld(code: RaftCodeUnderTest = {}): SearchWorld<CoreSetup, CoreStep> {
-  let built: { setup: CoreSetup; mark: unknown; blueprints: CoreMemberBlueprint[] } | undefined;
+export function createRaftCoreSimWorld(code: RaftCodeUnderTest = {}): SearchableSimWorld<RaftSimSetup, RaftSimStep> {
+  let built: { setup: RaftSimSetup; mark: unknown; blueprints: RaftSimMemberBlueprint[] } | undefined;
   return {
     name: 'core',
     marks: [...RAFT_MARKS, ...COMPLETES_MARKS],
     stepsPerSetup: 100_000,
     effortFor: ({ effort = 1 }) => effort,
-    drawSetup: drawCoreSetup,
-    describe: describeCoreSetup,
-    legend: CORE_TRACE_LEGEND,
-    simpler: simplerCoreSetups,
+    drawSetup: randomRaftSimSetup,
+    describe: describeRaftSimSetup,
+    legend: RAFT_SIM_TRACE_LEGEND,
+    simpler: simplerRaftSimSetups,
     begin(setup, mark) {
       if (built?.setup !== setup || built.mark !== mark)
-        built = { setup, mark, blueprints: buildMemberBlueprints(setup, code, mark) };
-      return new CoreSearchRun(setup, built.blueprints);
+        built = { setup, mark, blueprints: buildRaftSimMemberBlueprints(setup, code, mark) };
+      return new RaftCoreSimRun(setup, built.blueprints);
     },
     small: {
       setups: SMALL,
-      begin: (setup, mark) => initialCoreSearchState(setup, buildMemberBlueprints(setup, code, mark)),
+      begin: (setup, mark) => initialRaftSimState(setup, buildRaftSimMemberBlueprints(setup, code, mark)),
     },
   };
 }

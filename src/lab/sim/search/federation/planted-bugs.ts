@@ -11,7 +11,7 @@ import type { Transaction } from '#src/base/store/command.ts';
 import { FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import { withoutEditAuthorship } from '#src/federation/workloads/edit-log.ts';
 import type { StoredPropagatedObject } from '#src/federation/workloads/records.ts';
-import { sharedRecordOperation } from '../../sites/shared-records.ts';
+import { federationRecordWriteOp } from '../../sites/shared-records.ts';
 
 export interface PlantedFederationBug {
   /** Rewrites a write to the shared state. */
@@ -54,9 +54,9 @@ const MISTAKES = {
   },
 } satisfies Record<string, PlantedFederationBug>;
 
-export type FederationMutation = keyof typeof MISTAKES;
-export const FEDERATION_MUTATIONS = Object.keys(MISTAKES) as readonly FederationMutation[];
-export const plantedBugForMutation = (mutation: FederationMutation | undefined): PlantedFederationBug =>
+export type PlantedFederationBugName = keyof typeof MISTAKES;
+export const PLANTED_FEDERATION_BUG_NAMES = Object.keys(MISTAKES) as readonly PlantedFederationBugName[];
+export const plantedFederationBugByName = (mutation: PlantedFederationBugName | undefined): PlantedFederationBug =>
   (mutation && MISTAKES[mutation]) ?? {};
 
 const withMetadata = (body: KubeObject, metadata: object): KubeObject =>
@@ -80,7 +80,7 @@ function withRecord(
     ) as StoredPropagatedObject & {
       revision: number;
     };
-    return sharedRecordOperation(one.key, change(record));
+    return federationRecordWriteOp(one.key, change(record));
   });
   return { ...transaction, operations };
 }

@@ -16,7 +16,7 @@ import type { FederatedClusterView } from '#src/federation/own-records.ts';
 import { FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { createBareApi } from '#src/node/memory-cluster/bare-api.ts';
-import { createSimWorld, type NodeClock } from '../../clock.ts';
+import { createSimWorld, type SimNodeClock } from '../../clock.ts';
 import { createSimCrypto } from '../../crypto.ts';
 import type { SimHost } from '../../engine.ts';
 import { createSimLog } from '../../log.ts';
@@ -36,10 +36,10 @@ const NOTHING = { cpuMillis: 0, memoryBytes: 0, pods: 0 };
 const isShown = ({ group }: ResourceRef): boolean => /^(cluster\.karmada|work\.karmada|about\.k8s)\.io$/u.test(group);
 
 /** The context that all clusters of a run share. The first cluster leads the federation. */
-export interface FederationSearchContext {
+export interface FederationSimContext {
   host: SimHost;
   shared: CommittedLog;
-  sites: Map<string, FederationSearchSite>;
+  sites: Map<string, FederationSimCluster>;
   authorities: ReadonlyMap<string, CertificateAuthority>;
   /** The resource of the propagated object. */
   resource: string;
@@ -55,7 +55,7 @@ interface Held {
   fail(fault: Fault): void;
 }
 
-export class FederationSearchSite {
+export class FederationSimCluster {
   readonly name: string;
   readonly own: CommittedLog;
   /** An administrator's client. */
@@ -66,14 +66,14 @@ export class FederationSearchSite {
   readonly strays: Transaction[][] = [];
   /** True while the cluster can reach neither the other clusters nor a majority of the federation. */
   isCut = false;
-  readonly #ground: FederationSearchContext;
+  readonly #ground: FederationSimContext;
   readonly #world = createSimWorld();
   readonly #answers = new Map<string, Parameters<Federation['onAsk']>[1]>();
-  #leader: { clock: NodeClock; stop: () => void } | undefined;
+  #leader: { clock: SimNodeClock; stop: () => void } | undefined;
   /** The number of writes that may pass before the next one is held. */
   #writesLeft = Infinity;
 
-  constructor(name: string, ground: FederationSearchContext, entries?: readonly CommittedLogEntry[]) {
+  constructor(name: string, ground: FederationSimContext, entries?: readonly CommittedLogEntry[]) {
     this.name = name;
     this.#ground = ground;
     this.own = new CommittedLog(entries);
@@ -156,7 +156,7 @@ export class FederationSearchSite {
     this.#answers.clear();
   }
 
-  #lead(): { clock: NodeClock; stop: () => void } {
+  #lead(): { clock: SimNodeClock; stop: () => void } {
     const clock = this.#world.clock();
     const { term } = this.own;
     const prng = createPrng(this.own.entries.length, `${this.name} ${term}`);

@@ -26,7 +26,7 @@ interface Variable {
   value: string;
 }
 
-export interface PropagationSubject {
+export interface PropagationTestFixture {
   resource: ResourceRef;
   object: KubeObject;
   fields: Record<string, EditableField>;
@@ -70,7 +70,7 @@ const labels = { app: PROPAGATED_OBJECT_NAME };
 const containers = ['main', 'side'].map((name) => ({ name, image: 'one' }));
 const template = { metadata: { labels }, spec: { containers } };
 
-export const PROPAGATION_SUBJECTS = {
+export const PROPAGATION_TEST_FIXTURES = {
   Deployment: {
     resource: DEPLOYMENTS,
     object: {
@@ -104,9 +104,9 @@ export const PROPAGATION_SUBJECTS = {
     object: { apiVersion: 'v1', kind: 'Secret', metadata },
     fields: { entry: entry('first'), 'second entry': entry('second'), label },
   },
-} satisfies Record<string, PropagationSubject>;
+} satisfies Record<string, PropagationTestFixture>;
 
-export const SEARCH_POLICY_RESOURCE: ResourceRef = {
+export const SIM_PROPAGATION_POLICY_RESOURCE: ResourceRef = {
   group: 'policy.karmada.io',
   version: 'v1alpha1',
   resource: 'propagationpolicies',
@@ -115,14 +115,14 @@ export const SEARCH_POLICY_RESOURCE: ResourceRef = {
 const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
 
 /** The PropagationPolicy definition without its real schema, which every run would otherwise have to compile. */
-export const POLICY_DEFINITION = {
+export const SIM_PROPAGATION_POLICY_CRD = {
   apiVersion: 'apiextensions.k8s.io/v1',
   kind: 'CustomResourceDefinition',
-  metadata: { name: `${SEARCH_POLICY_RESOURCE.resource}.${SEARCH_POLICY_RESOURCE.group}` },
+  metadata: { name: `${SIM_PROPAGATION_POLICY_RESOURCE.resource}.${SIM_PROPAGATION_POLICY_RESOURCE.group}` },
   spec: {
-    group: SEARCH_POLICY_RESOURCE.group,
+    group: SIM_PROPAGATION_POLICY_RESOURCE.group,
     scope: 'Namespaced',
-    names: { kind: 'PropagationPolicy', plural: SEARCH_POLICY_RESOURCE.resource },
-    versions: [{ name: SEARCH_POLICY_RESOURCE.version, served: true, storage: true, schema }],
+    names: { kind: 'PropagationPolicy', plural: SIM_PROPAGATION_POLICY_RESOURCE.resource },
+    versions: [{ name: SIM_PROPAGATION_POLICY_RESOURCE.version, served: true, storage: true, schema }],
   },
 } as KubeObject;

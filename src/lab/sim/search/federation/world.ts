@@ -16,20 +16,20 @@ import { propagatedObjectKeyOf, type StoredPropagatedObject } from '#src/federat
 import { createSimCrypto } from '../../crypto.ts';
 import type { SimHost } from '../../engine.ts';
 import { createPrng, type Prng } from '../../random.ts';
-import { readSharedSimRecord } from '../../sites/shared-records.ts';
-import type { GuaranteeViolation, SearchRun, SearchSituation, SearchWorld } from '../world.ts';
+import { readSimFederationRecord } from '../../sites/shared-records.ts';
+import type { GuaranteeViolation, SearchableSimWorld, SimSearchRun, SimStateSummary } from '../world.ts';
 import { FederatedFieldHistory } from './field-history.ts';
 import { CommittedLog, type CommittedLogEntry } from './log.ts';
-import { plantedBugForMutation, type FederationMutation } from './planted-bugs.ts';
-import { FederationSearchSite, type FederationSearchContext } from './site.ts';
+import { plantedFederationBugByName, type PlantedFederationBugName } from './planted-bugs.ts';
+import { FederationSimCluster, type FederationSimContext } from './site.ts';
 import {
   PROPAGATED_OBJECT_NAME,
-  SEARCH_POLICY_RESOURCE,
-  POLICY_DEFINITION,
-  PROPAGATION_SUBJECTS,
+  SIM_PROPAGATION_POLICY_RESOURCE,
+  SIM_PROPAGATION_POLICY_CRD,
+  PROPAGATION_TEST_FIXTURES,
   type EditableField,
   type PropagatedTestObject,
-  type PropagationSubject,
+  type PropagationTestFixture,
 } from './subjects.ts';
 
 export const FEDERATION_SITE_NAMES = ['amsterdam', 'berlin', 'cairo'];
@@ -51,14 +51,14 @@ const MARKS = {
   leaving: 'federation: the policy left a copy with unreported changes',
 } as const;
 
-export interface FederationSearchSetup {
-  kind: keyof typeof PROPAGATION_SUBJECTS;
+export interface FederationSimSetup {
+  kind: keyof typeof PROPAGATION_TEST_FIXTURES;
   home: string;
   /** The fields that users change. */
   fields: string[];
 }
 
-export type FederationStep =
+export type FederationSimStep =
   | { do: 'change'; site: string; field: string; value: string }
   /**
    * A step in which a cluster's leader runs until it is about to exceed `writes` writes. With `hears`, it first
@@ -72,7 +72,7 @@ export type FederationStep =
 
 export interface FederationCodeUnderTest {
   createHost: () => SimHost & { close(): void };
-  mutation?: FederationMutation | undefined;
+  mutation?: PlantedFederationBugName | undefined;
 }
 
 /** The logs of the clusters just after the object has been propagated. */
@@ -82,9 +82,9 @@ interface Formed {
   authorities: Map<string, CertificateAuthority>;
 }
 
-export function createFederationSearchWorld(
+export function createFederationSimWorld(
   code: FederationCodeUnderTest,
-): SearchWorld<FederationSearchSetup, FederationStep> {
+): SearchableSimWorld<FederationSimSetup, FederationSimStep> {
   const formed = new Map<string, Promise<Formed>>();
   return {
     name: 'federation',
@@ -92,7 +92,7 @@ export function createFederationSearchWorld(
     stepsPerSetup: 800,
     drawSetup(prng) {
       const kind = pick(prng, ['Deployment', 'Deployment', 'Deployment', 'ConfigMap', 'Secret'] as const);
-      const all = Object.keys(PROPAGATION_SUBJECTS[kind].fields);
+      const all = Object.keys(PROPAGATION_TEST_FIXTURES[kind].fields);
       const first = pick(prng, all);
       // Fields that share a list or a map are the hardest to merge.
       const second = all.includes(`second ${first}`) ? `second ${first}` : pick(prng, all);
@@ -117,14 +117,14 @@ const once = (host: SimHost, act: () => void): Promise<void> =>
     return false;
   });
 
-async function form({ kind, home }: FederationSearchSetup, { createHost }: FederationCodeUnderTest): Promise<Formed> {
+async function form({ kind, home }: FederationSimSetup, { createHost }: FederationCodeUnderTest): Promise<Formed> {
   const crypto = createSimCrypto({ clock: { wallMs: () => 0 }, prng: createPrng(1, 'authorities') });
   const authorities = new Map<string, CertificateAuthority>();
   for (const name of FEDERATION_SITE_NAMES)
     authorities.set(name, await crypto.createAuthority({ commonName: name, validityDays: 1 }));
-  const { resource, object } = PROPAGATION_SUBJECTS[kind];
+  const { resource, object } = PROPAGATION_TEST_FIXTURES[kind];
   const host = createHost();
-  const ground: FederationSearchContext = {
+  const ground: FederationSimContext = {
     host,
     authorities,
     shared: new CommittedLog(),
@@ -133,7 +133,7 @@ async function form({ kind, home }: FederationSearchSetup, { createHost }: Feder
     mistake: {},
     mark: () => undefined,
   };
-  const sites = FEDERATION_SITE_NAMES.map((name) => new FederationSearchSite(name, ground));
+  const sites = FEDERATION_SITE_NAMES.map((name) => new FederationSimCluster(name, ground));
   const everybody = (): void => {
     for (const site of [...sites, ...sites, ...sites, ...sites]) {
       site.view.follow();
@@ -145,13 +145,13 @@ async function form({ kind, home }: FederationSearchSetup, { createHost }: Feder
       ground.sites.set(site.name, site);
       for (const name of [namespace, 'kube-system'])
         site.answerOf(site.client.create(NAMESPACES, { metadata: { name } }));
-      site.answerOf(installFederationCrds({ client: site.client, term: 1 }, [POLICY_DEFINITION]));
+      site.answerOf(installFederationCrds({ client: site.client, term: 1 }, [SIM_PROPAGATION_POLICY_CRD]));
     }
     everybody();
     const site = ground.sites.get(home)!;
     const resourceSelectors = [{ apiVersion: object.apiVersion, kind, name: PROPAGATED_OBJECT_NAME }];
     const policy = { metadata: { name: PROPAGATED_OBJECT_NAME, namespace }, spec: { resourceSelectors } };
-    site.answerOf(site.client.create(SEARCH_POLICY_RESOURCE, policy as KubeObject));
+    site.answerOf(site.client.create(SIM_PROPAGATION_POLICY_RESOURCE, policy as KubeObject));
     site.answerOf(site.client.create(resource, object));
     everybody();
     for (const one of sites) one.stop();
@@ -163,13 +163,13 @@ async function form({ kind, home }: FederationSearchSetup, { createHost }: Feder
   };
 }
 
-class FederationRun implements SearchRun<FederationStep> {
+class FederationRun implements SimSearchRun<FederationSimStep> {
   broken: GuaranteeViolation | undefined;
-  readonly #setup: FederationSearchSetup;
-  readonly #subject: PropagationSubject;
+  readonly #setup: FederationSimSetup;
+  readonly #subject: PropagationTestFixture;
   readonly #host: SimHost & { close(): void };
-  readonly #ground: FederationSearchContext;
-  readonly #sites: FederationSearchSite[];
+  readonly #ground: FederationSimContext;
+  readonly #sites: FederationSimCluster[];
   readonly #histories: Map<string, FederatedFieldHistory>;
   /** The cluster that the policy leaves out. */
   #excluded: string | undefined;
@@ -177,12 +177,12 @@ class FederationRun implements SearchRun<FederationStep> {
   #isHealed = false;
 
   constructor(
-    setup: FederationSearchSetup,
+    setup: FederationSimSetup,
     formed: Formed,
-    code: FederationCodeUnderTest & Pick<FederationSearchContext, 'mark'>,
+    code: FederationCodeUnderTest & Pick<FederationSimContext, 'mark'>,
   ) {
     this.#setup = setup;
-    this.#subject = PROPAGATION_SUBJECTS[setup.kind];
+    this.#subject = PROPAGATION_TEST_FIXTURES[setup.kind];
     this.#host = code.createHost();
     this.#ground = {
       host: this.#host,
@@ -190,11 +190,11 @@ class FederationRun implements SearchRun<FederationStep> {
       shared: new CommittedLog(formed.shared),
       sites: new Map(),
       resource: this.#subject.resource.resource,
-      mistake: plantedBugForMutation(code.mutation),
+      mistake: plantedFederationBugByName(code.mutation),
       mark: code.mark,
     };
     this.#sites = FEDERATION_SITE_NAMES.map(
-      (name) => new FederationSearchSite(name, this.#ground, formed.own.get(name)),
+      (name) => new FederationSimCluster(name, this.#ground, formed.own.get(name)),
     );
     for (const site of this.#sites) this.#ground.sites.set(site.name, site);
     this.#histories = new Map(
@@ -202,12 +202,12 @@ class FederationRun implements SearchRun<FederationStep> {
     );
   }
 
-  *walk(prng: Prng): Generator<FederationStep, void, void> {
+  *walk(prng: Prng): Generator<FederationSimStep, void, void> {
     for (let count = 2 + prng.below(10); count > 0; count -= 1) yield this.#draw(prng);
     yield { do: 'heal' };
   }
 
-  #draw(prng: Prng): FederationStep {
+  #draw(prng: Prng): FederationSimStep {
     const { name: site, held, strays } = pick(prng, this.#sites);
     const draw = prng.below(100);
     if (draw < 35) {
@@ -225,7 +225,7 @@ class FederationRun implements SearchRun<FederationStep> {
     return { do: 'work', site, writes: pick(prng, [0, 1, 1, 9, 9]), hears: prng.chance(0.85) };
   }
 
-  async take(step: FederationStep): Promise<boolean> {
+  async take(step: FederationSimStep): Promise<boolean> {
     let isPossible = false;
     if (this.#isHealed) return false;
     try {
@@ -244,7 +244,7 @@ class FederationRun implements SearchRun<FederationStep> {
     return isPossible;
   }
 
-  #take(step: FederationStep): boolean {
+  #take(step: FederationSimStep): boolean {
     const { sites, shared, mark } = this.#ground;
     if (step.do === 'heal') return this.#heal();
     const site = sites.get(step.site)!;
@@ -280,7 +280,7 @@ class FederationRun implements SearchRun<FederationStep> {
     }
   }
 
-  #change(site: FederationSearchSite, { field: name, value }: { field: string; value: string }): boolean {
+  #change(site: FederationSimCluster, { field: name, value }: { field: string; value: string }): boolean {
     const { mark } = this.#ground;
     const field = this.#field(name);
     const history = this.#histories.get(name);
@@ -305,7 +305,12 @@ class FederationRun implements SearchRun<FederationStep> {
     const home = this.#ground.sites.get(this.#setup.home)!;
     const body = { spec: { placement: name === undefined ? null : { clusterAffinity: { exclude: [name] } } } };
     home.answerOf(
-      home.client.patch(SEARCH_POLICY_RESOURCE, PROPAGATED_OBJECT_NAME, { type: 'merge', body }, { namespace }),
+      home.client.patch(
+        SIM_PROPAGATION_POLICY_RESOURCE,
+        PROPAGATED_OBJECT_NAME,
+        { type: 'merge', body },
+        { namespace },
+      ),
     );
     this.#excluded = name;
   }
@@ -362,7 +367,7 @@ class FederationRun implements SearchRun<FederationStep> {
     }
   }
 
-  situation(): SearchSituation | undefined {
+  situation(): SimStateSummary | undefined {
     if (this.#isHealed || this.#steps > STEPS_MAX) return undefined;
     const record = this.#record();
     const edits = Math.min(record?.edits?.length ?? 0, 3);
@@ -381,10 +386,10 @@ class FederationRun implements SearchRun<FederationStep> {
     return { name: `${edits} ${isClear} ${traits.join()}`, worth: (isTaking && edits > 0 ? 4 : 1) * (isClear ? 4 : 1) };
   }
 
-  tell(step: FederationStep): string {
+  tell(step: FederationSimStep): string {
     const site = step.do === 'heal' ? undefined : this.#ground.sites.get(step.site);
     const waits = site?.held?.transactions === undefined ? 'its object' : 'the shared record';
-    const texts: Record<FederationStep['do'], () => string> = {
+    const texts: Record<FederationSimStep['do'], () => string> = {
       change: () => ('field' in step ? `${step.field} is set to ${step.value} in ${step.site}` : ''),
       work: () => `${site?.name} works${site?.held === undefined ? '' : `, and is about to write ${waits}`}`,
       'time-out': () => `${site?.name} gets no answer to its write`,
@@ -411,21 +416,21 @@ class FederationRun implements SearchRun<FederationStep> {
     return this.#subject.fields[name]!;
   }
 
-  #valueIn(site: FederationSearchSite, field: string): string {
+  #valueIn(site: FederationSimCluster, field: string): string {
     const shown = this.#shown(site);
     return shown === undefined ? '-' : this.#field(field).read(shown);
   }
 
-  #shown({ own }: FederationSearchSite): PropagatedTestObject | undefined {
+  #shown({ own }: FederationSimCluster): PropagatedTestObject | undefined {
     const { group, resource } = this.#subject.resource;
-    return readSharedSimRecord<PropagatedTestObject>(
+    return readSimFederationRecord<PropagatedTestObject>(
       own.store,
       `/registry/${group || 'core'}/${resource}/${namespace}/${PROPAGATED_OBJECT_NAME}`,
     );
   }
 
   #record(): StoredPropagatedObject | undefined {
-    return readSharedSimRecord<StoredPropagatedObject>(
+    return readSimFederationRecord<StoredPropagatedObject>(
       this.#ground.shared.store,
       FEDERATION_OBJECTS_PREFIX + propagatedObjectKeyOf(this.#subject.object),
     );

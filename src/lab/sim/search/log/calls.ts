@@ -5,7 +5,7 @@
 import type { RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { createPrng, type Prng } from '../../random.ts';
 import { pickWithPrng } from '../modelled.ts';
-import { modelLogLastIndex, type ModelLogAppend, type ModelLogState } from './model.ts';
+import { walModelLastIndex, type WalModelAppend, type WalModelState } from './model.ts';
 
 const CONFIGURATION = { voters: ['n1', 'n2', 'n3'], votersOutgoing: [], learners: [], addresses: {} };
 const CONFIGURATION_BYTES = new TextEncoder().encode(JSON.stringify(CONFIGURATION));
@@ -31,9 +31,9 @@ export const snapshotMetaAt = ({ index, term }: { index: number; term: number })
 });
 
 /** Draws an append: a vote, new entries, or entries of a new term that replace uncommitted ones. */
-export function drawLogAppend(state: ModelLogState, entryBytesMax: number, prng: Prng): ModelLogAppend {
+export function randomWalAppend(state: WalModelState, entryBytesMax: number, prng: Prng): WalModelAppend {
   const { hardState } = state;
-  const last = modelLogLastIndex(state);
+  const last = walModelLastIndex(state);
   const open = last - Math.max(hardState.commitIndex, state.snapshot?.index ?? 0);
   const replaces = open > 0 && prng.chance(0.15);
   const isNewTerm = replaces || hardState.currentTerm === 0 || prng.chance(0.15);

@@ -2,18 +2,18 @@
 import { isSnapshotFileName, walSegmentIdOf } from '#src/consensus/wal/names.ts';
 import { salvageWal } from '#src/consensus/wal/salvage.ts';
 import { measureSnapshotFile, salvageSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
-import type { DiskMedium } from '../../disk.ts';
+import type { SimDiskMedium } from '../../disk.ts';
 import { simSectorBytes } from '../../inode.ts';
 import type { Prng } from '../../random.ts';
 import { assertEqualToModel, assertGuarantee, pickWithPrng } from '../modelled.ts';
 import { generateSnapshotChunks, isSameBytes } from './calls.ts';
-import { type LogMachine, SIM_LOG_DIRECTORY } from './machine.ts';
-import { describeModelLog, type ModelLogState } from './model.ts';
+import { SIM_WAL_DIRECTORY, type SimWalHost } from './machine.ts';
+import { describeWalModel, type WalModelState } from './model.ts';
 
 const RULE = 'Salvage';
 const BLOCK_HEADER_BYTES = 8;
 
-export interface LogFileDamage {
+export interface WalFileDamage {
   name: string;
   kind: 'a flipped bit' | 'an unreadable sector' | 'a zeroed sector';
   offset: number;
@@ -23,17 +23,17 @@ export interface LogFileDamage {
   isMendable: boolean;
 }
 
-export function damageLogFile({ names }: DiskMedium, { snapshot }: ModelLogState, prng: Prng): LogFileDamage {
+export function damageWalFile({ names }: SimDiskMedium, { snapshot }: WalModelState, prng: Prng): WalFileDamage {
   const all = names
-    .list(SIM_LOG_DIRECTORY)
-    .filter((name) => (names.file(`${SIM_LOG_DIRECTORY}/${name}`)?.size ?? 0) > 0);
+    .list(SIM_WAL_DIRECTORY)
+    .filter((name) => (names.file(`${SIM_WAL_DIRECTORY}/${name}`)?.size ?? 0) > 0);
   const segments = all.filter((name) => walSegmentIdOf(name) !== undefined);
   const name =
     pickWithPrng(
       [segments.at(-1), pickWithPrng(segments, prng), all.find(isSnapshotFileName), pickWithPrng(all, prng)],
       prng,
     ) ?? segments[0]!;
-  const file = names.file(`${SIM_LOG_DIRECTORY}/${name}`)!;
+  const file = names.file(`${SIM_WAL_DIRECTORY}/${name}`)!;
   const written = file.read(0, file.size).findLastIndex((byte) => byte !== 0) + 1;
   const offset = Math.min(
     file.size - 1,
@@ -69,26 +69,26 @@ function isInLength(chunks: readonly Uint8Array[], offset: number): boolean {
  * Checks that the last surviving copy of a log is salvaged completely if it is undamaged, and that one flipped bit
  * costs no byte of its snapshot.
  */
-export async function checkLogSalvage(
-  machine: LogMachine,
-  state: ModelLogState,
-  done: LogFileDamage | undefined,
+export async function checkWalSalvage(
+  machine: SimWalHost,
+  state: WalModelState,
+  done: WalFileDamage | undefined,
 ): Promise<void> {
   const { place, disk } = machine;
-  const names = await disk.list(SIM_LOG_DIRECTORY);
+  const names = await disk.list(SIM_WAL_DIRECTORY);
   const found = await salvageWal(place, names, { distrustSnapshots: false, lastCopy: true });
   if (done === undefined || isSnapshotFileName(done.name))
     assertEqualToModel(RULE, 'the salvaged log', {
       found: [
-        describeModelLog({ ...found, snapshot: found.snapshot?.meta }),
+        describeWalModel({ ...found, snapshot: found.snapshot?.meta }),
         found.isVoteUncertain,
         found.isSnapshotDamaged,
       ],
-      wanted: [describeModelLog(state), false, done !== undefined && found.isSnapshotDamaged],
+      wanted: [describeWalModel(state), false, done !== undefined && found.isSnapshotDamaged],
     });
   if (state.snapshot === undefined) return;
   assertGuarantee(found.snapshot?.meta.index === state.snapshot.index, RULE, 'the snapshot is not salvaged');
-  const path = `${SIM_LOG_DIRECTORY}/${found.snapshot.file}`;
+  const path = `${SIM_WAL_DIRECTORY}/${found.snapshot.file}`;
   const wanted = generateSnapshotChunks(state.snapshot);
   const isHit = done?.name === found.snapshot.file;
   if (!isHit) {

@@ -1,26 +1,26 @@
 /** The machine of the `log` world: a disk that outlives the processes that open the log on it. */
 import { openWal, type WalOptions } from '#src/consensus/wal/wal.ts';
-import { createSimWorld, type NodeClock } from '../../clock.ts';
-import { createSimDisk, type DiskMedium, type SimDisk } from '../../disk.ts';
+import { createSimWorld, type SimNodeClock } from '../../clock.ts';
+import { createSimDisk, type SimDisk, type SimDiskMedium } from '../../disk.ts';
 import { type SimHost, SynchronousSimRunner } from '../../engine.ts';
 import { createSimLog } from '../../log.ts';
 import { createPrng } from '../../random.ts';
 import { assertGuarantee } from '../modelled.ts';
 
-export const SIM_LOG_DIRECTORY = 'raft';
-export const SIM_LOG_DISK_BYTES = 8 * 2 ** 20;
+export const SIM_WAL_DIRECTORY = 'raft';
+export const SIM_WAL_DISK_BYTES = 8 * 2 ** 20;
 /** The time limit for a call to the log. No call takes this long on a working disk. */
 const CALL_MS_MAX = 60_000;
 
 /** The result of a call; undefined if the process died first. */
-export type LogCallResult<T> = { value: T } | { error: unknown } | undefined;
+export type SimWalCallResult<T> = { value: T } | { error: unknown } | undefined;
 
-export class LogMachine extends SynchronousSimRunner {
+export class SimWalHost extends SynchronousSimRunner {
   readonly world = createSimWorld();
   disk!: SimDisk;
   /** The disk content that the last process left; undefined while a process is running. */
-  medium: DiskMedium | undefined;
-  #clock!: NodeClock;
+  medium: SimDiskMedium | undefined;
+  #clock!: SimNodeClock;
   readonly #seed: number;
   readonly #options: Pick<WalOptions, 'segmentBytes' | 'mark'>;
   #boots = 0;
@@ -45,7 +45,7 @@ export class LogMachine extends SynchronousSimRunner {
       clock: this.#clock,
       prng,
       sha256: this.host.sha256,
-      capacityBytes: SIM_LOG_DISK_BYTES,
+      capacityBytes: SIM_WAL_DISK_BYTES,
       onCrash: () => this.crash(prng.chance(0.7) ? 'power' : 'process'),
       ...(medium && { medium }),
     });
@@ -62,19 +62,19 @@ export class LogMachine extends SynchronousSimRunner {
     return {
       disk: this.disk,
       log: createSimLog(this.#clock),
-      directory: SIM_LOG_DIRECTORY,
+      directory: SIM_WAL_DIRECTORY,
       clusterId: 'sim',
       nodeId: 'n1',
     };
   }
 
-  open(options: Partial<WalOptions> = {}): Promise<LogCallResult<Awaited<ReturnType<typeof openWal>>>> {
+  open(options: Partial<WalOptions> = {}): Promise<SimWalCallResult<Awaited<ReturnType<typeof openWal>>>> {
     return this.finish(openWal({ ...this.place, ...this.#options, clock: this.#clock, ...options }));
   }
 
   /** Lets time pass until the call or the process has ended. */
-  async finish<T>(call: Promise<T>): Promise<LogCallResult<T>> {
-    let ending: LogCallResult<T>;
+  async finish<T>(call: Promise<T>): Promise<SimWalCallResult<T>> {
+    let ending: SimWalCallResult<T>;
     call.then(
       (value) => (ending = { value }),
       (error: unknown) => (ending = { error }),

@@ -20,26 +20,26 @@ import type { RecoveredRaftState, Wal, WalOptions } from '#src/consensus/wal/wal
 import type { DiskFaults } from '../../disk.ts';
 import type { SimHost } from '../../engine.ts';
 import type { Prng } from '../../random.ts';
-import { integerRangeRule } from '../case-fields.ts';
+import { integerRangeValidator } from '../case-fields.ts';
 import {
   assertEqualToModel,
   assertGuarantee,
-  createModelledWorld,
-  modelledCaseSchema,
+  createModelBasedWorld,
+  modelBasedCaseSchema,
   pickWithPrng,
 } from '../modelled.ts';
-import type { ModelledComponent, ModelledSetup, ModelledStep } from '../modelled.ts';
-import type { SearchWorld } from '../world.ts';
-import { drawLogAppend, generateEntryData, generateSnapshotChunks, isSameBytes, snapshotMetaAt } from './calls.ts';
-import { checkLogSalvage, damageLogFile } from './damage.ts';
-import { SIM_LOG_DIRECTORY, LogMachine, type LogCallResult } from './machine.ts';
+import type { ModelBasedTestSetup, ModelBasedTestStep, ModelTestedComponent } from '../modelled.ts';
+import type { SearchableSimWorld } from '../world.ts';
+import { generateEntryData, generateSnapshotChunks, isSameBytes, randomWalAppend, snapshotMetaAt } from './calls.ts';
+import { checkWalSalvage, damageWalFile } from './damage.ts';
+import { SIM_WAL_DIRECTORY, SimWalHost, type SimWalCallResult } from './machine.ts';
 import {
-  describeModelLog,
-  EMPTY_MODEL_LOG,
-  modelLogAfterAppend,
-  modelLogAfterSnapshot,
-  modelLogLastIndex,
-  type ModelLogState,
+  describeWalModel,
+  EMPTY_WAL_MODEL,
+  walModelAfterAppend,
+  walModelAfterSnapshot,
+  walModelLastIndex,
+  type WalModelState,
 } from './model.ts';
 
 const WEIGHTS = {
@@ -72,15 +72,15 @@ const REST_MS = 200;
 const SPARES_MAX = 11;
 const FILLER = 'filler';
 
-export const LOG_CASE_SCHEMA = modelledCaseSchema(WEIGHTS, {
-  segmentBytes: integerRangeRule(4096, 2 ** 18),
-  entryBytesMax: integerRangeRule(0, 2 ** 14),
+export const WAL_SIM_CASE_SCHEMA = modelBasedCaseSchema(WEIGHTS, {
+  segmentBytes: integerRangeValidator(4096, 2 ** 18),
+  entryBytesMax: integerRangeValidator(0, 2 ** 14),
 });
 
-export const createLogSearchWorld = (
+export const createWalSimWorld = (
   createHost: () => SimHost & { close(): void },
-): SearchWorld<ModelledSetup<LogSizes>, ModelledStep<Kind>> =>
-  createModelledWorld<Kind, LogSizes>({
+): SearchableSimWorld<ModelBasedTestSetup<LogSizes>, ModelBasedTestStep<Kind>> =>
+  createModelBasedWorld<Kind, LogSizes>({
     name: 'log',
     marks: WAL_COVERAGE_MARKS,
     weights: WEIGHTS,
@@ -107,19 +107,19 @@ const drawFault = (prng: Prng): Partial<DiskFaults> =>
     prng,
   );
 
-const errorOf = (ending: LogCallResult<unknown>): unknown =>
+const errorOf = (ending: SimWalCallResult<unknown>): unknown =>
   ending !== undefined && 'error' in ending ? ending.error : undefined;
 
 const joined = (chunks: readonly Uint8Array[]): Uint8Array => Uint8Array.from(chunks.flatMap((chunk) => [...chunk]));
 
-class LogUser implements ModelledComponent<Kind> {
+class LogUser implements ModelTestedComponent<Kind> {
   readonly #host: SimHost & { close(): void };
-  readonly #machine: LogMachine;
+  readonly #machine: SimWalHost;
   readonly #sizes: LogSizes;
   /** The open log; undefined while no process is running. */
   #wal: Wal | undefined;
   /** The states that recovery may validly find. While the log is open there is only one, the acknowledged state. */
-  #possible: ModelLogState[] = [EMPTY_MODEL_LOG];
+  #possible: WalModelState[] = [EMPTY_WAL_MODEL];
   /** The index up to which recovery must report a repair; 0 for no repair, or undefined if either is valid. */
   #repairTo: number | undefined = 0;
   /** The possibly torn write that recovery must report. */
@@ -128,10 +128,10 @@ class LogUser implements ModelledComponent<Kind> {
   #isFaulty = false;
   #highestIndex = 0;
 
-  constructor(setup: ModelledSetup<LogSizes>, host: SimHost & { close(): void }, mark: (name: string) => void) {
+  constructor(setup: ModelBasedTestSetup<LogSizes>, host: SimHost & { close(): void }, mark: (name: string) => void) {
     this.#host = host;
     this.#sizes = setup;
-    this.#machine = new LogMachine(host, { seed: setup.seed, segmentBytes: setup.segmentBytes, mark });
+    this.#machine = new SimWalHost(host, { seed: setup.seed, segmentBytes: setup.segmentBytes, mark });
     this.#machine.crash('process');
   }
 
@@ -139,7 +139,7 @@ class LogUser implements ModelledComponent<Kind> {
     this.#host.close();
   }
 
-  get #state(): ModelLogState {
+  get #state(): WalModelState {
     return this.#possible[0]!;
   }
 
@@ -151,7 +151,7 @@ class LogUser implements ModelledComponent<Kind> {
       append: () => this.#write(wal, prng),
       snapshot: () => this.#write(wal, prng, this.#ownSnapshot(prng)),
       'receive-snapshot': () => this.#receiveSnapshot(wal, prng),
-      compact: () => this.#maintain(wal, wal.compact(prng.below(modelLogLastIndex(this.#state) + 2)), prng),
+      compact: () => this.#maintain(wal, wal.compact(prng.below(walModelLastIndex(this.#state) + 2)), prng),
       'renew-files': () => this.#maintain(wal, wal.renewFiles(), prng),
       'note-loss': () => this.#noteLoss(wal, prng),
       'end-repair': () => this.#endRepair(wal, prng),
@@ -167,7 +167,7 @@ class LogUser implements ModelledComponent<Kind> {
       heal: () => this.#checkAtRest(prng),
     };
     await steps[kind]();
-    return `${describeModelLog(this.#state)}${machine.medium === undefined ? '' : '; the process has ended'}`;
+    return `${describeWalModel(this.#state)}${machine.medium === undefined ? '' : '; the process has ended'}`;
   }
 
   #inject(faults: Partial<DiskFaults>): void {
@@ -223,11 +223,11 @@ class LogUser implements ModelledComponent<Kind> {
     const states = [this.#state];
     let acknowledged = 0;
     const calls = Array.from({ length: prng.below(3) + (meta === undefined ? 1 : 0) }, (_, at) => {
-      const append = drawLogAppend(states.at(-1)!, this.#sizes.entryBytesMax, prng);
-      states.push(modelLogAfterAppend(states.at(-1)!, append));
+      const append = randomWalAppend(states.at(-1)!, this.#sizes.entryBytesMax, prng);
+      states.push(walModelAfterAppend(states.at(-1)!, append));
       return wal.append(append).then(() => (acknowledged = at + 1));
     });
-    this.#highestIndex = Math.max(this.#highestIndex, ...states.map(modelLogLastIndex));
+    this.#highestIndex = Math.max(this.#highestIndex, ...states.map(walModelLastIndex));
     const saving = meta && wal.saveSnapshot(meta, generateSnapshotChunks(meta));
     const all = Promise.allSettled([...calls, saving]).then(() => Promise.all([...calls, saving]));
     const isDone = await this.#call(all, prng);
@@ -237,8 +237,8 @@ class LogUser implements ModelledComponent<Kind> {
     if (isRunning) this.#checkEnd(wal);
   }
 
-  #withSnapshot(states: ModelLogState[], meta: SnapshotMeta, isSaved: boolean): ModelLogState[] {
-    const saved = states.map((state) => modelLogAfterSnapshot(state, meta));
+  #withSnapshot(states: WalModelState[], meta: SnapshotMeta, isSaved: boolean): WalModelState[] {
+    const saved = states.map((state) => walModelAfterSnapshot(state, meta));
     if (this.#machine.medium !== undefined && !isSaved) return [...states, ...saved];
     return isSaved || this.#wal!.snapshotIndex === meta.index ? saved : states;
   }
@@ -246,7 +246,7 @@ class LogUser implements ModelledComponent<Kind> {
   #checkEnd({ lastIndex, snapshotIndex }: Wal): void {
     assertEqualToModel('Durability', 'the last index and that of the snapshot', {
       found: [lastIndex, snapshotIndex],
-      wanted: [modelLogLastIndex(this.#state), this.#state.snapshot?.index ?? 0],
+      wanted: [walModelLastIndex(this.#state), this.#state.snapshot?.index ?? 0],
     });
   }
 
@@ -301,7 +301,7 @@ class LogUser implements ModelledComponent<Kind> {
   }
 
   async #noteLoss(wal: Wal, prng: Prng): Promise<void> {
-    const index = modelLogLastIndex(this.#state) + 1 + prng.below(5);
+    const index = walModelLastIndex(this.#state) + 1 + prng.below(5);
     const isNoted = await this.#call(wal.beginRepair({ index, term: this.#state.hardState.currentTerm }), prng);
     const { full, spaceBytes } = this.#machine.disk.faults;
     if (isNoted && !full && spaceBytes === Infinity) this.#repairTo = Math.max(index, this.#repairTo ?? 0);
@@ -366,8 +366,8 @@ class LogUser implements ModelledComponent<Kind> {
   }
 
   #checkFound(recovered: RecoveredRaftState): void {
-    const found = describeModelLog(recovered);
-    const possible = this.#possible.map(describeModelLog);
+    const found = describeWalModel(recovered);
+    const possible = this.#possible.map(describeWalModel);
     assertGuarantee(
       possible.includes(found),
       'Durability',
@@ -421,10 +421,10 @@ class LogUser implements ModelledComponent<Kind> {
     const repairTo = this.#repairTo;
     const sound = machine.disk.afterPowerCut(prng);
     machine.crash('power');
-    const done = prng.chance(0.9) ? damageLogFile(machine.medium!, state, prng) : undefined;
+    const done = prng.chance(0.9) ? damageWalFile(machine.medium!, state, prng) : undefined;
     const what = done === undefined ? 'no damage' : `${done.kind} at ${done.offset} of ${done.name}`;
     machine.boot();
-    await machine.value(checkLogSalvage(machine, state, done));
+    await machine.value(checkWalSalvage(machine, state, done));
     machine.crash('process');
     let opened = await this.#open(prng);
     if (!isFault(opened)) this.#checkFound(opened.recovered);
@@ -445,11 +445,11 @@ class LogUser implements ModelledComponent<Kind> {
       return;
     }
     const { recovered } = opened;
-    const voteOf = ({ hardState }: ModelLogState): unknown[] => [hardState.currentTerm, hardState.votedFor];
+    const voteOf = ({ hardState }: WalModelState): unknown[] => [hardState.currentTerm, hardState.votedFor];
     assertEqualToModel('Repair', `after ${what} the vote`, { found: voteOf(recovered), wanted: voteOf(state) });
-    const isWhole = describeModelLog(recovered) === describeModelLog(state);
+    const isWhole = describeWalModel(recovered) === describeWalModel(state);
     assertGuarantee(isWhole || done?.isMendable !== true, 'Repair', `${what} is not put right`);
-    const owed = Math.max(repairTo ?? 0, isWhole ? 0 : modelLogLastIndex(state));
+    const owed = Math.max(repairTo ?? 0, isWhole ? 0 : walModelLastIndex(state));
     assertGuarantee(
       (recovered.repairTo ?? 0) >= owed,
       'Repair',
@@ -461,8 +461,8 @@ class LogUser implements ModelledComponent<Kind> {
   }
 
   #returnTo(
-    medium: LogMachine['medium'],
-    { state, repairTo }: { state: ModelLogState; repairTo: number | undefined },
+    medium: SimWalHost['medium'],
+    { state, repairTo }: { state: WalModelState; repairTo: number | undefined },
   ): void {
     this.#machine.crash('process');
     this.#machine.medium = medium;
@@ -482,7 +482,7 @@ class LogUser implements ModelledComponent<Kind> {
     const sound = machine.disk.afterPowerCut(prng);
     const others = generateSnapshotChunks(snapshot).map((chunk) => chunk.map((byte) => ~byte));
     await machine.value(
-      writeSnapshotFile(machine.disk, `${SIM_LOG_DIRECTORY}/${raftSnapshotFileName(snapshot)}`, others),
+      writeSnapshotFile(machine.disk, `${SIM_WAL_DIRECTORY}/${raftSnapshotFileName(snapshot)}`, others),
     );
     const reader = await machine.value(wal.openSnapshot());
     const error = errorOf(await machine.finish(Array.fromAsync(reader!.read())));
@@ -496,7 +496,7 @@ class LogUser implements ModelledComponent<Kind> {
     const wal = await this.#restartAndRest(prng);
     const { disk } = machine;
     const meta = this.#ownSnapshot(prng);
-    if (meta === undefined || !(await machine.value(disk.exists(`${SIM_LOG_DIRECTORY}/${walSpaceReserveFile}`))))
+    if (meta === undefined || !(await machine.value(disk.exists(`${SIM_WAL_DIRECTORY}/${walSpaceReserveFile}`))))
       return;
     const filler = await machine.value(disk.open(FILLER, { create: true }));
     await machine.value(disk.freeBytes().then((bytes) => filler.truncate(bytes)));
@@ -506,7 +506,7 @@ class LogUser implements ModelledComponent<Kind> {
       'Space',
       `a full disk takes no snapshot, although there is a reserve: ${errorMessageOf(error)}`,
     );
-    this.#possible = [modelLogAfterSnapshot(this.#state, meta)];
+    this.#possible = [walModelAfterSnapshot(this.#state, meta)];
     await machine.value(disk.remove(FILLER).then(() => disk.syncDirectory('')));
   }
 
@@ -522,7 +522,7 @@ class LogUser implements ModelledComponent<Kind> {
     machine.crash('power');
     await this.#start(prng);
     await machine.rest(REST_MS);
-    const names = await machine.value(machine.disk.list(SIM_LOG_DIRECTORY));
+    const names = await machine.value(machine.disk.list(SIM_WAL_DIRECTORY));
     const count = (isOfKind: (name: string) => boolean): number => names.filter(isOfKind).length;
     const isTidy =
       count((name) => name.endsWith(temporarySuffix)) === 0 &&

@@ -14,7 +14,7 @@ import type { Prng } from '../../random.ts';
 import { assertEqualToModel, assertGuarantee, pickWithPrng } from '../modelled.ts';
 import type { StoreModel } from './model.ts';
 import { checkAllStoreValues, storeValueText, thrownFaultCode } from './reads.ts';
-import { ALL_KEYS_RANGE, keyRangeOfPrefix, STORE_WORLD_COUNTERS, STORE_WORLD_KIND_PREFIXES } from './transactions.ts';
+import { ALL_KEYS_RANGE, keyRangeOfPrefix, STORE_SIM_COUNTERS, STORE_SIM_KIND_PREFIXES } from './transactions.ts';
 import { modelEventsInRange } from './watcher.ts';
 
 /** Yields the same bytes, split at different offsets. Each piece has its own buffer. */
@@ -35,8 +35,8 @@ function restored(chunks: Iterable<Uint8Array>): KeyValueStore {
 
 export function checkCountersAndLeases(store: KeyValueStore, model: StoreModel): void {
   assertEqualToModel('Transactions', 'the list of counters', {
-    found: STORE_WORLD_COUNTERS.map((key) => store.counter(key)),
-    wanted: STORE_WORLD_COUNTERS.map((key) => model.counters.get(key) ?? 0),
+    found: STORE_SIM_COUNTERS.map((key) => store.counter(key)),
+    wanted: STORE_SIM_COUNTERS.map((key) => model.counters.get(key) ?? 0),
   });
   const listed = (leases: KeyValueStore['leases']): string[] =>
     [...leases].map(([id, { ttlMs, renewedAt, keys }]) => [id, ttlMs, renewedAt, ...[...keys].sort()].join()).sort();
@@ -61,7 +61,7 @@ export function checkStoreRestore(store: KeyValueStore, model: StoreModel, prng:
   });
   checkAllStoreValues(next, model, store.revision);
   checkCountersAndLeases(next, model);
-  for (const range of STORE_WORLD_KIND_PREFIXES.map(keyRangeOfPrefix))
+  for (const range of STORE_SIM_KIND_PREFIXES.map(keyRangeOfPrefix))
     for (const afterRevision of [known, known + 1, prng.below(store.revision + 1)]) {
       const isTaken = thrownFaultCode(() => next.watch({ ...range, afterRevision, queueBytesMax: 1 })) === undefined;
       const isSafe = afterRevision <= known && modelEventsInRange(model, range, afterRevision).length === 0;
@@ -77,10 +77,10 @@ export function checkStoreRestore(store: KeyValueStore, model: StoreModel, prng:
     found: thrownFaultCode(oldest),
     wanted: store.commandVersion > 1 ? 'SNAPSHOT_VERSION' : undefined,
   });
-  const reader = new StoreSnapshotReader({ isWanted: (key) => key.startsWith(STORE_WORLD_KIND_PREFIXES[0]) });
+  const reader = new StoreSnapshotReader({ isWanted: (key) => key.startsWith(STORE_SIM_KIND_PREFIXES[0]) });
   for (const chunk of store.snapshotAfterJump().chunks()) reader.push(chunk);
   next.install(reader);
-  const { from, to } = keyRangeOfPrefix(STORE_WORLD_KIND_PREFIXES[0]);
+  const { from, to } = keyRangeOfPrefix(STORE_SIM_KIND_PREFIXES[0]);
   assertEqualToModel(rule, 'a state with one kind', {
     found: next.range({ ...ALL_KEYS_RANGE, ...UNLIMITED_RANGE_READ }).items.map(({ key }) => key),
     wanted: model.keys(from, to),

@@ -2,7 +2,7 @@
 import type { BatchItemOutcome } from '#src/base/store/command.ts';
 import { PROPOSER_SESSIONS_MAX, SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
 
-export class SessionModel {
+export class ProposerSessionModel {
   readonly #sessions = new Map<string, { usedAt: number; newest: number; outcomes: Map<number, BatchItemOutcome> }>();
 
   get size(): number {

@@ -10,36 +10,36 @@ import type { Prng } from '../../random.ts';
 import { pickWithPrng } from '../modelled.ts';
 import type { StoreModel } from './model.ts';
 
-export interface StoreSizes {
+export interface StoreSimSizes {
   /** The number of distinct keys. With 1, every write goes to one hot key. */
   keys: number;
   valueBytesMax: number;
 }
 
-export interface DrawnKeyRange {
+export interface SimKeyRange {
   from: string;
   to: string;
 }
 
 /** The key prefixes of the simulated kinds. The last is seldom written, so its watches outlive compactions. */
-export const STORE_WORLD_KIND_PREFIXES = [
+export const STORE_SIM_KIND_PREFIXES = [
   '/registry/core/pods/',
   '/registry/apps/sets/',
   '/registry/core/quiet/',
 ] as const;
-export const ALL_KEYS_RANGE: DrawnKeyRange = { from: '', to: '\uffff' };
-export const STORE_WORLD_COUNTERS = ['a', 'b', 'zähler'];
+export const ALL_KEYS_RANGE: SimKeyRange = { from: '', to: '\uffff' };
+export const STORE_SIM_COUNTERS = ['a', 'b', 'zähler'];
 const LEASES = ['l1', 'l2', 'l3'];
 const encoder = new TextEncoder();
 
-export const keyRangeOfPrefix = (prefix: string): DrawnKeyRange => ({ from: prefix, to: `${prefix.slice(0, -1)}0` });
+export const keyRangeOfPrefix = (prefix: string): SimKeyRange => ({ from: prefix, to: `${prefix.slice(0, -1)}0` });
 
 export class TransactionGenerator {
-  readonly #sizes: StoreSizes;
+  readonly #sizes: StoreSimSizes;
   readonly #model: StoreModel;
   readonly #prng: Prng;
 
-  constructor(sizes: StoreSizes, model: StoreModel, prng: Prng) {
+  constructor(sizes: StoreSimSizes, model: StoreModel, prng: Prng) {
     this.#sizes = sizes;
     this.#model = model;
     this.#prng = prng;
@@ -49,17 +49,17 @@ export class TransactionGenerator {
     const prng = this.#prng;
     const number = prng.below(this.#sizes.keys);
     if (prng.chance(0.02))
-      return pickWithPrng([`${STORE_WORLD_KIND_PREFIXES[2]}a`, 'of no kind', '/größe/€', ENCRYPTION_MARKER_KEY], prng);
-    return `${STORE_WORLD_KIND_PREFIXES[number % 2]}${number}`;
+      return pickWithPrng([`${STORE_SIM_KIND_PREFIXES[2]}a`, 'of no kind', '/größe/€', ENCRYPTION_MARKER_KEY], prng);
+    return `${STORE_SIM_KIND_PREFIXES[number % 2]}${number}`;
   }
 
-  range(): DrawnKeyRange {
+  range(): SimKeyRange {
     const prng = this.#prng;
     const [from = '', to = ''] = [this.key(), this.key()].sort();
     return pickWithPrng(
       [
         ALL_KEYS_RANGE,
-        keyRangeOfPrefix(pickWithPrng(STORE_WORLD_KIND_PREFIXES, prng)),
+        keyRangeOfPrefix(pickWithPrng(STORE_SIM_KIND_PREFIXES, prng)),
         { from, to },
         { from, to: `${from}\0` },
       ],
@@ -109,7 +109,7 @@ export class TransactionGenerator {
       const scale = pickWithPrng([1, 1, 1, 2 ** 33], prng);
       return {
         type: 'addBounded',
-        key: pickWithPrng(STORE_WORLD_COUNTERS, prng),
+        key: pickWithPrng(STORE_SIM_COUNTERS, prng),
         delta: (prng.below(7) - 3) * scale,
         max: 5 * scale,
       };

@@ -10,7 +10,7 @@ import { storeEventMemoryBytes } from '#src/consensus/store/version.ts';
 import { assertGuarantee } from '../modelled.ts';
 import type { StoreModel, StoreModelEvent } from './model.ts';
 import { storeValueText } from './reads.ts';
-import type { DrawnKeyRange } from './transactions.ts';
+import type { SimKeyRange } from './transactions.ts';
 
 const RULE = 'Watches';
 const EVENT_OVERHEAD_BYTES = storeEventMemoryBytes({ key: '', value: { bytes: [] } } as unknown as StoreEvent);
@@ -21,7 +21,7 @@ export const modelEventBytes = (events: readonly StoreModelEvent[]): number =>
 /** Returns the events of a key range with revisions after `after`, up to and including `through`. */
 export const modelEventsInRange = (
   model: StoreModel,
-  { from, to }: DrawnKeyRange,
+  { from, to }: SimKeyRange,
   after: number,
   through = model.revision,
 ): StoreModelEvent[] => model.events.slice(after, through).filter(({ key }) => key >= from && key < to);

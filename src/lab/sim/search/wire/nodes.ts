@@ -2,23 +2,23 @@
 import type { CertificateAuthority, Crypto } from '#src/base/ports/crypto.ts';
 import type { LinkTlsCredentials, Transport } from '#src/base/ports/transport.ts';
 import { createWire, type Wire, type WireOptions } from '#src/consensus/wire/wire.ts';
-import { createSimWorld, type NodeClock } from '../../clock.ts';
+import { createSimWorld, type SimNodeClock } from '../../clock.ts';
 import { createSimCrypto } from '../../crypto.ts';
 import { type SimHost, SynchronousSimRunner } from '../../engine.ts';
 import { createSimLog } from '../../log.ts';
 import { createPrng, createSimRandom, type Prng } from '../../random.ts';
 import { createSimNetwork, type SimNetwork } from '../../transport.ts';
 
-export const WIRE_WORLD_CLUSTER_ID = 'sim';
-export const WIRE_WORLD_PORT = 7000;
+export const WIRE_SIM_CLUSTER_ID = 'sim';
+export const WIRE_SIM_PORT = 7000;
 const WALL_OFFSET_MS_MAX = 5000;
 
-export const wireMachineAddress = (machine: string): string => `${machine}:${WIRE_WORLD_PORT}`;
+export const wireSimHostAddress = (machine: string): string => `${machine}:${WIRE_SIM_PORT}`;
 
-export interface WireProcess {
+export interface SimWireProcess {
   readonly machine: string;
   readonly wire: Wire;
-  readonly clock: NodeClock;
+  readonly clock: SimNodeClock;
 }
 
 export class SimWireNodes extends SynchronousSimRunner {
@@ -50,7 +50,7 @@ export class SimWireNodes extends SynchronousSimRunner {
   }
 
   /** The ports of a new process on this machine. */
-  boot(machine: string): { clock: NodeClock; transport: Transport; log: WireOptions['log']; incarnation: string } {
+  boot(machine: string): { clock: SimNodeClock; transport: Transport; log: WireOptions['log']; incarnation: string } {
     this.#starts += 1;
     const clock = this.world.clock({ wallOffsetMs: this.#prng.below(WALL_OFFSET_MS_MAX) });
     const transport = this.network.of(machine, clock, machine);
@@ -58,25 +58,25 @@ export class SimWireNodes extends SynchronousSimRunner {
   }
 
   /** Starts a wire on a machine. By default the node has the name of its machine. */
-  async start(machine: string, options: Partial<WireOptions> = {}): Promise<WireProcess> {
+  async start(machine: string, options: Partial<WireOptions> = {}): Promise<SimWireProcess> {
     const ports = this.boot(machine);
     const { self = machine } = options;
     const wire = await createWire({
       ...ports,
       random: createSimRandom(this.#prng.fork(ports.incarnation)),
       self,
-      clusterId: WIRE_WORLD_CLUSTER_ID,
+      clusterId: WIRE_SIM_CLUSTER_ID,
       version: 'sim',
       boots: this.#starts,
       runs: [ports.incarnation],
       identity: await this.identityOf(self),
-      listen: { host: machine, port: WIRE_WORLD_PORT },
+      listen: { host: machine, port: WIRE_SIM_PORT },
       ...options,
     });
     return { machine, wire, clock: ports.clock };
   }
 
-  crash({ machine, clock }: WireProcess, kind: 'power' | 'process'): void {
+  crash({ machine, clock }: SimWireProcess, kind: 'power' | 'process'): void {
     this.network.crash(machine, kind);
     clock.revoke();
   }

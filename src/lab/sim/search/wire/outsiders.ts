@@ -8,9 +8,9 @@ import { CLIENT_CERTIFICATE_ORGANIZATION, connectWireClient } from '#src/consens
 import type { WireOptions } from '#src/consensus/wire/wire.ts';
 import type { Prng } from '../../random.ts';
 import { assertEqualToModel, assertGuarantee, pickWithPrng } from '../modelled.ts';
-import { type SimWireNodes, WIRE_WORLD_CLUSTER_ID, wireMachineAddress, type WireProcess } from './nodes.ts';
-import { WIRE_WORLD_STREAM_METHOD } from './streams.ts';
-import { ROUND_TRIP_MS_MAX, WIRE_WORLD_CHANNEL, WIRE_WORLD_METHOD } from './traffic.ts';
+import { type SimWireNodes, type SimWireProcess, WIRE_SIM_CLUSTER_ID, wireSimHostAddress } from './nodes.ts';
+import { WIRE_SIM_STREAM_METHOD } from './streams.ts';
+import { ROUND_TRIP_MS_MAX, WIRE_SIM_CHANNEL, WIRE_SIM_RPC } from './traffic.ts';
 
 const RULE = 'Admission';
 export const REMOVED_NODE_NAME = 'removed';
@@ -19,7 +19,7 @@ const AGENT_STREAM = 'kubelet.dial';
 const CLIENT_METHOD = 'client.ask';
 const timeoutMs = ROUND_TRIP_MS_MAX;
 
-export function serveOutsiders({ wire }: WireProcess): void {
+export function serveNonMemberRequests({ wire }: SimWireProcess): void {
   wire.onRequest(AGENT_METHOD, (from) => Promise.resolve(`hello ${from}`));
   wire.onClientRequest(CLIENT_METHOD, (from) => Promise.resolve(`hello ${from}`));
   wire.onStream(`${AGENT_STREAM}.for-agent`, (_from, _header, stream) => Promise.resolve(stream.end()));
@@ -41,12 +41,12 @@ async function answersTo(nodes: SimWireNodes, calls: Promise<unknown>[]): Promis
  * Starts an outside node on its own machine, which dials the server and sends a message that the server must not
  * receive.
  */
-async function visit(nodes: SimWireNodes, server: string, options: Partial<WireOptions>): Promise<WireProcess> {
+async function visit(nodes: SimWireNodes, server: string, options: Partial<WireOptions>): Promise<SimWireProcess> {
   const visitor = await nodes.start('outside', options);
-  visitor.wire.setAddress(server, wireMachineAddress(server));
+  visitor.wire.setAddress(server, wireSimHostAddress(server));
   visitor.wire.reachOut(true);
   await nodes.rest(timeoutMs);
-  visitor.wire.send(server, WIRE_WORLD_CHANNEL, { number: 0, from: 'an outsider', bytes: new Uint8Array() });
+  visitor.wire.send(server, WIRE_SIM_CHANNEL, { number: 0, from: 'an outsider', bytes: new Uint8Array() });
   return visitor;
 }
 
@@ -77,7 +77,7 @@ export async function checkForeignNodeRejected(
 
 export async function checkAgentAdmission(
   nodes: SimWireNodes,
-  { wire: { self: server }, wire: own }: WireProcess,
+  { wire: { self: server }, wire: own }: SimWireProcess,
 ): Promise<void> {
   const visitor = await visit(nodes, server, {
     self: 'agent',
@@ -86,9 +86,9 @@ export async function checkAgentAdmission(
   const { wire } = visitor;
   const found = await answersTo(nodes, [
     wire.request(server, AGENT_METHOD, 0, { timeoutMs }),
-    wire.request(server, WIRE_WORLD_METHOD, 0, { timeoutMs }),
+    wire.request(server, WIRE_SIM_RPC, 0, { timeoutMs }),
     wire.openStream(server, AGENT_STREAM, 0),
-    wire.openStream(server, WIRE_WORLD_STREAM_METHOD, 0),
+    wire.openStream(server, WIRE_SIM_STREAM_METHOD, 0),
   ]);
   assertEqualToModel(RULE, 'what an agent gets', {
     found,
@@ -113,15 +113,15 @@ export async function checkClientAdmission(
   const connecting = connectWireClient({
     ...nodes.boot('outside'),
     identity: await nodes.identityOf('client', [CLIENT_CERTIFICATE_ORGANIZATION]),
-    clusterId: flaw === 'cluster' ? 'other' : WIRE_WORLD_CLUSTER_ID,
+    clusterId: flaw === 'cluster' ? 'other' : WIRE_SIM_CLUSTER_ID,
     name: flaw === 'name' ? 'somebody' : 'client',
-    address: wireMachineAddress(server),
+    address: wireSimHostAddress(server),
     node: server,
   });
   const client = await nodes.settled('the connection of a client', connecting, timeoutMs);
   const found = await answersTo(
     nodes,
-    [CLIENT_METHOD, WIRE_WORLD_METHOD].map((method) => client.request(method, 0, timeoutMs)),
+    [CLIENT_METHOD, WIRE_SIM_RPC].map((method) => client.request(method, 0, timeoutMs)),
   );
   const wanted = flaw === 'none' ? ['hello client', 'WIRE_NO_METHOD'] : ['WIRE_LOST', 'WIRE_LOST'];
   assertEqualToModel(RULE, `what a client gets whose flaw is ${flaw}`, { found, wanted });

@@ -5,10 +5,10 @@ import type { ByteStream } from '#src/base/ports/peers.ts';
 import { STREAM_WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
 import type { Prng } from '../../random.ts';
 import { pickWithPrng } from '../modelled.ts';
-import type { SimWireNodes, WireProcess } from './nodes.ts';
+import type { SimWireNodes, SimWireProcess } from './nodes.ts';
 import type { PendingWireExchanges } from './traffic.ts';
 
-export const WIRE_WORLD_STREAM_METHOD = 'snapshot';
+export const WIRE_SIM_STREAM_METHOD = 'snapshot';
 /**
  * The expected ending of each side, keyed by the handler's behaviour. A handler that rejects the stream has no side of
  * its own.
@@ -54,8 +54,8 @@ export class WireStreamWorkload {
     this.#exchanges = exchanges;
   }
 
-  serve(process: WireProcess): void {
-    process.wire.onStream(WIRE_WORLD_STREAM_METHOD, async (_from, header, stream) => {
+  serve(process: SimWireProcess): void {
+    process.wire.onStream(WIRE_SIM_STREAM_METHOD, async (_from, header, stream) => {
       const plan = this.#plans[header as number]!;
       const { behaviour, up, down } = plan;
       if (behaviour === 'refuses') throw new Fault('SIM_REFUSED', 'refused', 'later');
@@ -69,7 +69,7 @@ export class WireStreamWorkload {
     });
   }
 
-  open(caller: WireProcess, to: string, prng: Prng): void {
+  open(caller: SimWireProcess, to: string, prng: Prng): void {
     const behaviour = prng.chance(0.5) ? 'completes' : pickWithPrng(Object.keys(ENDINGS) as Plan['behaviour'][], prng);
     const flowOf = (length: number): Flow => {
       const chunkBytes = pickWithPrng([3000, 100_000, length + 1], prng);
@@ -87,7 +87,7 @@ export class WireStreamWorkload {
       try {
         const stream = await caller.wire.openStream(
           to,
-          behaviour === 'is unknown' ? 'unknown' : WIRE_WORLD_STREAM_METHOD,
+          behaviour === 'is unknown' ? 'unknown' : WIRE_SIM_STREAM_METHOD,
           header,
         );
         if (behaviour === 'is cancelled by the caller') stream.cancel('enough');
@@ -98,7 +98,7 @@ export class WireStreamWorkload {
     });
   }
 
-  async #judge(process: WireProcess, { behaviour, isDisturbed }: Plan, side: () => Promise<void>): Promise<void> {
+  async #judge(process: SimWireProcess, { behaviour, isDisturbed }: Plan, side: () => Promise<void>): Promise<void> {
     const exchange = this.#exchanges.begin(`a stream that ${behaviour}`, process);
     const ending = await side().then(
       () => 'done',
@@ -111,7 +111,7 @@ export class WireStreamWorkload {
     this.#nodes.expect(isRight || isExcused, `${exchange.what} ends with ${ending}`);
   }
 
-  async #talk({ clock }: WireProcess, stream: ByteStream, { out, into }: { out: Flow; into: Flow }): Promise<void> {
+  async #talk({ clock }: SimWireProcess, stream: ByteStream, { out, into }: { out: Flow; into: Flow }): Promise<void> {
     const nodes = this.#nodes;
     const closed = new Promise<void>((resolve) => stream.onClose(resolve));
     const write = async (): Promise<void> => {

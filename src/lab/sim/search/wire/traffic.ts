@@ -4,17 +4,17 @@ import { pause } from '#src/base/loop.ts';
 import { WIRE_FRAME_MESSAGES_MAX } from '#src/consensus/wire/frames.ts';
 import type { Prng } from '../../random.ts';
 import { pickWithPrng } from '../modelled.ts';
-import type { SimWireNodes, WireProcess } from './nodes.ts';
+import type { SimWireNodes, SimWireProcess } from './nodes.ts';
 
-export const WIRE_WORLD_CHANNEL = 'raft';
-export const WIRE_WORLD_METHOD = 'ask';
+export const WIRE_SIM_CHANNEL = 'raft';
+export const WIRE_SIM_RPC = 'ask';
 /** Longer than any exchange takes on a network without faults. */
 export const ROUND_TRIP_MS_MAX = 1500;
 
 /** A message, request or stream that a process has started and that must complete. */
 export interface PendingWireExchange {
   readonly what: string;
-  readonly caller: WireProcess;
+  readonly caller: SimWireProcess;
   /** True if a fault has occurred since shortly before the exchange began, so that the exchange is allowed to fail. */
   isDisturbed: boolean;
 }
@@ -23,7 +23,7 @@ export class PendingWireExchanges extends Set<PendingWireExchange> {
   /** True if no fault has occurred since all links were last seen working. */
   isCalm = false;
 
-  begin(what: string, caller: WireProcess): PendingWireExchange {
+  begin(what: string, caller: SimWireProcess): PendingWireExchange {
     const exchange = { what, caller, isDisturbed: !this.isCalm };
     this.add(exchange);
     return exchange;
@@ -59,10 +59,10 @@ export class WireTrafficWorkload {
     this.#exchanges = exchanges;
   }
 
-  serve({ wire, clock }: WireProcess): void {
+  serve({ wire, clock }: SimWireProcess): void {
     const nodes = this.#nodes;
     const newest = new Map<string, number>();
-    wire.onMessage(WIRE_WORLD_CHANNEL, (from, message) => {
+    wire.onMessage(WIRE_SIM_CHANNEL, (from, message) => {
       const letter = message as Letter;
       nodes.expect(letter.from === from && isIntact(letter), `a message from ${from} has changed`);
       nodes.expect(letter.number > (newest.get(from) ?? 0), `a message from ${from} comes twice or out of order`);
@@ -70,7 +70,7 @@ export class WireTrafficWorkload {
       this.#exchanges.delete(this.#owed.get(letter.number)!);
       this.#owed.delete(letter.number);
     });
-    wire.onRequest(WIRE_WORLD_METHOD, (from, payload) => {
+    wire.onRequest(WIRE_SIM_RPC, (from, payload) => {
       const question = payload as Question;
       const { number, behaviour, retry } = question;
       nodes.expect(isIntact(question), `request ${number} has changed`);
@@ -86,13 +86,13 @@ export class WireTrafficWorkload {
     });
   }
 
-  send(caller: WireProcess, to: string, prng: Prng): void {
+  send(caller: SimWireProcess, to: string, prng: Prng): void {
     const count = prng.chance(0.01) ? WIRE_FRAME_MESSAGES_MAX + 10 : 1 + prng.below(5);
     for (let left = count; left > 0; left -= 1) {
       const number = (this.#count += 1);
       const bytes = bytesOf(number, count > 5 ? 0 : pickWithPrng([0, 10, 10, 2000, 150_000], prng));
       if (this.#exchanges.isCalm) this.#owed.set(number, this.#exchanges.begin(`message ${number} to ${to}`, caller));
-      caller.wire.send(to, WIRE_WORLD_CHANNEL, { number, from: caller.wire.self, bytes } satisfies Letter);
+      caller.wire.send(to, WIRE_SIM_CHANNEL, { number, from: caller.wire.self, bytes } satisfies Letter);
     }
   }
 
@@ -102,7 +102,7 @@ export class WireTrafficWorkload {
     this.#owed.clear();
   }
 
-  request(caller: WireProcess, to: string, prng: Prng): void {
+  request(caller: SimWireProcess, to: string, prng: Prng): void {
     const nodes = this.#nodes;
     const { wire, clock } = caller;
     const number = (this.#count += 1);
@@ -114,7 +114,7 @@ export class WireTrafficWorkload {
       retry: pickWithPrng(RETRIES, prng),
       bytes: bytesOf(number, pickWithPrng([0, 3000], prng)),
     };
-    const method = prng.chance(0.05) ? 'unknown' : WIRE_WORLD_METHOD;
+    const method = prng.chance(0.05) ? 'unknown' : WIRE_SIM_RPC;
     const timeoutMs = ROUND_TRIP_MS_MAX + prng.below(6000);
     const answer = `${number} of ${wire.self}`;
     const wanted = {
@@ -132,7 +132,7 @@ export class WireTrafficWorkload {
       late.cancel();
       this.#exchanges.delete(exchange);
       const isExcused = exchange.isDisturbed && ['WIRE_UNREACHABLE', 'WIRE_LOST', 'WIRE_TIMEOUT'].includes(String(got));
-      const isRight = got === (method === WIRE_WORLD_METHOD ? wanted : 'WIRE_NO_METHOD');
+      const isRight = got === (method === WIRE_SIM_RPC ? wanted : 'WIRE_NO_METHOD');
       nodes.expect(isRight || isExcused, `${exchange.what} ends with ${String(got)}`);
       nodes.expect(got !== 'WIRE_TIMEOUT' || clock.monotonicMs() > dueMs - 1, `${exchange.what} times out early`);
       const isConnected = wire.states().some(({ name, connected }) => name === to && connected);

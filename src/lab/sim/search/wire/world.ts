@@ -6,20 +6,20 @@
 import type { PeerState } from '#src/base/ports/peers.ts';
 import { encodeWireFrame } from '#src/consensus/wire/frames.ts';
 import { LINK_SILENCE_MAX_MS, PING_INTERVAL_MS } from '#src/consensus/wire/heartbeat.ts';
-import type { FabricSocket } from '../../connection.ts';
+import type { SimTcpSocket } from '../../connection.ts';
 import type { SimHost } from '../../engine.ts';
 import { createPrng, type Prng } from '../../random.ts';
-import { integerRangeRule } from '../case-fields.ts';
-import { assertGuarantee, createModelledWorld, modelledCaseSchema, pickWithPrng } from '../modelled.ts';
-import type { ModelledComponent, ModelledSetup, ModelledStep } from '../modelled.ts';
-import type { SearchWorld } from '../world.ts';
-import { SimWireNodes, wireMachineAddress, type WireProcess } from './nodes.ts';
+import { integerRangeValidator } from '../case-fields.ts';
+import { assertGuarantee, createModelBasedWorld, modelBasedCaseSchema, pickWithPrng } from '../modelled.ts';
+import type { ModelBasedTestSetup, ModelBasedTestStep, ModelTestedComponent } from '../modelled.ts';
+import type { SearchableSimWorld } from '../world.ts';
+import { SimWireNodes, type SimWireProcess, wireSimHostAddress } from './nodes.ts';
 import {
   checkAgentAdmission,
   checkClientAdmission,
   checkForeignNodeRejected,
   REMOVED_NODE_NAME,
-  serveOutsiders,
+  serveNonMemberRequests,
 } from './outsiders.ts';
 import { WireStreamWorkload } from './streams.ts';
 import { PendingWireExchanges, ROUND_TRIP_MS_MAX, WireTrafficWorkload } from './traffic.ts';
@@ -55,12 +55,12 @@ const NO_FRAMES = [[['m']], [['q', -1, 'ask', 0]], [['h', {}]], ['d', 1, 'text']
   Uint8Array.from(encodeWireFrame(value as never)),
 );
 
-export const WIRE_CASE_SCHEMA = modelledCaseSchema(WEIGHTS, { latencyMs: integerRangeRule(1, 100) });
+export const WIRE_SIM_CASE_SCHEMA = modelBasedCaseSchema(WEIGHTS, { latencyMs: integerRangeValidator(1, 100) });
 
-export const createWireSearchWorld = (
+export const createWireSimWorld = (
   createHost: () => SimHost & { close(): void },
-): SearchWorld<ModelledSetup<WireSizes>, ModelledStep<Kind>> =>
-  createModelledWorld<Kind, WireSizes>({
+): SearchableSimWorld<ModelBasedTestSetup<WireSizes>, ModelBasedTestStep<Kind>> =>
+  createModelBasedWorld<Kind, WireSizes>({
     name: 'wire',
     marks: [],
     weights: WEIGHTS,
@@ -70,22 +70,22 @@ export const createWireSearchWorld = (
     open: (setup) => new Servers(setup, createHost()),
   });
 
-class Servers implements ModelledComponent<Kind> {
+class Servers implements ModelTestedComponent<Kind> {
   readonly #host: SimHost & { close(): void };
   readonly #nodes: SimWireNodes;
   readonly #exchanges = new PendingWireExchanges();
   readonly #traffic: WireTrafficWorkload;
   readonly #streams: WireStreamWorkload;
   readonly #latencyMs: number;
-  readonly #processes = new Map<string, WireProcess>();
+  readonly #processes = new Map<string, SimWireProcess>();
   /** For each process, the links that it was last seen to have and whose closing has not been reported to it. */
-  readonly #seen = new Map<WireProcess, Set<string>>();
+  readonly #seen = new Map<SimWireProcess, Set<string>>();
   #isWithdrawn = false;
   /** True if an idle bulk link may be dead. Nothing shows that the peer has lost such a link until a stream uses it. */
   #mayHaveDeadLinks = false;
   #hasHadFault = false;
 
-  constructor({ seed, latencyMs }: ModelledSetup<WireSizes>, host: SimHost & { close(): void }) {
+  constructor({ seed, latencyMs }: ModelBasedTestSetup<WireSizes>, host: SimHost & { close(): void }) {
     this.#host = host;
     this.#latencyMs = latencyMs;
     this.#nodes = new SimWireNodes(host, seed);
@@ -164,16 +164,16 @@ class Servers implements ModelledComponent<Kind> {
     this.#seen.set(process, new Set());
     this.#traffic.serve(process);
     this.#streams.serve(process);
-    serveOutsiders(process);
+    serveNonMemberRequests(process);
     process.wire.onDisconnect((peer, reason) => {
       this.#seen.get(process)!.delete(peer);
       const isWrong = this.#exchanges.isCalm && SERVERS.includes(peer);
       this.#nodes.expect(!isWrong, `without a fault ${name} loses its link to ${peer}: ${reason}`);
     });
-    for (const peer of SERVERS) process.wire.setAddress(peer, wireMachineAddress(peer));
+    for (const peer of SERVERS) process.wire.setAddress(peer, wireSimHostAddress(peer));
   }
 
-  async #restart(process: WireProcess, prng: Prng): Promise<void> {
+  async #restart(process: SimWireProcess, prng: Prng): Promise<void> {
     const nodes = this.#nodes;
     if (prng.chance(0.3)) await nodes.settled('the close of a wire', process.wire.close(), ROUND_TRIP_MS_MAX);
     nodes.crash(process, prng.chance(0.5) ? 'power' : 'process');
@@ -182,12 +182,12 @@ class Servers implements ModelledComponent<Kind> {
     await this.#start(process.machine);
   }
 
-  #loseOneSide(ends: readonly FabricSocket[]): void {
+  #loseOneSide(ends: readonly SimTcpSocket[]): void {
     for (const end of ends) end.forget();
     this.#mayHaveDeadLinks = true;
   }
 
-  async #forget({ wire }: WireProcess, other: string): Promise<void> {
+  async #forget({ wire }: SimWireProcess, other: string): Promise<void> {
     wire.setAddress(other, undefined);
     assertGuarantee(
       !wire.states().some(({ name }) => name === other),
@@ -195,7 +195,7 @@ class Servers implements ModelledComponent<Kind> {
       `${other} was forgotten, and is still listed`,
     );
     await this.#nodes.rest(0);
-    wire.setAddress(other, wireMachineAddress(other));
+    wire.setAddress(other, wireSimHostAddress(other));
   }
 
   /** Checks that an unresponsive link is closed in time, and that every closed link is reported. */
@@ -240,7 +240,7 @@ class Servers implements ModelledComponent<Kind> {
     this.#exchanges.isCalm = true;
   }
 
-  #checkState(process: WireProcess, peer: WireProcess, state: PeerState | undefined): void {
+  #checkState(process: SimWireProcess, peer: SimWireProcess, state: PeerState | undefined): void {
     const { connected, version, isAgent, rttMs = NaN, clockAheadMs = NaN, heardAgoMs = NaN, answers = 0 } = state ?? {};
     const aheadMs = peer.clock.wallMs() - process.clock.wallMs();
     const isRight =
@@ -266,7 +266,7 @@ class Servers implements ModelledComponent<Kind> {
     const left = nodes.network.fabric.endsOf(machine).length;
     // A connection whose handshake was cut off never reached the wire.
     assertGuarantee(left === 0 || this.#hasHadFault, 'Links', `a closed wire keeps ${left} connections`);
-    const isUsed = ({ wire: peer }: WireProcess): boolean =>
+    const isUsed = ({ wire: peer }: SimWireProcess): boolean =>
       peer.states().some(({ name, connected }) => name === machine && connected);
     assertGuarantee(![...this.#processes.values()].some(isUsed), 'Links', 'a closed wire still has a link');
     this.#seen.get(this.#processes.get(machine)!)!.clear();

@@ -12,7 +12,7 @@ import { SIM_DISK_PAGE_BYTES } from './files.ts';
 import { buildNumberedPages, type PossiblePageValues } from './ledger.ts';
 import { PAGES_PER_REGION } from './pod.ts';
 import type { VolumeUserAction } from './setup.ts';
-import { isSimSnapshotLost, readAndCheckSnapshot } from './snapshots.ts';
+import { isSimSnapshotLost, readAndCheckVolumeSnapshot } from './snapshots.ts';
 
 const CLAIMS_MAX = 3;
 const SNAPSHOTS_MAX = 4;
@@ -110,7 +110,7 @@ export async function deleteSimClaim(sim: VolumeProcessSim, claim: SimVolumeClai
   await sim.retry(() => sim.server().call('Controller/DeleteVolume', { volumeId: claim.id }));
   // Snapshots that users took outlive their volume.
   for (const name of [...claim.snapshots.keys()].filter((one) => !isBackupSnapshot(one))) {
-    const read = (): Promise<void> => readAndCheckSnapshot(sim, { claim, name, node: sim.server() });
+    const read = (): Promise<void> => readAndCheckVolumeSnapshot(sim, { claim, name, node: sim.server() });
     await sim.retry(read, () => !isSimSnapshotLost(sim, claim, name));
     await deleteSimClaimSnapshot(sim, claim, name);
   }
@@ -195,7 +195,7 @@ export async function growSimClaim(sim: VolumeProcessSim, claim: SimVolumeClaim)
 }
 
 /** Requests that a volume copy be added or removed. If the cluster rejects the request as unsafe, it is not retried. */
-export async function orderSimCopyChange(
+export async function requestSimVolumeCopyChange(
   sim: VolumeProcessSim,
   { id }: SimVolumeClaim,
   what: { add: string } | { remove: string },
@@ -250,15 +250,17 @@ export const VOLUME_ACTION_HANDLERS: Record<
   async 'read-snapshot'(sim, claim) {
     const name = snapshotOf(sim, claim);
     if (name !== undefined)
-      await readAndCheckSnapshot(sim, { claim, name, node: sim.server() }).catch((error: unknown) => sim.failed(error));
+      await readAndCheckVolumeSnapshot(sim, { claim, name, node: sim.server() }).catch((error: unknown) =>
+        sim.failed(error),
+      );
   },
   clone: (sim, claim) => (sim.claims.size < CLAIMS_MAX ? clone(sim, claim) : undefined),
   fill: (sim) => (sim.claims.size < CLAIMS_MAX ? fill(sim) : undefined),
   grow: growSimClaim,
   'add-copy': (sim, claim) =>
-    orderSimCopyChange(sim, claim, { add: sim.prng.chance(0.5) ? '' : sim.pick(sim.nodes).name }),
+    requestSimVolumeCopyChange(sim, claim, { add: sim.prng.chance(0.5) ? '' : sim.pick(sim.nodes).name }),
   'remove-copy': (sim, claim) =>
-    orderSimCopyChange(sim, claim, { remove: sim.pick(sim.record(claim.id)!.copies).node }),
+    requestSimVolumeCopyChange(sim, claim, { remove: sim.pick(sim.record(claim.id)!.copies).node }),
   delete: (sim, claim) => (sim.claims.size > 1 ? deleteSimClaim(sim, claim) : undefined),
   upgrade: upgradeRandomSimNode,
 };

@@ -8,7 +8,7 @@ import { VolumeLinks } from '#src/volumes/process/links.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeClusterRequest } from '#src/volumes/records/messages.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { orderSimCopyChange, takeSimClaimSnapshot } from './actions.ts';
+import { requestSimVolumeCopyChange, takeSimClaimSnapshot } from './actions.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import { SimProcessIncarnation } from './network.ts';
 
@@ -145,7 +145,7 @@ async function exceedRights(sim: VolumeProcessSim, claim: SimVolumeClaim, agent:
   ];
   for (const question of questions)
     await expectRejection(sim, `an agent's request`, 'VOLUME_RIGHTS', sim.controller.answer(agent, question()));
-  await orderSimCopyChange(sim, claim, { remove: agent });
+  await requestSimVolumeCopyChange(sim, claim, { remove: agent });
   await sim.sleep(1500);
   const { copies, generation } = sim.record(id)!;
   if (copies.some(({ node }) => node === agent)) return;

@@ -4,9 +4,9 @@ import { awaitsVerification, isBackupSnapshot, snapshotsToKeep } from '#src/volu
 import { describeLossWithNode } from '#src/volumes/records/reports.ts';
 import { deleteSimClaimSnapshot } from './actions.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
-import { writeNumberInPage } from './ledger.ts';
+import { writeIdOfPageBytes } from './ledger.ts';
 import { SIM_VOLUMES_DIRECTORY, type SimVolumeMachine } from './node.ts';
-import { isSimSnapshotLost, readAndCheckSnapshot } from './snapshots.ts';
+import { isSimSnapshotLost, readAndCheckVolumeSnapshot } from './snapshots.ts';
 
 /**
  * The time allowed for recovery. It covers a writer's timeout, a kubelet's timeout, and the pause between two repairs
@@ -19,7 +19,7 @@ const LOSSES = ['', 'the loss of', 'any node may be lost', 'any 2 nodes may be l
 export const simCopyFolderPath = (id: string): string => `${SIM_VOLUMES_DIRECTORY}/copies/${id}`;
 
 /** Waits until `lacking` returns undefined. */
-export async function waitUntilNothingLacks(
+export async function waitUntilSimConditionsMet(
   sim: VolumeProcessSim,
   lacking: () => string | undefined,
   withinMs = CALM_MS,
@@ -45,12 +45,12 @@ export async function settleAndCheckVolumes(sim: VolumeProcessSim, isBusy = (): 
     (isBusy() ? 'an action has not ended' : undefined) ??
     sim.nodes.map((node) => lackingOn(sim, node)).find((what) => what !== undefined);
   for (let isProven = false; !isProven;) {
-    await waitUntilNothingLacks(sim, lacking, sim.isCalm ? CALM_MS : HEAL_MS);
+    await waitUntilSimConditionsMet(sim, lacking, sim.isCalm ? CALM_MS : HEAL_MS);
     // A replaced writer's Pod is made to read explicitly, because it has long been blocked on responses and would not
     // send more reads by itself.
     const pods = claims().map((claim) => claim.pod);
     for (const claim of claims()) claim.isPaused = true;
-    await waitUntilNothingLacks(sim, () =>
+    await waitUntilSimConditionsMet(sim, () =>
       pods.some((pod) => pod?.isIdle === false) ? 'a Pod waits for a request' : undefined,
     );
     for (const pod of pods) await pod?.readAll();
@@ -130,7 +130,7 @@ function checkCopies(sim: VolumeProcessSim, claim: SimVolumeClaim): void {
   pages.delete(0);
   for (const page of pages) {
     const possible = ledger.possible(page);
-    const values = files.map(({ file }) => writeNumberInPage(page, file?.pages.get(page)));
+    const values = files.map(({ file }) => writeIdOfPageBytes(page, file?.pages.get(page)));
     const text = (): string => files.map(({ node }, at) => `${values[at]} on ${node}`).join(', ');
     if (!values.every((value) => possible.includes(value)))
       sim.fail('lost', `page ${page} of ${id} is ${text()}, and not ${possible.join(' or ')}`);
@@ -166,7 +166,12 @@ async function checkSnapshots(sim: VolumeProcessSim, claim: SimVolumeClaim): Pro
     for (const node of new Set([...holders, sim.server()])) {
       if (sim.isAgent(node.name) && !holders.includes(node)) continue;
       const isFirst = node === holders[0] || at === 0;
-      await readAndCheckSnapshot(sim, { claim, name, node, since: isFirst ? undefined : sim.pick(names.slice(0, at)) });
+      await readAndCheckVolumeSnapshot(sim, {
+        claim,
+        name,
+        node,
+        since: isFirst ? undefined : sim.pick(names.slice(0, at)),
+      });
     }
   }
   const { entries } = await sim

@@ -6,7 +6,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { CsiRequest } from '#src/volumes/process/csi-calls.ts';
 import type { VolumeProcessCluster } from './cluster.ts';
 import type { SimVolumeKernel } from './kernel.ts';
-import { PageLedger, type PossiblePageValues } from './ledger.ts';
+import { type PossiblePageValues, SimPageWriteHistory } from './ledger.ts';
 import type { SimVolumeMachine } from './node.ts';
 import { SimVolumePod } from './pod.ts';
 
@@ -36,7 +36,7 @@ export type VolumeProcessSim = VolumeProcessCluster<SimVolumeClaim>;
 export class SimVolumeClaim {
   readonly id: string;
   readonly isBlock: boolean;
-  readonly ledger = new PageLedger();
+  readonly ledger = new SimPageWriteHistory();
   readonly snapshots = new Map<string, SimVolumeSnapshot>();
   /** True once the volume exists and has its initial content. */
   isReady = false;

@@ -20,10 +20,10 @@ import { createSimLog } from '../../log.ts';
 import { createPrng, type Prng } from '../../random.ts';
 import { CommittedLog, type CommittedLogEntry } from '../../search/federation/log.ts';
 import type { SimVolumeKernelEvents } from './kernel.ts';
-import type { PageLedger } from './ledger.ts';
+import type { SimPageWriteHistory } from './ledger.ts';
 import { cloneViaJson, SimProcessIncarnation, SimVolumeNetwork } from './network.ts';
 import { SimVolumeMachine } from './node.ts';
-import type { VolumeProcessSetup } from './setup.ts';
+import type { VolumeProcessSimSetup } from './setup.ts';
 
 const MEND_MS = 10_000;
 /** A request to a cluster that cannot be reached fails after this time. */
@@ -34,14 +34,14 @@ const MISTAKE = /invariant:|Cannot (read|set|destructure)|is not (a function|ite
 /** The parts of a claim that the cluster and a Pod use (claim.ts). */
 export interface SimClaimState {
   readonly id: string;
-  readonly ledger: PageLedger;
+  readonly ledger: SimPageWriteHistory;
   readonly attachedTo: string | undefined;
   readonly isPaused: boolean;
 }
 
 export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> extends SynchronousSimRunner {
   readonly world = createSimWorld();
-  readonly setup: VolumeProcessSetup;
+  readonly setup: VolumeProcessSimSetup;
   readonly prng: Prng;
   readonly network: SimVolumeNetwork;
   readonly nodes: SimVolumeMachine[];
@@ -83,7 +83,7 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
   #mark: { revision: number; text: string | undefined } | undefined;
   #counter = 0;
 
-  constructor(host: SimHost, setup: VolumeProcessSetup) {
+  constructor(host: SimHost, setup: VolumeProcessSimSetup) {
     super(host);
     this.setup = setup;
     this.prng = createPrng(setup.seed, 'volume process');

@@ -6,7 +6,7 @@ import type {
   VolumeFileOpenMode,
   VolumeFileStat,
 } from '#src/base/ports/volume-disk.ts';
-import type { NodeClock } from '../../clock.ts';
+import type { SimNodeClock } from '../../clock.ts';
 import type { Prng } from '../../random.ts';
 import {
   cloneSimFsTree,
@@ -107,7 +107,7 @@ export class SimVolumeDisk {
   /**
    * Returns the port for a process with this clock. Calls that are unfinished when the process exits have no effect.
    */
-  portFor(clock: NodeClock, opened = new Set<VolumeFileHandle>()): VolumeDisk {
+  portFor(clock: SimNodeClock, opened = new Set<VolumeFileHandle>()): VolumeDisk {
     let blockedMs = 0;
     clock.charge(() => {
       const ms = blockedMs;
@@ -196,7 +196,7 @@ export class SimVolumeDisk {
   #openFile(
     file: SimFsFile,
     of: {
-      clock: NodeClock;
+      clock: SimNodeClock;
       isDurable: boolean;
       block(): void;
       later(work: () => void): void;

@@ -5,7 +5,7 @@
 import { SIM_DISK_PAGE_BYTES } from './files.ts';
 
 /** One write to one page. The value 0 stands for a page of zeros. */
-export interface PageVersion {
+export interface SimPageWrite {
   readonly page: number;
   readonly value: number;
 }
@@ -26,7 +26,7 @@ export function buildNumberedPages(first: number, count: number, value: number):
 }
 
 /** Returns the number of the write that produced these bytes; -1 if no write produced them for this page. */
-export function writeNumberInPage(page: number, bytes: Uint8Array | undefined): number {
+export function writeIdOfPageBytes(page: number, bytes: Uint8Array | undefined): number {
   if (bytes === undefined || ZEROS.equals(bytes)) return 0;
   const data = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   if (data.length !== SIM_DISK_PAGE_BYTES || data.readUInt32LE(4) !== page) return GARBAGE;
@@ -34,10 +34,10 @@ export function writeNumberInPage(page: number, bytes: Uint8Array | undefined): 
   return data.readUInt32LE(8) === value && data.compare(data, 8, SIM_DISK_PAGE_BYTES - 4, 12) === 0 ? value : GARBAGE;
 }
 
-export class PageLedger {
+export class SimPageWriteHistory {
   hasFlushed = false;
   /** The versions of each page, oldest first: the last flushed version and those written since. */
-  #versions = new Map<number, PageVersion[]>();
+  #versions = new Map<number, SimPageWrite[]>();
   /** Snapshots that are being taken. Each may contain any write that begins meanwhile. */
   readonly #windows = new Set<PossiblePageValues>();
 
@@ -57,14 +57,14 @@ export class PageLedger {
     this.#versions = new Map([...contents].map(([page, values]) => [page, values.map((value) => ({ page, value }))]));
   }
 
-  begin(page: number, value: number): PageVersion {
+  begin(page: number, value: number): SimPageWrite {
     const version = { page, value };
     this.#versions.set(page, [...(this.#versions.get(page) ?? [{ page, value: 0 }]), version]);
     for (const window of this.#windows) window.set(page, [...(window.get(page) ?? [0]), value]);
     return version;
   }
 
-  flushed(version: PageVersion): void {
+  flushed(version: SimPageWrite): void {
     const versions = this.#versions.get(version.page) ?? [];
     this.#versions.set(version.page, versions.slice(Math.max(0, versions.indexOf(version))));
     this.hasFlushed = true;

@@ -8,7 +8,7 @@ import {
   type VolumeNetwork,
 } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
-import type { NodeClock, SimWorld } from '../../clock.ts';
+import type { SimNodeClock, SimWorld } from '../../clock.ts';
 import type { Prng } from '../../random.ts';
 
 /** The connection timeouts, the same as in the real driver. */
@@ -20,11 +20,11 @@ const FIRST_PORT = 7000;
 /** One incarnation of a process, from its start to its exit. */
 export class SimProcessIncarnation {
   readonly node: string;
-  readonly clock: NodeClock;
+  readonly clock: SimNodeClock;
   /** Callbacks for the exit. `isSilent` is true if the machine lost power, so that it closes no connection. */
   readonly onEnd = new Set<(isSilent: boolean) => void>();
 
-  constructor(node: string, clock: NodeClock) {
+  constructor(node: string, clock: SimNodeClock) {
     this.node = node;
     this.clock = clock;
   }

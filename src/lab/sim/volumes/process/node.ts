@@ -20,7 +20,7 @@ import { SimVolumeDisk } from './disk.ts';
 import { SimFsFolder } from './files.ts';
 import { SimVolumeKernel, type SimVolumeKernelEvents } from './kernel.ts';
 import { SimProcessIncarnation, type SimVolumeNetwork } from './network.ts';
-import type { VolumeProcessSetup } from './setup.ts';
+import type { VolumeProcessSimSetup } from './setup.ts';
 
 const DIRECTORY = '/data';
 export const SIM_VOLUMES_DIRECTORY = `${DIRECTORY}/volumes`;
@@ -50,7 +50,7 @@ const EMPTY_REQUEST: CsiRequest = {
 /** The rest of the simulation (cluster.ts). */
 interface SimContext {
   readonly world: SimWorld;
-  readonly setup: VolumeProcessSetup;
+  readonly setup: VolumeProcessSimSetup;
   readonly network: SimVolumeNetwork;
   readonly outside: SimProcessIncarnation;
   readonly records: VolumeRecords;

@@ -6,7 +6,7 @@ import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import type { SimClaimState, VolumeProcessCluster } from './cluster.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';
 import type { SimVolumeDevice } from './kernel.ts';
-import { buildNumberedPages, type PageVersion, writeNumberInPage } from './ledger.ts';
+import { buildNumberedPages, type SimPageWrite, writeIdOfPageBytes } from './ledger.ts';
 import { SIM_VOLUMES_DIRECTORY } from './node.ts';
 
 export const PAGES_PER_REGION = REGION_BYTES / SIM_DISK_PAGE_BYTES;
@@ -32,7 +32,7 @@ export class SimVolumePod {
   readonly #claim: SimClaimState;
   /** The value that this Pod last wrote or read, keyed by page. */
   readonly #known = new Map<number, number>();
-  readonly #unflushed = new Set<PageVersion>();
+  readonly #unflushed = new Set<SimPageWrite>();
   /** Pages with a request in flight. */
   readonly #busy = new Set<number>();
   #isStopped = false;
@@ -154,7 +154,7 @@ export class SimVolumePod {
       if (data === undefined) return this.#failed('a read');
       if (wasReplaced) this.#sim.fail('stale', `${this.#name} was replaced, and still reads`);
       for (const [at, page] of this.isReplaced ? [] : pages.entries()) {
-        const value = writeNumberInPage(page, data.subarray(at * SIM_DISK_PAGE_BYTES, (at + 1) * SIM_DISK_PAGE_BYTES));
+        const value = writeIdOfPageBytes(page, data.subarray(at * SIM_DISK_PAGE_BYTES, (at + 1) * SIM_DISK_PAGE_BYTES));
         const known = this.#known.get(page);
         const possible = known === undefined ? ledger.possible(page) : [known];
         if (!possible.includes(value))
@@ -195,14 +195,14 @@ export class SimVolumePod {
   }
 
   /** Checks that a power cut at this moment would leave the flushed pages on every in-sync copy. */
-  #checkDurable(versions: readonly PageVersion[]): void {
+  #checkDurable(versions: readonly SimPageWrite[]): void {
     const { id, ledger } = this.#claim;
     const record = this.#sim.record(id);
     if (record?.writer !== this.node || record.cluster !== this.#sim.clusterId) return;
     for (const { node } of record.copies.filter(({ state }) => state === 'whole')) {
       const file = this.#sim.node(node).disk.fileAt(`${SIM_VOLUMES_DIRECTORY}/copies/${id}/data`);
       for (const { page } of file === undefined ? [] : versions) {
-        const value = writeNumberInPage(page, file!.durablePage(page));
+        const value = writeIdOfPageBytes(page, file!.durablePage(page));
         if (!ledger.possible(page).includes(value))
           this.#sim.fail('lost', `${this.#name} has flushed page ${page}, and the disk of ${node} has ${value} there`);
       }

@@ -6,31 +6,31 @@
  */
 import { FaultScheduler, type SimHost } from '../../engine.ts';
 import type { Prng } from '../../random.ts';
-import type { GuaranteeViolation, SearchRun, SearchWorld } from '../../search/world.ts';
+import type { GuaranteeViolation, SearchableSimWorld, SimSearchRun } from '../../search/world.ts';
 import { createSimClaim, EXCLUSIVE_VOLUME_ACTIONS, VOLUME_ACTION_HANDLERS } from './actions.ts';
 import { settleAndCheckVolumes } from './checks.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import { VolumeProcessCluster } from './cluster.ts';
-import { PROCESS_FAULT_HANDLERS } from './faults.ts';
+import { VOLUME_PROCESS_FAULT_HANDLERS } from './faults.ts';
 import { VOLUME_PROCESS_FAULTS, VOLUME_PROCESS_LOADS, VOLUME_SCENARIO_NAMES, VOLUME_USER_ACTIONS } from './setup.ts';
-import type { VolumeProcessFault, VolumeProcessSetup, VolumeProcessStep, VolumeUserAction } from './setup.ts';
+import type { VolumeProcessFault, VolumeProcessSimSetup, VolumeProcessSimStep, VolumeUserAction } from './setup.ts';
 import { runVolumeScenario } from './stories.ts';
 
 const LASTS_MS = [20, 300, 2000, 6000, 15_000, 30_000, 80_000];
 /** The time limit of a scripted volume scenario, which is longer than all its waits together. */
 const STORY_MS = 7_200_000;
 
-type FaultStep = Extract<VolumeProcessStep, { do: 'fault' }> & { atMs: number };
+type FaultStep = Extract<VolumeProcessSimStep, { do: 'fault' }> & { atMs: number };
 
 const pick = <T>(prng: Prng, values: readonly T[]): T => values[prng.below(values.length)]!;
 const some = <T>(prng: Prng, values: readonly T[], count: number): T[] => [
   ...new Set(Array.from({ length: count }, () => pick(prng, values))),
 ];
 
-export function createVolumeProcessWorld(
+export function createVolumeProcessSimWorld(
   createHost: () => SimHost & { close(): void },
   trace?: (line: string) => void,
-): SearchWorld<VolumeProcessSetup, VolumeProcessStep> {
+): SearchableSimWorld<VolumeProcessSimSetup, VolumeProcessSimStep> {
   return {
     name: 'volume',
     marks: [],
@@ -61,14 +61,14 @@ export function createVolumeProcessWorld(
   };
 }
 
-class ProcessRun implements SearchRun<VolumeProcessStep> {
+class ProcessRun implements SimSearchRun<VolumeProcessSimStep> {
   readonly #host: { close(): void };
   readonly #sim: VolumeProcessSim;
   readonly #faults: FaultScheduler<FaultStep>;
   #actions = 0;
   #hasBegun = false;
 
-  constructor(host: SimHost & { close(): void }, setup: VolumeProcessSetup, trace?: (line: string) => void) {
+  constructor(host: SimHost & { close(): void }, setup: VolumeProcessSimSetup, trace?: (line: string) => void) {
     this.#host = host;
     const sim = (this.#sim = new VolumeProcessCluster<SimVolumeClaim>(host, setup));
     if (trace !== undefined) sim.trace = (line) => trace(`${sim.world.nowMs().toFixed(1)} ${line}`);
@@ -76,7 +76,7 @@ class ProcessRun implements SearchRun<VolumeProcessStep> {
       begin({ kind, node }) {
         sim.trace?.(`fault: ${kind} ${node}`);
         sim.isCalm = false;
-        return PROCESS_FAULT_HANDLERS[kind](sim, sim.node(node));
+        return VOLUME_PROCESS_FAULT_HANDLERS[kind](sim, sim.node(node));
       },
     });
   }
@@ -86,7 +86,7 @@ class ProcessRun implements SearchRun<VolumeProcessStep> {
     return first && { rule: first.kind, message: first.message };
   }
 
-  *walk(prng: Prng): Generator<VolumeProcessStep, void, void> {
+  *walk(prng: Prng): Generator<VolumeProcessSimStep, void, void> {
     const sim = this.#sim;
     const { faults, actions } = sim.setup;
     yield { do: 'pass', ms: prng.below(3000) };
@@ -109,7 +109,7 @@ class ProcessRun implements SearchRun<VolumeProcessStep> {
     }
   }
 
-  async take(step: VolumeProcessStep): Promise<boolean> {
+  async take(step: VolumeProcessSimStep): Promise<boolean> {
     const sim = this.#sim;
     if (step.do === 'fault' && sim.node(step.node) === undefined) return false;
     let isPossible = true;
@@ -178,7 +178,7 @@ class ProcessRun implements SearchRun<VolumeProcessStep> {
     return undefined;
   }
 
-  tell(step: VolumeProcessStep): string {
+  tell(step: VolumeProcessSimStep): string {
     const sim = this.#sim;
     const at = `${sim.world.nowMs().toFixed(1)} ms:`;
     if (step.do === 'act') return `${at} ${step.action} begins`;

@@ -1,18 +1,18 @@
 /** The conditions and steps of a simulator run with real volume processes. Both are saved for replay. */
 import {
-  booleanRule,
-  countRule,
-  enumRule,
-  integerRangeRule,
-  listRule,
-  nonNegativeRule,
-  objectRule,
-  optionalRule,
-  positiveRule,
-  stringRule,
-  taggedUnionRule,
+  booleanValidator,
+  enumValidator,
+  integerRangeValidator,
+  listValidator,
+  nonNegativeValidator,
+  objectValidator,
+  optionalValidator,
+  positiveNumberValidator,
+  stringValidator,
+  taggedUnionValidator,
+  wholeNumberValidator,
 } from '../../search/case-fields.ts';
-import type { SavedCaseSchema } from '../../search/case-fields.ts';
+import type { SimCaseFileSchema } from '../../search/case-fields.ts';
 
 export const VOLUME_PROCESS_LOADS = ['mixed', 'idle', 'hot spot', 'borders', 'large'] as const;
 
@@ -78,7 +78,7 @@ export const VOLUME_SCENARIO_NAMES = [
 ] as const;
 export type VolumeScenarioName = (typeof VOLUME_SCENARIO_NAMES)[number];
 
-export interface VolumeProcessSetup {
+export interface VolumeProcessSimSetup {
   kind: 'process';
   seed: number;
   nodes: number;
@@ -92,7 +92,7 @@ export interface VolumeProcessSetup {
   actions: VolumeUserAction[];
 }
 
-export type VolumeProcessStep =
+export type VolumeProcessSimStep =
   | { do: 'pass'; ms: number }
   /** Injects a fault. With `afterChanges`, the fault waits for that many name changes and syncs on the node's disk. */
   | { do: 'fault'; kind: VolumeProcessFault; node: string; lastsMs: number; afterChanges?: number }
@@ -101,30 +101,30 @@ export type VolumeProcessStep =
   /** Ends all faults, after which every volume must converge. */
   | { do: 'heal' };
 
-export const VOLUME_PROCESS_CASE_SCHEMA: SavedCaseSchema = {
-  setup: objectRule({
-    kind: enumRule(['process']),
-    seed: countRule,
-    nodes: integerRangeRule(2, 9),
-    agents: integerRangeRule(0, 1),
-    copies: integerRangeRule(1, 3),
-    regions: integerRangeRule(2, 64),
-    load: enumRule(VOLUME_PROCESS_LOADS),
-    hasFixedPorts: booleanRule,
-    faults: listRule(enumRule(VOLUME_PROCESS_FAULTS)),
-    actions: listRule(enumRule(VOLUME_USER_ACTIONS)),
-  } satisfies Record<keyof VolumeProcessSetup, unknown>),
+export const VOLUME_PROCESS_SIM_CASE_SCHEMA: SimCaseFileSchema = {
+  setup: objectValidator({
+    kind: enumValidator(['process']),
+    seed: wholeNumberValidator,
+    nodes: integerRangeValidator(2, 9),
+    agents: integerRangeValidator(0, 1),
+    copies: integerRangeValidator(1, 3),
+    regions: integerRangeValidator(2, 64),
+    load: enumValidator(VOLUME_PROCESS_LOADS),
+    hasFixedPorts: booleanValidator,
+    faults: listValidator(enumValidator(VOLUME_PROCESS_FAULTS)),
+    actions: listValidator(enumValidator(VOLUME_USER_ACTIONS)),
+  } satisfies Record<keyof VolumeProcessSimSetup, unknown>),
   step: () =>
-    taggedUnionRule('do', {
-      pass: { ms: nonNegativeRule },
+    taggedUnionValidator('do', {
+      pass: { ms: nonNegativeValidator },
       fault: {
-        kind: enumRule(VOLUME_PROCESS_FAULTS),
-        node: stringRule,
-        lastsMs: nonNegativeRule,
-        afterChanges: optionalRule(positiveRule),
+        kind: enumValidator(VOLUME_PROCESS_FAULTS),
+        node: stringValidator,
+        lastsMs: nonNegativeValidator,
+        afterChanges: optionalValidator(positiveNumberValidator),
       },
-      act: { action: enumRule(VOLUME_USER_ACTIONS) },
-      story: { story: enumRule(VOLUME_SCENARIO_NAMES) },
+      act: { action: enumValidator(VOLUME_USER_ACTIONS) },
+      story: { story: enumValidator(VOLUME_SCENARIO_NAMES) },
       heal: {},
-    } satisfies Record<VolumeProcessStep['do'], unknown>),
+    } satisfies Record<VolumeProcessSimStep['do'], unknown>),
 };

@@ -2,7 +2,7 @@
 import { isBackupSnapshot } from '#src/volumes/record.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';
-import { writeNumberInPage } from './ledger.ts';
+import { writeIdOfPageBytes } from './ledger.ts';
 import type { SimVolumeMachine } from './node.ts';
 
 interface Reading {
@@ -15,7 +15,7 @@ interface Reading {
 }
 
 /** Reads a snapshot and checks its content. Faults: those of the read. */
-export async function readAndCheckSnapshot(
+export async function readAndCheckVolumeSnapshot(
   sim: VolumeProcessSim,
   { claim, name, node, since }: Reading,
 ): Promise<void> {
@@ -30,7 +30,7 @@ export async function readAndCheckSnapshot(
       end = offset + bytes.length;
       for (let at = offset === 0 ? SIM_DISK_PAGE_BYTES : 0; at < bytes.length; at += SIM_DISK_PAGE_BYTES) {
         const page = (offset + at) / SIM_DISK_PAGE_BYTES;
-        const value = writeNumberInPage(page, bytes.subarray(at, at + SIM_DISK_PAGE_BYTES));
+        const value = writeIdOfPageBytes(page, bytes.subarray(at, at + SIM_DISK_PAGE_BYTES));
         if (value !== 0 || found.has(page)) found.set(page, value);
       }
     }

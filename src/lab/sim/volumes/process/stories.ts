@@ -7,14 +7,14 @@ import { describeLossWithNode } from '#src/volumes/records/reports.ts';
 import type { CommittedLogEntry } from '../../search/federation/log.ts';
 import { createSimClaim, deleteSimClaim, growSimClaim, takeSimClaimSnapshot } from './actions.ts';
 import { checkBadVolumeRequests, expectRejection } from './bad-requests.ts';
-import { settleAndCheckVolumes, simCopyFolderPath, waitUntilNothingLacks } from './checks.ts';
+import { settleAndCheckVolumes, simCopyFolderPath, waitUntilSimConditionsMet } from './checks.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import { cutSimNodePower } from './faults.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';
-import { writeNumberInPage } from './ledger.ts';
+import { writeIdOfPageBytes } from './ledger.ts';
 import { SIM_VOLUMES_DIRECTORY, type SimVolumeMachine } from './node.ts';
 import type { VolumeScenarioName } from './setup.ts';
-import { readAndCheckSnapshot } from './snapshots.ts';
+import { readAndCheckVolumeSnapshot } from './snapshots.ts';
 
 /**
  * The time within which a volume process compares its copies with the volume records and the leader receives its
@@ -37,7 +37,7 @@ export async function moveSimPodTo(
 ): Promise<void> {
   claim.wantedOn = node?.name;
   const isMoved = (): boolean => (node === undefined ? claim.isSettled : claim.pod?.device.bytes === claim.bytes);
-  await waitUntilNothingLacks(sim, () =>
+  await waitUntilSimConditionsMet(sim, () =>
     isMoved() ? undefined : `${claim.id} is not mounted on ${node?.name ?? 'no node'}`,
   );
   for (let count = 0; count < 3; count += 1) await claim.pod?.act(true);
@@ -68,14 +68,14 @@ async function backUp(sim: VolumeProcessSim): Promise<CommittedLogEntry[]> {
     disk
       .namesIn(`${SIM_VOLUMES_DIRECTORY}/copies`)
       .some((id) => sim.record(id)?.copies.some(({ node }) => node === name) !== true);
-  await waitUntilNothingLacks(sim, () =>
+  await waitUntilSimConditionsMet(sim, () =>
     sim.nodes.some(hasUnnamed) ? 'a node keeps a copy that no record names' : undefined,
   );
   return sim.backup();
 }
 
 /** Deletes the set-aside copies, as an administrator would. */
-export async function discardSetAsideCopies(sim: VolumeProcessSim, { id }: SimVolumeClaim): Promise<void> {
+export async function discardQuarantinedVolumeCopies(sim: VolumeProcessSim, { id }: SimVolumeClaim): Promise<void> {
   for (const { node } of sim.view(id)!.setAside ?? [])
     await sim.retry(() => sim.controller.choose(sim.record(id)!, { discard: node }));
   sim.expectEqual('the copies that are still set aside', sim.view(id)!.setAside, undefined);
@@ -169,8 +169,8 @@ async function rot(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> 
   file.rot(page * SIM_DISK_PAGE_BYTES + sim.prng.below(SIM_DISK_PAGE_BYTES));
   // Usually a read finds the damage; otherwise the scrub must find it.
   if (sim.prng.chance(0.6)) await claim.pod?.readAll();
-  const isRotten = (): boolean => writeNumberInPage(page, file.pages.get(page)) < 0;
-  await waitUntilNothingLacks(
+  const isRotten = (): boolean => writeIdOfPageBytes(page, file.pages.get(page)) < 0;
+  await waitUntilSimConditionsMet(
     sim,
     () => (isRotten() ? `page ${page} on ${victim.name} is not repaired` : undefined),
     SCRUBBED_MS,
@@ -215,7 +215,7 @@ async function verify(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<voi
 }
 
 /** Scenario: a copy that is behind and cannot be opened is set aside and rebuilt. */
-export async function damageCopyHead(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<SimVolumeMachine> {
+export async function damageVolumeCopyHead(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<SimVolumeMachine> {
   await replicate(sim, claim);
   const [victim, other] = holdersOf(sim, claim) as [SimVolumeMachine, SimVolumeMachine];
   await moveSimPodTo(sim, claim, other);
@@ -235,8 +235,8 @@ export async function damageCopyHead(sim: VolumeProcessSim, claim: SimVolumeClai
 }
 
 async function damageAndDiscard(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
-  const victim = await damageCopyHead(sim, claim);
-  if (sim.prng.chance(0.6)) return await discardSetAsideCopies(sim, claim);
+  const victim = await damageVolumeCopyHead(sim, claim);
+  if (sim.prng.chance(0.6)) return await discardQuarantinedVolumeCopies(sim, claim);
   // A set-aside copy must be deleted together with its volume.
   await createSimClaim(sim);
   await deleteSimClaim(sim, claim);
@@ -320,7 +320,7 @@ async function fork(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void>
     await settleAndCheckVolumes(sim);
     sim.expect(sim.view(id)!.setAside !== undefined, 'the history that was in use is not set aside');
   }
-  await discardSetAsideCopies(sim, claim);
+  await discardQuarantinedVolumeCopies(sim, claim);
 }
 
 /** Scenario: a copy that is added later fetches the snapshots, and keeps them when the first copy is removed. */
@@ -370,7 +370,7 @@ async function rotSnapshot(sim: VolumeProcessSim, claim: SimVolumeClaim, node: S
   const file = node.disk.fileAt(`${folder}/${node.disk.namesIn(folder).find((name) => name !== 'head')}`);
   if (file === undefined) return;
   file.rot(SIM_DISK_PAGE_BYTES);
-  const read = readAndCheckSnapshot(sim, { claim, name: snapshot.id, node });
+  const read = readAndCheckVolumeSnapshot(sim, { claim, name: snapshot.id, node });
   await expectRejection(sim, 'the read of a damaged snapshot', 'VOLUME_DAMAGED', read);
   file.rot(SIM_DISK_PAGE_BYTES);
 }
@@ -386,7 +386,9 @@ async function outage(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<voi
   if (kind === 'isolated' && !sim.nodes.every(({ name }) => name === node.name || sim.isAgent(name))) {
     sim.cutOff.all.add(node.name);
     claim.wantedOn = other.name;
-    await waitUntilNothingLacks(sim, () => (claim.pod === undefined ? `${claim.id} does not fail over` : undefined));
+    await waitUntilSimConditionsMet(sim, () =>
+      claim.pod === undefined ? `${claim.id} does not fail over` : undefined,
+    );
     await sim.sleep(sim.pick([1000, 70_000]));
     sim.cutOff.all.delete(node.name);
   } else if (kind === 'killed') {
@@ -395,7 +397,7 @@ async function outage(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<voi
     const { device } = claim.pod!;
     node.killProcess();
     const isBack = (): boolean => (node.kernel.mounts.get(`/pods/${claim.id}`)?.device ?? device) !== device;
-    await waitUntilNothingLacks(sim, () => (isBack() ? undefined : `${claim.id} is not mounted again`));
+    await waitUntilSimConditionsMet(sim, () => (isBack() ? undefined : `${claim.id} is not mounted again`));
     claim.isKubeletAway = false;
   } else if (kind === 'hung') {
     const { clock } = node.process!.life;
@@ -450,7 +452,7 @@ async function deleteAll(sim: VolumeProcessSim): Promise<void> {
     disk.takenBytes = 0;
   }
   const running = (): string | undefined => sim.nodes.find(({ process }) => process !== undefined)?.name;
-  await waitUntilNothingLacks(sim, () => running() && `${running()} still runs a volume process`, 400_000);
+  await waitUntilSimConditionsMet(sim, () => running() && `${running()} still runs a volume process`, 400_000);
   await createSimClaim(sim);
 }
 
