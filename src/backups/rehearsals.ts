@@ -25,7 +25,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import type { Client } from '#src/client/client.ts';
-import { SUBNETS_ANNOTATION } from '#src/network/node-facts.ts';
+import { NODE_SUBNETS_ANNOTATION } from '#src/network/node-facts.ts';
 import { RESTORE_REHEARSAL_CLASS_NAME } from './rehearsal-copy.ts';
 import { listUnreadyWorkloads } from './readiness.ts';
 import type { RestoreService } from './restores.ts';
@@ -145,7 +145,7 @@ async function nodeWithoutPolicies(
 ): Promise<string | undefined> {
   if ((await dataplane.capabilities()).mode === 'userspace') return 'this node';
   const { items } = await client.list<Node>(NODES, { isLean: true });
-  return items.find(({ metadata }) => metadata.annotations?.[SUBNETS_ANNOTATION] === '')?.metadata.name;
+  return items.find(({ metadata }) => metadata.annotations?.[NODE_SUBNETS_ANNOTATION] === '')?.metadata.name;
 }
 
 /** Isolates the network of the rehearsal namespace. It runs before the first object is restored there. */

@@ -6,7 +6,7 @@
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { EndpointSlice } from '#src/api/objects/service.ts';
 import type { NodeCache } from '#src/client/cache.ts';
-import { policyDirectionsOf, policySelectsPod } from './policy-rules.ts';
+import { networkPolicyDirectionsOf, networkPolicySelectsPod } from './policy-rules.ts';
 
 /** Returns the reason for rejecting a connection; undefined if it is allowed. */
 export type AgentDialCheck = (place: { namespace: string; pod: string; port: number }) => string | undefined;
@@ -28,7 +28,7 @@ export function createAgentDialCheck(cache: NodeCache, { hasPolicies }: { hasPol
     if (pod === undefined || !slices.list().some(leadsThere)) return 'no Service leads to this port';
     const isIsolated =
       hasPolicies &&
-      policies.list().some((one) => policySelectsPod(one, pod) && policyDirectionsOf(one).has('ingress'));
+      policies.list().some((one) => networkPolicySelectsPod(one, pod) && networkPolicyDirectionsOf(one).has('ingress'));
     return isIsolated
       ? 'a NetworkPolicy selects the Pod, and only routed connections can be checked against it'
       : undefined;

@@ -7,7 +7,7 @@ import { nodesForExternalTraffic } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { fnvText } from '#src/base/fnv1a.ts';
-import { isAddressOfNode, isNodeReadyAndReachable, machineAddressOf, nodesAbleToAnnounce } from './node-facts.ts';
+import { hostAddressOfNode, isAddressOfNode, isNodeReadyAndReachable, nodesAbleToAnnounceIp } from './node-facts.ts';
 
 const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
 
@@ -34,9 +34,9 @@ export function addressesAnnouncedBy(own: string | undefined, facts: Announcemen
       // A node's own address is announced only by its own machine. Any other machine that announced it would attract
       // the traffic for everything that runs on that node.
       const owners = facts.nodes.filter((node) => isAddressOfNode(ip, node));
-      if (owners.length > 0) return owners.some((node) => machineAddressOf(node) === own);
-      const machines = new Set(nodesAbleToAnnounce(ip, nodes).flatMap((node) => machineAddressOf(node) ?? []));
-      return chooseAnnouncingMachine(ip, [...machines]) === own;
+      if (owners.length > 0) return owners.some((node) => hostAddressOfNode(node) === own);
+      const machines = new Set(nodesAbleToAnnounceIp(ip, nodes).flatMap((node) => hostAddressOfNode(node) ?? []));
+      return chooseHostToAnnounceIp(ip, [...machines]) === own;
     });
   });
 }
@@ -62,7 +62,7 @@ function able(service: Service, nodes: readonly Node[], { slicesOf }: Announceme
  * Chooses a machine by rendezvous (highest random weight) hashing, so that when a machine leaves, only its own
  * addresses move.
  */
-export function chooseAnnouncingMachine(ip: string, machines: readonly string[]): string | undefined {
+export function chooseHostToAnnounceIp(ip: string, machines: readonly string[]): string | undefined {
   let best: { machine: string; weight: number } | undefined;
   for (const machine of machines.toSorted()) {
     const weight = weigh(`${ip} ${machine}`);

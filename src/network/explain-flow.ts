@@ -13,18 +13,18 @@ import type { EndpointHints, EndpointSlice, Service, ServicePort } from '#src/ap
 import { cidrBaseAddress } from '#src/api/dual-stack.ts';
 import { isDnsServedByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { DataplanePolicyRule } from '#src/base/ports/dataplane.ts';
-import { machineAddressOf } from './node-facts.ts';
-import { podPathsFrom, TUNNEL_REASON_MESSAGE } from './pod-paths.ts';
+import { hostAddressOfNode } from './node-facts.ts';
+import { podNetworkPathsFrom, TUNNEL_REASON_MESSAGE } from './pod-paths.ts';
 import {
-  connectedPods,
+  computePodNetworkPolicies,
+  type NetworkPolicyDirection,
+  networkPolicyDirectionsOf,
   networkPolicyKeyOf,
-  podPolicies,
-  type PolicyDirection,
-  policyDirectionsOf,
-  policySelectsPod,
+  networkPolicySelectsPod,
+  podsWithIps,
 } from './policy-rules.ts';
 
-export interface FlowInputs {
+export interface NetworkFlowInputs {
   pods: readonly Pod[];
   nodes: readonly Node[];
   services: readonly Service[];
@@ -33,19 +33,19 @@ export interface FlowInputs {
   namespaces: readonly Namespace[];
 }
 
-export interface FlowObjectRef {
+export interface NetworkFlowObjectRef {
   namespace: string;
   name: string;
 }
 
 export interface NetworkFlow {
-  from: FlowObjectRef;
-  to: FlowObjectRef;
+  from: NetworkFlowObjectRef;
+  to: NetworkFlowObjectRef;
   /** The port's number or name. If absent, the only port is used. */
   port?: string | undefined;
 }
 
-export interface FlowVerdict {
+export interface NetworkFlowVerdict {
   passes: boolean;
   /** The steps from the sender to the receiver, one sentence each. */
   steps: string[];
@@ -70,7 +70,7 @@ interface Endpoint extends Receiver {
 }
 
 /** Explains whether a flow passes. If an object does not exist, the verdict says so. */
-export function explainFlow(facts: FlowInputs, { from, to, port }: NetworkFlow): FlowVerdict {
+export function explainNetworkFlow(facts: NetworkFlowInputs, { from, to, port }: NetworkFlow): NetworkFlowVerdict {
   const sender = find(facts.pods, from);
   if (!sender) return refused([], `there is no Pod ${from.namespace}/${from.name}`);
   const service = find(facts.services, to);
@@ -83,10 +83,10 @@ export function explainFlow(facts: FlowInputs, { from, to, port }: NetworkFlow):
   return toReceiver(facts, sender, receiver);
 }
 
-const find = <T extends Pod | Service>(all: readonly T[], { namespace, name }: FlowObjectRef): T | undefined =>
+const find = <T extends Pod | Service>(all: readonly T[], { namespace, name }: NetworkFlowObjectRef): T | undefined =>
   all.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name);
 
-const refused = (steps: string[], decides: string): FlowVerdict => ({ passes: false, steps, decides });
+const refused = (steps: string[], decides: string): NetworkFlowVerdict => ({ passes: false, steps, decides });
 
 function portNamed(pod: Pod, name: string | undefined): number | undefined {
   const ports = (pod.spec?.containers ?? []).flatMap((container) => container.ports ?? []);
@@ -94,7 +94,12 @@ function portNamed(pod: Pod, name: string | undefined): number | undefined {
     ?.containerPort;
 }
 
-function toService(facts: FlowInputs, sender: Pod, service: Service, asked: string | undefined): FlowVerdict {
+function toService(
+  facts: NetworkFlowInputs,
+  sender: Pod,
+  service: Service,
+  asked: string | undefined,
+): NetworkFlowVerdict {
   const { spec, metadata } = service;
   const title = `Service ${metadata.namespace}/${metadata.name}`;
   if (spec?.type === 'ExternalName')
@@ -141,7 +146,7 @@ function toService(facts: FlowInputs, sender: Pod, service: Service, asked: stri
 const isAsked = ({ port, name }: ServicePort, asked: string | undefined): boolean =>
   asked !== undefined && (String(port) === asked || name === asked);
 
-function whyNone({ pods }: FlowInputs, { spec, metadata }: Service, found: number): string {
+function whyNone({ pods }: NetworkFlowInputs, { spec, metadata }: Service, found: number): string {
   if (found > 0) return ': none of its Pods is ready';
   const selector = Object.entries(spec?.selector ?? {});
   if (selector.length === 0) return ': it has no selector, and no EndpointSlices';
@@ -158,7 +163,7 @@ function whyNone({ pods }: FlowInputs, { spec, metadata }: Service, found: numbe
  * Returns the slices of the IP family that clients try first. In a dual-stack Service each Pod is in slices of both
  * families.
  */
-function slicesOf({ slices }: FlowInputs, { metadata, spec }: Service): EndpointSlice[] {
+function slicesOf({ slices }: NetworkFlowInputs, { metadata, spec }: Service): EndpointSlice[] {
   const family = spec?.ipFamilies?.[0] ?? 'IPv4';
   return slices.filter(
     (slice) =>
@@ -168,7 +173,7 @@ function slicesOf({ slices }: FlowInputs, { metadata, spec }: Service): Endpoint
   );
 }
 
-function receiversOf(facts: FlowInputs, slices: readonly EndpointSlice[], port: ServicePort): Endpoint[] {
+function receiversOf(facts: NetworkFlowInputs, slices: readonly EndpointSlice[], port: ServicePort): Endpoint[] {
   const protocol = port.protocol ?? 'TCP';
   return slices.flatMap((slice) => {
     const number = slice.ports?.find(
@@ -193,7 +198,7 @@ function receiversOf(facts: FlowInputs, slices: readonly EndpointSlice[], port: 
   });
 }
 
-function toReceiver(facts: FlowInputs, sender: Pod, receiver: Receiver): FlowVerdict {
+function toReceiver(facts: NetworkFlowInputs, sender: Pod, receiver: Receiver): NetworkFlowVerdict {
   const { pod, ip, port } = receiver;
   const title = pod ? `Pod ${pod.metadata.namespace}/${pod.metadata.name}` : 'endpoint';
   if (ip === '') return refused([], `${title} has no address yet`);
@@ -222,14 +227,14 @@ function toReceiver(facts: FlowInputs, sender: Pod, receiver: Receiver): FlowVer
  * Returns the source address that the receiver sees. For a host-network Pod, this is the node's address in the Pod
  * network.
  */
-function sourceOf({ nodes }: FlowInputs, { spec, status }: Pod): string {
+function sourceOf({ nodes }: NetworkFlowInputs, { spec, status }: Pod): string {
   const node = spec?.hostNetwork ? nodes.find(({ metadata }) => metadata.name === spec.nodeName) : undefined;
   const range = parseCidr(node?.spec?.podCIDR ?? '');
   return range ? formatIpv4Number(Number(cidrBaseAddress(range)) + 1) : (status?.podIP ?? '');
 }
 
 function routeOf(
-  { nodes }: FlowInputs,
+  { nodes }: NetworkFlowInputs,
   from: string | undefined,
   to: string | undefined,
 ): { text: string; fails?: true; isHere?: true } {
@@ -238,9 +243,9 @@ function routeOf(
   const [here, there] = [from, to].map((name) => nodes.find(({ metadata }) => metadata.name === name));
   if (!there) return { text: `node ${to} has left the cluster`, fails: true };
   if (!isConditionTrue(there.status?.conditions, 'Ready')) return { text: `node ${to} is not ready`, fails: true };
-  const via = machineAddressOf(there);
-  if (via === machineAddressOf(here)) return { text: `on the same machine, node ${to}`, isHere: true };
-  const { isTunnelled, triesOtherWay } = podPathsFrom(machineAddressOf(here) ?? '', nodes)(via ?? '');
+  const via = hostAddressOfNode(there);
+  if (via === hostAddressOfNode(here)) return { text: `on the same machine, node ${to}`, isHere: true };
+  const { isTunnelled, triesOtherWay } = podNetworkPathsFrom(hostAddressOfNode(here) ?? '', nodes)(via ?? '');
   // Two nodes switch to a fallback route only while both find that the normal route does not work.
   if (triesOtherWay)
     return { text: `the self-test's packets do not pass between nodes ${from} and ${to}`, fails: true };
@@ -256,17 +261,17 @@ interface Judgement {
 }
 
 /** Evaluates the policies of `subject` against the other side, whose address is `other.ip`. */
-function judge(facts: FlowInputs, direction: PolicyDirection, subject: Pod, other: Receiver): Judgement {
-  const connected = connectedPods(facts.pods);
+function judge(facts: NetworkFlowInputs, direction: NetworkPolicyDirection, subject: Pod, other: Receiver): Judgement {
+  const connected = podsWithIps(facts.pods);
   const own = connected.filter(({ pod }) => pod.metadata.uid === subject.metadata.uid);
-  const [policy] = podPolicies({ ...facts, pods: connected }, own);
+  const [policy] = computePodNetworkPolicies({ ...facts, pods: connected }, own);
   const rules = policy?.[direction];
   const side = `${direction} of ${subject.metadata.name}`;
   if (rules === undefined) return { passes: true, text: `no NetworkPolicy limits the ${side}`, isRuled: false };
   const open = rules.find((rule) => letsThrough(rule, other));
   if (open) return { passes: true, text: `NetworkPolicy ${open.policy} lets it through (${side})`, isRuled: true };
   const closing = facts.policies.filter(
-    (one) => policyDirectionsOf(one).has(direction) && policySelectsPod(one, subject),
+    (one) => networkPolicyDirectionsOf(one).has(direction) && networkPolicySelectsPod(one, subject),
   );
   const names = closing.map(networkPolicyKeyOf).join(', ');
   return { passes: false, text: `NetworkPolicy ${names} has no rule for it (${side})`, isRuled: true };

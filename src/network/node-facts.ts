@@ -4,26 +4,26 @@ import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { API_ADDRESS_ANNOTATION, ZONE_LABEL } from '#src/api/well-known.ts';
 import type { DataplaneCapabilities } from '#src/base/ports/dataplane.ts';
-import type { HostNode } from './service-rules.ts';
+import type { NodeOnThisHost } from './service-rules.ts';
 
 /**
  * The annotation that lists a machine's subnets. It is '' on nodes where Pods have no network of their own and
  * NetworkPolicies are not enforced.
  */
-export const SUBNETS_ANNOTATION = 'kontiki/subnets';
+export const NODE_SUBNETS_ANNOTATION = 'kontiki/subnets';
 const PUBLIC_KEY = 'kontiki/wireguard-public-key';
 const ANSWERS_SELF_TEST = 'kontiki/answers-self-test';
 const NEEDS_POD_SOURCE = 'kontiki/needs-pod-source';
 const MACHINE = 'kontiki/machine-address';
 /** The Node condition that marks an unreachable node. It is set long before the node is marked NotReady. */
-export const UNANSWERED_CONDITION = 'KontikiUnanswered';
+export const NODE_UNREACHABLE_CONDITION = 'KontikiUnanswered';
 
 /** Whether the node is Ready and reachable, so that other nodes may rely on it. */
 export const isNodeReadyAndReachable = ({ status }: Node): boolean =>
-  isConditionTrue(status?.conditions, 'Ready') && !isConditionTrue(status?.conditions, UNANSWERED_CONDITION);
+  isConditionTrue(status?.conditions, 'Ready') && !isConditionTrue(status?.conditions, NODE_UNREACHABLE_CONDITION);
 const WIREGUARD_PORT = 'kontiki/wireguard-port';
 
-export function networkAnnotations({
+export function nodeNetworkAnnotations({
   subnets,
   publicKey,
   wireguardPort,
@@ -35,7 +35,7 @@ export function networkAnnotations({
     // This annotation remains when the firewall stops, so that clients keep the same source address while firewalld
     // restarts.
     ...(needsPodSource && { [NEEDS_POD_SOURCE]: 'true' }),
-    ...(subnets === undefined ? {} : { [SUBNETS_ANNOTATION]: subnets.join() }),
+    ...(subnets === undefined ? {} : { [NODE_SUBNETS_ANNOTATION]: subnets.join() }),
     ...(publicKey === undefined ? {} : { [PUBLIC_KEY]: publicKey }),
     ...(wireguardPort === undefined ? {} : { [WIREGUARD_PORT]: String(wireguardPort) }),
   };
@@ -45,7 +45,7 @@ export function networkAnnotations({
  * Returns the annotations with the address of a node's machine and the address at which Pods reach its API server.
  * Agents have no API address.
  */
-export const addressAnnotations = (
+export const nodeAddressAnnotations = (
   machine: string,
   api: { ip: string; port: number } | undefined,
 ): Record<string, string> => ({
@@ -58,7 +58,7 @@ export const addressAnnotations = (
  * Returns the address at which other machines reach the node's machine. Nodes on the same machine have the same
  * address.
  */
-export function machineAddressOf(node: Node | undefined): string | undefined {
+export function hostAddressOfNode(node: Node | undefined): string | undefined {
   return node?.metadata.annotations?.[MACHINE] ?? nodeInternalIpOf(node);
 }
 
@@ -81,16 +81,17 @@ export function nodeApiAddressOf({ metadata }: Node): { ip: string; port: number
  * Whether the node responds to network self-tests. False for a node of an earlier release, and for a node without
  * routes.
  */
-export const answersSelfTest = ({ metadata }: Node): boolean => metadata.annotations?.[ANSWERS_SELF_TEST] === 'true';
+export const nodeAnswersNetworkSelfTest = ({ metadata }: Node): boolean =>
+  metadata.annotations?.[ANSWERS_SELF_TEST] === 'true';
 
 /**
  * Returns the IPv4 Pod ranges of other machines whose firewall forwards only packets with a source address in the Pod
  * range.
  */
-export function rangesNeedingPodSource(nodes: readonly Node[], ownName: string): string[] {
-  const own = machineAddressOf(nodes.find(({ metadata }) => metadata.name === ownName));
+export function podCidrsRequiringPodSourceIp(nodes: readonly Node[], ownName: string): string[] {
+  const own = hostAddressOfNode(nodes.find(({ metadata }) => metadata.name === ownName));
   const ranges = nodes
-    .filter((node) => node.metadata.annotations?.[NEEDS_POD_SOURCE] === 'true' && machineAddressOf(node) !== own)
+    .filter((node) => node.metadata.annotations?.[NEEDS_POD_SOURCE] === 'true' && hostAddressOfNode(node) !== own)
     .flatMap(({ spec }) => spec?.podCIDR ?? []);
   return outermostCidrs(ranges).toSorted();
 }
@@ -110,7 +111,8 @@ export function wireguardPortOf({ metadata }: Node): number | undefined {
   return Number.isInteger(port) && port > 0 && port < 65_536 ? port : undefined;
 }
 
-const subnetsOf = ({ metadata }: Node): string[] | undefined => metadata.annotations?.[SUBNETS_ANNOTATION]?.split(',');
+const subnetsOf = ({ metadata }: Node): string[] | undefined =>
+  metadata.annotations?.[NODE_SUBNETS_ANNOTATION]?.split(',');
 
 /** Whether the address belongs to the node. Each annotated subnet is written with the machine's own address in it. */
 export function isAddressOfNode(ip: string, node: Node): boolean {
@@ -122,7 +124,7 @@ export function isAddressOfNode(ip: string, node: Node): boolean {
  * Returns the nodes that may announce an address: those whose subnet contains it. An address in no subnet is assumed to
  * be routed to the nodes, so every node that can hold addresses may announce it.
  */
-export function nodesAbleToAnnounce(ip: string, nodes: readonly Node[]): readonly Node[] {
+export function nodesAbleToAnnounceIp(ip: string, nodes: readonly Node[]): readonly Node[] {
   const address = parseCidr(`${ip}/32`);
   const near = nodes.filter((node) =>
     subnetsOf(node)?.some((text) => {
@@ -134,10 +136,10 @@ export function nodesAbleToAnnounce(ip: string, nodes: readonly Node[]): readonl
 }
 
 /** Returns the nodes that run on the same machine as the given node, sorted by name. */
-export function hostNodesOf(all: readonly Node[], nodeName: string): HostNode[] {
-  const own = machineAddressOf(all.find(({ metadata }) => metadata.name === nodeName));
+export function nodesOnSameHost(all: readonly Node[], nodeName: string): NodeOnThisHost[] {
+  const own = hostAddressOfNode(all.find(({ metadata }) => metadata.name === nodeName));
   return all
-    .filter((node) => node.metadata.name === nodeName || (own !== undefined && machineAddressOf(node) === own))
+    .filter((node) => node.metadata.name === nodeName || (own !== undefined && hostAddressOfNode(node) === own))
     .flatMap((node) => {
       const { metadata, spec } = node;
       const ip = nodeInternalIpOf(node);

@@ -17,10 +17,10 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodRoute, PodRouteTestResult } from '#src/base/ports/dataplane.ts';
-import { machineAddressOf } from './node-facts.ts';
+import { hostAddressOfNode } from './node-facts.ts';
 
-export const UNREACHED_ANNOTATION = 'kontiki/unreached';
-export const TUNNEL_TO_ANNOTATION = 'kontiki/tunnel-to';
+export const UNREACHABLE_HOSTS_ANNOTATION = 'kontiki/unreached';
+export const TUNNELLED_HOSTS_ANNOTATION = 'kontiki/tunnel-to';
 
 /** The number of consecutive test rounds in which only the alternative path must work before traffic switches to it. */
 const ROUNDS_TO_CHANGE = 2;
@@ -37,30 +37,34 @@ const ROUNDS_TO_GIVE_UP = 6;
  */
 const HOLD_MS = 30_000;
 
-export const machinesInAnnotation = (node: Node | undefined, annotation: string): string[] =>
+export const hostAddressesInAnnotation = (node: Node | undefined, annotation: string): string[] =>
   (node?.metadata.annotations?.[annotation] ?? '').split(',').filter((machine) => machine !== '');
 
-export type PodPathChoice = Pick<PodRoute, 'isTunnelled' | 'triesOtherWay'>;
+export type PodNetworkPathChoice = Pick<PodRoute, 'isTunnelled' | 'triesOtherWay'>;
 
 /**
  * Returns a function that gives the path from the machine `own` to another machine. The path is the same in both
  * directions.
  */
-export function podPathsFrom(own: string, nodes: readonly Node[]): (other: string) => PodPathChoice {
+export function podNetworkPathsFrom(own: string, nodes: readonly Node[]): (other: string) => PodNetworkPathChoice {
   const listing = nodes.filter(
-    ({ metadata }) => metadata.annotations?.[UNREACHED_ANNOTATION] || metadata.annotations?.[TUNNEL_TO_ANNOTATION],
+    ({ metadata }) =>
+      metadata.annotations?.[UNREACHABLE_HOSTS_ANNOTATION] || metadata.annotations?.[TUNNELLED_HOSTS_ANNOTATION],
   );
-  const byMachine = Map.groupBy(listing, machineAddressOf);
+  const byMachine = Map.groupBy(listing, hostAddressOfNode);
   const lists = (machine: string, annotation: string, listed: string): boolean =>
-    byMachine.get(machine)?.some((node) => machinesInAnnotation(node, annotation).includes(listed)) === true;
+    byMachine.get(machine)?.some((node) => hostAddressesInAnnotation(node, annotation).includes(listed)) === true;
   return (other) => ({
-    ...((lists(own, TUNNEL_TO_ANNOTATION, other) || lists(other, TUNNEL_TO_ANNOTATION, own)) && { isTunnelled: true }),
-    ...(lists(own, UNREACHED_ANNOTATION, other) && lists(other, UNREACHED_ANNOTATION, own) && { triesOtherWay: true }),
+    ...((lists(own, TUNNELLED_HOSTS_ANNOTATION, other) || lists(other, TUNNELLED_HOSTS_ANNOTATION, own)) && {
+      isTunnelled: true,
+    }),
+    ...(lists(own, UNREACHABLE_HOSTS_ANNOTATION, other) &&
+      lists(other, UNREACHABLE_HOSTS_ANNOTATION, own) && { triesOtherWay: true }),
   });
 }
 
 /** A node's recent test results for the path to one machine. */
-export interface PathHistory {
+export interface NetworkPathTestHistory {
   isTunnelled: boolean;
   /** The monotonic time at which this node last saw the path change. */
   changedMs: number;
@@ -76,24 +80,24 @@ export interface PathHistory {
  * The outcome of a path test. `change`: Pod traffic should switch to the alternative path. `unconfirmed`: the other
  * node does not take part in the test.
  */
-export type PathVerdict = 'passed' | 'pending' | 'change' | 'failed' | 'unconfirmed';
+export type NetworkPathVerdict = 'passed' | 'pending' | 'change' | 'failed' | 'unconfirmed';
 
-export function evaluatePathTest(
-  before: PathHistory | undefined,
+export function evaluateNetworkPathTest(
+  before: NetworkPathTestHistory | undefined,
   {
     way,
     crossing,
     nowMs,
-  }: { way: PodPathChoice; crossing: Pick<PodRouteTestResult, 'echo' | 'otherWay'>; nowMs: number },
-): { history: PathHistory; verdict: PathVerdict } {
+  }: { way: PodNetworkPathChoice; crossing: Pick<PodRouteTestResult, 'echo' | 'otherWay'>; nowMs: number },
+): { history: NetworkPathTestHistory; verdict: NetworkPathVerdict } {
   const isTunnelled = way.isTunnelled === true;
   const isSameWay = before?.isTunnelled === isTunnelled;
   const changedMs = before === undefined ? -Infinity : isSameWay ? before.changedMs : nowMs;
-  const fresh: PathHistory = { isTunnelled, changedMs, failures: 0, bothWaysFailed: 0, otherWayPassed: 0 };
+  const fresh: NetworkPathTestHistory = { isTunnelled, changedMs, failures: 0, bothWaysFailed: 0, otherWayPassed: 0 };
   if (crossing.echo === 'full') return { history: fresh, verdict: 'passed' };
   const last = isSameWay ? before : fresh;
   const { otherWay } = crossing;
-  const history: PathHistory = {
+  const history: NetworkPathTestHistory = {
     ...fresh,
     failures: last.failures + 1,
     bothWaysFailed: otherWay === undefined || otherWay === 'full' ? 0 : last.bothWaysFailed + 1,
@@ -118,14 +122,16 @@ export function formatTruncatedNames(names: readonly string[]): string {
  * tunnel.
  */
 export function describeTunnels(nodes: readonly Node[]): string[] {
-  const machines = new Set(nodes.map(machineAddressOf));
+  const machines = new Set(nodes.map(hostAddressOfNode));
   const ends = new Set(
     nodes.flatMap((node) => {
-      const others = machinesInAnnotation(node, TUNNEL_TO_ANNOTATION).filter((machine) => machines.has(machine));
-      return others.length === 0 ? [] : [machineAddressOf(node), ...others];
+      const others = hostAddressesInAnnotation(node, TUNNELLED_HOSTS_ANNOTATION).filter((machine) =>
+        machines.has(machine),
+      );
+      return others.length === 0 ? [] : [hostAddressOfNode(node), ...others];
     }),
   );
-  const names = nodes.flatMap((node) => (ends.has(machineAddressOf(node)) ? (node.metadata.name ?? '') : []));
+  const names = nodes.flatMap((node) => (ends.has(hostAddressOfNode(node)) ? (node.metadata.name ?? '') : []));
   return names.length === 0
     ? []
     : [`${formatTruncatedNames(names)} use the tunnel (VXLAN) for Pod traffic: ${TUNNEL_REASON_MESSAGE}`];

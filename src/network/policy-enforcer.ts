@@ -18,7 +18,7 @@ import type { Dataplane, PodNetworkAttachment, PodNetworkPolicy } from '#src/bas
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { createDebouncedApplier } from './applier.ts';
-import { type ConnectedPod, connectedPods, kubeletPodUidOf, podPolicies } from './policy-rules.ts';
+import { computePodNetworkPolicies, kubeletPodUidOf, podsWithIps, type PodWithIp } from './policy-rules.ts';
 
 /**
  * How long connecting a Pod waits for the NetworkPolicies to be loaded. After that it fails, and is retried with the
@@ -140,16 +140,16 @@ function rulesFor(
   const { given, nodeName, secondPods } = own;
   // Without any NetworkPolicy, the Pods need not be examined.
   if (policies.length === 0) return [];
-  const connected = connectedPods(pods.list(), given);
+  const connected = podsWithIps(pods.list(), given);
   const mine = connected.filter(({ pod }) => pod.spec?.nodeName === nodeName);
   // If two Pods reported the same address, the kernel would reject the rules of all Pods, so only one is kept.
   const unique = [...new Map(mine.map((one) => [one.ip, one])).values()];
   const facts = { policies, namespaces, pods: connected };
-  const rules = podPolicies(facts, unique);
+  const rules = computePodNetworkPolicies(facts, unique);
   if (secondPods === undefined) return rules;
-  const inIpv6 = (all: readonly ConnectedPod[]): ConnectedPod[] =>
+  const inIpv6 = (all: readonly PodWithIp[]): PodWithIp[] =>
     all.map(({ ip, pod }) => ({ ip: ipv6AddressFor(secondPods, ip), pod }));
-  return [...rules, ...podPolicies({ ...facts, pods: inIpv6(connected), family: 6 }, inIpv6(unique))];
+  return [...rules, ...computePodNetworkPolicies({ ...facts, pods: inIpv6(connected), family: 6 }, inIpv6(unique))];
 }
 
 /** Waits until the cache has the Pod: the kubelet that connects it may have seen it a moment earlier. */

@@ -13,10 +13,10 @@ import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import type { DataplanePolicyRule, NetworkPolicyPortRange, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 
-export type PolicyDirection = 'ingress' | 'egress';
+export type NetworkPolicyDirection = 'ingress' | 'egress';
 
 /** A Pod with an address in the Pod network. */
-export interface ConnectedPod {
+export interface PodWithIp {
   ip: string;
   pod: PodNetworkView;
 }
@@ -25,7 +25,7 @@ export interface NetworkPolicyInputs {
   policies: readonly NetworkPolicy[];
   namespaces: readonly Namespace[];
   /** The Pods of the whole cluster. */
-  pods: readonly ConnectedPod[];
+  pods: readonly PodWithIp[];
   /** The IP family of the addresses in `pods`, and so of the CIDR ranges that apply. Absent means IPv4. */
   family?: 4 | 6;
 }
@@ -43,10 +43,10 @@ export function kubeletPodUidOf({ metadata }: PodNetworkView): string {
  * Returns the Pods that currently use an address. `known` holds addresses that the node has just assigned, keyed by
  * `kubeletPodUidOf`.
  */
-export function connectedPods(
+export function podsWithIps(
   pods: readonly PodNetworkView[],
   known: ReadonlyMap<string, string> = new Map(),
-): ConnectedPod[] {
+): PodWithIp[] {
   const taken = new Set(known.values());
   return pods.flatMap((pod) => {
     if (pod.spec?.hostNetwork || isPodTerminal(pod)) return [];
@@ -59,12 +59,12 @@ export function connectedPods(
 }
 
 /** The rules of each Pod in `own`; Pods that no policy selects are left out. */
-export function podPolicies(facts: NetworkPolicyInputs, own: readonly ConnectedPod[]): PodNetworkPolicy[] {
+export function computePodNetworkPolicies(facts: NetworkPolicyInputs, own: readonly PodWithIp[]): PodNetworkPolicy[] {
   const policies = facts.policies.map((policy) => compile(policy, facts));
   return own
     .map(({ ip, pod }) => {
       const mine = policies.filter((policy) => policy.selects(pod));
-      const of = (direction: PolicyDirection): readonly DataplanePolicyRule[] | undefined => {
+      const of = (direction: NetworkPolicyDirection): readonly DataplanePolicyRule[] | undefined => {
         const parts = mine.flatMap((policy) => policy[direction]?.(pod) ?? []);
         return mine.some((policy) => policy[direction]) ? shared(parts) : undefined;
       };
@@ -98,12 +98,12 @@ export const networkPolicyKeyOf = ({ metadata }: NetworkPolicy): string => `${me
  * Returns the directions that a policy covers. The API's default for `policyTypes` is applied here too, for policies
  * stored before defaulting existed.
  */
-export function policyDirectionsOf({ spec }: NetworkPolicy): Set<PolicyDirection> {
+export function networkPolicyDirectionsOf({ spec }: NetworkPolicy): Set<NetworkPolicyDirection> {
   const types = spec?.policyTypes ?? ['Ingress', ...(spec?.egress === undefined ? [] : ['Egress'])];
-  return new Set(types.map((type) => type.toLowerCase() as PolicyDirection));
+  return new Set(types.map((type) => type.toLowerCase() as NetworkPolicyDirection));
 }
 
-export function policySelectsPod(policy: NetworkPolicy, pod: PodNetworkView): boolean {
+export function networkPolicySelectsPod(policy: NetworkPolicy, pod: PodNetworkView): boolean {
   return (
     policy.metadata.namespace === pod.metadata.namespace &&
     labelSelectorMatcher(policy.spec?.podSelector ?? {}).matches(pod.metadata.labels)
@@ -114,7 +114,7 @@ function compile(policy: NetworkPolicy, facts: NetworkPolicyInputs): Compiled {
   const name = networkPolicyKeyOf(policy);
   const namespace = policy.metadata.namespace ?? '';
   const matcher = labelSelectorMatcher(policy.spec?.podSelector ?? {});
-  const directions = policyDirectionsOf(policy);
+  const directions = networkPolicyDirectionsOf(policy);
   const compiled: Compiled = {
     selects: ({ metadata }) => metadata.namespace === namespace && matcher.matches(metadata.labels),
   };
@@ -143,7 +143,7 @@ function compile(policy: NetworkPolicy, facts: NetworkPolicyInputs): Compiled {
 }
 
 interface Peers {
-  pods: ConnectedPod[];
+  pods: PodWithIp[];
   value: NonNullable<DataplanePolicyRule['peers']>;
 }
 
@@ -153,7 +153,7 @@ function peersOf(
   { namespace, facts }: { namespace: string; facts: NetworkPolicyInputs },
 ): Peers | undefined {
   if (peers === undefined || peers.length === 0) return undefined;
-  const found = new Map<string, ConnectedPod>();
+  const found = new Map<string, PodWithIp>();
   const blocks: Peers['value']['blocks'][number][] = [];
   for (const { ipBlock, podSelector, namespaceSelector } of peers) {
     if (ipBlock) {

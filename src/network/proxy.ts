@@ -27,7 +27,12 @@ import { indexByService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { addressesAnnouncedBy } from './announcements.ts';
 import { createDebouncedApplier, type DebouncedApplier } from './applier.ts';
-import { hostNodesOf, isNodeReadyAndReachable, machineAddressOf, rangesNeedingPodSource } from './node-facts.ts';
+import {
+  hostAddressOfNode,
+  isNodeReadyAndReachable,
+  nodesOnSameHost,
+  podCidrsRequiringPodSourceIp,
+} from './node-facts.ts';
 import { podRoutes } from './routes.ts';
 import { createRemotePodPortsBuilder, createServiceRulesBuilder, serviceHealthChecks } from './service-rules.ts';
 
@@ -157,8 +162,8 @@ export function createServiceProxy(options: ProxyOptions): ServiceProxy {
       if (services.get(slice.metadata.namespace, name)?.spec?.type === 'LoadBalancer') balancers.changed();
     });
     const onNodes = [
-      whenOther(() => JSON.stringify(hostNodesOf(nodes.list(), nodeName)), rules),
-      whenOther(() => rangesNeedingPodSource(nodes.list(), nodeName).join(), rules),
+      whenOther(() => JSON.stringify(nodesOnSameHost(nodes.list(), nodeName)), rules),
+      whenOther(() => podCidrsRequiringPodSourceIp(nodes.list(), nodeName).join(), rules),
       whenOther(() => JSON.stringify(podRoutes(nodes.list(), nodeName)), routes),
       whenOther(
         () =>
@@ -255,7 +260,7 @@ function createServiceRules(
       const isChange = hasChanged;
       hasChanged = false;
       const all = copies.slices.list();
-      const host = hostNodesOf(copies.nodes.list(), nodeName);
+      const host = nodesOnSameHost(copies.nodes.list(), nodeName);
       const pauses = new TimeSlicer(clock, SERVICES_PER_SLICE);
       const wanted = await runInTimeSlices(rulesFor.steps(copies.services.list(), all, host), pauses);
       const ofPods = isCarried ? await runInTimeSlices(podPorts.steps(all, host), pauses) : [];
@@ -267,7 +272,7 @@ function createServiceRules(
           {
             podCidrs: host.map(({ podCidr }) => podCidr),
             hasPolicies: copies.policies.list().length > 0,
-            needPodSource: rangesNeedingPodSource(copies.nodes.list(), nodeName),
+            needPodSource: podCidrsRequiringPodSourceIp(copies.nodes.list(), nodeName),
           },
         )
         .finally(() => (hasTried = true));
@@ -308,7 +313,7 @@ function createBalancers(
       if (!dataplane.owns()) return;
       const services = copies.services.list();
       const nodes = copies.nodes.list();
-      const own = machineAddressOf(copies.nodes.get(undefined, nodeName));
+      const own = hostAddressOfNode(copies.nodes.get(undefined, nodeName));
       const ofService = (service: Service): EndpointSlice[] => slicesOf(copies, service);
       wasCutOff = isCutOff();
       if (pool.length > 0)
@@ -316,7 +321,7 @@ function createBalancers(
           wasCutOff ? [] : addressesAnnouncedBy(own, { services, nodes, pool, slicesOf: ofService }),
         );
       const open = new Set(nodesForExternalTraffic(nodes).map(({ metadata }) => metadata.name));
-      const names = new Set(hostNodesOf(nodes, nodeName).flatMap(({ name }) => (open.has(name) ? name : [])));
+      const names = new Set(nodesOnSameHost(nodes, nodeName).flatMap(({ name }) => (open.has(name) ? name : [])));
       await dataplane.applyHealthChecks(serviceHealthChecks(copies.services.list(), ofService, names));
     },
     problem: {

@@ -1,8 +1,8 @@
 /** Computes the routes to the Pods of other machines from the Node objects. Pure. */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodRoute } from '#src/base/ports/dataplane.ts';
-import { machineAddressOf, wireguardPortOf, wireguardPublicKeyOf } from './node-facts.ts';
-import { podPathsFrom } from './pod-paths.ts';
+import { hostAddressOfNode, wireguardPortOf, wireguardPublicKeyOf } from './node-facts.ts';
+import { podNetworkPathsFrom } from './pod-paths.ts';
 
 /** The ranges of a node's Pods, one for each family. */
 function podRangesOf({ spec }: Node): string[] {
@@ -14,12 +14,12 @@ function podRangesOf({ spec }: Node): string[] {
  * Node object, and so no route.
  */
 export function podRoutes(nodes: readonly Node[], ownName: string): PodRoute[] {
-  const own = machineAddressOf(nodes.find(({ metadata }) => metadata.name === ownName));
+  const own = hostAddressOfNode(nodes.find(({ metadata }) => metadata.name === ownName));
   if (own === undefined) return [];
-  const wayTo = podPathsFrom(own, nodes);
+  const wayTo = podNetworkPathsFrom(own, nodes);
   return nodes
     .flatMap((node) => {
-      const via = machineAddressOf(node);
+      const via = hostAddressOfNode(node);
       if (via === undefined || via === own) return [];
       const publicKey = wireguardPublicKeyOf(node);
       const wireguardPort = wireguardPortOf(node);

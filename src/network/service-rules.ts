@@ -12,7 +12,7 @@ import type { DataplaneServicePort, LoadBalancerHealthCheck, ServiceEndpoint } f
 const OTHER_PROXY_LABEL = 'service.kubernetes.io/service-proxy-name';
 
 /** A node of the host whose data plane is programmed. */
-export interface HostNode {
+export interface NodeOnThisHost {
   name: string;
   /** The address of the node. */
   ip?: string;
@@ -62,7 +62,7 @@ function candidatesOf(
   }: {
     portName: string;
     protocol: string;
-    host: readonly HostNode[];
+    host: readonly NodeOnThisHost[];
     family?: Family;
   },
 ): Candidate[] {
@@ -103,7 +103,7 @@ function inOrder(one: Candidate, other: Candidate): number {
  * Returns the location of a Pod that runs on another machine, or undefined for a local Pod. If `host` is empty, all
  * Pods count as local.
  */
-function awayOf({ nodeName, targetRef }: Endpoint, host: readonly HostNode[]): ServiceEndpoint['away'] {
+function awayOf({ nodeName, targetRef }: Endpoint, host: readonly NodeOnThisHost[]): ServiceEndpoint['away'] {
   if (host.length === 0 || nodeName === undefined || targetRef?.kind !== 'Pod') return undefined;
   if (host.some(({ name }) => name === nodeName)) return undefined;
   const { namespace = '', name: pod = '', uid = '' } = targetRef;
@@ -114,13 +114,19 @@ function awayOf({ nodeName, targetRef }: Endpoint, host: readonly HostNode[]): S
  * Returns the ports of Pods on other machines, each as a separate Service at the Pod's address. A data plane without
  * routes needs them so that headless Services and Pod addresses work.
  */
-export function remotePodPorts(slices: readonly EndpointSlice[], host: readonly HostNode[]): DataplaneServicePort[] {
+export function remotePodPorts(
+  slices: readonly EndpointSlice[],
+  host: readonly NodeOnThisHost[],
+): DataplaneServicePort[] {
   return runToCompletion(createRemotePodPortsBuilder().steps(slices, host));
 }
 
 export interface RemotePodPortsBuilder {
   /** Computes the ports one EndpointSlice at a time, so that the caller can do other work in between. */
-  steps(slices: readonly EndpointSlice[], host: readonly HostNode[]): Generator<undefined, DataplaneServicePort[]>;
+  steps(
+    slices: readonly EndpointSlice[],
+    host: readonly NodeOnThisHost[],
+  ): Generator<undefined, DataplaneServicePort[]>;
 }
 
 /**
@@ -149,7 +155,7 @@ export function createRemotePodPortsBuilder(): RemotePodPortsBuilder {
   };
 }
 
-function portsOfPods(slice: EndpointSlice, host: readonly HostNode[]): DataplaneServicePort[] {
+function portsOfPods(slice: EndpointSlice, host: readonly NodeOnThisHost[]): DataplaneServicePort[] {
   return (slice.ports ?? []).flatMap(({ name = '', port, protocol = 'TCP' }) => {
     if (port === undefined || protocol !== 'TCP') return [];
     return candidatesOf([slice], { portName: name, protocol, host }).flatMap(({ endpoint: { ip, away } }) => {
@@ -181,7 +187,7 @@ function keptBy(candidates: readonly Candidate[], chosen: readonly ServiceEndpoi
  * Applies topology hints. They are used only if every ready endpoint has hints and at least one is for this machine, as
  * in kubernetes/pkg/proxy/topology.go, 1.36.
  */
-function near(candidates: Candidate[], host: readonly HostNode[]): Candidate[] {
+function near(candidates: Candidate[], host: readonly NodeOnThisHost[]): Candidate[] {
   if (candidates.every(({ hints }) => hints === undefined)) return candidates;
   const ready = candidates.filter((one) => one.ready);
   const own = {
@@ -202,11 +208,11 @@ function near(candidates: Candidate[], host: readonly HostNode[]): Candidate[] {
  */
 function localOf(
   candidates: Candidate[],
-  host: readonly HostNode[],
+  host: readonly NodeOnThisHost[],
   family: Family,
 ): NonNullable<DataplaneServicePort['internal']> {
-  const rangeOf = (node: HostNode): string | undefined => (family === 'IPv6' ? node.secondPodCidr : node.podCidr);
-  const on = (nodes: readonly HostNode[]): ServiceEndpoint[] =>
+  const rangeOf = (node: NodeOnThisHost): string | undefined => (family === 'IPv6' ? node.secondPodCidr : node.podCidr);
+  const on = (nodes: readonly NodeOnThisHost[]): ServiceEndpoint[] =>
     choose(candidates.filter(({ endpoint }) => nodes.some(({ name }) => name === endpoint.node)));
   return {
     host: on(host),
@@ -248,14 +254,14 @@ type Slices = readonly EndpointSlice[];
 const NONE: Slices = [];
 
 /** The rules of one Service, one for each port and family; headless and ExternalName Services have none. */
-function rulesOf(service: Service, slices: Slices, host: readonly HostNode[]): DataplaneServicePort[] {
+function rulesOf(service: Service, slices: Slices, host: readonly NodeOnThisHost[]): DataplaneServicePort[] {
   return (['IPv4', 'IPv6'] as const).flatMap((family) => familyRules(service, slices, { host, family }));
 }
 
 function familyRules(
   service: Service,
   slices: Slices,
-  { host, family }: { host: readonly HostNode[]; family: Family },
+  { host, family }: { host: readonly NodeOnThisHost[]; family: Family },
 ): DataplaneServicePort[] {
   const clusterIps = clusterIpsOf(service, family);
   const isOthers = service.metadata.labels?.[OTHER_PROXY_LABEL] !== undefined;
@@ -287,7 +293,7 @@ function familyRules(
   });
 }
 
-type Facts = [services: readonly Service[], slices: Slices, host?: readonly HostNode[]];
+type Facts = [services: readonly Service[], slices: Slices, host?: readonly NodeOnThisHost[]];
 
 export interface ServiceRulesBuilder {
   (...facts: Facts): DataplaneServicePort[];
@@ -331,7 +337,7 @@ export function createServiceRulesBuilder(): ServiceRulesBuilder {
   let before: { services: readonly Service[]; slices: Slices; host: string } = { services: [], slices: [], host: '' };
 
   /** Returns true if the changes were small enough that nothing else had to be recomputed. */
-  function update(services: readonly Service[], slices: Slices, host: readonly HostNode[]): boolean {
+  function update(services: readonly Service[], slices: Slices, host: readonly NodeOnThisHost[]): boolean {
     const places = placesOfChange(before.services, services);
     const slicePlaces = placesOfChange(before.slices, slices);
     if (places === undefined || slicePlaces === undefined) return false;
@@ -389,10 +395,10 @@ export function createServiceRulesBuilder(): ServiceRulesBuilder {
 }
 
 /** Computes the rules of all Services once, without caching, sorted by id. */
-export function serviceRules(
+export function computeServiceRules(
   services: Service[],
   slices: EndpointSlice[],
-  host: readonly HostNode[] = [],
+  host: readonly NodeOnThisHost[] = [],
 ): DataplaneServicePort[] {
   return createServiceRulesBuilder()(services, slices, host).toSorted((a, b) =>
     a.id < b.id ? -1 : a.id > b.id ? 1 : 0,

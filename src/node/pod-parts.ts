@@ -7,7 +7,7 @@ import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import { createAgentDialCheck } from '#src/network/agent-dials.ts';
 import { type ClusterDns, createClusterDns } from '#src/network/dns/dns.ts';
 import { createKubelet, type Kubelet } from '#src/kubelet/kubelet.ts';
-import { addressAnnotations, networkAnnotations } from '#src/network/node-facts.ts';
+import { nodeAddressAnnotations, nodeNetworkAnnotations } from '#src/network/node-facts.ts';
 import { createNetworkPolicyEnforcer, type NetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
 import { createServiceProxy, type ServiceProxy } from '#src/network/proxy.ts';
 import type { Metrics } from '#src/base/metrics.ts';
@@ -114,8 +114,8 @@ export function createNodeKubelet(
         ...(config.network.ipv6 && secondPods === undefined ? [NO_IPV6] : []),
       ],
       annotations: async () => ({
-        ...networkAnnotations(await (capabilities ?? ports.dataplane.capabilities())),
-        ...addressAnnotations(addresses.machine, own.identity.role === 'agent' ? undefined : addresses.api),
+        ...nodeNetworkAnnotations(await (capabilities ?? ports.dataplane.capabilities())),
+        ...nodeAddressAnnotations(addresses.machine, own.identity.role === 'agent' ? undefined : addresses.api),
         ...ground.annotations?.(),
       }),
       // Service addresses are not reachable from the container engine's own network.

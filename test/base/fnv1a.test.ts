@@ -5,7 +5,7 @@ import { FNV_OFFSET_BASIS, fnvBytes, fnvBytes64, fnvStep, fnvText } from '#src/b
 import { FullStateHash, mixNumberIntoHash, mixStringIntoHash, STATE_HASH_SEED } from '#src/consensus/store/hash.ts';
 import { clusterTieBreaker } from '#src/federation/placement/division.ts';
 import { createEventTraceHash } from '#src/lab/sim/state-checks.ts';
-import { chooseAnnouncingMachine } from '#src/network/announcements.ts';
+import { chooseHostToAnnounceIp } from '#src/network/announcements.ts';
 import { hash32 } from '#src/server/apiserver/fairness/configuration.ts';
 import { documentHashOf } from '#src/server/apiserver/paths.ts';
 import { hashLabelsWithoutName, seriesKeyOf } from '#src/telemetry/series/labels.ts';
@@ -41,10 +41,7 @@ test('the hash in the names of ReplicaSets and ControllerRevisions is unchanged'
 });
 
 test('the hash-based choice of the machine that announces an address is the same as in earlier releases', (t) => {
-  t.is(
-    [1, 2, 3, 4, 5, 6].map((host) => chooseAnnouncingMachine(`192.0.2.${host}`, ['a', 'b', 'c'])).join(''),
-    'bcbaac',
-  );
+  t.is([1, 2, 3, 4, 5, 6].map((host) => chooseHostToAnnounceIp(`192.0.2.${host}`, ['a', 'b', 'c'])).join(''), 'bcbaac');
 });
 
 test("the hash-based order that breaks ties between a federation's clusters is the same as in earlier releases", (t) => {

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { RoutingTableLedger } from '#src/network/ingress/pending-changes.ts';
+import { RoutingTableChangeTracker } from '#src/network/ingress/pending-changes.ts';
 import { IngressRouteIndex } from '#src/network/ingress/sites.ts';
 import { change, HOST, startKontiki, type Contender } from './ingress-contenders.ts';
 import { exactCpuSeconds, median, memoryMb, row, titles } from './load.ts';
@@ -39,7 +39,7 @@ export async function ingressChanges(page: number, directory: string, isQuick: b
     'MB of the proxy',
   ]);
   for (const count of COUNTS) {
-    const ledger = new RoutingTableLedger();
+    const ledger = new RoutingTableChangeTracker();
     const sites = new IngressRouteIndex({ service, slices, secret: () => undefined }, (kind, key, part) =>
       ledger.put('ingresses', kind, key, part),
     );

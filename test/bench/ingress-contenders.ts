@@ -9,8 +9,8 @@ import { fileURLToPath } from 'node:url';
 import { currentBundleFolder } from '#src/cli/joined.ts';
 import { COMPILE_CACHE, GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
 import { LOW_MEMORY_V8_FLAGS } from '#src/drivers/companions.ts';
-import type { MessageFromProxy, MessageToProxy } from '#src/network/ingress/messages.ts';
-import { changeReplacingTable, emptyKeyedRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
+import type { MessageFromIngressProxy, MessageToIngressProxy } from '#src/network/ingress/messages.ts';
+import { diffToRoutingTable, emptyKeyedRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
 import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
 
 export const HOST = '127.0.0.1';
@@ -68,15 +68,15 @@ async function startWithPage(world: World): Promise<Contender> {
     pools: { page: { name: 'page:80', protocol: 'http', endpoints: [{ host: HOST, port: page }] } },
     routes: [...paths, ''].map(route),
   };
-  await change(started, changeReplacingTable(table, emptyKeyedRoutingTable()));
+  await change(started, diffToRoutingTable(table, emptyKeyedRoutingTable()));
   return started;
 }
 
 /** Sends a route change to the proxy, and resolves once requests use the changed table. */
 export async function change({ child }: Contender, what: RoutingTableChange): Promise<void> {
-  child.send({ type: 'change', change: what } satisfies MessageToProxy);
+  child.send({ type: 'change', change: what } satisfies MessageToIngressProxy);
   for (;;) {
-    const [message] = (await once(child, 'message')) as [MessageFromProxy];
+    const [message] = (await once(child, 'message')) as [MessageFromIngressProxy];
     if (message.type === 'used') return;
   }
 }
@@ -97,10 +97,10 @@ export async function startKontiki({ directory }: Pick<World, 'directory'>): Pro
       ...(joined && { KONTIKI_JOINED: joined }),
     },
   });
-  const tell = (message: MessageToProxy): boolean => child.send(message);
+  const tell = (message: MessageToIngressProxy): boolean => child.send(message);
   tell({ type: 'listen', host: HOST, logFile: join(directory, 'kontiki.log') });
   for (;;) {
-    const [message] = (await once(child, 'message')) as [MessageFromProxy];
+    const [message] = (await once(child, 'message')) as [MessageFromIngressProxy];
     if (message.type === 'listening') return { ...message, name: 'Kontiki', pid: child.pid ?? 0, child };
   }
 }

@@ -10,7 +10,7 @@ import { IndexedObjectCache } from '#src/client/object-copy.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCidrMatcher } from '#src/drivers/dataplane/family.ts';
 import { ServiceNftTable } from '#src/drivers/dataplane/service-table.ts';
-import { createRemotePodPortsBuilder, remotePodPorts, serviceRules } from '#src/network/service-rules.ts';
+import { computeServiceRules, createRemotePodPortsBuilder, remotePodPorts } from '#src/network/service-rules.ts';
 import { indexByNamespace } from '#src/client/indices.ts';
 import { runInTimeSlices, runToCompletion, TimeSlicer } from '#src/base/slices.ts';
 import { median, row, titles } from './load.ts';
@@ -76,7 +76,7 @@ async function longestSlice(work: Iterator<unknown>): Promise<number> {
 }
 
 async function table(services: Service[], slices: EndpointSlice[]): Promise<[number, number]> {
-  const rules = serviceRules(services, slices, HOST);
+  const rules = computeServiceRules(services, slices, HOST);
   const isPod = createCidrMatcher('10.210.0.0/16');
   const wholeMs = medianOf(() => new ServiceNftTable(rules, isPod));
   const sliced: number[] = [];

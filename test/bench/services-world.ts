@@ -7,7 +7,7 @@ import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { renderServiceTable } from '#src/drivers/dataplane/service-nftables.ts';
 import { createServiceProxy } from '#src/network/proxy.ts';
-import { createServiceRulesBuilder, serviceRules } from '#src/network/service-rules.ts';
+import { computeServiceRules, createServiceRulesBuilder } from '#src/network/service-rules.ts';
 import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -85,7 +85,7 @@ async function measure(count: number): Promise<(string | number)[]> {
   await dataplane.acquire();
   const services = Array.from({ length: count }, (_, i) => service(i));
   const slices = Array.from({ length: count }, (_, i) => slice(i));
-  const text = renderServiceTable(NETWORK, serviceRules(services, slices, host));
+  const text = renderServiceTable(NETWORK, computeServiceRules(services, slices, host));
   const rawMs = await timed(() => runSystemCommand(nft, ['-f', '-'], text));
   await runSystemCommand(nft, ['-f', '-'], `delete table ${table}\n`);
   const rules = createServiceRulesBuilder();

@@ -5,7 +5,7 @@ import { findFreePoolAddress, isInAddressPool, parseAddressRange } from '#src/ap
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { buildGratuitousArp } from '#src/drivers/dataplane/arp.ts';
-import { addressesAnnouncedBy, chooseAnnouncingMachine } from '#src/network/announcements.ts';
+import { addressesAnnouncedBy, chooseHostToAnnounceIp } from '#src/network/announcements.ts';
 import { serviceHealthChecks } from '#src/network/service-rules.ts';
 
 const pool = [parseAddressRange('192.0.2.10-192.0.2.11')!];
@@ -94,9 +94,9 @@ const node = (name: string, address: string, ready: string): Node => ({
 test('exactly one healthy machine announces each address, and when a machine fails only its addresses move', (t) => {
   const ips = Array.from({ length: 40 }, (_, i) => `192.0.2.${i}`);
   const machines = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
-  const before = ips.map((ip) => chooseAnnouncingMachine(ip, machines));
+  const before = ips.map((ip) => chooseHostToAnnounceIp(ip, machines));
   t.is(new Set(before).size, 3);
-  const after = ips.map((ip) => chooseAnnouncingMachine(ip, machines.slice(1)));
+  const after = ips.map((ip) => chooseHostToAnnounceIp(ip, machines.slice(1)));
   t.true(before.every((machine, i) => machine === '10.0.0.1' || machine === after[i]));
   const services = [balanced('a', '192.0.2.10')];
   const nodes = [node('a', '10.0.0.1', 'True'), node('b', '10.0.0.2', 'Unknown')];

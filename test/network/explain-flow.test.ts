@@ -3,7 +3,7 @@ import test from 'ava';
 import type { NetworkPolicySpec } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ServiceSpec } from '#src/api/objects/service.ts';
-import { explainFlow, type FlowInputs, type FlowVerdict } from '#src/network/explain-flow.ts';
+import { explainNetworkFlow, type NetworkFlowInputs, type NetworkFlowVerdict } from '#src/network/explain-flow.ts';
 
 const pod = (name: string, node: string, podIP: string): Pod => ({
   metadata: { name, namespace: 'default', uid: name, labels: { app: name } },
@@ -19,7 +19,7 @@ function facts(
     ending?: boolean;
     nodeReady?: string;
   } = {},
-): FlowInputs {
+): NetworkFlowInputs {
   const node = (name: string, address: string, podCIDR: string, status = 'True') => ({
     metadata: { name },
     spec: { podCIDR },
@@ -59,18 +59,22 @@ function facts(
   };
 }
 
-const ask = (from: FlowInputs, to = 'sql', port?: string): FlowVerdict =>
-  explainFlow(from, { from: { namespace: 'default', name: 'web' }, to: { namespace: 'default', name: to }, port });
+const ask = (from: NetworkFlowInputs, to = 'sql', port?: string): NetworkFlowVerdict =>
+  explainNetworkFlow(from, {
+    from: { namespace: 'default', name: 'web' },
+    to: { namespace: 'default', name: to },
+    port,
+  });
 const db = { podSelector: { matchLabels: { app: 'db' } } };
 
 /** Returns the same inputs with `web` running in its node's host network. */
-const onHost = (from: FlowInputs, node = 'a'): FlowInputs => ({
+const onHost = (from: NetworkFlowInputs, node = 'a'): NetworkFlowInputs => ({
   ...from,
   pods: from.pods.map((one) =>
     one.metadata.name === 'web' ? { ...one, spec: { ...one.spec, hostNetwork: true, nodeName: node } as never } : one,
   ),
 });
-const closedBut = (cidr: string): FlowInputs =>
+const closedBut = (cidr: string): NetworkFlowInputs =>
   facts({ policy: { ...db, ingress: [{ from: [{ ipBlock: { cidr } }] }] } });
 const second = { ...facts().slices[0]!, addressType: 'IPv6' };
 const names = {
@@ -78,7 +82,7 @@ const names = {
   spec: { clusterIP: '10.2.0.10', ports: [{ port: 53, protocol: 'UDP' }] },
 };
 
-const cases: [string, FlowVerdict, boolean, RegExp][] = [
+const cases: [string, NetworkFlowVerdict, boolean, RegExp][] = [
   ['nothing in the way', ask(facts()), true, /no NetworkPolicy limits the ingress of db/],
   ['a Pod itself, by the name of its port', ask(facts(), 'db', 'sql'), true, /no NetworkPolicy/],
   ['a port that is not there', ask(facts(), 'sql', '80'), false, /no port 80; it has 5432/],
@@ -118,7 +122,7 @@ for (const [title, verdict, passes, why] of cases) {
 
 test('`kontiki net why` reports that the kube-dns Service is served by the node itself', (t) => {
   const flow = { from: { namespace: 'default', name: 'web' }, to: { namespace: 'kube-system', name: 'kube-dns' } };
-  const verdict = explainFlow({ ...facts(), services: [names] }, flow);
+  const verdict = explainNetworkFlow({ ...facts(), services: [names] }, flow);
   t.deepEqual(verdict, {
     passes: true,
     steps: ['Service kube-system/kube-dns: 10.2.0.10:53'],

@@ -3,7 +3,7 @@ import test from 'ava';
 import type { NetworkPolicy, NetworkPolicySpec } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { networkPolicyNftRuleset } from '#src/drivers/dataplane/network-policy-nftables.ts';
-import { connectedPods, type NetworkPolicyInputs, podPolicies } from '#src/network/policy-rules.ts';
+import { computePodNetworkPolicies, type NetworkPolicyInputs, podsWithIps } from '#src/network/policy-rules.ts';
 import type { PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 
 function pod(name: string, ip: string, options: { namespace?: string; port?: number } = {}): Pod {
@@ -31,9 +31,9 @@ function ofWeb(...specs: NetworkPolicySpec[]): PodNetworkPolicy | undefined {
   const facts: NetworkPolicyInputs = {
     policies: specs.map((spec, i) => policy(spec, `p${i}`)),
     namespaces,
-    pods: connectedPods(pods),
+    pods: podsWithIps(pods),
   };
-  return podPolicies(facts, facts.pods).find(({ ip }) => ip === '10.1.0.2');
+  return computePodNetworkPolicies(facts, facts.pods).find(({ ip }) => ip === '10.1.0.2');
 }
 
 const web = { matchLabels: { app: 'web' } };
@@ -100,7 +100,7 @@ test('the rules of several NetworkPolicies that select a Pod are combined', (t) 
 });
 
 test('connectedPods assigns a reused address to the Pod that the node gave it to last', (t) => {
-  const all = connectedPods([pod('old', '10.1.0.9'), pod('new', '')], new Map([['new', '10.1.0.9']]));
+  const all = podsWithIps([pod('old', '10.1.0.9'), pod('new', '')], new Map([['new', '10.1.0.9']]));
   t.deepEqual(
     all.map(({ ip, pod: { metadata } }) => [ip, metadata.name]),
     [['10.1.0.9', 'new']],
@@ -120,9 +120,9 @@ test('in nftables, Pods with the same rules share a chain, rules with the same P
       policy({ podSelector: {}, ingress: [{ from: [{ podSelector: {} }], ports: [{ port: 80 }, { port: 81 }] }] }),
     ],
     namespaces,
-    pods: connectedPods(pods),
+    pods: podsWithIps(pods),
   };
-  const text = networkPolicyNftRuleset(network, podPolicies(facts, facts.pods));
+  const text = networkPolicyNftRuleset(network, computePodNetworkPolicies(facts, facts.pods));
   t.is(text.match(/chain p/g)?.length, 1);
   t.is(text.match(/set s\w{12} /g)?.length, 1);
   t.true(text.includes('meta l4proto tcp th dport { 80-81 } return comment "default/p"'));

@@ -4,10 +4,10 @@ import type { Endpoint, EndpointSlice, Service, ServiceSpec, ServiceStatus } fro
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import {
+  computeServiceRules,
   createRemotePodPortsBuilder,
   createServiceRulesBuilder,
   remotePodPorts,
-  serviceRules,
 } from '#src/network/service-rules.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { runToCompletion } from '#src/base/slices.ts';
@@ -39,7 +39,7 @@ function rules(
     ports: [{ name: '', port: 8080, protocol }],
     endpoints: endpoints.map((endpoint, i) => ({ addresses: [`10.1.0.${i}`], ...endpoint })),
   };
-  return serviceRules([service], [slice], HOST)[0];
+  return computeServiceRules([service], [slice], HOST)[0];
 }
 
 const ips = (endpoints: { ip: string }[] | undefined): string[] | undefined => endpoints?.map(({ ip }) => ip);
@@ -90,7 +90,7 @@ test('an endpoint that appears in two EndpointSlices is used once, and is ready 
     [slice('a', ending), slice('b', ready)],
     [slice('a', ready), slice('b', ending)],
   ])
-    t.deepEqual(ips(serviceRules([service], slices, HOST)[0]?.endpoints), ['10.1.0.1', '10.1.0.2']);
+    t.deepEqual(ips(computeServiceRules([service], slices, HOST)[0]?.endpoints), ['10.1.0.1', '10.1.0.2']);
 });
 
 test('an endpoint without conditions is ready', (t) => {
@@ -246,7 +246,7 @@ test('invalid addresses and ports are skipped, because the kernel would reject t
     ports: [{ name: '', port, protocol: 'TCP' }],
     endpoints: addresses.map((address) => ({ addresses: [address] })),
   });
-  const [rule] = serviceRules([service], [slice('a', 99_999, '10.1.0.1'), slice('b', 80, 'x', '10.1.0.2')]);
+  const [rule] = computeServiceRules([service], [slice('a', 99_999, '10.1.0.1'), slice('b', 80, 'x', '10.1.0.2')]);
   t.deepEqual(ips(rule?.endpoints), ['10.1.0.2']);
   t.deepEqual(rule?.externalIps, ['192.0.2.1']);
 });
@@ -257,7 +257,7 @@ test('IPv6 Service addresses are canonicalized, so that two spellings cannot cre
     ports: [{ port: 80 }],
     externalIPs: ['2001:DB8:0::1', '2001:db8::1'],
   };
-  const found = serviceRules([{ metadata: { namespace: 'd', name: 's' }, spec }], []).find(
+  const found = computeServiceRules([{ metadata: { namespace: 'd', name: 's' }, spec }], []).find(
     ({ family }) => family === 6,
   );
   t.deepEqual([found?.clusterIps, found?.externalIps], [['fd00::a'], ['2001:db8::1']]);

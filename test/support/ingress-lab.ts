@@ -9,8 +9,8 @@ import type { Acme, AcmeProgress, AcmeRenewal, AcmeSettings } from '#src/base/po
 import { createServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createIngressController } from '#src/network/ingress/ingress.ts';
-import type { MessageToProxy } from '#src/network/ingress/messages.ts';
-import { applyPartChanges, emptyKeyedRoutingTable, flattenRoutingTable } from '#src/network/ingress/parts.ts';
+import type { MessageToIngressProxy } from '#src/network/ingress/messages.ts';
+import { applyRoutingEntryChanges, emptyKeyedRoutingTable, flattenRoutingTable } from '#src/network/ingress/parts.ts';
 import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -119,13 +119,13 @@ export function playedTable(say: (message: object) => void) {
   const played = {
     isBusy: false,
     now: (): RoutingTable => flattenRoutingTable(held),
-    take(message: MessageToProxy): void {
+    take(message: MessageToIngressProxy): void {
       if (message.type !== 'change') return;
-      applyPartChanges(held.routes, message.change.routes);
-      applyPartChanges(held.pools, message.change.pools);
-      applyPartChanges(held.certificates, message.change.certificates);
-      applyPartChanges(held.listeners, message.change.listeners);
-      applyPartChanges(held.clientTrusts, message.change.clientTrusts);
+      applyRoutingEntryChanges(held.routes, message.change.routes);
+      applyRoutingEntryChanges(held.pools, message.change.pools);
+      applyRoutingEntryChanges(held.certificates, message.change.certificates);
+      applyRoutingEntryChanges(held.listeners, message.change.listeners);
+      applyRoutingEntryChanges(held.clientTrusts, message.change.clientTrusts);
       if (!played.isBusy) say({ type: 'used' });
     },
   };
@@ -157,9 +157,9 @@ export async function ingressLab(pool: string[] = []) {
         const table = playedTable(on.message);
         return {
           send(message) {
-            table.take(message as MessageToProxy);
+            table.take(message as MessageToIngressProxy);
             tables.set(name, table.now().routes);
-            if ((message as MessageToProxy).type === 'listen')
+            if ((message as MessageToIngressProxy).type === 'listen')
               clock.after(10, () => on.message({ type: 'listening', http: 80, https: 443 }));
           },
           end: () => void tables.delete(name),

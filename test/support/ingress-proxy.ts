@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import type { MessageFromProxy, MessageToProxy } from '#src/network/ingress/messages.ts';
+import type { MessageFromIngressProxy, MessageToIngressProxy } from '#src/network/ingress/messages.ts';
 import { createIngressProxy } from '#src/network/ingress/process/proxy.ts';
 import type {
   BackendPool,
@@ -27,19 +27,19 @@ export interface ProxyLab {
   http: number;
   https: number;
   /** All messages that the proxy sent to its node. */
-  told: MessageFromProxy[];
+  told: MessageFromIngressProxy[];
   /** Resolves when the proxy may exit. */
   ended: Promise<void>;
-  take: (message: MessageToProxy) => Promise<void>;
+  take: (message: MessageToIngressProxy) => Promise<void>;
   /** Resolves once the proxy has sent a matching message, including one sent earlier. */
-  heard: (isWanted: (message: MessageFromProxy) => boolean) => Promise<void>;
+  heard: (isWanted: (message: MessageFromIngressProxy) => boolean) => Promise<void>;
   use: (table: Partial<RoutingTable>) => Promise<void>;
   /** Resolves with the matching lines of the access log, once there are `count` of them. */
   logged: (line: RegExp, count: number) => Promise<string[]>;
 }
 
 export async function proxyLab(t: ExecutionContext): Promise<ProxyLab> {
-  const told: MessageFromProxy[] = [];
+  const told: MessageFromIngressProxy[] = [];
   let waiting: (() => void)[] = [];
   const { promise: ended, resolve: end } = Promise.withResolvers<void>();
   const proxy = createIngressProxy((message) => {

@@ -4,7 +4,7 @@
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { machineAddressOf, nodeInternalIpOf } from '#src/network/node-facts.ts';
+import { hostAddressOfNode, nodeInternalIpOf } from '#src/network/node-facts.ts';
 import { CLUSTER_CHECK_OPEN_PORT, CLUSTER_CHECK_POD_LABEL, runClusterCheckPod } from './pods.ts';
 import { clusterCheckCollectionPath, type ClusterCheckRun, createClusterCheckObject } from './run.ts';
 
@@ -38,7 +38,7 @@ export function planNodeTestSetup({ namespace }: ClusterCheckRun, node: Node, in
     node: node.metadata.name ?? '',
     index,
     address: nodeInternalIpOf(node) ?? '',
-    machine: machineAddressOf(node),
+    machine: hostAddressOfNode(node),
     userspace: limits.find((limit) => limit.endsWith(USERSPACE)),
     hasEngine: nodeInfo?.containerRuntimeVersion?.startsWith('kontiki-process:') === false,
     unready: ready?.status === 'True' ? undefined : `the node is not ready: ${ready?.message ?? 'it has not reported'}`,

@@ -3,7 +3,7 @@
  * it over a private socket.
  */
 import type { Server } from 'node:net';
-import type { MessageToProxy } from '#src/network/ingress/messages.ts';
+import type { MessageToIngressProxy } from '#src/network/ingress/messages.ts';
 import type { ToProxyWorker } from '#src/network/ingress/process/workers.ts';
 import { createExtraProxyWorker, type ExtraProxyWorker } from '#src/network/ingress/process/worker.ts';
 import { createIngressProxy, type IngressProxy } from '#src/network/ingress/process/proxy.ts';
@@ -30,12 +30,12 @@ export async function ingressCommand(): Promise<number> {
   let helper: ExtraProxyWorker | undefined;
   let handoverPath: string | undefined;
   const nodePid = process.ppid;
-  process.on('message', (message: MessageToProxy | ToProxyWorker, server?: Server) => {
+  process.on('message', (message: MessageToIngressProxy | ToProxyWorker, server?: Server) => {
     if (message.type === 'listen') handoverPath = message.handoverPath;
     // The first message shows who started this process: a node, or a proxy that needs another worker.
     if (message.type === 'help') helper = createExtraProxyWorker(message, send, ended);
     else if (helper !== undefined) helper.take(message as ToProxyWorker, server).catch(fail);
-    else (proxy ??= createIngressProxy(send, ended, socketHandover)).take(message as MessageToProxy).catch(fail);
+    else (proxy ??= createIngressProxy(send, ended, socketHandover)).take(message as MessageToIngressProxy).catch(fail);
   });
   // A terminal, or a supervisor that stops all of the node's processes, signals both the node and the proxy. The proxy
   // then exits after the node has exited.

@@ -10,7 +10,12 @@ import {
 } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { explainFlow, type FlowInputs, type FlowObjectRef, type FlowVerdict } from '#src/network/explain-flow.ts';
+import {
+  explainNetworkFlow,
+  type NetworkFlowInputs,
+  type NetworkFlowObjectRef,
+  type NetworkFlowVerdict,
+} from '#src/network/explain-flow.ts';
 import type { RemoteClusterFlow } from '#src/node/federation/federation-reach.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
@@ -23,7 +28,7 @@ const END = `.svc.${CLUSTERSET_ZONE}`;
 export const isClustersetName = (text: string): boolean => text.replace(/\.$/, '').endsWith(END);
 
 export interface ClustersetFlow {
-  from: FlowObjectRef;
+  from: NetworkFlowObjectRef;
   /** The destination, as [HOST.CLUSTER.]NAME.NAMESPACE.svc.clusterset.local. */
   to: string;
   port?: string | undefined;
@@ -38,13 +43,13 @@ interface Way {
   asked: string;
 }
 
-const refused = (decides: string, steps: string[] = []): FlowVerdict => ({ passes: false, steps, decides });
+const refused = (decides: string, steps: string[] = []): NetworkFlowVerdict => ({ passes: false, steps, decides });
 
 export async function explainClustersetFlow(
   get: ApiGetter,
-  facts: FlowInputs,
+  facts: NetworkFlowInputs,
   flow: ClustersetFlow,
-): Promise<FlowVerdict> {
+): Promise<NetworkFlowVerdict> {
   const labels = flow.to.replace(/\.$/, '').slice(0, -END.length).split('.').toReversed();
   const [namespace = '', name = '', ...below] = labels;
   if (name === '' || below.length === 1 || below.length > 2)
@@ -57,10 +62,10 @@ export async function explainClustersetFlow(
   return await followEndpoints(get, facts, flow, { service, asked: `${namespace}/${name}`, below: below.toReversed() });
 }
 
-const find = ({ services }: FlowInputs, namespace: string, name: string): Service | undefined =>
+const find = ({ services }: NetworkFlowInputs, namespace: string, name: string): Service | undefined =>
   services.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name);
 
-const slicesOf = ({ slices }: FlowInputs, { metadata }: Service): EndpointSlice[] =>
+const slicesOf = ({ slices }: NetworkFlowInputs, { metadata }: Service): EndpointSlice[] =>
   slices.filter(
     (slice) =>
       slice.metadata.namespace === metadata.namespace && slice.metadata.labels?.[SERVICE_NAME_LABEL] === metadata.name,
@@ -69,13 +74,13 @@ const slicesOf = ({ slices }: FlowInputs, { metadata }: Service): EndpointSlice[
 /** Traces a connection to this cluster's Pods, or to its relays and from there into the other clusters. */
 async function follow(
   get: ApiGetter,
-  facts: FlowInputs,
+  facts: NetworkFlowInputs,
   { from, port }: ClustersetFlow,
   way: Way,
-): Promise<FlowVerdict> {
+): Promise<NetworkFlowVerdict> {
   const { metadata } = way.service;
   const to = { namespace: metadata.namespace ?? '', name: metadata.name ?? '' };
-  const here = explainFlow(facts, { from, to, port });
+  const here = explainNetworkFlow(facts, { from, to, port });
   const relayed = slicesOf(facts, way.service).find((slice) => slice.metadata.name === relayEndpointSliceName(to.name));
   const served = portOf(way.service, port);
   const isRelayed = relayed?.ports?.some(
@@ -103,7 +108,7 @@ const portOf = ({ spec }: Service, asked: string | undefined): ServicePort | und
  * Combines the results from the other clusters. Relays use the clusters in round-robin order, so every cluster must
  * allow the connection.
  */
-function joined(steps: string[], far: RemoteClusterFlow[]): FlowVerdict {
+function joined(steps: string[], far: RemoteClusterFlow[]): NetworkFlowVerdict {
   if (far.length === 0) return refused('no other cluster has a ready endpoint for it', steps);
   const all = far.flatMap(({ cluster, relays, steps: there }) => [
     `cluster ${cluster}, by its relays ${relays.join(', ') || '(none)'}`,
@@ -123,11 +128,11 @@ function joined(steps: string[], far: RemoteClusterFlow[]): FlowVerdict {
 /** Traces a connection to every endpoint of a headless Service, since clients choose an endpoint themselves. */
 async function followEndpoints(
   get: ApiGetter,
-  facts: FlowInputs,
+  facts: NetworkFlowInputs,
   flow: ClustersetFlow,
   { service, asked, below: [host, cluster] }: Way & { below: string[] },
-): Promise<FlowVerdict> {
-  const verdicts: FlowVerdict[] = [];
+): Promise<NetworkFlowVerdict> {
+  const verdicts: NetworkFlowVerdict[] = [];
   for (const { metadata, endpoints, ports } of slicesOf(facts, service)) {
     const source = metadata.labels?.[SOURCE_CLUSTER_LABEL] ?? '';
     if (cluster !== undefined && source !== cluster) continue;
@@ -141,7 +146,7 @@ async function followEndpoints(
       const to = { namespace: pod?.metadata.namespace ?? '', name: pod?.metadata.name ?? '' };
       const verdict =
         way === undefined
-          ? explainFlow(facts, { from: flow.from, to, port })
+          ? explainNetworkFlow(facts, { from: flow.from, to, port })
           : await follow(get, facts, { ...flow, port }, { service: way, asked: `${asked}/${name}` });
       verdicts.push({ ...verdict, steps: [`${name}.${source}: ${ip}`, ...verdict.steps.map((step) => `  ${step}`)] });
     }

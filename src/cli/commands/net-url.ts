@@ -18,10 +18,10 @@ import { mergeRoutingTables } from '#src/network/ingress/route.ts';
 import { buildRoutingTable } from '#src/network/ingress/table.ts';
 import {
   buildEntryPointTable,
-  type EntryPointInputs,
   explainUnservedRoutes,
   type GatewayObjects,
   gatewayRouteProblems,
+  type IngressEntryPointInputs,
   listIngressEntryPoints,
   servedGateways,
 } from '#src/network/ingress/entry-points.ts';
@@ -65,7 +65,7 @@ export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<
   ]);
   const ours = ingresses.filter((one) => isOwnIngress(one, classes));
   const secrets = await secretsFor(url.hostname, ours, get);
-  const around: EntryPointInputs = {
+  const around: IngressEntryPointInputs = {
     services,
     nodes,
     service: (namespace, name) =>

@@ -4,11 +4,11 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import {
-  explainFlow,
-  type FlowInputs,
-  type FlowObjectRef,
-  type FlowVerdict,
+  explainNetworkFlow,
   type NetworkFlow,
+  type NetworkFlowInputs,
+  type NetworkFlowObjectRef,
+  type NetworkFlowVerdict,
 } from '#src/network/explain-flow.ts';
 import { nodeProblemsAffecting, verdictWithNodeProblems } from '#src/node/health/why/node-problems.ts';
 import { requestWithFailover } from '../local/admin.ts';
@@ -32,7 +32,7 @@ export const NET_WHY_FLAGS = {
   data: DATA_FLAG,
 } as const satisfies FlagTable;
 
-const LISTS: Record<keyof FlowInputs, string> = {
+const LISTS: Record<keyof NetworkFlowInputs, string> = {
   pods: '/api/v1/pods',
   nodes: '/api/v1/nodes',
   services: '/api/v1/services',
@@ -65,12 +65,12 @@ export async function netCommand([given, ...rest]: string[]): Promise<number> {
   return verdict.passes ? 0 : 1;
 }
 
-async function explain(get: ApiGetter, flow: NetworkFlow): Promise<FlowVerdict> {
+async function explain(get: ApiGetter, flow: NetworkFlow): Promise<NetworkFlowVerdict> {
   const facts = await factsFrom(get);
   const { from, to, port } = flow;
   const verdict = isClustersetName(to.name)
     ? await explainClustersetFlow(get, facts, { from, to: to.name, port })
-    : explainFlow(facts, flow);
+    : explainNetworkFlow(facts, flow);
   const sender = facts.pods.find(
     ({ metadata }) => metadata.namespace === from.namespace && metadata.name === from.name,
   );
@@ -78,12 +78,12 @@ async function explain(get: ApiGetter, flow: NetworkFlow): Promise<FlowVerdict> 
   return verdictWithNodeProblems(verdict, nodeProblemsAffecting('Service', own));
 }
 
-async function factsFrom(get: ApiGetter): Promise<FlowInputs> {
+async function factsFrom(get: ApiGetter): Promise<NetworkFlowInputs> {
   const lists = Object.entries(LISTS).map(async ([name, path]) => {
     const { items } = (await get(path)) as { items: KubeObject[] };
     return [name, items] as const;
   });
-  return Object.fromEntries(await Promise.all(lists)) as unknown as FlowInputs;
+  return Object.fromEntries(await Promise.all(lists)) as unknown as NetworkFlowInputs;
 }
 
 async function queryCluster(directory: string, path: string): Promise<unknown> {
@@ -98,7 +98,7 @@ async function queryCluster(directory: string, path: string): Promise<unknown> {
 
 /** Reads `web`, `shop/web`, `web:80` or `shop/web:http`. */
 function flowOf(from: string, to: string, namespace: string): NetworkFlow {
-  const placeOf = (text: string): FlowObjectRef => {
+  const placeOf = (text: string): NetworkFlowObjectRef => {
     const [first = '', second, ...more] = text.split('/');
     if (first === '' || second === '' || more.length > 0)
       throw new UsageError(`'${text}' must be NAME or NAMESPACE/NAME`);

@@ -9,7 +9,7 @@ import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '#src/a
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { formatLabelSelector, labelSelectorMatcher } from '#src/api/selectors.ts';
-import { type PolicyDirection, policyDirectionsOf } from '#src/network/policy-rules.ts';
+import { type NetworkPolicyDirection, networkPolicyDirectionsOf } from '#src/network/policy-rules.ts';
 import type { WorkloadRef } from '../workloads.ts';
 import type { AllowedTraffic, TrafficPeer } from './answer.ts';
 
@@ -56,7 +56,7 @@ export function summarizeAllowedTraffic(
   const talks = policies.flatMap((policy) => {
     const matcher = labelSelectorMatcher(policy.spec?.podSelector ?? {});
     const own = known.alike.filter((one) => one.namespace === policy.metadata.namespace && matcher.matches(one.labels));
-    if (policyDirectionsOf(policy).has('ingress')) for (const one of own) limited.add(one);
+    if (networkPolicyDirectionsOf(policy).has('ingress')) for (const one of own) limited.add(one);
     return talksOfPolicy(policy, own, known);
   });
   const open = known.alike.filter((one) => (namespace === '' || one.namespace === namespace) && !limited.has(one));
@@ -90,7 +90,7 @@ function groupPods(pods: readonly Pod[], workloadOf: TalkFacts['workloadOf']): P
 function talksOfPolicy(policy: NetworkPolicy, subjects: readonly PodGroup[], known: Known): AllowedTraffic[] {
   const { namespace = '', name = '' } = policy.metadata;
   const own = partyOf(podsText(policy.spec?.podSelector), subjects);
-  return [...policyDirectionsOf(policy)].flatMap((direction): AllowedTraffic[] => {
+  return [...networkPolicyDirectionsOf(policy)].flatMap((direction): AllowedTraffic[] => {
     const talk = (other: TrafficPeer, ports: readonly NetworkPolicyPort[] = []): AllowedTraffic => ({
       direction,
       ...(direction === 'ingress' ? { from: other, to: own } : { from: own, to: other }),
@@ -109,7 +109,7 @@ function talksOfPolicy(policy: NetworkPolicy, subjects: readonly PodGroup[], kno
 
 function rulesOf(
   { spec }: NetworkPolicy,
-  direction: PolicyDirection,
+  direction: NetworkPolicyDirection,
 ): { peers: readonly NetworkPolicyPeer[]; ports: readonly NetworkPolicyPort[] }[] {
   return direction === 'ingress'
     ? (spec?.ingress ?? []).map(({ from = [], ports = [] }) => ({ peers: from, ports }))

@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodActive, isPodReady } from '#src/api/pod-state.ts';
 import { NETWORK_POLICIES, PODS, SERVICES } from '#src/api/resources.ts';
 import type { Identity } from '#src/client/client.ts';
-import { explainFlow, type FlowInputs } from '#src/network/explain-flow.ts';
+import { explainNetworkFlow, type NetworkFlowInputs } from '#src/network/explain-flow.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { createWorkloadFinder, type WorkloadRef } from '../workloads.ts';
 import type { ReachabilityResponse } from './answer.ts';
@@ -61,7 +61,7 @@ export function authorizeReachabilityQuery(
 }
 
 export function checkReachability(
-  facts: FlowInputs & { replicaSets: Parameters<typeof createWorkloadFinder>[0] },
+  facts: NetworkFlowInputs & { replicaSets: Parameters<typeof createWorkloadFinder>[0] },
   { from, to, port }: { from: End; to: End; port: string },
 ): ReachabilityResponse {
   const workloadOf = createWorkloadFinder(facts.replicaSets);
@@ -70,7 +70,7 @@ export function checkReachability(
     ({ metadata }) => metadata.namespace === to.namespace && metadata.name === to.name,
   );
   const receiver = isService ? to : podFor(facts.pods, to, workloadOf);
-  const verdict = explainFlow(facts, { from: sender, to: receiver, port: port === '' ? undefined : port });
+  const verdict = explainNetworkFlow(facts, { from: sender, to: receiver, port: port === '' ? undefined : port });
   return { ...verdict, from: `${sender.namespace}/${sender.name}` };
 }
 

@@ -20,7 +20,7 @@ import type { NodeCache } from '#src/client/cache.ts';
 import { createDnsForwarder } from './forward.ts';
 import { createDnsResponder, type HostDnsConfig } from './respond.ts';
 import { createNodeDnsServers, type DnsConfig, STANDARD_DNS_PORT } from './servers.ts';
-import { createDnsView, type DnsInformers, dnsPodIndices, dnsServiceIndices, dnsSliceIndices } from './view.ts';
+import { createDnsView, dnsEndpointSliceIndices, type DnsInformers, dnsPodIndices, dnsServiceIndices } from './view.ts';
 
 const RETRY_MS = 5000;
 const COALESCE_MS = 20;
@@ -163,7 +163,7 @@ export function createClusterDns(options: {
 function informersOf(cache: NodeCache): DnsInformers {
   return {
     services: cache.shared<Service>('services', { indices: dnsServiceIndices }),
-    slices: cache.shared<EndpointSlice>('endpointSlices', { indices: dnsSliceIndices }),
+    slices: cache.shared<EndpointSlice>('endpointSlices', { indices: dnsEndpointSliceIndices }),
     namespaces: cache.shared('namespaces'),
     pods: cache.networkPods({ indices: dnsPodIndices }),
   };

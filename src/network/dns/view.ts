@@ -45,7 +45,7 @@ export const dnsServiceIndices: Record<string, IndexFunction<Service>> = {
   address: ({ spec }) => keysOf(spec?.clusterIPs ?? [spec?.clusterIP]),
 };
 
-export const dnsSliceIndices: Record<string, IndexFunction<EndpointSlice>> = {
+export const dnsEndpointSliceIndices: Record<string, IndexFunction<EndpointSlice>> = {
   service: ({ metadata }) => [`${metadata.namespace}/${metadata.labels?.[SERVICE_NAME_LABEL] ?? ''}`],
   // Only endpoints with a hostname have a reverse name.
   address: ({ endpoints = [] }) =>

@@ -11,7 +11,7 @@ import {
   validHeaderValue,
 } from './annotation-values.ts';
 
-export interface AnnotationRule {
+export interface NginxAnnotationRule {
   /** The annotations of which at least one must also be set for this annotation to have an effect. */
   beside?: readonly string[];
   /** The protection that a path lacks if `beside` is missing. It is set for annotations that protect a path. */
@@ -26,19 +26,22 @@ export interface AnnotationRule {
   isGuard?: true;
 }
 
-const FLAG: AnnotationRule = { fits: (value) => parseAnnotationBool(value) !== undefined, want: 'true or false' };
-const NUMBER: AnnotationRule = { fits: (value) => parseAnnotationNumber(value) !== undefined, want: 'a number' };
-const COUNT: AnnotationRule = { fits: (value) => (parseAnnotationNumber(value) ?? 0) > 0, want: 'a number above 0' };
-const TEXT: AnnotationRule = {
+const FLAG: NginxAnnotationRule = { fits: (value) => parseAnnotationBool(value) !== undefined, want: 'true or false' };
+const NUMBER: NginxAnnotationRule = { fits: (value) => parseAnnotationNumber(value) !== undefined, want: 'a number' };
+const COUNT: NginxAnnotationRule = {
+  fits: (value) => (parseAnnotationNumber(value) ?? 0) > 0,
+  want: 'a number above 0',
+};
+const TEXT: NginxAnnotationRule = {
   fits: (value) => validHeaderValue(value) !== undefined,
   want: 'text that may stand in a header',
 };
-const ADDRESSES: AnnotationRule = {
+const ADDRESSES: NginxAnnotationRule = {
   fits: (value) => parseAddressRangeList(value) !== undefined,
   want: 'a list of addresses and ranges such as 10.0.0.0/8',
 };
 const isListOf = (part: RegExp) => (value: string) => value.split(',').every((one) => part.test(one.trim()));
-const oneOf = (...values: string[]): AnnotationRule => ({
+const oneOf = (...values: string[]): NginxAnnotationRule => ({
   fits: (value) => values.includes(value),
   want: `${values.slice(0, -1).join(', ')} or ${values.at(-1)}`,
 });
@@ -51,7 +54,7 @@ const AFFINITY = { beside: ['affinity'] };
 const LIMITS = { beside: ['limit-rps', 'limit-rpm', 'limit-connections'] };
 const CANARY = { beside: ['canary'] };
 
-export const NGINX_ANNOTATION_RULES: Readonly<Record<string, AnnotationRule>> = {
+export const NGINX_ANNOTATION_RULES: Readonly<Record<string, NginxAnnotationRule>> = {
   'use-regex': FLAG,
   'ssl-redirect': FLAG,
   'force-ssl-redirect': FLAG,

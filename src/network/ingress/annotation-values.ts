@@ -20,7 +20,7 @@ export const validHeaderValue = (text: string | undefined): string | undefined =
 export const validHeaderToken = (text: string | undefined): string | undefined =>
   /^[\w.-]+$/.test(text ?? '') ? text : undefined;
 
-export interface AnnotationContext {
+export interface IngressAnnotationContext {
   get: (name: string) => string | undefined;
   secret: (name: string) => Secret | undefined;
   /** Reports an invalid annotation. The path is served without it. */

@@ -4,9 +4,9 @@
  * Read next: annotation-rules.ts (what an annotation needs), annotation-values.ts (how single values are read).
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
-import { type AnnotationRule, NGINX_ANNOTATION_RULES } from './annotation-rules.ts';
+import { NGINX_ANNOTATION_RULES, type NginxAnnotationRule } from './annotation-rules.ts';
 import {
-  type AnnotationContext,
+  type IngressAnnotationContext,
   isAnnotationTrue,
   parseAddressRangeList,
   parseAnnotationBool,
@@ -25,7 +25,7 @@ import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 
 export const NGINX_ANNOTATION_PREFIX = 'nginx.ingress.kubernetes.io/';
 
-export interface AnnotationProblem {
+export interface IngressAnnotationProblem {
   /**
    * The kind of problem. `UnsupportedAnnotation` means that the annotation has no effect and the rest of the Ingress
    * works as written.
@@ -68,73 +68,74 @@ const FOREIGN =
 const PROTECTING =
   /^(?:auth-tls-.*|enable-(?:modsecurity|owasp.*|global-auth)|modsecurity-.*|auth-snippet|proxy-ssl-(?:verify.*|secret))$/;
 
-const READERS: Readonly<Record<string, (value: string, asked: AnnotationContext) => RouteHandling | undefined>> = {
-  'proxy-body-size': (value, { ignore }) => {
-    const bodyBytesMax = parseAnnotationBytes(value);
-    return bodyBytesMax === undefined ? ignore('proxy-body-size', 'a size such as 8m') : { bodyBytesMax };
-  },
-  'proxy-connect-timeout': timeout('connectTimeoutMs'),
-  'proxy-read-timeout': timeout('readTimeoutMs'),
-  'proxy-send-timeout': timeout('sendTimeoutMs'),
-  'whitelist-source-range': ranges('allow'),
-  'allowlist-source-range': ranges('allow'),
-  'denylist-source-range': ranges('deny'),
-  'auth-type': basicLogin,
-  'auth-url': externalAuth,
-  'auth-tls-secret': clientCertificates,
-  satisfy: (value) => ({ isAnyEnough: value === 'any' }),
-  'enable-cors': (value, asked) => (isAnnotationTrue(value) ? { cors: corsOf(asked) } : {}),
-  affinity: (value, { get, ignore }) => {
-    if (value !== 'cookie') return ignore('affinity', 'cookie');
-    const maxAge = parseAnnotationNumber(get('session-cookie-max-age') ?? get('session-cookie-expires'));
-    const sameSite = get('session-cookie-samesite');
-    const path = validHeaderValue(get('session-cookie-path'));
-    return {
-      affinity: {
-        cookie: validHeaderToken(get('session-cookie-name')) ?? 'INGRESSCOOKIE',
-        ...(path === undefined ? {} : { path }),
-        ...(maxAge === undefined ? {} : { maxAgeSeconds: maxAge }),
-        ...(/^(?:None|Lax|Strict)$/.test(sameSite ?? '') ? { sameSite: sameSite as string } : {}),
-        ...(isAnnotationTrue(get('session-cookie-secure')) ? { isSecure: true } : {}),
-      },
-    };
-  },
-  'limit-rps': limits,
-  'limit-rpm': limits,
-  'limit-connections': limits,
-  'proxy-next-upstream': readNextUpstream,
-  'proxy-next-upstream-tries': readNextUpstream,
-  'proxy-next-upstream-timeout': readNextUpstream,
-  'permanent-redirect': (value, { get, close }) =>
-    redirectHandlingOf(value, parseAnnotationNumber(get('permanent-redirect-code')) ?? 301) ??
-    close('permanent-redirect', 'a URL'),
-  'temporal-redirect': (value, { get, close }) =>
-    redirectHandlingOf(value, parseAnnotationNumber(get('temporal-redirect-code')) ?? 302) ??
-    close('temporal-redirect', 'a URL'),
-  'app-root': (value, { ignore }) =>
-    validHeaderValue(value)?.startsWith('/') ? { appRoot: value } : ignore('app-root', 'a path'),
-  'upstream-vhost': (value, { ignore }) =>
-    /^[\w.:-]+$/.test(value) ? { upstreamHost: value } : ignore('upstream-vhost', 'a name of a host'),
-  'x-forwarded-prefix': (value, { ignore }) =>
-    validHeaderValue(value) === undefined ? ignore('x-forwarded-prefix', 'a path') : { forwardedPrefix: value },
-  'proxy-request-buffering': (value) => (value === 'off' ? { isBodyStreamed: true } : {}),
-  'enable-underscores-in-headers': (value) => (isAnnotationTrue(value) ? { keepsUnderscores: true } : {}),
-  'enable-access-log': (value) => (parseAnnotationBool(value) === false ? { isUnlogged: true } : {}),
-};
+const READERS: Readonly<Record<string, (value: string, asked: IngressAnnotationContext) => RouteHandling | undefined>> =
+  {
+    'proxy-body-size': (value, { ignore }) => {
+      const bodyBytesMax = parseAnnotationBytes(value);
+      return bodyBytesMax === undefined ? ignore('proxy-body-size', 'a size such as 8m') : { bodyBytesMax };
+    },
+    'proxy-connect-timeout': timeout('connectTimeoutMs'),
+    'proxy-read-timeout': timeout('readTimeoutMs'),
+    'proxy-send-timeout': timeout('sendTimeoutMs'),
+    'whitelist-source-range': ranges('allow'),
+    'allowlist-source-range': ranges('allow'),
+    'denylist-source-range': ranges('deny'),
+    'auth-type': basicLogin,
+    'auth-url': externalAuth,
+    'auth-tls-secret': clientCertificates,
+    satisfy: (value) => ({ isAnyEnough: value === 'any' }),
+    'enable-cors': (value, asked) => (isAnnotationTrue(value) ? { cors: corsOf(asked) } : {}),
+    affinity: (value, { get, ignore }) => {
+      if (value !== 'cookie') return ignore('affinity', 'cookie');
+      const maxAge = parseAnnotationNumber(get('session-cookie-max-age') ?? get('session-cookie-expires'));
+      const sameSite = get('session-cookie-samesite');
+      const path = validHeaderValue(get('session-cookie-path'));
+      return {
+        affinity: {
+          cookie: validHeaderToken(get('session-cookie-name')) ?? 'INGRESSCOOKIE',
+          ...(path === undefined ? {} : { path }),
+          ...(maxAge === undefined ? {} : { maxAgeSeconds: maxAge }),
+          ...(/^(?:None|Lax|Strict)$/.test(sameSite ?? '') ? { sameSite: sameSite as string } : {}),
+          ...(isAnnotationTrue(get('session-cookie-secure')) ? { isSecure: true } : {}),
+        },
+      };
+    },
+    'limit-rps': limits,
+    'limit-rpm': limits,
+    'limit-connections': limits,
+    'proxy-next-upstream': parseProxyNextUpstream,
+    'proxy-next-upstream-tries': parseProxyNextUpstream,
+    'proxy-next-upstream-timeout': parseProxyNextUpstream,
+    'permanent-redirect': (value, { get, close }) =>
+      redirectHandlingOf(value, parseAnnotationNumber(get('permanent-redirect-code')) ?? 301) ??
+      close('permanent-redirect', 'a URL'),
+    'temporal-redirect': (value, { get, close }) =>
+      redirectHandlingOf(value, parseAnnotationNumber(get('temporal-redirect-code')) ?? 302) ??
+      close('temporal-redirect', 'a URL'),
+    'app-root': (value, { ignore }) =>
+      validHeaderValue(value)?.startsWith('/') ? { appRoot: value } : ignore('app-root', 'a path'),
+    'upstream-vhost': (value, { ignore }) =>
+      /^[\w.:-]+$/.test(value) ? { upstreamHost: value } : ignore('upstream-vhost', 'a name of a host'),
+    'x-forwarded-prefix': (value, { ignore }) =>
+      validHeaderValue(value) === undefined ? ignore('x-forwarded-prefix', 'a path') : { forwardedPrefix: value },
+    'proxy-request-buffering': (value) => (value === 'off' ? { isBodyStreamed: true } : {}),
+    'enable-underscores-in-headers': (value) => (isAnnotationTrue(value) ? { keepsUnderscores: true } : {}),
+    'enable-access-log': (value) => (parseAnnotationBool(value) === false ? { isUnlogged: true } : {}),
+  };
 
-export function handlingFromAnnotations(
+export function routeHandlingFromAnnotations(
   { metadata }: Ingress,
-  secret: AnnotationContext['secret'],
-): { handling: RouteHandling; problems: AnnotationProblem[]; get: AnnotationContext['get'] } {
+  secret: IngressAnnotationContext['secret'],
+): { handling: RouteHandling; problems: IngressAnnotationProblem[]; get: IngressAnnotationContext['get'] } {
   const given = metadata.annotations ?? {};
   const get = (name: string): string | undefined => given[NGINX_ANNOTATION_PREFIX + name]?.trim();
-  const problems: AnnotationProblem[] = [];
+  const problems: IngressAnnotationProblem[] = [];
   let closed: string | undefined;
   const bad = (name: string, want: string): void => {
     const message = `annotation ${NGINX_ANNOTATION_PREFIX}${name}: "${get(name) ?? ''}" is not ${want}`;
     problems.push({ reason: 'BadAnnotation', message });
   };
-  const asked: AnnotationContext = {
+  const asked: IngressAnnotationContext = {
     get,
     secret,
     ignore(name, want) {
@@ -186,9 +187,9 @@ export function handlingFromAnnotations(
  */
 function missingCompanionProblems(
   name: string,
-  { beside = [], missing }: AnnotationRule,
-  get: AnnotationContext['get'],
-): AnnotationProblem[] {
+  { beside = [], missing }: NginxAnnotationRule,
+  get: IngressAnnotationContext['get'],
+): IngressAnnotationProblem[] {
   if (beside.length === 0 || beside.some((other) => get(other) !== undefined)) return [];
   const message = `annotation ${NGINX_ANNOTATION_PREFIX}${name} has no effect without ${beside.join(' or ')}`;
   return missing === undefined
@@ -199,7 +200,7 @@ function missingCompanionProblems(
 type TimeoutField = 'connectTimeoutMs' | 'readTimeoutMs' | 'sendTimeoutMs';
 
 function timeout(field: TimeoutField) {
-  return (value: string, { ignore }: AnnotationContext): RouteHandling | undefined => {
+  return (value: string, { ignore }: IngressAnnotationContext): RouteHandling | undefined => {
     const seconds = parseAnnotationNumber(value.replace(/s$/, ''));
     const name = `proxy-${field.replace('TimeoutMs', '')}-timeout`;
     return seconds === undefined || seconds === 0 ? ignore(name, 'a number of seconds') : { [field]: seconds * 1000 };
@@ -207,7 +208,7 @@ function timeout(field: TimeoutField) {
 }
 
 function ranges(field: 'allow' | 'deny') {
-  return (value: string, { close, get, ignore }: AnnotationContext): RouteHandling | undefined => {
+  return (value: string, { close, get, ignore }: IngressAnnotationContext): RouteHandling | undefined => {
     const all = parseAddressRangeList(value);
     const names = field === 'deny' ? ['denylist'] : ['allowlist', 'whitelist'];
     const name = `${names.find((one) => get(`${one}-source-range`) === value) ?? names[0]}-source-range`;
@@ -221,7 +222,7 @@ function ranges(field: 'allow' | 'deny') {
   };
 }
 
-function basicLogin(type: string, { get, secret, close, ignore }: AnnotationContext): RouteHandling | undefined {
+function basicLogin(type: string, { get, secret, close, ignore }: IngressAnnotationContext): RouteHandling | undefined {
   if (type !== 'basic') return close('auth-type', 'basic, the only kind of login that is supported');
   const name = get('auth-secret') ?? '';
   const found = secret(name);
@@ -242,7 +243,7 @@ function basicLogin(type: string, { get, secret, close, ignore }: AnnotationCont
   };
 }
 
-function clientCertificates(name: string, { get, secret, close }: AnnotationContext): RouteHandling | undefined {
+function clientCertificates(name: string, { get, secret, close }: IngressAnnotationContext): RouteHandling | undefined {
   const mode = get('auth-tls-verify-client') ?? 'on';
   if (mode === 'off') return undefined;
   const found = secret(name);
@@ -260,7 +261,7 @@ function clientCertificates(name: string, { get, secret, close }: AnnotationCont
   };
 }
 
-function externalAuth(url: string, { get, close }: AnnotationContext): RouteHandling | undefined {
+function externalAuth(url: string, { get, close }: IngressAnnotationContext): RouteHandling | undefined {
   if (!/^https?:\/\/[^\s/]+/.test(url)) return close('auth-url', 'a URL');
   const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
   if ((isIpv4(host) || isIpv6(host)) && localAddressRangeOf(host) !== undefined)
@@ -286,7 +287,7 @@ function externalAuth(url: string, { get, close }: AnnotationContext): RouteHand
  * Reads the CORS annotations. Without a list of origins, a path allows every origin but no credentials, because any
  * page could otherwise act on behalf of its visitor.
  */
-function corsOf({ get }: AnnotationContext): CorsSettings {
+function corsOf({ get }: IngressAnnotationContext): CorsSettings {
   const origins = splitAnnotationList(get('cors-allow-origin') ?? '*');
   const isAnybody = origins.includes('*');
   const exposed = validHeaderValue(get('cors-expose-headers'));
@@ -302,7 +303,7 @@ function corsOf({ get }: AnnotationContext): CorsSettings {
   };
 }
 
-function limits(_: string, { get, close }: AnnotationContext): RouteHandling | undefined {
+function limits(_: string, { get, close }: IngressAnnotationContext): RouteHandling | undefined {
   const read = (name: string): number | undefined => {
     const value = get(name);
     return value === undefined ? undefined : (parseAnnotationNumber(value) ?? close(name, 'a number'));
@@ -327,7 +328,10 @@ const TRIES_USUAL = 3;
 const NEXT = /^(?:error|timeout|invalid_header|http_(?:403|404|429|500|502|503|504)|non_idempotent|off|updating)$/;
 
 /** Reads `proxy-next-upstream`: the conditions under which a request is retried on another Pod. */
-export function readNextUpstream(_: string, { get, ignore }: AnnotationContext): RouteHandling | undefined {
+export function parseProxyNextUpstream(
+  _: string,
+  { get, ignore }: IngressAnnotationContext,
+): RouteHandling | undefined {
   const words = (get('proxy-next-upstream') ?? 'error timeout').split(/\s+/).filter((word) => word !== '');
   const bad = words.find((word) => !NEXT.test(word));
   if (bad !== undefined) return ignore('proxy-next-upstream', 'a list such as error timeout http_502');

@@ -1,8 +1,8 @@
 /** An Ingress marked as canary gets a share of the requests of another Ingress with the same host and path. */
-import { type AnnotationContext, isAnnotationTrue, parseAnnotationNumber } from './annotation-values.ts';
+import { type IngressAnnotationContext, isAnnotationTrue, parseAnnotationNumber } from './annotation-values.ts';
 import type { IngressRoute, RouteMatchCondition } from './route.ts';
 
-export const isCanaryIngress = (get: AnnotationContext['get']): boolean => isAnnotationTrue(get('canary'));
+export const isCanaryIngress = (get: IngressAnnotationContext['get']): boolean => isAnnotationTrue(get('canary'));
 
 /**
  * Splits the route of the main Ingress by header, then by cookie, then by weight. The routes are returned in the order
@@ -11,7 +11,7 @@ export const isCanaryIngress = (get: AnnotationContext['get']): boolean => isAnn
 export function splitCanaryRoutes(
   main: IngressRoute,
   canary: Pick<IngressRoute, 'backends'>,
-  get: AnnotationContext['get'],
+  get: IngressAnnotationContext['get'],
 ): IngressRoute[] {
   const to = (one: Pick<IngressRoute, 'backends'>, condition: RouteMatchCondition): IngressRoute => ({
     ...main,

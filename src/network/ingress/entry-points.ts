@@ -18,7 +18,7 @@ import {
   gatewayObjectKey,
 } from './gateway/objects.ts';
 import { isListenerServed, listenerClosedReason } from './gateway/listeners.ts';
-import { buildGatewayTable, type GatewayTable, type GatewayRouteState } from './gateway/table.ts';
+import { buildGatewayRoutingTable, type GatewayRoutingTable, type GatewayRouteState } from './gateway/table.ts';
 import type { ServiceLookup } from './pools.ts';
 import type { RoutingTable } from './route.ts';
 
@@ -48,7 +48,7 @@ export interface GatewayObjects extends Pick<
   configMap: (namespace: string, name: string) => ConfigMap | undefined;
 }
 
-export interface EntryPointInputs extends ServiceLookup {
+export interface IngressEntryPointInputs extends ServiceLookup {
   services: readonly Service[];
   nodes: readonly Node[];
 }
@@ -64,8 +64,8 @@ export const servedGateways = ({ classes, gateways }: Pick<GatewayObjects, 'clas
  * Builds the Gateways' routing table. It always assumes that the nodes' ports are 80 and 443, whatever a node could
  * actually open; `listIngressEntryPoints` translates them.
  */
-export function buildEntryPointTable(objects: GatewayObjects, around: EntryPointInputs): GatewayTable {
-  return buildGatewayTable({
+export function buildEntryPointTable(objects: GatewayObjects, around: IngressEntryPointInputs): GatewayRoutingTable {
+  return buildGatewayRoutingTable({
     ...objects,
     service: around.service,
     slices: around.slices,
@@ -86,8 +86,8 @@ const HTTPS = 443;
 const MOVED_BY = 10_000;
 
 export function listIngressEntryPoints(
-  made: GatewayTable | undefined,
-  { nodes, services }: EntryPointInputs,
+  made: GatewayRoutingTable | undefined,
+  { nodes, services }: IngressEntryPointInputs,
 ): IngressEntryPoint[] {
   const listeners = made?.part.listeners ?? [];
   const own = (made?.gateways ?? []).flatMap(({ gateway }): IngressEntryPoint[] => {
@@ -126,7 +126,7 @@ function wayTo(
 }
 
 /** Lists the problems of each route, keyed by `KIND NAMESPACE/NAME`. */
-export const gatewayRouteProblems = ({ routes }: GatewayTable): Record<string, string[]> =>
+export const gatewayRouteProblems = ({ routes }: GatewayRoutingTable): Record<string, string[]> =>
   Object.fromEntries(
     routes.map(({ route, unresolved, dropped }) => [
       `${route.kind} ${gatewayObjectKey(route)}`,
@@ -135,7 +135,11 @@ export const gatewayRouteProblems = ({ routes }: GatewayTable): Record<string, s
   );
 
 /** Explains why routes that name a host are not served, or which controller serves them. */
-export function explainUnservedRoutes(host: string, made: GatewayTable | undefined, objects: GatewayObjects): string[] {
+export function explainUnservedRoutes(
+  host: string,
+  made: GatewayRoutingTable | undefined,
+  objects: GatewayObjects,
+): string[] {
   const all: AnyGatewayRoute[] = [...objects.httpRoutes, ...objects.grpcRoutes, ...objects.tlsRoutes];
   const concerned = all.filter(({ spec }) =>
     spec.hostnames?.some((one) => intersectHostPatterns(one.toLowerCase(), host) !== undefined),

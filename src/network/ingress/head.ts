@@ -14,7 +14,7 @@ export interface HttpHeaderField {
 /** The length of a body: a number of bytes, `chunked`, or `open` when the body lasts until the connection ends. */
 export type HttpBodyLength = number | 'chunked' | 'open';
 
-export interface RequestHead {
+export interface Http1RequestHead {
   method: string;
   /** The path and the query. */
   target: string;
@@ -36,7 +36,7 @@ export interface RequestHead {
   takesTrailers: boolean;
 }
 
-export interface ResponseHead {
+export interface Http1ResponseHead {
   status: number;
   reason: string;
   length: HttpBodyLength;
@@ -46,7 +46,7 @@ export interface ResponseHead {
 }
 
 /** The error response for a head that cannot be parsed. */
-export interface HeadParseError {
+export interface HttpHeadParseError {
   status: number;
   why: string;
 }
@@ -97,23 +97,23 @@ interface Framing {
   underscored: HttpHeaderField[] | undefined;
 }
 
-const refusal = (why: string, status = 400): HeadParseError => ({ status, why });
+const refusal = (why: string, status = 400): HttpHeadParseError => ({ status, why });
 
 /** Whether a field with this lower-case name stays on one connection and is not forwarded. */
 export const isHopByHopField = (key: string): boolean => OF_CONNECTION.has(key);
 
-export const isHeadParseError = (head: object): head is HeadParseError => 'why' in head;
+export const isHttpHeadParseError = (head: object): head is HttpHeadParseError => 'why' in head;
 
 /**
  * Parses the request heads of one connection. Clients repeat most fields, so lines equal to those of the previous
  * request are not parsed again.
  */
 export class RequestHeadReader {
-  #last: RequestHead | undefined;
+  #last: Http1RequestHead | undefined;
   /** All lines of the last head except the first. */
   #lines = '';
 
-  read(text: string): RequestHead | HeadParseError {
+  read(text: string): Http1RequestHead | HttpHeadParseError {
     const end = endOfLine(text);
     const last = this.#last;
     if (last !== undefined && text.length - end === this.#lines.length && text.endsWith(this.#lines)) {
@@ -125,14 +125,14 @@ export class RequestHeadReader {
     }
     const head = parseRequestHead(text);
     // A head whose target names a host is not reused, because that host would then apply to the next request too.
-    const isPlain = !isHeadParseError(head) && !head.isHttp10 && text.startsWith('/', head.method.length + 1);
+    const isPlain = !isHttpHeadParseError(head) && !head.isHttp10 && text.startsWith('/', head.method.length + 1);
     this.#last = isPlain ? head : undefined;
     this.#lines = isPlain ? text.slice(end) : '';
     return head;
   }
 }
 
-export function parseRequestHead(text: string): RequestHead | HeadParseError {
+export function parseRequestHead(text: string): Http1RequestHead | HttpHeadParseError {
   const end = endOfLine(text);
   const line = REQUEST_LINE.exec(text.slice(0, end));
   if (line === null) return refusal('this is no line of a request');
@@ -168,7 +168,7 @@ export function parseRequestHead(text: string): RequestHead | HeadParseError {
   };
 }
 
-export function parseResponseHead(text: string, method: string): ResponseHead | HeadParseError {
+export function parseResponseHead(text: string, method: string): Http1ResponseHead | HttpHeadParseError {
   const end = endOfLine(text);
   const line = STATUS_LINE.exec(text.slice(0, end));
   if (line === null) return refusal('this is no line of a status', 502);
@@ -216,7 +216,7 @@ const newFraming = (underscored?: HttpHeaderField[]): Framing => ({
  * Reads the header fields after position `from`. Connection-level fields are stored in `framing` instead of being
  * returned.
  */
-function fieldsOf(text: string, from: number, framing: Framing): HttpHeaderField[] | HeadParseError {
+function fieldsOf(text: string, from: number, framing: Framing): HttpHeaderField[] | HttpHeadParseError {
   if (!FIELDS.test(text.slice(from))) return refusal('a line is no field of a head');
   const fields: HttpHeaderField[] = [];
   let count = 0;
@@ -254,7 +254,7 @@ function note(framing: Framing, key: string, value: string): void {
   else if (key === 'te') framing.te += `${value},`;
 }
 
-function requestLength({ length, coding }: Framing, isHttp10: boolean): number | 'chunked' | HeadParseError {
+function requestLength({ length, coding }: Framing, isHttp10: boolean): number | 'chunked' | HttpHeadParseError {
   if (coding !== undefined) {
     if (length !== undefined) return refusal('there are both Content-Length and Transfer-Encoding');
     if (isHttp10) return refusal('HTTP/1.0 has no Transfer-Encoding');
@@ -265,14 +265,17 @@ function requestLength({ length, coding }: Framing, isHttp10: boolean): number |
 }
 
 /** Returns the body length of a response. Chunked coding overrides a stated length (RFC 9112 §6.3). */
-function responseLength({ length, coding }: Framing): HttpBodyLength | HeadParseError {
+function responseLength({ length, coding }: Framing): HttpBodyLength | HttpHeadParseError {
   if (coding !== undefined)
     return coding.toLowerCase() === 'chunked' ? 'chunked' : refusal('the only Transfer-Encoding is chunked', 502);
   if (length === undefined) return 'open';
   return LENGTH.test(length) ? Number(length) : refusal('Content-Length is no number', 502);
 }
 
-function placeOf(asked: string, host: string): Pick<RequestHead, 'target' | 'host' | 'authority'> | HeadParseError {
+function placeOf(
+  asked: string,
+  host: string,
+): Pick<Http1RequestHead, 'target' | 'host' | 'authority'> | HttpHeadParseError {
   let target = asked;
   let authority = host;
   if (!asked.startsWith('/')) {
@@ -298,7 +301,7 @@ export function hasBareLineBreak(bytes: Buffer): boolean {
 }
 
 /** The fields of a head to be sent. Their HTTP/1 text is built once, however often they are sent. */
-export class HeadFields {
+export class OutgoingHeaderFields {
   readonly list: readonly HttpHeaderField[];
   #text: string | undefined;
 

@@ -9,23 +9,23 @@ import type { HTTPIngressPath, Ingress, IngressBackend } from '#src/api/objects/
 import { tryCompileRegexp } from '#src/base/re2.ts';
 import { requestsAcmeCertificate } from './acme/wanted.ts';
 import {
-  type AnnotationContext,
+  type IngressAnnotationContext,
   isAnnotationTrue,
   parseAnnotationBool,
   parseAnnotationNumber,
   splitAnnotationList,
 } from './annotation-values.ts';
-import { type AnnotationProblem, handlingFromAnnotations, NGINX_ANNOTATION_PREFIX } from './annotations.ts';
+import { type IngressAnnotationProblem, NGINX_ANNOTATION_PREFIX, routeHandlingFromAnnotations } from './annotations.ts';
 import { isCanaryIngress } from './canary.ts';
-import { normalizeRulePath } from './path.ts';
-import { parseServiceDnsName, resolveBackendPool, type ServiceLookup, type ServicePool } from './pools.ts';
+import { normalizeIngressRulePath } from './path.ts';
+import { parseServiceDnsName, resolveBackendPool, type ServiceBackendPool, type ServiceLookup } from './pools.ts';
 import type {
   BackendPool,
-  ClientTrust,
   ErrorPages,
   ExternalAuth,
   IngressCertificate,
   IngressRoute,
+  MutualTlsSettings,
   PathMatch,
   RouteHandling,
 } from './route.ts';
@@ -47,12 +47,12 @@ export interface IngressReferences extends ServiceLookup {
 export interface IngressRouteDraft {
   route: IngressRoute;
   isDefault: boolean;
-  canary: AnnotationContext['get'] | undefined;
+  canary: IngressAnnotationContext['get'] | undefined;
   /** If set, the route applies only if no rule of any Ingress names its host. */
   isSpare?: true;
 }
 
-export interface HostWideProtection {
+export interface HostWideAccessRestriction {
   handling: RouteHandling;
   /** The message that is reported to competing Ingresses, after the host name. */
   message?: string;
@@ -61,15 +61,15 @@ export interface HostWideProtection {
 export interface TranslatedIngress {
   drafts: IngressRouteDraft[];
   /** The backend pools, keyed by id. */
-  pools: Map<string, ServicePool>;
+  pools: Map<string, ServiceBackendPool>;
   certificates: IngressCertificate[];
-  clientTrusts: ClientTrust[];
-  problems: AnnotationProblem[];
+  clientTrusts: MutualTlsSettings[];
+  problems: IngressAnnotationProblem[];
   /**
    * The protections that nginx applies to the whole host. They also cover the paths of other Ingresses in the namespace
    * that set no protections themselves, since those paths would otherwise be open to more clients than under nginx.
    */
-  guard?: HostWideProtection;
+  guard?: HostWideAccessRestriction;
   /** If set, the whole translation, and not only its pools, must be rebuilt when Pods change. */
   dependsOnPods?: true;
 }
@@ -93,7 +93,7 @@ export function translateIngress(ingress: Ingress, facts: IngressReferences): Tr
     // read it.
     return outside === undefined || inside === namespace ? facts.secret(namespace, outside ?? inside) : undefined;
   };
-  const read = handlingFromAnnotations(ingress, secret);
+  const read = routeHandlingFromAnnotations(ingress, secret);
   const { get } = read;
   problems.push(...read.problems);
   if (read.handling.external !== undefined)
@@ -185,7 +185,7 @@ export function translateIngress(ingress: Ingress, facts: IngressReferences): Tr
   const { clients } = read.handling;
   if (clients !== undefined) {
     const text = secret(get('auth-tls-secret') ?? '')?.data?.['ca.crt'] ?? '';
-    const trust: ClientTrust = {
+    const trust: MutualTlsSettings = {
       id: clients.trust,
       names: [...new Set(made.drafts.map(({ route }) => route.host))],
       authoritiesPem: Buffer.from(text, 'base64').toString(),
@@ -216,8 +216,8 @@ function spareOf(
   name: string | undefined,
   namespace: string,
   facts: IngressReferences,
-  problems: AnnotationProblem[],
-): ServicePool | undefined {
+  problems: IngressAnnotationProblem[],
+): ServiceBackendPool | undefined {
   if (name === undefined || name === '') return undefined;
   const number = facts.service(namespace, name)?.spec?.ports?.[0]?.port;
   const found = resolveBackendPool(
@@ -247,8 +247,8 @@ function wwwRedirect(host: string, { metadata: { namespace = '', name = '' } }: 
 
 function pathOf({ path = '/', pathType }: HTTPIngressPath, mayBeRegex: boolean): PathMatch {
   if (mayBeRegex && pathType !== 'Exact' && /[\\^$*+?()[\]{}|]/.test(path)) return { type: 'regex', value: path };
-  if (pathType === 'Exact') return { type: 'exact', value: normalizeRulePath(path) };
-  return { type: 'prefix', value: normalizeRulePath(path).replace(/\/+$/, '') };
+  if (pathType === 'Exact') return { type: 'exact', value: normalizeIngressRulePath(path) };
+  return { type: 'prefix', value: normalizeIngressRulePath(path).replace(/\/+$/, '') };
 }
 
 const escapeRegex = (text: string): string => text.replaceAll(/[\\^$.*+?()[\]{}|]/g, String.raw`\$&`);
@@ -297,7 +297,7 @@ function withService(
     services,
     pools,
     problems,
-  }: { services: ServiceLookup; pools: Map<string, ServicePool>; problems: AnnotationProblem[] },
+  }: { services: ServiceLookup; pools: Map<string, ServiceBackendPool>; problems: IngressAnnotationProblem[] },
 ): ExternalAuth {
   const url = URL.parse(external.url);
   const named = url && parseServiceDnsName(url.hostname);

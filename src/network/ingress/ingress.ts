@@ -20,16 +20,16 @@ import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { type AcmeSecretStore, createAcmeSecretStore } from './acme/order-store.ts';
-import { requesterOfIngress } from './acme/requesters.ts';
+import { certificateRequesterOfIngress } from './acme/requesters.ts';
 import { type AcmeAuthoritySettings, parseAcmeSettings } from './acme/settings.ts';
 import { type DesiredCertificate, findDesiredCertificates, type RejectedCertificate } from './acme/wanted.ts';
-import { createNodePortAnnouncer, INGRESS_PORTS_ANNOTATION } from './announce.ts';
+import { createIngressPortAnnouncer, INGRESS_PORTS_ANNOTATION } from './announce.ts';
 import { createGatewayController } from './gateway/gateway.ts';
 import { createIngressStatusWriter } from './keeper.ts';
-import { RoutingTableLedger } from './pending-changes.ts';
-import { type IngressSettings, STRICT_TRANSPORT_DEFAULT } from './messages.ts';
+import { RoutingTableChangeTracker } from './pending-changes.ts';
+import { HSTS_HEADER_DEFAULT, type IngressSettings } from './messages.ts';
 import type { IngressCertificate } from './route.ts';
-import { createProxySupervisor } from './runner.ts';
+import { createIngressProxySupervisor } from './runner.ts';
 import { createIngressObjectCache } from './object-cache.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -95,8 +95,8 @@ export interface IngressControllerOptions {
 export function createIngressController(options: IngressControllerOptions): IngressController {
   const { client, clock, crypto, nodeName, pool = [] } = options;
   const log = options.log.scope('ingress');
-  const ledger = new RoutingTableLedger();
-  const { defaultCertificate, strictTransport = STRICT_TRANSPORT_DEFAULT, ...settings } = options.settings ?? {};
+  const ledger = new RoutingTableChangeTracker();
+  const { defaultCertificate, strictTransport = HSTS_HEADER_DEFAULT, ...settings } = options.settings ?? {};
   const stock = createIngressObjectCache({
     ...options,
     defaultCertificate,
@@ -125,7 +125,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
       secrets,
       nodes: () => nodes.list(),
     });
-  const announcer = createNodePortAnnouncer({
+  const announcer = createIngressPortAnnouncer({
     client,
     clock,
     log,
@@ -134,7 +134,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
     annotation: INGRESS_PORTS_ANNOTATION,
     what: 'where this node accepts external traffic',
   });
-  const runner = createProxySupervisor({
+  const runner = createIngressProxySupervisor({
     companions: options.companions,
     clock,
     log,
@@ -183,7 +183,10 @@ export function createIngressController(options: IngressControllerOptions): Ingr
     // Until the Gateways have been listed, their certificate orders must not be dropped.
     if (gateways.isKnown())
       certificates?.want(() =>
-        findDesiredCertificates([...Array.from(sites.ingresses(), requesterOfIngress), ...gateways.askers()]),
+        findDesiredCertificates([
+          ...Array.from(sites.ingresses(), certificateRequesterOfIngress),
+          ...gateways.askers(),
+        ]),
       );
     const isNeeded = sites.size > 0 || hasGateways;
     if (isNeeded && fallback === undefined)

@@ -10,15 +10,15 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import { ingressStatusAddresses } from './announce.ts';
-import { secretKeysOfIngress, type AnnotationProblem } from './annotations.ts';
-import { ingressKeyOf, type IngressReport } from './sites.ts';
+import { secretKeysOfIngress, type IngressAnnotationProblem } from './annotations.ts';
+import { ingressKeyOf, type IngressProblemReport } from './sites.ts';
 
 const INGRESSES: ResourceRef = { group: 'networking.k8s.io', version: 'v1', resource: 'ingresses' };
 const REPAIR_MS = 60_000;
 /** Events are kept for an hour. A lasting problem is reported again before that, so that overviews keep showing it. */
 const REMINDER_MS = 30 * 60_000;
 /** The Event reason for a certificate that could not be renewed. A `CertificateIssued` Event resolves it. */
-const FAILED: AnnotationProblem['reason'] = 'CertificateFailed';
+const FAILED: IngressAnnotationProblem['reason'] = 'CertificateFailed';
 
 export interface IngressStatusWriter {
   start(): void;
@@ -27,7 +27,7 @@ export interface IngressStatusWriter {
    * Accepts the reports of the Ingresses that may have changed, by key. A null report means that the Ingress was
    * deleted.
    */
-  keep(reports: ReadonlyMap<string, IngressReport | null>): void;
+  keep(reports: ReadonlyMap<string, IngressProblemReport | null>): void;
   /** Stores the newest version of an Ingress. Call this when only its status has changed. */
   saw(ingress: Ingress): void;
   /** Records the certificate problems that this node's proxy found, keyed by Secret. */
@@ -46,7 +46,7 @@ export function createIngressStatusWriter(options: {
 }): IngressStatusWriter {
   const { client, clock, log } = options;
   const recorder = createEventRecorder({ ...options, component: 'ingress' });
-  const all = new Map<string, IngressReport>();
+  const all = new Map<string, IngressProblemReport>();
   /** The keys of the Ingresses that are due to be checked. */
   const due = new Set<string>();
   let certificates: Readonly<Record<string, string>> = {};
@@ -57,9 +57,9 @@ export function createIngressStatusWriter(options: {
   const said = new Map<string, Map<string, { atMs: number; reason: string }>>();
   let addresses: IngressLoadBalancerIngress[] = [];
 
-  const problemsOf = ({ ingress, problems }: IngressReport): AnnotationProblem[] => [
+  const problemsOf = ({ ingress, problems }: IngressProblemReport): IngressAnnotationProblem[] => [
     ...problems,
-    ...secretKeysOfIngress(ingress).flatMap((secret): AnnotationProblem[] => {
+    ...secretKeysOfIngress(ingress).flatMap((secret): IngressAnnotationProblem[] => {
       const problem = certificates[secret];
       return problem === undefined
         ? []
@@ -67,7 +67,7 @@ export function createIngressStatusWriter(options: {
     }),
   ];
 
-  function speak(key: string, one: IngressReport): void {
+  function speak(key: string, one: IngressProblemReport): void {
     const { metadata } = one.ingress;
     const about = { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata };
     const before = said.get(key);

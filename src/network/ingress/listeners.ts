@@ -1,12 +1,12 @@
 /** Finds the Gateway listener for a request: the listener with the most specific host among those on its port. Pure. */
 import type { RoutingListener } from './route.ts';
 
-export interface ListenerIndex {
+export interface GatewayListenerIndex {
   /** Finds the listener. `host` is in lower case and has no port; it is '' if the client names none. */
   find(port: number, protocol: RoutingListener['protocol'], host: string): RoutingListener | undefined;
 }
 
-export function createListenerIndex(listeners: readonly RoutingListener[] = []): ListenerIndex {
+export function createGatewayListenerIndex(listeners: readonly RoutingListener[] = []): GatewayListenerIndex {
   const placeOf = ({ port, protocol, host }: Pick<RoutingListener, 'port' | 'protocol' | 'host'>): string =>
     `${port} ${protocol} ${host}`;
   const byPlace = new Map<string, RoutingListener>();

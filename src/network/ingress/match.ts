@@ -3,9 +3,9 @@
  * why` both use it. The table's routes are already ordered; this file indexes them by listener, host and path, and
  * applies changes incrementally. Pure.
  */
-import { createListenerIndex, hostPatternSpecificity } from './listeners.ts';
-import { KeySortedParts, zeroPaddedSortKey } from './parts.ts';
-import { pathInterpretations } from './path.ts';
+import { createGatewayListenerIndex, hostPatternSpecificity } from './listeners.ts';
+import { SortedRoutingEntries, zeroPaddedSortKey } from './parts.ts';
+import { urlPathInterpretations } from './path.ts';
 import type { IngressCertificate, IngressRoute, RouteMatchCondition, RoutingListener, RoutingTable } from './route.ts';
 
 /** Matches a text from its start, ignoring case. Returns the captured groups, or undefined if the text does not match. */
@@ -38,9 +38,9 @@ export interface RouteMatcher {
 /** The routes of one host. */
 interface HostRoutes {
   /** The routes, keyed by the first segment of their path. */
-  bySegment: Map<string, KeySortedParts<IngressRoute>>;
+  bySegment: Map<string, SortedRoutingEntries<IngressRoute>>;
   /** The routes that can match any first segment. */
-  others: KeySortedParts<IngressRoute>;
+  others: SortedRoutingEntries<IngressRoute>;
 }
 
 /** The routes of one listener, or of all Ingresses. */
@@ -51,7 +51,7 @@ interface Scope {
 }
 
 const INGRESSES = '';
-const NONE: KeySortedParts<IngressRoute>['list'] = [];
+const NONE: SortedRoutingEntries<IngressRoute>['list'] = [];
 
 export function createRouteMatcher(
   { routes }: Pick<RoutingTable, 'routes'>,
@@ -113,7 +113,7 @@ export function createRouteMatcher(
     scopes.set(listener, scope);
     let those = scope.byHost.get(host);
     if (those === undefined) {
-      scope.byHost.set(host, (those = { bySegment: new Map(), others: new KeySortedParts() }));
+      scope.byHost.set(host, (those = { bySegment: new Map(), others: new SortedRoutingEntries() }));
       if (host.startsWith('*')) scope.wildcards += 1;
     }
     if (isGeneral(route)) {
@@ -121,7 +121,7 @@ export function createRouteMatcher(
       return;
     }
     const segment = segmentOf(route.path.value);
-    const own = those.bySegment.get(segment) ?? new KeySortedParts<IngressRoute>();
+    const own = those.bySegment.get(segment) ?? new SortedRoutingEntries<IngressRoute>();
     those.bySegment.set(segment, own);
     own.put(key, route);
   }
@@ -145,7 +145,7 @@ export function createRouteMatcher(
 
   return {
     find(asked, listener = INGRESSES) {
-      const readings = pathInterpretations(asked.path);
+      const readings = urlPathInterpretations(asked.path);
       if (readings === undefined) return { refused: 'the path can be read in several ways' };
       const route = lookUp(asked, readings[0] ?? '/', listener);
       for (let i = 1; i < readings.length; i += 1)
@@ -188,13 +188,13 @@ export interface TlsClientInfo {
 
 /** The certificates of a listener, or those of all Ingresses. */
 interface Shelf<T> {
-  byName: Map<string, KeySortedParts<T>>;
-  all: KeySortedParts<T>;
+  byName: Map<string, SortedRoutingEntries<T>>;
+  all: SortedRoutingEntries<T>;
 }
 
 type Placed = Pick<IngressCertificate, 'secret' | 'names' | 'listener'>;
 
-export interface CertificateIndex<T> {
+export interface SniCertificateIndex<T> {
   /** Returns undefined if there is no certificate for the client. */
   choose(client: TlsClientInfo): T | undefined;
   /**
@@ -211,22 +211,25 @@ export interface CertificateIndex<T> {
  * certificates, the names in each certificate decide (`heldBy` returns them). Among Ingress certificates, the hosts
  * that users wrote in `names` decide.
  */
-export function createCertificateIndex<T extends Placed>(
+export function createSniCertificateIndex<T extends Placed>(
   heldBy: (certificate: T) => readonly string[],
-): CertificateIndex<T> {
+): SniCertificateIndex<T> {
   const shelves = new Map<string, Shelf<T>>();
-  let found = createListenerIndex([]);
+  let found = createGatewayListenerIndex([]);
 
   const namesOf = (one: T): Set<string> =>
     new Set((one.listener === undefined ? one.names : heldBy(one)).map((name) => name.toLowerCase()));
 
   function add(key: string, one: T): void {
     const place = one.listener ?? '';
-    const shelf = shelves.get(place) ?? { byName: new Map<string, KeySortedParts<T>>(), all: new KeySortedParts<T>() };
+    const shelf = shelves.get(place) ?? {
+      byName: new Map<string, SortedRoutingEntries<T>>(),
+      all: new SortedRoutingEntries<T>(),
+    };
     shelves.set(place, shelf);
     shelf.all.put(key, one);
     for (const name of namesOf(one)) {
-      const named = shelf.byName.get(name) ?? new KeySortedParts<T>();
+      const named = shelf.byName.get(name) ?? new SortedRoutingEntries<T>();
       shelf.byName.set(name, named);
       named.put(key, one);
     }
@@ -268,7 +271,7 @@ export function createCertificateIndex<T extends Placed>(
       if (now !== undefined) add(key, now);
     },
     serve(listeners) {
-      found = createListenerIndex(listeners);
+      found = createGatewayListenerIndex(listeners);
     },
   };
 }
@@ -279,7 +282,7 @@ export function createCertificateChooser<T extends Placed>(
   listeners: readonly RoutingListener[] | undefined,
   heldBy: (certificate: T) => readonly string[],
 ): (client: TlsClientInfo) => T | undefined {
-  const shelves = createCertificateIndex(heldBy);
+  const shelves = createSniCertificateIndex(heldBy);
   for (const [i, one] of certificates.entries())
     if (one.secret !== '') shelves.put(zeroPaddedSortKey(i), one, undefined);
   shelves.serve(listeners ?? []);

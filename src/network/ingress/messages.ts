@@ -6,10 +6,10 @@ import type { RoutingTable } from './route.ts';
  * The time that requests, event streams and WebSockets get to finish when the proxy shuts down, as in ingress-nginx.
  * The ports are closed immediately, so that the next proxy can accept new clients meanwhile.
  */
-export const PROXY_DRAIN_MS_MAX = 240_000;
+export const INGRESS_PROXY_DRAIN_MS_MAX = 240_000;
 
 /** The settings of a node for its proxy. */
-export interface ProxySettings {
+export interface IngressProxySettings {
   /** The address ranges of load balancers whose PROXY header is trusted to name the client's address. */
   proxyProtocolFrom?: readonly string[];
   /** The address ranges of balancers and CDNs whose fields `X-Forwarded-*` are trusted. */
@@ -21,7 +21,7 @@ export interface ProxySettings {
 }
 
 /** The settings of a node for traffic from outside. */
-export interface IngressSettings extends ProxySettings {
+export interface IngressSettings extends IngressProxySettings {
   /** The `NAMESPACE/NAME` of the Secret whose certificate is presented when no other matches. */
   defaultCertificate?: string;
   /** The value of `Strict-Transport-Security` for hosts with a certificate; '' sends none. */
@@ -29,9 +29,9 @@ export interface IngressSettings extends ProxySettings {
 }
 
 /** The default `Strict-Transport-Security` value, as ingress-nginx sends it. */
-export const STRICT_TRANSPORT_DEFAULT = 'max-age=31536000; includeSubDomains';
+export const HSTS_HEADER_DEFAULT = 'max-age=31536000; includeSubDomains';
 
-export type MessageToProxy =
+export type MessageToIngressProxy =
   /** Tells the proxy to listen at this address. This message comes first. */
   | ({
       type: 'listen';
@@ -47,7 +47,7 @@ export type MessageToProxy =
        * the proxy exits with its node.
        */
       handoverPath?: string;
-    } & ProxySettings)
+    } & IngressProxySettings)
   /**
    * A change to the current table, which is empty at first. The proxy responds with `used`. Requests in flight finish
    * under the old table.
@@ -58,7 +58,7 @@ export type MessageToProxy =
   /** Tells the proxy to accept no new clients and to exit when all requests have been answered. */
   | { type: 'end' };
 
-export type MessageFromProxy =
+export type MessageFromIngressProxy =
   /** The ports at which Ingresses are served. */
   | { type: 'listening'; http: number; https: number }
   /** All workers have applied the table that was sent last. */

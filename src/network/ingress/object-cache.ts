@@ -26,7 +26,7 @@ import { readTlsSecretData } from './gateway/listeners.ts';
 import { createReferencedObjectReader, type RetainedObjectVersion } from './gateway/reader.ts';
 import { zeroPaddedSortKey } from './parts.ts';
 import type { IngressCertificate } from './route.ts';
-import { type PutTableEntry, IngressRouteIndex, type IngressReport } from './sites.ts';
+import { type PutRoutingEntry, IngressRouteIndex, type IngressProblemReport } from './sites.ts';
 
 const NO_DEFAULT: ProblemKind = {
   part: 'ingress-certificates',
@@ -53,7 +53,7 @@ export interface IngressObjectCache {
    * Updates the table with the changes since the last call, and with the responses to the challenges of open certificate
    * orders. Returns the Ingresses whose Events may have changed.
    */
-  advance(): Promise<Map<string, IngressReport | null>>;
+  advance(): Promise<Map<string, IngressProblemReport | null>>;
   /**
    * Registers callbacks. `tableChanged` is called when `advance` has work to do, and `statusChanged` when only the
    * status of an Ingress has changed.
@@ -76,7 +76,7 @@ export function createIngressObjectCache(options: {
   defaultCertificate: string | undefined;
   strictTransport: string;
   /** Receives the parts of the table that change. */
-  put: PutTableEntry;
+  put: PutRoutingEntry;
 }): IngressObjectCache {
   const { cache, client, clock, put, defaultCertificate, strictTransport } = options;
   const ingresses = cache.whole<Ingress>({ ...NETWORKING, resource: 'ingresses' });
@@ -108,7 +108,7 @@ export function createIngressObjectCache(options: {
    * Reports for the Ingresses that no controller serves, and null for those of other controllers, until `advance`
    * returns them.
    */
-  const strays = new Map<string, IngressReport | null>();
+  const strays = new Map<string, IngressProblemReport | null>();
   /** The number of challenges that each open order has in the table. */
   const challenges = new Map<string, number>();
   let removals: (() => void)[] = [];
@@ -239,7 +239,7 @@ export function createIngressObjectCache(options: {
   };
 }
 
-function strayFrom(ingress: Ingress, classes: readonly IngressClass[]): IngressReport | null {
+function strayFrom(ingress: Ingress, classes: readonly IngressClass[]): IngressProblemReport | null {
   const message = missingIngressClassMessage(ingress, classes);
   return message === undefined ? null : { ingress, problems: [{ reason: 'NoIngressClass', message }], isStray: true };
 }

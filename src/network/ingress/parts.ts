@@ -6,23 +6,23 @@
  */
 import type {
   BackendPool,
-  ClientTrust,
   IngressCertificate,
   IngressRoute,
+  MutualTlsSettings,
   RoutingListener,
   RoutingTable,
 } from './route.ts';
 
-export interface RoutingPartTypes {
+export interface RoutingEntryTypes {
   routes: IngressRoute;
   pools: BackendPool;
   certificates: IngressCertificate;
   listeners: RoutingListener;
-  clientTrusts: ClientTrust;
+  clientTrusts: MutualTlsSettings;
 }
 
-export type RoutingPartKind = keyof RoutingPartTypes;
-export const ROUTING_PART_KINDS: readonly RoutingPartKind[] = [
+export type RoutingEntryKind = keyof RoutingEntryTypes;
+export const ROUTING_ENTRY_KINDS: readonly RoutingEntryKind[] = [
   'routes',
   'pools',
   'certificates',
@@ -31,10 +31,10 @@ export const ROUTING_PART_KINDS: readonly RoutingPartKind[] = [
 ];
 
 /** The parts that differ from the previous table; null means that a part was removed. */
-export type RoutingTableChange = { [K in RoutingPartKind]?: Record<string, RoutingPartTypes[K] | null> };
+export type RoutingTableChange = { [K in RoutingEntryKind]?: Record<string, RoutingEntryTypes[K] | null> };
 
 /** All parts of a table, by kind and key. */
-export type KeyedRoutingTable = { readonly [K in RoutingPartKind]: Map<string, RoutingPartTypes[K]> };
+export type KeyedRoutingTable = { readonly [K in RoutingEntryKind]: Map<string, RoutingEntryTypes[K]> };
 
 export const emptyKeyedRoutingTable = (): KeyedRoutingTable => ({
   routes: new Map(),
@@ -44,17 +44,17 @@ export const emptyKeyedRoutingTable = (): KeyedRoutingTable => ({
   clientTrusts: new Map(),
 });
 
-export interface ReplacedRoutingPart<T> {
+export interface ReplacedRoutingEntry<T> {
   key: string;
   now: T | undefined;
   before: T | undefined;
 }
 
 /** Applies the changes of one kind of part, and returns each with its previous value. */
-export function applyPartChanges<T>(
+export function applyRoutingEntryChanges<T>(
   held: Map<string, T>,
   change: Readonly<Record<string, T | null>> = {},
-): ReplacedRoutingPart<T>[] {
+): ReplacedRoutingEntry<T>[] {
   return Object.entries(change).map(([key, part]) => {
     const before = held.get(key);
     if (part === null) held.delete(key);
@@ -76,7 +76,7 @@ export const fullRoutingTableChange = (held: KeyedRoutingTable): RoutingTableCha
 export const zeroPaddedSortKey = (value: number, digits = 5): string => String(value).padStart(digits, '0');
 
 /** Returns the change that replaces the current parts with a complete table. */
-export function changeReplacingTable(table: RoutingTable, held: KeyedRoutingTable): RoutingTableChange {
+export function diffToRoutingTable(table: RoutingTable, held: KeyedRoutingTable): RoutingTableChange {
   const { routes, pools, certificates, listeners = [], clientTrusts = [] } = table;
   const listed = <T>(parts: readonly T[]): [string, T][] => parts.map((part, i) => [zeroPaddedSortKey(i, 7), part]);
   const over = <T>(parts: [string, T][], before: ReadonlyMap<string, T>): Record<string, T | null> =>
@@ -90,7 +90,7 @@ export function changeReplacingTable(table: RoutingTable, held: KeyedRoutingTabl
   };
 }
 
-export const partsSortedByKey = <T>(parts: Iterable<readonly [string, T]>): T[] =>
+export const routingEntriesSortedByKey = <T>(parts: Iterable<readonly [string, T]>): T[] =>
   [...parts].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, part]) => part);
 
 /** The whole table, in the order in which routes are tried. */
@@ -101,15 +101,15 @@ export const flattenRoutingTable = ({
   listeners,
   clientTrusts,
 }: KeyedRoutingTable): Required<RoutingTable> => ({
-  routes: partsSortedByKey(routes),
+  routes: routingEntriesSortedByKey(routes),
   pools: Object.fromEntries(pools),
-  certificates: partsSortedByKey(certificates),
-  listeners: partsSortedByKey(listeners),
-  clientTrusts: partsSortedByKey(clientTrusts),
+  certificates: routingEntriesSortedByKey(certificates),
+  listeners: routingEntriesSortedByKey(listeners),
+  clientTrusts: routingEntriesSortedByKey(clientTrusts),
 });
 
 /** A list of parts, sorted by key. */
-export class KeySortedParts<T> {
+export class SortedRoutingEntries<T> {
   readonly list: { readonly key: string; readonly part: T }[] = [];
 
   put(key: string, part: T): void {

@@ -3,7 +3,7 @@
  * interpreted in every way in which the programs behind the proxy might interpret it. A path with an invalid escape, a
  * forbidden character or a `.` or `..` segment is rejected.
  */
-import type { PathChange } from './route.ts';
+import type { UrlPathRewrite } from './route.ts';
 
 /** All interpretations of a path. They differ in how they treat encoded slashes and parameters after `;`. */
 type Readings = readonly string[];
@@ -17,7 +17,7 @@ const PLAIN = /^(?:\/[A-Za-z0-9_~!$&'()*+,=:@-][A-Za-z0-9_~!$&'()*+,=:@.-]*)*\/?
  * Returns all interpretations of a path, or undefined if it is rejected. All interpretations must lead to the same
  * route.
  */
-export function pathInterpretations(path: string): Readings | undefined {
+export function urlPathInterpretations(path: string): Readings | undefined {
   // Nearly all paths are plain and have a single interpretation.
   if (PLAIN.test(path)) return [path];
   if (!path.startsWith('/')) return undefined;
@@ -41,7 +41,7 @@ export function pathInterpretations(path: string): Readings | undefined {
 const isDots = (segment: string): boolean => /^\.\.?(?:;.*)?$/.test(segment);
 
 /** The path of a rule in the form in which it is compared with the paths of requests. */
-export const normalizeRulePath = (path: string): string => pathInterpretations(latin1Of(path))?.[0] ?? path;
+export const normalizeIngressRulePath = (path: string): string => urlPathInterpretations(latin1Of(path))?.[0] ?? path;
 
 /** Turns each UTF-8 byte into one character, which is how the proxy reads request heads. */
 const latin1Of = (text: string): string => Buffer.from(text).toString('latin1');
@@ -63,13 +63,13 @@ export const encodeUserWrittenPath = (text: string): string =>
     .join('');
 
 /** Returns the path of a request after a Gateway API URLRewrite or RequestRedirect. */
-export function applyPathChange(path: string, change: PathChange): string {
+export function applyUrlPathRewrite(path: string, change: UrlPathRewrite): string {
   const value = encodeUserWrittenPath(change.value);
   if (change.type === 'full') return value.startsWith('/') ? value : `/${value}`;
   const from = change.from.replace(/\/+$/, '');
   const rest =
     restBehind(path, from) ??
-    restBehind(pathInterpretations(path)?.[0] ?? '', normalizeRulePath(from), encodeDecodedPath);
+    restBehind(urlPathInterpretations(path)?.[0] ?? '', normalizeIngressRulePath(from), encodeDecodedPath);
   // The route matched this prefix, so the request's path must spell the prefix differently. It cannot be split, and is
   // left unchanged.
   if (rest === undefined) return path;

@@ -6,20 +6,20 @@
 import {
   emptyKeyedRoutingTable,
   type KeyedRoutingTable,
-  ROUTING_PART_KINDS,
-  type RoutingPartKind,
-  type RoutingPartTypes,
+  ROUTING_ENTRY_KINDS,
+  type RoutingEntryKind,
+  type RoutingEntryTypes,
   type RoutingTableChange,
 } from './parts.ts';
 
 export type RoutingTableLayer = 'ingresses' | 'gateways';
 
-export class RoutingTableLedger {
+export class RoutingTableChangeTracker {
   readonly #layers: Readonly<Record<RoutingTableLayer, KeyedRoutingTable>> = {
     ingresses: emptyKeyedRoutingTable(),
     gateways: emptyKeyedRoutingTable(),
   };
-  readonly #news: Readonly<Record<RoutingPartKind, Set<string>>> = {
+  readonly #news: Readonly<Record<RoutingEntryKind, Set<string>>> = {
     routes: new Set(),
     pools: new Set(),
     certificates: new Set(),
@@ -28,13 +28,13 @@ export class RoutingTableLedger {
   };
 
   /** Sets the part with this key; undefined removes it. */
-  put<K extends RoutingPartKind>(
+  put<K extends RoutingEntryKind>(
     layer: RoutingTableLayer,
     kind: K,
     key: string,
-    part: RoutingPartTypes[K] | undefined,
+    part: RoutingEntryTypes[K] | undefined,
   ): void {
-    const parts: Map<string, RoutingPartTypes[K]> = this.#layers[layer][kind];
+    const parts: Map<string, RoutingEntryTypes[K]> = this.#layers[layer][kind];
     const before = parts.get(key);
     if (before === part || (part !== undefined && JSON.stringify(before) === JSON.stringify(part))) return;
     if (part === undefined) parts.delete(key);
@@ -44,12 +44,12 @@ export class RoutingTableLedger {
 
   /** Replaces all parts of a layer. */
   replace(layer: RoutingTableLayer, next: KeyedRoutingTable): void {
-    const replaceKind = <K extends RoutingPartKind>(kind: K): void => {
-      const parts: Map<string, RoutingPartTypes[K]> = next[kind];
+    const replaceKind = <K extends RoutingEntryKind>(kind: K): void => {
+      const parts: Map<string, RoutingEntryTypes[K]> = next[kind];
       for (const key of this.#layers[layer][kind].keys()) if (!parts.has(key)) this.put(layer, kind, key, undefined);
       for (const [key, part] of parts) this.put(layer, kind, key, part);
     };
-    for (const kind of ROUTING_PART_KINDS) replaceKind(kind);
+    for (const kind of ROUTING_ENTRY_KINDS) replaceKind(kind);
   }
 
   /**
@@ -58,7 +58,7 @@ export class RoutingTableLedger {
    */
   take(isWhole: boolean): RoutingTableChange | undefined {
     const change: Record<string, object> = {};
-    for (const kind of ROUTING_PART_KINDS) {
+    for (const kind of ROUTING_ENTRY_KINDS) {
       const keys = isWhole ? this.#keysOf(kind) : this.#news[kind];
       if (keys.size > 0) change[kind] = Object.fromEntries([...keys].map((key) => [key, this.#partAt(kind, key)]));
       this.#news[kind].clear();
@@ -66,12 +66,12 @@ export class RoutingTableLedger {
     return isWhole || Object.keys(change).length > 0 ? change : undefined;
   }
 
-  #partAt(kind: RoutingPartKind, key: string): RoutingPartTypes[RoutingPartKind] | null {
+  #partAt(kind: RoutingEntryKind, key: string): RoutingEntryTypes[RoutingEntryKind] | null {
     const { ingresses, gateways } = this.#layers;
     return ingresses[kind].get(key) ?? gateways[kind].get(key) ?? null;
   }
 
-  #keysOf(kind: RoutingPartKind): Set<string> {
+  #keysOf(kind: RoutingEntryKind): Set<string> {
     return new Set([...this.#layers.ingresses[kind].keys(), ...this.#layers.gateways[kind].keys()]);
   }
 }

@@ -22,7 +22,7 @@ const PROTOCOLS: Readonly<Record<string, BackendPool['protocol']>> = {
 export const protocolOfServicePort = ({ appProtocol = '' }: ServicePort): BackendPool['protocol'] =>
   PROTOCOLS[appProtocol.toLowerCase()] ?? 'http';
 
-export interface ServicePool {
+export interface ServiceBackendPool {
   id: string;
   pool: BackendPool;
   /** The namespace of the pool's Service, which is needed to refresh the pool when its Pods change. */
@@ -34,7 +34,7 @@ export interface ServicePool {
 
 /** Returns the same pool with the Service's current Pods. */
 export const refreshPoolEndpoints = (
-  { pool, namespace, service, port }: ServicePool,
+  { pool, namespace, service, port }: ServiceBackendPool,
   { slices }: ServiceLookup,
 ): BackendPool => ({
   ...pool,
@@ -65,7 +65,7 @@ export function resolveBackendPool(
     /** The protocol that the Ingress specifies; by default, the port's protocol. */
     protocol?: BackendPool['protocol'] | undefined;
   },
-): ServicePool | { problem: string } {
+): ServiceBackendPool | { problem: string } {
   const { name, port: wanted } = backend.service ?? {};
   if (name === undefined)
     return { problem: `its backend is a ${backend.resource?.kind ?? 'resource'}; only Services are supported` };
@@ -110,7 +110,7 @@ export function externalNamePool(
   { namespace, name, host, port }: { namespace: string; name: string; host: string; port: number },
   services: ServiceLookup,
   protocol: BackendPool['protocol'] = 'http',
-): ServicePool | { problem: string } {
+): ServiceBackendPool | { problem: string } {
   if (!Number.isInteger(port))
     return { problem: `Service ${name} is of type ExternalName: name the port by its number` };
   const inside = parseServiceDnsName(host);

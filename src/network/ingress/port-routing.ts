@@ -3,7 +3,7 @@
  * or both. The proxy and `kontiki net why` both use it. Pure.
  * Read next: match.ts (routes by host and path).
  */
-import { createListenerIndex, hostPatternSpecificity } from './listeners.ts';
+import { createGatewayListenerIndex, hostPatternSpecificity } from './listeners.ts';
 import {
   type CompiledRoutePattern,
   createRouteMatcher,
@@ -14,7 +14,7 @@ import {
 import { ACME_CHALLENGE_PATH, type IngressRoute, type RoutingListener, type RoutingTable } from './route.ts';
 
 /** The port and TLS details with which a connection arrived. */
-export interface ConnectionEntrance {
+export interface ConnectionListenerInfo {
   /** The port at which the proxy listens. */
   door: number;
   isSecure: boolean;
@@ -37,7 +37,7 @@ export interface PortRouter {
    */
   find(
     asked: RouteMatchRequest,
-    entrance: ConnectionEntrance,
+    entrance: ConnectionListenerInfo,
     isForIngresses: boolean,
     isHttp2?: boolean,
   ): PortRouteMatch;
@@ -52,7 +52,7 @@ export interface PortRouter {
    * if no listener matches the server name and nothing terminates TLS on this port.
    */
   findClosed(
-    entrance: Pick<ConnectionEntrance, 'door' | 'serverName'>,
+    entrance: Pick<ConnectionListenerInfo, 'door' | 'serverName'>,
     isForIngresses: boolean,
   ): { listener?: RoutingListener; route?: IngressRoute } | undefined;
   /** Replaces a route, like the matcher's `put`. */
@@ -67,7 +67,7 @@ export function createPortRouter(
 ): PortRouter {
   const matcher = createRouteMatcher(table, compile);
   let all: readonly RoutingListener[] = table.listeners ?? [];
-  let listeners = createListenerIndex(all);
+  let listeners = createGatewayListenerIndex(all);
 
   /**
    * Finds the route for an ACME challenge. A certificate authority uses the address that the host name resolves to,
@@ -129,7 +129,7 @@ export function createPortRouter(
     put: (key, now, before) => matcher.put(key, now, before),
     serve(next) {
       all = next;
-      listeners = createListenerIndex(next);
+      listeners = createGatewayListenerIndex(next);
     },
   };
 }

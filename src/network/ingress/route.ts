@@ -16,7 +16,7 @@ export interface RoutingTable {
   certificates: IngressCertificate[];
   /** Listeners of Gateways; the ports of Ingresses are always open. */
   listeners?: RoutingListener[];
-  clientTrusts?: ClientTrust[];
+  clientTrusts?: MutualTlsSettings[];
 }
 
 /** Merges the routing table of the Gateways into that of the Ingresses. */
@@ -136,7 +136,7 @@ export interface IngressCertificate {
 /**
  * Client certificate settings (mutual TLS): clients of these hosts are asked for a certificate in the TLS handshake.
  */
-export interface ClientTrust {
+export interface MutualTlsSettings {
   /** The id by which routes require these settings: `NAMESPACE/NAME` of the Secret, or the id of a listener. */
   id: string;
   names: string[];
@@ -175,7 +175,7 @@ export interface RouteHandling {
   strictTransport?: string;
   redirect?: { location: string; status: number };
   /** Redirects the client to its own URL with these parts replaced. */
-  redirectTo?: { scheme?: string; host?: string; port?: number; path?: PathChange; status: number };
+  redirectTo?: { scheme?: string; host?: string; port?: number; path?: UrlPathRewrite; status: number };
   /**
    * A fixed response that the proxy sends itself, also on Gateway ports: the response to a certificate authority's
    * challenge.
@@ -185,7 +185,7 @@ export interface RouteHandling {
   appRoot?: string;
   rewrite?: { pattern: string; replacement: string };
   /** A change of the path, as in a URLRewrite of Gateway API; `upstreamHost` has the host of a URLRewrite. */
-  pathChange?: PathChange;
+  pathChange?: UrlPathRewrite;
   requestHeaders?: HeaderChange;
   responseHeaders?: HeaderChange;
   /**
@@ -234,7 +234,7 @@ export interface RouteHandling {
 export const isAbsoluteRewriteUrl = (target: string): boolean => /^(?:https?|\$scheme):\/\//i.test(target);
 
 /** A change of the request path. `prefix` replaces whole path elements; `from` is the prefix that the route matched. */
-export type PathChange = { type: 'full'; value: string } | { type: 'prefix'; from: string; value: string };
+export type UrlPathRewrite = { type: 'full'; value: string } | { type: 'prefix'; from: string; value: string };
 
 export interface ExternalAuth {
   url: string;
@@ -313,7 +313,7 @@ export interface ClientRateLimits {
 export const ROUTE_RETRIES_MAX = 10;
 
 /** Builds the retry policy of a Gateway route. `pauseMs` is the route's backoff. */
-export const routeRetry = (
+export const buildRouteRetryPolicy = (
   { codes = [], attempts = 1 }: { codes?: readonly number[]; attempts?: number },
   pauseMs: number,
 ): RouteRetryPolicy => ({

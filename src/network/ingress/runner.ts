@@ -8,8 +8,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE } from '#src/base/ports/socket-handover.ts';
-import type { RoutingTableLedger } from './pending-changes.ts';
-import { type MessageFromProxy, PROXY_DRAIN_MS_MAX, type ProxySettings } from './messages.ts';
+import type { RoutingTableChangeTracker } from './pending-changes.ts';
+import { INGRESS_PROXY_DRAIN_MS_MAX, type IngressProxySettings, type MessageFromIngressProxy } from './messages.ts';
 
 const PORT_CLOSED: ProblemKind = {
   part: 'ingress-proxy',
@@ -21,7 +21,7 @@ const PORT_CLOSED: ProblemKind = {
 const COMMAND = 'ingress';
 const LOG = 'ingress-access';
 /** The time after which a proxy that hangs during shutdown is killed. Normally it exits by itself before that. */
-const KILL_MS = PROXY_DRAIN_MS_MAX + 10_000;
+const KILL_MS = INGRESS_PROXY_DRAIN_MS_MAX + 10_000;
 const RETRY_MS = 200;
 const RETRY_MS_MAX = 30_000;
 
@@ -36,7 +36,7 @@ const USUAL_WORKERS_MAX = 4;
 export const defaultProxyWorkerCount = (cores: number): number =>
   Math.min(Math.max(Math.floor(cores / CORES_PER_WORKER), 1), USUAL_WORKERS_MAX);
 
-export interface ProxySupervisor {
+export interface IngressProxySupervisor {
   /**
    * Call this when the routing table in `ledger` may have changed. The proxy runs while `isNeeded` is true, and exits
    * when there is no traffic to serve.
@@ -48,19 +48,19 @@ export interface ProxySupervisor {
   metricsText(): string;
 }
 
-export function createProxySupervisor(options: {
-  ledger: RoutingTableLedger;
+export function createIngressProxySupervisor(options: {
+  ledger: RoutingTableChangeTracker;
   companions: HelperProcesses;
   clock: Clock;
   log: Log;
   host: string;
-  settings?: ProxySettings | undefined;
+  settings?: IngressProxySettings | undefined;
   /** Called with the ports for Ingresses, and with undefined when the proxy has been stopped. */
   onPorts: (ports: string | undefined) => void;
   /** Called for the first table with listeners and at each change, with the reason for each listener port that is not open. */
   onListeners?: (problems: Readonly<Record<string, string>>) => void;
   onCertificates: (problems: Readonly<Record<string, string>>) => void;
-}): ProxySupervisor {
+}): IngressProxySupervisor {
   const { companions, clock, log, host, settings, ledger } = options;
   /**
    * True while the proxy has not yet applied the last change. Further changes accumulate in `ledger` and are sent as
@@ -69,7 +69,7 @@ export function createProxySupervisor(options: {
   let isBusy = false;
   let metrics = '';
 
-  function take(message: MessageFromProxy): void {
+  function take(message: MessageFromIngressProxy): void {
     if (message.type === 'metrics') metrics = message.text;
     else if (message.type === 'used') {
       isBusy = false;
@@ -117,7 +117,7 @@ export function createProxySupervisor(options: {
       },
       ...changes(true),
     ],
-    message: (message) => take(message as MessageFromProxy),
+    message: (message) => take(message as MessageFromIngressProxy),
     problem: {
       part: 'ingress-proxy',
       effect: 'Ingresses and Gateways do not answer on this node.',

@@ -5,23 +5,23 @@
  * Read next: ingress-routes.ts (what one Ingress becomes), parts.ts (the form of the result).
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
-import type { AnnotationProblem } from './annotations.ts';
+import type { IngressAnnotationProblem } from './annotations.ts';
 import { secretKeysOfIngress } from './annotations.ts';
 import { splitCanaryRoutes } from './canary.ts';
 import {
   translateIngress,
   type IngressRouteDraft,
-  type HostWideProtection,
+  type HostWideAccessRestriction,
   type TranslatedIngress,
   type IngressReferences,
 } from './ingress-routes.ts';
-import { zeroPaddedSortKey, type RoutingPartKind, type RoutingPartTypes } from './parts.ts';
-import { refreshPoolEndpoints, type ServicePool } from './pools.ts';
+import { zeroPaddedSortKey, type RoutingEntryKind, type RoutingEntryTypes } from './parts.ts';
+import { refreshPoolEndpoints, type ServiceBackendPool } from './pools.ts';
 import { ACME_CHALLENGE_PATH, type IngressRoute } from './route.ts';
 
-export interface IngressReport {
+export interface IngressProblemReport {
   ingress: Ingress;
-  problems: AnnotationProblem[];
+  problems: IngressAnnotationProblem[];
   /** Set if the Ingress belongs to no controller, including this one. */
   isStray?: true;
 }
@@ -50,32 +50,32 @@ interface HostPathClaims {
 }
 
 /** Receives each changed entry of the routing table; undefined means that the entry was removed. */
-export type PutTableEntry = <K extends RoutingPartKind>(
+export type PutRoutingEntry = <K extends RoutingEntryKind>(
   kind: K,
   key: string,
-  part: RoutingPartTypes[K] | undefined,
+  part: RoutingEntryTypes[K] | undefined,
 ) => void;
 
 export const ingressKeyOf = ({ metadata }: Ingress): string => `${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
 
 export class IngressRouteIndex {
   readonly #referred: IngressReferences;
-  readonly #put: PutTableEntry;
+  readonly #put: PutRoutingEntry;
   readonly #entries = new Map<string, Entry>();
   readonly #places = new Map<string, HostPathClaims>();
   /** The number of rules for each host, not counting fallback rules that apply only if the host has no other rule. */
   readonly #rules = new Map<string, number>();
-  readonly #pools = new Map<string, { found: ServicePool; users: Set<string> }>();
+  readonly #pools = new Map<string, { found: ServiceBackendPool; users: Set<string> }>();
   readonly #poolsOf = new Index();
   readonly #placesOf = new Index();
   /** The host-wide access restrictions, keyed by namespace and host, then by Ingress. */
-  readonly #guards = new Map<string, Map<string, HostWideProtection>>();
+  readonly #guards = new Map<string, Map<string, HostWideAccessRestriction>>();
   readonly #usersOf = { services: new Index(), secrets: new Index() };
   readonly #touched = new Set<string>();
   /** The Ingresses whose Events may have changed. */
   readonly #news = new Set<string>();
 
-  constructor(referred: IngressReferences, put: PutTableEntry) {
+  constructor(referred: IngressReferences, put: PutRoutingEntry) {
     this.#referred = referred;
     this.#put = put;
   }
@@ -147,10 +147,10 @@ export class IngressRouteIndex {
   }
 
   /** Resolves the hosts and paths that have changed. Returns the Ingresses that may need an Event, with null for deleted ones. */
-  settle(): Map<string, IngressReport | null> {
+  settle(): Map<string, IngressProblemReport | null> {
     for (const id of this.#touched) this.#settlePlace(id);
     this.#touched.clear();
-    const reports = new Map<string, IngressReport | null>();
+    const reports = new Map<string, IngressProblemReport | null>();
     for (const key of this.#news) {
       const entry = this.#entries.get(key);
       reports.set(key, entry === undefined ? null : { ingress: entry.ingress, problems: this.#problemsOf(entry) });
@@ -159,7 +159,7 @@ export class IngressRouteIndex {
     return reports;
   }
 
-  #problemsOf(entry: Entry): AnnotationProblem[] {
+  #problemsOf(entry: Entry): IngressAnnotationProblem[] {
     const overlaps = new Set(entry.drafts.map((draft) => this.#places.get(placeOf(draft))?.overlaps.get(entry.key)));
     const guarded = entry.drafts.flatMap(({ route }) =>
       this.#guardsOf(route, entry.key).flatMap(({ message }) =>
@@ -168,8 +168,8 @@ export class IngressRouteIndex {
     );
     return [
       ...entry.problems,
-      ...[...new Set(guarded)].map((message): AnnotationProblem => ({ reason: 'NoProtection', message })),
-      ...[...overlaps].flatMap((message): AnnotationProblem[] =>
+      ...[...new Set(guarded)].map((message): IngressAnnotationProblem => ({ reason: 'NoProtection', message })),
+      ...[...overlaps].flatMap((message): IngressAnnotationProblem[] =>
         message === undefined ? [] : [{ reason: 'Overlap', message }],
       ),
     ];
@@ -233,9 +233,9 @@ export class IngressRouteIndex {
   }
 
   /** Records the access restriction that an Ingress sets for its whole host; undefined removes it. */
-  #protect({ from, host }: IngressRoute, key: string, guard: HostWideProtection | undefined): void {
+  #protect({ from, host }: IngressRoute, key: string, guard: HostWideAccessRestriction | undefined): void {
     const place = `${from.namespace} ${host}`;
-    const guards = this.#guards.get(place) ?? new Map<string, HostWideProtection>();
+    const guards = this.#guards.get(place) ?? new Map<string, HostWideAccessRestriction>();
     if (guard === undefined) guards.delete(key);
     else guards.set(key, guard);
     if (guards.size === 0) this.#guards.delete(place);
@@ -247,7 +247,7 @@ export class IngressRouteIndex {
   }
 
   /** The access restrictions that other Ingresses in the namespace set for the route's host. */
-  #guardsOf({ from, host }: IngressRoute, key: string): HostWideProtection[] {
+  #guardsOf({ from, host }: IngressRoute, key: string): HostWideAccessRestriction[] {
     const guards = this.#guards.get(`${from.namespace} ${host}`);
     if (guards === undefined) return [];
     const others = [...guards].filter(([owner]) => owner !== key);

@@ -11,7 +11,7 @@ import type { IngressReferences } from './ingress-routes.ts';
 import { readTlsSecretData } from './gateway/listeners.ts';
 import { emptyKeyedRoutingTable, flattenRoutingTable } from './parts.ts';
 import type { RoutingTable } from './route.ts';
-import { IngressRouteIndex, type IngressReport } from './sites.ts';
+import { IngressRouteIndex, type IngressProblemReport } from './sites.ts';
 
 export interface RoutingTableInputs extends IngressReferences {
   ingresses: readonly Ingress[];
@@ -21,7 +21,7 @@ export interface RoutingTableInputs extends IngressReferences {
 export interface RoutingTableResult {
   table: RoutingTable;
   /** One report for each Ingress of this controller, oldest first. */
-  reports: IngressReport[];
+  reports: IngressProblemReport[];
 }
 
 export function buildRoutingTable({ ingresses, classes, ...referred }: RoutingTableInputs): RoutingTableResult {
@@ -46,7 +46,7 @@ export function certificateProblemIn(secret: Secret | undefined): string | undef
   return 'problem' in found ? `${found.problem}; ${PREVIOUS_CERT_IN_USE_NOTE}, if there was one` : undefined;
 }
 
-function byAge({ ingress: a }: IngressReport, { ingress: b }: IngressReport): number {
+function byAge({ ingress: a }: IngressProblemReport, { ingress: b }: IngressProblemReport): number {
   const [left, right] = [a, b].map(
     ({ metadata }) => `${metadata.creationTimestamp ?? ''} ${metadata.namespace ?? ''}/${metadata.name ?? ''}`,
   );

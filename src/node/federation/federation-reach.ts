@@ -12,7 +12,7 @@ import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { RELAY_ADDRESS_ANNOTATION } from '#src/federation/services/relay-keeper.ts';
 import type { RelayRoutingTable } from '#src/federation/services/relay-table.ts';
-import { explainFlow, type FlowInputs, type FlowVerdict } from '#src/network/explain-flow.ts';
+import { explainNetworkFlow, type NetworkFlowInputs, type NetworkFlowVerdict } from '#src/network/explain-flow.ts';
 
 const PATH = 'reach';
 const TIMEOUT_MS = 5_000;
@@ -25,7 +25,7 @@ export interface TracedServicePort {
 }
 
 /** The trace result for one of the clusters that may receive the connection. */
-export interface RemoteClusterFlow extends FlowVerdict {
+export interface RemoteClusterFlow extends NetworkFlowVerdict {
   cluster: string;
   /** The HOST:PORT addresses of that cluster's relays. */
   relays: string[];
@@ -75,7 +75,7 @@ async function reach(
       const refused = (decides: string): RemoteClusterFlow => ({ cluster, relays, passes: false, steps: [], decides });
       if (relays.length === 0) return refused(`no node of cluster ${cluster} accepts connections from other clusters`);
       try {
-        const verdict = (await federation.ask(cluster, PATH, asked, { timeoutMs: TIMEOUT_MS })) as FlowVerdict;
+        const verdict = (await federation.ask(cluster, PATH, asked, { timeoutMs: TIMEOUT_MS })) as NetworkFlowVerdict;
         return { cluster, relays, ...verdict };
       } catch (error) {
         return refused(`cluster ${cluster} does not answer: ${errorMessageOf(error)}`);
@@ -88,10 +88,10 @@ async function reach(
 async function fromRelay(
   { service, port, protocol }: TracedServicePort,
   { client, table }: FederationTraceOptions,
-): Promise<FlowVerdict> {
+): Promise<NetworkFlowVerdict> {
   const exported = table()?.exported[service];
   const ports = protocol === 'UDP' ? exported?.udpPorts : exported?.ports;
-  const refused = (decides: string): FlowVerdict => ({ passes: false, steps: [], decides });
+  const refused = (decides: string): NetworkFlowVerdict => ({ passes: false, steps: [], decides });
   if (exported === undefined) return refused(`its relays know no exported Service ${service}`);
   if (ports?.includes(port) !== true) return refused(`Service ${service} exports no port ${protocol} ${port}`);
   const facts = await factsFrom(client);
@@ -106,7 +106,7 @@ async function fromRelay(
   const to = pod === undefined ? { namespace, name } : { namespace, name: pod.metadata.name ?? '' };
   const relay = relayOn(node);
   const from = { namespace: '', name: relay.metadata.name ?? '' };
-  return explainFlow({ ...facts, pods: [...facts.pods, relay] }, { from, to, port: String(port) });
+  return explainNetworkFlow({ ...facts, pods: [...facts.pods, relay] }, { from, to, port: String(port) });
 }
 
 /**
@@ -119,11 +119,11 @@ const relayOn = ({ metadata, status }: Node): Pod => ({
   status: { podIP: status?.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '' },
 });
 
-async function factsFrom(client: Client): Promise<FlowInputs> {
+async function factsFrom(client: Client): Promise<NetworkFlowInputs> {
   const [pods, nodes, services, slices, policies, namespaces] = await Promise.all(
     [PODS, NODES, SERVICES, ENDPOINT_SLICES, NETWORK_POLICIES, NAMESPACES].map(
       async (resource) => (await client.list(resource)).items,
     ),
   );
-  return { pods, nodes, services, slices, policies, namespaces } as unknown as FlowInputs;
+  return { pods, nodes, services, slices, policies, namespaces } as unknown as NetworkFlowInputs;
 }

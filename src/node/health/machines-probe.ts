@@ -17,16 +17,16 @@ import type {
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { answersSelfTest, isNodeReadyAndReachable, machineAddressOf } from '#src/network/node-facts.ts';
+import { hostAddressOfNode, isNodeReadyAndReachable, nodeAnswersNetworkSelfTest } from '#src/network/node-facts.ts';
 import {
-  evaluatePathTest,
+  evaluateNetworkPathTest,
   formatTruncatedNames,
-  machinesInAnnotation,
-  type PathHistory,
-  type PathVerdict,
+  hostAddressesInAnnotation,
+  type NetworkPathTestHistory,
+  type NetworkPathVerdict,
   TUNNEL_REASON_MESSAGE,
-  TUNNEL_TO_ANNOTATION,
-  UNREACHED_ANNOTATION,
+  TUNNELLED_HOSTS_ANNOTATION,
+  UNREACHABLE_HOSTS_ANNOTATION,
 } from '#src/network/pod-paths.ts';
 import { podRoutes } from '#src/network/routes.ts';
 import { resultIfPrerequisiteUnmet, type SelfTestProbe, type SelfTestResultLookup } from './self-tests.ts';
@@ -53,25 +53,27 @@ interface PathResult {
   name: string;
   route: PodRoute;
   crossing: PodRouteTestResult;
-  verdict: PathVerdict;
+  verdict: NetworkPathVerdict;
 }
 
 export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machines'> {
   const { clock, log, dataplane, client, nodeName } = parts;
   // The service proxy keeps this informer running.
   const nodes = parts.cache.shared<Node>('nodes');
-  let histories = new Map<string, PathHistory>();
+  let histories = new Map<string, NetworkPathTestHistory>();
 
   async function test(resultOf: SelfTestResultLookup): Promise<NetworkCheckResult | undefined> {
     const own = nodes.get(undefined, nodeName);
     if (!nodes.isSynced() || own === undefined) return NOT_LISTED;
-    const others = nodes.list().filter((node) => ![undefined, machineAddressOf(own)].includes(machineAddressOf(node)));
+    const others = nodes
+      .list()
+      .filter((node) => ![undefined, hostAddressOfNode(own)].includes(hostAddressOfNode(node)));
     const known = dataplane.cross === undefined ? NOT_ROUTED : resultIfPrerequisiteUnmet(BEFORE, resultOf);
     const paths = others.length === 0 || known !== undefined ? [] : await crossTo(others.filter(takesPart));
     await publish(own, { others, paths });
     if (others.length === 0) return undefined;
     const tested = new Set(paths.map(({ route }) => route.via));
-    return known ?? summaryOf(paths, { untested: others.filter((node) => !tested.has(machineAddressOf(node) ?? '')) });
+    return known ?? summaryOf(paths, { untested: others.filter((node) => !tested.has(hostAddressOfNode(node) ?? '')) });
   }
 
   async function crossTo(peers: readonly Node[]): Promise<PathResult[]> {
@@ -85,16 +87,16 @@ export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machine
       // The nodes of one machine share their routes, so the best result shows what those routes can carry.
       const best = ofMachine.toSorted((a, b) => rankOf(a.crossing) - rankOf(b.crossing))[0]!;
       const round = { way: best.route, crossing: best.crossing, nowMs: clock.monotonicMs() };
-      const { history, verdict } = evaluatePathTest(before.get(machine), round);
+      const { history, verdict } = evaluateNetworkPathTest(before.get(machine), round);
       histories.set(machine, history);
       return { ...best, verdict };
     });
   }
 
   async function publish(own: Node, { others, paths }: { others: Node[]; paths: PathResult[] }): Promise<void> {
-    const machines = new Set(others.map(machineAddressOf));
+    const machines = new Set(others.map(hostAddressOfNode));
     const tunnelled = new Set(
-      machinesInAnnotation(own, TUNNEL_TO_ANNOTATION).filter((machine) => machines.has(machine)),
+      hostAddressesInAnnotation(own, TUNNELLED_HOSTS_ANNOTATION).filter((machine) => machines.has(machine)),
     );
     // A tunnel that only the other node's annotation lists can be removed only by that node.
     const changes = paths.filter(
@@ -108,10 +110,12 @@ export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machine
       path.verdict === 'passed' || changes.includes(path) ? [] : path.route.via,
     );
     const wanted = {
-      [UNREACHED_ANNOTATION]: unreached.toSorted().join(),
-      [TUNNEL_TO_ANNOTATION]: [...tunnelled].toSorted().join(),
+      [UNREACHABLE_HOSTS_ANNOTATION]: unreached.toSorted().join(),
+      [TUNNELLED_HOSTS_ANNOTATION]: [...tunnelled].toSorted().join(),
     };
-    const differing = Object.entries(wanted).filter(([key, value]) => machinesInAnnotation(own, key).join() !== value);
+    const differing = Object.entries(wanted).filter(
+      ([key, value]) => hostAddressesInAnnotation(own, key).join() !== value,
+    );
     if (differing.length === 0) return;
     const annotations = Object.fromEntries(differing.map(([key, value]) => [key, value === '' ? null : value]));
     try {
@@ -131,12 +135,12 @@ export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machine
    * nodes, change none of them.
    */
   function factsOf(node: Node): string {
-    const own = machineAddressOf(nodes.get(undefined, nodeName)) ?? '';
-    if (machineAddressOf(node) === own) return own;
-    const lists = [UNREACHED_ANNOTATION, TUNNEL_TO_ANNOTATION].map((annotation) =>
-      machinesInAnnotation(node, annotation).includes(own),
+    const own = hostAddressOfNode(nodes.get(undefined, nodeName)) ?? '';
+    if (hostAddressOfNode(node) === own) return own;
+    const lists = [UNREACHABLE_HOSTS_ANNOTATION, TUNNELLED_HOSTS_ANNOTATION].map((annotation) =>
+      hostAddressesInAnnotation(node, annotation).includes(own),
     );
-    return String([machineAddressOf(node), node.spec?.podCIDR, takesPart(node), lists]);
+    return String([hostAddressOfNode(node), node.spec?.podCIDR, takesPart(node), lists]);
   }
 
   return {
@@ -162,7 +166,7 @@ export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machine
   };
 }
 
-const takesPart = (node: Node): boolean => answersSelfTest(node) && isNodeReadyAndReachable(node);
+const takesPart = (node: Node): boolean => nodeAnswersNetworkSelfTest(node) && isNodeReadyAndReachable(node);
 
 const rankOf = ({ echo, otherWay = 'none' }: PodRouteTestResult): number =>
   ECHOES.indexOf(echo) * ECHOES.length + ECHOES.indexOf(otherWay);

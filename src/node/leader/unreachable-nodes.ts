@@ -16,7 +16,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
 import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import { UNANSWERED_CONDITION } from '#src/network/node-facts.ts';
+import { NODE_UNREACHABLE_CONDITION } from '#src/network/node-facts.ts';
 import { reachablePeers } from '../membership/peer-liveness.ts';
 
 const METHOD = 'cluster.hears';
@@ -151,13 +151,17 @@ async function writeCondition(
   isUnanswered: boolean,
 ): Promise<boolean> {
   const node = await client.get<Node>(NODES, name);
-  const before = findCondition(node.status?.conditions, UNANSWERED_CONDITION);
-  if (isConditionTrue(node.status?.conditions, UNANSWERED_CONDITION) === isUnanswered) return false;
+  const before = findCondition(node.status?.conditions, NODE_UNREACHABLE_CONDITION);
+  if (isConditionTrue(node.status?.conditions, NODE_UNREACHABLE_CONDITION) === isUnanswered) return false;
   const says = isUnanswered
     ? { status: 'True' as const, reason: 'NoAnswer', message: 'a majority of the voters does not hear this node' }
     : { status: 'False' as const, reason: 'Answers', message: 'this node is heard' };
   const now = formatTime(nowMs);
-  const conditions = withCondition(node.status?.conditions, { ...before, type: UNANSWERED_CONDITION, ...says }, now);
+  const conditions = withCondition(
+    node.status?.conditions,
+    { ...before, type: NODE_UNREACHABLE_CONDITION, ...says },
+    now,
+  );
   await client.update<Node>(
     NODES,
     { ...node, status: { ...node.status, conditions } },
@@ -168,6 +172,6 @@ async function writeCondition(
 
 async function markedBefore(client: Client): Promise<Set<string>> {
   const { items } = await client.list<Node>(NODES);
-  const all = items.filter(({ status }) => isConditionTrue(status?.conditions, UNANSWERED_CONDITION));
+  const all = items.filter(({ status }) => isConditionTrue(status?.conditions, NODE_UNREACHABLE_CONDITION));
   return new Set(all.map(({ metadata }) => metadata.name ?? ''));
 }

@@ -12,7 +12,7 @@ import {
   parseTracedServicePort,
   type TracedServicePort,
 } from '#src/node/federation/federation-reach.ts';
-import type { FlowInputs, FlowVerdict } from '#src/network/explain-flow.ts';
+import type { NetworkFlowInputs, NetworkFlowVerdict } from '#src/network/explain-flow.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 
@@ -41,7 +41,7 @@ const pod = (name: string, podIP: string, on: string) => ({
 });
 
 /** The client's cluster. `web` is reached through its relays, and `db` is headless. */
-const here: FlowInputs = {
+const here: NetworkFlowInputs = {
   pods: [pod('client', '10.64.0.2', 'a1')],
   nodes: [node('a1', '192.0.2.1')],
   services: [
@@ -69,7 +69,7 @@ const here: FlowInputs = {
 };
 
 /** The remote cluster, which uses the same address ranges. */
-const there: FlowInputs = {
+const there: NetworkFlowInputs = {
   pods: [pod('web', '10.64.0.2', 'b1')],
   nodes: [node('b1', '198.51.100.1')],
   services: [service('web', { clusterIP: '10.65.0.3', ports: [{ port: 80, protocol: 'TCP' }] })],
@@ -86,7 +86,7 @@ const there: FlowInputs = {
 };
 
 interface World {
-  facts?: FlowInputs;
+  facts?: NetworkFlowInputs;
   exported?: RelayRoutingTable['exported'];
   relays?: string[];
 }
@@ -122,7 +122,7 @@ function reachOf({
     await reach(parseTracedServicePort(Object.fromEntries(new URL(path, 'http://x').searchParams)));
 }
 
-const ask = async (to: string, world: World = {}, facts = here): Promise<FlowVerdict> =>
+const ask = async (to: string, world: World = {}, facts = here): Promise<NetworkFlowVerdict> =>
   await explainClustersetFlow(reachOf(world), facts, { from: { namespace, name: 'client' }, to });
 
 const NAME = 'web.shop.svc.clusterset.local';
@@ -143,7 +143,7 @@ test('`kontiki net why` names what blocks a cross-cluster connection, and in whi
     ...there,
     nodes: [...there.nodes, node('b2', '198.51.100.2')].toReversed(),
     policies: closed,
-  } as FlowInputs;
+  } as NetworkFlowInputs;
   t.like(await ask(NAME, { facts }), {
     passes: false,
     decides: 'cluster berlin: NetworkPolicy shop/closed has no rule for it (ingress of web)',
@@ -155,7 +155,7 @@ test('`kontiki net why` names what blocks a cross-cluster connection, and in whi
   t.regex((await ask(NAME, { relays: [] })).decides, /no node of cluster berlin accepts connections/);
   const egress = [{ metadata: { name: 'e', namespace }, spec: { podSelector: {}, policyTypes: ['Egress'] } }];
   t.regex(
-    (await ask(NAME, {}, { ...here, policies: egress } as FlowInputs)).decides,
+    (await ask(NAME, {}, { ...here, policies: egress } as NetworkFlowInputs)).decides,
     /shop\/e has no rule for it .egress of client/,
   );
   t.regex((await ask('other.shop.svc.clusterset.local')).decides, /no cluster exports a Service shop\/other/);

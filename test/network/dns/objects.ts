@@ -6,10 +6,10 @@ import { type IndexFunction, objectCacheKey } from '#src/client/object-copy.ts';
 import type { Informer } from '#src/client/informer.ts';
 import {
   createDnsView,
+  dnsEndpointSliceIndices,
   type DnsInformers,
   dnsPodIndices,
   dnsServiceIndices,
-  dnsSliceIndices,
   type DnsView,
 } from '#src/network/dns/view.ts';
 
@@ -39,7 +39,7 @@ export function viewFrom({
 }: DnsObjects): DnsView {
   const informers: DnsInformers = {
     services: still(services, dnsServiceIndices),
-    slices: still(slices, dnsSliceIndices),
+    slices: still(slices, dnsEndpointSliceIndices),
     namespaces: still(
       namespaces.map((name): KubeObject => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } })),
     ),

@@ -3,7 +3,12 @@
  * parsed faithfully.
  */
 import test from 'ava';
-import { isHeadParseError, parseRequestHead, parseResponseHead, RequestHeadReader } from '#src/network/ingress/head.ts';
+import {
+  isHttpHeadParseError,
+  parseRequestHead,
+  parseResponseHead,
+  RequestHeadReader,
+} from '#src/network/ingress/head.ts';
 
 const HOST = 'Host: x.example';
 const REFUSED: [title: string, lines: string[], status?: number][] = [
@@ -36,8 +41,8 @@ const REFUSED: [title: string, lines: string[], status?: number][] = [
 for (const [title, lines, status = 400] of REFUSED)
   test(`refused: ${title}`, (t) => {
     const head = parseRequestHead(lines.join('\r\n'));
-    t.true(isHeadParseError(head));
-    if (isHeadParseError(head)) t.is(head.status, status);
+    t.true(isHttpHeadParseError(head));
+    if (isHttpHeadParseError(head)) t.is(head.status, status);
   });
 
 test('parseRequestHead removes hop-by-hop headers from a request', (t) => {
@@ -62,7 +67,7 @@ test('parseRequestHead removes hop-by-hop headers from a request', (t) => {
     length: 5,
     isLast: true,
   });
-  t.deepEqual(isHeadParseError(head) ? [] : head.fields.map(({ key, value }) => [key, value]), [
+  t.deepEqual(isHttpHeadParseError(head) ? [] : head.fields.map(({ key, value }) => [key, value]), [
     ['cookie', 'a=b'],
     ['accept', 'a/b'],
   ]);

@@ -12,7 +12,7 @@ import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { createServerCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { type MessageToProxy, PROXY_DRAIN_MS_MAX } from '#src/network/ingress/messages.ts';
+import { INGRESS_PROXY_DRAIN_MS_MAX, type MessageToIngressProxy } from '#src/network/ingress/messages.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { playedTable } from '#test/support/ingress-lab.ts';
 
@@ -25,7 +25,7 @@ const INGRESSES = { group: 'networking.k8s.io', version: 'v1', resource: 'ingres
 /** A fake proxy process. In the list of started processes, the newest is last. */
 interface Played {
   endMsMax: number;
-  told: MessageToProxy[];
+  told: MessageToIngressProxy[];
   table: ReturnType<typeof playedTable>;
   isEnded: boolean;
   say: (message: object) => void;
@@ -55,8 +55,8 @@ async function lab() {
       played.push(one);
       return {
         send(message) {
-          one.told.push(message as MessageToProxy);
-          table.take(message as MessageToProxy);
+          one.told.push(message as MessageToIngressProxy);
+          table.take(message as MessageToIngressProxy);
         },
         end() {
           one.isEnded = true;
@@ -146,7 +146,10 @@ test('the proxy starts with the first Ingress of our class and stops when the la
   await c.run(c.admin.delete(INGRESSES, 'web', { namespace }));
   await c.pass(500);
   t.true(c.played[0]?.isEnded);
-  t.true((c.played[0]?.endMsMax ?? 0) > PROXY_DRAIN_MS_MAX, 'requests under way are not cut before their time is over');
+  t.true(
+    (c.played[0]?.endMsMax ?? 0) > INGRESS_PROXY_DRAIN_MS_MAX,
+    'requests under way are not cut before their time is over',
+  );
   t.is(c.played.length, 1);
 });
 

@@ -2,15 +2,15 @@
  * Tests of what clients get when Pods respond with errors or not at all: retries, error pages from another Service, and
  * Services outside the cluster.
  */
-import { readNextUpstream } from '#src/network/ingress/annotations.ts';
+import { parseProxyNextUpstream } from '#src/network/ingress/annotations.ts';
 import test from 'ava';
 import { isLocalAddress } from '#src/drivers/trust.ts';
 import { createExternalNameCache } from '#src/network/ingress/process/external-names.ts';
-import { routeRetry, type RouteHandling, type BackendPool } from '#src/network/ingress/route.ts';
+import { buildRouteRetryPolicy, type RouteHandling, type BackendPool } from '#src/network/ingress/route.ts';
 import { echo, get, pod, poolOf, proxyLab, rawPod, routeOf, say, seen } from '#test/support/ingress-proxy.ts';
 
 const annotated = (annotations: Record<string, string>): RouteHandling =>
-  readNextUpstream('', {
+  parseProxyNextUpstream('', {
     get: (name) => annotations[name],
     secret: () => undefined,
     ignore: (name) => {
@@ -24,7 +24,7 @@ const RETRIES: [title: string, handling: RouteHandling, want: string][] = [
   ['proxy-next-upstream: error http_503', annotated({ 'proxy-next-upstream': 'error http_503' }), '200 2'],
   ['… http_502 only', annotated({ 'proxy-next-upstream': 'http_502' }), '503 1'],
   ['… with a single try', annotated({ 'proxy-next-upstream': 'http_503', 'proxy-next-upstream-tries': '1' }), '503 1'],
-  ["an HTTPRoute's retry", { retry: routeRetry({ codes: [503], attempts: 2 }, 5) }, '200 2'],
+  ["an HTTPRoute's retry", { retry: buildRouteRetryPolicy({ codes: [503], attempts: 2 }, 5) }, '200 2'],
 ];
 for (const [title, handling, want] of RETRIES)
   test(`when the first Pod responds with 503, ${title}: status ${want.replace(' ', ' after ')} tries`, async (t) => {
@@ -71,7 +71,7 @@ test('the last error response is returned when no other Pod is left, and POST is
 test('a request is retried on another Pod when the first Pod exceeds the per-try timeout', async (t) => {
   const { http, use } = await proxyLab(t);
   const silent = await rawPod(t, () => undefined);
-  const handling = { retry: routeRetry({ attempts: 3 }, 0), tryTimeoutMs: 1000 };
+  const handling = { retry: buildRouteRetryPolicy({ attempts: 3 }, 0), tryTimeoutMs: 1000 };
   const answering = await pod(t, (_, response) => response.end('page'));
   await use({ pools: { pods: poolOf([silent, answering]) }, routes: [routeOf('/', 'pods', { handling })] });
   for (let i = 0; i < 2; i += 1) t.regex(await say(http, get('/')), /^HTTP\/1\.1 200 /);

@@ -6,16 +6,16 @@ import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { buildGatewayTable } from '#src/network/ingress/gateway/table.ts';
-import { RoutingTableLedger } from '#src/network/ingress/pending-changes.ts';
+import { buildGatewayRoutingTable } from '#src/network/ingress/gateway/table.ts';
+import { RoutingTableChangeTracker } from '#src/network/ingress/pending-changes.ts';
 import {
-  applyPartChanges,
+  applyRoutingEntryChanges,
   emptyKeyedRoutingTable,
   flattenRoutingTable,
   type KeyedRoutingTable,
-  ROUTING_PART_KINDS,
+  ROUTING_ENTRY_KINDS,
 } from '#src/network/ingress/parts.ts';
-import { ingressKeyOf, IngressRouteIndex, type IngressReport } from '#src/network/ingress/sites.ts';
+import { ingressKeyOf, IngressRouteIndex, type IngressProblemReport } from '#src/network/ingress/sites.ts';
 import { buildRoutingTable } from '#src/network/ingress/table.ts';
 import { equal } from '#test/support/equal.ts';
 import { factsOf, gateway, httpRoute, service } from '#test/support/gateways.ts';
@@ -60,24 +60,24 @@ const ingressOf = ({ name, host, path, pathType, backend, annotation, hasTls, ha
 });
 
 /** Applies the ledger's pending changes to `held`, as a proxy that receives every change would. */
-function follow(ledger: RoutingTableLedger, held: KeyedRoutingTable): void {
+function follow(ledger: RoutingTableChangeTracker, held: KeyedRoutingTable): void {
   const change = ledger.take(false) ?? {};
-  applyPartChanges(held.routes, change.routes);
-  applyPartChanges(held.pools, change.pools);
-  applyPartChanges(held.certificates, change.certificates);
-  applyPartChanges(held.listeners, change.listeners);
-  applyPartChanges(held.clientTrusts, change.clientTrusts);
+  applyRoutingEntryChanges(held.routes, change.routes);
+  applyRoutingEntryChanges(held.pools, change.pools);
+  applyRoutingEntryChanges(held.certificates, change.certificates);
+  applyRoutingEntryChanges(held.listeners, change.listeners);
+  applyRoutingEntryChanges(held.clientTrusts, change.clientTrusts);
 }
 
 test('adding, changing and deleting Ingresses one by one gives the same table and reports as building from all at once', (t) => {
   fc.assert(
     fc.property(fc.array(ingresses, { maxLength: 12 }), (steps) => {
-      const ledger = new RoutingTableLedger();
+      const ledger = new RoutingTableChangeTracker();
       const referred = { service: services, slices, secret };
       const sites = new IngressRouteIndex(referred, (kind, key, part) => ledger.put('ingresses', kind, key, part));
       const held = emptyKeyedRoutingTable();
       const now = new Map<string, Ingress>();
-      const told = new Map<string, IngressReport>();
+      const told = new Map<string, IngressProblemReport>();
       for (const step of steps) {
         const one = ingressOf(step);
         if (step.isGone) now.delete(ingressKeyOf(one));
@@ -91,7 +91,7 @@ test('adding, changing and deleting Ingresses one by one gives the same table an
         const whole = buildRoutingTable({ ...referred, ingresses: [...now.values()], classes: [] });
         const { listeners: _none, ...table } = flattenRoutingTable(held);
         equal(t, table, whole.table);
-        const sayings = (all: Iterable<IngressReport>): string[] =>
+        const sayings = (all: Iterable<IngressProblemReport>): string[] =>
           [...all]
             .map(({ ingress, problems }) => `${ingressKeyOf(ingress)} ${problems.map((p) => p.message).join()}`)
             .toSorted();
@@ -113,9 +113,9 @@ test('adding, changing and deleting Gateway routes one by one gives the same tab
   const gateways = [gateway('gate')];
   fc.assert(
     fc.property(fc.array(steps, { maxLength: 10 }), (taken) => {
-      const table = buildGatewayTable(factsOf({ gateways, services: all }));
+      const table = buildGatewayRoutingTable(factsOf({ gateways, services: all }));
       const now = new Map<string, ReturnType<typeof httpRoute>>();
-      const ledger = new RoutingTableLedger();
+      const ledger = new RoutingTableChangeTracker();
       const held = emptyKeyedRoutingTable();
       ledger.replace('gateways', table.held);
       for (const { name, host, path, backend, isGone } of taken) {
@@ -129,9 +129,9 @@ test('adding, changing and deleting Gateway routes one by one gives the same tab
         table.change(route, isGone);
         for (const [kind, key] of table.news()) ledger.put('gateways', kind, key, table.held[kind].get(key));
         follow(ledger, held);
-        const whole = buildGatewayTable(factsOf({ gateways, services: all, routes: [...now.values()] }));
+        const whole = buildGatewayRoutingTable(factsOf({ gateways, services: all, routes: [...now.values()] }));
         const sorted = (parts: ReadonlyMap<string, unknown>) => [...parts].toSorted(([a], [b]) => (a < b ? -1 : 1));
-        for (const kind of ROUTING_PART_KINDS) equal(t, sorted(held[kind]), sorted(whole.held[kind]));
+        for (const kind of ROUTING_ENTRY_KINDS) equal(t, sorted(held[kind]), sorted(whole.held[kind]));
         t.is(table.gateways[0]?.listeners[0]?.routes.size, now.size);
       }
     }),

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { UNANSWERED_CONDITION } from '#src/network/node-facts.ts';
+import { NODE_UNREACHABLE_CONDITION } from '#src/network/node-facts.ts';
 import { simApiPort } from '#src/lab/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
@@ -119,7 +119,7 @@ test('a server that has just started waits for its agents to reconnect before ma
   await stage.pass(18_000);
   const { items } = (await stage.call('n1', 'GET', '/api/v1/nodes')).body as { items: Node[] };
   t.deepEqual(
-    items.map(({ status }) => findCondition(status?.conditions, UNANSWERED_CONDITION)?.status),
+    items.map(({ status }) => findCondition(status?.conditions, NODE_UNREACHABLE_CONDITION)?.status),
     [undefined, 'True', undefined],
   );
 });

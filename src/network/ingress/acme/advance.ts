@@ -9,9 +9,9 @@ import type { Http } from '#src/base/ports/http.ts';
 import type { EventInput } from '#src/client/event-recorder.ts';
 import {
   buildCertificateSecret,
-  certificateNeedOf,
   isUserManagedSecret,
-  msUntilRenewal,
+  msUntilCertificateRenewal,
+  neededCertificateAction,
 } from './certificate-secrets.ts';
 import type { AcmeSecretStore } from './order-store.ts';
 import {
@@ -19,7 +19,7 @@ import {
   acmeOrderSecretName,
   buildAcmeOrderSecret,
   decodeSecretValue,
-  msUntilOrderRetry,
+  msUntilAcmeOrderRetry,
   parseAcmeOrderSecret,
   type StoredAcmeOrder,
 } from './orders.ts';
@@ -49,7 +49,7 @@ export async function advanceAcmeCertificate(one: DesiredCertificate, ground: Ac
   const { clock, crypto, vault, settings, recordEvent } = ground;
   const { namespace, secretName } = one;
   const target = await vault.read(namespace, secretName);
-  const need = certificateNeedOf(target?.metadata, one, settings, clock.wallMs());
+  const need = neededCertificateAction(target?.metadata, one, settings, clock.wallMs());
   if (target !== undefined && isUserManagedSecret(target, (pem) => crypto.describeCertificate(pem))) {
     const message = `Secret ${secretName} has a certificate from elsewhere and stays as it is; to have one made, delete it or name another Secret`;
     recordEvent({ type: 'Warning', reason: 'CertificateKept', message });
@@ -57,7 +57,7 @@ export async function advanceAcmeCertificate(one: DesiredCertificate, ground: Ac
   }
   const oldPem = need === 'new' ? undefined : decodeSecretValue(target?.data?.['tls.crt']);
   if (need === 'none' && target !== undefined) {
-    const restMs = msUntilRenewal(target, clock.wallMs());
+    const restMs = msUntilCertificateRenewal(target, clock.wallMs());
     const wanted = await wantedRenewal(oldPem ?? '', ground);
     // The authority may request an earlier renewal, for example because it has to revoke the certificate. A later time
     // is ignored, because it would leave no margin for failures.
@@ -67,7 +67,7 @@ export async function advanceAcmeCertificate(one: DesiredCertificate, ground: Ac
   const stored = await vault.read(ACME_ORDERS_NAMESPACE, acmeOrderSecretName(one));
   const held = heldFor(one, settings, stored);
   const mayGoOn = held !== undefined && held.order.state.is !== 'waiting';
-  const restMs = held?.order.state.is === 'waiting' ? msUntilOrderRetry(held.order.state, clock.wallMs()) : 0;
+  const restMs = held?.order.state.is === 'waiting' ? msUntilAcmeOrderRetry(held.order.state, clock.wallMs()) : 0;
   const waitMs = mayGoOn ? 0 : restMs || ground.turnMs();
   if (waitMs > 0) return waitMs;
   const keyPem = mayGoOn ? held.keyPem : (await crypto.generateKeyPair()).privateKeyPem;
@@ -87,7 +87,7 @@ export async function advanceAcmeCertificate(one: DesiredCertificate, ground: Ac
     const message = `Secret ${secretName} has a certificate for ${one.names.join(', ')}, valid until ${formatTime(facts.notAfterMs)}`;
     recordEvent({ type: 'Normal', reason: 'CertificateIssued', message });
     // The next check queries the authority for its preferred renewal time.
-    return Math.min(msUntilRenewal(kept, clock.wallMs()), ACME_CHECK_INTERVAL_MS);
+    return Math.min(msUntilCertificateRenewal(kept, clock.wallMs()), ACME_CHECK_INTERVAL_MS);
   }
   if (next.order !== held?.order) await vault.write(buildAcmeOrderSecret(next.order, keyPem), stored);
   return next.is === 'open' ? next.againMs : reportFailure(one, next, ground);

@@ -22,7 +22,7 @@ const FINGERPRINT = 'kontiki/acme-fingerprint';
  * Returns whether a new or a renewed certificate is needed. `metadata` belongs to the certificate's Secret, and is
  * undefined if there is none.
  */
-export function certificateNeedOf(
+export function neededCertificateAction(
   metadata: Secret['metadata'] | undefined,
   { names }: DesiredCertificate,
   { directory }: AcmeAuthoritySettings,
@@ -37,7 +37,7 @@ export function certificateNeedOf(
 }
 
 /** Returns the time until the certificate is due for renewal. */
-export const msUntilRenewal = ({ metadata }: Secret, nowMs: number): number =>
+export const msUntilCertificateRenewal = ({ metadata }: Secret, nowMs: number): number =>
   Math.max(Date.parse(metadata.annotations?.[RENEW] ?? '') - nowMs, 0);
 
 export function isUserManagedSecret(secret: Secret, describe: (pem: string) => CertificateInfo): boolean {

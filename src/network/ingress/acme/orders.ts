@@ -102,7 +102,7 @@ export function acmeChallengeRoutes(secrets: readonly (Secret | undefined)[]): I
  * Returns the time until a failed order is retried. An order whose failure time is in the future, because a clock was
  * ahead, is retried immediately.
  */
-export const msUntilOrderRetry = (
+export const msUntilAcmeOrderRetry = (
   { untilMs, failedMs = 0 }: Extract<AcmeOrderState, { is: 'waiting' }>,
   nowMs: number,
 ): number => (isInFuture(failedMs, nowMs) ? 0 : Math.max(untilMs - nowMs, 0));

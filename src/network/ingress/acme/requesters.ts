@@ -51,7 +51,7 @@ function once<T extends object>(make: (from: T) => CertificateRequester): (from:
   };
 }
 
-export const requesterOfIngress = once(({ metadata, spec }: Ingress): CertificateRequester => {
+export const certificateRequesterOfIngress = once(({ metadata, spec }: Ingress): CertificateRequester => {
   const ruled = (spec?.rules ?? []).map(({ host = '' }) => host);
   const entries = (spec?.tls ?? []).map(({ secretName = '', hosts = [] }, i): CertificateRequestEntry => {
     const names = lower(hosts.length > 0 ? hosts : ruled);
@@ -77,7 +77,10 @@ export const requesterOfIngress = once(({ metadata, spec }: Ingress): Certificat
  * Converts a Gateway. `hasOwnAddress` is true if the Gateway has its own address, so that the nodes' ports do not apply
  * to it.
  */
-export function requesterOfGateway({ metadata, spec }: Gateway, hasOwnAddress: boolean): CertificateRequester {
+export function certificateRequesterOfGateway(
+  { metadata, spec }: Gateway,
+  hasOwnAddress: boolean,
+): CertificateRequester {
   const { listeners } = spec;
   // If Gateways share the nodes' addresses, the nodes' port 80 always answers challenges, regardless of the listeners.
   const isReached = !hasOwnAddress || listeners.some(({ port, protocol }) => port === 80 && protocol === 'HTTP');
@@ -98,7 +101,7 @@ export function requesterOfGateway({ metadata, spec }: Gateway, hasOwnAddress: b
  * namespaces and whose listeners need not name them. Only the route's own hostnames are included; the listeners'
  * hostnames belong to the Gateway.
  */
-export const requesterOfRoute = once(({ route, attachments }: GatewayRouteState): CertificateRequester => {
+export const certificateRequesterOfRoute = once(({ route, attachments }: GatewayRouteState): CertificateRequester => {
   const listeners = attachments.flatMap((one) => one.listeners);
   const taken = new Set(listeners.flatMap(({ hosts }) => hosts));
   return {

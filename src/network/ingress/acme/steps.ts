@@ -10,7 +10,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { countProxiesWithChallenges } from './challenge-check.ts';
-import { type StoredAcmeOrder, type AcmeOrderState, acmeRetryDelayMs, msUntilOrderRetry } from './orders.ts';
+import { type StoredAcmeOrder, type AcmeOrderState, acmeRetryDelayMs, msUntilAcmeOrderRetry } from './orders.ts';
 
 /** How long to wait for all proxies to serve a challenge. After that, it is enough if some of them do. */
 const SPREAD_MS_MAX = 30_000;
@@ -51,7 +51,7 @@ export async function beginAcmeOrder(
 export async function stepAcmeOrder(order: StoredAcmeOrder, keyPem: string, ground: Ground): Promise<AcmeStepResult> {
   const { clock } = ground;
   const { state } = order;
-  if (state.is === 'waiting') return { is: 'open', order, againMs: msUntilOrderRetry(state, clock.wallMs()) };
+  if (state.is === 'waiting') return { is: 'open', order, againMs: msUntilAcmeOrderRetry(state, clock.wallMs()) };
   const ageMs = isInFuture(state.sinceMs, clock.wallMs()) ? Infinity : clock.wallMs() - state.sinceMs;
   const later: Extract<AcmeStepResult, { is: 'open' }> = {
     is: 'open',

@@ -120,7 +120,7 @@ function nameFor({ metadata: { namespace, name = '', uid = '' } }: Gateway, serv
  * Returns the desired EndpointSlice. Its endpoints are the nodes whose proxies have all the Service's ports open; if
  * several nodes share an address, only the first is listed.
  */
-export function desiredGatewaySlice(
+export function desiredGatewayEndpointSlice(
   service: Service,
   nodes: readonly Node[],
   before: EndpointSlice | undefined,
@@ -158,7 +158,8 @@ export function desiredGatewaySlice(
   };
 }
 
-export const isGatewaySlice = ({ metadata }: EndpointSlice): boolean => metadata.labels?.[MANAGER_LABEL] === MANAGER;
+export const isGatewayEndpointSlice = ({ metadata }: EndpointSlice): boolean =>
+  metadata.labels?.[MANAGER_LABEL] === MANAGER;
 
 const addressOf = ({ status }: Node): string | undefined =>
   status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;

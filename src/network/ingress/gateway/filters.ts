@@ -1,11 +1,11 @@
 /** Translates a rule's filters and timeouts into the handling of a request. Pure. */
 import {
+  buildRouteRetryPolicy,
   type CorsSettings,
   type HeaderChange,
-  type PathChange,
   type RouteBackend,
   type RouteHandling,
-  routeRetry,
+  type UrlPathRewrite,
 } from '../route.ts';
 import type { BackendReference, HeaderModifier, PathModifier, RouteFilter, RouteRule } from './objects.ts';
 
@@ -20,7 +20,10 @@ interface Filtering {
  * Describes what a rule uses that is not supported; undefined if everything is. Such a rule is never served partially:
  * it responds with 500.
  */
-export function unsupportedRuleFeature({ filters = [], backendRefs = [] }: RouteRule<unknown>): string | undefined {
+export function unsupportedRouteRuleFeature({
+  filters = [],
+  backendRefs = [],
+}: RouteRule<unknown>): string | undefined {
   const extension = filters.find(({ type }) => type === 'ExtensionRef')?.extensionRef;
   if (extension !== undefined) return `there are no filters of kind ${extension.kind} here (${extension.name})`;
   const inner = backendRefs
@@ -34,7 +37,7 @@ export function handlingFromRouteRule(rule: RouteRule<unknown>, filtering: Filte
   const handling: RouteHandling = {
     bodyBytesMax: 0,
     ...timeoutsOf(rule),
-    ...(retry === undefined ? {} : { retry: routeRetry(retry, durationMs(retry.backoff ?? '')) }),
+    ...(retry === undefined ? {} : { retry: buildRouteRetryPolicy(retry, durationMs(retry.backoff ?? '')) }),
   };
   for (const filter of rule.filters ?? []) Object.assign(handling, effectOf(filter, handling, filtering));
   return handling;
@@ -92,7 +95,7 @@ function changeOf({ set, add, remove }: HeaderModifier): HeaderChange {
 function pathChangeOf(
   { type, replaceFullPath = '/', replacePrefixMatch = '/' }: PathModifier,
   from: string,
-): PathChange {
+): UrlPathRewrite {
   return type === 'ReplaceFullPath'
     ? { type: 'full', value: replaceFullPath }
     : { type: 'prefix', from, value: replacePrefixMatch };

@@ -17,8 +17,12 @@ import type { Informer } from '#src/client/informer.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { type CertificateRequester, requesterOfGateway, requesterOfRoute } from '../acme/requesters.ts';
-import type { RoutingTableLedger } from '../pending-changes.ts';
+import {
+  type CertificateRequester,
+  certificateRequesterOfGateway,
+  certificateRequesterOfRoute,
+} from '../acme/requesters.ts';
+import type { RoutingTableChangeTracker } from '../pending-changes.ts';
 import { emptyKeyedRoutingTable } from '../parts.ts';
 import { keepLastUsableCertificate } from '../object-cache.ts';
 import {
@@ -36,11 +40,11 @@ import {
   type ListenerSet,
   routeDisplayName,
 } from './objects.ts';
-import { createGatewayKeeper } from './keeper.ts';
+import { createGatewayReconciler } from './keeper.ts';
 import { createReferencedObjectReader } from './reader.ts';
 import { createGatewayObjectCache, GATEWAY_ROUTE_RESOURCES } from './object-cache.ts';
-import { buildGatewayTable, type GatewayTable } from './table.ts';
-import { createNodePortAnnouncer } from '../announce.ts';
+import { buildGatewayRoutingTable, type GatewayRoutingTable } from './table.ts';
+import { createIngressPortAnnouncer } from '../announce.ts';
 
 /** Only root may open ports below 1024. Without root the proxy adds 10 000 to such a port, as for Ingresses. */
 const PRIVILEGED = { below: 1024, more: 10_000 };
@@ -64,7 +68,7 @@ export interface GatewayController {
 export function createGatewayController(options: {
   cache: ServerCache;
   client: Client;
-  ledger: RoutingTableLedger;
+  ledger: RoutingTableChangeTracker;
   clock: Clock;
   crypto: Crypto;
   log: Log;
@@ -81,7 +85,7 @@ export function createGatewayController(options: {
   const { client, nodeName, nodes, services, slices, secrets, pool } = options;
   const readSecrets = createReferencedObjectReader<Secret>(client, SECRETS, keepLastUsableCertificate(options.crypto));
   const readConfigMaps = createReferencedObjectReader<ConfigMap>(client, CONFIG_MAPS);
-  let table: GatewayTable | undefined;
+  let table: GatewayRoutingTable | undefined;
   let madeFor: string | undefined;
   /** True if the table must be rebuilt, because something other than routes and Services has changed. */
   let isOutdated = true;
@@ -116,7 +120,7 @@ export function createGatewayController(options: {
       if (readConfigMaps.forget(key)) changed();
     },
   });
-  const keeper = createGatewayKeeper({ ...options, stock });
+  const keeper = createGatewayReconciler({ ...options, stock });
   /** This controller's Gateways; undefined until they have been listed. */
   let known: Gateway[] | undefined;
   let removals: (() => void)[] = [];
@@ -155,7 +159,7 @@ export function createGatewayController(options: {
     // A Secret that could not be decrypted is read again next time.
     isOutdated ||= wanted.some((secret) => readSecrets.isDue(secret));
     await readConfigMaps.read([...policies.flatMap(configMapsOf), ...known.flatMap(clientCaConfigMapsOf)]);
-    table = buildGatewayTable({
+    table = buildGatewayRoutingTable({
       gateways: known,
       policies,
       grants: stock.grants(),
@@ -180,7 +184,7 @@ export function createGatewayController(options: {
   }
 
   /** Applies changes of routes and Services, which may be many, without rebuilding the rest of the table. */
-  function changeTable(made: GatewayTable): void {
+  function changeTable(made: GatewayRoutingTable): void {
     const reported: AnyGatewayRoute[] = [];
     for (const { route, isGone } of due.routes.values()) {
       made.change(route, isGone);
@@ -230,8 +234,8 @@ export function createGatewayController(options: {
     },
     isKnown: () => known !== undefined,
     askers: () => [
-      ...(known ?? []).map((one) => requesterOfGateway(one, pool.length > 0)),
-      ...(table?.routes ?? []).map(requesterOfRoute),
+      ...(known ?? []).map((one) => certificateRequesterOfGateway(one, pool.length > 0)),
+      ...(table?.routes ?? []).map(certificateRequesterOfRoute),
     ],
     async advance(ports) {
       // A policy's status lists the Gateways that use it, which needs the complete table.
@@ -318,7 +322,7 @@ function createOpenPorts(options: {
 }): OpenPorts {
   const { nodes } = options;
   const what = 'the ports that this node has for Gateways';
-  const announcer = createNodePortAnnouncer({ ...options, annotation: GATEWAY_PORTS_ANNOTATION, what });
+  const announcer = createIngressPortAnnouncer({ ...options, annotation: GATEWAY_PORTS_ANNOTATION, what });
   let wanted: readonly number[] = [];
   let problems: Readonly<Record<string, string>> = {};
   let opened: string | undefined;

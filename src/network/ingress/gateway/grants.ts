@@ -1,14 +1,14 @@
 /** ReferenceGrants: which objects may refer to objects in another namespace. Pure. */
 import type { ReferenceGrant } from './objects.ts';
 
-export interface GrantReferent {
+export interface ReferenceGrantParty {
   group: string;
   kind: string;
   namespace: string;
 }
 
 /** Returns true if `from` may refer to `to`, as decided by the ReferenceGrants in the namespace of `to`. */
-export type ReferenceGrantCheck = (from: GrantReferent, to: GrantReferent & { name: string }) => boolean;
+export type ReferenceGrantCheck = (from: ReferenceGrantParty, to: ReferenceGrantParty & { name: string }) => boolean;
 
 export function createReferenceGrantCheck(grants: readonly ReferenceGrant[]): ReferenceGrantCheck {
   const byNamespace = Map.groupBy(grants, ({ metadata }) => metadata.namespace ?? '');

@@ -9,19 +9,19 @@ import { createDebouncedApplier } from '#src/network/applier.ts';
 import { type AnyGatewayRoute, type Gateway, routeDisplayName } from './objects.ts';
 import { deleteStaleGatewayServices, reconcileGatewayService } from './services.ts';
 import { writeGatewayClassStatuses, writeGatewayStatuses } from './status-writes.ts';
-import type { GatewayState, GatewayTable } from './table.ts';
+import type { GatewayRoutingTable, GatewayState } from './table.ts';
 import type { GatewayWriteContext } from './writes.ts';
 
 const REPAIR_MS = 60_000;
 
-export interface GatewayKeeper {
+export interface GatewayReconciler {
   start(): void;
   stop(): void;
   /**
    * Sets the newest table, which is undefined if no Gateway belongs to this controller. `routes` are the routes whose
    * status may have changed.
    */
-  keep(made: GatewayTable | undefined, routes?: Iterable<AnyGatewayRoute>): void;
+  keep(made: GatewayRoutingTable | undefined, routes?: Iterable<AnyGatewayRoute>): void;
   /**
    * Schedules a check of the Gateways' status and Services. Call this when Nodes, Services or GatewayClasses may have
    * changed.
@@ -44,15 +44,15 @@ const withSets = ({ gateway, sets }: GatewayState): Gateway => ({
   },
 });
 
-export function createGatewayKeeper(
+export function createGatewayReconciler(
   options: Omit<GatewayWriteContext, 'term' | 'now'> & {
     clock: Clock;
     log: Log;
     onLeadership: (handle: (term: number | undefined) => void) => () => void;
   },
-): GatewayKeeper {
+): GatewayReconciler {
   const { clock, pool } = options;
-  let made: GatewayTable | undefined;
+  let made: GatewayRoutingTable | undefined;
   /**
    * True once the Gateways have been listed. Nothing is removed before then, because there may be Gateways that this
    * node has not seen yet.

@@ -1,5 +1,5 @@
 /** The conditions that a rule sets for a request, and how specific they are. The most specific match wins. Pure. */
-import { normalizeRulePath } from '../path.ts';
+import { normalizeIngressRulePath } from '../path.ts';
 import type { PathMatch, RouteMatchCondition } from '../route.ts';
 import type { GrpcMatch, HttpMatch, ValueMatch } from './objects.ts';
 
@@ -29,7 +29,7 @@ export function rankHttpMatch({ path, headers = [], queryParams = [], method }: 
   const rest = [count('method'), count('header'), count('query')];
   if (type === 'RegularExpression')
     return { path: { type: 'regex', value: whole(value) }, conditions, rank: [REGEX, value.length, 0, ...rest] };
-  const plain = normalizeRulePath(value);
+  const plain = normalizeIngressRulePath(value);
   if (type === 'Exact')
     return { path: { type: 'exact', value: plain }, conditions, rank: [EXACT, plain.length, 0, ...rest] };
   const prefix = plain.replace(/\/+$/, '');

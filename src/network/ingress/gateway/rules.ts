@@ -5,7 +5,7 @@ import type { IngressRoute, RouteBackend, RouteHandling } from '../route.ts';
 import type { RouteAttachment } from './attach.ts';
 import type { BackendReferenceContext, GatewayBackendPools } from './backends.ts';
 import type { GatewayRejection } from './facts.ts';
-import { backendHeaderChanges, handlingFromRouteRule, unsupportedRuleFeature } from './filters.ts';
+import { backendHeaderChanges, handlingFromRouteRule, unsupportedRouteRuleFeature } from './filters.ts';
 import { type GatewayListenerState, isListenerServed } from './listeners.ts';
 import { type RankedRouteMatch, rankGrpcMatch, rankHttpMatch } from './matches.ts';
 import { type AnyGatewayRoute, gatewayObjectKey, type RouteRule } from './objects.ts';
@@ -46,7 +46,7 @@ export function translateRouteRules(
       return [gateway, partsOf(rule, asking, backends)] as const;
     });
     const made = new Map(asked);
-    const problem = unsupportedRuleFeature(rule) ?? patternProblem(made.values().next().value?.matches ?? []);
+    const problem = unsupportedRouteRuleFeature(rule) ?? patternProblem(made.values().next().value?.matches ?? []);
     if (problem !== undefined) ruled.dropped.push(`rule ${rule.name ?? i}: ${problem}`);
     for (const place of places) {
       const parts = made.get(gatewayObjectKey(place.state.gateway));

@@ -3,10 +3,10 @@ import { deepEqual } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { type ResourceRef, SERVICES } from '#src/api/resources.ts';
 import {
+  desiredGatewayEndpointSlice,
   desiredGatewayService,
-  desiredGatewaySlice,
   GATEWAY_NAME_LABEL,
-  isGatewaySlice,
+  isGatewayEndpointSlice,
   serviceOfGateway,
 } from './addresses.ts';
 import type { Gateway } from './objects.ts';
@@ -39,7 +39,7 @@ const slicesOf = ({ metadata }: Service, { slices }: GatewayWriteContext): Endpo
  * is read from the EndpointSlice.
  */
 const isOurs = (service: Service, ground: GatewayWriteContext): boolean =>
-  slicesOf(service, ground).some(isGatewaySlice);
+  slicesOf(service, ground).some(isGatewayEndpointSlice);
 
 export async function reconcileGatewayService(gateway: Gateway, ground: GatewayWriteContext): Promise<void> {
   if (gateway.metadata.deletionTimestamp !== undefined) return;
@@ -58,8 +58,8 @@ export async function reconcileGatewayService(gateway: Gateway, ground: GatewayW
       async () => void (service = await client.update<Service>(SERVICES, wanted, { term })),
     );
   if (service === undefined) return;
-  const known = slicesOf(service, ground).find(isGatewaySlice);
-  const slice = desiredGatewaySlice(service, nodes.list(), known);
+  const known = slicesOf(service, ground).find(isGatewayEndpointSlice);
+  const slice = desiredGatewayEndpointSlice(service, nodes.list(), known);
   if (known === undefined) await ignoreConflictOrNotFound(() => client.create(SLICES, slice, { namespace, term }));
   else if (!deepEqual(known, slice)) await ignoreConflictOrNotFound(() => client.update(SLICES, slice, { term }));
 }

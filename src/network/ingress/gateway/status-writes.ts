@@ -22,7 +22,7 @@ import {
   GATEWAY_ROUTE_RESOURCES,
   LISTENER_SET_RESOURCE,
 } from './object-cache.ts';
-import type { GatewayTable } from './table.ts';
+import type { GatewayRoutingTable } from './table.ts';
 import { type GatewayWriteContext, ignoreConflictOrNotFound, writeGatewayObjectStatus } from './writes.ts';
 
 const CLASS_DEFINITION = 'gatewayclasses.gateway.networking.k8s.io';
@@ -37,7 +37,7 @@ const FINALIZER = 'gateway-exists-finalizer.gateway.networking.k8s.io';
 
 /** Writes the status and the finalizer of GatewayClasses. */
 export async function writeGatewayClassStatuses(
-  made: GatewayTable | undefined,
+  made: GatewayRoutingTable | undefined,
   ground: GatewayWriteContext,
 ): Promise<void> {
   const { client, stock, pool, now, term } = ground;
@@ -63,7 +63,7 @@ export async function writeGatewayClassStatuses(
 
 /** Writes the status of Gateways and policies, and of the routes in `due`. */
 export async function writeGatewayStatuses(
-  made: GatewayTable,
+  made: GatewayRoutingTable,
   due: Map<string, AnyGatewayRoute>,
   ground: GatewayWriteContext,
 ): Promise<void> {

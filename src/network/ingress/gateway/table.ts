@@ -8,7 +8,7 @@ import {
   zeroPaddedSortKey,
   flattenRoutingTable,
   type KeyedRoutingTable,
-  type RoutingPartKind,
+  type RoutingEntryKind,
 } from '../parts.ts';
 import type { RoutingListener, RoutingTable } from '../route.ts';
 import { attachRouteToListeners, type RouteAttachment } from './attach.ts';
@@ -62,7 +62,7 @@ export interface GatewayRouteState extends Pick<TranslatedRouteRules, 'unresolve
   attachments: RouteAttachment[];
 }
 
-export interface GatewayTable {
+export interface GatewayRoutingTable {
   /** The Gateways' part of the routing table, indexed by key. */
   held: KeyedRoutingTable;
   /** The Gateways' part of the routing table as plain lists, rebuilt on each access. */
@@ -85,7 +85,7 @@ export interface GatewayTable {
   /** Returns true if a route refers to this Service, whether or not it exists. */
   isUsed(service: string): boolean;
   /** The parts of the table that have changed since the last call, by kind and key. */
-  news(): [kind: RoutingPartKind, key: string][];
+  news(): [kind: RoutingEntryKind, key: string][];
 }
 
 /** The maximum number of intermediate certificates between a client's certificate and its CA. */
@@ -102,7 +102,7 @@ interface Kept extends GatewayRouteState {
  * Builds the Gateways' table. Changes of routes and Services can be applied to it incrementally; after any other change
  * it must be rebuilt.
  */
-export function buildGatewayTable(facts: GatewayInputs): GatewayTable {
+export function buildGatewayRoutingTable(facts: GatewayInputs): GatewayRoutingTable {
   const grants = createReferenceGrantCheck(facts.grants);
   const policies = indexBackendTlsPolicies(facts);
   const held = emptyKeyedRoutingTable();
@@ -119,7 +119,7 @@ export function buildGatewayTable(facts: GatewayInputs): GatewayTable {
   const routes = new Map<string, Kept>();
   /** The names of the routes that refer to each Service, whether or not the Service exists. */
   const users = new Map<string, Set<string>>();
-  let news: [kind: RoutingPartKind, key: string][] = [];
+  let news: [kind: RoutingEntryKind, key: string][] = [];
 
   function putPool(id: string): void {
     const pool = backends.poolAt(id);

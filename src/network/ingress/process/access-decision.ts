@@ -3,11 +3,11 @@ import type { HttpHeaderField } from '#src/network/ingress/head.ts';
 import type { LocalProxyReply } from './answers.ts';
 
 /** The decision that a request may be forwarded, with the header fields to add to the request and to the response. */
-export interface AccessGranted {
+export interface ProxyAccessGranted {
   toPod: readonly HttpHeaderField[];
   toClient: readonly HttpHeaderField[];
   /** Releases the request's slot in a limit. It must be called when the request is over. */
   leave?: () => void;
 }
 
-export type ProxyAccessDecision = LocalProxyReply | AccessGranted;
+export type ProxyAccessDecision = LocalProxyReply | ProxyAccessGranted;

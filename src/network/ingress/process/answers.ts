@@ -1,6 +1,6 @@
 /** The responses that the proxy generates itself, without a Pod: a line of text, or a gRPC status for gRPC clients. */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2';
-import { HeadFields, type HttpHeaderField } from '#src/network/ingress/head.ts';
+import { type HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import { type DownstreamClient, headerField, type ProxyRequest, requestFieldValue } from './downstream.ts';
 
 export interface LocalProxyReply {
@@ -59,12 +59,12 @@ export function sendLocalReply(
       headerField('grpc-message', encodeURI(said)),
     ];
     // gRPC calls a response without a body "Trailers-Only".
-    asker.begin({ status: 200, fields: new HeadFields([...extraHeaders, ...fields]), length: 0 });
+    asker.begin({ status: 200, fields: new OutgoingHeaderFields([...extraHeaders, ...fields]), length: 0 });
     asker.end();
     return;
   }
   const body = Buffer.from(status === 204 ? '' : `${said}\n`);
-  const all = new HeadFields([headerField('Content-Type', 'text/plain; charset=utf-8'), ...fields]);
+  const all = new OutgoingHeaderFields([headerField('Content-Type', 'text/plain; charset=utf-8'), ...fields]);
   asker.begin({ status, fields: all, length: body.length });
   if (request.method !== 'HEAD' && body.length > 0) asker.write(body);
   asker.end();

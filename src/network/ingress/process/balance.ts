@@ -17,12 +17,12 @@ export interface BalancedEndpoint {
   name: string;
 }
 
-export interface BalancerTarget {
+export interface PodBalancerTarget {
   pool: Known;
   endpoint: BalancedEndpoint;
 }
 
-export interface BalancerChoice extends BalancerTarget {
+export interface PodBalancerChoice extends PodBalancerTarget {
   backend: RouteBackend;
   /** The affinity cookie that brings the client back to this Pod, if the client needs one. */
   cookie: { mark: string; path: string } | undefined;
@@ -52,16 +52,16 @@ export interface PodBalancer {
     route: IngressRoute,
     sticky: readonly string[],
     tried: readonly string[],
-  ): BalancerChoice | 'broken' | undefined;
+  ): PodBalancerChoice | 'broken' | undefined;
   /** Chooses any Pod of a pool. */
-  any(pool: string): BalancerTarget | undefined;
+  any(pool: string): PodBalancerTarget | undefined;
   /**
    * Records that a Pod did not accept a connection, or is slow to. It gets no requests for a while, unless no other Pod
    * is left.
    */
   missed(endpoint: BalancedEndpoint): void;
   /** Returns true if another Pod could take the request now: one that has not refused it and is not being skipped. */
-  hasOther(choice: BalancerChoice, tried: readonly string[]): boolean;
+  hasOther(choice: PodBalancerChoice, tried: readonly string[]): boolean;
   /** Records that a Pod has accepted a connection. */
   met(endpoint: BalancedEndpoint): void;
   /** Returns true if any Pod of the route is reached over HTTP/2. */
@@ -113,7 +113,7 @@ export function createPodBalancer(
     route: IngressRoute,
     sticky: readonly string[],
     tried: readonly string[],
-  ): BalancerChoice | undefined {
+  ): PodBalancerChoice | undefined {
     for (const mark of sticky)
       for (const { backend, pool } of shares.get(route) ?? sharesOf(route)) {
         if (pool === undefined) continue;
@@ -217,7 +217,7 @@ function preparedPools(
 /** Builds the affinity cookie that brings a client back to its Pod. */
 export function buildAffinityCookie(
   { cookie, maxAgeSeconds, sameSite, isSecure }: CookieAffinity,
-  { mark, path }: NonNullable<BalancerChoice['cookie']>,
+  { mark, path }: NonNullable<PodBalancerChoice['cookie']>,
   isOverTls: boolean,
 ): HttpHeaderField {
   const age = maxAgeSeconds === undefined ? '' : `; Max-Age=${maxAgeSeconds}`;

@@ -108,7 +108,7 @@ export function encodeHttpChunk(before: string, slice: Buffer): Buffer {
 }
 
 /** Writes a slice of a request body to a Pod. Returns false if the Pod's socket cannot accept more data now. */
-export function writeBodySlice(socket: Socket, slice: Buffer, isChunk: boolean): boolean {
+export function writeRequestBodyChunk(socket: Socket, slice: Buffer, isChunk: boolean): boolean {
   if (!isChunk) return socket.write(slice);
   if (slice.length <= WRITE_COALESCE_BYTES_MAX) return socket.write(encodeHttpChunk('', slice));
   socket.cork();

@@ -5,9 +5,9 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { createCertificateIndex } from '#src/network/ingress/match.ts';
-import { KeySortedParts } from '#src/network/ingress/parts.ts';
-import type { ClientTrust, IngressCertificate, RoutingListener } from '#src/network/ingress/route.ts';
+import { createSniCertificateIndex } from '#src/network/ingress/match.ts';
+import { SortedRoutingEntries } from '#src/network/ingress/parts.ts';
+import type { IngressCertificate, MutualTlsSettings, RoutingListener } from '#src/network/ingress/route.ts';
 
 const MINIMUM = 'TLSv1.2';
 
@@ -28,11 +28,11 @@ export interface ProxyCertificates {
   /** Returns true if any host requests client certificates. */
   asksAnybody: () => boolean;
   /** The CAs that a host's clients must present a certificate from; undefined if none is requested. */
-  trustFor: (door: number, isForIngresses: boolean, name: string) => ClientTrust | undefined;
+  trustFor: (door: number, isForIngresses: boolean, name: string) => MutualTlsSettings | undefined;
   /** Returns the TLS context for a host that requests client certificates. */
-  askingContext: (ready: LoadedTlsCertificate, trust: ClientTrust) => SecureContext;
+  askingContext: (ready: LoadedTlsCertificate, trust: MutualTlsSettings) => SecureContext;
   /** Sets the client certificate requirement with this key; undefined removes it. */
-  putTrust(key: string, now: ClientTrust | undefined): void;
+  putTrust(key: string, now: MutualTlsSettings | undefined): void;
   /** Sets the certificate with this key; undefined removes it. */
   put(key: string, now: IngressCertificate | undefined): void;
   /** Sets the current listeners. */
@@ -65,11 +65,11 @@ interface Useless {
 export function createProxyCertificates(): ProxyCertificates {
   const all = new Map<string, Usable | Useless>();
   const byMark = new Map<string, Loaded>();
-  const shelves = createCertificateIndex<Usable>(({ loaded }) => loaded.held);
-  const fallbacks = new KeySortedParts<Usable>();
-  const trusts = createCertificateIndex<ClientTrust & { secret: string }>(({ names }) => names);
-  const shelved = new Map<string, ClientTrust & { secret: string }>();
-  const asking = new WeakMap<LoadedTlsCertificate, WeakMap<ClientTrust, SecureContext>>();
+  const shelves = createSniCertificateIndex<Usable>(({ loaded }) => loaded.held);
+  const fallbacks = new SortedRoutingEntries<Usable>();
+  const trusts = createSniCertificateIndex<MutualTlsSettings & { secret: string }>(({ names }) => names);
+  const shelved = new Map<string, MutualTlsSettings & { secret: string }>();
+  const asking = new WeakMap<LoadedTlsCertificate, WeakMap<MutualTlsSettings, SecureContext>>();
 
   function usableFrom({ certificatePem, keyPem, ...one }: IngressCertificate): Usable | Useless {
     try {
@@ -114,7 +114,7 @@ export function createProxyCertificates(): ProxyCertificates {
     asksAnybody: () => shelved.size > 0,
     trustFor: (port, isForIngresses, name) => trusts.choose({ port, isForIngresses, name }),
     askingContext(ready, trust) {
-      const known = asking.get(ready) ?? new WeakMap<ClientTrust, SecureContext>();
+      const known = asking.get(ready) ?? new WeakMap<MutualTlsSettings, SecureContext>();
       asking.set(ready, known);
       const { certificatePem: cert, keyPem: key } = ready;
       const made =

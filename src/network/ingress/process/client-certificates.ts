@@ -4,7 +4,7 @@
  * same connection gets 421.
  */
 import type { TLSSocket } from 'node:tls';
-import type { ClientTrust, RouteHandling } from '#src/network/ingress/route.ts';
+import type { MutualTlsSettings, RouteHandling } from '#src/network/ingress/route.ts';
 import type { LocalProxyReply } from './answers.ts';
 import { type ClientCertificateInfo, type ConnectionOrigin, headerField, type ProxyRequest } from './downstream.ts';
 import { redirectTo } from './redirects.ts';
@@ -13,7 +13,7 @@ import { redirectTo } from './redirects.ts';
 const nameOf = (lines: string): string => lines.split('\n').toReversed().join(',');
 
 /** Reads the result of a handshake in which the client was asked for a certificate. */
-export function readClientCertificate(socket: TLSSocket, { id, depth = 1 }: ClientTrust): ClientCertificateInfo {
+export function readClientCertificate(socket: TLSSocket, { id, depth = 1 }: MutualTlsSettings): ClientCertificateInfo {
   const found = socket.getPeerX509Certificate();
   if (found === undefined) return { trust: id, verdict: 'NONE', subject: '', issuer: '', pem: '' };
   const why = socket.authorized ? undefined : String(socket.authorizationError ?? 'unknown');

@@ -5,10 +5,10 @@
 import type { Socket } from 'node:net';
 import {
   hasBareLineBreak,
-  HeadFields,
-  type HeadParseError,
-  isHeadParseError,
-  type RequestHead,
+  type Http1RequestHead,
+  type HttpHeadParseError,
+  isHttpHeadParseError,
+  OutgoingHeaderFields,
   RequestHeadReader,
 } from '#src/network/ingress/head.ts';
 import {
@@ -68,7 +68,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
   #state: 'head' | 'body' | 'answer' | 'tunnel' | 'closing' = 'head';
   #rest: Buffer = EMPTY;
   #isTaking = false;
-  #head: RequestHead | undefined;
+  #head: Http1RequestHead | undefined;
   #body = new Http1BodyReader(0, () => undefined);
   #exchange: ProxyExchange | undefined;
   #isLast = false;
@@ -186,7 +186,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     else this.#socket.destroy();
   }
 
-  inform(status: number, fields: HeadFields): void {
+  inform(status: number, fields: OutgoingHeaderFields): void {
     if (this.#head?.isHttp10 === true || this.#hasBegun) return;
     this.#socket.write(`HTTP/1.1 ${status} ${REASONS[status] ?? ''}\r\n${fields.text}\r\n`, 'latin1');
   }
@@ -267,12 +267,12 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     }
     const text = this.#rest.toString('latin1', from, end);
     const head = this.#reader.read(text);
-    if (isHeadParseError(head) && text === HTTP2_PREFACE && !this.#hasServed) {
+    if (isHttpHeadParseError(head) && text === HTTP2_PREFACE && !this.#hasServed) {
       this.#becomeHttp2();
       return false;
     }
     this.#rest = this.#rest.length === end + 4 ? EMPTY : Buffer.from(this.#rest.subarray(end + 4));
-    if (isHeadParseError(head)) {
+    if (isHttpHeadParseError(head)) {
       this.#refuse(head);
       return false;
     }
@@ -302,7 +302,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     this.#onHttp2(this.#socket, bytes);
   }
 
-  #refuse({ status, why }: HeadParseError): void {
+  #refuse({ status, why }: HttpHeadParseError): void {
     this.#exchange = undefined;
     if (this.#hasBegun) {
       this.#socket.destroy();
@@ -311,7 +311,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     this.#isLast = true;
     this.#head = undefined;
     const text = `${status} ${REASONS[status] ?? ''}: ${why}\n`;
-    const fields = new HeadFields([headerField('Content-Type', 'text/plain')]);
+    const fields = new OutgoingHeaderFields([headerField('Content-Type', 'text/plain')]);
     this.begin({ status, fields, length: text.length });
     this.write(Buffer.from(text));
     this.#close();

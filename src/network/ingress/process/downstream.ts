@@ -1,5 +1,5 @@
 /** The client of a request, over HTTP/1 or HTTP/2, and the request in flight. Each side signals backpressure to the other. */
-import type { HeadFields, HttpBodyLength, HttpHeaderField } from '#src/network/ingress/head.ts';
+import type { HttpBodyLength, HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import type { RouteHandling } from '#src/network/ingress/route.ts';
 
 export interface ProxyRequest {
@@ -21,7 +21,7 @@ export interface ProxyRequest {
 export interface ProxyResponseHead {
   status: number;
   reason?: string;
-  fields: HeadFields;
+  fields: OutgoingHeaderFields;
   length: HttpBodyLength;
   /**
    * If set, the connection becomes a tunnel for this protocol after the response, and bytes pass unchanged in both
@@ -78,7 +78,7 @@ export interface RequestFieldMemo {
   /** The parts of an access log line that depend on the fields. */
   logged?: { browser: string; trace: string };
   /** The fields that were built for the Pod. */
-  sent?: { handling: RouteHandling; port: number; host: string; fields: HeadFields };
+  sent?: { handling: RouteHandling; port: number; host: string; fields: OutgoingHeaderFields };
 }
 
 export interface DownstreamClient {
@@ -94,7 +94,7 @@ export interface DownstreamClient {
   flush(): boolean;
   end(trailers?: readonly HttpHeaderField[]): void;
   /** Sends an informational response, such as 103 Early Hints. The final response follows. */
-  inform(status: number, fields: HeadFields): void;
+  inform(status: number, fields: OutgoingHeaderFields): void;
   /** Aborts a response that has begun and cannot be finished, so that the client notices. */
   break(): void;
   /** Stops reading the client's body. */
@@ -114,7 +114,7 @@ export interface ProxyExchange {
 }
 
 /** Returns a connection's memo, cleared if this request has different fields than the previous one. */
-export function memoForRequest({ memo }: DownstreamClient, { fields }: ProxyRequest): RequestFieldMemo {
+export function requestFieldMemoFor({ memo }: DownstreamClient, { fields }: ProxyRequest): RequestFieldMemo {
   if (memo.fields !== fields) {
     memo.fields = fields;
     delete memo.logged;

@@ -3,7 +3,7 @@
  * `custom-http-errors` specifies. It sits between the client and the exchange with the Pod, only for routes with that
  * annotation.
  */
-import { HeadFields } from '#src/network/ingress/head.ts';
+import { OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import type { ErrorPages, IngressRoute } from '#src/network/ingress/route.ts';
 import {
   headerField,
@@ -14,13 +14,13 @@ import {
   type RequestFieldMemo,
   type ConnectionOrigin,
 } from './downstream.ts';
-import { type ForwardContext, ForwardedExchange, type ForwardRequestOptions } from './forward.ts';
+import { ForwardedExchange, type ForwardRequestOptions, type ProxyForwardContext } from './forward.ts';
 
 /** The routes to the error page Services. Each is created once, because the balancer caches by route. */
 const routes = new WeakMap<ErrorPages, IngressRoute>();
 
 export class CustomErrorPageExchange implements DownstreamClient, ProxyExchange {
-  readonly #ground: ForwardContext;
+  readonly #ground: ProxyForwardContext;
   readonly #order: ForwardRequestOptions;
   readonly #pages: ErrorPages;
   readonly #asker: DownstreamClient;
@@ -28,7 +28,7 @@ export class CustomErrorPageExchange implements DownstreamClient, ProxyExchange 
   /** The exchange with the error page Service. Once it exists, the Pod's output is dropped. */
   #page: ProxyExchange | undefined;
 
-  constructor(ground: ForwardContext, order: ForwardRequestOptions, pages: ErrorPages) {
+  constructor(ground: ProxyForwardContext, order: ForwardRequestOptions, pages: ErrorPages) {
     this.#ground = ground;
     this.#order = order;
     this.#pages = pages;
@@ -69,7 +69,7 @@ export class CustomErrorPageExchange implements DownstreamClient, ProxyExchange 
         target: '/',
         length: 0,
         upgrade: undefined,
-        fields: new HeadFields([...kept, ...more]),
+        fields: new OutgoingHeaderFields([...kept, ...more]),
       },
       // The request is logged only once, with the status that the original Pod returned.
       done: () => undefined,
@@ -88,7 +88,7 @@ export class CustomErrorPageExchange implements DownstreamClient, ProxyExchange 
     if (this.#page === undefined) this.#asker.end(...trailers);
   }
 
-  inform(status: number, fields: HeadFields): void {
+  inform(status: number, fields: OutgoingHeaderFields): void {
     const { inform } = this.#asker as Partial<Pick<CustomErrorPageExchange, 'inform'>>;
     if (this.#page === undefined) inform?.call(this.#asker, status, fields);
   }

@@ -13,7 +13,7 @@ import { type DownstreamClient, headerField, type ProxyRequest } from './downstr
 import type { PodBalancer } from './balance.ts';
 import type { IngressPorts } from './listen.ts';
 import { expandNginxVariables } from './redirects.ts';
-import type { AccessGranted, ProxyAccessDecision } from './access-decision.ts';
+import type { ProxyAccessDecision, ProxyAccessGranted } from './access-decision.ts';
 
 const ASK_MS_MAX = 10_000;
 const CONNECT_MS_MAX = 5000;
@@ -106,7 +106,7 @@ export function createExternalAuthCheck({
         const value = answer.headers[name];
         return typeof value === 'string' ? [headerField(name, value)] : [];
       });
-      return { toPod, toClient: cookies } satisfies AccessGranted;
+      return { toPod, toClient: cookies } satisfies ProxyAccessGranted;
     }
     return refusalOf(answer, external.signInUrl && fill(external.signInUrl), cookies);
   };

@@ -2,19 +2,25 @@
  * Forwards one request to a Pod, and its response back. Bodies are streamed from socket to socket, with backpressure
  * from the slower side. A request is retried only if no Pod can have acted on it, or if it is idempotent.
  */
-import { HeadFields, type HttpHeaderField } from '#src/network/ingress/head.ts';
+import { type HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
 import type { IngressRoute, RouteRetryPolicy } from '#src/network/ingress/route.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { sendLocalReply } from './answers.ts';
 import type { DownstreamClient, ProxyExchange, ProxyRequest, ProxyResponseHead } from './downstream.ts';
-import { buildAffinityCookie, type PodBalancer, type BalancerChoice } from './balance.ts';
+import { buildAffinityCookie, type PodBalancer, type PodBalancerChoice } from './balance.ts';
 import type { MirroredRequest, RequestMirror } from './mirrored-requests.ts';
-import { coarseClock, type PodRequest, PROXY_TICK_MS, type UpstreamEvents, type UpstreamLink } from './pod-link.ts';
+import {
+  coarseClock,
+  PROXY_TICK_MS,
+  type UpstreamEvents,
+  type UpstreamLink,
+  type UpstreamPodRequest,
+} from './pod-link.ts';
 import { applyRequestHeaderChange } from './pod-request.ts';
 import type { PodConnectionPool } from './pods.ts';
 import type { ArraySet, ArraySetMember } from './array-set.ts';
-import { withStrictTransport } from './strict-transport.ts';
+import { withHstsHeader } from './strict-transport.ts';
 
 const CONNECT_MS_DEFAULT = 5000;
 const PAUSE_MS_DEFAULT = 60_000;
@@ -48,14 +54,14 @@ const SLOW_CONNECT_MS = 1000;
 
 let heldBytes = 0;
 
-export interface ForwardContext {
+export interface ProxyForwardContext {
   pods: PodConnectionPool;
   balancer: PodBalancer;
   copies: RequestMirror;
   under: ArraySet<ForwardedExchange>;
 }
 
-export interface ForwardOutcome {
+export interface ProxyForwardOutcome {
   status: number;
   pool: string;
   endpoint: string;
@@ -69,13 +75,13 @@ export interface ForwardRequestOptions {
   asker: DownstreamClient;
   route: IngressRoute;
   /** The request to send to the Pod, before any backend-specific header changes. */
-  sent: PodRequest;
+  sent: UpstreamPodRequest;
   beganMs: number;
   /** The values of the client's cookies that name a Pod. */
   sticky: readonly string[];
   /** The fields that are added to the response. */
   fields: readonly HttpHeaderField[];
-  done: (outcome: ForwardOutcome) => void;
+  done: (outcome: ProxyForwardOutcome) => void;
 }
 
 /**
@@ -89,13 +95,13 @@ export function requestBodyBytesMaxOf({ listener, handling }: IngressRoute): num
 export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySetMember {
   position = 0;
   readonly method: string;
-  readonly #ground: ForwardContext;
+  readonly #ground: ProxyForwardContext;
   readonly #order: ForwardRequestOptions;
   readonly #bodyBytesMax: number;
   /** The names of the Pods that did not accept the connection. */
   #tried: readonly string[] = NONE;
   #retries = 0;
-  #choice: BalancerChoice | undefined;
+  #choice: PodBalancerChoice | undefined;
   #link: UpstreamLink | undefined;
   /**
    * The state of the exchange. In `holding`, no Pod has been contacted yet, because the body's length is still unknown.
@@ -109,10 +115,10 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   #trailers: readonly HttpHeaderField[] | undefined;
   #wasSent = false;
   #sinceMs = coarseClock.nowMs;
-  #outcome: ForwardOutcome = { status: 0, pool: '', endpoint: '', bytesIn: 0, bytesOut: 0 };
+  #outcome: ProxyForwardOutcome = { status: 0, pool: '', endpoint: '', bytesIn: 0, bytesOut: 0 };
   #copies: MirroredRequest[] | undefined;
   /** The request for the Pod. */
-  #sent: PodRequest;
+  #sent: UpstreamPodRequest;
   #informed = 0;
   /**
    * True if a slow Pod was abandoned only because other Pods are ready. If they all refuse, the slow Pod may be tried
@@ -122,7 +128,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   #requestTimer: NodeJS.Timeout | undefined;
   #tryTimer: NodeJS.Timeout | undefined;
 
-  constructor(ground: ForwardContext, order: ForwardRequestOptions) {
+  constructor(ground: ProxyForwardContext, order: ForwardRequestOptions) {
     this.#ground = ground;
     this.#order = order;
     this.method = order.request.method;
@@ -252,11 +258,11 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
       clearTimeout(this.#requestTimer);
       this.#link?.openTunnel();
     }
-    const fields = withStrictTransport(this.#answerFields(given.fields), this.#order.route.handling, asker.origin);
+    const fields = withHstsHeader(this.#answerFields(given.fields), this.#order.route.handling, asker.origin);
     asker.begin(fields === given.fields ? given : { ...given, fields });
   }
 
-  informed(status: number, fields: HeadFields): void {
+  informed(status: number, fields: OutgoingHeaderFields): void {
     this.#sinceMs = coarseClock.nowMs;
     this.#informed += 1;
     // A 100 is not forwarded, because the proxy itself has answered a client that waited for `100 Continue`.
@@ -399,7 +405,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     if (link.isConnected && mayHold) this.connected();
   }
 
-  #answerFields(given: HeadFields): HeadFields {
+  #answerFields(given: OutgoingHeaderFields): OutgoingHeaderFields {
     const { route, fields: more } = this.#order;
     const { affinity, responseHeaders } = route.handling;
     const changes = this.#choice?.backend.responseHeaders;
@@ -411,7 +417,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
       affinity === undefined || mark === undefined
         ? []
         : [buildAffinityCookie(affinity, mark, this.#order.asker.origin.isSecure)];
-    return new HeadFields([...fields.filter(({ key }) => !names.has(key)), ...more, ...cookies]);
+    return new OutgoingHeaderFields([...fields.filter(({ key }) => !names.has(key)), ...more, ...cookies]);
   }
 
   #uncount(): void {

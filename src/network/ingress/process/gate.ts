@@ -5,7 +5,7 @@
  */
 import { BlockList, isIPv6 } from 'node:net';
 import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
-import { pathInterpretations } from '#src/network/ingress/path.ts';
+import { urlPathInterpretations } from '#src/network/ingress/path.ts';
 import {
   ACME_CHALLENGE_PATH,
   type ClientRateLimits,
@@ -21,11 +21,11 @@ import { requestBodyBytesMaxOf } from './forward.ts';
 import type { BasicAuthChecker } from './logins.ts';
 import type { ClientRateLimiter } from './rate-limits.ts';
 import { gatewayRedirect, redirectTo, redirectToHttps, redirectToRewriteTarget } from './redirects.ts';
-import type { AccessGranted, ProxyAccessDecision } from './access-decision.ts';
+import type { ProxyAccessDecision, ProxyAccessGranted } from './access-decision.ts';
 
-export const isLocalReply = (verdict: ProxyAccessDecision): verdict is LocalProxyReply => 'status' in verdict;
+export const isLocalProxyReply = (verdict: ProxyAccessDecision): verdict is LocalProxyReply => 'status' in verdict;
 
-const PASS: AccessGranted = { toPod: [], toClient: [] };
+const PASS: ProxyAccessGranted = { toPod: [], toClient: [] };
 
 export interface IngressRequestGate {
   /** Decides whether a request may pass. `port` is the port that the client used. */
@@ -71,7 +71,7 @@ export function createIngressRequestGate(options: {
   }
 
   function isClosedPath({ closedPaths }: RouteHandling, { target }: ProxyRequest): boolean {
-    const readings = closedPaths === undefined ? [] : (pathInterpretations(target.split('?')[0] ?? '') ?? []);
+    const readings = closedPaths === undefined ? [] : (urlPathInterpretations(target.split('?')[0] ?? '') ?? []);
     return readings.some((path) => closedPaths?.some((pattern) => compile(pattern)(path) !== undefined));
   }
 
@@ -139,12 +139,12 @@ export function createIngressRequestGate(options: {
     const hasLogin = handling.basic !== undefined || handling.external !== undefined;
     const isAnyEnough = handling.isAnyEnough === true && hasLogin;
     if (!isNear && !isAnyEnough) return { status: 403, fields: shared };
-    const pass: AccessGranted = shared.length === 0 ? PASS : { toPod: [], toClient: shared };
+    const pass: ProxyAccessGranted = shared.length === 0 ? PASS : { toPod: [], toClient: shared };
     // An empty allow list admits no address, so the login decides.
     const isListed = isNear && (handling.allow ?? []).length > 0;
     if (!hasLogin || (isListed && isAnyEnough)) return pass;
     return login(handling, request, asker).then((verdict): ProxyAccessDecision => {
-      if (isLocalReply(verdict)) return { ...verdict, fields: [...(verdict.fields ?? []), ...shared] };
+      if (isLocalProxyReply(verdict)) return { ...verdict, fields: [...(verdict.fields ?? []), ...shared] };
       return { toPod: verdict.toPod, toClient: [...verdict.toClient, ...shared] };
     });
   }
@@ -155,7 +155,7 @@ export function createIngressRequestGate(options: {
     limits: ClientRateLimits,
     client: string,
   ): ProxyAccessDecision | Promise<ProxyAccessDecision> {
-    if (isLocalReply(verdict) || limits.connections === undefined) return verdict;
+    if (isLocalProxyReply(verdict) || limits.connections === undefined) return verdict;
     return after(rates.enter(limits, client), (may): ProxyAccessDecision =>
       may ? { ...verdict, leave: () => rates.leave(client) } : TOO_MANY_AT_ONCE,
     );

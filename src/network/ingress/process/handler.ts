@@ -5,7 +5,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { HeadFields, type HttpHeaderField } from '#src/network/ingress/head.ts';
+import { type HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import type { CompiledRoutePattern, RouteMatchRequest } from '#src/network/ingress/match.ts';
 import { createPortRouter, type PortRouteMatch, type PortRouter } from '#src/network/ingress/port-routing.ts';
 import { emptyKeyedRoutingTable, type KeyedRoutingTable } from '#src/network/ingress/parts.ts';
@@ -15,10 +15,10 @@ import {
   type ConnectionOrigin,
   type DownstreamClient,
   type HandleProxyRequest,
-  memoForRequest,
   type ProxyExchange,
   type ProxyRequest,
   type RequestFieldMemo,
+  requestFieldMemoFor,
   requestFieldValue,
 } from './downstream.ts';
 import { createPodBalancer, type SkippedEndpoints, type BalancedEndpoint } from './balance.ts';
@@ -26,8 +26,13 @@ import type { LoadedTlsCertificate } from './certificates.ts';
 import { withClientCertHeaders } from './client-certificates.ts';
 import { CustomErrorPageExchange } from './error-pages.ts';
 import { createExternalAuthCheck } from './external-login.ts';
-import { type ForwardContext, ForwardedExchange, type ForwardOutcome, type ForwardRequestOptions } from './forward.ts';
-import { createIngressRequestGate, isLocalReply } from './gate.ts';
+import {
+  ForwardedExchange,
+  type ForwardRequestOptions,
+  type ProxyForwardContext,
+  type ProxyForwardOutcome,
+} from './forward.ts';
+import { createIngressRequestGate, isLocalProxyReply } from './gate.ts';
 import type { IngressPorts } from './listen.ts';
 import { createBasicAuthChecker } from './logins.ts';
 import { createRequestMirror } from './mirrored-requests.ts';
@@ -36,14 +41,14 @@ import { podRequestFor } from './pod-request.ts';
 import type { PodConnectionPool } from './pods.ts';
 import type { ClientRateLimiter } from './rate-limits.ts';
 import { ArraySet } from './array-set.ts';
-import { withStrictTransport } from './strict-transport.ts';
+import { withHstsHeader } from './strict-transport.ts';
 import type { ProxyAccessDecision } from './access-decision.ts';
 import { SELF_TEST_HOST } from '#src/network/ingress/route.ts';
 
 const COUNTER_LETTERS = 12;
 const NONE: readonly string[] = [];
 
-export interface AccessLogEntry extends ForwardOutcome {
+export interface AccessLogEntry extends ProxyForwardOutcome {
   request: ProxyRequest;
   address: string;
   route: IngressRoute | undefined;
@@ -88,7 +93,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
   const { pods, rates, ports, isForIngresses, note, notePassed, compile } = options;
   const copies = createRequestMirror(pods);
   const absences: SkippedEndpoints = new Map();
-  const ground: ForwardContext = {
+  const ground: ProxyForwardContext = {
     pods,
     copies,
     balancer: createPodBalancer(emptyKeyedRoutingTable(), Math.random),
@@ -130,10 +135,10 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     const id = idOf(request);
     const { origin } = asker;
     const { address } = origin;
-    const memo = memoForRequest(asker, request);
+    const memo = requestFieldMemoFor(asker, request);
     const place = placeOf(request, origin);
     const { route, listener } = place;
-    const done = (outcome: ForwardOutcome): void => {
+    const done = (outcome: ProxyForwardOutcome): void => {
       const durationMs = performance.now() - beganMs;
       if (route?.handling.isUnlogged !== true || outcome.status >= 500)
         note({ ...outcome, request, address, route, id, durationMs, memo });
@@ -141,7 +146,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     const reply = (answer: LocalProxyReply): ProxyExchange => {
       const { status, why } = answer;
       done({ status, pool: '', endpoint: '', bytesIn: 0, bytesOut: 0, ...(why === undefined ? {} : { why }) });
-      const fields = withStrictTransport(new HeadFields(answer.fields ?? []), route?.handling ?? {}, origin).list;
+      const fields = withHstsHeader(new OutgoingHeaderFields(answer.fields ?? []), route?.handling ?? {}, origin).list;
       sendLocalReply(asker, request, { ...answer, fields }, route?.handling.isGrpc);
       return NOTHING;
     };
@@ -150,7 +155,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     const port = origin.forwarded?.port ?? listener?.publicPort ?? origin.port;
 
     const pass = (verdict: ProxyAccessDecision): ProxyExchange => {
-      if (isLocalReply(verdict)) return reply(verdict);
+      if (isLocalProxyReply(verdict)) return reply(verdict);
       const { affinity } = handling;
       if (request.length !== 0) asker.goOn();
       const known = withClientCertHeaders(request, handling, origin);
@@ -292,7 +297,7 @@ class Waiting implements ProxyExchange {
     this.#asker = asker;
     const go = (one: ProxyAccessDecision): void => {
       if (this.#isGone) {
-        if (!isLocalReply(one)) one.leave?.();
+        if (!isLocalProxyReply(one)) one.leave?.();
         return;
       }
       const next = pass(one);

@@ -7,7 +7,12 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import type { Socket } from 'node:net';
-import { isHeadParseError, parseRequestHead, HeadFields, type HttpHeaderField } from '#src/network/ingress/head.ts';
+import {
+  isHttpHeadParseError,
+  parseRequestHead,
+  OutgoingHeaderFields,
+  type HttpHeaderField,
+} from '#src/network/ingress/head.ts';
 import { fromHttp2Headers, sendLocalReply, toHttp2Headers } from './answers.ts';
 import type {
   ConnectionOrigin,
@@ -21,7 +26,7 @@ import type { ReadForwardedOrigin, TrustedForwarders } from './forwarded.ts';
 import { coarseClock } from './pod-link.ts';
 
 const CONTINUE = 100;
-const NO_FIELDS = new HeadFields([]);
+const NO_FIELDS = new OutgoingHeaderFields([]);
 const STREAMS_MAX = 128;
 /**
  * A client is treated as an attacker if it has immediately reset more than this many unanswered requests, and they are
@@ -90,7 +95,7 @@ class Stream implements DownstreamClient {
     this.#stream.resume();
   }
 
-  inform(status: number, fields: HeadFields): void {
+  inform(status: number, fields: OutgoingHeaderFields): void {
     if (!this.#isGone() && !this.#stream.headersSent)
       this.#stream.additionalHeaders(toHttp2Headers(fields.list, { ':status': status }));
   }
@@ -133,7 +138,7 @@ function serve(
   stream.on('error', () => undefined); // Errors are ignored here, because a `close` event follows.
   const head = parseRequestHead(textOf(headers));
   const method = headers[':method'] ?? '';
-  if (isHeadParseError(head)) {
+  if (isHttpHeadParseError(head)) {
     sendLocalReply(asker, { method }, { status: head.status, text: `${head.status}: ${head.why}` });
     return;
   }

@@ -10,7 +10,7 @@ import {
   type Server as SecureServer,
   type TLSSocket,
 } from 'node:tls';
-import type { ClientTrust } from '#src/network/ingress/route.ts';
+import type { MutualTlsSettings } from '#src/network/ingress/route.ts';
 import type { ConnectionOrigin } from './downstream.ts';
 import type { BalancedEndpoint } from './balance.ts';
 import type { LoadedTlsCertificate } from './certificates.ts';
@@ -29,8 +29,8 @@ export interface ProxyPortOptions {
   /** Whether any host requests client certificates. If so, the server name must be known before the TLS handshake. */
   asksAnybody: () => boolean;
   /** Returns the client certificate requirements of a host, if it has any. */
-  trustFor: (door: number, name: string) => ClientTrust | undefined;
-  askingContext: (ready: LoadedTlsCertificate, trust: ClientTrust) => SecureContext;
+  trustFor: (door: number, name: string) => MutualTlsSettings | undefined;
+  askingContext: (ready: LoadedTlsCertificate, trust: MutualTlsSettings) => SecureContext;
   /**
    * Whether a Gateway listener on this port passes connections through unread. With TLS, the ClientHello is read to
    * choose the listener.
@@ -60,7 +60,7 @@ export class ProxyPort {
    */
   readonly #proxied = new Map<string, ConnectionOrigin>();
   /** The client certificate requirements that apply to each TLS handshake in progress. */
-  readonly #asked = new Map<string, ClientTrust>();
+  readonly #asked = new Map<string, MutualTlsSettings>();
 
   constructor(options: ProxyPortOptions) {
     this.#options = options;

@@ -3,7 +3,7 @@
  * the original request.
  */
 import type { PodBalancer } from './balance.ts';
-import type { PodRequest, UpstreamEvents, UpstreamLink } from './pod-link.ts';
+import type { UpstreamEvents, UpstreamLink, UpstreamPodRequest } from './pod-link.ts';
 import type { PodConnectionPool } from './pods.ts';
 
 export interface MirroredRequest {
@@ -18,7 +18,7 @@ export interface RequestMirror {
    * Starts a mirrored request. Returns undefined if the pool has no Pod, or if too many mirrored requests are in
    * progress.
    */
-  send(balancer: PodBalancer, pool: string, request: PodRequest): MirroredRequest | undefined;
+  send(balancer: PodBalancer, pool: string, request: UpstreamPodRequest): MirroredRequest | undefined;
   /** Aborts mirrored requests that have taken too long. Called every second. */
   check(nowMs: number): void;
 }
@@ -53,7 +53,7 @@ const COPY_MS_MAX = 60_000;
 /** The maximum number of body bytes buffered for a slow Pod; beyond that the mirrored request is aborted. */
 const WAITING_BYTES_MAX = 1024 ** 2;
 
-function follow(link: UpstreamLink, request: PodRequest, over: () => void): MirroredRequest {
+function follow(link: UpstreamLink, request: UpstreamPodRequest, over: () => void): MirroredRequest {
   let waitingBytes = 0;
   let isSent = request.length === 0;
   let isOpen = true;

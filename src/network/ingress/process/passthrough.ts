@@ -9,7 +9,7 @@ import type { IngressRoute } from '#src/network/ingress/route.ts';
 import type { ConnectionOrigin } from './downstream.ts';
 import type { PodBalancer } from './balance.ts';
 import type { LoadedTlsCertificate } from './certificates.ts';
-import type { ForwardOutcome } from './forward.ts';
+import type { ProxyForwardOutcome } from './forward.ts';
 
 const TRIES_MAX = 3;
 const CONNECT_MS_MAX = 5000;
@@ -18,7 +18,7 @@ const HANDSHAKE_MS_MAX = 10_000;
 const EMPTY = Buffer.alloc(0);
 
 /** A connection that was forwarded, for the access log. */
-export interface PassthroughLogEntry extends ForwardOutcome {
+export interface PassthroughLogEntry extends ProxyForwardOutcome {
   /** The protocol of the connection; TLS if absent. */
   protocol?: 'TCP';
   address: string;
@@ -58,7 +58,7 @@ export function createPassthroughForwarder(
       const { route, listener } = found;
       const { address, serverName = '' } = origin;
       const beganMs = performance.now();
-      const done = (outcome: ForwardOutcome): void => {
+      const done = (outcome: ProxyForwardOutcome): void => {
         open.delete(socket);
         const durationMs = performance.now() - beganMs;
         const at = { address, serverName, port: listener?.publicPort ?? origin.port };
@@ -103,10 +103,14 @@ function openedFrom(socket: Socket, bytes: Buffer, ready: LoadedTlsCertificate |
 function passThrough(
   client: Socket,
   bytes: Buffer,
-  { route, balancer, done }: { route: IngressRoute; balancer: PodBalancer; done: (outcome: ForwardOutcome) => void },
+  {
+    route,
+    balancer,
+    done,
+  }: { route: IngressRoute; balancer: PodBalancer; done: (outcome: ProxyForwardOutcome) => void },
 ): void {
   const tried: string[] = [];
-  const outcome: ForwardOutcome = {
+  const outcome: ProxyForwardOutcome = {
     status: 503,
     pool: '',
     endpoint: '',

@@ -1,15 +1,15 @@
 /** The interface of the connection that carries one request to a Pod, over HTTP/1 or HTTP/2. */
-import type { HeadFields, HttpHeaderField } from '#src/network/ingress/head.ts';
+import type { HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import type { ProxyResponseHead } from './downstream.ts';
 
 /** A request in the form in which the Pod gets it. */
-export interface PodRequest {
+export interface UpstreamPodRequest {
   method: string;
   /** The path and the query. */
   target: string;
   host: string;
   /** All header fields except X-Request-ID, which differs from request to request. */
-  fields: HeadFields;
+  fields: OutgoingHeaderFields;
   /** The value of X-Request-ID; undefined if it is among the fields. */
   id: string | undefined;
   length: number | 'chunked';
@@ -24,7 +24,7 @@ export interface UpstreamEvents {
   connected(): void;
   head(answer: ProxyResponseHead): void;
   /** Called for an informational (1xx) response, such as 103 Early Hints; the final response follows. */
-  informed(status: number, fields: HeadFields): void;
+  informed(status: number, fields: OutgoingHeaderFields): void;
   /** Called with a slice of the response body. The bytes are valid only during this call. */
   slice(slice: Buffer): void;
   /** Called when all bytes received so far have been delivered. */
@@ -43,7 +43,7 @@ export interface UpstreamLink {
   readonly isUnseen: boolean;
   /** Whether the connection has served a request before, in which case the Pod may close it at any moment. */
   readonly isUsed: boolean;
-  ask(request: PodRequest): void;
+  ask(request: UpstreamPodRequest): void;
   /** Writes a slice of the request body. Returns false if the caller must wait for `podDrained`. */
   write(slice: Buffer): boolean;
   /** Ends the body of the request. */

@@ -1,13 +1,13 @@
 /**
  * Builds the request that is sent to the Pod: path, host and header fields, with all changes that the route specifies.
  */
-import { HeadFields, type HttpHeaderField, isHopByHopField } from '#src/network/ingress/head.ts';
+import { type HttpHeaderField, isHopByHopField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
 import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
-import { applyPathChange, encodeDecodedPath, pathInterpretations } from '#src/network/ingress/path.ts';
+import { applyUrlPathRewrite, encodeDecodedPath, urlPathInterpretations } from '#src/network/ingress/path.ts';
 import { isAbsoluteRewriteUrl, type RouteHandling, type HeaderChange } from '#src/network/ingress/route.ts';
 import { type ConnectionOrigin, headerField, type ProxyRequest, type RequestFieldMemo } from './downstream.ts';
-import type { PodRequest } from './pod-link.ts';
+import type { UpstreamPodRequest } from './pod-link.ts';
 
 /**
  * Headers that only the proxy may set. Some of them name an alternative path, which a client could use to bypass the
@@ -31,7 +31,7 @@ interface Facts {
   compile: (pattern: string) => CompiledRoutePattern;
 }
 
-export function podRequestFor(request: ProxyRequest, facts: Facts): PodRequest {
+export function podRequestFor(request: ProxyRequest, facts: Facts): UpstreamPodRequest {
   const { memo, port, handling, id, more, compile } = facts;
   const { method, authority, host, length, upgrade, takesTrailers = false } = request;
   let { sent } = memo;
@@ -46,7 +46,7 @@ export function podRequestFor(request: ProxyRequest, facts: Facts): PodRequest {
     };
     if (more.length === 0) memo.sent = sent;
   }
-  const made: PodRequest = {
+  const made: UpstreamPodRequest = {
     method,
     target: upstreamTargetFor(request.target, handling, compile),
     host: sent.host,
@@ -59,13 +59,13 @@ export function podRequestFor(request: ProxyRequest, facts: Facts): PodRequest {
   return handling.requestHeaders === undefined ? made : applyRequestHeaderChange(made, handling.requestHeaders);
 }
 
-export function applyRequestHeaderChange(request: PodRequest, change: HeaderChange): PodRequest {
+export function applyRequestHeaderChange(request: UpstreamPodRequest, change: HeaderChange): UpstreamPodRequest {
   const { id, host, fields } = request;
   const all = id === undefined ? fields.list : [...fields.list, headerField('X-Request-ID', id)];
   const changed = applyHeaderChange(all, change);
   const named = changed.findLast(({ key }) => key === 'host')?.value;
   const kept = named === undefined ? changed : changed.filter(({ key }) => key !== 'host');
-  return { ...request, id: undefined, host: named ?? host, fields: new HeadFields(kept) };
+  return { ...request, id: undefined, host: named ?? host, fields: new OutgoingHeaderFields(kept) };
 }
 
 /**
@@ -77,7 +77,7 @@ const UNCHANGED: RouteHandling = {};
 const changesFields = ({ upstreamHost, external, basic, forwardedPrefix }: RouteHandling): boolean =>
   upstreamHost !== undefined || external !== undefined || basic !== undefined || forwardedPrefix !== undefined;
 
-function fieldsFor(request: ProxyRequest, { origin, port, handling, more }: Facts): HeadFields {
+function fieldsFor(request: ProxyRequest, { origin, port, handling, more }: Facts): OutgoingHeaderFields {
   const scheme = origin.isSecure ? 'https' : 'http';
   const hidden = handling.external?.responseHeaders;
   const fields: HttpHeaderField[] = [];
@@ -102,7 +102,7 @@ function fieldsFor(request: ProxyRequest, { origin, port, handling, more }: Fact
     headerField('X-Forwarded-Scheme', scheme),
     headerField('X-Scheme', scheme),
   );
-  return new HeadFields(fields);
+  return new OutgoingHeaderFields(fields);
 }
 
 /**
@@ -119,7 +119,7 @@ export function upstreamTargetFor(
   const at = target.indexOf('?');
   const [path, query] = at < 0 ? [target, ''] : [target.slice(0, at), target.slice(at + 1)];
   const made = rewrite === undefined ? path : rewritten(path, rewrite, compile);
-  const changed = pathChange === undefined ? made : applyPathChange(made, pathChange);
+  const changed = pathChange === undefined ? made : applyUrlPathRewrite(made, pathChange);
   return query === '' ? changed : `${changed}${changed.includes('?') ? '&' : '?'}${query}`;
 }
 
@@ -131,7 +131,7 @@ function rewritten(
 ): string {
   const fits = compile(pattern);
   // The path is first matched as it was written, since some names contain an encoded slash.
-  const groups = fits(path) ?? fits(pathInterpretations(path)?.[0] ?? path)?.map(encodeDecodedPath);
+  const groups = fits(path) ?? fits(urlPathInterpretations(path)?.[0] ?? path)?.map(encodeDecodedPath);
   if (groups === undefined) return path;
   const replaced = replacement.replaceAll(/\$(\d)/g, (_, digit: string) => groups[Number(digit)] ?? '');
   return replaced.startsWith('/') || isAbsoluteRewriteUrl(replaced) ? replaced : `/${replaced}`;

@@ -4,7 +4,7 @@ import { checkServerIdentity, type ConnectionOptions, createSecureContext, type 
 import { tlsServerNameOptions, tlsTrustOptions } from '#src/drivers/trust.ts';
 import type { BackendTlsTrust } from '#src/network/ingress/route.ts';
 
-export interface PodTls {
+export interface UpstreamTlsSettings {
   /**
    * Identifies the verification settings. Connections with the same key were verified in the same way, so a request may
    * reuse any of them.
@@ -13,14 +13,14 @@ export interface PodTls {
   options: ConnectionOptions;
 }
 
-const known = new WeakMap<BackendTlsTrust, PodTls>();
+const known = new WeakMap<BackendTlsTrust, UpstreamTlsSettings>();
 const ALT_NAME = /([A-Za-z][\w ]*):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/g;
 
 /**
  * Returns the TLS settings for a connection to a Pod. `host` is sent as the server name, since a Pod may have several
  * certificates. @throws if the CA certificates are invalid
  */
-export function podTlsOf(trust: BackendTlsTrust | undefined, host: string): PodTls {
+export function upstreamTlsSettingsOf(trust: BackendTlsTrust | undefined, host: string): UpstreamTlsSettings {
   if (trust === undefined) {
     // No public authority signs the certificates of Pods, so without a `trust` they are not checked.
     const isName = /[a-z]/i.test(host) && !host.includes(':');
@@ -29,7 +29,7 @@ export function podTlsOf(trust: BackendTlsTrust | undefined, host: string): PodT
   const found = known.get(trust);
   if (found !== undefined) return found;
   const { serverName, authoritiesPem, altNames = [] } = trust;
-  const made: PodTls = {
+  const made: UpstreamTlsSettings = {
     key: createHash('sha256').update(JSON.stringify(trust)).digest('base64'),
     options: {
       ...tlsServerNameOptions(serverName),

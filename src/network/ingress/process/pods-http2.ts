@@ -3,11 +3,11 @@ import { connect as connectHttp2, constants, type ClientHttp2Session, type Clien
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { HeadFields, type HttpHeaderField } from '#src/network/ingress/head.ts';
+import { type HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import type { BalancedEndpoint } from './balance.ts';
 import { fromHttp2Headers, toHttp2Headers } from './answers.ts';
-import type { PodRequest, UpstreamEvents, UpstreamLink } from './pod-link.ts';
-import type { PodTls } from './pod-tls.ts';
+import type { UpstreamEvents, UpstreamLink, UpstreamPodRequest } from './pod-link.ts';
+import type { UpstreamTlsSettings } from './pod-tls.ts';
 
 /** The maximum number of concurrent requests on a session; the Pod may allow fewer. */
 const STREAMS_MAX = 100;
@@ -29,7 +29,7 @@ class Session {
   heardMs = performance.now();
   #fault = 'it closed the connection';
 
-  constructor({ host, port }: BalancedEndpoint, tls: PodTls | undefined) {
+  constructor({ host, port }: BalancedEndpoint, tls: UpstreamTlsSettings | undefined) {
     this.isSecure = tls !== undefined;
     const open = (): Socket =>
       tls === undefined
@@ -85,7 +85,7 @@ class StreamLink implements UpstreamLink {
     return !this.isConnected || this.#isRefused;
   }
 
-  ask({ method, target, host, fields, id, length, takesTrailers }: PodRequest): void {
+  ask({ method, target, host, fields, id, length, takesTrailers }: UpstreamPodRequest): void {
     const headers = toHttp2Headers(fields.list, {
       ':method': method,
       ':path': target,
@@ -122,11 +122,11 @@ class StreamLink implements UpstreamLink {
       const kept = isBare ? fields : fields.filter(({ key }) => key !== 'content-length');
       const status = headers[':status'] ?? 502;
       const mayHaveTrailers = !isOver && length === 'chunked';
-      this.caller?.head({ status, fields: new HeadFields(kept), length, mayHaveTrailers });
+      this.caller?.head({ status, fields: new OutgoingHeaderFields(kept), length, mayHaveTrailers });
     });
     stream.on('headers', (headers) => {
       heard();
-      this.caller?.informed(headers[':status'] ?? 0, new HeadFields(fromHttp2Headers(headers)));
+      this.caller?.informed(headers[':status'] ?? 0, new OutgoingHeaderFields(fromHttp2Headers(headers)));
     });
     stream.on('data', (slice: Buffer) => {
       heard();
@@ -192,7 +192,7 @@ class StreamLink implements UpstreamLink {
 export class PodHttp2Sessions {
   readonly #all = new Map<string, Session[]>();
 
-  take(endpoint: BalancedEndpoint, key: string, tls: PodTls | undefined): UpstreamLink {
+  take(endpoint: BalancedEndpoint, key: string, tls: UpstreamTlsSettings | undefined): UpstreamLink {
     const those = this.#all.get(key) ?? [];
     this.#all.set(key, those);
     let session = those.find((one) => one.hasRoom);

@@ -1,13 +1,18 @@
 /** HTTP/1 connections to Pods: each serves one request at a time, and is kept for the next one. Read next: pods-http2.ts. */
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
-import { HeadFields, type HeadParseError, isHeadParseError, parseResponseHead } from '#src/network/ingress/head.ts';
+import {
+  type HttpHeadParseError,
+  isHttpHeadParseError,
+  OutgoingHeaderFields,
+  parseResponseHead,
+} from '#src/network/ingress/head.ts';
 import type { BackendPool } from '#src/network/ingress/route.ts';
 import type { ProxyResponseHead } from './downstream.ts';
 import type { BalancedEndpoint } from './balance.ts';
-import { Http1BodyReader, LAST_HTTP_CHUNK, writeBodySlice } from './body.ts';
-import { coarseClock, type PodRequest, type UpstreamEvents, type UpstreamLink } from './pod-link.ts';
-import { type PodTls, podTlsOf } from './pod-tls.ts';
+import { Http1BodyReader, LAST_HTTP_CHUNK, writeRequestBodyChunk } from './body.ts';
+import { coarseClock, type UpstreamEvents, type UpstreamLink, type UpstreamPodRequest } from './pod-link.ts';
+import { type UpstreamTlsSettings, upstreamTlsSettingsOf } from './pod-tls.ts';
 import type { PodHttp2Sessions } from './pods-http2.ts';
 import { sharedBufferOnRead } from './read-buffer.ts';
 
@@ -63,7 +68,12 @@ export class PodHttp1Link implements UpstreamLink {
   #last: Known | undefined;
 
   /** Opens a connection to a Pod. `tls` is undefined for Pods without TLS. */
-  constructor(pods: PodConnectionPool, key: string, { host, port }: BalancedEndpoint, tls: PodTls | undefined) {
+  constructor(
+    pods: PodConnectionPool,
+    key: string,
+    { host, port }: BalancedEndpoint,
+    tls: UpstreamTlsSettings | undefined,
+  ) {
     this.#pods = pods;
     this.key = key;
     const onread = sharedBufferOnRead((bytes) => this.#take(bytes));
@@ -90,7 +100,7 @@ export class PodHttp1Link implements UpstreamLink {
     return this.#socket.destroyed;
   }
 
-  ask({ method, target, host, fields, id, length, upgrade }: PodRequest): void {
+  ask({ method, target, host, fields, id, length, upgrade }: UpstreamPodRequest): void {
     this.#isChunked = length === 'chunked';
     let text = `${method} ${target} HTTP/1.1\r\nHost: ${host}\r\n${fields.text}`;
     if (id !== undefined) text += `X-Request-ID: ${id}\r\n`;
@@ -101,7 +111,7 @@ export class PodHttp1Link implements UpstreamLink {
   }
 
   write(slice: Buffer): boolean {
-    return writeBodySlice(this.#socket, slice, this.#isChunked && !this.#isTunnel);
+    return writeRequestBodyChunk(this.#socket, slice, this.#isChunked && !this.#isTunnel);
   }
 
   end(): void {
@@ -147,7 +157,7 @@ export class PodHttp1Link implements UpstreamLink {
       }
       const head = this.#read(rest.subarray(0, end), this.caller.method);
       rest = rest.subarray(end);
-      if (isHeadParseError(head)) {
+      if (isHttpHeadParseError(head)) {
         this.fail(`its answer cannot be read: ${head.why}`);
         return;
       }
@@ -172,12 +182,12 @@ export class PodHttp1Link implements UpstreamLink {
   }
 
   /** Parses a response head. `bytes` include the empty line at its end. */
-  #read(bytes: Buffer, method: string): Head | HeadParseError {
+  #read(bytes: Buffer, method: string): Head | HttpHeadParseError {
     const text = bytes.toString('latin1');
     const lines = hasBareFeeds(bytes) ? text.replaceAll(/\r?\n/g, '\r\n') : text;
     const head = parseResponseHead(lines.slice(0, -4), method);
-    if (isHeadParseError(head)) return head;
-    const made = { ...head, fields: new HeadFields(head.fields) };
+    if (isHttpHeadParseError(head)) return head;
+    const made = { ...head, fields: new OutgoingHeaderFields(head.fields) };
     // Only the head of a final response is cached, not that of an informational one.
     if (head.status >= 200) this.#last = { bytes: Buffer.from(bytes), method, head: made };
     return made;
@@ -252,7 +262,7 @@ export class PodConnectionPool {
     isFresh: boolean,
   ): UpstreamLink {
     const isSecure = pool.protocol === 'https' || pool.protocol === 'h2';
-    const tls = isSecure ? podTlsOf(pool.trust, host) : undefined;
+    const tls = isSecure ? upstreamTlsSettingsOf(pool.trust, host) : undefined;
     const key = tls === undefined ? endpoint.name : `${endpoint.name} ${tls.key}`;
     if (this.#sessions !== undefined && (pool.protocol === 'h2' || pool.protocol === 'h2c'))
       return this.#sessions.take(endpoint, key, tls);

@@ -10,8 +10,12 @@
 import type { Server } from 'node:net';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { handoverSocketName, type SocketHandover, type SocketHandoverOffer } from '#src/base/ports/socket-handover.ts';
-import type { MessageFromProxy, MessageToProxy, ProxySettings } from '#src/network/ingress/messages.ts';
-import { changeReplacingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
+import type {
+  IngressProxySettings,
+  MessageFromIngressProxy,
+  MessageToIngressProxy,
+} from '#src/network/ingress/messages.ts';
+import { diffToRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
 import type { ProxyWorkerPool } from './workers.ts';
 import { createProxyPortSet } from './listeners.ts';
 import type { IngressPorts, InheritedSockets } from './listen.ts';
@@ -19,7 +23,7 @@ import { type LocalhostRelay, relayFromLocalhost } from './localhost-relay.ts';
 import { createClientRateLimiter } from './rate-limits.ts';
 import { createProxyServer } from './serving.ts';
 
-type Listen = Extract<MessageToProxy, { type: 'listen' }>;
+type Listen = Extract<MessageToIngressProxy, { type: 'listen' }>;
 
 const METRICS_EVERY_TICKS = 5;
 /**
@@ -29,15 +33,19 @@ const METRICS_EVERY_TICKS = 5;
 const ALONE_TICKS_MAX = 120;
 
 export interface IngressProxy {
-  take(message: MessageToProxy): Promise<void>;
+  take(message: MessageToIngressProxy): Promise<void>;
   /** Called when the node has exited without stopping this proxy, and will probably be restarted. */
   nodeExited(): void;
   /** Opens the given ports, for tests. Port 0 means any free port. */
-  listenOn(ports: IngressPorts, host: string, settings?: ProxySettings & { logFile?: string }): Promise<IngressPorts>;
+  listenOn(
+    ports: IngressPorts,
+    host: string,
+    settings?: IngressProxySettings & { logFile?: string },
+  ): Promise<IngressPorts>;
 }
 
 export function createIngressProxy(
-  send: (message: MessageFromProxy) => void,
+  send: (message: MessageFromIngressProxy) => void,
   ended: () => void,
   handover?: SocketHandover<Server>,
 ): IngressProxy {
@@ -140,7 +148,7 @@ export function createIngressProxy(
           else await listen(message);
           return;
         }
-        await use(message.type === 'table' ? changeReplacingTable(message.table, serving.held) : message.change);
+        await use(message.type === 'table' ? diffToRoutingTable(message.table, serving.held) : message.change);
         const first = waiting;
         waiting = undefined;
         if (first !== undefined) await listen(first);

@@ -1,6 +1,6 @@
 /** Builds redirect responses. */
 import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
-import { applyPathChange } from '#src/network/ingress/path.ts';
+import { applyUrlPathRewrite } from '#src/network/ingress/path.ts';
 import { isAbsoluteRewriteUrl, type RouteHandling } from '#src/network/ingress/route.ts';
 import type { LocalProxyReply } from './answers.ts';
 import { type ConnectionOrigin, type DownstreamClient, headerField, type ProxyRequest } from './downstream.ts';
@@ -48,7 +48,7 @@ export function gatewayRedirect(
   const at = port ?? (scheme === undefined ? origin.port : usual);
   const mark = request.target.indexOf('?');
   const [before, query] = mark < 0 ? [request.target, ''] : [request.target.slice(0, mark), request.target.slice(mark)];
-  const to = path === undefined ? before : applyPathChange(before, path);
+  const to = path === undefined ? before : applyUrlPathRewrite(before, path);
   return redirectTo(
     `${used}://${host ?? hostOf(request, origin.forwarded)}${at === undefined || at === usual ? '' : `:${at}`}${to}${query}`,
     status,

@@ -22,7 +22,7 @@ interface Tally {
   bytes: number;
 }
 
-export interface CountedRequest {
+export interface IngressRequestSample {
   route: IngressRoute | undefined;
   /** `SERVICE:PORT`, or '' if no pool was chosen. */
   pool: string;
@@ -35,7 +35,7 @@ export interface CountedRequest {
 type Routes = Pick<KeyedRoutingTable, 'routes' | 'pools'>;
 
 export interface IngressMetrics {
-  count(counted: CountedRequest): void;
+  count(counted: IngressRequestSample): void;
   /** Call this when the routes or pools have changed. */
   use(table: Routes): void;
   /**

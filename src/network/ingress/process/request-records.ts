@@ -11,7 +11,7 @@ import { createIngressMetrics, type IngressMetrics } from './request-metrics.ts'
 const WAITING_BYTES = 65_536;
 const FILE_BYTES_MAX = 64 * 1024 * 1024;
 
-export interface RequestRecorder extends Pick<IngressMetrics, 'use' | 'isCurrent'> {
+export interface IngressRequestRecorder extends Pick<IngressMetrics, 'use' | 'isCurrent'> {
   note(note: AccessLogEntry): void;
   /** Logs a passthrough connection. It is not counted as a request in the metrics. */
   notePassed(passed: PassthroughLogEntry): void;
@@ -24,7 +24,7 @@ export interface RequestRecorder extends Pick<IngressMetrics, 'use' | 'isCurrent
   hasNews: () => boolean;
 }
 
-export function createRequestRecorder(): RequestRecorder {
+export function createIngressRequestRecorder(): IngressRequestRecorder {
   const tallies = createIngressMetrics();
   const waiting = Buffer.alloc(WAITING_BYTES);
   let waitingBytes = 0;

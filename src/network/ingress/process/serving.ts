@@ -5,12 +5,16 @@
  */
 import { BlockList } from 'node:net';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { type MessageFromProxy, PROXY_DRAIN_MS_MAX, type ProxySettings } from '#src/network/ingress/messages.ts';
 import {
-  applyPartChanges,
+  INGRESS_PROXY_DRAIN_MS_MAX,
+  type IngressProxySettings,
+  type MessageFromIngressProxy,
+} from '#src/network/ingress/messages.ts';
+import {
+  applyRoutingEntryChanges,
   emptyKeyedRoutingTable,
   type KeyedRoutingTable,
-  partsSortedByKey,
+  routingEntriesSortedByKey,
   type RoutingTableChange,
 } from '#src/network/ingress/parts.ts';
 import { createProxyCertificates } from './certificates.ts';
@@ -20,7 +24,7 @@ import type { ProxyPortSet } from './listeners.ts';
 import { createExternalNameCache } from './external-names.ts';
 import { addCidrsToBlockList, createTrustedForwarders } from './forwarded.ts';
 import { createProxyRequestHandler } from './handler.ts';
-import { createRequestRecorder, type RequestRecorder } from './request-records.ts';
+import { createIngressRequestRecorder, type IngressRequestRecorder } from './request-records.ts';
 import { createRoutePatterns } from './patterns.ts';
 import { coarseClock, PROXY_TICK_MS } from './pod-link.ts';
 import { PodConnectionPool } from './pods.ts';
@@ -32,14 +36,14 @@ const DRAIN_MS = 5000;
 
 export interface ProxyServer<D extends ProxyPortSet> {
   readonly doors: D;
-  readonly notes: RequestRecorder;
+  readonly notes: IngressRequestRecorder;
   readonly clients: ProxyClientConnections;
   /** This worker's copy of the routing table. */
   readonly held: KeyedRoutingTable;
   /** Applies a change to the routing table, after all earlier changes. */
   use(change: RoutingTableChange): Promise<void>;
   /** Applies the settings. `mayMoveLog` is false if another process rotates the log file when it is full. */
-  heed(settings: ProxySettings & { logFile?: string | undefined }, mayMoveLog: boolean): void;
+  heed(settings: IngressProxySettings & { logFile?: string | undefined }, mayMoveLog: boolean): void;
   /**
    * Stops accepting clients, and calls `ended` when all requests have finished. `isHandedOver` means that another proxy
    * has taken over the ports.
@@ -50,7 +54,7 @@ export interface ProxyServer<D extends ProxyPortSet> {
 }
 
 export function createProxyServer<D extends ProxyPortSet>(options: {
-  send: (message: MessageFromProxy) => void;
+  send: (message: MessageFromIngressProxy) => void;
   rates: ClientRateLimiter;
   doorsWith: (options: Omit<ProxyPortOptions, 'isSecure'>, clients: ProxyClientConnections) => D;
   /** A callback that is called every second. */
@@ -58,7 +62,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
   ended: () => void;
 }): ProxyServer<D> {
   const { send, rates } = options;
-  const notes = createRequestRecorder();
+  const notes = createIngressRequestRecorder();
   const held = emptyKeyedRoutingTable();
   const certificates = createProxyCertificates();
   const patterns = createRoutePatterns();
@@ -98,7 +102,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
   const names = createExternalNameCache({
     changed() {
       for (const [id, pool] of held.pools) if (pool.external !== undefined) held.pools.set(id, names.fill(pool));
-      handler.use(partsSortedByKey(held.listeners), held);
+      handler.use(routingEntriesSortedByKey(held.listeners), held);
     },
     warn: (message) => send({ type: 'log', level: 'warn', message }),
   });
@@ -121,19 +125,21 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     await patterns.prepare(Object.values(change.routes ?? {}));
     if (Object.values(change.pools ?? {}).some((pool) => pool?.protocol === 'h2' || pool?.protocol === 'h2c'))
       await pods.prepareHttp2();
-    for (const { key, now, before } of applyPartChanges(held.routes, change.routes)) handler.put(key, now, before);
-    for (const { key, now } of applyPartChanges(held.certificates, change.certificates)) certificates.put(key, now);
-    for (const { key, now } of applyPartChanges(held.clientTrusts, change.clientTrusts))
+    for (const { key, now, before } of applyRoutingEntryChanges(held.routes, change.routes))
+      handler.put(key, now, before);
+    for (const { key, now } of applyRoutingEntryChanges(held.certificates, change.certificates))
+      certificates.put(key, now);
+    for (const { key, now } of applyRoutingEntryChanges(held.clientTrusts, change.clientTrusts))
       certificates.putTrust(key, now);
-    for (const { key, now } of applyPartChanges(held.pools, change.pools)) {
+    for (const { key, now } of applyRoutingEntryChanges(held.pools, change.pools)) {
       if (now?.external === undefined) continue;
       hasNames = true;
       held.pools.set(key, names.fill(now));
     }
     if (hasNames) names.check(held.pools.values(), performance.now());
-    applyPartChanges(held.listeners, change.listeners);
+    applyRoutingEntryChanges(held.listeners, change.listeners);
     notes.use(held);
-    const listeners = partsSortedByKey(held.listeners);
+    const listeners = routingEntriesSortedByKey(held.listeners);
     handler.use(listeners, held);
     certificates.serve(listeners);
     reportDoubts();
@@ -183,7 +189,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
         if (isDraining && performance.now() - began < DRAIN_MS) return clients.drain();
         clients.finish();
         const isBusy = clients.isBusy || handler.isPassingThrough;
-        if (isBusy && performance.now() - began < PROXY_DRAIN_MS_MAX) return;
+        if (isBusy && performance.now() - began < INGRESS_PROXY_DRAIN_MS_MAX) return;
         clearInterval(wait);
         clearInterval(timer);
         notes.flush();

@@ -7,7 +7,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Server } from 'node:net';
 import { onChildProcessExit } from '#src/base/child-process.ts';
-import type { MessageFromProxy, ProxySettings } from '#src/network/ingress/messages.ts';
+import type { IngressProxySettings, MessageFromIngressProxy } from '#src/network/ingress/messages.ts';
 import { fullRoutingTableChange, type KeyedRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
 import type { ClientRateLimits } from '#src/network/ingress/route.ts';
 import type { IngressPorts, OpenProxyPort } from './listen.ts';
@@ -23,7 +23,7 @@ const SAID_CHARS_MAX = 300;
 
 export type ToProxyWorker =
   /** The first message that a worker receives. */
-  | { type: 'help'; settings: ProxySettings & { logFile?: string }; ports: IngressPorts }
+  | { type: 'help'; settings: IngressProxySettings & { logFile?: string }; ports: IngressPorts }
   | { type: 'change'; change: RoutingTableChange }
   /** Opens a port. Its listening server is passed along with the message. */
   | { type: 'open'; port: number; isSecure: boolean }
@@ -33,7 +33,7 @@ export type ToProxyWorker =
   | { type: 'may'; id: number; may: boolean };
 
 export type FromProxyWorker =
-  | Extract<MessageFromProxy, { type: 'log' | 'metrics' }>
+  | Extract<MessageFromIngressProxy, { type: 'log' | 'metrics' }>
   /** The worker has applied the last change, so ports that depend on it may be opened. */
   | { type: 'used' }
   | { type: 'ask'; id: number; what: 'mayPass' | 'enter'; limits: ClientRateLimits; client: string }
@@ -90,10 +90,10 @@ function leave({ entered }: Helper, client: string, rates: ClientRateLimiter): v
 
 export function createProxyWorkerPool(options: {
   count: number;
-  settings: ProxySettings & { logFile?: string };
+  settings: IngressProxySettings & { logFile?: string };
   ports: IngressPorts;
   rates: ClientRateLimiter;
-  send: (message: MessageFromProxy) => void;
+  send: (message: MessageFromIngressProxy) => void;
   /** The first worker's copy of the routing table. */
   held: KeyedRoutingTable;
 }): ProxyWorkerPool {

@@ -12,7 +12,7 @@ import {
   buildRouteStatus,
   buildTlsPolicyStatus,
 } from '#src/network/ingress/gateway/status.ts';
-import { buildGatewayTable } from '#src/network/ingress/gateway/table.ts';
+import { buildGatewayRoutingTable } from '#src/network/ingress/gateway/table.ts';
 import { factsOf, gateway, grant, httpRoute, service, tlsPolicy, type Objects } from '#test/support/gateways.ts';
 
 const NOW = '2027-01-01T00:00:00Z';
@@ -26,7 +26,7 @@ const find = (conditions: Conditions | undefined, type: string): string => {
   return `${found?.status} ${found?.reason}`;
 };
 const statusOf = (objects: Objects): NonNullable<Gateway['status']> => {
-  const [state] = buildGatewayTable(factsOf(objects)).gateways;
+  const [state] = buildGatewayRoutingTable(factsOf(objects)).gateways;
   return buildGatewayStatus(state!, { addresses: [] }, NOW);
 };
 
@@ -120,7 +120,7 @@ test('GatewayClass-, Gateway-, HTTPRoute- and BackendTLSPolicyObservedGeneration
   };
   const one = { metadata: { name: 'kontiki', generation: 1 }, spec: { controllerName: 'kontiki/gateway' } };
   const all = (): Conditions => {
-    const table = buildGatewayTable(factsOf(objects));
+    const table = buildGatewayRoutingTable(factsOf(objects));
     const { conditions = [], listeners = [] } = buildGatewayStatus(table.gateways[0]!, { addresses: [] }, NOW);
     return [
       ...(buildGatewayClassStatus(one, { features: [], bundle: 'v1.6.1', now: NOW }).conditions ?? []),
@@ -154,7 +154,7 @@ const POLICIES: [title: string, validation: object, accepted: string, resolved: 
 ];
 for (const [title, validation, accepted, resolved] of POLICIES)
   test(title, (t) => {
-    const { policies } = buildGatewayTable(
+    const { policies } = buildGatewayRoutingTable(
       factsOf({
         services,
         configMaps: { 'web/ca': { 'ca.crt': PEM('CERTIFICATE') } },
@@ -178,7 +178,7 @@ test('BackendTLSPolicyConflictResolution: a policy for one port does not conflic
     { name: 'one', port: 80 },
     { name: 'two', port: 81 },
   ];
-  const { policies, part } = buildGatewayTable(
+  const { policies, part } = buildGatewayRoutingTable(
     factsOf({
       services: [named],
       policies: [policy('whole'), policy('port', 'one'), policy('late', 'one')],
@@ -223,7 +223,7 @@ test('HTTPRouteServiceTypes: a headless Service and a Service with manual Endpoi
   const manual = service('manual', { pods: [3002] });
   delete manual.spec!.selector;
   const backendRefs = ['headless', 'manual'].map((name) => ({ name, port: 80 }));
-  const { part } = buildGatewayTable(
+  const { part } = buildGatewayRoutingTable(
     factsOf({ services: [headless, manual], routes: [httpRoute('r', { rules: [{ backendRefs }] })] }),
   );
   t.deepEqual(

@@ -11,7 +11,7 @@ import { connect, type AddressInfo } from 'node:net';
 import { connect as connectSecurely, createServer as createSecure } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import type { HttpMatch, RouteFilter, RouteRule } from '#src/network/ingress/gateway/objects.ts';
-import { buildGatewayTable } from '#src/network/ingress/gateway/table.ts';
+import { buildGatewayRoutingTable } from '#src/network/ingress/gateway/table.ts';
 import {
   factsOf,
   gateway,
@@ -89,7 +89,7 @@ async function lab(t: ExecutionContext, objects: Objects): Promise<Lab> {
       proxyPort: (port) => portOf(metadata.name ?? '', port),
       problemOf: () => undefined,
     });
-    await proxy.use(buildGatewayTable(facts).part);
+    await proxy.use(buildGatewayRoutingTable(facts).part);
   };
   await use(objects);
   const ask: Lab['ask'] = async (

@@ -9,7 +9,7 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { createServerCache } from '#src/client/cache.ts';
 import type { Gateway, GatewayClass, HttpRoute } from '#src/network/ingress/gateway/objects.ts';
 import { createIngressController } from '#src/network/ingress/ingress.ts';
-import type { MessageToProxy } from '#src/network/ingress/messages.ts';
+import type { MessageToIngressProxy } from '#src/network/ingress/messages.ts';
 import type { RoutingTable } from '#src/network/ingress/route.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
@@ -49,7 +49,7 @@ async function lab(pool: string[] = []) {
       const table = playedTable(on.message);
       return {
         send(message) {
-          table.take(message as MessageToProxy);
+          table.take(message as MessageToIngressProxy);
           proxy.table = table.now();
         },
         end: () => void (proxy.isRunning = false),

@@ -16,7 +16,7 @@ import {
   buildRouteStatus,
   buildTlsPolicyStatus,
 } from '#src/network/ingress/gateway/status.ts';
-import { buildGatewayTable, type GatewayTable } from '#src/network/ingress/gateway/table.ts';
+import { buildGatewayRoutingTable, type GatewayRoutingTable } from '#src/network/ingress/gateway/table.ts';
 import {
   factsOf,
   gateway,
@@ -48,16 +48,16 @@ const brief = (conditions: Conditions): string =>
     )
     .join(' ');
 
-const status = (table: GatewayTable, i = 0): NonNullable<Gateway['status']> =>
+const status = (table: GatewayRoutingTable, i = 0): NonNullable<Gateway['status']> =>
   buildGatewayStatus(table.gateways[i]!, { addresses: [{ type: 'IPAddress', value: '192.0.2.1' }] }, NOW);
 const listeners = (objects: Objects, i = 0): string[] =>
-  (status(buildGatewayTable(factsOf(objects)), i).listeners ?? []).map(
+  (status(buildGatewayRoutingTable(factsOf(objects)), i).listeners ?? []).map(
     ({ name, conditions, attachedRoutes, supportedKinds }) =>
       `${name} ${attachedRoutes} ${supportedKinds.map(({ kind }) => kind).join(',')}: ${brief(conditions)}`,
   );
 const parents = (objects: Objects, i = 0): string[] => {
   const route = objects.routes?.[i] as HttpRoute;
-  const state = buildGatewayTable(factsOf(objects)).routes.find((one) => one.route === route);
+  const state = buildGatewayRoutingTable(factsOf(objects)).routes.find((one) => one.route === route);
   return buildRouteStatus(route, state, NOW).map(({ conditions }) => brief(conditions));
 };
 
@@ -190,7 +190,8 @@ for (const [title, given, want, ofGateway, more] of LISTENERS)
   test(`listeners: ${title}`, (t) => {
     const objects = { ...more, gateways: [gateway('gate', ...given)] };
     t.deepEqual(listeners(objects), want);
-    if (ofGateway !== undefined) t.is(brief(status(buildGatewayTable(factsOf(objects))).conditions ?? []), ofGateway);
+    if (ofGateway !== undefined)
+      t.is(brief(status(buildGatewayRoutingTable(factsOf(objects))).conditions ?? []), ofGateway);
   });
 
 test("when Gateways share an address, the older one keeps a host and the newer one's listener gets PortUnavailable", (t) => {
@@ -213,7 +214,7 @@ test("a Gateway's client CA comes from a ConfigMap with certificates, and applie
   const configMaps = { 'web/clients': { 'ca.crt': CERTIFICATE['tls.crt'] } };
   t.deepEqual(listeners({ ...objects, configMaps }), [`l0 0 ${BOTH}: ${ALL}`, fine]);
   const trusts = (): unknown[] =>
-    buildGatewayTable(factsOf({ ...objects, configMaps })).part.clientTrusts.map(({ id, isRequired }) => [
+    buildGatewayRoutingTable(factsOf({ ...objects, configMaps })).part.clientTrusts.map(({ id, isRequired }) => [
       id,
       isRequired,
     ]);
@@ -221,7 +222,7 @@ test("a Gateway's client CA comes from a ConfigMap with certificates, and applie
   Object.assign(validation, { mode: 'AllowInsecureFallback' });
   t.deepEqual(trusts(), [['web/gate/l0', undefined]]);
   t.regex(
-    brief(status(buildGatewayTable(factsOf({ ...objects, configMaps }))).conditions ?? []),
+    brief(status(buildGatewayRoutingTable(factsOf({ ...objects, configMaps }))).conditions ?? []),
     /Mode\+ConfigurationChanged/,
   );
   for (const [reference, reason] of [
@@ -254,7 +255,7 @@ test('a Gateway accepts ListenerSets only if it allows them, and its own listene
     ],
   };
   const sets = (): string[][] =>
-    buildGatewayTable(factsOf(objects)).gateways[0]!.sets.map((state) => {
+    buildGatewayRoutingTable(factsOf(objects)).gateways[0]!.sets.map((state) => {
       const { conditions = [], listeners: all = [] } = buildListenerSetStatus(state, undefined, NOW);
       return [brief(conditions), ...all.map((one) => `${one.name} ${one.attachedRoutes}: ${brief(one.conditions)}`)];
     });
@@ -267,7 +268,7 @@ test('a Gateway accepts ListenerSets only if it allows them, and its own listene
     ['Accepted Programmed', `s0 1: ${ALL}`, `s1 1: ${conflict}`, `s2 1: ${ALL}`],
     ['Accepted-ListenersNotValid Programmed-ListenersNotValid', `s0 0: ${conflict}`],
   ]);
-  const table = buildGatewayTable(factsOf(objects));
+  const table = buildGatewayRoutingTable(factsOf(objects));
   t.is(status(table).attachedListenerSets, 1);
   t.deepEqual(table.part.listeners.map(({ id }) => id).toSorted(), [
     'web/gate/l0',
@@ -285,7 +286,7 @@ test('a Gateway with an unsupported parametersRef or a hostname address is not a
   const conditions = (spec: Partial<Gateway['spec']>): string => {
     const one = gateway('gate');
     Object.assign(one.spec, spec);
-    const table = buildGatewayTable(factsOf({ gateways: [one] }));
+    const table = buildGatewayRoutingTable(factsOf({ gateways: [one] }));
     t.is(table.part.listeners.length, 0);
     return brief(status(table).conditions ?? []);
   };
@@ -407,13 +408,13 @@ test('buildRouteStatus keeps the entries of other controllers and drops our entr
 
 test('a Gateway condition keeps its lastTransitionTime while its status is unchanged, and updates observedGeneration', (t) => {
   const one = gateway('gate');
-  const first = status(buildGatewayTable(factsOf({ gateways: [one] })));
+  const first = status(buildGatewayRoutingTable(factsOf({ gateways: [one] })));
   one.status = {
     ...first,
     conditions: first.conditions!.map((condition) => ({ ...condition, lastTransitionTime: '2026-01-01T00:00:00Z' })),
   };
   one.metadata.generation = 2;
-  const [accepted] = status(buildGatewayTable(factsOf({ gateways: [one] }))).conditions ?? [];
+  const [accepted] = status(buildGatewayRoutingTable(factsOf({ gateways: [one] }))).conditions ?? [];
   t.like(accepted, { observedGeneration: 2, lastTransitionTime: '2026-01-01T00:00:00Z' });
 });
 
@@ -432,7 +433,7 @@ test('HTTPRoute precedence is exact path, longer prefix, method, more headers, m
     ...rules.map(([name, match]) => httpRoute(name, { rules: [{ matches: [match], backendRefs: [web] }] })),
     httpRoute('younger', to(web)),
   ];
-  const { part } = buildGatewayTable(factsOf({ routes: routes.toReversed(), services: [service('web')] }));
+  const { part } = buildGatewayRoutingTable(factsOf({ routes: routes.toReversed(), services: [service('web')] }));
   t.deepEqual(
     part.routes.map(({ from }) => from.name),
     ['exact', 'longer', 'long', 'method', 'headers', 'query', 'all', 'younger'],
@@ -453,7 +454,7 @@ test('GRPCRoute precedence is longest service, then longest method, then headers
       rules: [{ matches: [{ ...(method && { method }), ...(headers && { headers }) } as object], backendRefs: [web] }],
     }),
   );
-  const { part } = buildGatewayTable(factsOf({ routes, services: [service('web')] }));
+  const { part } = buildGatewayRoutingTable(factsOf({ routes, services: [service('web')] }));
   t.deepEqual(
     part.routes.map(({ from }) => from.name),
     ['both', 'long service', 'service', 'method', 'headers', 'all'],
@@ -464,7 +465,7 @@ test('GRPCRoute precedence is longest service, then longest method, then headers
 test("a route serves only those of its hostnames that intersect with the listener's hostname", (t) => {
   const gateways = [gateway('gate', { hostname: 'very.specific.example' }, { hostname: '*.wild.example' })];
   const hostnames = ['*.specific.example', 'a.wild.example', 'wild.example', '*.b.wild.example'];
-  const { part } = buildGatewayTable(
+  const { part } = buildGatewayRoutingTable(
     factsOf({ gateways, routes: [httpRoute('r', { ...to(web), hostnames })], services: [service('web')] }),
   );
   t.deepEqual(
@@ -485,7 +486,7 @@ test('the older of two BackendTLSPolicies for a Service wins, and its ConfigMap 
     policies: [tlsPolicy('old', 'web', authority), tlsPolicy('new', 'web', { wellKnownCACertificates: 'System' })],
   };
   const told = (configMaps: NonNullable<Objects['configMaps']>): string[] => {
-    const { policies, part } = buildGatewayTable(factsOf({ ...objects, configMaps }));
+    const { policies, part } = buildGatewayRoutingTable(factsOf({ ...objects, configMaps }));
     const [ancestors, younger] = policies.map((one) =>
       buildTlsPolicyStatus(one, NOW).map(({ conditions }) => brief(conditions)),
     );
@@ -504,7 +505,7 @@ test('the older of two BackendTLSPolicies for a Service wins, and its ConfigMap 
 test('a route timeout beyond the maximum timer delay is clamped instead of firing at once', (t) => {
   const timeouts = { request: '1000h', backendRequest: '99999h' };
   const route = httpRoute('r', { rules: [{ timeouts, backendRefs: [{ name: 'web', port: 80 }] }] });
-  const { part } = buildGatewayTable(factsOf({ routes: [route], services: [service('web')] }));
+  const { part } = buildGatewayRoutingTable(factsOf({ routes: [route], services: [service('web')] }));
   const longestMs = 2 ** 31 - 1;
   t.like(part.routes[0]?.handling, { requestTimeoutMs: longestMs, tryTimeoutMs: longestMs });
 });

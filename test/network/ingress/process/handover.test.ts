@@ -14,7 +14,7 @@ import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { processStartTime } from '#src/drivers/system/process-identity.ts';
 import { announceSuccessorToProxy, stopWaitingProxy } from '#src/host/waiting-proxy.ts';
-import type { MessageFromProxy, MessageToProxy } from '#src/network/ingress/messages.ts';
+import type { MessageFromIngressProxy, MessageToIngressProxy } from '#src/network/ingress/messages.ts';
 import { listenerOf, pod, poolOf, routeOf } from '#test/support/ingress-proxy.ts';
 import { eventually } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
@@ -45,7 +45,7 @@ function machine(t: ExecutionContext) {
       'ingress',
       {
         message(message) {
-          const said = message as MessageFromProxy;
+          const said = message as MessageFromIngressProxy;
           if (said.type === 'listening') listening.resolve(said.http);
           if (said.type === 'log' && said.level !== 'info') t.fail(said.message);
         },
@@ -61,8 +61,8 @@ function machine(t: ExecutionContext) {
       routes: [routeOf('/', 'pods'), ...(hasGateway ? [routeOf('/', 'pods', { listener: listener.id })] : [])],
       listeners: hasGateway ? [listener] : [],
     };
-    proxy.send({ type: 'listen', host, workers, handoverPath, isTableNext: true } satisfies MessageToProxy);
-    proxy.send({ type: 'table', table } satisfies MessageToProxy);
+    proxy.send({ type: 'listen', host, workers, handoverPath, isTableNext: true } satisfies MessageToIngressProxy);
+    proxy.send({ type: 'table', table } satisfies MessageToIngressProxy);
     return { port: await listening.promise, nodeExits: () => proxy.end() };
   }
 

@@ -9,7 +9,7 @@ import { connect } from 'node:net';
 import { pipeline } from 'node:stream';
 import { connect as connectSecurely } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
-import type { ProxySettings } from '#src/network/ingress/messages.ts';
+import type { IngressProxySettings } from '#src/network/ingress/messages.ts';
 import { parseProxyProtocolHeader } from '#src/network/ingress/process/proxy-protocol.ts';
 import { createIngressProxy } from '#src/network/ingress/process/proxy.ts';
 import type { BackendPool, RouteHandling, RoutingTable } from '#src/network/ingress/route.ts';
@@ -76,7 +76,7 @@ for (const [title, text] of BROKEN)
 test('parseProxyProtocolHeader leaves input that is not a PROXY protocol header to the HTTP parser', (t) =>
   t.is(parseProxyProtocolHeader(Buffer.from('PUT /')), 'none'));
 
-async function behindBalancer(t: ExecutionContext, settings: ProxySettings, given: Partial<RoutingTable> = {}) {
+async function behindBalancer(t: ExecutionContext, settings: IngressProxySettings, given: Partial<RoutingTable> = {}) {
   const proxy = createIngressProxy(
     () => undefined,
     () => undefined,

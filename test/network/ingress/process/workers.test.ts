@@ -10,8 +10,8 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { createHelperProcesses } from '#src/drivers/companions.ts';
-import type { MessageFromProxy, MessageToProxy } from '#src/network/ingress/messages.ts';
-import { changeReplacingTable, emptyKeyedRoutingTable } from '#src/network/ingress/parts.ts';
+import type { MessageFromIngressProxy, MessageToIngressProxy } from '#src/network/ingress/messages.ts';
+import { diffToRoutingTable, emptyKeyedRoutingTable } from '#src/network/ingress/parts.ts';
 import type { IngressRoute } from '#src/network/ingress/route.ts';
 import { echo, get, listenerOf, pod, poolOf, routeOf, seen } from '#test/support/ingress-proxy.ts';
 
@@ -32,13 +32,13 @@ async function say(port: number, text: string): Promise<string> {
 
 async function start(t: ExecutionContext, ended = (why: string): void => t.fail(why), endMsMax = 15_000) {
   const directory = mkdtempSync(join(tmpdir(), 'kt-workers-'));
-  const told: MessageFromProxy[] = [];
+  const told: MessageFromIngressProxy[] = [];
   let heard = Promise.withResolvers<void>();
   const proxy = createHelperProcesses({ directory }).start(
     'ingress',
     {
       message(message) {
-        told.push(message as MessageFromProxy);
+        told.push(message as MessageFromIngressProxy);
         heard.resolve();
         heard = Promise.withResolvers();
       },
@@ -53,19 +53,19 @@ async function start(t: ExecutionContext, ended = (why: string): void => t.fail(
   const logFile = join(directory, 'access.log');
   return {
     logFile,
-    send: (message: MessageToProxy) => proxy.send(message),
+    send: (message: MessageToIngressProxy) => proxy.send(message),
     end: () => proxy.end(),
-    until: async <T>(find: (message: MessageFromProxy) => T | undefined): Promise<T> => {
+    until: async <T>(find: (message: MessageFromIngressProxy) => T | undefined): Promise<T> => {
       for (let i = 0; ; i += 1) {
         while (i >= told.length) await heard.promise;
-        const found = find(told[i] as MessageFromProxy);
+        const found = find(told[i] as MessageFromIngressProxy);
         if (found !== undefined) return found;
       }
     },
   };
 }
 
-const countOf = (message: MessageFromProxy): number =>
+const countOf = (message: MessageFromIngressProxy): number =>
   message.type === 'metrics'
     ? [...message.text.matchAll(/^nginx_ingress_controller_requests\{.*\} (\d+)$/gm)].reduce(
         (sum, [, n]) => sum + Number(n),
@@ -81,7 +81,7 @@ test('proxy workers share ports, routing tables, limits, counters and the log, a
   const limited: Partial<IngressRoute> = { handling: { limits: { perMinute: 1, burstMultiplier: 5, free: [] } } };
   const pools = { pods: poolOf([await pod(t, echo)]) };
   const routes = [routeOf('/limited', 'pods', limited), routeOf('/', 'pods')];
-  const tableWith = (more: number): MessageToProxy => ({
+  const tableWith = (more: number): MessageToIngressProxy => ({
     type: 'table',
     table: { pools, certificates: [], routes: [...routes, routeOf(`/new-${more}`, 'pods')] },
   });
@@ -167,7 +167,7 @@ test('the node is notified at once when the first proxy worker dies, even while 
     await next;
   }
   // The first worker exits when it receives a table that it cannot parse.
-  send({ type: 'table' } as unknown as MessageToProxy);
+  send({ type: 'table' } as unknown as MessageToIngressProxy);
   const why = await Promise.race([died.promise, delay(20_000, 'nothing was heard')]);
   t.not(why, 'nothing was heard');
 });
@@ -209,7 +209,7 @@ test('a proxy started with isTableNext serves no request before it has received 
   const { send, until } = await start(t);
   const table = { pools: { pods: poolOf([await pod(t, echo)]) }, certificates: [], routes: [routeOf('/', 'pods')] };
   send({ type: 'listen', host: HOST, workers: 2, isTableNext: true });
-  send({ type: 'change', change: changeReplacingTable(table, emptyKeyedRoutingTable()) });
+  send({ type: 'change', change: diffToRoutingTable(table, emptyKeyedRoutingTable()) });
   const http = await until((message) => (message.type === 'listening' ? message.http : undefined));
   const answers = await Promise.all(Array.from({ length: 20 }, () => say(http, get('/'))));
   t.true(answers.every((answer) => answer.startsWith('HTTP/1.1 200 ')));

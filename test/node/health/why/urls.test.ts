@@ -12,7 +12,7 @@ import {
   gatewayRouteProblems,
   listIngressEntryPoints,
   type GatewayObjects,
-  type EntryPointInputs,
+  type IngressEntryPointInputs,
 } from '#src/network/ingress/entry-points.ts';
 
 const namespace = 'default';
@@ -219,7 +219,7 @@ GATEWAYS.httpRoutes[2]!.spec.parentRefs = [{ name: 'web', sectionName: 'l9' }];
  * addresses.
  */
 function explainWith(services: Service[], url: string): UrlVerdict {
-  const around: EntryPointInputs = {
+  const around: IngressEntryPointInputs = {
     services,
     slices,
     nodes: [nodeOf('192.0.2.1', '10080,10443', '8080,10080')],
