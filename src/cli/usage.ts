@@ -5,7 +5,7 @@
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { ALL_ADDRESSES, isHostNameOrIpv4 } from '#src/node/settings/addresses.ts';
+import { isHostNameOrIpv4, WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import { defaultDataDirectory, findNodeDataDirectory, LOCAL_CLUSTER_DIRECTORY } from './machine/default-data.ts';
 
 /** The command line is wrong; the usage line is printed with it. */
@@ -172,7 +172,7 @@ export function portFlags(flags: ParsedFlags): { port: number; peerPort: number 
 /** Reads a node's --host flag: the address at which other nodes reach it. */
 export function hostFlag(flags: ParsedFlags): string {
   const host = textFlag(flags, 'host', '127.0.0.1');
-  if (!isHostNameOrIpv4(host) || host === ALL_ADDRESSES)
+  if (!isHostNameOrIpv4(host) || host === WILDCARD_LISTEN_ADDRESS)
     throw new UsageError(
       `--host is '${host}'; it must be the name or IPv4 address at which the other nodes reach this one`,
     );

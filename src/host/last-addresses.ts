@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { ALL_ADDRESSES } from '#src/node/settings/addresses.ts';
+import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
 import { writeClusterFile } from './cluster-files.ts';
 
@@ -34,7 +34,10 @@ export async function saveNodeAddresses(
 ): Promise<void> {
   try {
     await writeClusterFile(join(data, PEER_ADDRESS_FILE), `${peer.advertise}\n`);
-    await writeClusterFile(join(data, API_ADDRESS_FILE), `${host === ALL_ADDRESSES ? '127.0.0.1' : host}:${port}\n`);
+    await writeClusterFile(
+      join(data, API_ADDRESS_FILE),
+      `${host === WILDCARD_LISTEN_ADDRESS ? '127.0.0.1' : host}:${port}\n`,
+    );
   } catch (error) {
     log.warn('failed to save the address of this node for commands', { error: errorMessageOf(error) }, NOT_NOTED);
   }

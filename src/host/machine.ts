@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { arch, type NetworkInterfaceInfo, networkInterfaces, release } from 'node:os';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { eventLoopLagSeconds } from '#src/drivers/clock.ts';
-import { ALL_ADDRESSES } from '#src/node/settings/addresses.ts';
+import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
 import type { NodeProcessStats } from '#src/node/health/metrics.ts';
 import type { HostInfo } from '#src/node/node.ts';
@@ -88,7 +88,7 @@ export function readSystemInfo(): {
 
 /** The IPv4 address of this node. Services route to addresses, so a host name is resolved here. Faults: CONFIG_INVALID. */
 export async function resolveNodeHostIp({ api, peer }: NodeConfig): Promise<string> {
-  const isEverywhere = api.host === ALL_ADDRESSES;
+  const isEverywhere = api.host === WILDCARD_LISTEN_ADDRESS;
   const host = isEverywhere ? peer.advertise.slice(0, peer.advertise.lastIndexOf(':')) : api.host;
   try {
     return (await lookup(host, { family: 4 })).address;

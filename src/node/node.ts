@@ -18,20 +18,20 @@ import {
   type ReplicaSettings,
 } from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
-import { openAgentApi } from './membership/agents.ts';
+import { serveApiToAgents } from './membership/agents.ts';
 import { type NodeIdentity, removeJoinRecord } from './membership/bootstrap.ts';
 import { nodeProcessMemoryBytes } from './settings/capacity-settings.ts';
 import { serveStoreClients } from './membership/store-clients.ts';
 import {
   announceStop,
   CLOSE_API_TIMEOUT_MS,
-  CLOSE_LOG_TIMEOUT_MS,
+  CLOSE_RAFT_LOG_TIMEOUT_MS,
   createShutdownStepRunner,
   DRAIN_API_TIMEOUT_MS,
   type RunShutdownStep,
 } from './shutdown-steps.ts';
 import { startKubeletServer } from './kubelet-serving.ts';
-import { createMemberGuard, type MemberGuard } from './membership/member-guard.ts';
+import { createPeerAdmissionGuard, type PeerAdmissionGuard } from './membership/member-guard.ts';
 import { sharedApiAddressOf } from './network/moving-addresses.ts';
 import type { NodeOptions } from './options.ts';
 import { kubeletSettings } from './settings/kubelet-settings.ts';
@@ -47,8 +47,8 @@ import { openNodeLinks, prepareNetwork } from './membership/links.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import type { ApiServer } from '#src/server/apiserver/apiserver.ts';
 import type { NodeCertificates } from './credentials/certificates.ts';
-import { ALL_ADDRESSES } from './settings/addresses.ts';
-import type { NodeConfig, NodeTimes } from './settings/config.ts';
+import { WILDCARD_LISTEN_ADDRESS } from './settings/addresses.ts';
+import type { NodeConfig, NodeTimingSettings } from './settings/config.ts';
 import type { HttpHelperProcesses } from '#src/base/ports/http.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { CONSENSUS_DIRECTORY } from './recovery/rebuild.ts';
@@ -89,7 +89,7 @@ export function createKontikiNode(options: NodeOptions): KontikiNode {
   let stopping = false;
   let isRestart = true;
   let isRouted = false;
-  const guard = createMemberGuard({
+  const guard = createPeerAdmissionGuard({
     disk: ports.disk,
     known: () => parts && { replica: parts.replica.members, records: parts.records },
     onFatal: fatal,
@@ -115,7 +115,7 @@ export function createKontikiNode(options: NodeOptions): KontikiNode {
     const { identity } = own;
     wire.judgeAgain();
     serveStoreClients(wire, replica);
-    openAgentApi({ wire, clock: ports.clock }, parts.apiServer.handle);
+    serveApiToAgents({ wire, clock: ports.clock }, parts.apiServer.handle);
     await removeJoinRecord(ports.disk);
     await startInOrder(sequence);
     log.info('started', { node: config.name, cluster: identity.clusterId, version });
@@ -255,7 +255,7 @@ function sequenceOf(
         // Requests are drained first, because once the log is closed the outcome of their writes is unknown.
         await step('answer the requests under way', () => apiServer.settle(), DRAIN_API_TIMEOUT_MS);
         // Leadership is transferred once more, in case this node was re-elected since the handover.
-        await step('close the log', () => replica.stop({ transfer: true }), CLOSE_LOG_TIMEOUT_MS);
+        await step('close the log', () => replica.stop({ transfer: true }), CLOSE_RAFT_LOG_TIMEOUT_MS);
       },
     },
     { start: () => federation.start(), stop: () => step('end the part in the federation', () => federation.stop()) },
@@ -316,7 +316,7 @@ async function begin({
   guard,
   version,
   ...given
-}: Pick<NodeBootContext, 'options' | 'status' | 'onFatal'> & { guard: MemberGuard; version: string }): Promise<
+}: Pick<NodeBootContext, 'options' | 'status' | 'onFatal'> & { guard: PeerAdmissionGuard; version: string }): Promise<
   WithFederation<NodeBootContext>
 > {
   const { options, onFatal } = given;
@@ -360,7 +360,7 @@ async function startServing(options: {
   const { config, own, apiServer, addresses } = options;
   const { host, port, sharedPort } = config.api;
   const podSide = nodeAddressOf(own.identity.podCidr);
-  const isEverywhere = host === ALL_ADDRESSES;
+  const isEverywhere = host === WILDCARD_LISTEN_ADDRESS;
   const serving = await options.certificates.ready();
   await apiServer.start({
     listen: [
@@ -438,7 +438,7 @@ function withKnownAddresses(wire: Wire, known: Readonly<Record<string, string>>)
   };
 }
 
-function paceOf(times: NodeTimes): Partial<ReplicaSettings> {
+function paceOf(times: NodeTimingSettings): Partial<ReplicaSettings> {
   const { heartbeatMs, electionMinMs, electionMaxMs, powerCutWaitMs, leaderWaitMs } = times;
   const electionSpread = (electionMaxMs - electionMinMs) / electionMinMs;
   return { heartbeatMs, electionMs: electionMinMs, electionSpread, doubtMs: powerCutWaitMs, leaderWaitMs };

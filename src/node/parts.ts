@@ -27,9 +27,9 @@ import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import type { NodeIdentity } from './membership/bootstrap.ts';
 import { nodeProcessMemoryBytes } from './settings/capacity-settings.ts';
-import { createPressureWatch, type PressureWatch } from './health/pressure.ts';
+import { type ControlPlanePressureMonitor, createControlPlanePressureMonitor } from './health/pressure.ts';
 import type { NodeCertificates } from './credentials/certificates.ts';
-import { clockAheadMs, type ClockWatch, createClockWatch } from './health/clock-watch.ts';
+import { clockAheadMs, type ClockSkewMonitor, createClockSkewMonitor } from './health/clock-watch.ts';
 import { createDiskSpaceMonitor, type DiskSpaceMonitor } from './health/disk-space.ts';
 import { exportNodeMetrics, exportProgramMetrics } from './health/metrics.ts';
 import { floatingAddresses, sharedApiAddressOf } from './network/moving-addresses.ts';
@@ -44,7 +44,7 @@ import { createLeaderDuties, type LeaderDuties } from './leader/duties.ts';
 import { createServerControllers } from './leader/leader-controllers.ts';
 import type { LeaderDutiesOptions } from './leader/leader-objects.ts';
 import type { NodeFederation, WithFederation } from './federation/federation.ts';
-import { memberHealthStateOf, noLeaderReason, unreadyReason } from './health/status.ts';
+import { memberHealthStateOf, nodeUnreadyReason, noLeaderReason } from './health/status.ts';
 import { createNodeRegistration, type NodeRegistration } from './membership/registration.ts';
 import { versionInfo } from './version.ts';
 import { createServerVolumes, type ServerVolumes } from './storage/volumes.ts';
@@ -93,10 +93,10 @@ export interface NodeComponents {
   registration: NodeRegistration;
   /** The detector of unreachable nodes. It exists only if there are addresses that one node at a time holds. */
   silence: UnreachableNodeMonitor | undefined;
-  clockWatch: ClockWatch;
+  clockWatch: ClockSkewMonitor;
   diskRoom: DiskSpaceMonitor;
   leaderWatch: SlowLeaderMonitor;
-  pressure: PressureWatch;
+  pressure: ControlPlanePressureMonitor;
   meter: ReplicaLatencyMeter;
   unstarted: UnstartedMemberRemover;
   federation: NodeFederation;
@@ -227,7 +227,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
     backups: backups.schedule,
     unstarted: createUnstartedMemberRemover({ membership: replica.members, records, clock, log: ports.log }),
     sealing: createEncryptionAtRestWorker({ ...ports, sealing: ground.sealing, replica }),
-    clockWatch: createClockWatch({ wire, clock, log: ports.log }),
+    clockWatch: createClockSkewMonitor({ wire, clock, log: ports.log }),
     diskRoom,
     meter: beginning.meter,
     leaderWatch: createSlowLeaderMonitor({
@@ -240,7 +240,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
       log: ports.log,
       note: (reason) => records.note({ atMs: clock.wallMs(), reason }),
     }),
-    pressure: createPressureWatch({
+    pressure: createControlPlanePressureMonitor({
       store: replica.store,
       membership: replica.members,
       lostLeaders: () => replica.lostLeaders(),
@@ -330,7 +330,7 @@ function apiServerOf(
     },
     outage: () => noLeaderReason(replica.members, wire),
     readinessChecks: [
-      { name: 'consensus', check: () => unreadyReason(replica.members, wire) },
+      { name: 'consensus', check: () => nodeUnreadyReason(replica.members, wire) },
       {
         name: 'problems',
         check: () => problemsText((problem) => problem.blocks !== undefined),

@@ -22,9 +22,9 @@ import { createUpstreamResolvers } from './settings/resolvers.ts';
 import type { IngressController } from '#src/network/ingress/ingress.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import { createNodeHealthMonitor, type MemberHealthState, type NodeHealthMonitor } from './health/health.ts';
-import { containerProbe } from './health/container-probe.ts';
-import { machinesProbe } from './health/machines-probe.ts';
-import { ingressProbe, networkProbe, telemetryProbe } from './health/probes.ts';
+import { containerSelfTestProbe } from './health/container-probe.ts';
+import { crossHostSelfTestProbe } from './health/machines-probe.ts';
+import { ingressSelfTestProbe, networkSelfTestProbe, telemetrySelfTestProbe } from './health/probes.ts';
 
 const NO_IPV6 = 'Pods here have no IPv6 addresses (setting network.ipv6): that needs root, and a kernel with IPv6';
 
@@ -168,13 +168,13 @@ export function createNodeHealthChecks(
     metrics,
     member,
     probes: [
-      networkProbe({ clock, dataplane, cache, proxy, dns, podNetwork }),
-      ...(provideImage === undefined ? [] : [containerProbe({ provideImage, dataplane, kubelet })]),
+      networkSelfTestProbe({ clock, dataplane, cache, proxy, dns, podNetwork }),
+      ...(provideImage === undefined ? [] : [containerSelfTestProbe({ provideImage, dataplane, kubelet })]),
       ...(isSimulated
         ? []
-        : [machinesProbe({ clock, log, dataplane, cache, client: nodeClient, nodeName: config.name })]),
-      ...(ingress ? [ingressProbe(ingress, prober)] : []),
-      ...(telemetry ? [telemetryProbe(telemetry)] : []),
+        : [crossHostSelfTestProbe({ clock, log, dataplane, cache, client: nodeClient, nodeName: config.name })]),
+      ...(ingress ? [ingressSelfTestProbe(ingress, prober)] : []),
+      ...(telemetry ? [telemetrySelfTestProbe(telemetry)] : []),
     ],
     onChange: () => kubelet.problemsChanged(),
   });

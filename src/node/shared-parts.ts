@@ -44,7 +44,7 @@ import { isTokenRevoked } from '#src/server/registry/tokens/spent-tokens.ts';
 import { parseLogSettings } from '#src/telemetry/logs/settings.ts';
 import { validateMetricsSettings } from '#src/telemetry/settings-object.ts';
 import { listVolumeRecords } from '#src/volumes/records/records.ts';
-import { type AccessGuard, createAccessGuard } from './credentials/access-guard.ts';
+import { createRevokedCertificateGuard, type RevokedCertificateGuard } from './credentials/access-guard.ts';
 import type { NodeIdentity } from './membership/bootstrap.ts';
 import { createNodeCertificates, type NodeCertificates } from './credentials/certificates.ts';
 import type { NodeConfig } from './settings/config.ts';
@@ -74,13 +74,13 @@ export interface NodeBootContext extends PreparedNetwork {
  * What a registry needs from its server besides the store, to serve requests that involve other nodes and aggregated
  * API servers.
  */
-export type RegistryLinks = Required<Pick<RegistryPorts, 'measureNode' | 'frontProxy'>>;
+export type RegistryServerDependencies = Required<Pick<RegistryPorts, 'measureNode' | 'frontProxy'>>;
 
 /** The context that all components of a server share. */
 export interface ServerContext extends NodeBootContext {
   records: ClusterRecords;
   registry: Registry;
-  registryLinks: RegistryLinks;
+  registryLinks: RegistryServerDependencies;
   /** Encryption of stored Secrets. */
   sealing: EncryptionAtRest;
   clientOf: (user: string, ...groups: string[]) => Client;
@@ -91,7 +91,7 @@ export interface ServerContext extends NodeBootContext {
   peers: Peers;
   certificates: NodeCertificates;
   /** The guard that makes this node's HTTP servers reject revoked certificates. */
-  access: AccessGuard;
+  access: RevokedCertificateGuard;
 }
 
 export function createServerContext<B extends NodeBootContext>(beginning: B): B & ServerContext {
@@ -117,7 +117,7 @@ export function createServerContext<B extends NodeBootContext>(beginning: B): B 
     appliedIndex: () => replica.store.appliedIndex,
     forgetHistory: (revision) => replica.state.forgetHistory(revision),
   });
-  const access = createAccessGuard({
+  const access = createRevokedCertificateGuard({
     http: ports.http,
     clock,
     log,
@@ -137,7 +137,7 @@ export function createServerContext<B extends NodeBootContext>(beginning: B): B 
     wire.renew({ ...peer, authorityPem: trust.peer });
     access.renew({ ...serving, clientAuthorityPem: trust.client });
   });
-  const registryLinks: RegistryLinks = {
+  const registryLinks: RegistryServerDependencies = {
     measureNode: createNodeMeasure({ peers, clock, log: log.scope('node') }),
     frontProxy: () => certificates.frontProxy(),
   };
@@ -179,7 +179,7 @@ export function createServerRegistry({
   records: Pick<ClusterRecords, 'sealedTrust' | 'access'>;
   sealing: Pick<EncryptionAtRest, 'proposer' | 'reader'>;
   /** The server's links. Undefined only in a process that forwards the requests which need them to its server. */
-  links: RegistryLinks | undefined;
+  links: RegistryServerDependencies | undefined;
 }): Registry {
   const { clock, random, log, crypto, http, webKeys } = ports;
   return createRegistry({
@@ -198,7 +198,7 @@ export function createServerRegistry({
       return record && podCidrOf(identity.ranges.pods, record.podIndex);
     },
     storeLimit: clusterStoreQuotaOf,
-    settingsChecks: SETTINGS_CHECKS,
+    settingsChecks: CLUSTER_SETTINGS_VALIDATORS,
     cordonWarnings: (view, node, objects) => cordonWarnings(node, { ...objects, records: listVolumeRecords(view) }),
     config: {
       serviceCidr: identity.ranges.services,
@@ -216,7 +216,7 @@ const readYaml = (text: string): unknown => parseYamlBody(new TextEncoder().enco
  * The validators that run when cluster settings are written. Readers validate the settings again, because an earlier
  * release may have stored them.
  */
-export const SETTINGS_CHECKS: SettingsChecks = {
+export const CLUSTER_SETTINGS_VALIDATORS: SettingsChecks = {
   telemetry: { 'telemetry.yaml': (text) => validateMetricsSettings(readYaml(text)), 'logs.yaml': parseLogSettings },
   backups: { 'backups.yaml': (text) => checkBackupSettings(readYaml(text)) },
   [CLUSTER_SETTINGS_SECTIONS.certificates.name](data) {

@@ -16,7 +16,7 @@ const STEP_MS = 1500;
 /** The longest time that requests waiting for a leader may delay the shutdown. */
 export const DRAIN_API_TIMEOUT_MS = 500;
 /** The timeout for closing the Raft log, which first transfers leadership and waits for the disk. */
-export const CLOSE_LOG_TIMEOUT_MS = 5000;
+export const CLOSE_RAFT_LOG_TIMEOUT_MS = 5000;
 /** The timeout for closing the API, which lets requests in progress finish. */
 export const CLOSE_API_TIMEOUT_MS = 2500;
 /**

@@ -20,7 +20,11 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
-import { CLIENT_GET_METHOD, CLIENT_PROPOSE_METHOD, type ClientResult } from '#src/node/membership/store-clients.ts';
+import {
+  STORE_CLIENT_GET_RPC,
+  STORE_CLIENT_PROPOSE_RPC,
+  type StoreClientResult,
+} from '#src/node/membership/store-clients.ts';
 
 const project = fileURLToPath(new URL('../../', import.meta.url));
 const exec = promisify(execFile);
@@ -101,12 +105,13 @@ export async function startKontiki(
         const body = encodeTransactions([
           { conditions: [], operations: [{ type: 'put', key, head: value, tail: NO_BYTES }] },
         ]);
-        const [result] = (await wire.request(CLIENT_PROPOSE_METHOD, [1, body], TIMEOUT_MS)) as ClientResult[];
+        const [result] = (await wire.request(STORE_CLIENT_PROPOSE_RPC, [1, body], TIMEOUT_MS)) as StoreClientResult[];
         if (!Array.isArray(result)) throw new Error('the put was refused');
       },
       get: async (key, options) => {
         const what = options?.serializable ? [key, 'local'] : key;
-        if ((await wire.request(CLIENT_GET_METHOD, what, TIMEOUT_MS)) === null) throw new Error(`${key} is not there`);
+        if ((await wire.request(STORE_CLIENT_GET_RPC, what, TIMEOUT_MS)) === null)
+          throw new Error(`${key} is not there`);
       },
       close: () => wire.close(),
     };

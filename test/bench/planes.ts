@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { clusterStatus } from '#src/cli/commands/status.ts';
-import { KUBERNETES_TIMES } from '#src/node/settings/times.ts';
+import { KUBERNETES_DEFAULT_TIMINGS } from '#src/node/settings/times.ts';
 import { findPrograms, startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { startKontiki } from './kontiki.ts';
 
@@ -82,7 +82,7 @@ async function kontikiPlane(
   // their work.
   execFileSync(process.execPath, [fileURLToPath(new URL('../../.build/join.ts', import.meta.url))]);
   // Uses Kubernetes' timeouts, because a local cluster defaults to shorter ones than nodes on separate machines.
-  const { leaseRenewMs, nodeGraceMs, podEvictionMs } = KUBERNETES_TIMES;
+  const { leaseRenewMs, nodeGraceMs, podEvictionMs } = KUBERNETES_DEFAULT_TIMINGS;
   const settings = join(directory, 'settings.yaml');
   const times = { leaseRenewMs, nodeGraceMs, podEvictionMs };
   writeFileSync(settings, JSON.stringify({ times, controllers: { process: controllerProcess } }));

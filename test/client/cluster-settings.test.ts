@@ -15,7 +15,7 @@ import {
   CLUSTER_SETTINGS_RESOURCE,
   type SettingsSection,
 } from '#src/client/cluster-settings.ts';
-import { SETTINGS_CHECKS } from '#src/node/shared-parts.ts';
+import { CLUSTER_SETTINGS_VALIDATORS } from '#src/node/shared-parts.ts';
 import { applyDefaultManifests } from '#src/server/registry/default-objects.ts';
 import { FILE, fileText, OBJECTS } from '#test/scripts/settings-kind.ts';
 import { refusal } from '#test/server/registry/admission/support.ts';
@@ -23,7 +23,7 @@ import { serverFixture, type ServerFixture } from '#test/support/server-fixture.
 
 const PLACE = { namespace: 'kube-system' };
 async function lab(): Promise<ServerFixture> {
-  const f = await serverFixture(undefined, { settingsChecks: SETTINGS_CHECKS });
+  const f = await serverFixture(undefined, { settingsChecks: CLUSTER_SETTINGS_VALIDATORS });
   await f.run(
     applyDefaultManifests(f.admin, { manifests: { read: () => [...OBJECTS], version: '1' }, isNewCluster: true }),
   );
@@ -149,7 +149,7 @@ test('the Settings CRD manifest matches its generator; if not, run test/scripts/
 /** Returns the fields that a section's validation accepts, taken from its error message for an unknown field. */
 function knownTo(section: SettingsSection, value: object): string[] {
   const { name, key } = CLUSTER_SETTINGS_SECTIONS[section];
-  const checks = SETTINGS_CHECKS[name];
+  const checks = CLUSTER_SETTINGS_VALIDATORS[name];
   const data = sectionAsConfigMapData(section, value);
   try {
     if (typeof checks === 'function') checks(data);

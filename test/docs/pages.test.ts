@@ -7,7 +7,7 @@ import { describeCommands } from '#src/cli/cli.ts';
 import { commandHelp } from '#src/cli/help.ts';
 import { AGENT_V8_FLAGS, GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { DEBIAN_SYSTEMD_UNIT } from '#src/cli/machine/unit.ts';
-import { KUBERNETES_TIMES } from '#src/node/settings/config.ts';
+import { KUBERNETES_DEFAULT_TIMINGS } from '#src/node/settings/config.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import { lifecyclesPage } from '#test/support/lifecycles-page.ts';
 
@@ -109,7 +109,7 @@ test('every command and flag in a documentation example exists', async (t) => {
 
 test('node-settings.md lists every times setting with its default', (t) => {
   const page = read('docs/reference/node-settings.md');
-  for (const [name, ms] of Object.entries(KUBERNETES_TIMES))
+  for (const [name, ms] of Object.entries(KUBERNETES_DEFAULT_TIMINGS))
     t.regex(page, new RegExp(`^\\| \`times\\.${name}\` +\\| ${ms.toLocaleString('en-US')} +\\|`, 'm'));
 });
 

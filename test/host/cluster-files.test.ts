@@ -8,7 +8,7 @@ import { prepareToJoin } from '#src/cli/local/rejoin.ts';
 import { writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
 import { writeMissingSettings } from '#src/cli/local/first-start.ts';
 import { clusterFileLayoutOf, type ClusterTopology, readLocalTopology } from '#src/cli/local/layout.ts';
-import { parseNodeTimes } from '#src/node/settings/config.ts';
+import { parseNodeTimingSettings } from '#src/node/settings/config.ts';
 import { tracePower } from '#test/support/power-trace.ts';
 
 const shape: ClusterTopology = {
@@ -31,7 +31,7 @@ test.serial(
     writeFileSync(join(layout.data('n1'), 'join-token'), 'token\n');
     t.true(await writeNewClusterFile(layout.shapeFile, JSON.stringify(shape)));
     t.false(await writeNewClusterFile(layout.shapeFile, '{}'), 'of two first starts one wins');
-    await writeMissingSettings(layout, shape, { times: parseNodeTimes(undefined) });
+    await writeMissingSettings(layout, shape, { times: parseNodeTimingSettings(undefined) });
     await writeClusterFile(layout.kubeconfig, 'clusters: []\n');
     writeFileSync(layout.log('n1'), 'not synced');
     trace.cut();

@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { DataplaneLock } from '#src/drivers/dataplane/ownership.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import type { ClusterStatus } from '#src/cli/commands/status.ts';
-import type { NodeTimes } from '#src/node/settings/config.ts';
+import type { NodeTimingSettings } from '#src/node/settings/config.ts';
 import { shareCompiled } from './compiled.ts';
 import { killWhere, PREFIX, reap, removeTree } from './reap.ts';
 import { inTurn } from './turn.ts';
@@ -43,7 +43,7 @@ export interface LabOptions {
   /** Extra environment, e.g. DOCKER_HOST. */
   env?: Record<string, string>;
   /** Timings in addition to those of cluster-config/local.yaml. */
-  times?: Partial<NodeTimes>;
+  times?: Partial<NodeTimingSettings>;
   /**
    * Whether nodes store metrics, logs and traces. This is off by default, because most tests need none and each node
    * would run an extra process.

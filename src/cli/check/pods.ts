@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { DEMO_IMAGE } from '#src/drivers/engines/demo-name.ts';
-import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
+import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
 import { requestFailureReason } from '../local/admin.ts';
 import {
   createClusterCheckObject,
@@ -89,7 +89,7 @@ export const fetchClusterCheckPodLog = (run: ClusterCheckRun, name: string): Pro
 
 /** Returns the reason why a Pod is not running, taken from the root cause that `kontiki why` reports. */
 async function causeOf({ api, namespace }: ClusterCheckRun, name: string): Promise<string> {
-  const { chain } = await api.get<WhyExplanation>(
+  const { chain } = await api.get<CauseChainExplanation>(
     `/cluster/v1/why?${new URLSearchParams({ type: 'pod', name, namespace }).toString()}`,
   );
   const { kind, state, waitsFor, warning, placement } = chain.at(-1) ?? {};

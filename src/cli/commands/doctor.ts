@@ -20,7 +20,7 @@ import { findSupervisor } from '../machine/supervisor.ts';
 import { DATA_FLAG, dataFlagSuffix, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import { readSystemdUnitState } from '#src/host/supervisor.ts';
-import { healthFindings } from '#src/node/health/findings.ts';
+import { diagnoseHealthReport } from '#src/node/health/findings.ts';
 import { clusterStatus, type ClusterStatus } from './status.ts';
 
 /** The timeout for examining all members. Several are examined in parallel, and each may take a few seconds. */
@@ -67,7 +67,8 @@ async function examined(layout: ClusterFileLayout): Promise<{ nodes: DoctorRepor
         if (said !== undefined) nodes[node.name]?.push(...(said.nodes[node.name] ?? []));
       }),
     );
-    for (const { name, problems } of await agentProblems(layout, shape)) nodes[name] ??= healthFindings({ problems });
+    for (const { name, problems } of await agentProblems(layout, shape))
+      nodes[name] ??= diagnoseHealthReport({ problems });
     const own = shape.partial ? (shape.nodes[0]?.name ?? HERE) : HERE;
     // Drop the reports that other nodes cannot reach this node: for a stopped node they do not indicate a port or
     // network problem.
@@ -146,13 +147,13 @@ const agentProblems = async (layout: ClusterFileLayout, shape: ClusterTopology):
 /** Returns the last health status that this machine's nodes saved to disk, for use when no node responds. */
 function lastKnown({ directory }: ClusterFileLayout): DoctorReport['nodes'] {
   const agent = readAgentStatusFile(directory);
-  if (agent !== undefined) return { [agent.name]: healthFindings(agent) };
+  if (agent !== undefined) return { [agent.name]: diagnoseHealthReport(agent) };
   const inner = existsSync(join(directory, 'cluster.json')) ? readdirSync(directory) : [];
   const all = ['', ...inner].map(
     (name) => [`${name || 'this node'}, when it last ran`, readProblemsFile(join(directory, name))] as const,
   );
   return Object.fromEntries(
-    all.flatMap(([name, problems]) => (problems.length === 0 ? [] : [[name, healthFindings({ problems })]])),
+    all.flatMap(([name, problems]) => (problems.length === 0 ? [] : [[name, diagnoseHealthReport({ problems })]])),
   );
 }
 

@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { probeListenError } from '#src/host/own-addresses.ts';
-import { ALL_ADDRESSES } from '#src/node/settings/addresses.ts';
+import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import { requireLinux } from '../container/placement.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { rejoinCluster } from '../machine/anew.ts';
@@ -74,7 +74,7 @@ export async function joinCommand(args: string[]): Promise<number> {
 
 /** Returns the node's previous address if the machine still has it. */
 async function keptHost({ api }: Partial<NodeSettingsFile>): Promise<string | undefined> {
-  if (api?.host === undefined || api.host === ALL_ADDRESSES) return undefined;
+  if (api?.host === undefined || api.host === WILDCARD_LISTEN_ADDRESS) return undefined;
   return (await probeListenError(api.host, 0)) === undefined ? api.host : undefined;
 }
 

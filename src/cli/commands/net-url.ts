@@ -27,7 +27,7 @@ import {
 } from '#src/network/ingress/entry-points.ts';
 import type { CertificateSummary } from '#src/node/health/why/certificates.ts';
 import { formatNodeProblems, nodeProblemsAffecting } from '#src/node/health/why/node-problems.ts';
-import { explainUrl, type UrlVerdict } from '#src/node/health/why/urls.ts';
+import { explainUrlRouting, type UrlRoutingVerdict } from '#src/node/health/why/urls.ts';
 import { UsageError } from '../usage.ts';
 import type { ApiGetter } from './net-clusterset.ts';
 
@@ -51,7 +51,7 @@ export const isUrl = (text: string): boolean => /^https?:\/\//i.test(text);
 const list = async <T extends KubeObject>(get: ApiGetter, path: string): Promise<T[]> =>
   ((await get(path)) as { items: T[] }).items;
 
-export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<UrlVerdict> {
+export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<UrlRoutingVerdict> {
   if (!URL.canParse(text)) throw new UsageError(`'${text}' is not a URL such as https://shop.example/cart`);
   const url = new URL(text);
   const [ingresses, classes, services, slices, pods, nodes, objects] = await Promise.all([
@@ -92,7 +92,7 @@ export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<
       ({ metadata, ...one }) =>
         `left to another controller: Ingress ${metadata.namespace}/${metadata.name}, of class ${ingressClassNameOf({ metadata, ...one }) ?? 'none'}`,
     );
-  const verdict = explainUrl(url, {
+  const verdict = explainUrlRouting(url, {
     services,
     pods,
     describe,

@@ -9,8 +9,8 @@ import type { VerifiedBackup } from '#src/backups/backup.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import { simulateRestore, type SimRestoreResult } from '#src/lab/sim/rehearsal.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
-import { explanationText } from '#src/node/health/why/print.ts';
+import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
+import { formatWhyCommandOutput } from '#src/node/health/why/print.ts';
 import { formatTextTable } from '../help.ts';
 
 /** The memory needed per byte of backup: three simulated nodes each hold the state, a log and decoded objects. */
@@ -65,7 +65,8 @@ function print(result: SimRestoreResult, of: { isPassed: boolean; openedMs: numb
     const rows = workloads.map(({ name, before, now, nodes }) => [name, `${now}/${before}`, nodes.join(', ')]);
     console.log(`\n${formatTextTable([['WORKLOAD', 'READY', 'NODES'], ...rows])}`);
   }
-  for (const explanation of explanations) console.log(`\n${explanationText(explanation as WhyExplanation)}`);
+  for (const explanation of explanations)
+    console.log(`\n${formatWhyCommandOutput(explanation as CauseChainExplanation)}`);
   for (const line of notes) console.log(`\nnote: ${line}`);
   const ready =
     readyMs === undefined

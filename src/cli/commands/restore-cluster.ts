@@ -34,8 +34,8 @@ import { createRandom } from '#src/drivers/random.ts';
 import { makeClusterDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
-import { ALL_ADDRESSES } from '#src/node/settings/addresses.ts';
-import { isNodeName, NODE_NAME_RULE } from '#src/node/settings/config.ts';
+import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
+import { isNodeName, NODE_NAME_REQUIREMENT_TEXT } from '#src/node/settings/config.ts';
 import { applyWithoutConsensus } from '#src/node/recovery/rebuild.ts';
 import { formatTextTable } from '../help.ts';
 import { requestWithFailover } from '../local/admin.ts';
@@ -132,7 +132,7 @@ export async function restoreCluster(args: string[]): Promise<number> {
     const supervisor = await requireSupervisor(directory);
     // A hand-written unit may have no settings file.
     const host = readNodeSettingsFile(supervisor.settings).api?.host;
-    await (host === undefined || host === ALL_ADDRESSES
+    await (host === undefined || host === WILDCARD_LISTEN_ADDRESS
       ? startNode(supervisor)
       : startNodeAtAddress(supervisor, supervisorPreferencesOf(flags, host)));
   }
@@ -178,7 +178,8 @@ function targetOf({ place }: RestoreSource): BackupTarget {
 /** Loads the backup and plans the restore. Faults: BACKUP_*, RESTORE_UNCLEAR. */
 async function loadBackup(source: RestoreSource, flags: ParsedFlags): Promise<Loaded> {
   const name = textFlag(flags, 'name', '');
-  if (name !== '' && !isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME_RULE}`);
+  if (name !== '' && !isNodeName(name))
+    throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME_REQUIREMENT_TEXT}`);
   const { keys = [] } = readRestoreKeys(textFlag(flags, 'key', ''), textFlag(flags, 'from', ''));
   const target = targetOf(source);
   const random = createRandom();

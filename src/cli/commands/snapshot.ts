@@ -12,13 +12,13 @@ import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { type OutputChunkWriter, prepareOutputFile } from '#src/host/output-file.ts';
 import { backupKeyId, formatBackupKeyFile, readBackupKey } from '#src/backups/backup-key.ts';
 import { backupChunks, openBackup, type VerifiedBackup } from '#src/backups/backup.ts';
-import { isNodeName, NODE_NAME_RULE } from '#src/node/settings/config.ts';
+import { isNodeName, NODE_NAME_REQUIREMENT_TEXT } from '#src/node/settings/config.ts';
 import {
   certainCommitIndexOf,
   lastLogEntryIdOf,
-  readStoppedNodeLog,
+  readStoppedNodeRaftLog,
   replayLogIntoStore,
-  type StoppedNodeLog,
+  type StoppedNodeRaftLog,
 } from '#src/node/recovery/stopped-node-data.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import {
@@ -187,7 +187,7 @@ async function saveOnline(layout: ClusterFileLayout, write: OutputChunkWriter): 
 async function saveOffline(directory: string, write: OutputChunkWriter): Promise<string> {
   const opened = await openStoppedNodeDirectory(directory);
   try {
-    const found = await readStoppedNodeLog(opened);
+    const found = await readStoppedNodeRaftLog(opened);
     checkWhole(opened.path, found);
     const committed = certainCommitIndexOf(opened, found);
     const store = await replayLogIntoStore(opened, found, committed).catch((error: unknown) => {
@@ -220,7 +220,7 @@ async function saveOffline(directory: string, write: OutputChunkWriter): Promise
  * Rejects an incomplete write-ahead log, because a backup that lacks acknowledged writes would look valid until it is
  * restored.
  */
-function checkWhole(path: string, log: StoppedNodeLog): void {
+function checkWhole(path: string, log: StoppedNodeRaftLog): void {
   if (log.repairTo !== undefined) throw notWhole(path, `${describeMissingRaftEntries(log)} (${log.trouble})`);
   if (log.diverged !== undefined) throw notWhole(path, `its state has ${log.diverged}`);
 }
@@ -293,7 +293,7 @@ async function restore(args: string[]): Promise<number> {
   const to = textFlag(flags, 'to', '');
   const name = textFlag(flags, 'name', '');
   if (to === '' || name === '') throw new UsageError('--to DIR and --name NODE are required');
-  if (!isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME_RULE}`);
+  if (!isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME_REQUIREMENT_TEXT}`);
   const host = hostFlag(flags);
   const { port, peerPort } = portFlags(flags);
   const directory = resolve(to);

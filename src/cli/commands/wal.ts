@@ -8,7 +8,11 @@ import { decodeStoreCommand } from '#src/consensus/store/codec.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { walSegmentFileName } from '#src/consensus/wal/names.ts';
 import { verifySnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
-import { lastLogEntryIdOf, readStoppedNodeLog, type StoppedNodeLog } from '#src/node/recovery/stopped-node-data.ts';
+import {
+  lastLogEntryIdOf,
+  readStoppedNodeRaftLog,
+  type StoppedNodeRaftLog,
+} from '#src/node/recovery/stopped-node-data.ts';
 import { formatTextTable } from '../help.ts';
 import {
   describeMissingRaftEntries,
@@ -55,7 +59,7 @@ async function dump(args: string[]): Promise<number> {
   const limit = integerFlag(flags, 'limit', SHOWN_DEFAULT, { min: 1, max: Number.MAX_SAFE_INTEGER });
   const opened = await openStoppedNodeDirectory(directoryIn(flags));
   try {
-    const log = await readStoppedNodeLog(opened);
+    const log = await readStoppedNodeRaftLog(opened);
     const { entries, snapshot } = log;
     const shown = entries.filter(({ index }) => index >= from).slice(0, limit);
     const left = entries.filter(({ index }) => index > (shown.at(-1)?.index ?? Infinity)).length;
@@ -152,7 +156,7 @@ async function verify(args: string[]): Promise<number> {
   const isJson = flags.values['json'] === true;
   const opened = await openStoppedNodeDirectory(directoryIn(flags));
   try {
-    const log = await readStoppedNodeLog(opened);
+    const log = await readStoppedNodeRaftLog(opened);
     if (log.sound !== undefined) await checkSnapshot(opened, log.sound);
     if (isJson) console.log(JSON.stringify(factsOf(log), null, 2));
     else if (log.sound !== undefined) printLog(log.sound);
@@ -173,7 +177,7 @@ const remedyOf = (path: string): string =>
   );
 
 /** Prints any damage found in the log, and returns the exit code: 1 if the log is damaged. */
-function printDamage({ path }: OpenedDataDirectory, log: StoppedNodeLog): number {
+function printDamage({ path }: OpenedDataDirectory, log: StoppedNodeRaftLog): number {
   if (log.diverged !== undefined)
     console.error(
       `the state built from this log has ${log.diverged}; once started, the node fetches the state from its leader`,
@@ -191,7 +195,7 @@ async function checkSnapshot({ disk, place }: OpenedDataDirectory, { snapshot }:
 }
 
 /** Summarizes the intact part of a log for JSON output, and whether the whole log is intact. */
-function factsOf({ sound, repairTo, trouble }: StoppedNodeLog): unknown {
+function factsOf({ sound, repairTo, trouble }: StoppedNodeRaftLog): unknown {
   const { hardState, snapshot, entries = [], segments, end } = sound ?? {};
   return {
     sound: repairTo === undefined,

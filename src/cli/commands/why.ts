@@ -2,8 +2,8 @@
  * `kontiki why pod/web`: traces what an object is waiting for back to the root cause. Any node that responds can answer
  * the query.
  */
-import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
-import { explanationText } from '#src/node/health/why/print.ts';
+import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
+import { formatWhyCommandOutput } from '#src/node/health/why/print.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { choiceFlag, DATA_FLAG, readFlags, textFlag, UsageError, type FlagTable } from '../usage.ts';
@@ -26,8 +26,8 @@ export async function whyCommand(args: string[]): Promise<number> {
   const path = `/cluster/v1/why?${new URLSearchParams({ type, name, namespace }).toString()}`;
   const said =
     user === undefined ? await queryCluster(textFlag(flags, 'data', '.kontiki'), path) : await user.get(path);
-  const explanation = said as WhyExplanation;
-  console.log(output === 'json' ? JSON.stringify(explanation, null, 2) : explanationText(explanation));
+  const explanation = said as CauseChainExplanation;
+  console.log(output === 'json' ? JSON.stringify(explanation, null, 2) : formatWhyCommandOutput(explanation));
   return 0;
 }
 

@@ -25,7 +25,7 @@ import { withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
 import {
   lastLogEntryIdOf,
   type StoppedNodeDirectory,
-  type StoppedNodeLog,
+  type StoppedNodeRaftLog,
 } from '#src/node/recovery/stopped-node-data.ts';
 import { CONSENSUS_DIRECTORY } from '#src/node/recovery/rebuild.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -106,7 +106,7 @@ export async function openStoppedNodeDirectory(given: string): Promise<OpenedDat
 }
 
 /** Describes which entries may be missing from a damaged log. */
-export function describeMissingRaftEntries(log: StoppedNodeLog): string {
+export function describeMissingRaftEntries(log: StoppedNodeRaftLog): string {
   const { index } = lastLogEntryIdOf(log);
   const { repairTo = 0 } = log;
   if (repairTo === Infinity) return `entries after ${index} may be missing`;

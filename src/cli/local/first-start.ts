@@ -9,7 +9,7 @@ import { Fault } from '#src/base/fault.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
-import type { NodeConfig, NodeTimes } from '#src/node/settings/config.ts';
+import type { NodeConfig, NodeTimingSettings } from '#src/node/settings/config.ts';
 import type { TelemetrySettings } from '#src/telemetry/settings.ts';
 import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
 import { readNodeLogTail, runningNodePid, spawnServer, waitFor } from './processes.ts';
@@ -23,7 +23,7 @@ export const NODE_READY_DEADLINE_MS = 180_000;
 
 /** The settings that all nodes of a new local cluster share. */
 export interface CommonNodeSettings {
-  times: NodeTimes;
+  times: NodeTimingSettings;
   /** The telemetry settings. If absent, each node uses its defaults. */
   telemetry?: TelemetrySettings | false;
   controllers?: NodeConfig['controllers'];

@@ -8,7 +8,7 @@ import { Fault } from '#src/base/fault.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
-import { type NodeTimes, parseNodeTimes } from '#src/node/settings/config.ts';
+import { type NodeTimingSettings, parseNodeTimingSettings } from '#src/node/settings/config.ts';
 import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
 import { runningNodePid } from './processes.ts';
 
@@ -28,9 +28,9 @@ export function readLeaderTimings(
   layout: ClusterFileLayout,
   { nodes }: ClusterTopology,
   leader: string | null,
-): NodeTimes {
+): NodeTimingSettings {
   const { name } = nodes.find((node) => node.name === leader) ?? (nodes[0] as TopologyNode);
-  return parseNodeTimes(settingsOf(layout, name).times);
+  return parseNodeTimingSettings(settingsOf(layout, name).times);
 }
 
 export const nodeHasData = (layout: ClusterFileLayout, { name }: TopologyNode): boolean =>

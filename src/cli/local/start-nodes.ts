@@ -1,7 +1,7 @@
 /** Starts the nodes of a local cluster, on the machine or in a container, and prints the outcome. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { NodeTimes } from '#src/node/settings/config.ts';
+import type { NodeTimingSettings } from '#src/node/settings/config.ts';
 import { isNonEmptyFile, makeClusterDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { addressRangeSettingsOnHost } from './range-flags.ts';
 import { nodeHasData, prepareToJoin, readLeaderTimings } from './rejoin.ts';
@@ -149,7 +149,7 @@ async function startAll(
 async function printSummary(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
-  times: NodeTimes,
+  times: NodeTimingSettings,
   { status, missing }: Started,
   elapsedMs: number,
 ): Promise<void> {

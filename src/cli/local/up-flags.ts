@@ -1,7 +1,7 @@
 /** The flags of `kontiki up`, and their defaults from cluster-config/local.yaml or the file of `--config`. */
 import { fileURLToPath } from 'node:url';
 import { isRecord } from '#src/base/is-record.ts';
-import { parseControllerSettings, parseNodeTimes, parseTelemetrySettings } from '#src/node/settings/config.ts';
+import { parseControllerSettings, parseNodeTimingSettings, parseTelemetrySettings } from '#src/node/settings/config.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { ADDRESS_RANGE_FLAGS } from './range-flags.ts';
 import type { CommonNodeSettings } from './first-start.ts';
@@ -60,7 +60,7 @@ export function readLocalClusterDefaults(path: string): LocalClusterDefaults {
       port: integerFlag(given, 'port', 0, FIRST_PORT_RANGE),
       runtime: choiceFlag(given, 'runtime', 'auto', CONTAINER_RUNTIME_CHOICES),
       common: {
-        times: parseNodeTimes(isPart ? { ...(local['times'] as object), ...times } : times),
+        times: parseNodeTimingSettings(isPart ? { ...(local['times'] as object), ...times } : times),
         ...(telemetry === undefined ? {} : { telemetry: parseTelemetrySettings(telemetry) }),
         ...(controllers === undefined ? {} : { controllers: parseControllerSettings(controllers) }),
       },

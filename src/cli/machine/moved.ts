@@ -6,7 +6,7 @@ import { rmSync } from 'node:fs';
 import type { Document } from 'yaml';
 import { probeListenError } from '#src/host/own-addresses.ts';
 import { readTextFile } from '#src/host/user-files.ts';
-import { ALL_ADDRESSES } from '#src/node/settings/addresses.ts';
+import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import { UsageError } from '../usage.ts';
 import { chooseSupervisor, type SupervisorPreferences } from './install.ts';
 import { editSettings, readNodeSettingsFile, writeSettings } from './settings-file.ts';
@@ -25,9 +25,9 @@ export async function startNodeAtAddress(
   const { host } = wish;
   const presentFile = settingsFileOf(present);
   const { api, peer } = readNodeSettingsFile(presentFile);
-  const isMoved = (api?.host === ALL_ADDRESSES ? peer?.advertise?.replace(/:\d+$/, '') : api?.host) !== host;
+  const isMoved = (api?.host === WILDCARD_LISTEN_ADDRESS ? peer?.advertise?.replace(/:\d+$/, '') : api?.host) !== host;
   // Validate the address first, so that a typo does not stop a running node.
-  if (isMoved && api?.host !== ALL_ADDRESSES && (await probeListenError(host, 0)) !== undefined)
+  if (isMoved && api?.host !== WILDCARD_LISTEN_ADDRESS && (await probeListenError(host, 0)) !== undefined)
     throw new UsageError(`--host is ${host}, which this machine does not have; give one that 'ip address' shows`);
   const hasPeers = Object.keys(peers).length > 0;
   const choice = await chooseSupervisor(present.directory, wish);
@@ -51,6 +51,6 @@ export async function startNodeAtAddress(
 /** Changes the node's address in its settings. The ports are kept, and so is a listener on all addresses. */
 export function setNodeAddress(settings: Document, host: string): void {
   for (const part of ['api', 'peer'])
-    if (settings.getIn([part, 'host']) !== ALL_ADDRESSES) settings.setIn([part, 'host'], host);
+    if (settings.getIn([part, 'host']) !== WILDCARD_LISTEN_ADDRESS) settings.setIn([part, 'host'], host);
   settings.setIn(['peer', 'advertise'], `${host}:${Number(settings.getIn(['peer', 'port']))}`);
 }

@@ -17,7 +17,7 @@ import { firewallOpenCommands } from '#src/host/examination/network.ts';
 import { API_ADDRESS_FILE } from '#src/host/last-addresses.ts';
 import { probeListenError } from '#src/host/own-addresses.ts';
 import { readSettingsFile, readTextFile } from '#src/host/user-files.ts';
-import { KUBERNETES_TIMES, type NodeConfig } from '#src/node/settings/config.ts';
+import { KUBERNETES_DEFAULT_TIMINGS, type NodeConfig } from '#src/node/settings/config.ts';
 import { dataFlagSuffix } from '../usage.ts';
 import { formatDiagnosticLines, hasDiagnosticErrors } from './findings.ts';
 
@@ -40,7 +40,7 @@ export async function diagnoseThisHost(
   data: string,
   runtime: NodeConfig['runtime'] = 'auto',
 ): Promise<DiagnosticFinding[]> {
-  const config = { runtime, tunnel: 'auto', electionMs: KUBERNETES_TIMES.electionMinMs };
+  const config = { runtime, tunnel: 'auto', electionMs: KUBERNETES_DEFAULT_TIMINGS.electionMinMs };
   return await diagnoseHost({ data, config, limited: await routedModeUnavailableReason() });
 }
 

@@ -4,7 +4,7 @@
  */
 import { describeCurrentFaultTolerance, tolerableVoterLosses } from '#src/cluster/survival.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
-import { voterProblemsIn } from '#src/node/health/overview.ts';
+import { describeVoterProblems } from '#src/node/health/overview.ts';
 import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
 
@@ -32,7 +32,7 @@ export function assessRestartSafety({
   if (leader === undefined)
     // A leader with an older release does not report its view.
     return named === undefined ? { voters, trouble: 'the cluster has no leader' } : { voters, leader: named };
-  const troubles = voterProblemsIn(leader.replica, [...answers.values()], Object.keys(silent));
+  const troubles = describeVoterProblems(leader.replica, [...answers.values()], Object.keys(silent));
   const known = { leader: leader.replica.self, voters };
   const spare = tolerableVoterLosses(leader.replica, troubles);
   const isFit = voters >= VOTERS_WITH_SPARE ? spare > 0 : troubles.size === 0;

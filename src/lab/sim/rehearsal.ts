@@ -9,7 +9,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import {
   isReadyAndNotTerminating,
   summarizeBackupState,
-  replaceTrust,
+  replaceTrustRootsForRehearsal,
   owningWorkloadOf,
   type BackupStateSummary,
 } from '#src/node/recovery/rehearsal.ts';
@@ -173,7 +173,7 @@ async function begin(cluster: SimCluster, { store, header, crypto }: SimRestoreO
   const simulated: Crypto = { ...createSimCrypto({ clock, prng: prng.fork('crypto') }), ...sealingOf(crypto) };
   const { clusterKey, term } = header;
   const work = async (): Promise<void> => {
-    await replaceTrust({ store, clusterKey, real: crypto, simulated, term });
+    await replaceTrustRootsForRehearsal({ store, clusterKey, real: crypto, simulated, term });
     await rebuildDataDirectory({
       ports: { disk, clock, log: createSimLog(clock), random: createSimRandom(prng.fork('random')), crypto: simulated },
       store,

@@ -34,13 +34,13 @@ import type { ServiceProxy } from '#src/network/proxy.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { VolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
 import { VOLUME_REQUEST_METHOD } from '#src/volumes/records/messages.ts';
-import type { AgentReport, ServerDirectory } from '../membership/agent-report.ts';
+import type { AgentReport, ServerAddressList } from '../membership/agent-report.ts';
 import { removeJoinRecord } from '../membership/bootstrap.ts';
 import { apiAddressOf } from '../settings/config.ts';
 import { announceStop, createShutdownStepRunner } from '../shutdown-steps.ts';
 import type { HealthReport, NodeHealthMonitor } from '../health/health.ts';
 import { type NodeIdentityAndLinks, openNodeLinks, prepareNetwork } from '../membership/links.ts';
-import { createMemberGuard } from '../membership/member-guard.ts';
+import { createPeerAdmissionGuard } from '../membership/member-guard.ts';
 import type { NodeOptions } from '../options.ts';
 import {
   createNodeDns,
@@ -52,7 +52,7 @@ import {
 } from '../pod-parts.ts';
 import { formatKontikiVersion } from '../version.ts';
 import { createVolumeProcessClient } from '../storage/volumes.ts';
-import { WHY_METHOD } from '../routes/why.ts';
+import { EXPLAIN_OBJECT_RPC } from '../routes/why.ts';
 import { type AgentIngressForwarder, createAgentIngressForwarder } from './ingress-forward.ts';
 import { type AgentServerSelector, createAgentServerSelector } from './servers.ts';
 import { createAgentTelemetry } from './telemetry.ts';
@@ -139,7 +139,7 @@ export function createAgent(options: NodeOptions): AgentNode {
 
   async function start(): Promise<void> {
     await ports.disk.lock(fatal);
-    const guard = createMemberGuard({ disk: ports.disk, known: () => undefined, onFatal: fatal });
+    const guard = createPeerAdmissionGuard({ disk: ports.disk, known: () => undefined, onFatal: fatal });
     const links = await openNodeLinks(options, {
       version,
       dialTimeoutMs: DIAL_MS,
@@ -159,7 +159,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     const servers = serversOf(links);
     const made = partsOf({ ...links, ...network, options, servers });
     parts = { links, wire, servers, ...made, door: undefined };
-    wire.onRequest(WHY_METHOD, (_from, question) => {
+    wire.onRequest(EXPLAIN_OBJECT_RPC, (_from, question) => {
       const { uid } = (question ?? {}) as { uid?: string };
       return Promise.resolve({ actor: made.kubelet.listActors().find((actor) => actor.uid === uid) });
     });
@@ -182,7 +182,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     /**
      * The latest server addresses. Keys and addresses are written together, so each write must use the latest of both.
      */
-    let places: ServerDirectory = { peers: { ...identity.peers, ...config.peers }, apis: identity.apis ?? {} };
+    let places: ServerAddressList = { peers: { ...identity.peers, ...config.peers }, apis: identity.apis ?? {} };
     /**
      * Writes are chained, because one response may bring both new keys and new addresses, and concurrent writes would
      * remove each other's files.

@@ -19,7 +19,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { RelatedClusterProcess, Wire } from '#src/consensus/wire/wire.ts';
-import { AGENT_REPORT_METHOD, type AgentReport, type ServerDirectory } from '../membership/agent-report.ts';
+import { AGENT_REPORT_RPC, type AgentReport, type ServerAddressList } from '../membership/agent-report.ts';
 import { reachablePeers } from '../membership/peer-liveness.ts';
 
 const REPORT_MS = 2000;
@@ -60,7 +60,7 @@ export interface AgentServerSelector {
   current(): string | undefined;
   /** Returns the names of all reachable servers, the preferred one first. */
   answering(): string[];
-  all(): ServerDirectory;
+  all(): ServerAddressList;
   /** Returns a marker that changes whenever replicated volumes change; undefined if there are none. */
   volumesMark(): string | undefined;
 }
@@ -71,9 +71,9 @@ export function createAgentServerSelector(options: {
   random: Random;
   log: Log;
   /** The server addresses saved when this node last ran. */
-  known: ServerDirectory;
+  known: ServerAddressList;
   /** Called when the servers' addresses have changed. */
-  changed: (servers: ServerDirectory) => void;
+  changed: (servers: ServerAddressList) => void;
   report: () => AgentReport;
   /** Called when a server has issued new certificates for this agent. */
   onKeys: (keys: AgentKeys) => void;
@@ -144,7 +144,7 @@ export function createAgentServerSelector(options: {
     }
   }
 
-  function learn(answer: ServerDirectory): void {
+  function learn(answer: ServerAddressList): void {
     for (const [name, address] of Object.entries(answer.peers)) wire.setAddress(name, address);
     const here = { ...answer.agents, ...answer.peers };
     for (const name of Object.keys({ ...servers.agents, ...servers.peers }))
@@ -154,7 +154,7 @@ export function createAgentServerSelector(options: {
     if (isNews) options.changed(answer);
   }
 
-  function take(name: string, { isLed: _now, keys, volumes, ...places }: ServerDirectory): void {
+  function take(name: string, { isLed: _now, keys, volumes, ...places }: ServerAddressList): void {
     choose(name);
     volumesMark = volumes;
     const heir = relatives.get(name);
@@ -174,9 +174,9 @@ export function createAgentServerSelector(options: {
     const heard = reachablePeers(wire);
     for (const name of [...candidates(), ...[...relatives.keys()].filter((one) => heard.has(one))]) {
       try {
-        const answer = (await wire.request(name, AGENT_REPORT_METHOD, options.report(), {
+        const answer = (await wire.request(name, AGENT_REPORT_RPC, options.report(), {
           timeoutMs: REPORT_TIMEOUT_MS,
-        })) as ServerDirectory;
+        })) as ServerAddressList;
         // A server that is cut off from the others cannot write, so the agent first tries the remaining servers.
         if (answer.isLed === false) unled ??= () => take(name, answer);
         else return take(name, answer);

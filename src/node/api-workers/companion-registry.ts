@@ -12,7 +12,7 @@ import { type ClusterRecords, createClusterRecords } from '#src/cluster/records.
 import { createEncryptionAtRest, type EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { NodeConfig } from '../settings/config.ts';
-import { createServerRegistry, type RegistryLinks } from '../shared-parts.ts';
+import { createServerRegistry, type RegistryServerDependencies } from '../shared-parts.ts';
 
 /** The keys that a helper process needs to serve the API and read the state. */
 export type HelperProcessKeys = Omit<NodeKeys, 'peer' | 'sealedTrust'>;
@@ -59,7 +59,7 @@ export function createHelperProcessRegistry(
      * The connection to the server for writes. Its proposer receives plaintext values, which the server encrypts. If
      * absent, this process only reads stored objects.
      */
-    server?: { proposer: Proposer; links: RegistryLinks };
+    server?: { proposer: Proposer; links: RegistryServerDependencies };
   },
 ): { registry: Registry; records: ClusterRecords; isConfidential: EncryptionAtRest['isWanted'] } {
   const { ports, config, identity, keys, reader, server } = options;

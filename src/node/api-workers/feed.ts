@@ -13,7 +13,7 @@ import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore, StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import { QUOTA_COUNTERS_PREFIX } from '#src/server/registry/keys.ts';
 
-export type FeedToWorkerMessage =
+export type StateFeedToWorker =
   | { type: 'snapshot'; bytes: Uint8Array }
   | { type: 'snapshotEnd' }
   /** The events up to `revision`, encoded as the command of a log entry. */
@@ -33,7 +33,7 @@ export type FeedToWorkerMessage =
    */
   | { type: 'contact'; ageMs: number | undefined; outage: string | undefined };
 
-export type FeedFromWorkerMessage =
+export type StateFeedFromWorker =
   /** Acknowledges this many snapshot parts or event commands. */
   | { type: 'took'; count: number }
   /**
@@ -70,7 +70,7 @@ const COUNTERS_SESSION = 'feed-counters';
 const EVERY_KEY = { from: '', to: '\uffff' };
 
 export interface WorkerStateFeed {
-  take(message: FeedFromWorkerMessage): void;
+  take(message: StateFeedFromWorker): void;
   /** Sends changed counters now. Otherwise they are sent with the next events, or with the next confirmed read. */
   sendCounters(): void;
   stop(): void;
@@ -85,13 +85,13 @@ export function createWorkerStateFeed(options: {
   reader: StoreReader;
   clock: Clock;
   outage: () => string | undefined;
-  send: (message: FeedToWorkerMessage) => void;
+  send: (message: StateFeedToWorker) => void;
   failed: (why: string) => void;
 }): WorkerStateFeed {
   const { store, reader, clock } = options;
   let isOver = false;
   /** Nothing is sent after the feed has stopped, because the channel may belong to the next worker process by then. */
-  const send = (message: FeedToWorkerMessage): void => (isOver ? undefined : options.send(message));
+  const send = (message: StateFeedToWorker): void => (isOver ? undefined : options.send(message));
   let underWay = 0;
   let goOn: (() => void) | undefined;
   let watch: StoreWatch | undefined;
@@ -109,7 +109,7 @@ export function createWorkerStateFeed(options: {
     changedCounters.clear();
   }
 
-  async function give(message: FeedToWorkerMessage): Promise<void> {
+  async function give(message: StateFeedToWorker): Promise<void> {
     send(message);
     underWay += 1;
     if (underWay >= UNDER_WAY_MAX) await new Promise<void>((resolve) => (goOn = resolve));
@@ -227,7 +227,7 @@ interface Waiting {
  */
 export class WorkerStoreReader implements StoreReader {
   readonly #clock: Clock;
-  readonly #send: (message: FeedFromWorkerMessage) => void;
+  readonly #send: (message: StateFeedFromWorker) => void;
   readonly #store = createStore();
   #snapshot: StoreSnapshotReader | undefined = new StoreSnapshotReader();
   #taken = 0;
@@ -243,7 +243,7 @@ export class WorkerStoreReader implements StoreReader {
   #waiting: Waiting[] = [];
   readonly #ready = Promise.withResolvers<void>();
 
-  constructor(clock: Clock, send: (message: FeedFromWorkerMessage) => void) {
+  constructor(clock: Clock, send: (message: StateFeedFromWorker) => void) {
     this.#clock = clock;
     this.#send = send;
   }
@@ -253,7 +253,7 @@ export class WorkerStoreReader implements StoreReader {
     return this.#ready.promise;
   }
 
-  take(message: FeedToWorkerMessage): void {
+  take(message: StateFeedToWorker): void {
     switch (message.type) {
       case 'snapshot':
         this.#snapshot!.push(message.bytes);

@@ -18,7 +18,7 @@ import { createMetrics, type MetricSeriesDelta } from '#src/base/metrics.ts';
 import { createApiServer, type VersionInfo } from '#src/server/apiserver/apiserver.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
-import { createAccessGuard } from '../credentials/access-guard.ts';
+import { createRevokedCertificateGuard } from '../credentials/access-guard.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import {
   createHelperProcessRegistry,
@@ -26,7 +26,7 @@ import {
   type RegistrySettings,
   withEmptyPeerKey,
 } from './companion-registry.ts';
-import { type FeedFromWorkerMessage, type FeedToWorkerMessage, WorkerStoreReader } from './feed.ts';
+import { type StateFeedFromWorker, type StateFeedToWorker, WorkerStoreReader } from './feed.ts';
 import { createLogSender, type RelayedLogMessage } from '#src/base/log-relay.ts';
 import type { RelayedProblemMessage } from '#src/base/problem-relay.ts';
 import { isTokenRevoked } from '#src/server/registry/tokens/spent-tokens.ts';
@@ -38,7 +38,7 @@ export interface ApiWorkerSettings extends RegistrySettings {
 }
 
 export type ToApiWorker =
-  | FeedToWorkerMessage
+  | StateFeedToWorker
   | { type: 'begin'; settings: ApiWorkerSettings; keys: HelperProcessKeys }
   | { type: 'keys'; keys: HelperProcessKeys }
   /** Hands a client connection to the worker; the connection is passed along with the message. */
@@ -47,7 +47,7 @@ export type ToApiWorker =
   | { type: 'end' };
 
 export type FromApiWorker =
-  | FeedFromWorkerMessage
+  | StateFeedFromWorker
   /** The worker has started and is waiting for the state. */
   | { type: 'begun' }
   /** The worker accepts connections from now on. */
@@ -118,7 +118,7 @@ async function serve(
   const ports = { ...given.ports, log };
   const { clock, random } = ports;
   const { registry, records, isConfidential } = createHelperProcessRegistry({ ports, config, identity, keys, reader });
-  const access = createAccessGuard({
+  const access = createRevokedCertificateGuard({
     clock,
     log,
     http: {

@@ -19,10 +19,10 @@ import { decodeBatchItem } from '#src/consensus/store/codec.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { createWorkerStateFeed, type WorkerStateFeed } from '../api-workers/feed.ts';
 import type { HelperProcessKeys } from '../api-workers/companion-registry.ts';
-import type { ControllerViews } from '../leader/controller-manager.ts';
+import type { ControllerQueries } from '../leader/controller-manager.ts';
 import { createProcessRpc, isProcessRpcMessage, type ProcessRpc } from './calls.ts';
 import {
-  CONTROLLER_REPORT_MS,
+  CONTROLLER_REPORT_INTERVAL_MS,
   type ControllerProcessSettings,
   type ControllerProposalResult,
   type ControllerServerMethods,
@@ -39,7 +39,7 @@ const COMMAND = 'controller-process';
 export const CONTROLLER_PROCESS_RETRY_MS = 10 * 60_000;
 const RETRY_MS_MAX = 60 * 60_000;
 /** A process that misses this many reports in a row is considered hung. */
-export const MISSED_REPORTS_MAX = 20;
+export const CONTROLLER_MISSED_REPORTS_MAX = 20;
 const VIEW_TIMEOUT_MS = 10_000;
 /** The process gets no time to shut down: it has nothing to save, and a hung process must not outlive the server. */
 const END_MS = 0;
@@ -83,13 +83,13 @@ export interface ControllerProcessLink {
   /** Resolves when all proposals of the process so far have an outcome, or have passed their deadline. */
   settled(): Promise<void>;
   /** Returns the views of the controllers in the process; undefined unless the process is running them. */
-  views(): ControllerViews | undefined;
+  views(): ControllerQueries | undefined;
 }
 
 /** The state that belongs to one run of the process. */
 interface Session {
   state: ControllerProcessLink['state'];
-  calls: ProcessRpc<ControllerViews>;
+  calls: ProcessRpc<ControllerQueries>;
   feed: WorkerStateFeed | undefined;
   missedReports: number;
   /** The keys last sent to the process, as JSON. */
@@ -127,7 +127,7 @@ export function createControllerProcessLink(
       changed();
     },
   });
-  const checks = createLoop({ clock, pauseMs: CONTROLLER_REPORT_MS, look: check });
+  const checks = createLoop({ clock, pauseMs: CONTROLLER_REPORT_INTERVAL_MS, look: check });
   const methods: ControllerServerMethods = { ...options.services, propose };
 
   function open(): ToControllerProcess {
@@ -135,7 +135,7 @@ export function createControllerProcessLink(
     const fault = (): Fault =>
       new Fault('CONTROLLER_PROCESS', `the controller process did not answer in ${VIEW_TIMEOUT_MS / 1000} s`, 'later');
     const timeout = { ms: VIEW_TIMEOUT_MS, fault };
-    const calls = createProcessRpc<ControllerViews, ControllerServerMethods>({
+    const calls = createProcessRpc<ControllerQueries, ControllerServerMethods>({
       clock,
       send,
       methods: () => methods,
@@ -172,8 +172,10 @@ export function createControllerProcessLink(
   function check(): void {
     if (session === undefined) return;
     session.missedReports += 1;
-    if (session.missedReports > MISSED_REPORTS_MAX)
-      return giveUp(`it has not answered for ${(MISSED_REPORTS_MAX * CONTROLLER_REPORT_MS) / 1000} s`);
+    if (session.missedReports > CONTROLLER_MISSED_REPORTS_MAX)
+      return giveUp(
+        `it has not answered for ${(CONTROLLER_MISSED_REPORTS_MAX * CONTROLLER_REPORT_INTERVAL_MS) / 1000} s`,
+      );
     const keys = options.keys();
     const text = JSON.stringify(keys);
     if (text !== session.keys) send({ type: 'keys', keys });

@@ -3,22 +3,22 @@ import type { RelayedLogMessage } from '#src/base/log-relay.ts';
 import type { MetricSeriesDelta } from '#src/base/metrics.ts';
 import type { RelayedProblemMessage } from '#src/base/problem-relay.ts';
 import type { TransactionResult } from '#src/base/store/command.ts';
-import type { FeedFromWorkerMessage, FeedToWorkerMessage } from '../api-workers/feed.ts';
+import type { StateFeedFromWorker, StateFeedToWorker } from '../api-workers/feed.ts';
 import type { HelperProcessKeys, RegistrySettings } from '../api-workers/companion-registry.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { ControllerServerServices } from '../leader/controller-manager.ts';
-import type { RegistryLinks } from '../shared-parts.ts';
+import type { RegistryServerDependencies } from '../shared-parts.ts';
 import type { ProcessRpcMessage } from './calls.ts';
 
 /** The interval of the process's reports, and of the server's checks for them. */
-export const CONTROLLER_REPORT_MS = 1000;
+export const CONTROLLER_REPORT_INTERVAL_MS = 1000;
 
 export interface ControllerProcessSettings extends RegistrySettings {
   scheduler: NodeConfig['scheduler'];
 }
 
 export type ToControllerProcess =
-  | FeedToWorkerMessage
+  | StateFeedToWorker
   | ProcessRpcMessage
   | { type: 'begin'; settings: ControllerProcessSettings; keys: HelperProcessKeys }
   | { type: 'keys'; keys: HelperProcessKeys }
@@ -29,7 +29,7 @@ export type ToControllerProcess =
   | { type: 'work'; term: number; revision: number };
 
 export type FromControllerProcess =
-  | FeedFromWorkerMessage
+  | StateFeedFromWorker
   | ProcessRpcMessage
   | RelayedLogMessage
   | RelayedProblemMessage
@@ -48,7 +48,7 @@ export interface ControllerProposalResult {
   busyMs: number;
 }
 
-export interface ControllerServerMethods extends ControllerServerServices, RegistryLinks {
+export interface ControllerServerMethods extends ControllerServerServices, RegistryServerDependencies {
   /** Proposes transactions. `item` holds them as an encoded batch item, which is cheaper to send than the objects. */
   propose(item: Uint8Array, deadlineMs: number): Promise<ControllerProposalResult>;
 }

@@ -13,15 +13,15 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { ControllerProcessMode } from '../settings/config.ts';
-import type { ControllerManager, ControllerViews } from '../leader/controller-manager.ts';
+import type { ControllerManager, ControllerQueries } from '../leader/controller-manager.ts';
 import type { HostInfo } from '../options.ts';
 import type { ControllerProcessLink } from './link.ts';
-import type { WriteGate } from './write-gate.ts';
+import type { ControllerWriteGate } from './write-gate.ts';
 
 /** A cluster with this many Pods or nodes is large. */
 export const LARGE_CLUSTER_SIZE = { pods: 500, nodes: 100 };
 /** The process is stopped when the cluster has been below half the size of a large cluster for this long. */
-export const SMALL_CLUSTER_DELAY_MS = 10 * 60_000;
+export const CONTROLLER_PROCESS_STOP_DELAY_MS = 10 * 60_000;
 /** The minimum memory for a controller process. It is below 4 GB because the kernel reserves a part. */
 const MEMORY_BYTES_MIN = 3.5e9;
 const LOOK_MS = 1000;
@@ -45,14 +45,14 @@ export function controllerProcessModeFor(
   return setting === 'auto' && !hasRoom ? 'never' : setting;
 }
 
-export interface ControllerPlacementOptions {
+export interface MovableControllerManagerOptions {
   clock: Clock;
   log: Log;
   mode: Exclude<ControllerProcessMode, 'never'>;
   size: () => typeof LARGE_CLUSTER_SIZE;
   /** The controllers in the server's thread, whose writes pass through `gate`. */
   thread: ControllerManager;
-  gate: WriteGate;
+  gate: ControllerWriteGate;
   linkOf: (changed: () => void) => ControllerProcessLink;
   proposer: Proposer;
   revision: () => number;
@@ -67,7 +67,7 @@ interface LeaderTermState {
   nextMoveMs: number;
 }
 
-export function placeControllers(options: ControllerPlacementOptions): ControllerManager {
+export function createMovableControllerManager(options: MovableControllerManagerOptions): ControllerManager {
   const { clock, thread, gate } = options;
   const log = options.log.scope('duties');
   const link = options.linkOf(() => loop.soon());
@@ -78,9 +78,9 @@ export function placeControllers(options: ControllerPlacementOptions): Controlle
     const nowMs = clock.monotonicMs();
     const { pods, nodes } = options.size();
     const share = Math.max(pods / LARGE_CLUSTER_SIZE.pods, nodes / LARGE_CLUSTER_SIZE.nodes);
-    const wasWanted = nowMs - own.largeAtMs < SMALL_CLUSTER_DELAY_MS;
+    const wasWanted = nowMs - own.largeAtMs < CONTROLLER_PROCESS_STOP_DELAY_MS;
     if (share >= (wasWanted ? 1 / 2 : 1)) own.largeAtMs = nowMs;
-    return nowMs - own.largeAtMs < SMALL_CLUSTER_DELAY_MS;
+    return nowMs - own.largeAtMs < CONTROLLER_PROCESS_STOP_DELAY_MS;
   }
 
   async function reconcilePlacement(own: LeaderTermState): Promise<void> {
@@ -122,7 +122,7 @@ export function placeControllers(options: ControllerPlacementOptions): Controlle
       needsLeader: true,
     } as const,
   });
-  const views = (): ControllerViews => link.views() ?? thread.views;
+  const views = (): ControllerQueries => link.views() ?? thread.views;
 
   function leave(): void {
     office = undefined;

@@ -14,10 +14,14 @@ import type { NodeKeys } from '#src/cluster/identity.ts';
 import { encodeBatchItem } from '#src/consensus/store/codec.ts';
 import { WorkerStoreReader } from '../api-workers/feed.ts';
 import { createHelperProcessRegistry, withEmptyPeerKey } from '../api-workers/companion-registry.ts';
-import { type ControllerManager, type ControllerViews, createControllerManager } from '../leader/controller-manager.ts';
+import {
+  type ControllerManager,
+  type ControllerQueries,
+  createControllerManager,
+} from '../leader/controller-manager.ts';
 import { createProcessRpc, isProcessRpcMessage, type ProcessRpc } from './calls.ts';
 import {
-  CONTROLLER_REPORT_MS,
+  CONTROLLER_REPORT_INTERVAL_MS,
   type ControllerProcessSettings,
   type ControllerServerMethods,
   type FromControllerProcess,
@@ -47,14 +51,14 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
   let keys: NodeKeys | undefined;
   let manager: ControllerManager | undefined;
   // `manager` is set by then, because the server calls only a process that has reported `ready`.
-  const server = createProcessRpc<ControllerServerMethods, ControllerViews>({
+  const server = createProcessRpc<ControllerServerMethods, ControllerQueries>({
     clock,
     send,
     methods: () => manager!.views,
   });
   const reports = createLoop({
     clock,
-    pauseMs: CONTROLLER_REPORT_MS,
+    pauseMs: CONTROLLER_REPORT_INTERVAL_MS,
     look() {
       metrics.collect();
       send({ type: 'counted', counted: metrics.counted() });

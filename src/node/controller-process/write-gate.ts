@@ -7,7 +7,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client, WriteOptions } from '#src/client/client.ts';
 
-export interface WriteGate {
+export interface ControllerWriteGate {
   guard(client: Client): Client;
   /** Opens the gate, and returns the number to start the controllers with. */
   open(term: number): number;
@@ -18,7 +18,7 @@ export interface WriteGate {
   closeWhenDrained(withinMs: number, stop: () => void): Promise<boolean>;
 }
 
-export function createWriteGate(clock: Clock): WriteGate {
+export function createControllerWriteGate(clock: Clock): ControllerWriteGate {
   let last = { term: 0, starts: 0 };
   /** The number that writes must carry; undefined while the gate is closed. */
   let current: number | undefined;

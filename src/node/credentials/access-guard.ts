@@ -10,7 +10,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Http, HttpClientIdentity, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
 import { ACCESS_GROUP_PREFIX, type ClientCertificateRegistry } from '#src/cluster/access.ts';
 import type { DashboardUser } from '#src/server/registry/tokens/dashboard-tokens.ts';
-import { createOpenSessions } from './open-sessions.ts';
+import { createOpenSessionTracker } from './open-sessions.ts';
 
 /** The minimum time between two records of a certificate's use, and so the precision of its last-used time. */
 const USE_NOTE_MS = 86_400_000;
@@ -30,7 +30,7 @@ const REFUSAL = new TextEncoder().encode(
   }),
 );
 
-export interface AccessGuard {
+export interface RevokedCertificateGuard {
   /** A wrapper around the HTTP port whose servers reject revoked certificates. */
   http: Http;
   /** Replaces the TLS certificates of all servers. */
@@ -43,18 +43,18 @@ export interface AccessGuard {
 }
 
 /** Creates the guard that rejects revoked client certificates and closes their connections. */
-export function createAccessGuard(options: {
+export function createRevokedCertificateGuard(options: {
   http: Http;
   clock: Clock;
   log: Log;
   access: Pick<ClientCertificateRegistry, 'isWithdrawn' | 'withdrawn' | 'used'>;
   /** Whether a user has signed out. */
   isSignedOut: (person: DashboardUser) => boolean;
-}): AccessGuard {
+}): RevokedCertificateGuard {
   const { http, clock, access } = options;
   const log = options.log.scope('access');
   const servers: HttpServer[] = [];
-  const sessions = createOpenSessions({
+  const sessions = createOpenSessionTracker({
     isOver: (person) =>
       clock.wallMs() >= person.expiresMs ||
       (person.via !== undefined && access.isWithdrawn(person.via)) ||

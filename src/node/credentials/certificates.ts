@@ -27,7 +27,7 @@ import {
   certificateLifetimeMs,
   certificateRenewalTimeMs,
   DAY_MS,
-  decryptAndExtendRoots,
+  decryptAndExtendRootCas,
   describeNodeCertificates,
   isCertificateRenewalDue,
   issueDueCertificates,
@@ -127,9 +127,9 @@ export function createNodeCertificates(
 
   /** Updates the keys to match the given encrypted trust roots, and issues the certificates that are due. */
   async function renew(sealed: string): Promise<void> {
-    const trust = await decryptAndExtendRoots(options, sealed);
+    const trust = await decryptAndExtendRootCas(options, sealed);
     if (keys.sealedTrust !== undefined && sealed !== keys.sealedTrust) {
-      const mine = await decryptAndExtendRoots(options, keys.sealedTrust);
+      const mine = await decryptAndExtendRootCas(options, keys.sealedTrust);
       if ((trust.changes ?? 0) < (mine.changes ?? 0)) {
         outdated = sealed;
         return;
@@ -239,7 +239,7 @@ export function createNodeCertificates(
       if (sealed === undefined) throw new Error('the trust roots are not in the store yet');
       const leaf = await issueFrontProxyCertificate(
         crypto,
-        await decryptAndExtendRoots(options, sealed),
+        await decryptAndExtendRootCas(options, sealed),
         lifeMs / DAY_MS,
       );
       frontProxy = {

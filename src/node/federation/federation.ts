@@ -10,7 +10,7 @@ import type { FederationCoordinator } from '#src/federation/coordinator.ts';
 import { FEDERATION_LINK_STREAM, FEDERATION_SNI_SUFFIX } from '#src/federation/links/names.ts';
 import type { ForwardedLinkHeader } from '#src/federation/links/relay.ts';
 import type { ClusterCapacity, ClusterName, ClusterResourceTotals } from '#src/federation/shared-records.ts';
-import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
+import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import type { RemoteClusterProxy } from '#src/server/apiserver/far-clusters.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -27,9 +27,9 @@ import type { RemoteClusterFlow, TracedServicePort } from './federation-reach.ts
 import type { FederationProxy } from './federation-proxy.ts';
 import type { NodeFederatedServices } from './federation-services.ts';
 import type { ServerContext } from '../shared-parts.ts';
-import { clusterRoute, readJsonRequestBody } from '../routes/cluster-route.ts';
+import { defineClusterRoute, readJsonRequestBody } from '../routes/cluster-route.ts';
 import { formatKontikiVersion } from '../version.ts';
-import type { WhyService, WhyTarget } from '../routes/why.ts';
+import type { WhyCommandService, WhyCommandTarget } from '../routes/why.ts';
 
 const ROUTE = '/cluster/v1/federation';
 const CALL = 'federation.call';
@@ -57,7 +57,7 @@ export class NodeFederation {
   #term: number | undefined;
   #unsubscribe: (() => void) | undefined;
   #federation: Federation | undefined;
-  #explain: WhyService['explain'] | undefined;
+  #explain: WhyCommandService['explain'] | undefined;
   /** Traces a connection in other clusters; undefined until the federation is running. */
   #reach: ((asked: TracedServicePort) => Promise<RemoteClusterFlow[]>) | undefined;
   #services: Promise<NodeFederatedServices> | undefined;
@@ -69,7 +69,7 @@ export class NodeFederation {
     return this.#federation;
   }
 
-  explainWith(explain: WhyService['explain']): void {
+  explainWith(explain: WhyCommandService['explain']): void {
     this.#explain = explain;
   }
 
@@ -77,15 +77,15 @@ export class NodeFederation {
    * Returns another cluster's `kontiki why` explanation of its copy of an object; undefined if `cluster` is this
    * cluster or does not respond.
    */
-  async whyIn(cluster: ClusterName, of: WhyTarget): Promise<WhyExplanation | undefined> {
+  async whyIn(cluster: ClusterName, of: WhyCommandTarget): Promise<CauseChainExplanation | undefined> {
     try {
-      return (await this.#call(WHY, { cluster, of })) as WhyExplanation | undefined;
+      return (await this.#call(WHY, { cluster, of })) as CauseChainExplanation | undefined;
     } catch {
       return undefined; // The caller falls back to what is stored in this cluster.
     }
   }
 
-  async #askWhy({ cluster, of }: { cluster: ClusterName; of: WhyTarget }): Promise<unknown> {
+  async #askWhy({ cluster, of }: { cluster: ClusterName; of: WhyCommandTarget }): Promise<unknown> {
     if (this.#federation === undefined || cluster === this.#federation.self) return undefined;
     return await this.#federation.ask(cluster, WHY, of, { timeoutMs: WHY_TIMEOUT_MS });
   }
@@ -104,7 +104,10 @@ export class NodeFederation {
 
   readonly #answerWhy: FederationComponent = (federation) => {
     this.#federation = federation;
-    federation.onAsk(WHY, async (from, of) => await this.#explain?.(identityOf(federation, from), of as WhyTarget));
+    federation.onAsk(
+      WHY,
+      async (from, of) => await this.#explain?.(identityOf(federation, from), of as WhyCommandTarget),
+    );
     return () => {
       this.#federation = undefined;
     };
@@ -174,16 +177,18 @@ export class NodeFederation {
    *                                       system:masters
    */
   readonly routes: NodeHttpRoute[] = [
-    clusterRoute('GET federation', 'administrator', ({ query }) => this.#call('status', Object.fromEntries(query))),
-    clusterRoute(`GET federation/${REACH}`, 'administrator', ({ query }) =>
+    defineClusterRoute('GET federation', 'administrator', ({ query }) =>
+      this.#call('status', Object.fromEntries(query)),
+    ),
+    defineClusterRoute(`GET federation/${REACH}`, 'administrator', ({ query }) =>
       this.#call(REACH, Object.fromEntries(query)),
     ),
-    clusterRoute(
+    defineClusterRoute(
       'POST federation/admit',
       'open',
       async ({ request }) => await this.#call('admit', await readJsonRequestBody(request)),
     ),
-    clusterRoute(
+    defineClusterRoute(
       'POST federation/*',
       'administrator',
       async ({ request, path }) => await this.#call(path.slice(ROUTE.length + 1), await readJsonRequestBody(request)),
@@ -201,7 +206,7 @@ export class NodeFederation {
   }
 
   async #here(what: string, body: unknown): Promise<unknown> {
-    if (what === WHY) return await this.#askWhy(body as { cluster: ClusterName; of: WhyTarget });
+    if (what === WHY) return await this.#askWhy(body as { cluster: ClusterName; of: WhyCommandTarget });
     const coordinator = await this.#load();
     if (what === 'accept' || what === 'refuse' || what === 'accepts') return await this.#decide(what, body);
     if (what !== REACH) return await coordinator.call(what, body);

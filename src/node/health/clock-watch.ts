@@ -14,12 +14,16 @@ const CLOCK_LOOK_MS = 10_000;
 export const clockAheadMs = (wire: Pick<Peers, 'states'>): number | undefined =>
   medianClockOffsetMs(wire.states().flatMap((peer) => peer.clockAheadMs ?? []));
 
-export interface ClockWatch {
+export interface ClockSkewMonitor {
   start(): void;
   stop(): void;
 }
 
-export function createClockWatch(options: { wire: Pick<Peers, 'states'>; clock: Clock; log: Log }): ClockWatch {
+export function createClockSkewMonitor(options: {
+  wire: Pick<Peers, 'states'>;
+  clock: Clock;
+  log: Log;
+}): ClockSkewMonitor {
   const { wire, clock } = options;
   const log = options.log.scope('clock');
   let isReported = false;

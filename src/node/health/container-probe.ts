@@ -19,7 +19,11 @@ interface ContainerProbeParts {
   kubelet: Pick<Kubelet, 'runTestContainer'>;
 }
 
-export function containerProbe({ provideImage, dataplane, kubelet }: ContainerProbeParts): SelfTestProbe<'container'> {
+export function containerSelfTestProbe({
+  provideImage,
+  dataplane,
+  kubelet,
+}: ContainerProbeParts): SelfTestProbe<'container'> {
   async function test(): Promise<NetworkCheckResult> {
     let program: SelfTestImage;
     try {

@@ -7,7 +7,7 @@ import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { diagnoseClockSkew, type DiagnosedPeer, type DiagnosticFinding } from '#src/cluster/findings.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
-import { healthFindings } from './findings.ts';
+import { diagnoseHealthReport } from './findings.ts';
 import type { KontikiNodeStatus } from './status.ts';
 
 const METHOD = 'cluster.examine';
@@ -41,7 +41,7 @@ export function createDoctorService(options: {
     // The machine's Pod network check is replaced by the self-tests, because the mere presence of the network tools
     // does not show that the network works.
     const others = machine.filter(({ check, level }) => check !== 'pod-network' || level !== 'ok');
-    return [...stateFindings(now), ...healthFindings(now), diagnoseClockSkew(now.clockAheadMs), ...others];
+    return [...stateFindings(now), ...diagnoseHealthReport(now), diagnoseClockSkew(now.clockAheadMs), ...others];
   }
 
   const examineMember = async (member: string): Promise<DiagnosticFinding[]> =>

@@ -11,7 +11,7 @@ const CHECKS: Readonly<Record<string, string>> = {
   ingress: 'ingress-proxy',
 };
 
-export function healthFindings({ problems = [], selfTests = [] }: Partial<HealthReport>): DiagnosticFinding[] {
+export function diagnoseHealthReport({ problems = [], selfTests = [] }: Partial<HealthReport>): DiagnosticFinding[] {
   const tests = selfTests.map(({ name, result, detail }): DiagnosticFinding => ({
     check: CHECKS[name] ?? name,
     level: LEVELS[result],

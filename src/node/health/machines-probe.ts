@@ -56,7 +56,7 @@ interface PathResult {
   verdict: NetworkPathVerdict;
 }
 
-export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machines'> {
+export function crossHostSelfTestProbe(parts: MachinesProbeParts): SelfTestProbe<'machines'> {
   const { clock, log, dataplane, client, nodeName } = parts;
   // The service proxy keeps this informer running.
   const nodes = parts.cache.shared<Node>('nodes');

@@ -56,7 +56,7 @@ export const requestMemberStatus = async (wire: Peers, member: string): Promise<
  * Returns what is wrong with each voter, based on the leader's status, the reports of the members that responded, and
  * the names of those that did not.
  */
-export function voterProblemsIn(
+export function describeVoterProblems(
   leader: ReplicaStatus,
   nodes: readonly Pick<KontikiNodeStatus, 'replica' | 'peers'>[],
   silent: readonly string[],
@@ -105,7 +105,7 @@ export function createClusterOverview(options: {
     // This node may have lost leadership in the meantime.
     const now = membership.status();
     if (now.role !== 'leader') return { by: self, nodes, silent, older, survival: null };
-    const troubles = voterProblemsIn(now, nodes, lost);
+    const troubles = describeVoterProblems(now, nodes, lost);
     const held = new Set(own.held);
     const without = (id: string): string =>
       describeCurrentFaultTolerance(now, new Map([...troubles, [id, 'silent']]), held);

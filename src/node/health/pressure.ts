@@ -60,12 +60,12 @@ const BUSY_SERVER: ProblemKind = {
   afterMs: 20_000,
 };
 
-export interface PressureWatch {
+export interface ControlPlanePressureMonitor {
   start(): void;
   stop(): void;
 }
 
-export function createPressureWatch(options: {
+export function createControlPlanePressureMonitor(options: {
   store: StoreView;
   membership: Pick<RaftMembership, 'status'>;
   lostLeaders: () => readonly LeaderLossEvent[];
@@ -74,7 +74,7 @@ export function createPressureWatch(options: {
   culprit: () => string | undefined;
   clock: Clock;
   log: Log;
-}): PressureWatch {
+}): ControlPlanePressureMonitor {
   const { store, membership, clock } = options;
   const log = options.log.scope('pressure');
   const { problems } = log;

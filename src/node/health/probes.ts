@@ -27,7 +27,7 @@ const ANSWER_MS = 5000;
  */
 const TELEMETRY_FIRST_MS = 15_000;
 
-export function networkProbe(parts: {
+export function networkSelfTestProbe(parts: {
   clock: Clock;
   dataplane: Dataplane;
   cache: NodeCache;
@@ -62,7 +62,7 @@ export function networkProbe(parts: {
         service: ip === undefined || port === undefined ? undefined : { ip, port },
         dns: isAsked ? { server, name: `kubernetes.default.svc.${CLUSTER_DOMAIN}` } : undefined,
       });
-      const found = resultsValidForPods(tested, { podNetwork: parts.podNetwork, hasResolver: dns.isReachable() });
+      const found = networkTestResultsForPods(tested, { podNetwork: parts.podNetwork, hasResolver: dns.isReachable() });
       if (found.services.result === 'failed') proxy.repair();
       if (server === 'pending') return { ...found, dns: PENDING };
       if (found.dns.result !== 'failed') return found;
@@ -77,7 +77,7 @@ export function networkProbe(parts: {
  * network. A failure there affects Pods too, but a success is valid only if Pods use the same path. `hasResolver` is
  * true if Pods are given the cluster's DNS server.
  */
-export function resultsValidForPods(
+export function networkTestResultsForPods(
   found: NetworkSelfTestResults,
   { podNetwork, hasResolver }: { podNetwork: RuntimeInfo['network']; hasResolver: boolean },
 ): NetworkSelfTestResults {
@@ -88,7 +88,7 @@ export function resultsValidForPods(
   return hasResolver ? found : { ...found, dns: unproven(found.dns, HOST_RESOLVERS) };
 }
 
-export function ingressProbe(ingress: IngressController, prober: Prober): SelfTestProbe<'ingress'> {
+export function ingressSelfTestProbe(ingress: IngressController, prober: Prober): SelfTestProbe<'ingress'> {
   return {
     tests: {
       ingress: { part: 'ingress-proxy', effect: 'Ingresses and Gateways do not answer on this node.', remedy: RESTART },
@@ -103,7 +103,7 @@ export function ingressProbe(ingress: IngressController, prober: Prober): SelfTe
   };
 }
 
-export function telemetryProbe(telemetry: Telemetry): SelfTestProbe<'telemetry'> {
+export function telemetrySelfTestProbe(telemetry: Telemetry): SelfTestProbe<'telemetry'> {
   return {
     firstMs: TELEMETRY_FIRST_MS,
     // The telemetry process has the lowest priority, so on a busy machine it may respond late.

@@ -88,7 +88,8 @@ export function buildNodeStatus(of: StatusSources): KontikiNodeStatus {
   const leaderless = outage === undefined ? undefined : `${outage}${estrangedFrom(of.estranged)}`;
   const waiting = voters.waiting();
   const { zones, held } = records.localFacts();
-  const unready = unreadyReason(replica, wire) ?? (kubelet.isReady() ? undefined : 'its Node object is not Ready yet');
+  const unready =
+    nodeUnreadyReason(replica, wire) ?? (kubelet.isReady() ? undefined : 'its Node object is not Ready yet');
   return {
     name,
     pid,
@@ -165,7 +166,7 @@ export function noLeaderReason(
 }
 
 /** Returns why this node cannot serve now; undefined if it can. */
-export function unreadyReason(replica: RaftMembership, wire: Wire): string | undefined {
+export function nodeUnreadyReason(replica: RaftMembership, wire: Wire): string | undefined {
   const { self, leader, commitIndex, appliedIndex, voters, learners, removed, diverged, alarms, stalled } =
     replica.status();
   if (diverged) return alarms[0] ?? 'the state of this node is in doubt';

@@ -110,7 +110,7 @@ const isNodesOwn = ({ metadata, endpoints }: EndpointSlice): boolean =>
 const isOfPort = ({ metadata }: EndpointSlice): boolean => metadata.name?.startsWith(`${NAME}-port-`) === true;
 
 /** Creates the loop that keeps the API endpoints up to date. It runs on the leader. */
-export function createApiEndpointsKeeper(options: {
+export function createApiEndpointsReconciler(options: {
   client: Client;
   clock: Clock;
   log: Log;

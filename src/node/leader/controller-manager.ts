@@ -19,7 +19,7 @@ import { createWritePacer } from '#src/client/paced-writes.ts';
 import { getVolumeRecord } from '#src/volumes/records/records.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { SchedulingExplanation } from '../health/why/why.ts';
-import type { NodeTimes } from '../settings/times.ts';
+import type { NodeTimingSettings } from '../settings/times.ts';
 
 /** What controllers need from the server besides the store: its keys, its links and other API servers. */
 export interface ControllerServerServices {
@@ -42,7 +42,7 @@ export interface ControllerManagerSetup
   services: ControllerServerServices;
   /** Returns the total busy time of the server's thread. Set only if the controllers run outside that thread. */
   serverBusyMs?: () => number;
-  times: Pick<NodeTimes, 'nodeGraceMs' | 'podEvictionMs'>;
+  times: Pick<NodeTimingSettings, 'nodeGraceMs' | 'podEvictionMs'>;
   scheduler?: NodeConfig['scheduler'];
   balancerAddresses: readonly string[];
   /** PEM of the API's serving CA. */
@@ -50,7 +50,7 @@ export interface ControllerManagerSetup
 }
 
 /** Queries that only the running controllers can answer. Followers have no actors. */
-export interface ControllerViews {
+export interface ControllerQueries {
   listActors(): Promise<ActorView[]>;
   viewActor(of: { kind: string; namespace: string; name: string }): Promise<ActorView | undefined>;
   explainPlacement(pod: { namespace: string; name: string }): Promise<SchedulingExplanation | undefined>;
@@ -69,7 +69,7 @@ export interface ControllerManager {
   stop(): void;
   close(): void;
   setRootCa(pem: string): void;
-  views: ControllerViews;
+  views: ControllerQueries;
 }
 
 export function createControllerManager(setup: ControllerManagerSetup): ControllerManager {

@@ -5,8 +5,8 @@
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import { createApiEndpointsKeeper } from './api-endpoints.ts';
-import type { ControllerManager, ControllerViews } from './controller-manager.ts';
+import { createApiEndpointsReconciler } from './api-endpoints.ts';
+import type { ControllerManager, ControllerQueries } from './controller-manager.ts';
 import { createDefaultObjectsWriter, type LeaderDutiesOptions } from './leader-objects.ts';
 
 /** The delay before a new leader starts its duties, so that the urgent writes that waited for a leader go first. */
@@ -20,7 +20,7 @@ const DUTIES_END_MS = 20;
 export interface LeaderDuties {
   start(): void;
   stop(): void;
-  views: ControllerViews;
+  views: ControllerQueries;
 }
 
 export function createLeaderDuties(options: LeaderDutiesOptions, controllers: ControllerManager): LeaderDuties {
@@ -31,7 +31,7 @@ export function createLeaderDuties(options: LeaderDutiesOptions, controllers: Co
   let office: Timer | undefined;
   let leading: number | undefined;
   const nodes = cache.whole<Node>(NODES);
-  const endpoints = createApiEndpointsKeeper({
+  const endpoints = createApiEndpointsReconciler({
     client: admin,
     clock,
     log,

@@ -10,8 +10,8 @@ import {
   createControllerManager,
 } from './controller-manager.ts';
 import { type ControllerLinkOptions, createControllerProcessLink } from '../controller-process/link.ts';
-import { controllerProcessModeFor, placeControllers } from '../controller-process/placement.ts';
-import { createWriteGate } from '../controller-process/write-gate.ts';
+import { controllerProcessModeFor, createMovableControllerManager } from '../controller-process/placement.ts';
+import { createControllerWriteGate } from '../controller-process/write-gate.ts';
 import type { BuiltInMetricApis } from '../routes/own-metric-apis.ts';
 import { nodeReachabilityCheck } from '../membership/peer-liveness.ts';
 import { agentPeerNameOf, type ServerContext } from '../shared-parts.ts';
@@ -50,7 +50,7 @@ export function createServerControllers(
   });
   if (companions === undefined || mode === 'never') return createControllerManager(setup);
 
-  const gate = createWriteGate(clock);
+  const gate = createControllerWriteGate(clock);
   const countOf = (resource: ResourceRef): number => registry.countOf(registry.kinds.find(resource)!);
   const link: ControllerLinkOptions = {
     companions,
@@ -64,7 +64,7 @@ export function createServerControllers(
     settings: { ...registrySettingsOf(config, own.identity), scheduler },
     keys: () => helperProcessKeysOf(own.keys),
   };
-  return placeControllers({
+  return createMovableControllerManager({
     clock,
     log,
     mode,

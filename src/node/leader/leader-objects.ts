@@ -30,7 +30,7 @@ import type { QuotaKeeper } from '#src/server/registry/quota-keeper.ts';
 import { finishBootstrap, type NodeIdentity } from '../membership/bootstrap.ts';
 import type { NodeCertificates } from '../credentials/certificates.ts';
 import type { SharedApiAddress } from '../network/client-address.ts';
-import { followOmittedDefinitions } from './omitted-definitions.ts';
+import { watchOmittedBuiltInCrds } from './omitted-definitions.ts';
 
 export interface LeaderDutiesOptions {
   clientOf: (user: string, ...groups: string[]) => Client;
@@ -78,7 +78,7 @@ export function createDefaultObjectsWriter(
   const { clock, own } = options;
   const log = options.log.scope('duties');
   let isBootstrapped = own.newCluster === undefined;
-  const omitted = followOmittedDefinitions({ ...options, log, client: admin, leading });
+  const omitted = watchOmittedBuiltInCrds({ ...options, log, client: admin, leading });
 
   async function publish(term: number): Promise<void> {
     const { client, frontProxy, ended = [] } = own.keys.trust;

@@ -15,7 +15,7 @@ const RETRY_MS_MAX = 10_000;
  * Creates the loop that applies the setting `omitDefinitions`. `start` is called once the default objects exist.
  * `leading` returns the term in which this node leads.
  */
-export function followOmittedDefinitions(options: {
+export function watchOmittedBuiltInCrds(options: {
   client: Client;
   cache: Pick<ServerCache, 'metadata'>;
   clock: Clock;

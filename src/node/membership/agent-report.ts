@@ -5,7 +5,7 @@
 import type { Problem } from '#src/base/ports/problems.ts';
 import type { AgentKeys, AgentKeysView } from '#src/cluster/agent-keys.ts';
 
-export const AGENT_REPORT_METHOD = 'agent.report';
+export const AGENT_REPORT_RPC = 'agent.report';
 
 /** What an agent reports to a server every few seconds. */
 export interface AgentReport {
@@ -28,7 +28,7 @@ export interface AgentReport {
 }
 
 /** A server's response to an agent's report: the peer and API addresses of all servers, keyed by member name. */
-export interface ServerDirectory {
+export interface ServerAddressList {
   /** Whether the responding server knows a leader, which means it is not cut off from the others. */
   isLed?: boolean;
   /** New keys and certificates for the reporting agent; absent if its current ones are still good. */

@@ -28,7 +28,7 @@ import type { ClusterRecords, RegisteredAgent } from '#src/cluster/records.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { serveAgentApiRequests } from '#src/server/apiserver/carried.ts';
-import { AGENT_REPORT_METHOD, type AgentReport, type ServerDirectory } from './agent-report.ts';
+import { AGENT_REPORT_RPC, type AgentReport, type ServerAddressList } from './agent-report.ts';
 import { reachablePeers } from './peer-liveness.ts';
 
 /** The status message for an agent that belonged to the cluster before a recovery or restore. */
@@ -81,7 +81,7 @@ export function createAgentReportServer(options: {
   /** The agents whose certificate details are currently being written to the cluster records. */
   const noting = new Set<string>();
 
-  function servers(): ServerDirectory {
+  function servers(): ServerAddressList {
     const { voters, learners, addresses, leader } = membership.status();
     const members = [...voters, ...learners];
     const of = (find: (member: string) => string | undefined): Record<string, string> =>
@@ -95,7 +95,7 @@ export function createAgentReportServer(options: {
     };
   }
 
-  wire.onRequest(AGENT_REPORT_METHOD, async (from, payload): Promise<ServerDirectory> => {
+  wire.onRequest(AGENT_REPORT_RPC, async (from, payload): Promise<ServerAddressList> => {
     const agent = records.localAgent(nodeNameOfMember(from));
     if (agent?.member !== from) throw new Fault('AGENT_UNKNOWN', `the cluster has no agent '${from}' (yet)`, 'later');
     const report = checkedReport(payload);
@@ -206,7 +206,7 @@ export function createAgentReportServer(options: {
 }
 
 /** Serves the API requests that agents forward. */
-export function openAgentApi(
+export function serveApiToAgents(
   { wire, clock }: { wire: Wire; clock: Clock },
   handle: (request: HttpRequest, response: HttpResponse) => void,
 ): void {

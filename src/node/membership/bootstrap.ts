@@ -22,7 +22,7 @@ import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { removeWal } from '#src/consensus/wal/repair.ts';
 import { apiHostOf, CONSENSUS_DIRECTORY, type NodeConfig } from '../settings/config.ts';
 import { AWAITS_JOIN_FILE, MAY_BOOTSTRAP_FILE, requireBootstrapAllowed } from './founding.ts';
-import { type ClusterRanges, rangeConflicts } from '../settings/range-conflicts.ts';
+import { addressRangeConflicts, type ClusterAddressRanges } from '../settings/range-conflicts.ts';
 
 const RANGE_CONFLICT: ProblemKind = {
   part: 'address-ranges',
@@ -70,7 +70,7 @@ export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeId
   const own = known
     ? { ...known, newCluster: await unfinishedBootstrap(options, known) }
     : await join(options, config.join!);
-  const { wrong, doubtful } = rangeConflicts(own.identity.ranges, await subnetsOf(ports));
+  const { wrong, doubtful } = addressRangeConflicts(own.identity.ranges, await subnetsOf(ports));
   if (wrong.length > 0) ports.log.problems.failed(RANGE_CONFLICT, wrong.join('; '));
   for (const conflict of [...wrong, ...doubtful])
     ports.log.warn(`this cluster keeps its address ranges, which only a new cluster can change: ${conflict}`);
@@ -108,8 +108,8 @@ export const apiCertificateNamesOf = (config: NodeConfig): { dnsNames: string[];
  */
 function rangesFor(
   { pods, services }: NonNullable<NodeConfig['ranges']> = {},
-  choose: (taken: string[]) => ClusterRanges,
-): ClusterRanges {
+  choose: (taken: string[]) => ClusterAddressRanges,
+): ClusterAddressRanges {
   if (pods !== undefined && services !== undefined) return { pods, services };
   const chosen = choose([pods ?? [], services ?? []].flat());
   return { pods: pods ?? chosen.pods, services: services ?? chosen.services };
@@ -129,7 +129,7 @@ async function bootstrap({
     // the same ranges.
     choosePodAndServiceRanges(mode, routes, ports.random.below(32), [...taken, ...subnets]),
   );
-  const { wrong, doubtful } = rangeConflicts(ranges, subnets);
+  const { wrong, doubtful } = addressRangeConflicts(ranges, subnets);
   if (wrong.length > 0) throw new Fault('CONFIG_INVALID', wrong.join('; '), 'never');
   for (const conflict of doubtful) ports.log.warn(conflict);
   const hidden = hostRoutesShadowedBy(ranges, routes).join();
@@ -205,7 +205,7 @@ async function unfinishedBootstrap(
  * Writes the join token and the administrator's credentials. A kubeconfig is written only if `server`, the host:port of
  * this node's API, is given.
  */
-export async function writeClusterAccess(
+export async function writeClusterAccessCredentials(
   disk: Disk,
   { joinToken, admin }: ClusterAccessCredentials,
   server?: string,
@@ -229,7 +229,7 @@ export async function finishBootstrap(
   newCluster: NewCluster,
   server: string,
 ): Promise<void> {
-  await writeClusterAccess(ports.disk, newCluster, server);
+  await writeClusterAccessCredentials(ports.disk, newCluster, server);
   for (const name of [MAY_BOOTSTRAP_FILE, AWAITS_JOIN_FILE])
     if (await ports.disk.exists(name)) await ports.disk.remove(name);
   await ports.disk.remove('birth.json');

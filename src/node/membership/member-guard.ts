@@ -24,7 +24,7 @@ const OLDER_COPY = 'an older copy, which may lack what the node has promised,';
 const OLD_COPY_ADVICE =
   "the data directory is an older copy, or its file 'boots' is damaged, and may lack what this node has promised; " +
   "restore the newest one, or remove this member and rejoin ('kontiki join --anew')";
-export interface MemberGuard {
+export interface PeerAdmissionGuard {
   /** Returns the reason to reject a peer process, according to this node's local state; undefined if there is none. */
   refusalOf(name: string, process: ConnectingPeerProcess): string | undefined;
   /**
@@ -44,12 +44,12 @@ export interface MemberGuard {
   watch(wire: Wire): void;
 }
 
-export function createMemberGuard(options: {
+export function createPeerAdmissionGuard(options: {
   disk: Disk;
   /** The cluster's members and records; undefined until this node knows its cluster. */
   known: () => { replica: RaftMembership; records: ClusterRecords } | undefined;
   onFatal: (fault: Fault) => void;
-}): MemberGuard {
+}): PeerAdmissionGuard {
   const { disk, known, onFatal } = options;
   /** The newest process of each peer that has connected to this node; one entry per member. */
   const meetings = new Map<string, { boots: number; run: string | undefined }>();

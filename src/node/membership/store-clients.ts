@@ -9,32 +9,32 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import { checkTransactions } from '#src/consensus/store/codec.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 
-export const CLIENT_PROPOSE_METHOD = 'client.propose';
-export const CLIENT_GET_METHOD = 'client.get';
+export const STORE_CLIENT_PROPOSE_RPC = 'client.propose';
+export const STORE_CLIENT_GET_RPC = 'client.get';
 
 const DEADLINE_MS = 5000;
 /**
  * The maximum number of operations in one proposal. Every node applies them without yielding, and the smallest
  * operation is only five bytes.
  */
-export const CLIENT_OPERATIONS_MAX = 10_000;
+export const STORE_CLIENT_OPERATIONS_MAX = 10_000;
 
 /** A proposal: `[count, bytes]`, as store/codec's `encodeTransactions` makes them. */
-export type ClientProposal = [number, Uint8Array];
+export type StoreClientProposal = [number, Uint8Array];
 /** The result of each transaction: `[revisions, deleted]`, or the failure. */
-export type ClientResult = [number[], number[]] | Extract<TransactionResult, { ok: false }>;
+export type StoreClientResult = [number[], number[]] | Extract<TransactionResult, { ok: false }>;
 /**
  * The response to a read: `[modRevision, bytes]`, or null if the key does not exist. The request is the key, or `[key,
  * 'local']` to read this node's local state.
  */
-export type ClientValue = [number, Uint8Array] | null;
+export type StoreClientValue = [number, Uint8Array] | null;
 
 export function serveStoreClients(wire: Wire, replica: Replica): void {
-  wire.onClientRequest(CLIENT_PROPOSE_METHOD, (client, payload) => {
+  wire.onClientRequest(STORE_CLIENT_PROPOSE_RPC, (client, payload) => {
     const [count, body] = checkedProposal(client, payload);
     return replica.writes.proposeEncoded(body, count, { deadlineMs: DEADLINE_MS }).then(answerOf);
   });
-  wire.onClientRequest(CLIENT_GET_METHOD, async (client, what): Promise<ClientValue> => {
+  wire.onClientRequest(STORE_CLIENT_GET_RPC, async (client, what): Promise<StoreClientValue> => {
     const [key, local] = Array.isArray(what) ? (what as unknown[]) : [what, undefined];
     if (typeof key !== 'string') throw malformed(client, 'a read names no key');
     const type = local === 'local' ? 'any' : 'linearizable';
@@ -44,7 +44,7 @@ export function serveStoreClients(wire: Wire, replica: Replica): void {
   });
 }
 
-function answerOf(results: TransactionResult[]): ClientResult[] {
+function answerOf(results: TransactionResult[]): StoreClientResult[] {
   return results.map((result) => (result.ok ? [result.revisions, result.deleted] : result));
 }
 
@@ -52,7 +52,7 @@ function answerOf(results: TransactionResult[]): ClientResult[] {
  * Validates a proposal by decoding it, because a command that cannot be decoded would stop every replica that applies
  * it.
  */
-function checkedProposal(client: string, payload: unknown): ClientProposal {
+function checkedProposal(client: string, payload: unknown): StoreClientProposal {
   const [count, bytes] = Array.isArray(payload) ? (payload as unknown[]) : [];
   if (typeof count !== 'number' || !Number.isSafeInteger(count) || count < 1 || !(bytes instanceof Uint8Array))
     throw malformed(client, 'a proposal is no [count, bytes]');
@@ -65,10 +65,10 @@ function checkedProposal(client: string, payload: unknown): ClientProposal {
   } catch (error) {
     throw malformed(client, errorMessageOf(error));
   }
-  if (operations > CLIENT_OPERATIONS_MAX)
+  if (operations > STORE_CLIENT_OPERATIONS_MAX)
     throw malformed(
       client,
-      `${operations} operations in one proposal, the limit is ${CLIENT_OPERATIONS_MAX}; split it`,
+      `${operations} operations in one proposal, the limit is ${STORE_CLIENT_OPERATIONS_MAX}; split it`,
     );
   return [count, body];
 }

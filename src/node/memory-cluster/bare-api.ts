@@ -8,7 +8,7 @@ import { createRegistry, type RegistryPorts } from '#src/server/registry/registr
 type Ports = Pick<RegistryPorts, 'clock' | 'log' | 'random' | 'proposer' | 'reader' | 'isFederated'>;
 
 /** Creates the API and returns a client with administrator permissions. */
-export const createBareApi = (ports: Ports): Client =>
+export const createApiOnlyClient = (ports: Ports): Client =>
   createRegistry({ ...ports, config: { serviceCidr: '10.96.0.0/16' } }).clientFor({
     user: 'admin',
     groups: ['system:masters', 'system:authenticated'],

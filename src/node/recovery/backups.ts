@@ -22,12 +22,12 @@ import { createVolumeBackupService } from '#src/backups/volume-backups.ts';
 import { serveBackups } from '#src/backups/writer.ts';
 import { createS3BackupTarget } from '#src/backups/s3-target.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
-import { clusterRoute, readJsonRequestBody } from '../routes/cluster-route.ts';
+import { defineClusterRoute, readJsonRequestBody } from '../routes/cluster-route.ts';
 
 const CONFIRM_MS = 5000;
 /** The pause between two chunks of 1 MiB, so that heartbeats are on time. */
 const REST_MS = 5;
-export const BACKUP_GAUGE = [
+export const LAST_BACKUP_TIME_GAUGE = [
   'kontiki_backup_timestamp_seconds',
   'When the last whole backup was made that this node knows of, seconds since 1970',
 ] as const;
@@ -120,26 +120,26 @@ export function createServerBackups(ground: ServerContext, volumes: ServerVolume
     membership: replica.members,
     reportNext: (atMs) => metrics.gauge(...NEXT_GAUGE).set({}, atMs / 1000),
     reportLast(atMs) {
-      const gauge = metrics.gauge(...BACKUP_GAUGE);
+      const gauge = metrics.gauge(...LAST_BACKUP_TIME_GAUGE);
       // The gauge keeps the later time, because a manual backup may be newer.
       const knownMs = gauge.value({}) * 1000;
       gauge.set({}, (isInFuture(knownMs, clock.wallMs()) ? atMs : Math.max(knownMs, atMs)) / 1000);
     },
   });
   const routes = [
-    clusterRoute('GET backups', 'administrator', () => restores.list()),
-    clusterRoute('POST backups', 'administrator', () => restores.takeNow()),
-    clusterRoute(
+    defineClusterRoute('GET backups', 'administrator', () => restores.list()),
+    defineClusterRoute('POST backups', 'administrator', () => restores.takeNow()),
+    defineClusterRoute(
       'POST restores/look',
       'administrator',
       async ({ request }) => await restores.look(await readJsonRequestBody(request)),
     ),
-    clusterRoute(
+    defineClusterRoute(
       'POST restores',
       'administrator',
       async ({ request }) => await restores.planOrRun(await readJsonRequestBody(request)),
     ),
-    clusterRoute(
+    defineClusterRoute(
       'POST restores/cluster',
       'administrator',
       async ({ request }) => await restores.continueCluster(await readJsonRequestBody(request)),

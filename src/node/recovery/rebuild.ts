@@ -39,16 +39,16 @@ import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { CLUSTER_KEY_STORE_KEY, type StoreOperation } from '#src/base/store/command.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { openWal } from '#src/consensus/wal/wal.ts';
-import { writeClusterAccess } from '../membership/bootstrap.ts';
+import { writeClusterAccessCredentials } from '../membership/bootstrap.ts';
 import { CONSENSUS_DIRECTORY } from '../settings/config.ts';
 
 export { CONSENSUS_DIRECTORY };
 
 /** The ports that a rebuild needs. */
-export type RebuildPorts = Pick<Ports, 'disk' | 'log' | 'random' | 'crypto' | 'clock'>;
+export type DataDirectoryRebuildPorts = Pick<Ports, 'disk' | 'log' | 'random' | 'crypto' | 'clock'>;
 
-export interface RebuildOptions {
-  ports: RebuildPorts;
+export interface DataDirectoryRebuildOptions {
+  ports: DataDirectoryRebuildPorts;
   store: KeyValueStore;
   nodeName: string;
   /** host:port where peers reach the node. */
@@ -71,7 +71,7 @@ export interface RebuildOptions {
  * Writes the new data directory, which must be empty except for the files that are replaced. Faults:
  * REBUILD_NO_CLUSTER, SEAL_BROKEN, and those of the disk.
  */
-export async function rebuildDataDirectory(options: RebuildOptions): Promise<StoredNodeIdentity> {
+export async function rebuildDataDirectory(options: DataDirectoryRebuildOptions): Promise<StoredNodeIdentity> {
   const { ports, store, nodeName, peerAddress } = options;
   const cluster = getClusterRecord<ClusterRecord>(store, CLUSTER_RECORD_KEY);
   const sealed = getClusterRecord<{ sealed: string }>(store, TRUST_RECORD_KEY);
@@ -152,7 +152,7 @@ export async function rebuildDataDirectory(options: RebuildOptions): Promise<Sto
   const { clusterKey } = options;
   const keys: NodeKeys = { peer, serving, trust: toPublicTrustBundle(trust), clusterKey, sealedTrust: sealed.sealed };
   await writeNodeIdentity(ports.disk, identity, keys);
-  await writeClusterAccess(ports.disk, access, options.apiAddress);
+  await writeClusterAccessCredentials(ports.disk, access, options.apiAddress);
   await endDataDirectoryRebuild(ports.disk);
   return identity;
 }
@@ -212,7 +212,7 @@ export function applyWithoutConsensus(
 }
 
 async function writeLog(
-  { disk, log }: RebuildPorts,
+  { disk, log }: DataDirectoryRebuildPorts,
   what: {
     store: KeyValueStore;
     clusterId: string;

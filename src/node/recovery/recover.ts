@@ -12,19 +12,19 @@ import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { removeWal } from '#src/consensus/wal/repair.ts';
 import {
   lastLogEntryIdOf,
-  readStoppedNodeLog,
+  readStoppedNodeRaftLog,
   replayLogIntoStore,
   salvageDamagedStore,
   type StoppedNodeDirectory,
-  type StoppedNodeLog,
+  type StoppedNodeRaftLog,
 } from './stopped-node-data.ts';
-import { CONSENSUS_DIRECTORY, rebuildDataDirectory, type RebuildPorts } from './rebuild.ts';
+import { CONSENSUS_DIRECTORY, type DataDirectoryRebuildPorts, rebuildDataDirectory } from './rebuild.ts';
 
 /** A data directory with the log and state read from it. */
 export interface DataDirectoryState<L extends StoppedNodeDirectory = StoppedNodeDirectory> {
   opened: L;
   store: KeyValueStore;
-  found: StoppedNodeLog;
+  found: StoppedNodeRaftLog;
   lastIndex: number;
   lastTerm: number;
   /** The damage found in the snapshot, if any; `store` holds what could be salvaged. */
@@ -36,10 +36,10 @@ const PEER_ADDRESS = '127.0.0.1:7443';
 
 /**
  * Reads a data directory, including the intact part of a damaged log and whatever is readable of a damaged snapshot.
- * Faults: those of `readStoppedNodeLog`; WAL_CORRUPT if no state can be built from what is left.
+ * Faults: those of `readStoppedNodeRaftLog`; WAL_CORRUPT if no state can be built from what is left.
  */
 export async function inspectDataDirectory<L extends StoppedNodeDirectory>(opened: L): Promise<DataDirectoryState<L>> {
-  const found = await readStoppedNodeLog(opened);
+  const found = await readStoppedNodeRaftLog(opened);
   const { index: lastIndex, term: lastTerm } = lastLogEntryIdOf(found);
   if (lastIndex === 0)
     throw new Fault('WAL_CORRUPT', `nothing of it can be read: ${found.trouble ?? 'it is empty'}`, 'never');
@@ -85,7 +85,7 @@ export function isRecoveryAmbiguous(best: DataDirectoryState, held: readonly Dat
 export async function recoverAsNewCluster(
   best: DataDirectoryState,
   held: readonly DataDirectoryState[],
-  ports: Omit<RebuildPorts, 'disk'>,
+  ports: Omit<DataDirectoryRebuildPorts, 'disk'>,
 ): Promise<StoredNodeIdentity> {
   const { disk, identity, keys } = best.opened;
   await beginDataDirectoryRebuild(disk);

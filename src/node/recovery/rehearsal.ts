@@ -124,7 +124,7 @@ function machineIn({ metadata, status }: Node): BackupStateSummary['nodes'][numb
  * Replaces the backup's trust roots with simulated ones. Faults: REHEARSAL_KEY if they cannot be decrypted with the
  * backup's key.
  */
-export async function replaceTrust(options: {
+export async function replaceTrustRootsForRehearsal(options: {
   store: KeyValueStore;
   clusterKey: string;
   /** The crypto that decrypts the real cluster's data. */

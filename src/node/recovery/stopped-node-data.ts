@@ -28,7 +28,7 @@ export interface StoppedNodeDirectory {
   place: WalContext;
 }
 
-export interface StoppedNodeLog extends ReplayedWalState {
+export interface StoppedNodeRaftLog extends ReplayedWalState {
   /** The log files as a starting node would find them; undefined if they are damaged. */
   sound: RecoveredWalContents | undefined;
   /** What is wrong with the log: damage, or earlier damage that the leader had not repaired when the node stopped. */
@@ -47,7 +47,7 @@ export interface StoppedNodeLog extends ReplayedWalState {
 }
 
 /** Reads the log of a stopped node. Faults: WAL_FOREIGN, WAL_VERSION; WAL_REPAIRING in the middle of a repair. */
-export async function readStoppedNodeLog({ place, disk, path }: StoppedNodeDirectory): Promise<StoppedNodeLog> {
+export async function readStoppedNodeRaftLog({ place, disk, path }: StoppedNodeDirectory): Promise<StoppedNodeRaftLog> {
   const { repairTo, trouble } = await earlierRepair(place, path);
   const names = await disk.list(place.directory);
   const diverged = await readDivergenceMarker(disk, place.directory);
@@ -71,7 +71,10 @@ export async function readStoppedNodeLog({ place, disk, path }: StoppedNodeDirec
   }
 }
 
-async function earlierRepair(place: WalContext, path: string): Promise<Pick<StoppedNodeLog, 'repairTo' | 'trouble'>> {
+async function earlierRepair(
+  place: WalContext,
+  path: string,
+): Promise<Pick<StoppedNodeRaftLog, 'repairTo' | 'trouble'>> {
   try {
     const note = await readWalRepairMarker(place);
     if (note === undefined) return { repairTo: undefined, trouble: undefined };
@@ -108,7 +111,7 @@ function configurationIn({ entries, snapshot }: ReplayedWalState): RaftConfigura
  * The index up to which all entries are certainly committed: the node's last known commit index, or everything if it is the
  * only voter.
  */
-export function certainCommitIndexOf(left: StoppedNodeDirectory, log: StoppedNodeLog): number {
+export function certainCommitIndexOf(left: StoppedNodeDirectory, log: StoppedNodeRaftLog): number {
   const { voters = [], votersOutgoing = [] } = log.configuration ?? {};
   const isAlone = voters.length === 1 && votersOutgoing.length === 0 && voters[0] === left.place.nodeId;
   return isAlone ? lastLogEntryIdOf(log).index : log.hardState.commitIndex;
@@ -120,7 +123,7 @@ export function certainCommitIndexOf(left: StoppedNodeDirectory, log: StoppedNod
  */
 export async function replayLogIntoStore(
   left: StoppedNodeDirectory,
-  log: StoppedNodeLog,
+  log: StoppedNodeRaftLog,
   upTo = Infinity,
 ): Promise<KeyValueStore> {
   const store = createStore();
@@ -150,7 +153,7 @@ export async function replayLogIntoStore(
  */
 export async function salvageDamagedStore(
   left: StoppedNodeDirectory,
-  log: StoppedNodeLog,
+  log: StoppedNodeRaftLog,
 ): Promise<{ store: KeyValueStore; damage: SnapshotDamage } | undefined> {
   const { snapshot, entries } = log;
   if (snapshot === undefined || !(await left.disk.exists(`${left.place.directory}/${snapshot.file}`))) return undefined;

@@ -26,13 +26,13 @@ import { createObjectHistory } from '#src/dashboard/past/past.ts';
 import { createDashboardSessions } from '#src/dashboard/sessions.ts';
 import { createStorageSummarizer } from '#src/dashboard/storage/storage.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
-import { BACKUP_GAUGE } from '../recovery/backups.ts';
+import { LAST_BACKUP_TIME_GAUGE } from '../recovery/backups.ts';
 import { createClusterOverview } from '../health/overview.ts';
 import { imageRoutes } from './image-routes.ts';
 import { clusterRoutes } from './routes.ts';
 import { createLogRoutes } from './log-routes.ts';
 import { createMetricsRoutes } from './metrics-routes.ts';
-import { createWhyService } from './why.ts';
+import { createWhyCommandService } from './why.ts';
 import { serverNodeNames } from '../companions.ts';
 import type { WithFederation } from '../federation/federation.ts';
 import { agentPeerNameOf, type ServerContext } from '../shared-parts.ts';
@@ -75,7 +75,7 @@ function clusterRoutesOf(
 ): NodeHttpRoute[] {
   const { options, own, wire, replica, records, registry, status, metrics, federation } = ground;
   const { ports, config } = options;
-  const why = createWhyService({
+  const why = createWhyCommandService({
     registry,
     wire,
     membership: replica.members,
@@ -128,7 +128,7 @@ function clusterRoutesOf(
     volumes,
     backupRoutes,
     rights: createKubeconfigPermissions(ground.clientOf('system:apiserver', 'system:masters')),
-    backedUp: () => metrics.gauge(...BACKUP_GAUGE).set({}, ports.clock.wallMs() / 1000),
+    backedUp: () => metrics.gauge(...LAST_BACKUP_TIME_GAUGE).set({}, ports.clock.wallMs() / 1000),
     removeContainers: () => kubelet.removeContainers().then(() => ports.dataplane.removeAll()),
   });
 }

@@ -17,7 +17,7 @@ import type { ClusterRecords } from '#src/cluster/records.ts';
 import type { TrustRotator } from '#src/cluster/rotator.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import type { KubeconfigPermissions } from '../credentials/access-rights.ts';
-import { clusterRoute, lastPathSegment, readJsonRequestBody } from './cluster-route.ts';
+import { defineClusterRoute, lastPathSegment, readJsonRequestBody } from './cluster-route.ts';
 
 export function createCertificateRoutes(options: {
   ports: Pick<Ports, 'clock' | 'crypto' | 'random'>;
@@ -56,15 +56,19 @@ export function createCertificateRoutes(options: {
   }
 
   return [
-    clusterRoute('GET certificates', 'administrator', () => rotator.view()),
-    clusterRoute(
+    defineClusterRoute('GET certificates', 'administrator', () => rotator.view()),
+    defineClusterRoute(
       'POST certificates',
       'administrator',
       async ({ request }) => await act(await readJsonRequestBody(request)),
     ),
-    clusterRoute('GET access', 'administrator', async () => ({ access: await records.access.list() })),
-    clusterRoute('POST access', 'administrator', async ({ request }) => await give(await readJsonRequestBody(request))),
-    clusterRoute('DELETE access/*', 'administrator', ({ path }) => withdraw(lastPathSegment(path))),
+    defineClusterRoute('GET access', 'administrator', async () => ({ access: await records.access.list() })),
+    defineClusterRoute(
+      'POST access',
+      'administrator',
+      async ({ request }) => await give(await readJsonRequestBody(request)),
+    ),
+    defineClusterRoute('DELETE access/*', 'administrator', ({ path }) => withdraw(lastPathSegment(path))),
   ];
 }
 

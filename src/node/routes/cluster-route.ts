@@ -11,7 +11,7 @@ const PREFIX = '/cluster/v1/';
 const BODY = { bytesMax: 64 * 1024, timeoutMs: 5000 };
 
 /** Defines a route. `what` is the method and the path below /cluster/v1, as in 'GET status' or 'DELETE access/*'. */
-export function clusterRoute(
+export function defineClusterRoute(
   what: `${string} ${string}`,
   needs: RouteAccessRequirement,
   answer: NodeHttpRoute['answer'],

@@ -23,7 +23,7 @@ import type {
   RouteCall,
   RouteRequestLine,
 } from '#src/server/apiserver/route.ts';
-import { clusterRoute, readJsonRequestBody } from './cluster-route.ts';
+import { defineClusterRoute, readJsonRequestBody } from './cluster-route.ts';
 
 const IMAGES = { group: 'kontiki.io', version: 'v1', resource: 'images' };
 const LOADS_AT_ONCE_MAX = 8;
@@ -108,10 +108,10 @@ export function imageRoutes({
   // A push can read any image on any node, so permission in one namespace is not enough.
   const everywhere: RouteAccessRequirement = ['signed-in', () => [{ verb: 'create', resource: IMAGES }]];
   const routes = [
-    clusterRoute('GET images', inNamespace('list'), list),
-    clusterRoute('POST images', inNamespace('create'), load),
-    clusterRoute('DELETE images', inNamespace('delete'), remove),
-    clusterRoute('POST images/push', everywhere, async ({ request }) => ({
+    defineClusterRoute('GET images', inNamespace('list'), list),
+    defineClusterRoute('POST images', inNamespace('create'), load),
+    defineClusterRoute('DELETE images', inNamespace('delete'), remove),
+    defineClusterRoute('POST images/push', everywhere, async ({ request }) => ({
       deliveries: await images.push(imageOf(await readJsonRequestBody(request))),
     })),
   ];

@@ -18,7 +18,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import { parseJoinTokenTerms } from '#src/cluster/tokens.ts';
 import type { NodeHttpRoute, RouteCall } from '#src/server/apiserver/route.ts';
 import type { KubeconfigPermissions } from '../credentials/access-rights.ts';
-import { clusterRoute, lastPathSegment, readJsonRequestBody } from './cluster-route.ts';
+import { defineClusterRoute, lastPathSegment, readJsonRequestBody } from './cluster-route.ts';
 import { pause } from '#src/base/loop.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
@@ -80,35 +80,39 @@ export function clusterRoutes(options: RouteOptions): NodeHttpRoute[] {
   const reach = createReach(options);
   return [
     // This route needs no authentication; the joining node verifies the CA against the hash in its join token.
-    clusterRoute('GET ca', 'open', (call) => answerAuthority(call, options)),
+    defineClusterRoute('GET ca', 'open', (call) => answerAuthority(call, options)),
     // The next two routes check the secret of a join token themselves.
-    clusterRoute('POST join', 'open', async ({ request }) => await members.join(await readJsonRequestBody(request))),
-    clusterRoute('POST reach', 'open', async ({ request }) => await reach(await readJsonRequestBody(request))),
-    clusterRoute('GET why', 'signed-in', options.why),
+    defineClusterRoute(
+      'POST join',
+      'open',
+      async ({ request }) => await members.join(await readJsonRequestBody(request)),
+    ),
+    defineClusterRoute('POST reach', 'open', async ({ request }) => await reach(await readJsonRequestBody(request))),
+    defineClusterRoute('GET why', 'signed-in', options.why),
     // The status of this node, and that of the cluster as its leader sees it.
-    clusterRoute('GET status', 'administrator', () => options.status()),
-    clusterRoute('GET overview', 'administrator', () => options.overview()),
+    defineClusterRoute('GET status', 'administrator', () => options.status()),
+    defineClusterRoute('GET overview', 'administrator', () => options.overview()),
     // Membership actions: promote, demote, remove, transfer, command-version.
-    clusterRoute('POST members', 'administrator', async ({ request }) => {
+    defineClusterRoute('POST members', 'administrator', async ({ request }) => {
       const body = await readJsonRequestBody(request);
       const { action, name } = parseMembershipRequest(body);
       const isAccepted = (body as { leaveVolumes?: unknown }).leaveVolumes === true;
       const volumesLeft = action === 'remove' ? await volumes.beforeRemoval(nodeNameOfMember(name), isAccepted) : [];
       return { message: await members.change(body), ...(volumesLeft.length > 0 && { volumesLeft }) };
     }),
-    clusterRoute('GET snapshot', 'administrator', ({ response }) => answerBackup(response, options)),
-    clusterRoute('GET scheduling', 'administrator', () => options.scheduling()),
-    clusterRoute('GET volumes', 'administrator', () => volumes.view()),
-    clusterRoute('POST volumes', 'administrator', async ({ request }) => {
+    defineClusterRoute('GET snapshot', 'administrator', ({ response }) => answerBackup(response, options)),
+    defineClusterRoute('GET scheduling', 'administrator', () => options.scheduling()),
+    defineClusterRoute('GET volumes', 'administrator', () => volumes.view()),
+    defineClusterRoute('POST volumes', 'administrator', async ({ request }) => {
       await volumes.order(await readJsonRequestBody(request));
       return await volumes.view();
     }),
-    clusterRoute('GET examination', 'administrator', ({ query }) =>
+    defineClusterRoute('GET examination', 'administrator', ({ query }) =>
       query.has('own') ? examination.own() : examination.all(),
     ),
-    clusterRoute('GET actors', 'administrator', async () => ({ actors: await options.actors() })),
+    defineClusterRoute('GET actors', 'administrator', async () => ({ actors: await options.actors() })),
     // Issues a certificate for clients that use the peer links.
-    clusterRoute('POST client-certificate', 'administrator', ({ request, identity }) =>
+    defineClusterRoute('POST client-certificate', 'administrator', ({ request, identity }) =>
       issuePeerClientCredentials(
         { crypto, keys, records, nowMs: clock.wallMs() },
         identity.user,
@@ -116,14 +120,14 @@ export function clusterRoutes(options: RouteOptions): NodeHttpRoute[] {
       ),
     ),
     // Called when the operator takes the cluster down.
-    clusterRoute('POST remove-containers', 'administrator', () => options.removeContainers()),
+    defineClusterRoute('POST remove-containers', 'administrator', () => options.removeContainers()),
     ...tokenRoutes(options),
     ...createSecretsRoutes({ ...options, clusterKey: () => keyringForStoreState(keys, options.store()).clusterKey }),
     ...createCertificateRoutes(options),
     ...options.backupRoutes,
     ...options.imageRoutes,
     // The CLI recognizes a node of an earlier release by the wording of this error.
-    clusterRoute('* *', 'administrator', ({ method, path }) => {
+    defineClusterRoute('* *', 'administrator', ({ method, path }) => {
       throw new ApiError(404, 'NotFound', `there is no ${method} ${path.slice('/cluster/v1/'.length)} here`);
     }),
   ];
@@ -164,11 +168,11 @@ function tokenRoutes({
 }): NodeHttpRoute[] {
   const { crypto, random, clock } = ports;
   return [
-    clusterRoute('POST join-token', 'administrator', async () => ({
+    defineClusterRoute('POST join-token', 'administrator', async () => ({
       token: await joinTokenOf({ crypto, keys, records }),
     })),
-    clusterRoute('GET join-tokens', 'administrator', async () => ({ tokens: await records.tokens.list() })),
-    clusterRoute(
+    defineClusterRoute('GET join-tokens', 'administrator', async () => ({ tokens: await records.tokens.list() })),
+    defineClusterRoute(
       'POST join-tokens',
       'administrator',
       async ({ request }) =>
@@ -177,7 +181,7 @@ function tokenRoutes({
           parseJoinTokenTerms(await readJsonRequestBody(request), clock.wallMs()),
         ),
     ),
-    clusterRoute('DELETE join-tokens/*', 'administrator', async ({ path }) => {
+    defineClusterRoute('DELETE join-tokens/*', 'administrator', async ({ path }) => {
       await records.tokens.withdraw(lastPathSegment(path));
     }),
   ];

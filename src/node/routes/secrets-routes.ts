@@ -9,7 +9,7 @@ import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { EncryptionCommand } from '#src/server/registry/encryption/orders.ts';
 import type { EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
-import { clusterRoute, readJsonRequestBody } from './cluster-route.ts';
+import { defineClusterRoute, readJsonRequestBody } from './cluster-route.ts';
 
 const ACTIONS = ['rotate', 'purge', 'on', 'off', 'include', 'exclude', 'remove'];
 
@@ -22,9 +22,9 @@ export function createSecretsRoutes(options: {
 }): NodeHttpRoute[] {
   const { sealing, kinds, clusterId, clusterKey } = options;
   return [
-    clusterRoute('GET secrets', 'administrator', () => sealing.orders.report()),
-    clusterRoute('GET secrets/key', 'administrator', () => ({ clusterId, clusterKey: clusterKey() })),
-    clusterRoute('POST secrets', 'administrator', async ({ request }) => ({
+    defineClusterRoute('GET secrets', 'administrator', () => sealing.orders.report()),
+    defineClusterRoute('GET secrets/key', 'administrator', () => ({ clusterId, clusterKey: clusterKey() })),
+    defineClusterRoute('POST secrets', 'administrator', async ({ request }) => ({
       message: await sealing.orders.give(orderOf(await readJsonRequestBody(request), kinds)),
     })),
   ];

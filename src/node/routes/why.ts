@@ -5,7 +5,7 @@
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { findCurrentMember } from '#src/cluster/member-names.ts';
-import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
+import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
 import type { RouteCall } from '#src/server/apiserver/route.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
@@ -42,19 +42,19 @@ interface Said {
 }
 
 /** Identifies the object to explain. */
-export interface WhyTarget {
+export interface WhyCommandTarget {
   type: string;
   namespace: string;
   name: string;
 }
 
-export interface WhyService {
+export interface WhyCommandService {
   answer: (call: Pick<RouteCall, 'query' | 'identity' | 'sender'>) => Promise<unknown>;
   /** Produces the `kontiki why` explanation of an object for another component of the program. Faults: ApiError. */
-  explain: (identity: Identity, asked: WhyTarget) => Promise<WhyExplanation>;
+  explain: (identity: Identity, asked: WhyCommandTarget) => Promise<CauseChainExplanation>;
 }
 
-export function createWhyService(options: {
+export function createWhyCommandService(options: {
   registry: Registry;
   wire: Peers;
   membership: RaftMembership;
@@ -69,8 +69,8 @@ export function createWhyService(options: {
   /** Returns why browsers reject a certificate; undefined if they do not. */
   refusal?: (certificatePem: string) => string | undefined;
   /** Requests the explanation from another cluster of the federation; undefined if it does not respond. */
-  elsewhere: (cluster: string, of: WhyTarget) => Promise<WhyExplanation | undefined>;
-}): WhyService {
+  elsewhere: (cluster: string, of: WhyCommandTarget) => Promise<CauseChainExplanation | undefined>;
+}): WhyCommandService {
   const { registry, wire, membership } = options;
 
   async function answer(question: Question): Promise<Said> {
@@ -93,14 +93,14 @@ export function createWhyService(options: {
     if (member === undefined) return {};
     try {
       if (member === membership.status().self) return await answer(question);
-      return (await wire.request(member, WHY_METHOD, question, { timeoutMs: TIMEOUT_MS })) as Said;
+      return (await wire.request(member, EXPLAIN_OBJECT_RPC, question, { timeoutMs: TIMEOUT_MS })) as Said;
     } catch {
       // The node or its controller process does not answer, or runs an older release, so only the stored objects are used.
       return {};
     }
   }
 
-  wire.onRequest(WHY_METHOD, (_from, payload) => answer(payload as Question));
+  wire.onRequest(EXPLAIN_OBJECT_RPC, (_from, payload) => answer(payload as Question));
 
   async function why(query: URLSearchParams, identity: Identity): Promise<unknown> {
     const type = query.get('type') ?? '';
@@ -110,7 +110,7 @@ export function createWhyService(options: {
     return await explainAs(identity, { type, name, namespace: query.get('namespace') ?? 'default' });
   }
 
-  async function explainAs(identity: Identity, asked: WhyTarget): Promise<WhyExplanation> {
+  async function explainAs(identity: Identity, asked: WhyCommandTarget): Promise<CauseChainExplanation> {
     const leader = () => membership.status().leader;
     return await explainWhyWaiting(
       {
@@ -157,4 +157,4 @@ export function createWhyService(options: {
  * The peer method with which `kontiki why` requests what only a running process knows about an object. Servers call it
  * on each other and on agents.
  */
-export const WHY_METHOD = 'cluster.why';
+export const EXPLAIN_OBJECT_RPC = 'cluster.why';

@@ -5,4 +5,4 @@ const HOST = /^[\w.-]{1,253}$/;
 export const isHostNameOrIpv4 = (value: unknown): value is string => typeof value === 'string' && HOST.test(value);
 
 /** The wildcard address, which makes a listener use all addresses of a machine. It cannot be dialed. */
-export const ALL_ADDRESSES = '0.0.0.0';
+export const WILDCARD_LISTEN_ADDRESS = '0.0.0.0';

@@ -14,7 +14,7 @@ import type { ContainerDefaults } from '#src/kubelet/spec/security.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
 import { parseAuthSettings } from './access-settings.ts';
 import { type CpuAndMemory, parseMaxPods, parseReservedResources } from './capacity-settings.ts';
-import { ALL_ADDRESSES, isHostNameOrIpv4 } from './addresses.ts';
+import { isHostNameOrIpv4, WILDCARD_LISTEN_ADDRESS } from './addresses.ts';
 import { parseImageVerification } from './image-settings.ts';
 import { parseIngressSettings } from './ingress-settings.ts';
 import { parsePodSecuritySettings } from './pod-security-settings.ts';
@@ -28,12 +28,12 @@ import {
   textSetting,
 } from './setting-values.ts';
 import { parseStoreSettings, type StoreSettings } from './store-settings.ts';
-import { type NodeTimes, parseNodeTimes } from './times.ts';
+import { type NodeTimingSettings, parseNodeTimingSettings } from './times.ts';
 import { TELEMETRY_DEFAULTS, type TelemetrySettings } from '#src/telemetry/settings.ts';
 import type { ExternalAuthSettings } from '#src/server/registry/config.ts';
 import type { PodSecuritySettings } from '#src/api/pod-security.ts';
 
-export { KUBERNETES_TIMES, type NodeTimes, parseNodeTimes } from './times.ts';
+export { KUBERNETES_DEFAULT_TIMINGS, type NodeTimingSettings, parseNodeTimingSettings } from './times.ts';
 
 export interface NodeConfig {
   /**
@@ -71,7 +71,7 @@ export interface NodeConfig {
   maxPods?: number;
   store?: StoreSettings;
   containers: ContainerDefaults;
-  times: NodeTimes;
+  times: NodeTimingSettings;
   /** The Pod and Service address ranges. If absent, they are chosen at bootstrap. */
   ranges?: { pods?: string; services?: string };
   network: {
@@ -135,11 +135,11 @@ export function apiAddressOf({ api, peer }: Pick<NodeConfig, 'api' | 'peer'>): s
 }
 
 export function apiHostOf({ api, peer }: Pick<NodeConfig, 'api' | 'peer'>): string {
-  return api.host === ALL_ADDRESSES ? peer.advertise.slice(0, peer.advertise.lastIndexOf(':')) : api.host;
+  return api.host === WILDCARD_LISTEN_ADDRESS ? peer.advertise.slice(0, peer.advertise.lastIndexOf(':')) : api.host;
 }
 
 /** The rule for node names, as text for error messages. */
-export const NODE_NAME_RULE = 'a DNS-1123 label: lower-case letters, digits and -, at most 63 characters';
+export const NODE_NAME_REQUIREMENT_TEXT = 'a DNS-1123 label: lower-case letters, digits and -, at most 63 characters';
 
 export function isNodeName(name: string): boolean {
   return LABEL.test(name);
@@ -156,7 +156,7 @@ function host(value: unknown, field: string): string {
  */
 function peerAddress(value: unknown, field: string, want: string): string {
   const [, name, port] = (typeof value === 'string' && PEER_ADDRESS.exec(value)) || [];
-  if (name === undefined || name === ALL_ADDRESSES || Number(port) < 1 || Number(port) > 65_535)
+  if (name === undefined || name === WILDCARD_LISTEN_ADDRESS || Number(port) < 1 || Number(port) > 65_535)
     failSetting(field, value, want);
   return value as string;
 }
@@ -195,7 +195,7 @@ export function parseNodeConfig(input: unknown): NodeConfig {
     'certificates',
   ]);
   const name = textSetting(given['name'], 'name');
-  if (!isNodeName(name)) failSetting('name', name, NODE_NAME_RULE);
+  if (!isNodeName(name)) failSetting('name', name, NODE_NAME_REQUIREMENT_TEXT);
   const api = mappingSetting(given['api'], 'api');
   rejectUnknownSettings(api, 'api', ['host', 'port', 'sharedPort', 'workers', 'names']);
   const peer = mappingSetting(given['peer'], 'peer');
@@ -231,7 +231,7 @@ export function parseNodeConfig(input: unknown): NodeConfig {
     },
     containers: containersOf(given['containers']),
     peers: peersOf(given['peers']),
-    times: parseNodeTimes(given['times']),
+    times: parseNodeTimingSettings(given['times']),
     network: networkOf(given['network']),
     labels: labelsOf(given['labels']),
     dns: dnsOf(given['dns']),

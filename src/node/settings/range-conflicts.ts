@@ -1,7 +1,7 @@
 /** Detects cluster address ranges that overlap each other or the machine's own network. Pure. */
 import { addressRangesOverlap, parseIpv4AddressRange } from '#src/cluster/address-ranges.ts';
 
-export interface ClusterRanges {
+export interface ClusterAddressRanges {
   pods: string;
   services: string;
 }
@@ -14,8 +14,8 @@ const REACHED = 'other machines there would not be reached';
  * this machine's, each written with the machine's address. `wrong` ranges cannot work; `doubtful` ones work as long as
  * no other machine uses the addresses.
  */
-export function rangeConflicts(
-  { pods, services }: ClusterRanges,
+export function addressRangeConflicts(
+  { pods, services }: ClusterAddressRanges,
   subnets: readonly string[],
 ): { wrong: string[]; doubtful: string[] } {
   const wrong: string[] = [];

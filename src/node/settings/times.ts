@@ -2,7 +2,7 @@
 import { FEDERATION_TIMES, type FederationTimes } from '#src/federation/settings.ts';
 import { failSetting, integerSetting, mappingSetting, rejectUnknownSettings } from './setting-values.ts';
 
-export interface NodeTimes extends FederationTimes {
+export interface NodeTimingSettings extends FederationTimes {
   heartbeatMs: number;
   electionMinMs: number;
   electionMaxMs: number;
@@ -20,7 +20,7 @@ export interface NodeTimes extends FederationTimes {
   leaderWaitMs: number;
 }
 
-export const KUBERNETES_TIMES: NodeTimes = {
+export const KUBERNETES_DEFAULT_TIMINGS: NodeTimingSettings = {
   heartbeatMs: 50,
   electionMinMs: 300,
   electionMaxMs: 600,
@@ -34,15 +34,20 @@ export const KUBERNETES_TIMES: NodeTimes = {
 };
 
 /** Parses the setting `times`, with defaults for the values that are not given. Faults: CONFIG_INVALID. */
-export function parseNodeTimes(input: unknown): NodeTimes {
+export function parseNodeTimingSettings(input: unknown): NodeTimingSettings {
   const given = mappingSetting(input ?? {}, 'times');
-  rejectUnknownSettings(given, 'times', Object.keys(KUBERNETES_TIMES));
-  const times = { ...KUBERNETES_TIMES };
-  for (const name of Object.keys(times) as (keyof NodeTimes)[]) {
+  rejectUnknownSettings(given, 'times', Object.keys(KUBERNETES_DEFAULT_TIMINGS));
+  const times = { ...KUBERNETES_DEFAULT_TIMINGS };
+  for (const name of Object.keys(times) as (keyof NodeTimingSettings)[]) {
     if (given[name] !== undefined) times[name] = integerSetting(given[name], `times.${name}`, 10, 3_600_000);
   }
   /** If two timing settings conflict, the error names the setting that the user set, not the default. */
-  const requireTimes = (long: keyof NodeTimes, short: keyof NodeTimes, factor: number, many: string): void => {
+  const requireTimes = (
+    long: keyof NodeTimingSettings,
+    short: keyof NodeTimingSettings,
+    factor: number,
+    many: string,
+  ): void => {
     if (times[long] >= factor * times[short]) return;
     if (given[long] === undefined && given[short] !== undefined)
       failSetting(

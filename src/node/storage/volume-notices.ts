@@ -16,19 +16,19 @@ import { describeLossWithNode } from '#src/volumes/records/reports.ts';
 /** How often an Event is recorded again while its cause persists, because Events expire. */
 const AGAIN_MS = 600_000;
 
-export interface VolumeNotices {
+export interface VolumeEventReporter {
   report(views: readonly VolumeView[]): Promise<void>;
   /** Returns a function that gives `namespace/name` of the VolumeSnapshot for a snapshot of a volume, or its id if there is none. */
   snapshotNames(): Promise<(volume: string, snapshot: string) => string>;
 }
 
-export function createVolumeNotices(options: {
+export function createVolumeEventReporter(options: {
   client: Client;
   clock: Clock;
   events: Pick<EventRecorder, 'record'>;
   claimOf: (key: string) => PersistentVolumeClaim | undefined;
   nodeOf: (name: string) => Node | undefined;
-}): VolumeNotices {
+}): VolumeEventReporter {
   const { client, clock, events } = options;
   /** When each notice was last published. */
   let reported = new Map<string, number>();

@@ -53,7 +53,7 @@ import {
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { ServerContext } from '../shared-parts.ts';
 import type { NodeOptions } from '../options.ts';
-import { createVolumeNotices } from './volume-notices.ts';
+import { createVolumeEventReporter } from './volume-notices.ts';
 
 const MEND_MS = 10_000;
 const COPIES_DIFFER: ProblemKind = {
@@ -186,7 +186,7 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
     random: options.ports.random,
     component: 'replicated-volumes',
   });
-  const notices = createVolumeNotices({
+  const notices = createVolumeEventReporter({
     client,
     clock,
     events,

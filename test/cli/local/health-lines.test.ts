@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { NetworkCheckResult } from '#src/base/ports/dataplane.ts';
 import { formatNodeHealthLines } from '#src/cli/local/health-lines.ts';
-import { resultsValidForPods } from '#src/node/health/probes.ts';
+import { networkTestResultsForPods } from '#src/node/health/probes.ts';
 
 const PASSED: NetworkCheckResult = { result: 'passed', detail: 'answered' };
 const FAILED: NetworkCheckResult = { result: 'failed', detail: 'refused' };
@@ -26,7 +26,7 @@ test('a self-test that only one node runs gets its own line, and a failure on on
 
 test("a network self-test that passed only from the host is shown as not measured for Pods on the engine's bridge, but a failure is shown", (t) => {
   const seen = (services: NetworkCheckResult): object =>
-    resultsValidForPods({ services, dns: PASSED }, { podNetwork: 'bridge', hasResolver: true });
+    networkTestResultsForPods({ services, dns: PASSED }, { podNetwork: 'bridge', hasResolver: true });
   t.regex(
     linesOf(seen(PASSED)).join('\n'),
     /^\? Services, DNS: not measured: Pods are in the container engine's [^\n]*$/,

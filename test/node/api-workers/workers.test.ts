@@ -13,7 +13,7 @@ import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 import {
   createWorkerStateFeed,
-  type FeedToWorkerMessage,
+  type StateFeedToWorker,
   type WorkerStateFeed,
   WorkerStoreReader,
 } from '#src/node/api-workers/feed.ts';
@@ -70,7 +70,7 @@ class Server {
       clock: this.clock.clock,
       outage: () => undefined,
       send(message) {
-        const copy = structuredClone(message) as FeedToWorkerMessage;
+        const copy = structuredClone(message) as StateFeedToWorker;
         later(() => reader.take(copy));
       },
       failed: (why) => void failures.push(why),

@@ -8,11 +8,11 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import type { SimNodeProcess } from '#src/lab/sim/node.ts';
 import type { ControllerProcessMode } from '#src/node/settings/config.ts';
-import { CONTROLLER_PROCESS_RETRY_MS, MISSED_REPORTS_MAX } from '#src/node/controller-process/link.ts';
+import { CONTROLLER_MISSED_REPORTS_MAX, CONTROLLER_PROCESS_RETRY_MS } from '#src/node/controller-process/link.ts';
 import {
+  CONTROLLER_PROCESS_STOP_DELAY_MS,
   controllerProcessModeFor,
   LARGE_CLUSTER_SIZE,
-  SMALL_CLUSTER_DELAY_MS,
 } from '#src/node/controller-process/placement.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { type SimulatedProcess, simulatedProcesses } from './simulated-processes.ts';
@@ -129,7 +129,7 @@ test('the controller process starts mid-rollout when the cluster becomes large, 
 
   for (const name of ['first', 'second']) await cluster.call('DELETE', `${SETS}/${name}`);
   await stage.until('empty', () => cluster.pods === 0);
-  await stage.pass(SMALL_CLUSTER_DELAY_MS - 30_000);
+  await stage.pass(CONTROLLER_PROCESS_STOP_DELAY_MS - 30_000);
   t.deepEqual(cluster.moves, ['process']);
   await cluster.untilIn('thread', 40_000);
   t.deepEqual(
@@ -243,7 +243,7 @@ test('a hung controller process is abandoned, and its writes are rejected when i
   const creates = cluster.countCreates();
   await cluster.createSet('web', 5);
   t.is((await stage.call(cluster.name, 'GET', '/cluster/v1/actors')).status, 503);
-  await cluster.untilIn('thread', MISSED_REPORTS_MAX * 1000);
+  await cluster.untilIn('thread', CONTROLLER_MISSED_REPORTS_MAX * 1000);
   await stage.pass(1000);
   t.is(creates(), 5);
   t.deepEqual(cluster.problems, ['controller-process']);

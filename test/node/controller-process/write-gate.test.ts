@@ -1,13 +1,13 @@
 import test from 'ava';
 import { isWriteFencedError } from '#actors/controllers/actor-host.ts';
 import type { Client, WriteOptions } from '#src/client/client.ts';
-import { createWriteGate } from '#src/node/controller-process/write-gate.ts';
+import { createControllerWriteGate } from '#src/node/controller-process/write-gate.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { drained } from '#test/support/virtual.ts';
 
 function gated() {
   const { clock, move } = byHand();
-  const gate = createWriteGate(clock);
+  const gate = createControllerWriteGate(clock);
   const passed: { term: number | undefined; answer: () => void }[] = [];
   const batch = (_: unknown, options?: WriteOptions): Promise<never[]> =>
     new Promise((resolve) => passed.push({ term: options?.term, answer: () => resolve([]) }));

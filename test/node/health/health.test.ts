@@ -9,8 +9,8 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { findObjectIssues, type OverviewObjects } from '#src/dashboard/object-problems.ts';
 import { addressesAnnouncedBy } from '#src/network/announcements.ts';
-import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
-import { explanationText } from '#src/node/health/why/print.ts';
+import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
+import { formatWhyCommandOutput } from '#src/node/health/why/print.ts';
 import { Stage } from '#test/cluster/stage.ts';
 
 const CAUSE = 'the cable is chewed';
@@ -57,7 +57,7 @@ for (const [seed, name] of [
     t.deepEqual(reported, nodeProblemsOf(node));
     for (const asked of [`type=node&name=${name}`, 'type=svc&name=kubernetes', 'type=pod&name=old'])
       t.regex(
-        explanationText(await get<WhyExplanation>(`/cluster/v1/why?${asked}`)),
+        formatWhyCommandOutput(await get<CauseChainExplanation>(`/cluster/v1/why?${asked}`)),
         /problem on \w+: pod-network: the cable/,
       );
     const none = { pods: [], deployments: [], statefulSets: [], daemonSets: [], jobs: [], replicaSets: [] };

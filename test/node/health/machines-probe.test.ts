@@ -10,7 +10,7 @@ import { createServerCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { describeTunnels } from '#src/network/pod-paths.ts';
 import { podRoutes } from '#src/network/routes.ts';
-import { machinesProbe } from '#src/node/health/machines-probe.ts';
+import { crossHostSelfTestProbe } from '#src/node/health/machines-probe.ts';
 import { createSelfTests, type SelfTestProbe, type SelfTests } from '#src/node/health/self-tests.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -70,7 +70,7 @@ async function twoNodes(
   const logs = { a: memoryLog(clock), b: memoryLog(clock) };
   function start(nodeName: 'a' | 'b'): void {
     const log = logs[nodeName];
-    const probe = machinesProbe({ clock, log, dataplane: { cross }, cache, client: admin, nodeName });
+    const probe = crossHostSelfTestProbe({ clock, log, dataplane: { cross }, cache, client: admin, nodeName });
     running.set(nodeName, createSelfTests({ clock, log, probes: [SERVICES, probe] }));
     running.get(nodeName)!.start();
   }

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { LEADERLESS_FAIL_AFTER_MS } from '#src/consensus/replica/consensus/leader-wait.ts';
 import type { DoctorReport } from '#src/node/health/examination.ts';
-import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
+import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
 import { type ClusterOverview, createClusterOverview } from '#src/node/health/overview.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
@@ -54,7 +54,7 @@ test.serial(
     await stage.pass(3000);
     t.is(stage.leader?.survival, after, 'by heartbeats alone it takes some seconds');
     const why = await stage.call(asked, 'GET', `/cluster/v1/why?type=node&name=${dead}`);
-    const [link] = (why.body as WhyExplanation).chain;
+    const [link] = (why.body as CauseChainExplanation).chain;
     t.is(link?.state, 'not responding', 'its condition is still Ready');
     t.regex(link?.waitsFor ?? '', /^a heartbeat, missing for [3-9] s$/);
     cluster.start(dead);
@@ -94,11 +94,11 @@ test.serial("any node answers `kontiki why` by querying the leader and the Pod's
   for (const name of ['n1', 'n2', 'n3']) {
     const { status, body } = await stage.call(name, 'GET', '/cluster/v1/why?type=pod&name=web');
     t.is(status, 200);
-    const [link] = (body as WhyExplanation).chain;
+    const [link] = (body as CauseChainExplanation).chain;
     t.like(link, { kind: 'Pod', name: 'web', state: 'ready' });
     t.true(link?.transitions.some(({ to }) => to === 'running'));
     const node = await stage.call(name, 'GET', '/cluster/v1/why?type=no&name=n1');
-    t.is((node.body as WhyExplanation).chain[0]?.state, 'ready');
+    t.is((node.body as CauseChainExplanation).chain[0]?.state, 'ready');
   }
   t.is((await stage.call('n1', 'GET', '/cluster/v1/why?type=pod')).status, 400);
   t.is((await stage.call('n1', 'GET', '/cluster/v1/why?type=pod&name=none')).status, 404);

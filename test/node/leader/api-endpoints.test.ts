@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { Endpoints } from '#src/api/objects/service.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
-import { createApiEndpointsKeeper } from '#src/node/leader/api-endpoints.ts';
+import { createApiEndpointsReconciler } from '#src/node/leader/api-endpoints.ts';
 import type { Client } from '#src/client/client.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { simApiPort } from '#src/lab/sim/node.ts';
@@ -52,7 +52,7 @@ test('a leader that is re-elected during an API endpoints reconcile does not sta
       return answers.promise;
     },
   } as unknown as Client;
-  const keeper = createApiEndpointsKeeper({
+  const keeper = createApiEndpointsReconciler({
     client,
     clock,
     log: createSimLog(createSimWorld().clock()),

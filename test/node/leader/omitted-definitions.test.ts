@@ -8,7 +8,7 @@ import { createServerCache } from '#src/client/cache.ts';
 import { CLUSTER_SETTINGS_NAME, CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { followOmittedDefinitions } from '#src/node/leader/omitted-definitions.ts';
+import { watchOmittedBuiltInCrds } from '#src/node/leader/omitted-definitions.ts';
 import { applyDefaultManifests } from '#src/server/registry/default-objects.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
@@ -24,7 +24,7 @@ async function lab() {
   await run(applyDefaultManifests(client, { manifests, isNewCluster: true }));
   plane.controllers.start(1);
   const cache = createServerCache({ client, clock, log, random: createSimRandom(createPrng(1)) });
-  followOmittedDefinitions({ client, cache, clock, log, manifests, leading: () => 1 }).start();
+  watchOmittedBuiltInCrds({ client, cache, clock, log, manifests, leading: () => 1 }).start();
   return {
     ...plane,
     omit: async (...omitDefinitions: string[]) => {

@@ -5,10 +5,10 @@ import { encodeTransactions } from '#src/consensus/store/codec.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import {
-  CLIENT_GET_METHOD,
-  CLIENT_OPERATIONS_MAX,
-  CLIENT_PROPOSE_METHOD,
   serveStoreClients,
+  STORE_CLIENT_GET_RPC,
+  STORE_CLIENT_OPERATIONS_MAX,
+  STORE_CLIENT_PROPOSE_RPC,
 } from '#src/node/membership/store-clients.ts';
 import { Cluster, create, put } from '#test/consensus/replica/cluster.ts';
 
@@ -30,21 +30,21 @@ const only = (...operations: StoreOperation[]): Transaction => ({ conditions: []
 test('a store client can propose transactions and read keys', async (t) => {
   const { ask } = await door();
   const transactions = [create('a'), create('a'), only({ type: 'deleteRange', from: 'a', to: 'b', limit: 1 })];
-  t.deepEqual(await ask(CLIENT_PROPOSE_METHOD, [3, encodeTransactions(transactions)]), [
+  t.deepEqual(await ask(STORE_CLIENT_PROPOSE_RPC, [3, encodeTransactions(transactions)]), [
     [[1], []],
     { ok: false, failed: { type: 'condition', index: 0 }, actualRevision: 1 },
     [[2], [1]],
   ]);
-  await ask(CLIENT_PROPOSE_METHOD, [1, encodeTransactions([put('b', 3)])]);
-  t.deepEqual(await ask(CLIENT_GET_METHOD, 'b'), [3, new Uint8Array(Buffer.from('aaa3'))]);
-  t.deepEqual(await ask(CLIENT_GET_METHOD, ['b', 'local']), [3, new Uint8Array(Buffer.from('aaa3'))]);
-  for (const absent of ['a', '', 'toString', '__proto__']) t.is(await ask(CLIENT_GET_METHOD, absent), null);
+  await ask(STORE_CLIENT_PROPOSE_RPC, [1, encodeTransactions([put('b', 3)])]);
+  t.deepEqual(await ask(STORE_CLIENT_GET_RPC, 'b'), [3, new Uint8Array(Buffer.from('aaa3'))]);
+  t.deepEqual(await ask(STORE_CLIENT_GET_RPC, ['b', 'local']), [3, new Uint8Array(Buffer.from('aaa3'))]);
+  for (const absent of ['a', '', 'toString', '__proto__']) t.is(await ask(STORE_CLIENT_GET_RPC, absent), null);
 });
 
 test('malformed store client requests are rejected, and no replica crashes', async (t) => {
   const { cluster, ask } = await door();
   const one = encodeTransactions([put('a')]);
-  const many = Array.from({ length: CLIENT_OPERATIONS_MAX + 1 }, () => put('a').operations[0]!);
+  const many = Array.from({ length: STORE_CLIENT_OPERATIONS_MAX + 1 }, () => put('a').operations[0]!);
   const proposals: unknown[] = [
     ...[
       null,
@@ -74,9 +74,9 @@ test('malformed store client requests are rejected, and no replica crashes', asy
     [1, encodeTransactions([only(...many)])],
   ];
   for (const payload of proposals)
-    await t.throwsAsync(ask(CLIENT_PROPOSE_METHOD, payload), { code: 'CLIENT_MALFORMED' });
+    await t.throwsAsync(ask(STORE_CLIENT_PROPOSE_RPC, payload), { code: 'CLIENT_MALFORMED' });
   for (const payload of [null, undefined, 1, {}, [], [1], [['a']]])
-    await t.throwsAsync(ask(CLIENT_GET_METHOD, payload), { code: 'CLIENT_MALFORMED' });
-  await ask(CLIENT_PROPOSE_METHOD, [1, one]);
+    await t.throwsAsync(ask(STORE_CLIENT_GET_RPC, payload), { code: 'CLIENT_MALFORMED' });
+  await ask(STORE_CLIENT_PROPOSE_RPC, [1, one]);
   t.true(await cluster.converged());
 });

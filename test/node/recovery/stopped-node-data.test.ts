@@ -8,7 +8,7 @@ import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import {
   certainCommitIndexOf,
   lastLogEntryIdOf,
-  readStoppedNodeLog,
+  readStoppedNodeRaftLog,
   replayLogIntoStore,
   type StoppedNodeDirectory,
 } from '#src/node/recovery/stopped-node-data.ts';
@@ -73,7 +73,7 @@ test("on a stopped node's disk, all entries count as committed for a single vote
   ] as const) {
     const lab = await written({ last: 8, voters: [...voters] });
     const left = leftOf(lab);
-    const log = await lab.run(readStoppedNodeLog(left));
+    const log = await lab.run(readStoppedNodeRaftLog(left));
     t.is(certainCommitIndexOf(left, log), committed);
     const store = await lab.run(replayLogIntoStore(left, log, committed));
     t.is(store.get('k8') !== undefined, committed === 8);
@@ -89,7 +89,7 @@ test('readStoppedNodeLog returns a damaged log up to the damage, even when the l
     const lab = await written({ last: 9 });
     damage(lab, index);
     const left = leftOf(lab);
-    const log = await lab.run(readStoppedNodeLog(left));
+    const log = await lab.run(readStoppedNodeRaftLog(left));
     t.is(lastLogEntryIdOf(log).index, index - 1);
     t.is(log.repairTo, 9);
     t.regex(log.trouble ?? '', /is damaged at offset/);
@@ -128,7 +128,7 @@ test('recovery prefers a newer damaged log to an older intact one, and marks the
 async function withSnapshot(): Promise<{ lab: Lab; file: string }> {
   const lab = await written({ last: 60 });
   const left = leftOf(lab);
-  const store = await lab.run(replayLogIntoStore(left, await lab.run(readStoppedNodeLog(left)), 50));
+  const store = await lab.run(replayLogIntoStore(left, await lab.run(readStoppedNodeRaftLog(left)), 50));
   const { wal } = await lab.open();
   const configuration = { voters: ['n1'], votersOutgoing: [], learners: [], addresses: {} };
   const meta = { index: 50, term: 1, configuration, configurationIndex: 1 };
@@ -146,7 +146,7 @@ test('recovery from a damaged snapshot of the last replica loses only the keys i
   const { lab, file } = await withSnapshot();
   for (const at of [700, 1100]) lab.disk.flipBit(file, at);
   const left = leftOf(lab);
-  const log = await lab.run(readStoppedNodeLog(left));
+  const log = await lab.run(readStoppedNodeRaftLog(left));
   await t.throwsAsync(lab.run(replayLogIntoStore(left, log)), { code: 'WAL_CORRUPT', message: /up to index 50/ });
   const held = await lab.run(inspectDataDirectory(left));
   t.is(held.lastIndex, 60);

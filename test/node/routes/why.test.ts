@@ -1,14 +1,14 @@
 /** Tests that one user's many requests to `GET /cluster/v1/why` do not block other users. */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { createWhyService } from '#src/node/routes/why.ts';
+import { createWhyCommandService } from '#src/node/routes/why.ts';
 import type { ApiError } from '#src/api/api-error.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
 test('the request limit of `kontiki why` applies to each user separately', async (t) => {
   const f = await apiFixture();
-  const why = createWhyService({
+  const why = createWhyCommandService({
     registry: f.registry,
     wire: { onRequest: () => undefined } as unknown as Peers,
     membership: { status: () => ({ self: 'n1', leader: 'n1' }) } as unknown as RaftMembership,

@@ -1,16 +1,16 @@
 /** Tests that a cluster is not created with address ranges that overlap each other or the machine's own network. */
 import test from 'ava';
-import { rangeConflicts } from '#src/node/settings/range-conflicts.ts';
+import { addressRangeConflicts } from '#src/node/settings/range-conflicts.ts';
 
 const LAN = ['192.168.1.7/24', '10.9.0.3/8'];
 
 test('rangeConflicts accepts Pod and Service ranges that do not overlap', (t) => {
   const apart = { pods: '172.20.0.0/16', services: '172.21.0.0/16' };
-  t.deepEqual(rangeConflicts(apart, LAN), { wrong: [], doubtful: [] });
+  t.deepEqual(addressRangeConflicts(apart, LAN), { wrong: [], doubtful: [] });
 });
 
 test('overlapping Pod and Service ranges are reported with both settings, their values and a remedy', (t) => {
-  const { wrong } = rangeConflicts({ pods: '172.20.0.0/16', services: '172.20.128.0/20' }, LAN);
+  const { wrong } = addressRangeConflicts({ pods: '172.20.0.0/16', services: '172.20.128.0/20' }, LAN);
   t.is(wrong.length, 1);
   t.regex(
     wrong[0] ?? '',
@@ -19,7 +19,7 @@ test('overlapping Pod and Service ranges are reported with both settings, their 
 });
 
 test("a range that contains this machine's address is an error, and one in an unused part of its network is a warning", (t) => {
-  const { wrong, doubtful } = rangeConflicts({ pods: '192.168.0.0/16', services: '10.64.0.0/16' }, LAN);
+  const { wrong, doubtful } = addressRangeConflicts({ pods: '192.168.0.0/16', services: '10.64.0.0/16' }, LAN);
   t.is(wrong.length, 1);
   t.regex(
     wrong[0] ?? '',

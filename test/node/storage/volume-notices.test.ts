@@ -1,7 +1,7 @@
 /** Tests that the leader's findings about replicated volumes are reported on claims, nodes and snapshots. */
 import test from 'ava';
 import type { Client } from '#src/client/client.ts';
-import { createVolumeNotices } from '#src/node/storage/volume-notices.ts';
+import { createVolumeEventReporter } from '#src/node/storage/volume-notices.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import { byHand } from '../../support/hand-clock.ts';
 
@@ -30,7 +30,7 @@ test('a lost volume snapshot is marked not ready, and Events about set-aside and
       Promise.resolve(Object.assign(items.find(({ metadata }) => metadata.name === name)!.status, body.status)),
   } as unknown as Client;
   const told: string[] = [];
-  const notices = createVolumeNotices({
+  const notices = createVolumeEventReporter({
     client,
     clock,
     events: { record: ({ kind }, { reason }) => void told.push(`${kind} ${reason}`) },

@@ -9,7 +9,7 @@ import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
 import type { ExperimentRun, ExperimentRunEnding, ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
-import type { NodeTimes } from '#src/node/settings/config.ts';
+import type { NodeTimingSettings } from '#src/node/settings/config.ts';
 import { SimApiClient } from '../api-client.ts';
 import { createSimCluster, type SimCluster, type SimClusterOptions } from '../cluster.ts';
 import { FaultScheduler } from '../engine.ts';
@@ -200,7 +200,7 @@ async function judge(cluster: SimCluster, load: ApiLoadGenerator): Promise<void>
   for (const violation of load.judge(readFinalNodeStates(cluster))) cluster.report(violation);
 }
 
-function timesOf(settings: ExperimentRun['variant']['settings']): Partial<NodeTimes> {
+function timesOf(settings: ExperimentRun['variant']['settings']): Partial<NodeTimingSettings> {
   const names = ['nodeGraceMs', 'podEvictionMs', 'leaseRenewMs'] as const;
   return Object.fromEntries(names.flatMap((name) => (settings[name] === undefined ? [] : [[name, settings[name]]])));
 }

@@ -11,7 +11,7 @@ import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { FederationTimes } from '#src/federation/settings.ts';
 import { type FederationWitness, startFederationWitness } from '#src/federation/witness.ts';
-import type { NodeTimes } from '#src/node/settings/config.ts';
+import type { NodeTimingSettings } from '#src/node/settings/config.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
 import { SimApiClient } from '../api-client.ts';
 import type { SimWorld } from '../clock.ts';
@@ -49,7 +49,7 @@ export interface SimSitesOptions {
   sites: readonly { name: string; nodes: number }[];
   /** The latency of the links between sites. */
   quality: LinkLatency;
-  times: Partial<NodeTimes>;
+  times: Partial<NodeTimingSettings>;
   federationKinds: readonly KubeObject[];
   mutations?: readonly ReplicaPlantedBug[];
   settle: () => Promise<void>;

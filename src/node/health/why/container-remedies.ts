@@ -19,7 +19,7 @@ export function pullMayNeedLogin(message: string, image: string): boolean {
 }
 
 /** Returns the advice for an image pull error. */
-export function imageRemedy(message: string, about: { image: string; node: string }): string | undefined {
+export function imagePullRemedy(message: string, about: { image: string; node: string }): string | undefined {
   if (message.includes('failed to get the loaded image '))
     return 'load the image again with `kontiki image load`, or start a node that has it; `kontiki image ls` lists them';
   const remedy = registryRemedy(message, about);
@@ -110,14 +110,14 @@ const BY_ERROR: readonly (readonly [RegExp, string])[] = [
 type Terminated = NonNullable<ContainerStatus['state']>['terminated'];
 
 /** Returns true if the container's program never ran. The message then is the engine's error, and there are no logs. */
-export const isStartError = (end: Terminated): boolean =>
+export const isContainerStartError = (end: Terminated): boolean =>
   end?.reason === 'StartError' || end?.reason === 'ContainerCannotRun';
 
 /**
  * Returns the advice for a container that has its image but is not running. `place` is `NAME -n NAMESPACE -c
  * CONTAINER`.
  */
-export function startRemedy(
+export function containerStartRemedy(
   { state, lastState }: ContainerStatus,
   { node, place }: { node: string; place: string },
 ): string | undefined {
@@ -126,7 +126,7 @@ export function startRemedy(
     BY_ERROR.find(([pattern]) => pattern.test(error))?.[1].replace('NODE', node);
   if (reason !== 'CrashLoopBackOff') return BY_REASON[reason] ?? byError(message);
   const end = state?.terminated ?? lastState?.terminated;
-  if (isStartError(end)) return byError(end?.message ?? '');
+  if (isContainerStartError(end)) return byError(end?.message ?? '');
   const logs = `\`kubectl logs ${place} --previous\` shows its last log lines`;
   return end?.reason === 'OOMKilled' ? `it ran out of memory: check its \`resources.limits.memory\`; ${logs}` : logs;
 }

@@ -5,7 +5,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
 import { BINDING_CURRENT_CONDITION, FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import type { ExplanationSources } from './finding.ts';
-import type { CauseChainLink, ExplainedObject, WhyExplanation, WhyObjectReader } from './read-objects.ts';
+import type { CauseChainExplanation, CauseChainLink, ExplainedObject, ExplainerObjectReader } from './read-objects.ts';
 
 interface Binding extends KubeObject {
   spec: { clusters?: { name: string; replicas?: number }[] };
@@ -17,7 +17,7 @@ interface Binding extends KubeObject {
 
 interface Spread {
   /** The complete explanation, if the cause is in another cluster. */
-  elsewhere?: WhyExplanation;
+  elsewhere?: CauseChainExplanation;
   /** The links of the `kontiki why` chain that come before the object's own link in this cluster. */
   chain: CauseChainLink[];
 }
@@ -28,7 +28,7 @@ interface Spread {
  */
 export async function explainFederatedObject(
   named: ExplainedObject,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   sources: ExplanationSources,
 ): Promise<Spread | undefined> {
   const { kind, object } = named;
@@ -70,7 +70,7 @@ export async function explainFederatedObject(
   return { elsewhere: { ...found, chain: [held, ...chain] }, chain: [] };
 }
 
-function unplaced({ kind, object }: ExplainedObject): WhyExplanation {
+function unplaced({ kind, object }: ExplainedObject): CauseChainExplanation {
   const { name = '', namespace } = object.metadata ?? {};
   const link: CauseChainLink = {
     kind: kind.kind,
@@ -95,7 +95,7 @@ const typeOf = ({ kind }: ExplainedObject): string =>
  */
 async function bindingOf(
   { kind, object }: ExplainedObject,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
 ): Promise<Binding | 'none' | undefined> {
   const { name = '', namespace = '' } = object.metadata ?? {};
   const type = kind.namespaced ? 'resourcebindings' : 'clusterresourcebindings';

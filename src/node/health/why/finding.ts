@@ -4,10 +4,10 @@ import type { Client } from '#src/client/client.ts';
 import type { VolumeCopiesSummary } from '#src/dashboard/storage/answer.ts';
 import type {
   ActorTransitionStep,
+  CauseChainExplanation,
   ExplainedObject,
+  ExplainerObjectReader,
   SchedulingExplanation,
-  WhyExplanation,
-  WhyObjectReader,
 } from './read-objects.ts';
 
 /** The report of an object's actor: a controller's on the leader, or a kubelet's. */
@@ -44,11 +44,11 @@ export interface ExplanationSources {
   elsewhere?(
     cluster: string,
     of: { type: string; namespace: string; name: string },
-  ): Promise<WhyExplanation | undefined>;
+  ): Promise<CauseChainExplanation | undefined>;
 }
 
 /** What `kontiki why` reports about one object. */
-export interface ObjectFinding {
+export interface ObjectDiagnosis {
   /** The state, in one or two words. */
   state: string;
   /** Text that completes "waits for …"; absent if the object is not waiting. */
@@ -66,7 +66,7 @@ export interface ObjectFinding {
  */
 export type ObjectExplainer = (
   object: never,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   said: ActorReport | undefined,
   sources: ExplanationSources,
-) => Promise<ObjectFinding>;
+) => Promise<ObjectDiagnosis>;

@@ -17,9 +17,9 @@ import {
   type GatewayApiCondition,
   type GatewayClass,
 } from '#src/network/ingress/gateway/objects.ts';
-import type { ObjectExplainer, ObjectFinding } from './finding.ts';
+import type { ObjectDiagnosis, ObjectExplainer } from './finding.ts';
 import { explainServiceWithoutPods } from './ingresses.ts';
-import type { WhyObjectReader } from './read-objects.ts';
+import type { ExplainerObjectReader } from './read-objects.ts';
 
 /** The explainers for the Gateway API group, keyed by kind. */
 export const GATEWAY_API_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> = {
@@ -31,7 +31,7 @@ export const GATEWAY_API_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> =
   UDPRoute: explainRoute,
 };
 
-async function explainGateway(gateway: Gateway, look: WhyObjectReader): Promise<ObjectFinding> {
+async function explainGateway(gateway: Gateway, look: ExplainerObjectReader): Promise<ObjectDiagnosis> {
   const stranger = await otherController(gateway, look);
   if (stranger !== undefined) return stranger;
   const { status, spec } = gateway;
@@ -56,7 +56,7 @@ async function explainGateway(gateway: Gateway, look: WhyObjectReader): Promise<
 }
 
 /** Explains the first Gateway listener whose certificate is to be issued automatically but does not exist yet. */
-function certificateProblem({ status }: Gateway): ObjectFinding | undefined {
+function certificateProblem({ status }: Gateway): ObjectDiagnosis | undefined {
   for (const { name, conditions } of status?.listeners ?? []) {
     const found = conditions.find(({ reason }) => reason === 'InvalidCertificateRef');
     if (found !== undefined)
@@ -70,7 +70,7 @@ function certificateProblem({ status }: Gateway): ObjectFinding | undefined {
 }
 
 /** Returns an explanation if another controller is responsible for the Gateway; undefined if Kontiki is. */
-async function otherController({ spec }: Gateway, look: WhyObjectReader): Promise<ObjectFinding | undefined> {
+async function otherController({ spec }: Gateway, look: ExplainerObjectReader): Promise<ObjectDiagnosis | undefined> {
   const name = spec.gatewayClassName;
   let found: GatewayClass | undefined;
   try {
@@ -89,7 +89,7 @@ async function otherController({ spec }: Gateway, look: WhyObjectReader): Promis
   };
 }
 
-async function explainRoute(route: AnyGatewayRoute, look: WhyObjectReader): Promise<ObjectFinding> {
+async function explainRoute(route: AnyGatewayRoute, look: ExplainerObjectReader): Promise<ObjectDiagnosis> {
   const { parentRefs = [] } = route.spec;
   const own = route.metadata.namespace ?? '';
   if (parentRefs.length === 0)
@@ -122,7 +122,7 @@ async function explainRoute(route: AnyGatewayRoute, look: WhyObjectReader): Prom
   return { state: `served by ${parentRefs.map(({ name }) => `Gateway ${name}`).join(', ')}` };
 }
 
-function problemIn(conditions: readonly GatewayApiCondition[] | undefined): ObjectFinding | undefined {
+function problemIn(conditions: readonly GatewayApiCondition[] | undefined): ObjectDiagnosis | undefined {
   const bad = (conditions ?? []).filter(
     ({ type, status }) => status !== 'True' && ['Accepted', 'Programmed', 'ResolvedRefs'].includes(type),
   );

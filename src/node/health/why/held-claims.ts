@@ -7,17 +7,17 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
-import type { ObjectFinding } from './finding.ts';
-import type { WhyObjectReader } from './read-objects.ts';
+import type { ObjectDiagnosis } from './finding.ts';
+import type { ExplainerObjectReader } from './read-objects.ts';
 
 /**
  * Explains a Pod whose volume another Pod is using. Returns undefined if no Pod is blocking it, or if the user may not
  * see the blocking Pod.
  */
-export async function explainHeldClaim(
+export async function explainClaimUsedByOtherPod(
   pod: Pod,
-  look: WhyObjectReader,
-): Promise<Omit<ObjectFinding, 'state'> | undefined> {
+  look: ExplainerObjectReader,
+): Promise<Omit<ObjectDiagnosis, 'state'> | undefined> {
   if (hasStarted(pod)) return undefined;
   try {
     for (const name of volumeClaimNamesOf(pod)) {
@@ -42,7 +42,7 @@ const hasStarted = ({ status }: Pod): boolean =>
     ({ state, lastState }) => (state?.running ?? state?.terminated ?? lastState?.terminated) !== undefined,
   );
 
-async function holderOf(name: string, pod: Pod, look: WhyObjectReader): Promise<Pod | undefined> {
+async function holderOf(name: string, pod: Pod, look: ExplainerObjectReader): Promise<Pod | undefined> {
   const { namespace = '' } = pod.metadata;
   const claim = (await look.find('persistentvolumeclaims', name, namespace))?.object as
     | PersistentVolumeClaim

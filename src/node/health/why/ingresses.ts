@@ -11,17 +11,17 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ACME_ANNOTATION, requestsAcmeCertificate } from '#src/network/ingress/acme/wanted.ts';
 import { INGRESS_CLASS_NAME, ingressClassNameOf, isOwnIngress } from '#src/network/ingress/classes.ts';
 import { buildRoutingTable, certificateProblemIn } from '#src/network/ingress/table.ts';
-import type { ActorReport, ExplanationSources, ObjectFinding } from './finding.ts';
-import type { WhyObjectReader } from './read-objects.ts';
+import type { ActorReport, ExplanationSources, ObjectDiagnosis } from './finding.ts';
+import type { ExplainerObjectReader } from './read-objects.ts';
 
 const SERVICE_NAME_LABEL = 'kubernetes.io/service-name';
 
 export async function explainIngress(
   ingress: Ingress,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   _said: ActorReport | undefined,
   { refusal }: Pick<ExplanationSources, 'refusal'>,
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   const classes = await classesFor(look);
   if (!isOwnIngress(ingress, classes)) return explainOthers(ingress, classes);
   const { namespace = '' } = ingress.metadata;
@@ -78,7 +78,7 @@ export async function explainIngress(
   return { state: `served at ${places.join(', ')}` };
 }
 
-function explainOthers(ingress: Ingress, classes: readonly IngressClass[]): ObjectFinding {
+function explainOthers(ingress: Ingress, classes: readonly IngressClass[]): ObjectDiagnosis {
   const name = ingressClassNameOf(ingress);
   const remedy = `\`ingressClassName: ${INGRESS_CLASS_NAME}\` selects the built-in proxy`;
   if (name === undefined)
@@ -89,7 +89,10 @@ function explainOthers(ingress: Ingress, classes: readonly IngressClass[]): Obje
 }
 
 /** Explains a Service that has no ready Pods. */
-export async function explainServiceWithoutPods(service: Service, look: WhyObjectReader): Promise<ObjectFinding> {
+export async function explainServiceWithoutPods(
+  service: Service,
+  look: ExplainerObjectReader,
+): Promise<ObjectDiagnosis> {
   const selector = Object.entries(service.spec?.selector ?? {});
   const pods = await look.list<Pod>('pods', service.metadata.namespace ?? '');
   const waiting = pods.find(
@@ -105,7 +108,7 @@ export async function explainServiceWithoutPods(service: Service, look: WhyObjec
 }
 
 /** Lists the IngressClasses. A user limited to one namespace may not list them; then only the class name is known. */
-async function classesFor(look: WhyObjectReader): Promise<IngressClass[]> {
+async function classesFor(look: ExplainerObjectReader): Promise<IngressClass[]> {
   try {
     return await look.list<IngressClass>('ingressclasses', '');
   } catch (error) {
@@ -114,7 +117,7 @@ async function classesFor(look: WhyObjectReader): Promise<IngressClass[]> {
   }
 }
 
-async function secretsFor({ metadata, spec }: Ingress, look: WhyObjectReader): Promise<Map<string, Secret>> {
+async function secretsFor({ metadata, spec }: Ingress, look: ExplainerObjectReader): Promise<Map<string, Secret>> {
   const login = metadata.annotations?.['nginx.ingress.kubernetes.io/auth-secret'];
   const names = [...(spec?.tls ?? []).map(({ secretName }) => secretName), login?.split('/').at(-1)];
   const found = new Map<string, Secret>();

@@ -14,9 +14,9 @@ import {
   volumeClaimNamesOf,
   waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
-import type { ActorReport, ExplanationSources, ObjectExplainer, ObjectFinding } from './finding.ts';
+import type { ActorReport, ExplanationSources, ObjectDiagnosis, ObjectExplainer } from './finding.ts';
 import { explainIngress } from './ingresses.ts';
-import type { WhyObjectReader } from './read-objects.ts';
+import type { ExplainerObjectReader } from './read-objects.ts';
 import { explainClaimDataSource, isQuantityLess } from './snapshots.ts';
 
 export const OTHER_KIND_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> = {
@@ -29,7 +29,7 @@ export const OTHER_KIND_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> = 
 };
 
 /** Explains a replicated volume. If copies are missing, the state says which, and what data could be lost. */
-function explainCopies(volume: PersistentVolume, state: string, sources: ExplanationSources): ObjectFinding {
+function explainCopies(volume: PersistentVolume, state: string, sources: ExplanationSources): ObjectDiagnosis {
   const found = sources.copies?.(volume);
   if (found === undefined) return { state };
   const { copies, wanted, loss } = found;
@@ -53,9 +53,9 @@ function explainCopies(volume: PersistentVolume, state: string, sources: Explana
 
 async function explainClaim(
   claim: PersistentVolumeClaim,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   ...[said, sources]: [ActorReport | undefined, ExplanationSources]
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   const { metadata, status } = claim;
   const namespace = metadata.namespace ?? '';
   const users = async (): Promise<Pod[]> =>
@@ -107,8 +107,8 @@ async function explainClaim(
 function explainGrowth(
   { spec, status }: PersistentVolumeClaim,
   users: Pod[],
-  look: WhyObjectReader,
-): Partial<ObjectFinding> {
+  look: ExplainerObjectReader,
+): Partial<ObjectDiagnosis> {
   const asked = spec?.resources?.requests?.['storage'];
   const there = status?.capacity?.['storage'];
   if (asked === undefined || there === undefined || !isQuantityLess(there, asked)) return {};
@@ -122,9 +122,9 @@ function explainGrowth(
 
 async function explainVolume(
   volume: PersistentVolume,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   ...[said, sources]: [ActorReport | undefined, ExplanationSources]
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   const { metadata, spec, status } = volume;
   if (metadata.deletionTimestamp !== undefined) return await explainAnyKind(volume, look, said);
   const state = status?.phase ?? 'Pending';
@@ -141,9 +141,9 @@ async function explainVolume(
 
 async function explainDeviceClaim(
   claim: ResourceClaim,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   said: ActorReport | undefined,
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   const { allocation, reservedFor = [] } = claim.status ?? {};
   const users = reservedFor.map(({ name }) => name).join(', ');
   if (claim.metadata.deletionTimestamp !== undefined && users !== '')
@@ -162,7 +162,11 @@ async function explainDeviceClaim(
   };
 }
 
-async function explainNode(node: Node, look: WhyObjectReader, said: ActorReport | undefined): Promise<ObjectFinding> {
+async function explainNode(
+  node: Node,
+  look: ExplainerObjectReader,
+  said: ActorReport | undefined,
+): Promise<ObjectDiagnosis> {
   const ready = findCondition(node.status?.conditions, 'Ready');
   const name = node.metadata.name ?? '';
   if (node.metadata.deletionTimestamp !== undefined) return await explainAnyKind(node, look, said);
@@ -204,9 +208,9 @@ const NAMESPACE_REMEDIES: Readonly<Record<string, string>> = {
 
 async function explainNamespace(
   namespace: Namespace,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   said: ActorReport | undefined,
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   if (namespace.metadata.deletionTimestamp === undefined) return { state: 'active' };
   const conditions = (namespace.status?.conditions ?? []).filter(({ status }) => status === 'True');
   const why = conditions.map(({ message }) => message).filter((message) => message !== undefined);
@@ -225,9 +229,9 @@ async function explainNamespace(
  */
 export async function explainAnyKind(
   object: KubeObject,
-  _look: WhyObjectReader,
+  _look: ExplainerObjectReader,
   said: ActorReport | undefined,
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   const { deletionTimestamp, finalizers = [] } = object.metadata ?? {};
   if (deletionTimestamp !== undefined)
     return {

@@ -7,10 +7,15 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { isClaimBound, SELECTED_NODE_ANNOTATION, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
-import { explainHeldClaim } from './held-claims.ts';
-import type { ActorReport, ExplanationSources, ObjectFinding } from './finding.ts';
-import type { SchedulingExplanation, WhyObjectReader } from './read-objects.ts';
-import { imageRemedy, isStartError, pullMayNeedLogin, startRemedy } from './container-remedies.ts';
+import { explainClaimUsedByOtherPod } from './held-claims.ts';
+import type { ActorReport, ExplanationSources, ObjectDiagnosis } from './finding.ts';
+import type { ExplainerObjectReader, SchedulingExplanation } from './read-objects.ts';
+import {
+  containerStartRemedy,
+  imagePullRemedy,
+  isContainerStartError,
+  pullMayNeedLogin,
+} from './container-remedies.ts';
 
 const DEFAULT_SCHEDULER = 'default-scheduler';
 const WITHOUT_IMAGE = new Set(['ImagePullBackOff', 'ErrImagePull']);
@@ -21,10 +26,10 @@ const UNDER_WAY = new Set(['ContainerCreating', 'PodInitializing']);
 /** Explains a Pod. `said` is the report of the kubelet on the Pod's node. */
 export async function explainPodState(
   pod: Pod,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   said: ActorReport | undefined,
   sources: ExplanationSources,
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   const { metadata, spec, status } = pod;
   const { phase = 'Pending' } = status ?? {};
   if (metadata.deletionTimestamp !== undefined) return await explainEnd(pod, look, said);
@@ -35,7 +40,7 @@ export async function explainPodState(
   if (isConditionTrue(status?.conditions, 'Ready')) return { state: 'ready' };
   const silent = await silentNode(spec.nodeName, look);
   if (silent !== undefined) return { state: phase, waitsFor: `node ${spec.nodeName}`, next: silent };
-  const held = await explainHeldClaim(pod, look);
+  const held = await explainClaimUsedByOtherPod(pod, look);
   if (held !== undefined) return { state: phase, ...held };
   const trouble = troubleOf(pod);
   if (trouble !== undefined) {
@@ -48,9 +53,9 @@ export async function explainPodState(
 
 async function explainEnd(
   { metadata, spec }: Pod,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   said: ActorReport | undefined,
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   const state = 'terminating';
   const node = spec?.nodeName;
   const silent = node ? await silentNode(node, look) : undefined;
@@ -71,7 +76,7 @@ async function explainEnd(
 }
 
 /** Explains an evicted Pod. Its containers and their logs have been removed, and their exit codes are meaningless. */
-function explainEviction(pod: Pod): ObjectFinding {
+function explainEviction(pod: Pod): ObjectDiagnosis {
   const { remedy } = evictionCauseOf(pod);
   const from = `Evicted from node ${pod.spec?.nodeName ?? '?'}`;
   return {
@@ -81,7 +86,11 @@ function explainEviction(pod: Pod): ObjectFinding {
 }
 
 /** A failed postStart hook kills its container, but shows neither in the container's status nor in its logs: only in an Event. */
-async function withHookFailure(finding: ObjectFinding, pod: Pod, look: WhyObjectReader): Promise<ObjectFinding> {
+async function withHookFailure(
+  finding: ObjectDiagnosis,
+  pod: Pod,
+  look: ExplainerObjectReader,
+): Promise<ObjectDiagnosis> {
   const containers = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])];
   if (!containers.some(({ lifecycle }) => lifecycle?.postStart !== undefined)) return finding;
   const failure = await look.warning(pod, 'FailedPostStartHook');
@@ -90,7 +99,7 @@ async function withHookFailure(finding: ObjectFinding, pod: Pod, look: WhyObject
   return { ...finding, remedy: finding.remedy === undefined ? remedy : `${remedy}; ${finding.remedy}` };
 }
 
-function explainFailure({ metadata, spec, status }: Pod): ObjectFinding {
+function explainFailure({ metadata, spec, status }: Pod): ObjectDiagnosis {
   const ended = (status?.containerStatuses ?? []).find(({ state }) => (state?.terminated?.exitCode ?? 0) !== 0);
   const { exitCode, reason } = ended?.state?.terminated ?? {};
   const why = status?.message ?? status?.reason;
@@ -99,15 +108,19 @@ function explainFailure({ metadata, spec, status }: Pod): ObjectFinding {
   if (ended === undefined) return { state };
   const place = placeOf(metadata, ended.name);
   const { terminated } = ended.state ?? {};
-  if (!isStartError(terminated)) return { state, remedy: `\`kubectl logs ${place}\` shows its logs` };
+  if (!isContainerStartError(terminated)) return { state, remedy: `\`kubectl logs ${place}\` shows its logs` };
   // A container that never ran has no logs.
   return {
     state: `${state}: ${terminated?.message ?? ''}`,
-    remedy: startRemedy(ended, { node: spec?.nodeName ?? '', place }),
+    remedy: containerStartRemedy(ended, { node: spec?.nodeName ?? '', place }),
   };
 }
 
-async function explainPlace(pod: Pod, look: WhyObjectReader, sources: ExplanationSources): Promise<ObjectFinding> {
+async function explainPlace(
+  pod: Pod,
+  look: ExplainerObjectReader,
+  sources: ExplanationSources,
+): Promise<ObjectDiagnosis> {
   const { metadata, spec, status } = pod;
   const { namespace = '', name = '' } = metadata;
   const state = 'Pending';
@@ -152,7 +165,10 @@ async function explainPlace(pod: Pod, look: WhyObjectReader, sources: Explanatio
  * Finds a missing ResourceClaim or ResourceClaimTemplate of a Pod. If no node has the devices, the scheduler reports
  * that itself.
  */
-async function missingClaim(pod: Pod, look: WhyObjectReader): Promise<Omit<ObjectFinding, 'state'> | undefined> {
+async function missingClaim(
+  pod: Pod,
+  look: ExplainerObjectReader,
+): Promise<Omit<ObjectDiagnosis, 'state'> | undefined> {
   const { namespace = '' } = pod.metadata;
   const templates = new Map(
     (pod.spec?.resourceClaims ?? []).map((one) => [one.name, one.resourceClaimTemplateName ?? '']),
@@ -181,7 +197,7 @@ async function missingClaim(pod: Pod, look: WhyObjectReader): Promise<Omit<Objec
 }
 
 /** Hides node names from a user who may not list Nodes; such a user sees only their number. */
-async function visible(placement: SchedulingExplanation, look: WhyObjectReader): Promise<SchedulingExplanation> {
+async function visible(placement: SchedulingExplanation, look: ExplainerObjectReader): Promise<SchedulingExplanation> {
   try {
     await look.list('nodes', '');
     return placement;
@@ -198,14 +214,14 @@ async function visible(placement: SchedulingExplanation, look: WhyObjectReader):
  * Returns the Pod's Node if it is not ready, which explains why the Pod makes no progress. A user who may not read
  * Nodes gets an explanation of the Pod alone.
  */
-async function silentNode(name: string, look: WhyObjectReader) {
+async function silentNode(name: string, look: ExplainerObjectReader) {
   const node = await look.find('nodes', name, '').catch(() => undefined);
   const conditions = (node?.object as { status?: { conditions?: [] } } | undefined)?.status?.conditions;
   return node === undefined || isConditionTrue(conditions, 'Ready') ? undefined : node;
 }
 
 /** Explains the first container that is not running properly, checking init containers first. */
-function troubleOf({ metadata, spec, status }: Pod): Omit<ObjectFinding, 'state'> | undefined {
+function troubleOf({ metadata, spec, status }: Pod): Omit<ObjectDiagnosis, 'state'> | undefined {
   const inits = (status?.initContainerStatuses ?? []).filter(
     ({ state, ready }) => !ready && state?.running === undefined,
   );
@@ -214,7 +230,7 @@ function troubleOf({ metadata, spec, status }: Pod): Omit<ObjectFinding, 'state'
     const { waiting } = container.state ?? {};
     if (waiting?.reason === undefined || UNDER_WAY.has(waiting.reason)) continue;
     const last = container.lastState?.terminated;
-    const startError = isStartError(last) && last?.message ? `: ${last.message}` : '';
+    const startError = isContainerStartError(last) && last?.message ? `: ${last.message}` : '';
     const ended =
       last === undefined ? '' : `; exited with code ${last.exitCode} (${last.reason ?? 'Error'})${startError}`;
     const node = spec?.nodeName ?? '';
@@ -222,8 +238,8 @@ function troubleOf({ metadata, spec, status }: Pod): Omit<ObjectFinding, 'state'
     return {
       waitsFor: `container ${container.name}: ${waiting.reason}${message}${ended}`,
       remedy: WITHOUT_IMAGE.has(waiting.reason)
-        ? imageRemedy(waiting.message ?? '', { image: container.image, node })
-        : startRemedy(container, { node, place: placeOf(metadata, container.name) }),
+        ? imagePullRemedy(waiting.message ?? '', { image: container.image, node })
+        : containerStartRemedy(container, { node, place: placeOf(metadata, container.name) }),
     };
   }
   if (running !== undefined) return { waitsFor: `init container ${running.name} to finish` };
@@ -234,9 +250,9 @@ function troubleOf({ metadata, spec, status }: Pod): Omit<ObjectFinding, 'state'
 /** Explains an image pull that fails while one of the Pod's pull Secrets is missing or holds no credentials. */
 async function pullSecretTrouble(
   pod: Pod,
-  { waitsFor }: Omit<ObjectFinding, 'state'>,
-  look: WhyObjectReader,
-): Promise<Partial<ObjectFinding>> {
+  { waitsFor }: Omit<ObjectDiagnosis, 'state'>,
+  look: ExplainerObjectReader,
+): Promise<Partial<ObjectDiagnosis>> {
   const { metadata, spec, status } = pod;
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
   const failed = containers.find(({ state }) => WITHOUT_IMAGE.has(state?.waiting?.reason ?? ''));
@@ -265,7 +281,7 @@ async function pullSecretTrouble(
   return {};
 }
 
-function explainUnready({ name, started }: ContainerStatus): Omit<ObjectFinding, 'state'> {
+function explainUnready({ name, started }: ContainerStatus): Omit<ObjectDiagnosis, 'state'> {
   const probe = started === false ? 'startup' : 'readiness';
   return {
     waitsFor: `container ${name} to pass its ${probe} probe`,

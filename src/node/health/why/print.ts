@@ -1,12 +1,17 @@
 /** Formats an explanation for users: the chain from the object to the cause, then the suggested fix. */
 import { describeCauseChainLinkState, describeLifecycleTransition } from '#src/base/state-texts.ts';
-import type { ActorTransitionStep, CauseChainLink, SchedulingExplanation, WhyExplanation } from './read-objects.ts';
+import type {
+  ActorTransitionStep,
+  CauseChainExplanation,
+  CauseChainLink,
+  SchedulingExplanation,
+} from './read-objects.ts';
 import { formatNodeProblems } from './node-problems.ts';
 
 const STEPS_SHOWN = 3;
 const NODES_SHOWN = 5;
 
-export function explanationText({ chain, remedy, problems = [] }: WhyExplanation): string {
+export function formatWhyCommandOutput({ chain, remedy, problems = [] }: CauseChainExplanation): string {
   const lines = chain.flatMap((link, depth) => linkLines(link).map((line) => `${'  '.repeat(depth)}${line}`));
   if (problems.length > 0) lines.push('', ...formatNodeProblems(problems));
   if (remedy !== undefined) lines.push('', `Suggested fix: ${remedy}`);

@@ -37,7 +37,7 @@ export interface ExplainedObject {
 const EVENTS_MAX = 500;
 const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'selfsubjectaccessreviews' };
 
-export interface WhyObjectReader {
+export interface ExplainerObjectReader {
   /** Resolves a kind from any name that kubectl accepts: pods, pod, po, deployments.apps. @throws ApiError 400. */
   kind(type: string): ApiKind;
   /** Reads an object. @throws ApiError 404, 403. */
@@ -58,11 +58,11 @@ export interface WhyObjectReader {
   warning(object: KubeObject, reason?: string): Promise<string | undefined>;
 }
 
-export function createWhyObjectReader(client: Client): WhyObjectReader {
+export function createExplainerObjectReader(client: Client): ExplainerObjectReader {
   const scope = (kind: ApiKind, namespace: string) => (kind.namespaced ? { namespace } : {});
   /** Caches the access review for each object, since many transitions name the same one. */
   const answers = new Map<string, Promise<boolean>>();
-  const look: WhyObjectReader = {
+  const look: ExplainerObjectReader = {
     kind(type) {
       const [name = '', ...group] = type.toLowerCase().split('.');
       const found = client
@@ -157,7 +157,7 @@ export interface CauseChainLink {
   warning?: string;
 }
 
-export interface WhyExplanation {
+export interface CauseChainExplanation {
   /** The chain of objects from the requested one to the one that is the cause. */
   chain: CauseChainLink[];
   /** The node problems that affect these objects; absent if there are none, or the user may not read Nodes. */

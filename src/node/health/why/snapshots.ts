@@ -11,10 +11,10 @@ import {
 } from '#src/api/snapshots.ts';
 import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
 import { isClaimBound } from '#src/api/volume-binding.ts';
-import type { ObjectExplainer, ObjectFinding } from './finding.ts';
-import type { WhyObjectReader } from './read-objects.ts';
+import type { ObjectDiagnosis, ObjectExplainer } from './finding.ts';
+import type { ExplainerObjectReader } from './read-objects.ts';
 
-export const SNAPSHOT_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> = {
+export const VOLUME_SNAPSHOT_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> = {
   VolumeSnapshot: explainSnapshot,
   VolumeSnapshotContent: explainContent,
 };
@@ -22,7 +22,7 @@ export const SNAPSHOT_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> = {
 const CONTENTS = 'volumesnapshotcontents.snapshot.storage.k8s.io';
 const SNAPSHOTS = 'volumesnapshots.snapshot.storage.k8s.io';
 
-async function explainSnapshot(snapshot: VolumeSnapshot, look: WhyObjectReader): Promise<ObjectFinding> {
+async function explainSnapshot(snapshot: VolumeSnapshot, look: ExplainerObjectReader): Promise<ObjectDiagnosis> {
   const { metadata, spec, status } = snapshot;
   const { namespace = '', name = '' } = metadata;
   const isEnding = metadata.deletionTimestamp !== undefined;
@@ -58,8 +58,8 @@ async function explainSnapshot(snapshot: VolumeSnapshot, look: WhyObjectReader):
 
 async function explainContent(
   { metadata, spec, status }: VolumeSnapshotContent,
-  look: WhyObjectReader,
-): Promise<ObjectFinding> {
+  look: ExplainerObjectReader,
+): Promise<ObjectDiagnosis> {
   const isEnding = metadata.deletionTimestamp !== undefined;
   if (!isEnding && status?.readyToUse === true) return { state: 'ready' };
   const state = isEnding ? 'terminating' : 'not ready';
@@ -80,8 +80,8 @@ async function explainContent(
 /** Explains a claim whose data source is not ready. Returns undefined if the claim is waiting for something else. */
 export async function explainClaimDataSource(
   claim: PersistentVolumeClaim,
-  look: WhyObjectReader,
-): Promise<ObjectFinding | undefined> {
+  look: ExplainerObjectReader,
+): Promise<ObjectDiagnosis | undefined> {
   const source = claimDataSourceOf(claim);
   const state = claim.status?.phase ?? 'Pending';
   if (source === undefined) return undefined;

@@ -29,7 +29,7 @@ export interface UrlExplanationInputs {
   nowMs: number;
 }
 
-export interface UrlVerdict {
+export interface UrlRoutingVerdict {
   passes: boolean;
   /** The steps from the client to the Pods, one sentence each. */
   steps: string[];
@@ -48,9 +48,9 @@ interface Door {
   isClosed: boolean;
 }
 
-export function explainUrl(url: URL, facts: UrlExplanationInputs): UrlVerdict {
+export function explainUrlRouting(url: URL, facts: UrlExplanationInputs): UrlRoutingVerdict {
   const steps = [...facts.leftOut];
-  const ends = (passes: boolean, decides: string): UrlVerdict => ({ passes, steps, decides });
+  const ends = (passes: boolean, decides: string): UrlRoutingVerdict => ({ passes, steps, decides });
   const ways = waysFor(url, facts.ways);
   if (typeof ways === 'string') return ends(false, ways);
   const doors = doorsOf(url, ways, facts.table);

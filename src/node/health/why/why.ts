@@ -11,20 +11,20 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { VOLUME_SNAPSHOT_API_GROUP } from '#src/api/snapshots.ts';
 import { GATEWAY_API_GROUP } from '#src/network/ingress/gateway/objects.ts';
-import type { ActorReport, ExplanationSources, ObjectExplainer, ObjectFinding } from './finding.ts';
+import type { ActorReport, ExplanationSources, ObjectDiagnosis, ObjectExplainer } from './finding.ts';
 import { GATEWAY_API_EXPLAINERS } from './gateways.ts';
 import {
   type ActorTransitionStep,
+  type CauseChainExplanation,
   type CauseChainLink,
-  createWhyObjectReader,
+  createExplainerObjectReader,
   type ExplainedObject,
-  type WhyExplanation,
-  type WhyObjectReader,
+  type ExplainerObjectReader,
 } from './read-objects.ts';
 import { isAffectedByNodeProblems, type NodeProblem, nodeProblemsAffecting } from './node-problems.ts';
 import { explainAnyKind, OTHER_KIND_EXPLAINERS } from './other-kinds.ts';
 import { explainPodState } from './pods.ts';
-import { SNAPSHOT_EXPLAINERS } from './snapshots.ts';
+import { VOLUME_SNAPSHOT_EXPLAINERS } from './snapshots.ts';
 import { explainFederatedObject } from './federated.ts';
 import { WORKLOAD_EXPLAINERS } from './workloads.ts';
 
@@ -34,7 +34,7 @@ export type { SchedulingExplanation } from './read-objects.ts';
 /** The explainers for custom resources, keyed by API group and kind. */
 const CUSTOM: Readonly<Record<string, Readonly<Record<string, ObjectExplainer>>>> = {
   [GATEWAY_API_GROUP]: GATEWAY_API_EXPLAINERS,
-  [VOLUME_SNAPSHOT_API_GROUP]: SNAPSHOT_EXPLAINERS,
+  [VOLUME_SNAPSHOT_API_GROUP]: VOLUME_SNAPSHOT_EXPLAINERS,
 };
 
 /**
@@ -47,8 +47,8 @@ const STEPS_MAX = 8;
 export async function explainWhyWaiting(
   sources: ExplanationSources,
   asked: { type: string; namespace: string; name: string },
-): Promise<WhyExplanation> {
-  const look = createWhyObjectReader(sources.client);
+): Promise<CauseChainExplanation> {
+  const look = createExplainerObjectReader(sources.client);
   const kind = look.kind(asked.type);
   const object = await look.get(kind, asked.name, asked.namespace);
   const spread = await explainFederatedObject({ kind, object }, look, sources);
@@ -78,7 +78,7 @@ export async function explainWhyWaiting(
  * Returns the node problems that affect an object. A Pod depends on its own node, or on all nodes while it is
  * unscheduled; a Service or an Ingress depends on all nodes.
  */
-async function problemsFor({ kind, object }: ExplainedObject, look: WhyObjectReader): Promise<NodeProblem[]> {
+async function problemsFor({ kind, object }: ExplainedObject, look: ExplainerObjectReader): Promise<NodeProblem[]> {
   if (kind.custom !== undefined || !isAffectedByNodeProblems(kind.kind)) return [];
   if (kind.kind === 'Node') return nodeProblemsAffecting('Node', [object as Node]);
   const own = kind.kind === 'Pod' ? (object as Pod).spec?.nodeName : undefined;
@@ -94,8 +94,8 @@ async function problemsFor({ kind, object }: ExplainedObject, look: WhyObjectRea
 async function linkOf(
   named: ExplainedObject,
   sources: ExplanationSources,
-  look: WhyObjectReader,
-): Promise<{ link: CauseChainLink; finding: ObjectFinding }> {
+  look: ExplainerObjectReader,
+): Promise<{ link: CauseChainLink; finding: ObjectDiagnosis }> {
   const { kind, object } = named;
   const { namespace = '', name = '' } = object.metadata ?? {};
   const isPod = kind.kind === 'Pod' && kind.group === '';
@@ -141,10 +141,10 @@ function actorOf({
 
 async function findingOf(
   { kind, object }: ExplainedObject,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   said: ActorReport | undefined,
   sources: ExplanationSources,
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   try {
     if (kind.kind === 'Pod' && kind.group === '') return await explainPodState(object as Pod, look, said, sources);
     const explainer =
@@ -169,7 +169,7 @@ async function findingOf(
  */
 async function visibleSteps(
   steps: readonly ActorTransitionStep[],
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
 ): Promise<ActorTransitionStep[]> {
   return await Promise.all(
     steps.map(async ({ cause, about, ...step }) =>

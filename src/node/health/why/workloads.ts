@@ -8,8 +8,8 @@ import type { Service, ServicePort } from '#src/api/objects/service.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { DEPLOYMENT_REVISION_ANNOTATION } from '#src/api/well-known.ts';
-import type { ActorReport, ObjectExplainer, ObjectFinding } from './finding.ts';
-import type { ExplainedObject, WhyObjectReader } from './read-objects.ts';
+import type { ActorReport, ObjectDiagnosis, ObjectExplainer } from './finding.ts';
+import type { ExplainedObject, ExplainerObjectReader } from './read-objects.ts';
 
 /** States in which a controller has nothing left to do. */
 const AT_REST = new Set(['complete', 'settled', 'idle']);
@@ -29,9 +29,9 @@ export const WORKLOAD_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> = {
 
 async function explainDeployment(
   deployment: Deployment,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   said: ActorReport | undefined,
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   const { spec, status, metadata } = deployment;
   const place = `deployment/${metadata.name ?? ''} -n ${metadata.namespace ?? ''}`;
   const { replicas = 1 } = spec ?? {};
@@ -59,7 +59,11 @@ async function explainDeployment(
 }
 
 /** Explains a workload that maintains a number of Pods. */
-async function explainSet(set: Workload, look: WhyObjectReader, said: ActorReport | undefined): Promise<ObjectFinding> {
+async function explainSet(
+  set: Workload,
+  look: ExplainerObjectReader,
+  said: ActorReport | undefined,
+): Promise<ObjectDiagnosis> {
   const failure = findCondition(set.status?.conditions, 'ReplicaFailure');
   if (failure?.status === 'True') return refused(said, failure.message);
   const all = await look.owned<Pod>('pods', set);
@@ -71,8 +75,8 @@ async function explainSet(set: Workload, look: WhyObjectReader, said: ActorRepor
 async function explainCount(
   set: Workload,
   pods: Pod[],
-  { look, said }: { look: WhyObjectReader; said: ActorReport | undefined },
-): Promise<ObjectFinding> {
+  { look, said }: { look: ExplainerObjectReader; said: ActorReport | undefined },
+): Promise<ObjectDiagnosis> {
   const wanted = wantedOf(set);
   const finding = behindOf(pods, look);
   const { ready } = countOf(pods);
@@ -95,7 +99,7 @@ async function explainCount(
  * Adds the most frequent cause of evictions to a workload's `kontiki why` explanation. If the explanation continues
  * with a Pod, that Pod's remedy takes precedence.
  */
-function withEvictions(finding: ObjectFinding, pods: readonly Pod[]): ObjectFinding {
+function withEvictions(finding: ObjectDiagnosis, pods: readonly Pod[]): ObjectDiagnosis {
   const [first] = groupEvictedPodsByCause(pods);
   if (first === undefined) return finding;
   const state = `${finding.state}; ${formatEvictedCount(first.pods.length)}: ${first.cause}`;
@@ -103,7 +107,7 @@ function withEvictions(finding: ObjectFinding, pods: readonly Pod[]): ObjectFind
 }
 
 /** Returns the Pods of all ReplicaSets of a Deployment, or none if the user may not list them. */
-async function podsOf(deployment: Deployment, look: WhyObjectReader): Promise<Pod[]> {
+async function podsOf(deployment: Deployment, look: ExplainerObjectReader): Promise<Pod[]> {
   try {
     const sets = new Set((await look.owned('replicasets.apps', deployment)).map(({ metadata }) => metadata?.uid));
     const pods = await look.list<Pod>('pods', deployment.metadata.namespace ?? '');
@@ -114,7 +118,7 @@ async function podsOf(deployment: Deployment, look: WhyObjectReader): Promise<Po
   }
 }
 
-function refused(said: ActorReport | undefined, why: string | undefined): ObjectFinding {
+function refused(said: ActorReport | undefined, why: string | undefined): ObjectDiagnosis {
   const remedy = why?.includes('exceeded quota')
     ? 'lower the requests in the template, or raise the ResourceQuota'
     : undefined;
@@ -125,7 +129,11 @@ function refused(said: ActorReport | undefined, why: string | undefined): Object
   };
 }
 
-async function explainJob(job: Job, look: WhyObjectReader, said: ActorReport | undefined): Promise<ObjectFinding> {
+async function explainJob(
+  job: Job,
+  look: ExplainerObjectReader,
+  said: ActorReport | undefined,
+): Promise<ObjectDiagnosis> {
   const { conditions } = job.status ?? {};
   const failed = findCondition(conditions, 'Failed');
   const place = `job/${job.metadata.name ?? ''} -n ${job.metadata.namespace ?? ''}`;
@@ -149,9 +157,9 @@ async function explainJob(job: Job, look: WhyObjectReader, said: ActorReport | u
 
 async function explainCronJob(
   cronJob: CronJob,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   said: ActorReport | undefined,
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   if (cronJob.spec?.suspend) return { state: 'suspended', waitsFor: '`spec.suspend` to be false' };
   const jobs = await look.owned<Job>('jobs', cronJob);
   const running = jobs.find(
@@ -172,9 +180,9 @@ async function explainCronJob(
  */
 async function explainService(
   service: Service,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   said: ActorReport | undefined,
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   const finding = await explainEndpoints(service, look, said);
   const { spec, status, metadata } = service;
   const hasAddress = (status?.loadBalancer?.ingress ?? []).length > 0;
@@ -189,9 +197,9 @@ async function explainService(
 
 async function explainEndpoints(
   { metadata, spec }: Service,
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
   said: ActorReport | undefined,
-): Promise<ObjectFinding> {
+): Promise<ObjectDiagnosis> {
   const selector = Object.entries(spec?.selector ?? {});
   if (selector.length === 0) return { state: said?.state ?? 'settled' };
   const selected = (await look.list<Pod>('pods', metadata.namespace ?? '')).filter(({ metadata: { labels } }) =>
@@ -243,7 +251,7 @@ function countOf(pods: readonly Pod[]): { ready: number } {
 /** Picks the most informative Pod to explain: a failing Pod before a merely slow Pod, and the oldest first. */
 function behindOf(
   pods: readonly Pod[],
-  look: WhyObjectReader,
+  look: ExplainerObjectReader,
 ): { next: ExplainedObject; isEnding: boolean } | undefined {
   const troubles = pods.filter((pod) => !isReady(pod) && pod.status?.phase !== 'Succeeded');
   const rank = ({ metadata, status }: Pod): number => {

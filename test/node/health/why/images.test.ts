@@ -5,7 +5,7 @@
 import test from 'ava';
 import { IMAGE_ALREADY_ON_NODE_HINT } from '#src/base/image-reference.ts';
 import { isRegistryUnavailable } from '#src/kubelet/images.ts';
-import { imageRemedy, startRemedy } from '#src/node/health/why/container-remedies.ts';
+import { containerStartRemedy, imagePullRemedy } from '#src/node/health/why/container-remedies.ts';
 
 const image = 'registry.example.com/team/app:1';
 
@@ -40,15 +40,21 @@ for (const [said, want, isAway] of [
   ['manifest for registry.example.com/team/app:1 not found: manifest unknown', /has no such name or tag/, false],
 ] as const)
   test(`imageRemedy gives advice for the pull error: ${said.slice(0, 60)}`, (t) => {
-    t.regex(imageRemedy(`Back-off pulling image "${image}": ErrImagePull: ${said}`, { image, node: 'n1' }) ?? '', want);
+    t.regex(
+      imagePullRemedy(`Back-off pulling image "${image}": ErrImagePull: ${said}`, { image, node: 'n1' }) ?? '',
+      want,
+    );
     t.is(isRegistryUnavailable(said), isAway);
   });
 
 test('imageRemedy gives no advice for an unknown pull error, even if the image name contains a known error keyword', (t) => {
   for (const said of ['', 'unexpected EOF', 'mkdir /var/lib/docker/tmp: permission denied'])
-    t.is(imageRemedy(said, { image, node: 'n1' }), undefined, said);
+    t.is(imagePullRemedy(said, { image, node: 'n1' }), undefined, said);
   t.is(
-    imageRemedy('failed to pull team/forbidden-words: unexpected EOF', { image: 'team/forbidden-words', node: 'n1' }),
+    imagePullRemedy('failed to pull team/forbidden-words: unexpected EOF', {
+      image: 'team/forbidden-words',
+      node: 'n1',
+    }),
     undefined,
   );
 });
@@ -76,7 +82,7 @@ for (const [reason, message, want] of [
           lastState: { terminated: { reason, message, exitCode: 128 } },
         };
     const status = { name: 'c', image, imageID: '', ready: false, restartCount: 0, ...states };
-    const remedy = startRemedy(status, { node: 'n1', place: 'web' });
+    const remedy = containerStartRemedy(status, { node: 'n1', place: 'web' });
     if (want === undefined) t.is(remedy, undefined);
     else t.regex(remedy ?? '', want);
   });

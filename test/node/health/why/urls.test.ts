@@ -5,7 +5,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { buildRoutingTable } from '#src/network/ingress/table.ts';
-import { explainUrl, type UrlVerdict } from '#src/node/health/why/urls.ts';
+import { explainUrlRouting, type UrlRoutingVerdict } from '#src/node/health/why/urls.ts';
 import {
   buildEntryPointTable,
   explainUnservedRoutes,
@@ -87,7 +87,7 @@ const nodeOf = (address: string, ports: string, open = ''): Node => ({
   status: { addresses: [{ type: 'InternalIP', address }] },
 });
 
-function explain(url: string): UrlVerdict {
+function explain(url: string): UrlRoutingVerdict {
   const data = (name: string): Record<string, string> => ({ 'tls.crt': btoa(name), 'tls.key': btoa('key') });
   const { table } = buildRoutingTable({
     ingresses,
@@ -96,7 +96,7 @@ function explain(url: string): UrlVerdict {
     slices,
     secret: (_, name) => (/^(?:gone|old-tls)$/.test(name) ? undefined : { metadata: { name }, data: data(name) }),
   });
-  return explainUrl(new URL(url), {
+  return explainUrlRouting(new URL(url), {
     table,
     pods,
     services: SERVICES.map((name) => service('', name)),
@@ -218,7 +218,7 @@ GATEWAYS.httpRoutes[2]!.spec.parentRefs = [{ name: 'web', sectionName: 'l9' }];
  * Explains a URL. With an address pool each Gateway has its own address; without one, Gateways share the nodes'
  * addresses.
  */
-function explainWith(services: Service[], url: string): UrlVerdict {
+function explainWith(services: Service[], url: string): UrlRoutingVerdict {
   const around: IngressEntryPointInputs = {
     services,
     slices,
@@ -236,7 +236,7 @@ function explainWith(services: Service[], url: string): UrlVerdict {
     configMap: () => undefined,
   };
   const made = buildEntryPointTable(objects, around);
-  return explainUrl(new URL(url), {
+  return explainUrlRouting(new URL(url), {
     table: { ...made.part },
     pods,
     services,

@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { DEPLOYMENTS, EVENTS, PODS, SECRETS, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
-import { explanationText } from '#src/node/health/why/print.ts';
+import { formatWhyCommandOutput } from '#src/node/health/why/print.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { explainWhyWaiting, type ActorReport, type SchedulingExplanation } from '#src/node/health/why/why.ts';
 import { definitions as federationKinds } from '#test/scripts/federation/definitions.ts';
@@ -100,7 +100,7 @@ test('`kontiki why` traces a Deployment through its ReplicaSet and Pod to a fail
   await c.status(pod!.metadata.name ?? '', { phase: 'Pending', containerStatuses: [unasked] });
   await c.pass(200);
   t.regex((await c.why(`pod/${pod!.metadata.name}`)).remedy ?? '', /container runtime .* did not respond/);
-  const text = explanationText(found);
+  const text = formatWhyCommandOutput(found);
   t.regex(
     text,
     /^Deployment default\/web: waiting for Pods\n {2}waits for ReplicaSet[^]*\n {4}Pod default\/web-[^]*\nSuggested fix: /,
@@ -117,7 +117,7 @@ test('`kontiki why` lists the nodes that reject an unscheduled Pod, and only the
   const found = await c.why('pod/big');
   t.like(found.chain[0], { kind: 'Pod', name: 'big', state: 'Pending', placement: c.said.placement });
   t.is(found.remedy, 'ask for less');
-  t.regex(explanationText(found), /rejected by n1, n2: Insufficient cpu/);
+  t.regex(formatWhyCommandOutput(found), /rejected by n1, n2: Insufficient cpu/);
 
   const role = {
     apiVersion: 'rbac.authorization.k8s.io/v1',
@@ -499,7 +499,7 @@ test('`kontiki why` follows a propagated object into the cluster that is blockin
     const body = { status: { aggregatedStatus } };
     const options = { namespace, subresource: 'status' };
     await c.run(c.admin.patch(bindings, binding.metadata?.name ?? '', { type: 'merge', body }, options));
-    return explanationText(await c.why('deploy/web'));
+    return formatWhyCommandOutput(await c.why('deploy/web'));
   };
   const healthy = { clusterName: 'here', applied: true, health: 'Healthy' };
   t.is(await told([healthy]), 'Deployment default/web: runs in here, there');
@@ -588,7 +588,7 @@ test('`kontiki why` names the old Pod and suggests the Recreate strategy when a 
     (await pods()).find((pod) => !pod.spec?.nodeName)!,
     'n2',
   );
-  const text = explanationText(await l.why('deploy/web'));
+  const text = formatWhyCommandOutput(await l.why('deploy/web'));
   t.true(text.includes(`claim data, which is ReadWriteOnce and used by Pod ${old!.metadata.name} on node n1`), text);
   t.regex(text, /Suggested fix: .*Recreate/);
 });
@@ -623,7 +623,7 @@ test('kontiki why names a failed postStart hook as the cause of a failed Pod', a
   const state = { terminated: { exitCode: 143, reason: 'Error' } };
   const container = { name: 'c', image: 'app:1', imageID: '', ready: false, restartCount: 0, state };
   await status('h', { phase: 'Failed', containerStatuses: [container] });
-  t.notRegex(explanationText(await why('pod/h')), /postStart/);
+  t.notRegex(formatWhyCommandOutput(await why('pod/h')), /postStart/);
   const event = {
     metadata: { name: 'h.1', namespace },
     involvedObject: { kind: 'Pod', namespace, name: 'h', uid: pod.metadata.uid },
@@ -632,5 +632,5 @@ test('kontiki why names a failed postStart hook as the cause of a failed Pod', a
     message: 'PostStartHook failed: exited with code 3',
   };
   await run(admin.create(EVENTS, event as KubeObject));
-  t.regex(explanationText(await why('pod/h')), /check `lifecycle.postStart`.*exited with code 3/s);
+  t.regex(formatWhyCommandOutput(await why('pod/h')), /check `lifecycle.postStart`.*exited with code 3/s);
 });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { SETTINGS_CHECKS } from '#src/node/shared-parts.ts';
+import { CLUSTER_SETTINGS_VALIDATORS } from '#src/node/shared-parts.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { core, LIMIT_RANGES, object, pod, PODS, refusal, type Loose } from './support.ts';
 
@@ -263,7 +263,7 @@ for (const [name, key, right, wrong, why] of [
   [...['telemetry', 'telemetry.yaml', '', 'a: ['], /data\[telemetry\.yaml\]: .*YAML/],
 ] as const)
   test(`a Kontiki settings ConfigMap with an invalid value is rejected: ${wrong}`, async (t) => {
-    const f = await apiFixture({ settingsChecks: SETTINGS_CHECKS });
+    const f = await apiFixture({ settingsChecks: CLUSTER_SETTINGS_VALIDATORS });
     const maps = core('configmaps');
     const settings = (text: string, namespace = 'kube-system'): Loose => ({
       apiVersion: 'v1',
@@ -280,7 +280,7 @@ for (const [name, key, right, wrong, why] of [
   });
 
 test('a settings ConfigMap with one key per field is validated as a whole', async (t) => {
-  const f = await apiFixture({ settingsChecks: SETTINGS_CHECKS });
+  const f = await apiFixture({ settingsChecks: CLUSTER_SETTINGS_VALIDATORS });
   const acme = (data: Record<string, string>): Promise<unknown> =>
     f.admin.create(core('configmaps'), object('v1', 'ConfigMap', 'kontiki-acme', { metadata, data }), PLACE);
   const metadata = { name: 'kontiki-acme', namespace: 'kube-system' };

@@ -15,7 +15,7 @@ import type { Federation } from '#src/federation/federation.ts';
 import type { FederatedClusterView } from '#src/federation/own-records.ts';
 import { FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
-import { createBareApi } from '#src/node/memory-cluster/bare-api.ts';
+import { createApiOnlyClient } from '#src/node/memory-cluster/bare-api.ts';
 import { createSimWorld, type SimNodeClock } from '../../clock.ts';
 import { createSimCrypto } from '../../crypto.ts';
 import type { SimHost } from '../../engine.ts';
@@ -81,7 +81,7 @@ export class FederationSimCluster {
     this.view.follow();
     const clock = this.#world.clock();
     const { store } = this.own;
-    this.client = createBareApi({
+    this.client = createApiOnlyClient({
       clock,
       log: createSimLog(clock),
       random: createSimRandom(createPrng(this.own.entries.length, name)),
