@@ -189,7 +189,7 @@ const LATER: Readonly<Record<string, () => Promise<ComponentType<object>>>> = {
   new: async () => (await import('./edit/new.tsx')).NewObjectView,
   network: async () => (await import('./network/network.tsx')).NetworkView,
   storage: async () => (await import('./storage/storage.tsx')).StoragePageView,
-  time: async () => (await import('./time/time.tsx')).TimeView,
+  time: async () => (await import('./time/time.tsx')).ClusterHistoryView,
 };
 
 /** Shows the view that the URL names. */

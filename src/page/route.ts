@@ -27,7 +27,7 @@ interface Named {
 }
 
 /** Returns the path prefix of a cluster's API. */
-export const apiRootOf = (cluster: Named | undefined): string =>
+export const apiBasePathOf = (cluster: Named | undefined): string =>
   cluster === undefined
     ? ''
     : cluster.by === 'federation'
@@ -36,7 +36,7 @@ export const apiRootOf = (cluster: Named | undefined): string =>
 
 /** The name of the cluster that the page shows; undefined for the cluster that serves the page. */
 export const shownRemoteCluster = shown;
-export const apiRoot = apiRootOf(
+export const apiBasePath = apiBasePathOf(
   shown === undefined ? undefined : { name: shown, by: way === 'in' ? 'federation' : 'kubeconfig' },
 );
 

@@ -1,7 +1,7 @@
 /** Tests of the dashboard's Time page: which revisions can still be read, and how objects have changed since then. */
 import test from 'ava';
 import { listRecentRevisions } from '#src/dashboard/recent-revisions.ts';
-import { compareRows, type SnapshotTableRow } from '#src/page/time/compare.ts';
+import { comparePastAndCurrentRows, type PastTableRow } from '#src/page/time/compare.ts';
 
 const clock = { wallMs: () => 1_000_000, monotonicMs: () => 50_000 } as never;
 
@@ -24,7 +24,7 @@ test('the Time page thins out a long history to 600 moments and keeps the newest
   t.is(moments.at(-1)?.revision, 3600);
 });
 
-const row = (name: string, uid: string, version = '1'): SnapshotTableRow => ({
+const row = (name: string, uid: string, version = '1'): PastTableRow => ({
   namespace: 'shop',
   name,
   uid,
@@ -37,7 +37,7 @@ test('compareRows lists changed objects first, and shows an object re-created un
   const then = [row('same', 'a'), row('web', 'b'), row('db', 'c'), row('job', 'd')];
   const now = [row('same', 'a'), row('web', 'b', '2'), row('db', 'e')];
   t.deepEqual(
-    compareRows(then, now).map(({ name, uid, since }) => [name, uid, since]),
+    comparePastAndCurrentRows(then, now).map(({ name, uid, since }) => [name, uid, since]),
     [
       ['db', 'c', 'gone'],
       ['job', 'd', 'gone'],

@@ -6,7 +6,7 @@ import { Tabs, ObjectLink } from '../parts/dialog.tsx';
 import { currentPageRoute, viewHref, navigateTo } from '../route.ts';
 import { useRoles } from './roles.ts';
 import {
-  isMountableRead,
+  isReadOfMountableResource,
   findRbacGrants,
   findPodCreatorGrants,
   findSubjectPermissions,
@@ -247,7 +247,7 @@ function WhoMay({ roles }: { roles: RolesAndBindings | undefined }): JSX.Element
       Map.groupBy(grants, ({ subject }) => `${subject.kind}/${subject.namespace ?? ''}/${subject.name}`);
     const direct = bySubject(roles === undefined ? [] : findRbacGrants(roles, question));
     const others = bySubject(
-      roles === undefined || !isMountableRead(question) ? [] : findPodCreatorGrants(roles, question),
+      roles === undefined || !isReadOfMountableResource(question) ? [] : findPodCreatorGrants(roles, question),
     );
     return { people: direct, mounting: [...others].flatMap(([key, own]) => (direct.has(key) ? [] : [own])) };
   }, [roles, verb, group, resource, ns, name, isEverywhere]);
@@ -267,7 +267,7 @@ function WhoMay({ roles }: { roles: RolesAndBindings | undefined }): JSX.Element
           <p class="soft">Nodes and system components have their own permissions and are not listed.</p>
         </section>
       )}
-      {roles !== undefined && isMountableRead({ verb, group, resource }) && (
+      {roles !== undefined && isReadOfMountableResource({ verb, group, resource }) && (
         <section class="card wide">
           <h2>Through a Pod</h2>
           <p>

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { discoveredKindOf } from '../cluster/kinds.ts';
 import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
-import type { WriteStep, WriteStepOutcome } from '../edit/steps.ts';
+import type { ApiWriteStep, ApiWriteStepOutcome } from '../edit/steps.ts';
 import { UndoNotice } from '../object/undo-notice.tsx';
 import { LazyComponent } from '../parts/lazy.tsx';
 import { useStore } from '../parts/store.ts';
@@ -26,7 +26,7 @@ export function GrantRoleForm(props: {
   const { subject, namespace, roles, given } = props;
   useStore(permissionsStore);
   const [role, setRole] = useState('view');
-  const [steps, setSteps] = useState<readonly WriteStep[]>();
+  const [steps, setSteps] = useState<readonly ApiWriteStep[]>();
   const kind = discoveredKindOf(GROUP, namespace === '' ? 'clusterrolebindings' : 'rolebindings');
   if (kind === undefined) return null;
   const isAllowed = isActionAllowed({ kind, namespace, name: '', verb: 'create' });
@@ -76,13 +76,13 @@ export function GrantRoleForm(props: {
       </div>
       {steps !== undefined && (
         <LazyComponent
-          load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
+          load={async () => (await import('../edit/change-dialog.tsx')).ApplyChangesDialog}
           props={{
             title: `Grant ${subject.name} the role ${role}`,
             act: 'Grant',
             done: `Granted ${subject.name} a role`,
             steps,
-            close(outcomes?: readonly WriteStepOutcome[]) {
+            close(outcomes?: readonly ApiWriteStepOutcome[]) {
               setSteps(undefined);
               if (outcomes !== undefined) given();
             },

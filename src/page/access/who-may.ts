@@ -76,7 +76,7 @@ const POD_MAKERS: readonly { group: string; resource: string; verbs: readonly st
 const MOUNTED = ['secrets', 'configmaps', 'persistentvolumeclaims'];
 
 /** Whether the permission query is about reading something that a Pod can mount. */
-export const isMountableRead = ({
+export const isReadOfMountableResource = ({
   group,
   resource,
   verb,

@@ -1,6 +1,6 @@
 /** Runs commands in containers over a WebSocket, using Kubernetes' channel protocol (v5.channel.k8s.io). */
 import { apiPathForKind, discoveredKindOf } from './kinds.ts';
-import { apiRoot } from '../route.ts';
+import { apiBasePath } from '../route.ts';
 import { sessionToken } from './request.ts';
 
 const PROTOCOL = 'v5.channel.k8s.io';
@@ -45,7 +45,7 @@ export function openAttach({ namespace, name, container }: PodContainerRef): Web
 function openStream(pod: Omit<PodContainerRef, 'container'>, what: string, query: URLSearchParams): WebSocket {
   const pods = discoveredKindOf('', 'pods');
   const path = pods === undefined ? '' : apiPathForKind(pods, pod.namespace, pod.name);
-  const address = `wss://${location.host}${apiRoot}${path}/${what}?${query.toString()}`;
+  const address = `wss://${location.host}${apiBasePath}${path}/${what}?${query.toString()}`;
   const socket = new WebSocket(address, [PROTOCOL, ...tokenProtocol()]);
   socket.binaryType = 'arraybuffer';
   return socket;

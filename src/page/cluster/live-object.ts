@@ -14,7 +14,7 @@ export type { PageObject, PageOwnerReference } from './object.ts';
 
 const RETRY_MS = 1_000;
 
-export class LiveObject {
+export class WatchedObject {
   object: PageObject | undefined;
   state: 'loading' | 'live' | 'lost' | 'deleted' | 'refused' = 'loading';
   problem = '';
@@ -70,7 +70,7 @@ export class LiveObject {
       }
   }
 
-  #is(state: LiveObject['state']): void {
+  #is(state: WatchedObject['state']): void {
     this.state = state;
     this.#notify();
   }

@@ -6,5 +6,5 @@
 const ALL = '/prometheus/api/v1';
 
 /** Returns the query paths to try for a namespace, in order. The first one that the user may query is used. */
-export const metricRoots = (namespace: string): readonly string[] =>
+export const metricsApiBasePaths = (namespace: string): readonly string[] =>
   namespace === '' ? [ALL] : [`/prometheus/namespaces/${encodeURIComponent(namespace)}/api/v1`, ALL];

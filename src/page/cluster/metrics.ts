@@ -5,7 +5,7 @@ import { ApiRejectionError, fetchClusterJson } from './request.ts';
 export const isForbiddenOrNotFound = (error: unknown): boolean =>
   error instanceof ApiRejectionError && [403, 404].includes(error.status);
 
-export async function fetchFromFirstAllowedRoot<T>(
+export async function fetchFromFirstAllowedBasePath<T>(
   [root, ...others]: readonly string[],
   path: string,
   signal?: AbortSignal,
@@ -14,7 +14,7 @@ export async function fetchFromFirstAllowedRoot<T>(
     return await fetchClusterJson<T>(`${root}${path}`, { signal });
   } catch (error) {
     if (others.length === 0 || !isForbiddenOrNotFound(error)) throw error;
-    return await fetchFromFirstAllowedRoot(others, path, signal);
+    return await fetchFromFirstAllowedBasePath(others, path, signal);
   }
 }
 
@@ -29,7 +29,7 @@ export async function queryInstantSamples(
   { roots, atMs, signal }: { roots: readonly string[]; atMs?: number | undefined; signal?: AbortSignal },
 ): Promise<readonly InstantQuerySample[]> {
   const asked = new URLSearchParams({ query, ...(atMs === undefined ? {} : { time: String(atMs / 1000) }) });
-  const answer = await fetchFromFirstAllowedRoot<{ data?: { result?: InstantQuerySample[] } }>(
+  const answer = await fetchFromFirstAllowedBasePath<{ data?: { result?: InstantQuerySample[] } }>(
     roots,
     `/query?${asked.toString()}`,
     signal,

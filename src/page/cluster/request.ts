@@ -3,7 +3,7 @@
  * Read next: session.ts.
  */
 import { ObservableValue } from '../parts/store.ts';
-import { apiRoot } from '../route.ts';
+import { apiBasePath } from '../route.ts';
 import { LineSplitter } from './line-splitter.ts';
 
 /** The Status body with which the API rejects a request. */
@@ -50,7 +50,7 @@ export async function fetchFromCluster(path: string, asked: PageRequestOptions =
   const bearer = sessionToken.value;
   let answer: Response;
   try {
-    answer = await fetch(isHome ? path : apiRoot + path, {
+    answer = await fetch(isHome ? path : apiBasePath + path, {
       method,
       headers: {
         accept,
@@ -73,7 +73,8 @@ export async function fetchFromCluster(path: string, asked: PageRequestOptions =
   const refusal = new ApiRejectionError(answer.status, await answer.json().catch(() => ({})));
   // Only a 401 from the page's own cluster ends the session, because another cluster may reject a login that is valid
   // here.
-  if (answer.status === 401 && bearer === sessionToken.value && (isHome || apiRoot === '')) loginRejectedHook.notify();
+  if (answer.status === 401 && bearer === sessionToken.value && (isHome || apiBasePath === ''))
+    loginRejectedHook.notify();
   throw refusal;
 }
 

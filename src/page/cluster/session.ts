@@ -2,7 +2,7 @@
  * The session of the dashboard's user. `kontiki ui` opens the page with a short-lived login in the URL fragment, which
  * browsers never send to a server; the page removes it from the history at once. The session lasts as long as the tab.
  */
-import { lastChange } from '../object/last-change.ts';
+import { lastUndoableChange } from '../object/last-change.ts';
 import { ObservableValue } from '../parts/store.ts';
 import { LOGIN_FRAGMENT_PREFIX, navigateTo } from '../route.ts';
 import { closeAllLiveTables } from './live-table.ts';
@@ -99,7 +99,7 @@ export async function signIn(given: string): Promise<void> {
     if (user === undefined) throw new Error('the token is not valid');
     if (user.name !== before.user?.name) {
       closeAllLiveTables();
-      lastChange.set(undefined);
+      lastUndoableChange.set(undefined);
     }
     sessionStorage.setItem(KEPT, text.trim());
     dashboardSession.set({ state: 'in', user });

@@ -6,14 +6,14 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { loadDiscoveredKinds } from '../cluster/kinds.ts';
 import { type ApiRejectionError, bigintJsonReplacer } from '../cluster/request.ts';
-import { lastChange } from '../object/last-change.ts';
+import { lastUndoableChange } from '../object/last-change.ts';
 import { Dialog, ObjectLink } from '../parts/dialog.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { StatusBadge, type StatusTone } from '../parts/state.tsx';
 import { DiffView } from './difference.tsx';
-import { runWriteSteps, undoStepsFor, type WriteStepOutcome, type WriteStep } from './steps.ts';
+import { runApiWriteSteps, undoStepsFor, type ApiWriteStepOutcome, type ApiWriteStep } from './steps.ts';
 
-const WORDS: Record<WriteStepOutcome['state'], [trial: string, done: string, tone: StatusTone]> = {
+const WORDS: Record<ApiWriteStepOutcome['state'], [trial: string, done: string, tone: StatusTone]> = {
   new: ['will be created', 'created', 'good'],
   changed: ['will be updated', 'updated', 'good'],
   same: ['unchanged', 'unchanged', 'calm'],
@@ -28,9 +28,9 @@ const WORDS: Record<WriteStepOutcome['state'], [trial: string, done: string, ton
 /** The maximum number of diffs shown, since those of many objects are alike. */
 const SHOWN_MAX = 20;
 
-export function ChangeDialog(props: {
+export function ApplyChangesDialog(props: {
   title: string;
-  steps: readonly WriteStep[];
+  steps: readonly ApiWriteStep[];
   /** The label of the button that writes. */
   act: string;
   /** The confirmation shown afterwards, next to the offer to undo: 'Restarted'. */
@@ -51,9 +51,9 @@ export function ChangeDialog(props: {
    * The Helm release that is being changed. Undo is then offered only on the release's page, as a rollback with the
    * steps in `back`.
    */
-  release?: { key: string; revision: number; back: readonly WriteStep[] };
+  release?: { key: string; revision: number; back: readonly ApiWriteStep[] };
   /** Closes the dialog. `outcomes` describes what was written. */
-  close: (outcomes?: readonly WriteStepOutcome[]) => void;
+  close: (outcomes?: readonly ApiWriteStepOutcome[]) => void;
   refused?: (refusal: ApiRejectionError) => void;
 }): JSX.Element {
   const {
@@ -72,7 +72,7 @@ export function ChangeDialog(props: {
     close,
     refused,
   } = props;
-  const [outcomes, setOutcomes] = useState<readonly WriteStepOutcome[]>([]);
+  const [outcomes, setOutcomes] = useState<readonly ApiWriteStepOutcome[]>([]);
   const [trials, setTrials] = useState(0);
   const [isForced, setForced] = useState(false);
   const [state, setState] = useState<'trial' | 'tried' | 'writing' | 'written'>('trial');
@@ -82,7 +82,7 @@ export function ChangeDialog(props: {
   );
   const run = async (isTrial: boolean, isOpen = (): boolean => true): Promise<void> => {
     const how = { isTrial, isForced, isWhole, ...(state === 'written' && !isTrial && { earlier: outcomes }) };
-    const found = await runWriteSteps(steps, how, (some) => isOpen() && setOutcomes(some));
+    const found = await runApiWriteSteps(steps, how, (some) => isOpen() && setOutcomes(some));
     if (!isOpen()) return;
     setState(isTrial ? 'tried' : 'written');
     for (const { refusal } of found) if (refusal !== undefined) refused?.(refusal);
@@ -93,7 +93,7 @@ export function ChangeDialog(props: {
     const written = found.filter(({ before, after }) => before !== undefined || after !== undefined);
     const isComplete = found.every(({ problem }) => problem === '');
     if (written.length > 0)
-      lastChange.set({
+      lastUndoableChange.set({
         said: isComplete ? done : `${done} (incomplete: ${written.length} of ${steps.length} objects)`,
         atMs: Date.now(),
         of: written,
@@ -112,7 +112,8 @@ export function ChangeDialog(props: {
     return () => void (isOpen = false);
   }, [of, isForced, trials]);
   const isDone = state === 'written';
-  const has = (...states: WriteStepOutcome['state'][]): boolean => outcomes.some((one) => states.includes(one.state));
+  const has = (...states: ApiWriteStepOutcome['state'][]): boolean =>
+    outcomes.some((one) => states.includes(one.state));
   const isBad = has('refused', 'conflict', 'taken', 'unknown');
   const isIncomplete = isDone && isBad;
   const commit = (): void => {
@@ -178,7 +179,7 @@ export function ConflictNotice({ fields }: { fields: readonly string[] }): JSX.E
   );
 }
 
-function Only({ outcome: { state, lines, problem } }: { outcome: WriteStepOutcome }): JSX.Element | null {
+function Only({ outcome: { state, lines, problem } }: { outcome: ApiWriteStepOutcome }): JSX.Element | null {
   if (state === 'unknown') return <NoticeBox>The cluster did not confirm the request: {problem}.</NoticeBox>;
   if (problem !== '') return <NoticeBox>{problem}</NoticeBox>;
   if (state === 'same') return <p class="soft">No changes.</p>;
@@ -191,7 +192,7 @@ function Only({ outcome: { state, lines, problem } }: { outcome: WriteStepOutcom
  */
 const isHelmRecord = (kind: string, name: string): boolean => kind === 'Secret' && name.startsWith('sh.helm.release.');
 
-function Outcomes({ outcomes, isDone }: { outcomes: readonly WriteStepOutcome[]; isDone: boolean }): JSX.Element {
+function Outcomes({ outcomes, isDone }: { outcomes: readonly ApiWriteStepOutcome[]; isDone: boolean }): JSX.Element {
   return (
     <ul class="outcomes">
       {outcomes.map(({ step: { kind, namespace, name }, state, lines, problem }, at) => (

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { fnvText } from '#src/base/fnv1a.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { PageObject } from '../cluster/live-object.ts';
-import { bytesText } from '../parts/amounts.ts';
+import { formatByteSize } from '../parts/amounts.ts';
 import { decodeBase64Text } from './entries.ts';
 import { changedLines, type DiffLine } from './lines.ts';
 import { formatObjectAsYaml, withoutBookkeepingFields } from './yaml-text.ts';
@@ -61,7 +61,7 @@ function shownTogether(before: PageObject, after: PageObject): PageObject[] {
 }
 
 const shownValue = (base64: string, isRecord: boolean): string =>
-  (isRecord ? undefined : decodeBase64Text(base64)) ?? `${bytesText((base64.length * 3) / 4)} (${markOf(base64)})`;
+  (isRecord ? undefined : decodeBase64Text(base64)) ?? `${formatByteSize((base64.length * 3) / 4)} (${markOf(base64)})`;
 
 /** Returns a short hash (FNV-1a) that distinguishes two values of the same length. */
 function markOf(text: string): string {

@@ -12,7 +12,7 @@ import { NoticeBox } from '../parts/notice.tsx';
 import { createYamlEditor, type YamlEditor } from './editor.ts';
 import { isSameJsonValue } from './merge.ts';
 import { rebaseUserEdit } from './proposal.ts';
-import { ChangeDialog, ConflictNotice } from './change-dialog.tsx';
+import { ApplyChangesDialog, ConflictNotice } from './change-dialog.tsx';
 import { findFieldRange, formatObjectAsYaml, formatYamlEditorError, parseEditorYaml } from './yaml-text.ts';
 
 interface Proposal {
@@ -129,7 +129,7 @@ export function EditTab({ kind, live }: { kind: DiscoveredKind; live: PageObject
       {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
       <div ref={place} class="editor" />
       {proposal !== undefined && (
-        <ChangeDialog
+        <ApplyChangesDialog
           title={`Change ${name}`}
           act="Save"
           done="Saved"
@@ -138,7 +138,7 @@ export function EditTab({ kind, live }: { kind: DiscoveredKind; live: PageObject
           refused={refused}
         >
           <ConflictNotice fields={proposal.conflicts} />
-        </ChangeDialog>
+        </ApplyChangesDialog>
       )}
     </section>
   );

@@ -7,7 +7,7 @@ import { NoticeBox } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
 import { Tabs } from '../parts/dialog.tsx';
 import { currentPageRoute, groupFromUrlPart, viewHref } from '../route.ts';
-import { ChangeDialog } from './change-dialog.tsx';
+import { ApplyChangesDialog } from './change-dialog.tsx';
 import { createYamlEditor, type YamlEditor } from './editor.ts';
 import {
   OBJECT_FORMS,
@@ -18,7 +18,7 @@ import {
   type ObjectFormField,
   type ObjectFormValues,
 } from './forms.ts';
-import type { WriteStep } from './steps.ts';
+import type { ApiWriteStep } from './steps.ts';
 import { parseAllDocuments } from 'yaml';
 import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
 import type { PageObject } from '../cluster/live-object.ts';
@@ -58,7 +58,7 @@ function NewObjects({ form }: { form: ObjectForm | undefined }): JSX.Element {
   const place = useRef<HTMLDivElement>(null);
   const editor = useRef<YamlEditor>(undefined);
   const [problem, setProblem] = useState('');
-  const [steps, setSteps] = useState<readonly WriteStep[]>();
+  const [steps, setSteps] = useState<readonly ApiWriteStep[]>();
   const latestTry = useRef<() => void>(undefined);
   /** The text that the form has written, and whether the user has changed it since. */
   const written = useRef('');
@@ -125,7 +125,7 @@ function NewObjects({ form }: { form: ObjectForm | undefined }): JSX.Element {
         <div ref={place} class="editor" />
       </div>
       {steps !== undefined && (
-        <ChangeDialog
+        <ApplyChangesDialog
           title="Preview"
           act={form === undefined ? 'Apply' : 'Create'}
           done={form === undefined ? 'Applied' : 'Created'}
@@ -196,8 +196,8 @@ function beginningOf(kind: DiscoveredKind | undefined, namespace: string): strin
 const OBJECTS_MAX = 200;
 
 /** Reads a text with one or more objects, to apply them as `kubectl apply --server-side` does. */
-function parseObjects(text: string, namespace: string): { steps: WriteStep[]; mistakes: YamlEditorError[] } {
-  const steps: WriteStep[] = [];
+function parseObjects(text: string, namespace: string): { steps: ApiWriteStep[]; mistakes: YamlEditorError[] } {
+  const steps: ApiWriteStep[] = [];
   const mistakes: YamlEditorError[] = [];
   for (const document of parseAllDocuments(text, EDITOR_PARSE_OPTIONS)) {
     if (!('errors' in document)) continue;
@@ -229,7 +229,7 @@ function placed(kind: DiscoveredKind, object: PageObject, namespace: string): Pa
   return { ...object, metadata: kind.isNamespaced ? { ...metadata, namespace: own ?? namespace } : metadata };
 }
 
-const stepOf = (kind: DiscoveredKind, object: PageObject): WriteStep => {
+const stepOf = (kind: DiscoveredKind, object: PageObject): ApiWriteStep => {
   const { namespace, name } = object.metadata;
   return { kind, namespace, name, does: { by: 'apply', object } };
 };
@@ -238,14 +238,14 @@ const stepOf = (kind: DiscoveredKind, object: PageObject): WriteStep => {
  * Turns an apply into a create. A form generates new passwords and defaults each time, so it must not change an
  * existing object.
  */
-const createOnly = (step: WriteStep): WriteStep =>
+const createOnly = (step: ApiWriteStep): ApiWriteStep =>
   step.does.by === 'apply' ? { ...step, does: { by: 'create', object: step.does.object } } : step;
 
 /**
  * Returns steps that check for leftover claims and never write. A claim outlives its StatefulSet, so a new StatefulSet
  * of the same name would get the old data, which accepts only the old password.
  */
-function claimChecks({ kind, namespace, name, does }: WriteStep): WriteStep[] {
+function claimChecks({ kind, namespace, name, does }: ApiWriteStep): ApiWriteStep[] {
   const claims = discoveredKindOf('', 'persistentvolumeclaims');
   if (kind.kind !== 'StatefulSet' || does.by !== 'apply' || claims === undefined) return [];
   const templates = (does.object.spec?.['volumeClaimTemplates'] ?? []) as Partial<PageObject>[];

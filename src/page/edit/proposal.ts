@@ -1,7 +1,7 @@
 /** Puts the user's changes on top of what others have written meanwhile. */
 import type { PageObject } from '../cluster/live-object.ts';
 import { mergeThreeWay } from './merge.ts';
-import { LAST_APPLIED, withoutBookkeepingFields } from './yaml-text.ts';
+import { KUBECTL_LAST_APPLIED_KEY, withoutBookkeepingFields } from './yaml-text.ts';
 
 /**
  * Merges the user's edit into the newest version. `base` is the version that the user started from, `mine` the edited
@@ -26,7 +26,10 @@ function plain(object: PageObject): PageObject {
 /** Restores the fields that the edited YAML omits, with their newest values. */
 function whole({ metadata, ...object }: PageObject, newest: PageObject): PageObject {
   const { resourceVersion = '', annotations: own = {} } = newest.metadata;
-  const applied = own[LAST_APPLIED];
-  const annotations = { ...metadata.annotations, ...(applied === undefined ? {} : { [LAST_APPLIED]: applied }) };
+  const applied = own[KUBECTL_LAST_APPLIED_KEY];
+  const annotations = {
+    ...metadata.annotations,
+    ...(applied === undefined ? {} : { [KUBECTL_LAST_APPLIED_KEY]: applied }),
+  };
   return { ...object, metadata: { ...metadata, annotations, resourceVersion } };
 }

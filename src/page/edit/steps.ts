@@ -28,7 +28,7 @@ const INVALID = 422;
 /** The number of objects that are changed concurrently. */
 const AT_ONCE = 6;
 
-export interface WriteStep {
+export interface ApiWriteStep {
   kind: DiscoveredKind;
   namespace?: string | undefined;
   name: string;
@@ -51,8 +51,8 @@ export interface WriteStep {
 }
 
 /** What a step would do, or has done. */
-export interface WriteStepOutcome {
-  step: WriteStep;
+export interface ApiWriteStepOutcome {
+  step: ApiWriteStep;
   /**
    * The result of the step. 'waits': another step creates its namespace, so a dry run cannot check it. 'taken': an
    * object of this name exists. 'unknown': the cluster did not respond, even after retries. 'skipped': not sent,
@@ -76,26 +76,26 @@ interface Attempt {
   before?: PageObject | undefined;
 }
 
-export interface WriteRunOptions {
+export interface ApiWriteRunOptions {
   isTrial: boolean;
   /** Takes over fields that other field managers own. */
   isForced?: boolean;
   /** Stops writing after the first rejected step. */
   isWhole?: boolean;
   /** The outcomes of an interrupted run of the same steps. What succeeded then is not written again. */
-  earlier?: readonly WriteStepOutcome[];
+  earlier?: readonly ApiWriteStepOutcome[];
 }
 
 /**
  * Runs the steps. Applied objects are written in order, since they may depend on earlier ones; all other steps run
  * concurrently.
  */
-export async function runWriteSteps(
-  steps: readonly WriteStep[],
-  run: WriteRunOptions,
-  onProgress: (outcomes: readonly WriteStepOutcome[]) => void,
-): Promise<readonly WriteStepOutcome[]> {
-  const outcomes: WriteStepOutcome[] = [];
+export async function runApiWriteSteps(
+  steps: readonly ApiWriteStep[],
+  run: ApiWriteRunOptions,
+  onProgress: (outcomes: readonly ApiWriteStepOutcome[]) => void,
+): Promise<readonly ApiWriteStepOutcome[]> {
+  const outcomes: ApiWriteStepOutcome[] = [];
   const left = [...steps.entries()];
   const work = async (): Promise<void> => {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
@@ -103,7 +103,7 @@ export async function runWriteSteps(
       const earlier = run.earlier?.[at];
       const isDone = earlier !== undefined && earlier.problem === '' && earlier.state !== 'skipped';
       const isStopped = run.isWhole && !run.isTrial && outcomes.some(({ problem }) => problem !== '');
-      const skipped: WriteStepOutcome = { step, state: 'skipped', lines: [], problem: '' };
+      const skipped: ApiWriteStepOutcome = { step, state: 'skipped', lines: [], problem: '' };
       const outcome = isDone ? earlier : isStopped ? skipped : await runStep(step, run, steps, earlier?.attempt);
       outcomes[at] = outcome;
       onProgress(outcomes.filter(Boolean));
@@ -115,12 +115,15 @@ export async function runWriteSteps(
 }
 
 async function runStep(
-  step: WriteStep,
-  run: WriteRunOptions,
-  all: readonly WriteStep[],
+  step: ApiWriteStep,
+  run: ApiWriteRunOptions,
+  all: readonly ApiWriteStep[],
   attempt: Attempt = { isSent: false },
-): Promise<WriteStepOutcome> {
-  const outcome = (state: WriteStepOutcome['state'], rest: Partial<WriteStepOutcome> = {}): WriteStepOutcome => ({
+): Promise<ApiWriteStepOutcome> {
+  const outcome = (
+    state: ApiWriteStepOutcome['state'],
+    rest: Partial<ApiWriteStepOutcome> = {},
+  ): ApiWriteStepOutcome => ({
     step,
     state,
     lines: [],
@@ -154,8 +157,8 @@ async function runStep(
  * effect.
  */
 async function write(
-  step: WriteStep,
-  run: WriteRunOptions,
+  step: ApiWriteStep,
+  run: ApiWriteRunOptions,
   attempt: Attempt,
 ): Promise<{ before?: PageObject | undefined; after?: PageObject | undefined }> {
   const { kind, namespace, name, does } = step;
@@ -183,7 +186,7 @@ function noneIfMissing(error: unknown): undefined {
  * Whether an earlier delete, create or replace took effect. Patches and applies can simply be sent again, but these
  * three would be rejected the second time.
  */
-function hasHappened({ does }: WriteStep, before: PageObject | undefined, live: PageObject | undefined): boolean {
+function hasHappened({ does }: ApiWriteStep, before: PageObject | undefined, live: PageObject | undefined): boolean {
   if (does.by === 'delete')
     return (
       live === undefined || live.metadata.uid !== before?.metadata.uid || live.metadata.deletionTimestamp !== undefined
@@ -206,8 +209,8 @@ function contains(stored: unknown, sent: unknown): boolean {
 }
 
 async function send(
-  { kind, namespace, name, manager = DASHBOARD_FIELD_MANAGER, does }: WriteStep,
-  { isTrial, isForced = false }: WriteRunOptions,
+  { kind, namespace, name, manager = DASHBOARD_FIELD_MANAGER, does }: ApiWriteStep,
+  { isTrial, isForced = false }: ApiWriteRunOptions,
   { path, live }: { path: string; live: PageObject | undefined },
 ): Promise<PageObject | undefined> {
   const query = `?fieldManager=${manager}${isTrial ? '&dryRun=All' : ''}`;
@@ -244,11 +247,11 @@ async function send(
 }
 
 /** Returns the steps that undo the given outcomes. Changes that cannot be undone are left out. */
-export function undoStepsFor(outcomes: readonly WriteStepOutcome[]): WriteStep[] {
-  return outcomes.toReversed().flatMap(({ step, state, before, after }): WriteStep[] => {
+export function undoStepsFor(outcomes: readonly ApiWriteStepOutcome[]): ApiWriteStep[] {
+  return outcomes.toReversed().flatMap(({ step, state, before, after }): ApiWriteStep[] => {
     const place = { kind: step.kind, namespace: step.namespace, name: step.name };
     if (state === 'new') return [{ ...place, does: { by: 'delete', uid: after?.metadata.uid } }];
-    if (state === 'gone' && before !== undefined && isRestorable(step.kind, before))
+    if (state === 'gone' && before !== undefined && isDeletionUndoable(step.kind, before))
       return [{ ...place, does: { by: 'create', object: restored(before) } }];
     if (state !== 'changed' || before === undefined || after === undefined) return [];
     if (step.does.by === 'merge' && step.does.subresource === 'scale') {
@@ -272,7 +275,7 @@ export const HIGH_IMPACT_KINDS = [
  * Whether a deleted object can be restored by Undo. Objects with a controller are excluded, since it recreates them
  * itself.
  */
-export const isRestorable = (kind: DiscoveredKind, { metadata }: PageObject): boolean =>
+export const isDeletionUndoable = (kind: DiscoveredKind, { metadata }: PageObject): boolean =>
   !HIGH_IMPACT_KINDS.includes(kind.kind) && !metadata.ownerReferences?.some(({ controller }) => controller);
 
 /** The labels by which a Job finds its Pods. The cluster generates new ones for each Job. */

@@ -9,12 +9,12 @@ import {
 import type { PageObject } from '../cluster/live-object.ts';
 
 /** The annotation in which kubectl keeps a copy of the whole object. */
-export const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
+export const KUBECTL_LAST_APPLIED_KEY = 'kubectl.kubernetes.io/last-applied-configuration';
 
 /** Removes fields that nobody edits. */
 export function withoutBookkeepingFields(object: PageObject): PageObject {
   const { managedFields: _managers, annotations = {}, ...metadata } = object.metadata;
-  const { [LAST_APPLIED]: _applied, ...others } = annotations;
+  const { [KUBECTL_LAST_APPLIED_KEY]: _applied, ...others } = annotations;
   return { ...object, metadata: { ...metadata, ...(Object.keys(others).length === 0 ? {} : { annotations: others }) } };
 }
 

@@ -3,16 +3,16 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
 import { sharedLiveTable } from '../cluster/live-table.ts';
-import { NamespaceChoice } from '../parts/namespace-select.tsx';
+import { NamespaceSwitcher } from '../parts/namespace-select.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { StatusBadge } from '../parts/state.tsx';
 import { useRedraw, useStore } from '../parts/store.ts';
 import { LiveAge } from '../parts/time.tsx';
-import { LongTable, type DataTableColumn } from '../parts/table.tsx';
+import { VirtualizedTable, type DataTableColumn } from '../parts/table.tsx';
 import { currentPageRoute, viewHref } from '../route.ts';
 import { ForbiddenNotice } from '../views/forbidden.tsx';
 import { HelmReleaseView } from './release-view.tsx';
-import { helmRevisionFromRow, toneOfRelease, useHelmReleaseRecords, type HelmRevision } from './revisions.ts';
+import { helmRevisionFromRow, statusToneOfHelmRelease, useHelmReleaseRecords, type HelmRevision } from './revisions.ts';
 
 export function HelmView(): JSX.Element {
   const { parts, query } = useStore(currentPageRoute);
@@ -57,7 +57,7 @@ export function HelmView(): JSX.Element {
 const Title = ({ namespace }: { namespace: string }): JSX.Element => (
   <header class="title">
     <h1>Helm releases</h1>
-    <NamespaceChoice
+    <NamespaceSwitcher
       chosen={namespace}
       hrefOf={(ns) => viewHref('helm', { ns })}
       of={{ group: '', resource: 'secrets' }}
@@ -85,7 +85,7 @@ function Releases({ revisions }: { revisions: readonly HelmRevision[] }): JSX.El
         title: 'Status',
         width: 16,
         value: ({ status }) => status,
-        cell: ({ status }) => <StatusBadge state={status} tone={toneOfRelease(status)} />,
+        cell: ({ status }) => <StatusBadge state={status} tone={statusToneOfHelmRelease(status)} />,
       },
       { title: 'Chart', width: 24, value: (one) => [chart(one)?.name, chart(one)?.version].filter(Boolean).join(' ') },
       { title: 'App version', width: 12, value: (one) => chart(one)?.appVersion },
@@ -99,5 +99,5 @@ function Releases({ revisions }: { revisions: readonly HelmRevision[] }): JSX.El
         No releases. Install one with <code>helm install NAME CHART</code>.
       </p>
     );
-  return <LongTable label="Helm releases" columns={columns} rows={newest} keyOf={({ key }) => key} />;
+  return <VirtualizedTable label="Helm releases" columns={columns} rows={newest} keyOf={({ key }) => key} />;
 }

@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ChartRepository } from '#src/dashboard/answers.ts';
 import { fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
-import { ChangeDialog } from '../edit/change-dialog.tsx';
+import { ApplyChangesDialog } from '../edit/change-dialog.tsx';
 import { DiffView } from '../edit/difference.tsx';
 import { changedLines } from '../edit/lines.ts';
 import { UndoNotice } from '../object/undo-notice.tsx';
@@ -20,8 +20,14 @@ import { Tabs } from '../parts/dialog.tsx';
 import { LiveAge } from '../parts/time.tsx';
 import { viewHref } from '../route.ts';
 import { effectiveHelmValues, type HelmRelease } from './release.ts';
-import { planReleaseChange, hasHelmHooks, helmReleaseObjects, asRollbackRelease, type ReleaseChange } from './steps.ts';
-import { toneOfRelease, useHelmReleaseRecords, type HelmRevision } from './revisions.ts';
+import {
+  planHelmReleaseChange,
+  hasHelmHooks,
+  helmReleaseObjects,
+  asRollbackRelease,
+  type HelmReleaseChange,
+} from './steps.ts';
+import { statusToneOfHelmRelease, useHelmReleaseRecords, type HelmRevision } from './revisions.ts';
 
 const TABS = [
   { id: '', title: 'Summary' },
@@ -49,7 +55,7 @@ export function HelmReleaseView({ revisions, tab }: { revisions: readonly HelmRe
           <span class="soft"> in {namespace}</span>
         </div>
         <h1>{name}</h1>
-        <StatusBadge state={newest.status} tone={toneOfRelease(newest.status)} />
+        <StatusBadge state={newest.status} tone={statusToneOfHelmRelease(newest.status)} />
       </header>
       <UndoNotice release={`${namespace}/${name}`} revision={newest.version} />
       <Tabs
@@ -281,7 +287,7 @@ function History(props: {
     {
       title: 'Status',
       value: ({ status }) => status,
-      cell: ({ status }) => <StatusBadge state={status} tone={toneOfRelease(status)} />,
+      cell: ({ status }) => <StatusBadge state={status} tone={statusToneOfHelmRelease(status)} />,
     },
     { title: 'Chart', value: chartOf },
     { title: 'App version', value: (one) => releaseOf(one)?.chart?.metadata?.appVersion },
@@ -340,11 +346,11 @@ function Rollback(props: {
   close: () => void;
 }): JSX.Element {
   const { now, target, deployed, close } = props;
-  const [change, setChange] = useState<ReleaseChange>();
+  const [change, setChange] = useState<HelmReleaseChange>();
   const [problem, setProblem] = useState('');
   const title = `Roll back ${now.name} to revision ${target.version}`;
   useEffect(() => {
-    planReleaseChange({ now, next: asRollbackRelease(target), deployed }, Date.now()).then(
+    planHelmReleaseChange({ now, next: asRollbackRelease(target), deployed }, Date.now()).then(
       setChange,
       (error: unknown) => setProblem(requestErrorMessage(error)),
     );
@@ -364,7 +370,7 @@ function Rollback(props: {
     );
   }
   return (
-    <ChangeDialog
+    <ApplyChangesDialog
       title={title}
       act="Roll back"
       done={`Rolled ${now.name} back to revision ${target.version}`}
@@ -375,6 +381,6 @@ function Rollback(props: {
       <p>
         Restores the objects of revision {target.version} and records the result as revision {now.version + 1}.
       </p>
-    </ChangeDialog>
+    </ApplyChangesDialog>
   );
 }

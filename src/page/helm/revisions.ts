@@ -37,7 +37,7 @@ export const helmRevisionFromRow = ({ namespace, name, labels, createdMs }: Live
 const READ_MAX = 200;
 const AT_ONCE = 4;
 
-export const toneOfRelease = (status: string): StatusTone =>
+export const statusToneOfHelmRelease = (status: string): StatusTone =>
   status === 'deployed' ? 'good' : status === 'failed' ? 'bad' : status.startsWith('pending') ? 'wait' : 'calm';
 
 /** A hook that returns the releases of these revisions that have been loaded so far, by `key`. */

@@ -2,7 +2,7 @@
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { discoveredKindNamed, discoveredKindOf } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/object.ts';
-import type { WriteStep } from '../edit/steps.ts';
+import type { ApiWriteStep } from '../edit/steps.ts';
 import { encodeHelmReleaseSecret, type HelmRelease } from './release.ts';
 
 /**
@@ -59,10 +59,10 @@ const marked = (object: PageObject, { name, namespace }: HelmRelease): PageObjec
  * Returns the steps that turn a release into `next`: first its objects, then Helm's release Secrets. `deployed` are the
  * revisions that Helm considers running, which after a failed upgrade excludes the newest revision.
  */
-export async function releaseSteps(
+export async function helmReleaseWriteSteps(
   { now, next, deployed }: { now: HelmRelease; next: HelmRelease; deployed: readonly HelmRelease[] },
   nowMs: number,
-): Promise<WriteStep[]> {
+): Promise<ApiWriteStep[]> {
   const secrets = discoveredKindOf('', 'secrets');
   if (secrets === undefined) return [];
   const after = helmReleaseObjects(next).objects;
@@ -90,7 +90,7 @@ export async function releaseSteps(
   );
   const place = { kind: secrets, namespace: now.namespace, manager: HELM };
   return [
-    ...after.map((object): WriteStep => {
+    ...after.map((object): ApiWriteStep => {
       const since = old.get(keyOf(object));
       const wants = marked(object, now);
       return {
@@ -106,13 +106,13 @@ export async function releaseSteps(
     }),
     ...[...old.values()]
       .filter((object) => !wanted.has(keyOf(object)))
-      .map((object): WriteStep => ({
+      .map((object): ApiWriteStep => ({
         ...placeOf(object),
         check: (live) => live !== undefined && live.metadata.annotations?.[KEPT] !== 'keep',
         does: { by: 'delete', uid: undefined },
       })),
     { ...place, name: record.metadata.name, does: { by: 'create', object: record } },
-    ...superseded.map(({ name, patch }): WriteStep => ({ ...place, name, does: { by: 'merge', patch } })),
+    ...superseded.map(({ name, patch }): ApiWriteStep => ({ ...place, name, does: { by: 'merge', patch } })),
   ];
 }
 
@@ -129,19 +129,19 @@ export const asRollbackRelease = (target: HelmRelease): HelmRelease => ({
   info: { ...target.info, description: `Rollback to ${target.version}` },
 });
 
-export interface ReleaseChange {
-  steps: WriteStep[];
+export interface HelmReleaseChange {
+  steps: ApiWriteStep[];
   /**
    * For Undo: a rollback to the currently running revision. `back` is empty if that needs hooks, or if no revision is
    * running.
    */
-  release: { key: string; revision: number; back: WriteStep[] };
+  release: { key: string; revision: number; back: ApiWriteStep[] };
 }
 
-export async function planReleaseChange(
+export async function planHelmReleaseChange(
   of: { now: HelmRelease; next: HelmRelease; deployed: readonly HelmRelease[] },
   nowMs: number,
-): Promise<ReleaseChange> {
+): Promise<HelmReleaseChange> {
   const { now, next } = of;
   const then = {
     ...next,
@@ -149,9 +149,11 @@ export async function planReleaseChange(
     info: { ...next.info, last_deployed: new Date(nowMs).toISOString() },
   };
   const canUndo = now.info.status === 'deployed' && !hasHelmHooks(now, 'rollback');
-  const back = canUndo ? await releaseSteps({ now: then, next: asRollbackRelease(now), deployed: [then] }, nowMs) : [];
+  const back = canUndo
+    ? await helmReleaseWriteSteps({ now: then, next: asRollbackRelease(now), deployed: [then] }, nowMs)
+    : [];
   return {
-    steps: await releaseSteps(of, nowMs),
+    steps: await helmReleaseWriteSteps(of, nowMs),
     release: { key: `${now.namespace}/${now.name}`, revision: then.version, back },
   };
 }

@@ -16,12 +16,12 @@ import { checkReleaseReproducible } from '#src/dashboard/helm/installed.ts';
 import { renderChart, type HelmTargetCluster } from '#src/dashboard/helm/render.ts';
 import { apiPathForKind, discoveredKindNamed, discoveredKinds } from '../cluster/kinds.ts';
 import { ApiRejectionError, fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
-import { ChangeDialog } from '../edit/change-dialog.tsx';
+import { ApplyChangesDialog } from '../edit/change-dialog.tsx';
 import { CopyableCommand } from '../parts/command.tsx';
 import { Dialog } from '../parts/dialog.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import type { HelmRelease } from './release.ts';
-import { hasHelmHooks, helmReleaseObjects, planReleaseChange, type ReleaseChange } from './steps.ts';
+import { hasHelmHooks, type HelmReleaseChange, helmReleaseObjects, planHelmReleaseChange } from './steps.ts';
 
 const NOT_FOUND = 404;
 
@@ -40,7 +40,7 @@ export function HelmUpgradeDialog(props: {
   );
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
-  const [made, setMade] = useState<{ next: HelmRelease; change: ReleaseChange }>();
+  const [made, setMade] = useState<{ next: HelmRelease; change: HelmReleaseChange }>();
   useEffect(() => {
     const read = async (): Promise<void> => setChart(await readChart(new Uint8Array(await archive.arrayBuffer())));
     read().catch((error: unknown) => setProblem(reasonOf(error)));
@@ -61,7 +61,7 @@ export function HelmUpgradeDialog(props: {
       await checkReleaseReproducible(deployed[0] ?? now, chart, cluster);
       const { unknown } = helmReleaseObjects(next);
       if (unknown.length > 0) throw new HelmChartError(`kinds unknown to this cluster: ${unknown.join(', ')}`);
-      setMade({ next, change: await planReleaseChange({ now, next, deployed }, Date.now()) });
+      setMade({ next, change: await planHelmReleaseChange({ now, next, deployed }, Date.now()) });
     } catch (error) {
       setProblem(reasonOf(error));
     }
@@ -76,7 +76,7 @@ export function HelmUpgradeDialog(props: {
     );
   if (made !== undefined)
     return (
-      <ChangeDialog
+      <ApplyChangesDialog
         title={`${title} to ${name} ${version}`}
         act="Upgrade"
         done={`Upgraded ${now.name} to ${name} ${version}`}
@@ -85,7 +85,7 @@ export function HelmUpgradeDialog(props: {
         close={close}
       >
         <p>The upgrade is recorded as revision {now.version + 1}. Fields that others have added are kept.</p>
-      </ChangeDialog>
+      </ApplyChangesDialog>
     );
   return (
     <Dialog title={title} size="large" close={close}>

@@ -2,7 +2,7 @@
 import { traceRowsOf, type TracedMemberState, type TraceRow, type RunTrace } from '#src/lab/trace.ts';
 
 /** A period in which a member had one role. */
-export interface RolePeriod {
+export interface RaftRolePeriod {
   member: string;
   role: string;
   fromMs: number;
@@ -13,7 +13,7 @@ export interface TraceTimeline {
   rows: readonly TraceRow[];
   fromMs: number;
   toMs: number;
-  stretches: readonly RolePeriod[];
+  stretches: readonly RaftRolePeriod[];
 }
 
 const DOWN = 'down';
@@ -22,8 +22,8 @@ export function buildTraceTimeline(trace: RunTrace): TraceTimeline {
   const rows = traceRowsOf(trace);
   const fromMs = rows[0]?.atMs ?? 0;
   const toMs = rows.at(-1)?.atMs ?? 0;
-  const current = new Map<string, RolePeriod>();
-  const stretches: RolePeriod[] = [];
+  const current = new Map<string, RaftRolePeriod>();
+  const stretches: RaftRolePeriod[] = [];
   for (const { step, atMs } of rows) {
     if (step.type !== 'state') continue;
     const { member, state } = step;

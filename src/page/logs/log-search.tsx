@@ -9,7 +9,7 @@ import { currentPageRoute, navigateTo, viewHref } from '../route.ts';
 import { isFollowingLogs, logSearchPath } from './log-query.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { StatusIcon, type StatusTone } from '../parts/state.tsx';
-import { LongTable, type DataTableColumn } from '../parts/table.tsx';
+import { VirtualizedTable, type DataTableColumn } from '../parts/table.tsx';
 import { waitOrReconnect } from '../cluster/live-table.ts';
 import {
   ApiRejectionError,
@@ -141,7 +141,9 @@ const TEXT_WIDTH = 60;
 /** Shows log lines in time order, interleaved with what happened to their Pods. Only the visible rows are rendered. */
 function LogRows({ rows, isEverywhere }: { rows: readonly Row[]; isEverywhere: boolean }): JSX.Element {
   const columns = useMemo(() => columnsOf(rows, isEverywhere), [rows, isEverywhere]);
-  return <LongTable label="Lines" columns={columns} rows={rows} keyOf={({ id }) => String(id)} endsFirst wraps />;
+  return (
+    <VirtualizedTable label="Lines" columns={columns} rows={rows} keyOf={({ id }) => String(id)} endsFirst wraps />
+  );
 }
 
 function columnsOf(rows: readonly Row[], isEverywhere: boolean): DataTableColumn<Row>[] {

@@ -10,7 +10,7 @@ import type {
   ServiceSummary,
 } from '#src/dashboard/network/answer.ts';
 import { IncompleteViewNotice, NoticeBox } from '../parts/notice.tsx';
-import { NamespaceChoice } from '../parts/namespace-select.tsx';
+import { NamespaceSwitcher } from '../parts/namespace-select.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { useStore } from '../parts/store.ts';
 import { Tabs, ObjectLink } from '../parts/dialog.tsx';
@@ -57,7 +57,7 @@ export function NetworkView(): JSX.Element {
     <div class="network">
       <header class="title">
         <h1>Network</h1>
-        <NamespaceChoice chosen={ns} hrefOf={(namespace) => hrefOf(part.id, namespace)} />
+        <NamespaceSwitcher chosen={ns} hrefOf={(namespace) => hrefOf(part.id, namespace)} />
       </header>
       <Tabs
         label="Network views"

@@ -3,8 +3,8 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { DiscoveredKind } from '../cluster/kinds.ts';
 import type { LiveTableRow } from '../cluster/live-table.ts';
-import { ChangeDialog } from '../edit/change-dialog.tsx';
-import type { WriteStep } from '../edit/steps.ts';
+import { ApplyChangesDialog } from '../edit/change-dialog.tsx';
+import type { ApiWriteStep } from '../edit/steps.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { pluralizeKind } from '../parts/words.ts';
 import { DeleteDialog } from './delete.tsx';
@@ -32,7 +32,7 @@ export function BulkChangeDialog({ act, ...props }: Props & { act: BulkAction })
 const countOf = ({ kind, rows }: Props): string =>
   rows.length === 1 ? `${kind.kind} ${rows[0]?.name}` : `${rows.length} ${pluralizeKind(kind.kind)}`;
 
-const stepsOf = ({ kind, rows }: Props, does: WriteStep['does']): WriteStep[] =>
+const stepsOf = ({ kind, rows }: Props, does: ApiWriteStep['does']): ApiWriteStep[] =>
   rows.map(({ namespace, name }) => ({ kind, namespace, name, does }));
 
 function RestartAll(props: Props): JSX.Element {
@@ -42,7 +42,7 @@ function RestartAll(props: Props): JSX.Element {
   });
   const what = countOf(props);
   return (
-    <ChangeDialog
+    <ApplyChangesDialog
       title={`Restart ${what}`}
       act="Restart"
       done={`Restarted ${what}`}
@@ -50,7 +50,7 @@ function RestartAll(props: Props): JSX.Element {
       close={(outcomes) => props.close(outcomes !== undefined)}
     >
       <p>Replaces the Pods with new ones, following the update strategy.</p>
-    </ChangeDialog>
+    </ApplyChangesDialog>
   );
 }
 
@@ -66,7 +66,7 @@ function ScaleAll(props: Props): JSX.Element {
   );
   const what = countOf(props);
   return (
-    <ChangeDialog
+    <ApplyChangesDialog
       title={`Scale ${what}`}
       act="Scale"
       done={`Scaled ${what} to ${typed}`}
@@ -85,7 +85,7 @@ function ScaleAll(props: Props): JSX.Element {
         />
       </label>
       {typed === '0' && <NoticeBox tone="wait">Scaling to 0 stops all Pods.</NoticeBox>}
-    </ChangeDialog>
+    </ApplyChangesDialog>
   );
 }
 
@@ -100,7 +100,7 @@ function LabelAll(props: Props): JSX.Element {
   }, [typed]);
   const what = countOf(props);
   return (
-    <ChangeDialog
+    <ApplyChangesDialog
       title={`Label ${what}`}
       act="Label"
       done={`Labelled ${what}: ${typed}`}
@@ -121,7 +121,7 @@ function LabelAll(props: Props): JSX.Element {
       <p class="soft">
         <code>team=shop</code> sets it, <code>team-</code> removes it, as with kubectl.
       </p>
-    </ChangeDialog>
+    </ApplyChangesDialog>
   );
 }
 

@@ -5,7 +5,7 @@ import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { fetchClusterJson, requestErrorMessage, type ApiRejectionError } from '../cluster/request.ts';
 import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
-import { ChangeDialog, ConflictNotice } from '../edit/change-dialog.tsx';
+import { ApplyChangesDialog, ConflictNotice } from '../edit/change-dialog.tsx';
 import {
   preserveLineEndings,
   configEntryBytes,
@@ -15,7 +15,7 @@ import {
   type ConfigDataEntry,
 } from '../edit/entries.ts';
 import { rebaseUserEdit } from '../edit/proposal.ts';
-import { bytesText } from '../parts/amounts.ts';
+import { formatByteSize } from '../parts/amounts.ts';
 import { saveBlobAsFile } from '../parts/save.ts';
 import { FileButton } from '../parts/file-button.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
@@ -88,7 +88,8 @@ export function ConfigPanel({ kind, object }: { kind: DiscoveredKind; object: Pa
       {mayWrite && <NewEntry entries={entries} put={put} bring={(files) => void bring(files)} />}
       {size > BYTES_MAX && (
         <NoticeBox>
-          The data is {bytesText(size)}, and the limit is {bytesText(BYTES_MAX)}. Split it into several objects.
+          The data is {formatByteSize(size)}, and the limit is {formatByteSize(BYTES_MAX)}. Split it into several
+          objects.
         </NoticeBox>
       )}
       {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
@@ -103,7 +104,7 @@ export function ConfigPanel({ kind, object }: { kind: DiscoveredKind; object: Pa
         </footer>
       )}
       {proposal !== undefined && (
-        <ChangeDialog
+        <ApplyChangesDialog
           title={`Change ${name}`}
           act="Save"
           done="Saved"
@@ -118,7 +119,7 @@ export function ConfigPanel({ kind, object }: { kind: DiscoveredKind; object: Pa
           <p class="soft">
             Mounted files are updated within a minute or two. Environment variables change only when the Pod restarts.
           </p>
-        </ChangeDialog>
+        </ApplyChangesDialog>
       )}
     </section>
   );
@@ -146,7 +147,7 @@ function EntryView(props: {
       <div class="row">
         <b>{name}</b>{' '}
         <span class="soft">
-          {bytesText(bytes)}
+          {formatByteSize(bytes)}
           {text === undefined ? ', binary' : ''}
           {isChanged ? ', changed' : ''}
         </span>
@@ -191,7 +192,7 @@ function EntryView(props: {
       {isOpen && !isEdited && shown !== undefined && <pre tabIndex={0}>{shown}</pre>}
       {isOpen && !isEdited && shown !== undefined && text !== undefined && shown.length < text.length && (
         <button type="button" onClick={() => setWhole(true)}>
-          Show all {bytesText(bytes)}
+          Show all {formatByteSize(bytes)}
         </button>
       )}
     </div>

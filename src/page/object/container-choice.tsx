@@ -1,7 +1,7 @@
 /** Chooses one of a Pod's containers. A Pod with a single one needs no choice. */
 import type { JSX } from 'preact';
 
-export function ContainerChoice(props: {
+export function ContainerPicker(props: {
   names: readonly string[];
   chosen: string;
   choose: (name: string) => void;

@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { fetchClusterJson } from '../cluster/request.ts';
-import { bytesText } from '../parts/amounts.ts';
+import { formatByteSize } from '../parts/amounts.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 import { valueAtPath } from './facts.tsx';
@@ -49,7 +49,7 @@ export function ContainerDetails(props: {
         </div>
       )}
       <Amount title="CPU" of="cpu" {...{ resources, used: used?.cores, text: coresText }} />
-      <Amount title="Memory" of="memory" {...{ resources, used: used?.bytes, text: bytesText }} />
+      <Amount title="Memory" of="memory" {...{ resources, used: used?.bytes, text: formatByteSize }} />
       {probes.length > 0 && (
         <div>
           <dt>Probes</dt>

@@ -7,13 +7,13 @@ import { ObjectLink } from '../parts/dialog.tsx';
 import { StatusIcon } from '../parts/state.tsx';
 import { LiveAge } from '../parts/time.tsx';
 import { FieldSummaryList, summarizeObjectFields, valueAtPath } from './facts.tsx';
-import { PodPanel, TemplatePanel } from './pod-panel.tsx';
+import { PodPanel, PodTemplatePanel } from './pod-panel.tsx';
 import { JobsOfCronJob } from './cron-jobs.tsx';
 import { IngressRules } from './ingress-rules.tsx';
 import { OpenPortButton } from './open-port.tsx';
 import { podSelectorOf } from './pods-of.ts';
 import { hasUsageCharts } from './usage-queries.ts';
-import { WhyChain } from './why.tsx';
+import { CauseChainView } from './why.tsx';
 import type { OverviewResponse } from '#src/dashboard/answers.ts';
 import { usePolled } from '../parts/polled.ts';
 import { FreeCapacityCard } from '../views/overview.tsx';
@@ -46,7 +46,7 @@ export function CurrentStateTab({ kind, object }: { kind: DiscoveredKind; object
   return (
     <div class="columns">
       <div>
-        <WhyChain kind={kind} object={object} />
+        <CauseChainView kind={kind} object={object} />
         {is('Pod') && kind.group === '' && <PodPanel pod={object} />}
         {is('Service') && kind.group === '' && <ServicePorts service={object} />}
         {is('Ingress') && kind.group === 'networking.k8s.io' && <IngressRules ingress={object} />}
@@ -65,7 +65,7 @@ export function CurrentStateTab({ kind, object }: { kind: DiscoveredKind; object
           />
         )}
         {is('Deployment', 'StatefulSet', 'DaemonSet', 'ReplicaSet', 'Job', 'CronJob') && (
-          <TemplatePanel object={object} />
+          <PodTemplatePanel object={object} />
         )}
         {events !== undefined && (
           <SmallTable

@@ -5,8 +5,8 @@ import type { DeletePreview } from '#src/dashboard/answers.ts';
 import type { DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageOwnerReference } from '../cluster/live-object.ts';
 import { fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
-import { ChangeDialog } from '../edit/change-dialog.tsx';
-import { HIGH_IMPACT_KINDS, type WriteStepOutcome } from '../edit/steps.ts';
+import { ApplyChangesDialog } from '../edit/change-dialog.tsx';
+import { type ApiWriteStepOutcome, HIGH_IMPACT_KINDS } from '../edit/steps.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { pluralizeKind } from '../parts/words.ts';
 
@@ -28,7 +28,7 @@ const ASKED = 100;
 export function DeleteDialog(props: {
   kind: DiscoveredKind;
   objects: readonly ObjectToDelete[];
-  close: (outcomes?: readonly WriteStepOutcome[]) => void;
+  close: (outcomes?: readonly ApiWriteStepOutcome[]) => void;
 }): JSX.Element {
   const { kind, objects, close } = props;
   const [first] = objects;
@@ -48,7 +48,7 @@ export function DeleteDialog(props: {
   const owner = isOne ? first?.ownerReferences?.find(({ controller }) => controller) : undefined;
   const finalizers = isOne ? (first?.finalizers ?? []) : [];
   return (
-    <ChangeDialog
+    <ApplyChangesDialog
       title={`Delete ${what}?`}
       act="Delete"
       done={`Deleted ${what}`}
@@ -93,7 +93,7 @@ export function DeleteDialog(props: {
         </>
       )}
       {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
-    </ChangeDialog>
+    </ApplyChangesDialog>
   );
 }
 

@@ -5,7 +5,7 @@ import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { waitOrReconnect } from '../cluster/live-table.ts';
 import { ApiRejectionError, fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
-import { countText } from '../parts/amounts.ts';
+import { formatCountWithNoun } from '../parts/amounts.ts';
 import { Dialog } from '../parts/dialog.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { StatusBadge } from '../parts/state.tsx';
@@ -118,7 +118,7 @@ export function DrainDialog({ node, close }: { node: PageObject; close: () => vo
 
 function saidOf(left: number, isRunning: boolean): string {
   if (left === 0) return 'All Pods were evicted. The node stays cordoned until you uncordon it.';
-  return isRunning ? `${countText(left, 'Pod')} left` : `${countText(left, 'Pod')} not evicted`;
+  return isRunning ? `${formatCountWithNoun(left, 'Pod')} left` : `${formatCountWithNoun(left, 'Pod')} not evicted`;
 }
 
 /**

@@ -7,13 +7,13 @@ import { useEffect, useState } from 'preact/hooks';
 import { execAndCollectOutput, type PodContainerRef } from '../cluster/exec.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { requestErrorMessage } from '../cluster/request.ts';
-import { bytesText } from '../parts/amounts.ts';
+import { formatByteSize } from '../parts/amounts.ts';
 import { saveBlobAsFile } from '../parts/save.ts';
 import { Dialog } from '../parts/dialog.tsx';
 import { FileButton } from '../parts/file-button.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { LiveAge } from '../parts/time.tsx';
-import { ContainerChoice } from './container-choice.tsx';
+import { ContainerPicker } from './container-choice.tsx';
 import { allPodContainers } from './pod-panel.tsx';
 import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 
@@ -92,7 +92,7 @@ export function FilesTab({ object }: { object: PageObject }): JSX.Element {
     {
       title: 'Size',
       value: ({ isFolder, bytes }) => (isFolder ? -1 : bytes),
-      cell: ({ isFolder, bytes }) => (isFolder ? '' : bytesText(bytes)),
+      cell: ({ isFolder, bytes }) => (isFolder ? '' : formatByteSize(bytes)),
     },
     {
       title: 'Modified',
@@ -105,8 +105,8 @@ export function FilesTab({ object }: { object: PageObject }): JSX.Element {
       {asked !== undefined && replaced !== undefined && (
         <Dialog title={`Replace ${asked.name}?`} close={() => setAsked(undefined)}>
           <p>
-            The existing file ({bytesText(replaced.bytes)}) will be overwritten with yours ({bytesText(asked.size)}).
-            This cannot be undone.
+            The existing file ({formatByteSize(replaced.bytes)}) will be overwritten with yours (
+            {formatByteSize(asked.size)}). This cannot be undone.
           </p>
           <footer class="buttons">
             <button type="button" onClick={() => void take(replaced)}>
@@ -129,7 +129,7 @@ export function FilesTab({ object }: { object: PageObject }): JSX.Element {
         </Dialog>
       )}
       <div class="tools">
-        <ContainerChoice names={containers.map(({ name: one }) => one)} chosen={container} choose={setContainer} />
+        <ContainerPicker names={containers.map(({ name: one }) => one)} chosen={container} choose={setContainer} />
         <Path folder={folder} open={setFolder} />
         <FileButton open={([file]) => file && (known(file.name) ? setAsked(file) : void bring(file))}>
           Upload a file

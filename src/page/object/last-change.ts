@@ -1,17 +1,17 @@
 /** The last change that this page made, kept so that the user can undo it in the view that shows its effect. */
 import type { DiscoveredKind } from '../cluster/kinds.ts';
 import { fetchFromCluster } from '../cluster/request.ts';
-import type { WriteStep, WriteStepOutcome } from '../edit/steps.ts';
+import type { ApiWriteStep, ApiWriteStepOutcome } from '../edit/steps.ts';
 import { ObservableValue } from '../parts/store.ts';
 
-export interface LastChange {
+export interface LastUndoableChange {
   /** A summary of the change, such as 'Scaled from 3 to 5'. */
   said: string;
   atMs: number;
   /** The objects that were changed. */
-  of: readonly Pick<WriteStepOutcome, 'step' | 'before' | 'after'>[];
+  of: readonly Pick<ApiWriteStepOutcome, 'step' | 'before' | 'after'>[];
   /** The steps that undo the change; empty if it cannot be undone. */
-  back: readonly WriteStep[];
+  back: readonly ApiWriteStep[];
   /** Whether Undo runs without a dialog, because the summary already describes the whole change. */
   isQuick: boolean;
   /** `NAMESPACE/NAME` of the Helm release that was upgraded or rolled back. */
@@ -20,7 +20,7 @@ export interface LastChange {
   revision?: number;
 }
 
-export const lastChange = new ObservableValue<LastChange | undefined>(undefined);
+export const lastUndoableChange = new ObservableValue<LastUndoableChange | undefined>(undefined);
 
 const MERGE = 'application/merge-patch+json';
 
@@ -36,12 +36,12 @@ export async function scaleWorkload(of: {
 }): Promise<void> {
   const { uid, path, from, to, ...place } = of;
   await fetchFromCluster(`${path}/scale`, { method: 'PATCH', type: MERGE, body: { spec: { replicas: to } } });
-  const stepTo = (replicas: number): WriteStep => ({
+  const stepTo = (replicas: number): ApiWriteStep => ({
     ...place,
     does: { by: 'merge', subresource: 'scale', patch: { spec: { replicas } } },
   });
   const after = { metadata: { name: place.name, uid } };
-  lastChange.set({
+  lastUndoableChange.set({
     said: `Scaled from ${from} to ${to}`,
     atMs: Date.now(),
     of: [{ step: stepTo(to), after }],

@@ -12,7 +12,7 @@ import type { DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { makeKeyboardScrollable } from '../parts/keyboard-scroll.ts';
 import { LiveAge } from '../parts/time.tsx';
-import { useWhy, type WhyTransition } from './why.tsx';
+import { type CauseChainTransition, useCauseChain } from './why.tsx';
 
 /**
  * Whether a kind has a lifecycle chart. The group is checked too, because a custom resource may have the same kind name
@@ -22,7 +22,7 @@ export const hasLifecycleChart = ({ kind, group }: DiscoveredKind): boolean =>
   kind in lives && (!group.includes('.') || group.endsWith('.k8s.io'));
 
 export function LifecycleTab({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element {
-  const { value } = useWhy(kind, object);
+  const { value } = useCauseChain(kind, object);
   const graph = lives[kind.kind];
   const link = value?.chain[0];
   if (graph === undefined) return <p class="soft">This kind has no lifecycle.</p>;
@@ -204,7 +204,7 @@ function StateBox(props: {
   );
 }
 
-function Steps({ kind, steps }: { kind: string; steps: readonly WhyTransition[] }): JSX.Element | null {
+function Steps({ kind, steps }: { kind: string; steps: readonly CauseChainTransition[] }): JSX.Element | null {
   if (steps.length === 0) return null;
   return (
     <section class="card">

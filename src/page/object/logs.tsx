@@ -6,7 +6,7 @@ import type { PageObject } from '../cluster/live-object.ts';
 import { sharedLiveTable } from '../cluster/live-table.ts';
 import { requestErrorMessage } from '../cluster/request.ts';
 import { canSearchLogs } from '../logs/log-query.ts';
-import { countText } from '../parts/amounts.ts';
+import { formatCountWithNoun } from '../parts/amounts.ts';
 import { useStickToBottom } from '../parts/at-end.ts';
 import { saveBlobAsFile } from '../parts/save.ts';
 import { NoticeBox } from '../parts/notice.tsx';
@@ -132,7 +132,7 @@ function Logs(props: { pods: readonly string[]; of: PageObject; template: PageOb
         </button>
         <Older namespace={namespace} pod={of.kind === 'Pod' ? name : undefined} labels={podSelectorOf(of)} />
         <span class="soft" role="status">
-          {countText(shown.length, 'line')}
+          {formatCountWithNoun(shown.length, 'line')}
           {isEnd && ', ended'}
           {isCut ? `, of the ${SOURCES_MAX} newest` : ''} {said}
         </span>

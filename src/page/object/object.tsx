@@ -2,7 +2,7 @@
 import { Fragment, type JSX } from 'preact';
 import { useEffect, useReducer, useState } from 'preact/hooks';
 import { discoveredKindOf, discoveredKinds, type DiscoveredKind } from '../cluster/kinds.ts';
-import { LiveObject, type PageObject } from '../cluster/live-object.ts';
+import { type PageObject, WatchedObject } from '../cluster/live-object.ts';
 import { canSearchLogs, podLogsHref } from '../logs/log-query.ts';
 import { useKeyboardShortcuts } from '../parts/keys.ts';
 import { LazyComponent } from '../parts/lazy.tsx';
@@ -182,11 +182,11 @@ export function ObjectView({
   );
 }
 
-function useLive(kind: DiscoveredKind, { namespace, name }: NamespacedObjectName): LiveObject | undefined {
+function useLive(kind: DiscoveredKind, { namespace, name }: NamespacedObjectName): WatchedObject | undefined {
   const [, redraw] = useReducer<number, void>((count) => count + 1, 0);
-  const [live, setLive] = useState<LiveObject>();
+  const [live, setLive] = useState<WatchedObject>();
   useEffect(() => {
-    const opened = new LiveObject(kind, { namespace, name }, () => redraw());
+    const opened = new WatchedObject(kind, { namespace, name }, () => redraw());
     setLive(opened);
     return () => opened.close();
   }, [kind.group, kind.resource, namespace, name]);
@@ -278,7 +278,7 @@ function Actions({ kind, object }: { kind: DiscoveredKind; object: PageObject })
       )}
       {open?.what === 'run' && jobs !== undefined && (
         <LazyComponent
-          load={async () => (await import('./run-now.tsx')).RunNowDialog}
+          load={async () => (await import('./run-now.tsx')).RunCronJobNowDialog}
           props={{ jobs, cronJob: object, close }}
         />
       )}

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
-import { ChangeDialog } from '../edit/change-dialog.tsx';
+import { ApplyChangesDialog } from '../edit/change-dialog.tsx';
 import type { QuickPatchAction } from './patches.ts';
 
 /** The confirmation text for each action, keyed by the action's title. */
@@ -27,7 +27,7 @@ export function PatchDialog(props: {
   const [body] = useState(patch.body);
   const { namespace, name } = object.metadata;
   return (
-    <ChangeDialog
+    <ApplyChangesDialog
       title={`${patch.title}: ${name}`}
       act={patch.title}
       done={DONE[patch.title] ?? 'Changed'}
@@ -35,6 +35,6 @@ export function PatchDialog(props: {
       close={() => close()}
     >
       <p>{patch.meaning}</p>
-    </ChangeDialog>
+    </ApplyChangesDialog>
   );
 }

@@ -80,7 +80,7 @@ export function PodPanel({ pod }: { pod: PageObject }): JSX.Element {
 }
 
 /** Shows a workload's Pod template. */
-export function TemplatePanel({ object }: { object: PageObject }): JSX.Element | null {
+export function PodTemplatePanel({ object }: { object: PageObject }): JSX.Element | null {
   const template = (valueAtPath(object, 'spec', 'jobTemplate', 'spec', 'template') ??
     valueAtPath(object, 'spec', 'template')) as PageObject | undefined;
   if (template === undefined || allPodContainers(template).length === 0) return null;

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
-import { ChangeDialog } from '../edit/change-dialog.tsx';
+import { ApplyChangesDialog } from '../edit/change-dialog.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { useJobsOfCronJob } from './cron-jobs.tsx';
 import { valueAtPath } from './facts.tsx';
@@ -11,13 +11,17 @@ import { valueAtPath } from './facts.tsx';
 /** The maximum length of the name's prefix, so that the Job's name with its suffix still fits into a label value. */
 const PREFIX_CHARACTERS_MAX = 48;
 
-export function RunNowDialog(props: { jobs: DiscoveredKind; cronJob: PageObject; close: () => void }): JSX.Element {
+export function RunCronJobNowDialog(props: {
+  jobs: DiscoveredKind;
+  cronJob: PageObject;
+  close: () => void;
+}): JSX.Element {
   const { jobs, cronJob, close } = props;
   const [object] = useState(() => jobOf(cronJob));
   const { namespace, name } = object.metadata;
   const running = useJobsOfCronJob(cronJob)?.find((job) => job.state === 'Running' && job.name !== name);
   return (
-    <ChangeDialog
+    <ApplyChangesDialog
       title={`Run ${cronJob.metadata.name} now`}
       act="Run now"
       done="Started"
@@ -31,7 +35,7 @@ export function RunNowDialog(props: { jobs: DiscoveredKind; cronJob: PageObject;
           Job {running.name} is still running. The concurrency policy does not apply to a manual run, so both will run.
         </NoticeBox>
       )}
-    </ChangeDialog>
+    </ApplyChangesDialog>
   );
 }
 

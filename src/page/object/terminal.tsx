@@ -7,7 +7,7 @@ import { EXEC_RESIZE_CHANNEL, EXEC_STATUS_CHANNEL, EXEC_STDIN_CHANNEL, openExec 
 import type { PageObject } from '../cluster/live-object.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { styleNonce } from '../parts/nonce.ts';
-import { ContainerChoice } from './container-choice.tsx';
+import { ContainerPicker } from './container-choice.tsx';
 import { allPodContainers } from './pod-panel.tsx';
 
 const SHELL = 'command -v bash >/dev/null && exec bash; exec sh';
@@ -32,7 +32,7 @@ export function TerminalTab({ object }: { object: PageObject }): JSX.Element {
   return (
     <section class="terminal">
       <div class="tools">
-        <ContainerChoice names={containers.map(({ name: one }) => one)} chosen={container} choose={setContainer} />
+        <ContainerPicker names={containers.map(({ name: one }) => one)} chosen={container} choose={setContainer} />
         <span class="soft">Shell in {container}. Press Ctrl+D to exit.</span>
       </div>
       {end !== '' && (

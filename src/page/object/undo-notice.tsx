@@ -7,7 +7,7 @@ import { LazyComponent } from '../parts/lazy.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
 import { LiveAge, pageClock } from '../parts/time.tsx';
-import { lastChange, scaleWorkload, type LastChange } from './last-change.ts';
+import { lastUndoableChange, scaleWorkload, type LastUndoableChange } from './last-change.ts';
 
 /** How long Undo is offered after a change. */
 const OFFERED_MS = 15 * 60_000;
@@ -16,10 +16,10 @@ const OFFERED_MS = 15 * 60_000;
 type Place = { release: string; revision: number } | { kind: DiscoveredKind; uid?: string | undefined };
 
 export function UndoNotice(place: Place): JSX.Element | null {
-  const change = useStore(lastChange);
+  const change = useStore(lastUndoableChange);
   const nowMs = useStore(pageClock);
   const [problem, setProblem] = useState('');
-  const [taken, setTaken] = useState<LastChange>();
+  const [taken, setTaken] = useState<LastUndoableChange>();
   const close = (): void => setTaken(undefined);
   if (change === undefined || !belongsTo(change, place) || nowMs - change.atMs > OFFERED_MS) return null;
   const begin = (): void => {
@@ -40,7 +40,7 @@ export function UndoNotice(place: Place): JSX.Element | null {
       </NoticeBox>
       {taken !== undefined && (
         <LazyComponent
-          load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
+          load={async () => (await import('../edit/change-dialog.tsx')).ApplyChangesDialog}
           props={{
             title: `Undo: ${summaryOf(taken)}`,
             act: 'Undo',
@@ -59,7 +59,7 @@ export function UndoNotice(place: Place): JSX.Element | null {
   );
 }
 
-function belongsTo(change: LastChange, place: Place): boolean {
+function belongsTo(change: LastUndoableChange, place: Place): boolean {
   if ('release' in place) return change.release === place.release && place.revision <= (change.revision ?? 0);
   const { kind, uid } = place;
   return (
@@ -75,7 +75,7 @@ function belongsTo(change: LastChange, place: Place): boolean {
 const NAMES_MAX = 3;
 
 /** Describes the change and the objects that it affected. */
-function summaryOf({ said, of, release }: LastChange): string {
+function summaryOf({ said, of, release }: LastUndoableChange): string {
   if (release !== undefined) return said;
   const names = of.map(
     ({ step: { kind, namespace, name } }) => `${kind.kind} ${namespace ? `${namespace}/` : ''}${name}`,
@@ -84,7 +84,7 @@ function summaryOf({ said, of, release }: LastChange): string {
   return `${said} (${names.slice(0, NAMES_MAX).join(', ')}${more})`;
 }
 
-async function scaleBack({ of: [changed], back: [step] }: LastChange): Promise<void> {
+async function scaleBack({ of: [changed], back: [step] }: LastUndoableChange): Promise<void> {
   if (changed?.step.does.by !== 'merge' || step?.does.by !== 'merge') return;
   const replicasIn = (patch: object): number => (patch as { spec: { replicas: number } }).spec.replicas;
   const { kind, namespace, name } = step;

@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
-import { ChangeDialog } from '../edit/change-dialog.tsx';
+import { ApplyChangesDialog } from '../edit/change-dialog.tsx';
 import { Dialog } from '../parts/dialog.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { LiveAge } from '../parts/time.tsx';
@@ -33,7 +33,7 @@ export function RolloutUndoDialog(props: { kind: DiscoveredKind; object: PageObj
   if (chosen !== undefined) {
     const patch = [{ op: 'replace', path: '/spec/template', value: templateOf(chosen) }];
     return (
-      <ChangeDialog
+      <ApplyChangesDialog
         title={`Roll back to revision ${numberOf(chosen)}`}
         act={`Deploy revision ${numberOf(chosen)}`}
         done={`Rolled back to revision ${numberOf(chosen)}`}

@@ -3,14 +3,14 @@ import uPlot from 'uplot';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { PageObject } from '../cluster/live-object.ts';
-import { bytesText } from '../parts/amounts.ts';
-import { useUsage } from './usage.ts';
+import { formatByteSize } from '../parts/amounts.ts';
+import { useResourceUsage } from './usage.ts';
 
 const HEIGHT = 76;
 const coresText = (cores: number): string => `${cores.toFixed(2)} cores`;
 
 export function UsagePanel({ object }: { object: PageObject }): JSX.Element | null {
-  const usage = useUsage(object);
+  const usage = useResourceUsage(object);
   if (usage === undefined || usage.times.length === 0) return null;
   const { times, cores, bytes, hasHistory } = usage;
   const isMeasured = [cores, bytes].some((values) => values.some((value) => value !== null));
@@ -28,7 +28,7 @@ export function UsagePanel({ object }: { object: PageObject }): JSX.Element | nu
         Usage <span class="soft">{hasHistory ? 'last hour' : 'since you opened this page'}</span>
       </h2>
       <Chart title="CPU" times={times} values={cores} text={coresText} />
-      <Chart title="Memory" times={times} values={bytes} text={bytesText} />
+      <Chart title="Memory" times={times} values={bytes} text={formatByteSize} />
     </section>
   );
 }

@@ -1,5 +1,5 @@
 /** The PromQL queries of the usage charts (docs/reference/metrics.md lists their series). */
-import { metricRoots } from '../cluster/metric-roots.ts';
+import { metricsApiBasePaths } from '../cluster/metric-roots.ts';
 
 interface Named {
   kind?: string;
@@ -21,7 +21,7 @@ const PODS_OF: Readonly<Record<string, string>> = {
   Job: `(-[0-9]+)?-${MADE_UP}{5}`,
 };
 
-export interface UsageQueries {
+export interface ResourceUsageQueries {
   /** The query paths to try in order; the first one that the user may query is used. */
   roots: readonly string[];
   /** The PromQL queries for CPU cores in use and for bytes of memory. */
@@ -31,12 +31,12 @@ export interface UsageQueries {
 
 export const hasUsageCharts = ({ kind = '' }: Pick<Named, 'kind'>): boolean => kind === 'Node' || kind in PODS_OF;
 
-export function usageQueries({ kind = '', metadata }: Named): UsageQueries {
+export function resourceUsageQueries({ kind = '', metadata }: Named): ResourceUsageQueries {
   const { name, namespace = '' } = metadata;
   if (kind === 'Node') {
     const node = `job="node-exporter",instance="${name}"`;
     return {
-      roots: metricRoots(''),
+      roots: metricsApiBasePaths(''),
       // Time spent waiting for a disk, or stolen by another virtual machine, does not count as usage.
       cores: `sum(rate(node_cpu_seconds_total{${node},mode!~"idle|iowait|steal"}[2m]))`,
       bytes: `sum(node_memory_MemTotal_bytes{${node}}-node_memory_MemAvailable_bytes{${node}})`,
@@ -47,7 +47,7 @@ export function usageQueries({ kind = '', metadata }: Named): UsageQueries {
   const pods = `${name.replaceAll('.', '[.]')}${PODS_OF[kind] ?? ''}`;
   const containers = `{job="kubelet",namespace="${namespace}",pod=~"${pods}",container!=""}`;
   return {
-    roots: metricRoots(namespace),
+    roots: metricsApiBasePaths(namespace),
     cores: `sum(rate(container_cpu_usage_seconds_total${containers}[2m]))`,
     bytes: `sum(container_memory_working_set_bytes${containers})`,
   };

@@ -4,10 +4,10 @@
  */
 import { useEffect, useState } from 'preact/hooks';
 import type { PageObject } from '../cluster/live-object.ts';
-import { fetchFromFirstAllowedRoot, isForbiddenOrNotFound } from '../cluster/metrics.ts';
+import { fetchFromFirstAllowedBasePath, isForbiddenOrNotFound } from '../cluster/metrics.ts';
 import { ApiRejectionError, fetchClusterJson } from '../cluster/request.ts';
 import { podSelectorOf } from './pods-of.ts';
-import { usageQueries } from './usage-queries.ts';
+import { resourceUsageQueries } from './usage-queries.ts';
 
 export interface UsageChartSeries {
   /** The sample times, in seconds since 1970. */
@@ -24,7 +24,7 @@ const EVERY_MS = 10_000;
 const SAMPLES_MAX = 360;
 export const RESOURCE_METRICS_PATH = '/apis/metrics.k8s.io/v1beta1';
 
-export function useUsage(object: PageObject): UsageChartSeries | undefined {
+export function useResourceUsage(object: PageObject): UsageChartSeries | undefined {
   const [usage, setUsage] = useState<UsageChartSeries>();
   const { uid } = object.metadata;
   useEffect(() => {
@@ -60,13 +60,13 @@ interface Answer {
 }
 
 async function historyOf(object: PageObject): Promise<UsageChartSeries> {
-  const { roots, ...queries } = usageQueries(object);
+  const { roots, ...queries } = resourceUsageQueries(object);
   const end = Math.floor(Date.now() / 1000 / STEP_SECONDS) * STEP_SECONDS;
   const start = end - HOUR_SECONDS;
   const [cores = new Map<number, number>(), bytes = new Map<number, number>()] = await Promise.all(
     [queries.cores, queries.bytes].map(async (query) => {
       const range = { query, start: String(start), end: String(end), step: String(STEP_SECONDS) };
-      const answer = await fetchFromFirstAllowedRoot<Answer>(
+      const answer = await fetchFromFirstAllowedBasePath<Answer>(
         roots,
         `/query_range?${new URLSearchParams(range).toString()}`,
       );

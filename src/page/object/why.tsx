@@ -12,7 +12,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { fetchFromCluster } from '../cluster/request.ts';
 import { stripTerminalCodes } from './log-text.ts';
 
-export interface WhyTransition {
+export interface CauseChainTransition {
   at: string;
   event: string;
   from: string;
@@ -23,7 +23,7 @@ export interface WhyTransition {
 }
 
 /** The response of GET /cluster/v1/why (src/node/health/why/why.ts). */
-export interface WhyResponse {
+export interface CauseChainResponse {
   chain: {
     kind: string;
     namespace?: string;
@@ -31,7 +31,7 @@ export interface WhyResponse {
     state: string;
     waitsFor?: string;
     actor?: { state: string; waitsFor: string; lifecycleState?: string; guards?: string[]; actions?: string[] };
-    transitions: readonly WhyTransition[];
+    transitions: readonly CauseChainTransition[];
     placement?: {
       fits: readonly { node: string }[];
       refused: readonly { reason: string; nodes: readonly string[]; remedy?: string }[];
@@ -44,18 +44,18 @@ export interface WhyResponse {
 
 const EVERY_MS = 3_000;
 
-export function useWhy(
+export function useCauseChain(
   { resource, group }: DiscoveredKind,
   { metadata }: PageObject,
-): ReturnType<typeof usePolled<WhyResponse>> {
+): ReturnType<typeof usePolled<CauseChainResponse>> {
   const type = group === '' ? resource : `${resource}.${group}`;
   const { name, namespace = '' } = metadata;
   const query = new URLSearchParams({ type, name, ...(namespace === '' ? {} : { namespace }) });
-  return usePolled<WhyResponse>(`/cluster/v1/why?${query.toString()}`, EVERY_MS);
+  return usePolled<CauseChainResponse>(`/cluster/v1/why?${query.toString()}`, EVERY_MS);
 }
 
-export function WhyChain({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element | null {
-  const { value } = useWhy(kind, object);
+export function CauseChainView({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element | null {
+  const { value } = useCauseChain(kind, object);
   const chain = value?.chain ?? [];
   const [first] = chain;
   if (first === undefined) return null;

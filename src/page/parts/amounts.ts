@@ -3,7 +3,7 @@
 const STEP = 1024;
 const UNITS = ['B', 'KB', 'MB', 'GB', 'TB'];
 
-export function bytesText(bytes: number): string {
+export function formatByteSize(bytes: number): string {
   let value = bytes;
   let unit = 0;
   while (value >= STEP && unit < UNITS.length - 1) {
@@ -14,8 +14,8 @@ export function bytesText(bytes: number): string {
 }
 
 /** Formats millicores as cores. */
-export const coresText = (millis: number): string => (millis / 1000).toFixed(millis % 1000 === 0 ? 0 : 1);
+export const formatMillicoresAsCores = (millis: number): string => (millis / 1000).toFixed(millis % 1000 === 0 ? 0 : 1);
 
-export function countText(count: number, one: string, many = `${one}s`): string {
+export function formatCountWithNoun(count: number, one: string, many = `${one}s`): string {
   return `${count.toLocaleString('en')} ${count === 1 ? one : many}`;
 }

@@ -19,7 +19,7 @@ const RESTARTS = /^(\d+) \((\S+) ago\)$/;
 /** Matches the server's placeholder for a cell without a value. */
 const NONE = /^<none>$/;
 
-export const isStateColumn = (column: string): boolean => STATES.includes(column);
+export const isStatusColumn = (column: string): boolean => STATES.includes(column);
 
 export const cellTextAt = ({ cells }: LiveTableRow, at: number): string => (cells[at] ?? '').replace(NONE, '');
 
@@ -53,5 +53,5 @@ export function LiveTableCell({
       </>
     );
   if (text === 'Warning') return <StatusBadge state={text} tone="bad" />;
-  return isStateColumn(column) && statusToneOf(text) !== 'calm' ? <StatusBadge state={text} /> : <>{text}</>;
+  return isStatusColumn(column) && statusToneOf(text) !== 'calm' ? <StatusBadge state={text} /> : <>{text}</>;
 }

@@ -48,7 +48,7 @@ export function NamespaceSelect(props: {
 /**
  * A selector that switches to the same view in another namespace. `of` is the resource listed there, by default Pods.
  */
-export function NamespaceChoice(props: {
+export function NamespaceSwitcher(props: {
   chosen: string;
   hrefOf: (namespace: string) => string;
   of?: { group: string; resource: string };

@@ -1,6 +1,6 @@
 /** A message about a problem and its remedy. */
 import type { ComponentChildren, JSX } from 'preact';
-import { countText } from './amounts.ts';
+import { formatCountWithNoun } from './amounts.ts';
 import { StatusIcon, type StatusTone } from './state.tsx';
 
 export function NoticeBox({ tone = 'bad', children }: { tone?: StatusTone; children: ComponentChildren }): JSX.Element {
@@ -34,7 +34,7 @@ export function IncompleteViewNotice(props: {
       )}
       {Object.entries(now.cut).map(([list, all]) => (
         <p key={list} class="soft">
-          There are {countText(all, 'row')} of {list}; choose a namespace to see the others.
+          There are {formatCountWithNoun(all, 'row')} of {list}; choose a namespace to see the others.
         </p>
       ))}
       {others.length > 0 && <p class="soft">Hidden or incomplete because of your permissions: {others.join(', ')}.</p>}

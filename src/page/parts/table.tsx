@@ -23,7 +23,7 @@ export interface DataTableColumn<T> {
   isName?: boolean;
   /** Marks a column of prose, which wraps while names and amounts do not. 'wide' gives it more space. */
   isText?: boolean | 'wide';
-  /** The width in characters, which `LongTable` requires. */
+  /** The width in characters, which `VirtualizedTable` requires. */
   width?: number;
 }
 
@@ -245,7 +245,7 @@ class RowPositions {
  * A virtualized table that has its own height and renders only the visible rows. `columns` must remain the same object
  * until the columns change.
  */
-export function LongTable<T>(
+export function VirtualizedTable<T>(
   props: TableProps<T> & {
     /** Keeps the last rows in view as new ones arrive, unless the user has scrolled up or focused a row. */
     endsFirst?: boolean;

@@ -1,15 +1,15 @@
 /** Each claim with its volume, the Pods that use it, and how full it is. */
 import type { JSX } from 'preact';
 import type { VolumeClaimSummary, VolumeSummary } from '#src/dashboard/storage/answer.ts';
-import { bytesText } from '../parts/amounts.ts';
+import { formatByteSize } from '../parts/amounts.ts';
 import { shortenStatusMessage } from '../parts/words.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { StatusBadge } from '../parts/state.tsx';
-import { TextWithCommands, type WhyResponse } from '../object/why.tsx';
+import { type CauseChainResponse, TextWithCommands } from '../object/why.tsx';
 import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 import { useEffect, useState } from 'preact/hooks';
-import { metricRoots } from '../cluster/metric-roots.ts';
+import { metricsApiBasePaths } from '../cluster/metric-roots.ts';
 import { isForbiddenOrNotFound, queryInstantSamples } from '../cluster/metrics.ts';
 import { fetchClusterJson } from '../cluster/request.ts';
 
@@ -19,7 +19,7 @@ const ASKED_MAX = 20;
 /** The local-path driver. Its volumes are directories, so they report the size of their node's disk. */
 const LOCAL_PATH = 'local-path.kontiki';
 
-export function ClaimList(props: {
+export function VolumeClaimList(props: {
   claims: readonly VolumeClaimSummary[];
   volumes: readonly VolumeSummary[];
   namespace: string;
@@ -59,8 +59,10 @@ export function ClaimList(props: {
       value: ({ hasBytes, askedBytes }) => hasBytes ?? askedBytes,
       cell: ({ hasBytes, askedBytes }) => (
         <>
-          {bytesText(hasBytes ?? askedBytes)}
-          {hasBytes !== undefined && askedBytes > hasBytes && <div class="soft">requested {bytesText(askedBytes)}</div>}
+          {formatByteSize(hasBytes ?? askedBytes)}
+          {hasBytes !== undefined && askedBytes > hasBytes && (
+            <div class="soft">requested {formatByteSize(askedBytes)}</div>
+          )}
         </>
       ),
     },
@@ -106,7 +108,7 @@ export function ClaimList(props: {
 /** Shows what a claim is waiting for, as `kontiki why` does. */
 function WaitsFor({ claim: { namespace, name } }: { claim: VolumeClaimSummary }): JSX.Element | null {
   const query = new URLSearchParams({ type: 'persistentvolumeclaims', namespace, name });
-  const { value } = usePolled<WhyResponse>(`/cluster/v1/why?${query.toString()}`, WHY_EVERY_MS);
+  const { value } = usePolled<CauseChainResponse>(`/cluster/v1/why?${query.toString()}`, WHY_EVERY_MS);
   const waits = value?.chain.findLast(({ waitsFor }) => waitsFor !== undefined);
   if (waits?.waitsFor === undefined) return null;
   return (
@@ -134,7 +136,7 @@ function Free(props: { space: Space | undefined; isMeasurable: boolean; isShared
         <span class="fill" style={{ width: `${Math.round(part * 100)}%` }} />
       </span>
       <span>
-        {bytesText(space.freeBytes)} of {bytesText(space.bytes)}
+        {formatByteSize(space.freeBytes)} of {formatByteSize(space.bytes)}
       </span>
       {isShared && <span class="soft">shared with the node’s disk</span>}
     </div>
@@ -210,7 +212,7 @@ function useSpaces(namespace: string): Spaces {
 async function fromMetrics(namespace: string, signal: AbortSignal): Promise<Map<string, Space>> {
   const query = `{__name__=~"kubelet_volume_stats_(used|available|capacity)_bytes"}`;
   const found = new Map<string, Space>();
-  for (const { metric, value } of await queryInstantSamples(query, { roots: metricRoots(namespace), signal })) {
+  for (const { metric, value } of await queryInstantSamples(query, { roots: metricsApiBasePaths(namespace), signal })) {
     const [, what = ''] = /_(used|available|capacity)_bytes$/.exec(metric['__name__'] ?? '') ?? [];
     const field = NAMES[what as keyof typeof NAMES];
     const key = `${metric['namespace']}/${metric['persistentvolumeclaim']}`;

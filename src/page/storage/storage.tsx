@@ -6,14 +6,14 @@ import type {
   StorageClassSummary,
   VolumeSummary,
 } from '#src/dashboard/storage/answer.ts';
-import { bytesText } from '../parts/amounts.ts';
+import { formatByteSize } from '../parts/amounts.ts';
 import { IncompleteViewNotice, NoticeBox } from '../parts/notice.tsx';
-import { NamespaceChoice } from '../parts/namespace-select.tsx';
+import { NamespaceSwitcher } from '../parts/namespace-select.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { useStore } from '../parts/store.ts';
 import { Tabs, ObjectLink } from '../parts/dialog.tsx';
 import { currentPageRoute, viewHref } from '../route.ts';
-import { ClaimList } from './claim-list.tsx';
+import { VolumeClaimList } from './claim-list.tsx';
 import { StatusBadge } from '../parts/state.tsx';
 import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 
@@ -31,7 +31,7 @@ const PARTS: readonly [Part, ...Part[]] = [
     id: '',
     title: 'Claims',
     needs: 'persistentvolumeclaims',
-    show: ({ claims, volumes }, ns) => <ClaimList claims={claims} volumes={volumes} namespace={ns} />,
+    show: ({ claims, volumes }, ns) => <VolumeClaimList claims={claims} volumes={volumes} namespace={ns} />,
   },
   {
     id: 'volumes',
@@ -53,7 +53,7 @@ export function StoragePageView(): JSX.Element {
     <div class="storage">
       <header class="title">
         <h1>Storage</h1>
-        <NamespaceChoice chosen={ns} hrefOf={(namespace) => hrefOf(part.id, namespace)} />
+        <NamespaceSwitcher chosen={ns} hrefOf={(namespace) => hrefOf(part.id, namespace)} />
       </header>
       <Tabs
         label="Storage views"
@@ -93,7 +93,7 @@ const VOLUME_COLUMNS: readonly DataTableColumn<VolumeSummary>[] = [
     cell: ({ name }) => <ObjectLink kind="PersistentVolume" name={name} />,
   },
   { title: 'State', value: ({ state }) => state, cell: ({ state }) => <StatusBadge state={state} /> },
-  { title: 'Size', value: ({ bytes }) => bytes, cell: ({ bytes }) => bytesText(bytes) },
+  { title: 'Size', value: ({ bytes }) => bytes, cell: ({ bytes }) => formatByteSize(bytes) },
   {
     title: 'Claim',
     value: ({ claim }) => claim?.name,

@@ -8,7 +8,7 @@ import type { DiffLine } from '../edit/lines.ts';
 import { Dialog } from '../parts/dialog.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 
-export function ChangedDialog(props: {
+export function ObjectHistoryDiffDialog(props: {
   name: string;
   read: () => Promise<[then: PageObject, now: PageObject]>;
   close: () => void;

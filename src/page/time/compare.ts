@@ -1,6 +1,6 @@
 /** Compares the rows of a list at a past revision with the current rows. Pure. */
 
-export interface SnapshotTableRow {
+export interface PastTableRow {
   namespace: string;
   name: string;
   uid: string;
@@ -11,7 +11,7 @@ export interface SnapshotTableRow {
 
 export type RowChangeKind = 'gone' | 'changed' | 'new' | 'same';
 
-export interface ComparedTableRow extends SnapshotTableRow {
+export interface ComparedTableRow extends PastTableRow {
   /** What has happened to the object since the past revision. A new object shows its current cells. */
   since: RowChangeKind;
 }
@@ -22,7 +22,10 @@ const RANK: Record<RowChangeKind, number> = { gone: 0, new: 1, changed: 2, same:
  * Compares the rows, listing changed objects first. An object that was deleted and recreated under the same name
  * appears as both 'gone' and 'new'.
  */
-export function compareRows(then: readonly SnapshotTableRow[], now: readonly SnapshotTableRow[]): ComparedTableRow[] {
+export function comparePastAndCurrentRows(
+  then: readonly PastTableRow[],
+  now: readonly PastTableRow[],
+): ComparedTableRow[] {
   const present = new Map(now.map((row) => [row.uid, row]));
   const past = new Set(then.map(({ uid }) => uid));
   const rows = [

@@ -8,8 +8,8 @@ import type { ChangedField, ChangedObject, HistoryDiffResponse } from '#src/dash
 import { discoveredKindOf } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { ApiRejectionError, fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
-import type { WriteStep, WriteStepOutcome } from '../edit/steps.ts';
-import { countText } from '../parts/amounts.ts';
+import type { ApiWriteStep, ApiWriteStepOutcome } from '../edit/steps.ts';
+import { formatCountWithNoun } from '../parts/amounts.ts';
 import { LazyComponent } from '../parts/lazy.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
@@ -94,14 +94,16 @@ function Found({
 }): JSX.Element {
   const [isWhole, setWhole] = useState(false);
   const [looked, setLooked] = useState<ChangedObject>();
-  const [put, setPut] = useState<readonly WriteStep[]>();
+  const [put, setPut] = useState<readonly ApiWriteStep[]>();
   const [problem, setProblem] = useState('');
   const { changed, passed, isCut, fromMs, untilMs } = found;
   const own = changed.filter((one) => !isFollowing(one));
   const shown = isWhole ? changed : own.slice(0, SHOWN);
   const left = changed.length - shown.length;
   if (changed.length === 0)
-    return <p>No changes. {passed > 0 && `${countText(passed, 'object')} created and deleted in between.`}</p>;
+    return (
+      <p>No changes. {passed > 0 && `${formatCountWithNoun(passed, 'object')} created and deleted in between.`}</p>
+    );
   const putBack = (one: ChangedObject): void => {
     setProblem('');
     stepsBack(one, fromMs).then(setPut, (error: unknown) => setProblem(requestErrorMessage(error)));
@@ -147,7 +149,7 @@ function Found({
               {one.fields.map((field) => (
                 <Field key={field.path} field={field} />
               ))}
-              {one.more > 0 && <p class="soft">and {countText(one.more, 'other field')}</p>}
+              {one.more > 0 && <p class="soft">and {formatCountWithNoun(one.more, 'other field')}</p>}
             </div>
           </li>
         ))}
@@ -155,15 +157,15 @@ function Found({
       {left > 0 && !isWhole && (
         <p>
           <button type="button" class="link" onClick={() => setWhole(true)}>
-            {countText(left, 'other object')}, mostly changed by controllers
+            {formatCountWithNoun(left, 'other object')}, mostly changed by controllers
           </button>
         </p>
       )}
-      {passed > 0 && <p class="soft">{countText(passed, 'object')} came and went in between.</p>}
+      {passed > 0 && <p class="soft">{formatCountWithNoun(passed, 'object')} came and went in between.</p>}
       {isCut && <p class="soft">The list is truncated. Select a namespace or a shorter time range.</p>}
       {looked !== undefined && (
         <LazyComponent
-          load={async () => (await import('./changed-dialog.tsx')).ChangedDialog}
+          load={async () => (await import('./changed-dialog.tsx')).ObjectHistoryDiffDialog}
           props={{
             name: looked.name,
             read: async () => await Promise.all([objectAt(looked, fromMs), objectAt(looked, untilMs)]),
@@ -173,13 +175,13 @@ function Found({
       )}
       {put !== undefined && (
         <LazyComponent
-          load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
+          load={async () => (await import('../edit/change-dialog.tsx')).ApplyChangesDialog}
           props={{
             title: `Restore the state of ${formatClockTime(fromMs)}`,
             act: 'Restore',
             done: 'Restored',
             steps: put,
-            close(outcomes?: readonly WriteStepOutcome[]) {
+            close(outcomes?: readonly ApiWriteStepOutcome[]) {
               setPut(undefined);
               if (outcomes !== undefined) again();
             },
@@ -233,7 +235,7 @@ const canPutBack = (one: ChangedObject): boolean =>
   !isFollowing(one) &&
   !NEVER_BACK.includes(one.kind);
 
-async function stepsBack(one: ChangedObject, atMs: number): Promise<readonly WriteStep[]> {
+async function stepsBack(one: ChangedObject, atMs: number): Promise<readonly ApiWriteStep[]> {
   const kind = discoveredKindOf(one.group, one.resource);
   if (kind === undefined) throw new Error(`The cluster has no ${one.kind} any more.`);
   const { undoStepsFor } = await import('../edit/steps.ts');

@@ -15,8 +15,8 @@ import { pluralizeKind } from '../parts/words.ts';
 import { StatusBadge, statusToneOf } from '../parts/state.tsx';
 import { useStore } from '../parts/store.ts';
 import { formatShortAge } from '../parts/time.tsx';
-import { compareRows, type ComparedTableRow, type RowChangeKind, type SnapshotTableRow } from './compare.ts';
-import { type TimeViewQuery, updateTimeViewUrl } from './moment.ts';
+import { comparePastAndCurrentRows, type ComparedTableRow, type RowChangeKind, type PastTableRow } from './compare.ts';
+import { type HistoryViewQuery, updateHistoryViewUrl } from './moment.ts';
 import { DataTable } from '../parts/table.tsx';
 
 const ROWS_MAX = 500;
@@ -57,7 +57,7 @@ export const pastObjectPath = (of: {
 
 /** Shows the objects at a past time. `instead` is shown if they are unknown. */
 export function PastObjectsPanel(props: {
-  query: TimeViewQuery;
+  query: HistoryViewQuery;
   atMs: number;
   revision: number | undefined;
   instead?: JSX.Element;
@@ -76,7 +76,7 @@ export function PastObjectsPanel(props: {
         <select
           aria-label="Kind"
           value={wanted}
-          onChange={({ currentTarget }) => updateTimeViewUrl(query, { kind: currentTarget.value })}
+          onChange={({ currentTarget }) => updateHistoryViewUrl(query, { kind: currentTarget.value })}
         >
           {choices.map((one) => (
             <option key={`${one.group}|${one.resource}`} value={`${one.group}|${one.resource}`}>
@@ -153,7 +153,7 @@ function Rows({ place, lost }: { place: Place; lost: () => void }): JSX.Element 
       {read.isCut && <p class="soft">There were more than {ROWS_MAX}; choose a namespace.</p>}
       {looked !== undefined && (
         <LazyComponent
-          load={async () => (await import('./changed-dialog.tsx')).ChangedDialog}
+          load={async () => (await import('./changed-dialog.tsx')).ObjectHistoryDiffDialog}
           props={{
             name: looked.name,
             read: () => bothVersions(place, looked),
@@ -195,14 +195,14 @@ async function readBoth({ kind, namespace, revision, atMs }: Place, signal: Abor
   return {
     columns: then.columnDefinitions ?? [],
     // If either list is truncated, an object missing from it may still exist, so it is not reported as new or deleted.
-    rows: compareRows(rowsOf(then), rowsOf(now)).filter(
+    rows: comparePastAndCurrentRows(rowsOf(then), rowsOf(now)).filter(
       ({ since }) => !isCut || since === 'same' || since === 'changed',
     ),
     isCut,
   };
 }
 
-function rowsOf({ rows }: TableResponse): SnapshotTableRow[] {
+function rowsOf({ rows }: TableResponse): PastTableRow[] {
   return (rows ?? []).map(({ cells, object }) => {
     const {
       namespace = '',

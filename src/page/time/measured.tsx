@@ -1,14 +1,14 @@
 /** Pods, nodes and alerts at a past time, from the cluster's stored metrics. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { metricRoots } from '../cluster/metric-roots.ts';
+import { metricsApiBasePaths } from '../cluster/metric-roots.ts';
 import { isForbiddenOrNotFound, queryInstantSamples, type InstantQuerySample } from '../cluster/metrics.ts';
 import { requestErrorMessage } from '../cluster/request.ts';
-import { countText } from '../parts/amounts.ts';
+import { formatCountWithNoun } from '../parts/amounts.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { StatusBadge } from '../parts/state.tsx';
-import { LongTable, type DataTableColumn } from '../parts/table.tsx';
+import { VirtualizedTable, type DataTableColumn } from '../parts/table.tsx';
 
 interface PodThen {
   namespace: string;
@@ -66,9 +66,9 @@ export function PastMetricsPanel({ atMs, namespace }: { atMs: number; namespace:
       <NodesAndAlerts then={then} />
       <section>
         <h2>
-          Pods <span class="soft">{countText(then.pods.length, 'Pod')}, from metrics</span>
+          Pods <span class="soft">{formatCountWithNoun(then.pods.length, 'Pod')}, from metrics</span>
         </h2>
-        <LongTable
+        <VirtualizedTable
           label="Pods then"
           columns={COLUMNS}
           rows={then.pods}
@@ -124,7 +124,7 @@ function NodesAndAlerts({ then: { nodes, alerts } }: { then: Then }): JSX.Elemen
 
 async function thenAt({ atMs, namespace }: { atMs: number; namespace: string }, signal: AbortSignal): Promise<Then> {
   const querySamples = (query: string): Promise<readonly InstantQuerySample[]> =>
-    queryInstantSamples(query, { roots: metricRoots(namespace), atMs, signal });
+    queryInstantSamples(query, { roots: metricsApiBasePaths(namespace), atMs, signal });
   const [phases, places, ready, restarts, nodes, alerts] = await Promise.all([
     querySamples(QUERIES.phases),
     querySamples(QUERIES.places),

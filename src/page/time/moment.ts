@@ -19,25 +19,25 @@ export const HISTORY_TIME_SPANS: readonly [HistoryTimeSpan, ...HistoryTimeSpan[]
   { id: '24h', title: '24 hours', ms: 24 * 60 * MINUTE_MS, stepMs: 5 * MINUTE_MS },
 ];
 
-export type TimeViewQuery = Readonly<Record<string, string>>;
+export type HistoryViewQuery = Readonly<Record<string, string>>;
 
-export const selectedTimeSpan = ({ span }: TimeViewQuery): HistoryTimeSpan =>
+export const selectedTimeSpan = ({ span }: HistoryViewQuery): HistoryTimeSpan =>
   HISTORY_TIME_SPANS.find(({ id }) => id === span) ?? HISTORY_TIME_SPANS[0];
 
 /** Returns the selected time; undefined for the present, and for an invalid time. */
-export function selectedTimeMs({ at = '' }: TimeViewQuery): number | undefined {
+export function selectedTimeMs({ at = '' }: HistoryViewQuery): number | undefined {
   const ms = Date.parse(at);
   return Number.isFinite(ms) ? ms : undefined;
 }
 
 /** Returns the later time with which the selected time is compared; undefined for the present. */
-export function comparisonTimeMs({ until = '' }: TimeViewQuery, atMs: number): number | undefined {
+export function comparisonTimeMs({ until = '' }: HistoryViewQuery, atMs: number): number | undefined {
   const ms = Date.parse(until);
   return ms > atMs ? ms : undefined;
 }
 
-export function updateTimeViewUrl(
-  query: TimeViewQuery,
+export function updateHistoryViewUrl(
+  query: HistoryViewQuery,
   part: { span?: string; atMs?: number | undefined; kind?: string; ns?: string; until?: string },
 ): void {
   const { atMs, ...others } = part;
@@ -46,7 +46,7 @@ export function updateTimeViewUrl(
 }
 
 /** Returns the newest revision that existed at the given time; undefined if the store no longer has it. */
-export function revisionAt({ moments }: ReadableRevisionsResponse, atMs: number): number | undefined {
+export function storeRevisionAtTime({ moments }: ReadableRevisionsResponse, atMs: number): number | undefined {
   return moments.findLast((moment) => moment.atMs <= atMs)?.revision;
 }
 

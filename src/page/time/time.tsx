@@ -5,8 +5,8 @@
  */
 import type { JSX } from 'preact';
 import type { ReadableRevisionsResponse } from '#src/dashboard/answers.ts';
-import { countText } from '../parts/amounts.ts';
-import { NamespaceChoice } from '../parts/namespace-select.tsx';
+import { formatCountWithNoun } from '../parts/amounts.ts';
+import { NamespaceSwitcher } from '../parts/namespace-select.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { useStore } from '../parts/store.ts';
 import { pageClock } from '../parts/time.tsx';
@@ -15,16 +15,16 @@ import { ClusterChangesPanel } from './differs.tsx';
 import { PastObjectsPanel } from './exact.tsx';
 import { PastMetricsPanel } from './measured.tsx';
 import {
-  updateTimeViewUrl,
+  updateHistoryViewUrl,
   formatClockTime,
   formatHourMinute,
   selectedTimeMs,
-  revisionAt,
+  storeRevisionAtTime,
   selectedTimeSpan,
   HISTORY_TIME_SPANS,
   comparisonTimeMs,
   useDebouncedValue,
-  type TimeViewQuery,
+  type HistoryViewQuery,
   type HistoryTimeSpan,
 } from './moment.ts';
 import { useClusterTimeline, TIMELINE_POINT_COUNT, type ClusterTimeline, type TimelinePoint } from './timeline.ts';
@@ -38,7 +38,7 @@ const EVERY_MS = 5_000;
 /** How long the slider must rest before the cluster is queried. */
 const REST_MS = 300;
 
-export function TimeView(): JSX.Element {
+export function ClusterHistoryView(): JSX.Element {
   const { query } = useStore(currentPageRoute);
   const nowMs = useStore(pageClock);
   const span = selectedTimeSpan(query);
@@ -52,7 +52,7 @@ export function TimeView(): JSX.Element {
   const revision =
     known === undefined || settledMs === undefined || Math.abs(aheadMs) > span.ms
       ? undefined
-      : revisionAt(known, settledMs);
+      : storeRevisionAtTime(known, settledMs);
   const oldestMs = known?.moments[0]?.atMs;
   return (
     <div class="time">
@@ -61,7 +61,7 @@ export function TimeView(): JSX.Element {
         <p class="soft">
           {atMs === undefined ? 'Select a time to see what has changed since.' : 'the cluster as it was'}
         </p>
-        <NamespaceChoice chosen={ns} hrefOf={(namespace) => viewHref('time', { ...query, ns: namespace })} />
+        <NamespaceSwitcher chosen={ns} hrefOf={(namespace) => viewHref('time', { ...query, ns: namespace })} />
       </header>
       <Slider query={query} span={span} nowMs={nowMs} atMs={atMs} course={course} />
       {settledMs !== undefined && (
@@ -227,7 +227,7 @@ const GAP_MS_MIN = 45_000;
 
 /** The time slider, with a chart of the cluster's history above it that shows where something happened. */
 function Slider(props: {
-  query: TimeViewQuery;
+  query: HistoryViewQuery;
   span: HistoryTimeSpan;
   nowMs: number;
   atMs: number | undefined;
@@ -239,7 +239,7 @@ function Slider(props: {
   // The slider's last position is reserved for the present, so that the user can return to it from any time.
   const back = atMs === undefined ? 0 : Math.min(steps, Math.max(1, Math.round((nowMs - atMs) / stepMs)));
   const move = (value: number): void =>
-    updateTimeViewUrl(query, { atMs: value >= steps ? undefined : nowMs - (steps - value) * stepMs });
+    updateHistoryViewUrl(query, { atMs: value >= steps ? undefined : nowMs - (steps - value) * stepMs });
   const near = course.points.findLast((point) => atMs === undefined || point.atMs <= atMs);
   return (
     <section class="card slider">
@@ -251,7 +251,7 @@ function Slider(props: {
               key={id}
               type="button"
               aria-pressed={id === span.id}
-              onClick={() => updateTimeViewUrl(query, { span: id })}
+              onClick={() => updateHistoryViewUrl(query, { span: id })}
             >
               {title}
             </button>
@@ -265,14 +265,14 @@ function Slider(props: {
             value={localText(atMs ?? nowMs)}
             onChange={({ currentTarget }) => {
               const typed = Date.parse(currentTarget.value);
-              if (Number.isFinite(typed)) updateTimeViewUrl(query, { atMs: typed, span: spanFor(nowMs - typed) });
+              if (Number.isFinite(typed)) updateHistoryViewUrl(query, { atMs: typed, span: spanFor(nowMs - typed) });
             }}
           />
         </label>
         <button
           type="button"
           disabled={atMs === undefined}
-          onClick={() => updateTimeViewUrl(query, { atMs: undefined })}
+          onClick={() => updateHistoryViewUrl(query, { atMs: undefined })}
         >
           Now
         </button>
@@ -283,7 +283,7 @@ function Slider(props: {
           <button
             key={title}
             type="button"
-            onClick={() => updateTimeViewUrl(query, { atMs: at, span: spanFor(nowMs - at), until: '' })}
+            onClick={() => updateHistoryViewUrl(query, { atMs: at, span: spanFor(nowMs - at), until: '' })}
           >
             {title}
           </button>
@@ -297,7 +297,7 @@ function Slider(props: {
               value={localText(comparisonTimeMs(query, atMs) ?? nowMs)}
               onChange={({ currentTarget }) => {
                 const typed = Date.parse(currentTarget.value);
-                if (Number.isFinite(typed)) updateTimeViewUrl(query, { until: new Date(typed).toISOString() });
+                if (Number.isFinite(typed)) updateHistoryViewUrl(query, { until: new Date(typed).toISOString() });
               }}
             />
           </label>
@@ -335,9 +335,9 @@ function momentsToAsk(nowMs: number): { title: string; ms: number }[] {
 
 const pointText = ({ running, others, alerts }: TimelinePoint): string =>
   [
-    `${countText(running, 'Pod')} running`,
+    `${formatCountWithNoun(running, 'Pod')} running`,
     others > 0 && `${others} not running`,
-    alerts > 0 && `${countText(alerts, 'alert')} firing`,
+    alerts > 0 && `${formatCountWithNoun(alerts, 'alert')} firing`,
   ]
     .filter(Boolean)
     .join(', ');

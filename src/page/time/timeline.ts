@@ -1,7 +1,7 @@
 /** The cluster's history over a time span: the number of running Pods, of other Pods, and of alerts. */
 import { useEffect, useState } from 'preact/hooks';
-import { metricRoots } from '../cluster/metric-roots.ts';
-import { fetchFromFirstAllowedRoot, isForbiddenOrNotFound } from '../cluster/metrics.ts';
+import { metricsApiBasePaths } from '../cluster/metric-roots.ts';
+import { fetchFromFirstAllowedBasePath, isForbiddenOrNotFound } from '../cluster/metrics.ts';
 import type { HistoryTimeSpan } from './moment.ts';
 
 const EVERY_MS = 30_000;
@@ -72,7 +72,11 @@ async function pointsOf(
   await Promise.all(
     Object.entries(QUERIES).map(async ([name, query]) => {
       const asked = new URLSearchParams({ query, ...range }).toString();
-      const { data } = await fetchFromFirstAllowedRoot<Answer>(metricRoots(namespace), `/query_range?${asked}`, signal);
+      const { data } = await fetchFromFirstAllowedBasePath<Answer>(
+        metricsApiBasePaths(namespace),
+        `/query_range?${asked}`,
+        signal,
+      );
       for (const [seconds, value] of data?.result?.[0]?.values ?? []) {
         const atMs = seconds * 1000;
         const before = points.get(atMs) ?? { atMs, running: 0, others: 0, alerts: 0 };

@@ -6,15 +6,15 @@ import { discoveredKindOf } from '../cluster/kinds.ts';
 import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
 import { waitOrReconnect } from '../cluster/live-table.ts';
 import { fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
-import type { WriteStep } from '../edit/steps.ts';
-import { countText } from '../parts/amounts.ts';
+import type { ApiWriteStep } from '../edit/steps.ts';
+import { formatCountWithNoun } from '../parts/amounts.ts';
 import { FileButton } from '../parts/file-button.tsx';
 import { LazyComponent } from '../parts/lazy.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 import { StatusBadge } from '../parts/state.tsx';
 import { useStore } from '../parts/store.ts';
-import { apiRootOf, clusterHref, objectHref, shownRemoteCluster } from '../route.ts';
+import { apiBasePathOf, clusterHref, objectHref, shownRemoteCluster } from '../route.ts';
 
 const AGAIN_MS = 15_000;
 const KEPT = { namespace: 'kube-system', type: 'kontiki.io/kubeconfig' };
@@ -72,7 +72,7 @@ function useClusterSummaries(
     const { signal } = work;
     const follow = async (cluster: Shown): Promise<void> => {
       while (!signal.aborted) {
-        const found = await fetchClusterSummary(apiRootOf(cluster), signal).catch(requestErrorMessage);
+        const found = await fetchClusterSummary(apiBasePathOf(cluster), signal).catch(requestErrorMessage);
         if (signal.aborted) return;
         setLooks((before) => new Map(before).set(keyOf(cluster), found));
         await waitOrReconnect(AGAIN_MS, signal);
@@ -131,7 +131,7 @@ function columnsOf(looks: ReadonlyMap<string, ClusterSummary | string>): DataTab
         return troubles === 0 ? (
           <StatusBadge state="nothing" tone="good" />
         ) : (
-          <StatusBadge state={countText(troubles, 'object')} tone="bad" />
+          <StatusBadge state={formatCountWithNoun(troubles, 'object')} tone="bad" />
         );
       },
     },
@@ -196,7 +196,7 @@ async function fetchClusterSummary(root: string, signal: AbortSignal): Promise<C
 function Add({ added }: { added: () => void }): JSX.Element | null {
   useStore(permissionsStore);
   const [name, setName] = useState('');
-  const [steps, setSteps] = useState<readonly WriteStep[]>();
+  const [steps, setSteps] = useState<readonly ApiWriteStep[]>();
   const kind = discoveredKindOf('', 'secrets');
   // A kubeconfig Secret is stored only in the cluster that serves the page.
   if (kind === undefined || shownRemoteCluster !== undefined) return null;
@@ -238,7 +238,7 @@ function Add({ added }: { added: () => void }): JSX.Element | null {
       </div>
       {steps !== undefined && (
         <LazyComponent
-          load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
+          load={async () => (await import('../edit/change-dialog.tsx')).ApplyChangesDialog}
           props={{
             title: `Add cluster ${name}`,
             act: 'Add',

@@ -5,14 +5,14 @@ import { apiPathForKind, type DiscoveredKind, discoveredKinds } from '../cluster
 import { type LiveTable, type LiveTableRow, sharedLiveTable } from '../cluster/live-table.ts';
 import { UndoNotice } from '../object/undo-notice.tsx';
 import { parseUsageQuantity, RESOURCE_METRICS_PATH, type ResourceMetricsResponse } from '../object/usage.ts';
-import { bytesText } from '../parts/amounts.ts';
-import { ageCellTimestampMs, cellTextAt, isStateColumn, LAST_SEEN_COLUMN, LiveTableCell } from '../parts/cell.tsx';
+import { formatByteSize } from '../parts/amounts.ts';
+import { ageCellTimestampMs, cellTextAt, isStatusColumn, LAST_SEEN_COLUMN, LiveTableCell } from '../parts/cell.tsx';
 import { useKeyboardShortcuts } from '../parts/keys.ts';
-import { NamespaceChoice } from '../parts/namespace-select.tsx';
+import { NamespaceSwitcher } from '../parts/namespace-select.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { useRedraw, useStore } from '../parts/store.ts';
-import { type DataTableColumn, LongTable } from '../parts/table.tsx';
+import { type DataTableColumn, VirtualizedTable } from '../parts/table.tsx';
 import { pluralizeKind } from '../parts/words.ts';
 import { currentPageRoute, listHref, navigateTo, objectHref, viewHref } from '../route.ts';
 import { RowSelection, SelectionActionBar, selectionColumn, tableRowKeyOf } from './selection.tsx';
@@ -62,7 +62,7 @@ export function ListView({ kind }: { kind: DiscoveredKind }): JSX.Element {
           onInput={({ currentTarget }) => type(currentTarget.value)}
         />
         {kind.isNamespaced && (
-          <NamespaceChoice chosen={query['ns'] ?? ''} hrefOf={(ns) => listHref(kind, { ns, q: text })} of={kind} />
+          <NamespaceSwitcher chosen={query['ns'] ?? ''} hrefOf={(ns) => listHref(kind, { ns, q: text })} of={kind} />
         )}
         {table.rows.length > 0 && table.columns.some(({ priority }) => priority > 0) && (
           <button type="button" aria-pressed={isWide} title="As kubectl get -o wide" onClick={() => setWide(!isWide)}>
@@ -153,7 +153,7 @@ function Rows(props: {
   return (
     <>
       {isChosen && <SelectionActionBar kind={kind} chosen={chosen} rows={table.rows} />}
-      <LongTable
+      <VirtualizedTable
         label={pluralizeKind(kind.kind)}
         columns={columns}
         rows={rows}
@@ -197,7 +197,7 @@ function usageColumns(used: ReadonlyMap<string, Used>): DataTableColumn<LiveTabl
       'Memory',
       'Current memory usage',
       ({ bytes }) => bytes,
-      ({ bytes }) => bytesText(bytes),
+      ({ bytes }) => formatByteSize(bytes),
     ),
   ];
 }
@@ -218,7 +218,7 @@ function columnsOf(
       if (priority > 0 && !isWide && !isAsked(kind, name)) return [];
       const text = (row: LiveTableRow): string => cellTextAt(row, at);
       const isNumber = type === 'integer' || type === 'number';
-      const width = widthOf(name, table.rows, text) + (isStateColumn(name) ? SIGN_WIDTH : 0);
+      const width = widthOf(name, table.rows, text) + (isStatusColumn(name) ? SIGN_WIDTH : 0);
       const common = { title: name, hint: description, isNumber, width };
       const cell = (row: LiveTableRow): JSX.Element => (
         <LiveTableCell kind={kind} column={name} row={row} text={text(row)} />

@@ -1,7 +1,7 @@
 /** The state of consensus: the leader, the voters, the progress of each member, and what would happen if one of them died. */
 import type { ComponentChildren, JSX } from 'preact';
 import type { MembersResponse, MemberStatus, NodeCapacityUsage, OverviewResponse } from '#src/dashboard/answers.ts';
-import { countText } from '../parts/amounts.ts';
+import { formatCountWithNoun } from '../parts/amounts.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { StatusBadge } from '../parts/state.tsx';
@@ -122,7 +122,9 @@ function memberColumns({ nodes }: MembersResponse): DataTableColumn<MemberStatus
       cell: (node) => <Role node={node} />,
       span: (node) => ('why' in node ? 7 : 1),
     },
-    column('Lag', behind, (node) => (behind(node) === 0 ? 'none' : countText(behind(node) ?? 0, 'entry', 'entries'))),
+    column('Lag', behind, (node) =>
+      behind(node) === 0 ? 'none' : formatCountWithNoun(behind(node) ?? 0, 'entry', 'entries'),
+    ),
     column('Round trip', roundTrip, (node) => msText(roundTrip(node))),
     column(
       'Slowest disk write',
@@ -168,7 +170,7 @@ function moveText(room: readonly NodeCapacityUsage[] | undefined, name: string):
   const others = room.filter((node) => node.name !== name && node.isReady && !node.isCordoned);
   const free = (of: 'cpu' | 'memory' | 'pods'): number =>
     others.reduce((sum, { has, taken: its }) => sum + Math.max(0, has[of] - its[of]), 0);
-  const pods = countText(taken.pods, 'Pod');
+  const pods = formatCountWithNoun(taken.pods, 'Pod');
   const lacks = (['cpu', 'memory', 'pods'] as const).filter((of) => free(of) < taken[of]);
   if (lacks.length === 0) return `Its ${pods} would fit on the other nodes.`;
   return `Not all of its ${pods} would fit on the other nodes, which lack ${lacks.join(' and ')}.`;

@@ -8,7 +8,7 @@ import type {
   RecentClusterChange,
   ResourceTotals,
 } from '#src/dashboard/answers.ts';
-import { bytesText, coresText, countText } from '../parts/amounts.ts';
+import { formatByteSize, formatCountWithNoun, formatMillicoresAsCores } from '../parts/amounts.ts';
 import { shortenStatusMessage } from '../parts/words.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
@@ -36,10 +36,12 @@ export function OverviewView(): JSX.Element {
   return (
     <div class="overview">
       <header class="title">
-        <h1>{count === 0 ? calm.title : `${countText(count, 'problem needs', 'problems need')} attention`}</h1>
+        <h1>
+          {count === 0 ? calm.title : `${formatCountWithNoun(count, 'problem needs', 'problems need')} attention`}
+        </h1>
         <p class="soft">
-          {countText(counts.nodes, 'node')}, {countText(counts.workloads, 'workload')}, {counts.running} of{' '}
-          {countText(counts.pods, 'Pod')} running
+          {formatCountWithNoun(counts.nodes, 'node')}, {formatCountWithNoun(counts.workloads, 'workload')},{' '}
+          {counts.running} of {formatCountWithNoun(counts.pods, 'Pod')} running
         </p>
       </header>
       <div class="columns">
@@ -219,8 +221,8 @@ function Survival({
 }
 
 const AMOUNTS: readonly { of: keyof ResourceTotals; title: string; text: (amount: number) => string }[] = [
-  { of: 'cpu', title: 'CPU', text: (millis) => `${coresText(millis)} cores` },
-  { of: 'memory', title: 'Memory', text: bytesText },
+  { of: 'cpu', title: 'CPU', text: (millis) => `${formatMillicoresAsCores(millis)} cores` },
+  { of: 'memory', title: 'Memory', text: formatByteSize },
   { of: 'pods', title: 'Pods', text: String },
 ];
 

@@ -1,7 +1,7 @@
 /** Tests of the RBAC lookup behind the dashboard page 'Who may …?'. */
 import test from 'ava';
 import {
-  isMountableRead,
+  isReadOfMountableResource,
   findSubjectPermissions,
   findRbacGrants,
   findPodCreatorGrants,
@@ -155,6 +155,6 @@ test('subjects that may list or watch Secrets, or create Pods that mount them, a
     ['deployer'],
   );
   t.deepEqual(findPodCreatorGrants(some, { ...asked, namespace: 'other' }), []);
-  t.true(isMountableRead({ ...asked, verb: 'read' }));
-  t.false(isMountableRead({ ...asked, verb: 'delete' }));
+  t.true(isReadOfMountableResource({ ...asked, verb: 'read' }));
+  t.false(isReadOfMountableResource({ ...asked, verb: 'delete' }));
 });

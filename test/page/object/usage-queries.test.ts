@@ -2,7 +2,7 @@
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import type { PodStats } from '#src/kubelet/stats/measurements.ts';
-import { usageQueries } from '#src/page/object/usage-queries.ts';
+import { resourceUsageQueries } from '#src/page/object/usage-queries.ts';
 import { emitCadvisorMetrics, type MetricSampleSink } from '#src/kubelet/stats/text.ts';
 import { emitHostMetrics } from '#src/telemetry/own/machine.ts';
 import { nodeExporterLabels } from '#src/telemetry/own/own.ts';
@@ -75,7 +75,7 @@ for (const [kind, name, cores, megabytes] of [
   ['Job', 'job', 0.5, 10],
 ] as const)
   test(`the usage chart of the ${kind} ${name} shows its CPU and memory use`, async (t) => {
-    const queries = usageQueries({ kind, metadata: { name, namespace: 'shop' } });
+    const queries = resourceUsageQueries({ kind, metadata: { name, namespace: 'shop' } });
     const valueOf = async (query: string): Promise<number> => {
       const answer = await evaluatePromql(query, { timeMs: 120_000 }, source, {
         ...QUERY_LIMITS,
