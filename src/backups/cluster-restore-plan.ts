@@ -24,7 +24,7 @@ import type { StoreOperation } from '#src/base/store/command.ts';
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
-import { objectRange, objectStoreKey } from '#src/server/registry/keys.ts';
+import { objectKeyRange, objectStoreKey } from '#src/server/registry/keys.ts';
 import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import { isBackupSnapshot, type VolumeRecord } from '#src/volumes/record.ts';
 import { listVolumeRecords } from '#src/volumes/records/records.ts';
@@ -307,7 +307,7 @@ const newMetadata = (name: string, { uuid, nowMs }: ClusterRestoreInput): NonNul
 
 function listed<T extends KubeObject>({ store, open }: ClusterRestoreInput, name: string): T[] {
   const kind = kindOf(name);
-  const { items } = store.range({ ...objectRange(kind, undefined), ...UNLIMITED_RANGE_READ });
+  const { items } = store.range({ ...objectKeyRange(kind, undefined), ...UNLIMITED_RANGE_READ });
   return items.map(({ key, value }) => decodeObjectAsKind(kind, open(key, value)) as T);
 }
 

@@ -9,7 +9,7 @@ import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
-import { objectRange } from '#src/server/registry/keys.ts';
+import { objectKeyRange } from '#src/server/registry/keys.ts';
 import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { BackupHeader, VerifiedBackup } from './backup.ts';
@@ -52,7 +52,7 @@ export async function readNamespaceBackup(
   { name, crypto, clusterKey }: { name: string; crypto: Crypto; clusterKey: string },
 ): Promise<NamespaceBackup> {
   const around = BUILT_IN_KINDS.filter(({ resource, namespaced }) => !namespaced && AROUND.includes(resource));
-  const prefixes = ['/kontiki/seal', VOLUME_RECORDS, ...around.map((kind) => objectRange(kind, undefined).from)];
+  const prefixes = ['/kontiki/seal', VOLUME_RECORDS, ...around.map((kind) => objectKeyRange(kind, undefined).from)];
   const store = await loadStoreFromBackup(
     body(),
     (key) => key.includes(`/${name}/`) || prefixes.some((prefix) => key.startsWith(prefix)),
@@ -61,7 +61,7 @@ export async function readNamespaceBackup(
   // List without a limit, because an in-place restore deletes every object that the list lacks.
   const listed = (kind: ApiKind, namespace?: string): ObjectWithKind[] =>
     store
-      .range({ ...objectRange(kind, namespace), ...UNLIMITED_RANGE_READ })
+      .range({ ...objectKeyRange(kind, namespace), ...UNLIMITED_RANGE_READ })
       .items.map(({ key, value }) => ({ kind, object: decodeObjectAsKind(kind, open(key, value)) }));
   const whole = around.flatMap((kind) => listed(kind));
   const all = <T extends KubeObject>(resource: string): T[] =>

@@ -33,10 +33,10 @@ import type { Identity } from '#src/client/client.ts';
 import { isCrossSiteRequest } from '#src/server/apiserver/authenticate.ts';
 import { withWebhookAuthorization } from '#src/server/apiserver/webhook-authorization.ts';
 import {
+  type HttpRouteCall,
   type NodeHttpRoute,
   requirePathPermission,
   type RouteAccessRequirement,
-  type RouteCall,
   type RoutePermissionsFor,
   type RouteReply,
   sendReply,
@@ -120,7 +120,7 @@ export function createDashboard(options: DashboardOptions): NodeHttpRoute[] {
    * Opens a port forward. A forwarded port needs a dashboard session that it can check on later requests, so a user who
    * authenticated with a certificate gets a session for it.
    */
-  async function openPortForward({ request, identity, query }: RouteCall): Promise<unknown> {
+  async function openPortForward({ request, identity, query }: HttpRouteCall): Promise<unknown> {
     const [namespace = '', name = ''] = valuesIn(query, 'namespace', 'pod');
     const port = Number(query.get('port'));
     if (!Number.isInteger(port) || port < 1 || port > 65_535)
@@ -162,7 +162,7 @@ export function createDashboard(options: DashboardOptions): NodeHttpRoute[] {
     response.end(name === PAGE ? marked() : file.bytes);
   }
 
-  async function answerPage({ request, response, method, path }: RouteCall): Promise<void> {
+  async function answerPage({ request, response, method, path }: HttpRouteCall): Promise<void> {
     if (method !== 'GET' && method !== 'HEAD')
       throw new ApiError(405, 'MethodNotAllowed', `there is no ${method} ${path}`);
     if (path !== ROOT) return await sendFile(request, response, path.slice(ROOT.length + 1) || PAGE);

@@ -5,7 +5,7 @@ import { NAMESPACES, PODS } from '#src/api/resources.ts';
 import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { objectRange } from '#src/server/registry/keys.ts';
+import { objectKeyRange } from '#src/server/registry/keys.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { createListPermissionCheck, listPermissionCheckWithWebhook } from './listing.ts';
 import { type ObjectSearchResult } from './answers.ts';
@@ -123,7 +123,7 @@ export function createObjectSearch(of: { registry: Registry; clock: Clock; view:
 }
 
 function* namesOf(kind: ApiKind, view: StoreView): Generator<[namespace: string | undefined, name: string]> {
-  const range = objectRange(kind, undefined);
+  const range = objectKeyRange(kind, undefined);
   for (const { key } of view.range({ ...range, ...UNLIMITED_RANGE_READ, uncounted: true }).items) {
     const place = key.slice(range.from.length);
     const slash = place.indexOf('/');

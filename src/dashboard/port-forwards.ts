@@ -9,8 +9,8 @@ import { findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
 import { isCrossSiteRequest } from '#src/server/apiserver/authenticate.ts';
-import type { RequestGate } from '#src/server/apiserver/gate.ts';
-import type { NodeHttpRoute, RouteCall, RouteReply } from '#src/server/apiserver/route.ts';
+import type { ApiRequestGate } from '#src/server/apiserver/gate.ts';
+import type { HttpRouteCall, NodeHttpRoute, RouteReply } from '#src/server/apiserver/route.ts';
 import {
   sendHttpOverStream,
   findInHeaderList,
@@ -78,7 +78,7 @@ export function createBrowserPortForwards(of: {
   clock: Clock;
   random: Random;
   registry: Registry;
-  gate: () => RequestGate;
+  gate: () => ApiRequestGate;
   streams: PortForwardTarget['streams'];
   /** The address on which the API server listens. */
   host: string;
@@ -193,7 +193,7 @@ export function createBrowserPortForwards(of: {
     }
   }
 
-  async function serve(door: OpenForward, { request, response, identity }: RouteCall): Promise<void> {
+  async function serve(door: OpenForward, { request, response, identity }: HttpRouteCall): Promise<void> {
     const pod = await podFor(identity, door.place);
     const { stream, answer } = await requestFromPod(door, request, pod, [['Connection', 'close']]);
     response.onClose(() => stream.cancel('the client went away'));
@@ -296,7 +296,7 @@ export function createBrowserPortForwards(of: {
 }
 
 /** Handles the single-use URL, which gives the browser its access cookie. @throws ApiError 403. */
-function enter(door: OpenForward, { request, response }: RouteCall): void {
+function enter(door: OpenForward, { request, response }: HttpRouteCall): void {
   if (door.entry !== '' && request.url === ENTRY + door.entry) door.entry = '';
   else if (!hasKey(door, request)) throw notInvited();
   const cookie = `${cookieOf(door)}=${door.secret}; Path=/; HttpOnly; Secure; SameSite=Strict`;

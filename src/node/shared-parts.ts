@@ -37,7 +37,7 @@ import { parseChartRepositories } from '#src/dashboard/charts.ts';
 import { isFederated } from '#src/federation/own-records.ts';
 import { parseAcmeSettings } from '#src/network/ingress/acme/settings.ts';
 import { parseYamlBody } from '#src/server/apiserver/body.ts';
-import type { SettingsChecks } from '#src/server/registry/config.ts';
+import type { SettingsValidators } from '#src/server/registry/config.ts';
 import { createRegistry, type Registry, type RegistryPorts } from '#src/server/registry/registry.ts';
 import { createEncryptionAtRest, type EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
 import { isTokenRevoked } from '#src/server/registry/tokens/spent-tokens.ts';
@@ -216,7 +216,7 @@ const readYaml = (text: string): unknown => parseYamlBody(new TextEncoder().enco
  * The validators that run when cluster settings are written. Readers validate the settings again, because an earlier
  * release may have stored them.
  */
-export const CLUSTER_SETTINGS_VALIDATORS: SettingsChecks = {
+export const CLUSTER_SETTINGS_VALIDATORS: SettingsValidators = {
   telemetry: { 'telemetry.yaml': (text) => validateMetricsSettings(readYaml(text)), 'logs.yaml': parseLogSettings },
   backups: { 'backups.yaml': (text) => checkBackupSettings(readYaml(text)) },
   [CLUSTER_SETTINGS_SECTIONS.certificates.name](data) {

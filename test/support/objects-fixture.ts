@@ -20,8 +20,8 @@ import { EventLoopTurnQueue } from '#src/base/turns.ts';
 import { WATCHES_PER_TURN_MAX } from '#src/server/registry/watch.ts';
 import { inProcessClient } from '#src/server/registry/in-process-client.ts';
 import { objectStoreKey } from '#src/server/registry/keys.ts';
-import type { WritePlan, WritePlanner } from '#src/server/registry/plan.ts';
-import { DecodedCache, type NamedObject } from '#src/server/registry/raw.ts';
+import type { ApiWritePlan, ApiWritePlanner } from '#src/server/registry/plan.ts';
+import { DecodedObjectCache, type NamedObject } from '#src/server/registry/raw.ts';
 import { alreadyExistsError, notFoundError } from '#src/server/registry/refusals.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import { createSimWorld, type SimNodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
@@ -60,7 +60,7 @@ export function objectsFixture(): ObjectsFixture {
   const replica = memoryReplica();
   const { proposer, reader } = replica;
   const parts = {
-    decoded: new DecodedCache(),
+    decoded: new DecodedObjectCache(),
     kinds: BUILT_IN,
     turns: new EventLoopTurnQueue(clock, WATCHES_PER_TURN_MAX),
   };
@@ -76,12 +76,12 @@ function verbsOf(core: RegistryCore): RegistryVerbs {
   const put = (
     kind: ApiKind,
     object: NamedObject,
-    outcome: WritePlan['outcome'],
-    condition: WritePlan['conditions'][0],
-  ): WritePlan => {
+    outcome: ApiWritePlan['outcome'],
+    condition: ApiWritePlan['conditions'][0],
+  ): ApiWritePlan => {
     const { name = '', namespace } = object.metadata;
     const key = keyOf(kind, { name, namespace });
-    const operations: WritePlan['operations'] = [{ type: 'put', key, ...splitAroundRevision(object) }];
+    const operations: ApiWritePlan['operations'] = [{ type: 'put', key, ...splitAroundRevision(object) }];
     return { resource: kind, name, outcome, object, conditions: [condition], operations, warnings: [] };
   };
   const found = (view: StoreView, kind: ApiKind, place: Place) => {
@@ -94,7 +94,7 @@ function verbsOf(core: RegistryCore): RegistryVerbs {
   const created = (
     kind: ApiKind,
     { namespace, object }: { namespace?: string | undefined; object: KubeObject },
-  ): WritePlanner => {
+  ): ApiWritePlanner => {
     const own = { uid: core.random.uuid(), creationTimestamp: formatTime(core.clock.wallMs()) };
     const metadata = {
       ...(kind.namespaced && namespace !== undefined ? { namespace } : {}),
@@ -109,7 +109,7 @@ function verbsOf(core: RegistryCore): RegistryVerbs {
       return put(kind, made, 'created', { type: 'absent', key });
     };
   };
-  const plannerOf = (write: Write): WritePlanner => {
+  const plannerOf = (write: Write): ApiWritePlanner => {
     assert('resource' in write, 'this store has no Pods to bind or evict');
     const kind = requireKind(core, write.resource);
     if (write.verb === 'create') return created(kind, write);
@@ -119,7 +119,7 @@ function verbsOf(core: RegistryCore): RegistryVerbs {
       if (write.verb === 'update') return put(kind, write.object as NamedObject, 'updated', condition);
       if (write.verb === 'patch')
         return put(kind, applyMergePatch(object, write.patch.body) as NamedObject, 'updated', condition);
-      const operations: WritePlan['operations'] = [{ type: 'delete', key: condition.key }];
+      const operations: ApiWritePlan['operations'] = [{ type: 'delete', key: condition.key }];
       return { resource: kind, name, outcome: 'removed', object, conditions: [condition], operations, warnings: [] };
     };
   };

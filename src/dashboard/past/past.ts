@@ -17,7 +17,7 @@ import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
-import { objectRange, objectStoreKey } from '#src/server/registry/keys.ts';
+import { objectKeyRange, objectStoreKey } from '#src/server/registry/keys.ts';
 import { computedRawObject, decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isEncryptedValue } from '#src/server/registry/encryption/encrypted-value.ts';
@@ -126,10 +126,10 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
         ? listPermissionCheckWithWebhook(registry, identity, kind, namespace)
         : createListPermissionCheck(registry, identity, kind));
       if (namespace !== '') {
-        if (may(namespace)) ranges.push(objectRange(kind, namespace));
-      } else if (may()) ranges.push(objectRange(kind, undefined));
+        if (may(namespace)) ranges.push(objectKeyRange(kind, namespace));
+      } else if (may()) ranges.push(objectKeyRange(kind, undefined));
       else if (kind.namespaced)
-        for (const name of namespacesIn(view())) if (may(name)) ranges.push(objectRange(kind, name));
+        for (const name of namespacesIn(view())) if (may(name)) ranges.push(objectKeyRange(kind, name));
     }
     return ranges;
   }
@@ -162,7 +162,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
         (ms) => ({ fromMs: ms, ...question }) satisfies ChangesBetweenRequest,
       );
       const { changed, isCut } = answer as ChangesBetweenResponse;
-      const kinds = [...kindsByPrefix().values()].map((kind) => ({ kind, ...objectRange(kind, undefined) }));
+      const kinds = [...kindsByPrefix().values()].map((kind) => ({ kind, ...objectKeyRange(kind, undefined) }));
       const limitOf = limitsOf(identity);
       const found = changed.map((one) => {
         const at = kinds.find(({ from, to }) => one.key >= from && one.key < to);
@@ -191,7 +191,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
       registry.verbsFor(identity).require(kind, 'list', namespace === '' || !kind.namespaced ? {} : { namespace });
       const range =
         name === ''
-          ? objectRange(kind, namespace === '' ? undefined : namespace)
+          ? objectKeyRange(kind, namespace === '' ? undefined : namespace)
           : rangeOfKey(objectStoreKey(kind, namespace, name));
       const { answer } = await queryNodeWithHistory({ atMs }, 'objects.then', () => ({ atMs, ...range }));
       const { changed, isCut } = answer as ObjectsAtTimeResponse;

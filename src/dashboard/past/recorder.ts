@@ -14,7 +14,7 @@ import { type StoredValue, storedValueByteLength, type StoreEvent } from '#src/b
 import type { StoreView } from '#src/base/store/view.ts';
 import { decodeStoredObject } from '#src/server/registry/bytes.ts';
 import { isEncryptedValue } from '#src/server/registry/encryption/encrypted-value.ts';
-import { skimManagedFields } from '#src/server/registry/skim-metadata.ts';
+import { scanManagedFieldsRange } from '#src/server/registry/skim-metadata.ts';
 import type {
   ObjectChangesRequest,
   ObjectHistoryRange,
@@ -241,7 +241,7 @@ const decoder = new TextDecoder();
 
 /** The object as JSON without managedFields, which are half of its size and of no interest here. */
 function textOf(value: StoredValue): string {
-  const cut = skimManagedFields(value);
+  const cut = scanManagedFieldsRange(value);
   if (cut === undefined) return decoder.decode(value.bytes);
   return decoder.decode(value.bytes.subarray(0, cut.from)) + decoder.decode(value.bytes.subarray(cut.to));
 }

@@ -16,7 +16,7 @@ import { LINK_CA_ENCRYPTION_CONTEXT } from '#src/federation/links/credentials.ts
 import { FEDERATION_SELF_KEY } from '#src/federation/own-records.ts';
 import {
   ACTIVE_DATA_KEY_PREFIX,
-  dataKeyContextOf,
+  dataKeyEncryptionContext,
   ENCRYPTION_SETTINGS_KEY,
   OLD_DATA_KEYS_PREFIX,
 } from '#src/server/registry/encryption/keyring.ts';
@@ -26,7 +26,7 @@ export const CLUSTER_KEY_ENCRYPTED_FIELDS: readonly EncryptedRecordGroup[] = [
   ...[ACTIVE_DATA_KEY_PREFIX, OLD_DATA_KEYS_PREFIX].map((prefix) => ({
     prefix,
     field: 'secret',
-    contextOf: dataKeyContextOf,
+    contextOf: dataKeyEncryptionContext,
     guard: ENCRYPTION_SETTINGS_KEY,
   })),
   {

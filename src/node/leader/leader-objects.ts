@@ -13,7 +13,7 @@ import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { FRONT_PROXY_NAME } from '#src/cluster/pki.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
+import { publishAuthenticationConfigMap } from '#src/server/registry/authentication-config.ts';
 import {
   applyDefaultManifests,
   type DefaultManifests,
@@ -26,7 +26,7 @@ import {
   defaultNamespaceObjects,
   kubernetesService,
 } from '#src/server/registry/first-objects.ts';
-import type { QuotaKeeper } from '#src/server/registry/quota-keeper.ts';
+import type { QuotaStatusReconciler } from '#src/server/registry/quota-keeper.ts';
 import { finishBootstrap, type NodeIdentity } from '../membership/bootstrap.ts';
 import type { NodeCertificates } from '../credentials/certificates.ts';
 import type { SharedApiAddress } from '../network/client-address.ts';
@@ -39,7 +39,7 @@ export interface LeaderDutiesOptions {
   log: Log;
   membership: RaftMembership;
   proposer: Proposer;
-  quotas: QuotaKeeper;
+  quotas: QuotaStatusReconciler;
   disk: Disk;
   /** Registers a callback for when the certificates and trust roots in `own` change. */
   onRenewal: NodeCertificates['onRenewal'];
@@ -82,7 +82,11 @@ export function createDefaultObjectsWriter(
 
   async function publish(term: number): Promise<void> {
     const { client, frontProxy, ended = [] } = own.keys.trust;
-    await publishAuthentication(admin, { client, frontProxy, frontProxyNames: [FRONT_PROXY_NAME], ended }, { term });
+    await publishAuthenticationConfigMap(
+      admin,
+      { client, frontProxy, frontProxyNames: [FRONT_PROXY_NAME], ended },
+      { term },
+    );
   }
 
   /** Creates the missing default objects. Idempotent. */

@@ -6,7 +6,11 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_RESOURCE, hasSettingsKind, readSettingsObject } from '#src/client/cluster-settings.ts';
-import { applyDefaultManifests, type DefaultManifests, omitDefinitions } from '#src/server/registry/default-objects.ts';
+import {
+  applyDefaultManifests,
+  type DefaultManifests,
+  removeBuiltInCrds,
+} from '#src/server/registry/default-objects.ts';
 
 const RETRY_MS = 1000;
 const RETRY_MS_MAX = 10_000;
@@ -40,7 +44,7 @@ export function watchOmittedBuiltInCrds(options: {
     // Each API group is handled separately, so that a group that is still in use does not block other groups.
     const outcomes = [];
     for (const group of groups)
-      outcomes.push(...(await Promise.allSettled([omitDefinitions(client, { manifests, group }, { term })])));
+      outcomes.push(...(await Promise.allSettled([removeBuiltInCrds(client, { manifests, group }, { term })])));
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason as Error;
     // A deletion is still in progress; its completion triggers the next reconciliation.
     if (outcomes.some((outcome) => outcome.status === 'fulfilled' && !outcome.value)) return;

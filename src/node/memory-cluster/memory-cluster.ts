@@ -23,7 +23,7 @@ import {
 } from '#src/cluster/pki.ts';
 import { signCsrWithTrustRoot } from '#src/cluster/request-signer.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
-import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
+import { publishAuthenticationConfigMap } from '#src/server/registry/authentication-config.ts';
 import {
   createMissingObjects,
   defaultNamespaceObjects,
@@ -78,7 +78,7 @@ export async function startMemoryCluster(options: MemoryClusterOptions): Promise
   const cache = createServerCache({ ...ports, client });
   startControllers(options, { registry, cache, trust });
   await createMissingObjects(client, (await options.manifests()).filter(isForTests), { isChecked: true });
-  await publishAuthentication(client, { ...toPublicTrustBundle(trust), frontProxyNames: [FRONT_PROXY_NAME] });
+  await publishAuthenticationConfigMap(client, { ...toPublicTrustBundle(trust), frontProxyNames: [FRONT_PROXY_NAME] });
   return { port, cache, admin: { ...(await admin), authorityPem: trust.serving.certificatePem } };
 }
 

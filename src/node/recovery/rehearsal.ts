@@ -12,7 +12,7 @@ import { decodeHexOrZeros } from '#src/cluster/join.ts';
 import { createTrustBundle, decryptTrustWithKey, encryptTrustWithKey } from '#src/cluster/pki.ts';
 import { getClusterRecord, putClusterRecord, TRUST_RECORD_KEY } from '#src/cluster/record-data.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { objectRange } from '#src/server/registry/keys.ts';
+import { objectKeyRange } from '#src/server/registry/keys.ts';
 import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { toHex } from '#src/base/sha256.ts';
@@ -56,7 +56,7 @@ export function summarizeBackupState(store: KeyValueStore, crypto: Crypto, clust
   const seen = new Set<string>();
   for (const kind of BUILT_IN_KINDS) {
     // Several versions of a kind may share one key range.
-    const range = objectRange(kind, undefined);
+    const range = objectKeyRange(kind, undefined);
     if (seen.has(range.from)) continue;
     seen.add(range.from);
     for (const object of objectsIn({ store, kind, open }, state)) {
@@ -80,7 +80,7 @@ function* objectsIn(
   { store, kind, open }: { store: KeyValueStore; kind: ApiKind; open: StoreValueDecryptor },
   state: BackupStateSummary,
 ): Generator<KubeObject> {
-  const { items } = store.range({ ...objectRange(kind, undefined), limit: OBJECTS_MAX, bytesMax: Infinity });
+  const { items } = store.range({ ...objectKeyRange(kind, undefined), limit: OBJECTS_MAX, bytesMax: Infinity });
   for (const { key, value } of items) {
     const note = (why: string): void =>
       void (state.problems.length < PROBLEMS_MAX && state.problems.push(`${key}: ${why}`));
@@ -155,7 +155,7 @@ export async function replaceTrustRootsForRehearsal(options: {
     await encryptTrustWithKey(simulated, decodeHexOrZeros(clusterKey), await createTrustBundle(simulated)),
   );
   const hooks = BUILT_IN_KINDS.filter(({ resource }) => WEBHOOKS.includes(resource)).map((kind) =>
-    objectRange(kind, undefined),
+    objectKeyRange(kind, undefined),
   );
   applyWithoutConsensus(
     store,

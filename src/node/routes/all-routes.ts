@@ -11,7 +11,7 @@ import type { TrustRotator } from '#src/cluster/rotator.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { LeaderDuties } from '../leader/duties.ts';
 import { certificateValidityProblem } from '#src/node/health/why/certificates.ts';
-import type { RequestGate } from '#src/server/apiserver/gate.ts';
+import type { ApiRequestGate } from '#src/server/apiserver/gate.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import { createClusterProxy } from '#src/dashboard/clusters.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
@@ -55,7 +55,7 @@ interface RoutedParts {
 
 export function createNodeRoutes(
   ground: WithFederation<ServerContext>,
-  { telemetry, gate, ...parts }: RoutedParts & { telemetry: Telemetry | undefined; gate: () => RequestGate },
+  { telemetry, gate, ...parts }: RoutedParts & { telemetry: Telemetry | undefined; gate: () => ApiRequestGate },
 ): NodeHttpRoute[] {
   const { replica, wire, status } = ground;
   const overview = createClusterOverview({ membership: replica.members, wire, status });
@@ -140,7 +140,7 @@ function dashboardOf(
     volumes,
     telemetry,
     gate,
-  }: { members: Overviewer; volumes: ServerVolumes; telemetry: Telemetry | undefined; gate: () => RequestGate },
+  }: { members: Overviewer; volumes: ServerVolumes; telemetry: Telemetry | undefined; gate: () => ApiRequestGate },
 ): NodeHttpRoute[] {
   const {
     options: { ports, host, config },

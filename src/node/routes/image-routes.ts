@@ -18,9 +18,9 @@ import {
   readLoadedImages,
 } from '#src/client/loaded-images.ts';
 import type {
+  HttpRouteCall,
   NodeHttpRoute,
   RouteAccessRequirement,
-  RouteCall,
   RouteRequestLine,
 } from '#src/server/apiserver/route.ts';
 import { defineClusterRoute, readJsonRequestBody } from './cluster-route.ts';
@@ -55,7 +55,7 @@ export function imageRoutes({
 }): NodeHttpRoute[] {
   let loads = 0;
 
-  async function list(call: RouteCall): Promise<ImageList> {
+  async function list(call: HttpRouteCall): Promise<ImageList> {
     const namespace = namespaceOf(call);
     const nodes = await images.list();
     if (namespace === undefined) {
@@ -73,7 +73,7 @@ export function imageRoutes({
     return { nodes: nodes.map((node) => ({ ...node, images: visible(node) })), loaded };
   }
 
-  async function load(call: RouteCall): Promise<unknown> {
+  async function load(call: HttpRouteCall): Promise<unknown> {
     const { request, query } = call;
     const namespace = namespaceOf(call);
     if (!request.parts) throw new Fault('CLUSTER_REQUEST', 'the body of the request is the file', 'never');
@@ -92,7 +92,7 @@ export function imageRoutes({
     }
   }
 
-  async function remove(call: RouteCall): Promise<unknown> {
+  async function remove(call: HttpRouteCall): Promise<unknown> {
     const image = imageOf({ image: call.query.get('image') });
     const namespace = namespaceOf(call);
     const pod = await podWith(client, { image, namespace });

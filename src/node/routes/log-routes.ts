@@ -7,7 +7,7 @@ import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS, NAMESPACES, PODS } from '#src/api/resources.ts';
 import { withWebhookAuthorization } from '#src/server/apiserver/webhook-authorization.ts';
-import { sendReply, type RouteCall, type NodeHttpRoute } from '#src/server/apiserver/route.ts';
+import { sendReply, type HttpRouteCall, type NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import type { Identity } from '#src/client/client.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -164,7 +164,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
     }
   }
 
-  async function answer({ method, query: given, identity, response }: RouteCall): Promise<void> {
+  async function answer({ method, query: given, identity, response }: HttpRouteCall): Promise<void> {
     if (method !== 'GET') throw new ApiError(405, 'MethodNotAllowed', `${PATH} is only read (GET)`);
     const query = parseLogQuery(given, clock.wallMs());
     if (query.follow ? followers >= FOLLOWERS_MAX : searches >= SEARCHES_MAX)

@@ -12,7 +12,7 @@ import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { withWebhookAuthorization } from '#src/server/apiserver/webhook-authorization.ts';
 import {
   requirePathPermission,
-  type RouteCall,
+  type HttpRouteCall,
   type RoutePermissionsFor,
   type RouteReply,
   type NodeHttpRoute,
@@ -80,7 +80,7 @@ export function createMetricsRoutes({
   }
 
   /** Accepts samples via Prometheus remote write 1.0. @throws ApiError. */
-  async function written({ request }: RouteCall): Promise<Answer> {
+  async function written({ request }: HttpRouteCall): Promise<Answer> {
     if (request.method !== 'POST') throw new ApiError(405, 'MethodNotAllowed', 'samples must be sent with POST');
     // Senders of newer protocol versions fall back to 1.0 after a 415.
     if ((request.headers['content-type'] ?? '').includes('io.prometheus.write.v2'))
@@ -100,7 +100,7 @@ export function createMetricsRoutes({
   }
 
   /** Serves a query. @throws ApiError. */
-  async function read({ request, method, path, query, identity }: RouteCall): Promise<Answer> {
+  async function read({ request, method, path, query, identity }: HttpRouteCall): Promise<Answer> {
     const [, namespace, asksFor, page] = PATH.exec(path) ?? [];
     const rest = asksFor ?? page;
     if (rest === undefined)
@@ -118,7 +118,7 @@ export function createMetricsRoutes({
   const route = (
     path: string,
     needs: RoutePermissionsFor,
-    find: (call: RouteCall) => Promise<Answer>,
+    find: (call: HttpRouteCall) => Promise<Answer>,
   ): NodeHttpRoute => ({
     method: '*',
     path,

@@ -2,7 +2,7 @@
  * Decides what serves custom.metrics.k8s.io and external.metrics.k8s.io: an APIService for one of these groups takes
  * precedence over this node's built-in implementation.
  */
-import type { ComputedApis, ComputedGroup } from '#src/server/apiserver/computed.ts';
+import type { ComputedApiGroup, ComputedApis } from '#src/server/apiserver/computed.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { CUSTOM_METRICS_GROUP, EXTERNAL_METRICS_GROUP, type MetricApis } from '#src/telemetry/metric-apis.ts';
@@ -14,7 +14,7 @@ export interface BuiltInMetricApis extends ComputedApis {
   readPath(url: string): Promise<object | undefined>;
 }
 
-const GROUPS: readonly ComputedGroup[] = [
+const GROUPS: readonly ComputedApiGroup[] = [
   {
     name: CUSTOM_METRICS_GROUP,
     versions: ['v1beta2', 'v1beta1'],
@@ -39,7 +39,7 @@ export function createMetricApiFallback(options: {
    * Returns the groups that have no APIService. If an adapter serves only an older version of a group, this node does
    * not serve the newer one either.
    */
-  function groups(): ComputedGroup[] {
+  function groups(): ComputedApiGroup[] {
     const others = new Set(registry.aggregation.all().map(({ spec }) => spec?.group));
     return GROUPS.filter(({ name }) => !others.has(name));
   }

@@ -16,7 +16,7 @@ import { requireReachableMemberAddress } from '#src/cluster/reach.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { parseJoinTokenTerms } from '#src/cluster/tokens.ts';
-import type { NodeHttpRoute, RouteCall } from '#src/server/apiserver/route.ts';
+import type { HttpRouteCall, NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import type { KubeconfigPermissions } from '../credentials/access-rights.ts';
 import { defineClusterRoute, lastPathSegment, readJsonRequestBody } from './cluster-route.ts';
 import { pause } from '#src/base/loop.ts';
@@ -54,7 +54,7 @@ interface RouteOptions {
   examination: DoctorService;
   actors: () => Promise<unknown[]>;
   scheduling: () => Promise<unknown>;
-  why: (call: RouteCall) => Promise<unknown>;
+  why: (call: HttpRouteCall) => Promise<unknown>;
   removeContainers: () => Promise<void>;
   /** Called when a client has received a complete backup. */
   backedUp: () => void;
@@ -134,7 +134,7 @@ export function clusterRoutes(options: RouteOptions): NodeHttpRoute[] {
 }
 
 /** Responds with the serving CA. While the cluster has several, `?sha256=HASH` selects the one that a token names. */
-function answerAuthority({ query, response }: RouteCall, { ports, keys }: RouteOptions): void {
+function answerAuthority({ query, response }: HttpRouteCall, { ports, keys }: RouteOptions): void {
   const authority = servingAuthorityOf(ports.crypto, keys, query.get('sha256') ?? '');
   // The Date header lets a joining node detect that its clock is wrong.
   const date = new Date(ports.clock.wallMs()).toUTCString();

@@ -6,7 +6,7 @@
 import type { Peers } from '#src/base/ports/peers.ts';
 import { findCurrentMember } from '#src/cluster/member-names.ts';
 import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
-import type { RouteCall } from '#src/server/apiserver/route.ts';
+import type { HttpRouteCall } from '#src/server/apiserver/route.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -49,7 +49,7 @@ export interface WhyCommandTarget {
 }
 
 export interface WhyCommandService {
-  answer: (call: Pick<RouteCall, 'query' | 'identity' | 'sender'>) => Promise<unknown>;
+  answer: (call: Pick<HttpRouteCall, 'query' | 'identity' | 'sender'>) => Promise<unknown>;
   /** Produces the `kontiki why` explanation of an object for another component of the program. Faults: ApiError. */
   explain: (identity: Identity, asked: WhyCommandTarget) => Promise<CauseChainExplanation>;
 }

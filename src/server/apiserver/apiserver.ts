@@ -22,7 +22,7 @@ import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import { exportApiServiceMetrics } from './aggregator-metrics.ts';
 import type { AuditOptions } from './audit/audit.ts';
-import { type ComputedApis, computedDiscovery, serveComputedApi } from './computed.ts';
+import { computedApiDiscovery, type ComputedApis, serveComputedApi } from './computed.ts';
 import type { ApiExchange } from './exchange.ts';
 import {
   createAggregatedDiscoveryCache,
@@ -37,12 +37,12 @@ import {
   proxyUpgradeToRemoteCluster,
   type RemoteClusterProxy,
 } from './far-clusters.ts';
-import { followFlowObjects } from './fairness/objects.ts';
-import { createRequestGate, type RequestGate } from './gate.ts';
+import { pollFlowControlObjects } from './fairness/objects.ts';
+import { type ApiRequestGate, createApiRequestGate } from './gate.ts';
 import { createRemoteOpenApi } from './remote-openapi.ts';
 import type { ApiRequestTarget } from './request-path.ts';
 import type { NodeHttpRoute } from './route.ts';
-import { createNonResourceHandler, type PathHandler, type PathSettings } from './paths.ts';
+import { createNonResourceHandler, type NonResourcePathHandler, type NonResourcePathSettings } from './paths.ts';
 import { handleResourceRequest } from './resources.ts';
 import { pathNotFoundError } from './status.ts';
 import { serveResourceUpgrade } from './upgrades.ts';
@@ -63,7 +63,7 @@ export interface ApiServerOptions {
   /** Streams to the kubelets, for logs and exec. */
   streams?: Peers;
   config: Omit<
-    PathSettings,
+    NonResourcePathSettings,
     'readinessChecks' | 'livenessChecks' | 'clock' | 'metrics' | 'tokens' | 'kinds' | 'remoteGroups' | 'remoteOpenApi'
   >;
   /** Returns the human-readable reason why the cluster has no leader; undefined if it has one. */
@@ -91,7 +91,7 @@ export interface ApiServer {
    * The request gate, exposed so that requests on the node's other ports share the API's priority-and-fairness seats
    * and its audit log.
    */
-  gate: RequestGate;
+  gate: ApiRequestGate;
   /** The routes that this port serves in addition to the Kubernetes API. */
   routes: readonly NodeHttpRoute[];
   handle: (request: HttpRequest, response: HttpResponse) => void;
@@ -109,7 +109,7 @@ export interface ApiServer {
 
 interface ServerState {
   options: ApiServerOptions;
-  paths: PathHandler;
+  paths: NonResourcePathHandler;
   frames: WatchFrameCache;
   /**
    * The verbs for the server's own reads, for which the caller may lack permission, such as finding the node of a Pod.
@@ -129,7 +129,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       metrics,
       tokens: registry.tokens,
       kinds: () => options.registry.kinds.all(),
-      remoteGroups: async () => [...(await discovery.groups()), ...computedDiscovery(options.computed)],
+      remoteGroups: async () => [...(await discovery.groups()), ...computedApiDiscovery(options.computed)],
       remoteOpenApi: createRemoteOpenApi(registry, clock),
       readinessChecks: options.readinessChecks ?? [],
       livenessChecks: options.livenessChecks ?? [],
@@ -138,7 +138,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     own: registry.verbsFor({ user: 'system:apiserver', groups: ['system:masters'] }),
   };
   const log = options.log.scope('apiserver');
-  const gate = createRequestGate({ registry, clock, log, metrics, audit: options.audit, outage: options.outage });
+  const gate = createApiRequestGate({ registry, clock, log, metrics, audit: options.audit, outage: options.outage });
   const routes = options.extraRoutes ?? [];
   const port = gate.port(routes, {
     answer: (exchange, target) => dispatch(state, exchange, target),
@@ -154,7 +154,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     async start(serveOptions) {
       const started = await options.http.serve({ ...serveOptions, handle: server.handle, upgrade: server.upgrade });
       servers.push(started);
-      follower ??= followFlowObjects({
+      follower ??= pollFlowControlObjects({
         clock,
         log,
         fairness: gate.fairness,

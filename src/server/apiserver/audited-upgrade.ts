@@ -1,11 +1,11 @@
 /** Records in the audit log that a request switched to a streaming protocol. */
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
-import type { AuditTrail } from './audit/audit.ts';
+import type { RequestAuditRecord } from './audit/audit.ts';
 
 const SWITCHING_PROTOCOLS = 101;
 
 /** Wraps an upgrade so that the protocol switch is recorded in the audit trail. */
-export function withUpgradeAudit(upgrade: HttpUpgrade, trail: AuditTrail | undefined): HttpUpgrade {
+export function withUpgradeAudit(upgrade: HttpUpgrade, trail: RequestAuditRecord | undefined): HttpUpgrade {
   if (trail === undefined) return upgrade;
   return {
     request: upgrade.request,

@@ -11,7 +11,7 @@ import type { AggregatedApiGroup } from './aggregated.ts';
 import type { ApiExchange } from './exchange.ts';
 import type { ParsedApiPath, ResourceRoute } from './request-path.ts';
 
-export interface ComputedGroup {
+export interface ComputedApiGroup {
   name: string;
   /** The group's versions, the preferred one first. */
   versions: readonly string[];
@@ -21,13 +21,13 @@ export interface ComputedGroup {
 
 export interface ComputedApis {
   /** Returns the groups that this node currently serves. */
-  groups(): ComputedGroup[];
+  groups(): ComputedApiGroup[];
   /** Computes the response for a resource. @throws ApiError. */
   read(route: ResourceRoute, query: URLSearchParams): Promise<object>;
 }
 
 /** The groups in the form of aggregated discovery. */
-export function computedDiscovery(apis: ComputedApis | undefined): AggregatedApiGroup[] {
+export function computedApiDiscovery(apis: ComputedApis | undefined): AggregatedApiGroup[] {
   return (apis?.groups() ?? []).map(({ name: group, versions, resource }) => ({
     name: group,
     versions: versions.map((version) => ({
@@ -83,7 +83,7 @@ function requireRead(
   require(kind, name === undefined ? 'list' : 'get', { namespace, name, subresource });
 }
 
-function documentOf({ name, versions, resource }: ComputedGroup, version: string): object {
+function documentOf({ name, versions, resource }: ComputedApiGroup, version: string): object {
   if (version === '') return { kind: 'APIGroup', apiVersion: 'v1', ...buildApiGroupEntry(name, versions) };
   const resources = [{ name: resource.name, singularName: '', namespaced: true, kind: resource.kind, verbs: ['get'] }];
   return { kind: 'APIResourceList', apiVersion: 'v1', groupVersion: `${name}/${version}`, resources };

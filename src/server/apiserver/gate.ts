@@ -18,7 +18,7 @@ import { yieldIfLargeWrite } from '#src/server/registry/large-writes.ts';
 import { ExternalWaitTimer } from '#src/server/registry/waits.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isAggregatedRoute } from './aggregated.ts';
-import { createApiAuditor, type ApiAuditor, type AuditOptions, type AuditTrail } from './audit/audit.ts';
+import { createApiAuditor, type ApiAuditor, type AuditOptions, type RequestAuditRecord } from './audit/audit.ts';
 import { withUpgradeAudit } from './audited-upgrade.ts';
 import {
   ANONYMOUS_IDENTITY,
@@ -34,9 +34,9 @@ import { withWebhookAuthorization } from './webhook-authorization.ts';
 import { RequestDeadlines } from './deadlines.ts';
 import { ApiExchange } from './exchange.ts';
 import { createPriorityAndFairness, type FairnessSeat, type PriorityAndFairness } from './fairness/fairness.ts';
-import { LARGE_WRITE_BYTES, LargeWriteLimiter, waitingIfLarge } from './fairness/large-writes.ts';
+import { LARGE_WRITE_BYTES, LargeWriteLimiter, withLargeBodyAdmission } from './fairness/large-writes.ts';
 import { RequestLoadTracker } from './fairness/request-load.ts';
-import { bytesOfRequest, estimateRequestWidth, requestWidthForBytes } from './fairness/width.ts';
+import { bytesOfRequest, estimateRequestSeats, requestSeatsForBytes } from './fairness/width.ts';
 import { BodyReader } from './intake.ts';
 import { durationQueryParamMs } from './query.ts';
 import { type RequestInfo, requestInfoOf } from './request-info.ts';
@@ -60,7 +60,7 @@ export const LONG_RUNNING_REQUESTS_MAX = 20_000;
 /** A request that has no response after this time gets 504, as in Kubernetes after 60 s. */
 export const REQUEST_DEADLINE_MS = 60_000;
 
-export interface RequestGateOptions {
+export interface ApiRequestGateOptions {
   registry: Registry;
   clock: Clock;
   log: Log;
@@ -83,7 +83,7 @@ export interface KubernetesApi {
   ): Promise<void>;
 }
 
-export interface RequestGate {
+export interface ApiRequestGate {
   readonly fairness: PriorityAndFairness;
   /** Names the user who causes most of the recent requests to the Kubernetes API, if one stands out. */
   culprit(): string | undefined;
@@ -107,7 +107,7 @@ const LOG_AGAIN_MS = 60_000;
 const RESUMED_PER_TURN_MAX = 64;
 
 interface GateState {
-  options: RequestGateOptions;
+  options: ApiRequestGateOptions;
   fairness: PriorityAndFairness;
   largeWrites: LargeWriteLimiter;
   /** Limits how many requests start in one event-loop turn, which priority-and-fairness seats do not. */
@@ -141,7 +141,7 @@ const NO_ROUTE: NodeHttpRoute = {
   answer: () => Promise.reject(pathNotFoundError()),
 };
 
-export function createRequestGate(options: RequestGateOptions): RequestGate {
+export function createApiRequestGate(options: ApiRequestGateOptions): ApiRequestGate {
   const { clock, metrics, registry } = options;
   const state: GateState = {
     options,
@@ -266,7 +266,7 @@ async function serveRoute(
     target: ApiRequestTarget;
     caller: Known;
     info: RequestInfo;
-    trail: AuditTrail | undefined;
+    trail: RequestAuditRecord | undefined;
   },
 ): Promise<void> {
   const { request, target, caller, info, trail } = given;
@@ -357,9 +357,9 @@ async function requireAny(
 class ObservedResponse implements HttpResponse {
   hasHead = false;
   readonly #inner: HttpResponse;
-  readonly #trail: AuditTrail | undefined;
+  readonly #trail: RequestAuditRecord | undefined;
 
-  constructor(inner: HttpResponse, trail: AuditTrail | undefined) {
+  constructor(inner: HttpResponse, trail: RequestAuditRecord | undefined) {
     this.#inner = inner;
     this.#trail = trail;
   }
@@ -383,7 +383,7 @@ class ObservedResponse implements HttpResponse {
 }
 
 /** Starts the quorum read early. A failure surfaces in the read that uses the result. */
-function startQuorumRead({ registry }: RequestGateOptions): Promise<number> {
+function startQuorumRead({ registry }: ApiRequestGateOptions): Promise<number> {
   const newest = registry.newest();
   newest.catch(() => undefined);
   return newest;
@@ -430,7 +430,7 @@ async function serveInTurn(
       await admitLarge(bytes);
       if (exchange.answered || exchange.response.closed) return;
     } else if (isWrite && exchange.request.headers['content-length'] === undefined)
-      exchange.request = waitingIfLarge(exchange.request, () => admitLarge(API_BODY_BYTES_MAX));
+      exchange.request = withLargeBodyAdmission(exchange.request, () => admitLarge(API_BODY_BYTES_MAX));
     // Administrators skip the body reader, because they have their own seats.
     if (isServedHere && !exchange.identity.groups.includes('system:masters'))
       exchange.request = await state.bodyReader.take(exchange.identity.user, exchange.request);
@@ -485,7 +485,7 @@ async function queued(
   { info, bytes }: { info: RequestInfo; bytes: number },
 ): Promise<FairnessSeat> {
   const count = (): number | undefined => storedCount(options.registry, info);
-  const width = (): number => Math.max(estimateRequestWidth(info, query, count), requestWidthForBytes(bytes));
+  const width = (): number => Math.max(estimateRequestSeats(info, query, count), requestSeatsForBytes(bytes));
   const admitted = fairness.admit(identity, info, width);
   return await (waits?.during(admitted) ?? admitted);
 }
@@ -522,7 +522,7 @@ async function serveUpgrade(state: GateState, handler: Handler, given: HttpUpgra
   const upgrade = isRoute(handler) ? given : withBearerInHeader(given);
   const { request } = upgrade;
   state.longRunning += 1;
-  let trail: AuditTrail | undefined;
+  let trail: RequestAuditRecord | undefined;
   try {
     if (state.longRunning > LONG_RUNNING_REQUESTS_MAX) throw tooMany();
     const target = targetOf(handler, request);

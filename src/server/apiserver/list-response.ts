@@ -10,13 +10,18 @@ import type { RawObject } from '#src/server/registry/raw.ts';
 import type { RawList } from '#src/server/registry/read.ts';
 import { SharedTimeSlicer, waitForSharedTimeSlice } from '#src/base/shared-slices.ts';
 import type { ApiExchange } from './exchange.ts';
-import { PARTIAL_METADATA_SUFFIX, partialMetadataPrefix, tableFor, type Presenter } from './present.ts';
+import {
+  PARTIAL_METADATA_SUFFIX,
+  partialMetadataPrefix,
+  buildTableResponse,
+  type ResponsePresenter,
+} from './present.ts';
 import { sendProtobufList } from './protobuf-response.ts';
 
 /** Bytes that are sent before other work may run. */
 export const LIST_CHUNK_BYTES = 256 * 1024;
 /** A client that reads nothing for this long is cut off. */
-export const STALLED_READER_MS = 30_000;
+export const STALLED_CLIENT_TIMEOUT_MS = 30_000;
 
 /**
  * The number of leading objects in a list that are checked for being large. It is more than a list sends before it
@@ -43,7 +48,11 @@ function metaOf(list: RawList): ListResponseMeta {
   };
 }
 
-export async function sendList(exchange: ApiExchange, presenter: Presenter, list: RawList): Promise<void> {
+export async function sendListResponse(
+  exchange: ApiExchange,
+  presenter: ResponsePresenter,
+  list: RawList,
+): Promise<void> {
   const { presentation, kind, clock } = presenter;
   // A list with large objects yields first. All lists confirmed by one quorum read start in the same event-loop turn,
   // and none can pause while it decrypts an object.
@@ -51,7 +60,7 @@ export async function sendList(exchange: ApiExchange, presenter: Presenter, list
     await waitForSharedTimeSlice(clock);
   if (await sendProtobufList(exchange, presenter, list, metaOf(list))) return;
   if (presentation.form === 'table') {
-    const { rows: _none, ...head } = tableFor(presenter, [], { listMeta: metaOf(list) });
+    const { rows: _none, ...head } = buildTableResponse(presenter, [], { listMeta: metaOf(list) });
     const start = `${JSON.stringify(head).slice(0, -1)},"rows":[`;
     await sendJoined({ exchange, clock }, utf8(start), rowsOf(presenter, list.items), utf8(']}\n'));
     return;
@@ -77,9 +86,9 @@ function* lazily(items: RawObject[], version: 'v1' | 'v1beta1'): Generator<Uint8
 }
 
 /** Yields table rows as they are sent, so that a long table does not block the event loop. */
-function* rowsOf(presenter: Presenter, items: RawObject[]): Generator<Uint8Array> {
+function* rowsOf(presenter: ResponsePresenter, items: RawObject[]): Generator<Uint8Array> {
   for (const item of items) {
-    const { rows } = tableFor(presenter, [item.object()], {});
+    const { rows } = buildTableResponse(presenter, [item.object()], {});
     for (const row of rows) yield utf8(JSON.stringify(row));
   }
 }
@@ -155,8 +164,8 @@ export async function writeAndYield(
 }
 
 async function drained(response: ApiExchange['response'], clock: Clock): Promise<void> {
-  const timer = clock.after(STALLED_READER_MS, () => {
-    response.abort(`the reader took nothing for ${STALLED_READER_MS} ms`);
+  const timer = clock.after(STALLED_CLIENT_TIMEOUT_MS, () => {
+    response.abort(`the reader took nothing for ${STALLED_CLIENT_TIMEOUT_MS} ms`);
   });
   try {
     await response.drained();

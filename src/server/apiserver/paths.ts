@@ -41,7 +41,7 @@ export interface VersionInfo {
   platform: string;
 }
 
-export interface PathSettings extends HealthSettings {
+export interface NonResourcePathSettings extends HealthSettings {
   clock: Clock;
   version: VersionInfo;
   /** The server's `host:port`, which `/api` reports. */
@@ -58,14 +58,14 @@ export interface PathSettings extends HealthSettings {
 }
 
 /** Serves a non-resource path. Returns false if the path is unknown. */
-export type PathHandler = (exchange: ApiExchange, path: string) => Promise<boolean>;
+export type NonResourcePathHandler = (exchange: ApiExchange, path: string) => Promise<boolean>;
 
 interface CachedDocument {
   bytes: Uint8Array;
   hash: string;
 }
 
-export function createNonResourceHandler(settings: PathSettings): PathHandler {
+export function createNonResourceHandler(settings: NonResourcePathSettings): NonResourcePathHandler {
   // Documents depend only on the served kinds and their texts. The documents of a path are kept until its kinds change.
   const documents = new Map<string, { kinds: readonly ApiKind[]; made: Promise<CachedDocument> }>();
   let served: readonly ApiKind[] = [];
@@ -153,7 +153,7 @@ async function makeDocument(clock: Clock, parts: Iterable<string>): Promise<Cach
 }
 
 /** Lists all non-resource paths, in kube-apiserver's order. */
-function rootPaths(settings: PathSettings): string[] {
+function rootPaths(settings: NonResourcePathSettings): string[] {
   const groups = openApiV3Paths(settings.kinds());
   const health = HEALTH_ENDPOINTS.flatMap((endpoint) => [
     `/${endpoint}`,
@@ -182,7 +182,11 @@ function sendMetrics(exchange: ApiExchange, metrics: Metrics): void {
   exchange.sendBytes(200, 'text/plain; version=0.0.4; charset=utf-8', utf8(metrics.text()));
 }
 
-async function sendDiscovery(exchange: ApiExchange, settings: PathSettings, root: 'api' | 'apis'): Promise<void> {
+async function sendDiscovery(
+  exchange: ApiExchange,
+  settings: NonResourcePathSettings,
+  root: 'api' | 'apis',
+): Promise<void> {
   const presentation = requirePresentation(exchange.request.headers['accept'], ['discovery']);
   if (presentation.form !== 'discovery') {
     if (root === 'api') exchange.sendJson(200, buildApiVersions(settings.serverAddress));
@@ -220,7 +224,11 @@ function sendGroup(exchange: ApiExchange, path: string, kinds: readonly ApiKind[
   return true;
 }
 
-async function sendOpenApiIndex(exchange: ApiExchange, settings: PathSettings, documentOf: DocumentOf): Promise<void> {
+async function sendOpenApiIndex(
+  exchange: ApiExchange,
+  settings: NonResourcePathSettings,
+  documentOf: DocumentOf,
+): Promise<void> {
   const paths: Record<string, { serverRelativeURL: string }> = {};
   for (const path of openApiDocumentPaths(settings.kinds())) {
     // Computing a hash requires generating the whole document once.
@@ -233,7 +241,7 @@ async function sendOpenApiIndex(exchange: ApiExchange, settings: PathSettings, d
 
 async function sendOpenApiOf(
   exchange: ApiExchange,
-  { remoteOpenApi }: PathSettings,
+  { remoteOpenApi }: NonResourcePathSettings,
   { documentOf, path }: { documentOf: DocumentOf; path: string },
 ): Promise<boolean> {
   return sendOpenApi(exchange, (await documentOf(path)) ?? (await remoteOpenApi.document(path)));

@@ -14,16 +14,16 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import { requestedContainerName } from './pod-logs.ts';
 import { booleanQueryParam } from './query.ts';
-import { clientDrained, createStreamIdleTimer } from './stream-socket.ts';
+import { createStreamIdleTimer, waitForClientDrain } from './stream-socket.ts';
 
 /** The protocol version that can close stdin (KEP-4006). */
-export const CLOSING_EXEC_PROTOCOL = 'v5.channel.k8s.io';
+export const EXEC_PROTOCOL_V5 = 'v5.channel.k8s.io';
 /**
  * The supported protocols, newest first. The oldest reports the outcome as plain text, and is used for a client that
  * offers no protocol.
  */
 export const WEBSOCKET_EXEC_PROTOCOLS = [
-  CLOSING_EXEC_PROTOCOL,
+  EXEC_PROTOCOL_V5,
   'v4.channel.k8s.io',
   'v4.base64.channel.k8s.io',
   'channel.k8s.io',
@@ -157,7 +157,7 @@ async function relayOut(
       if (chunk === undefined || at.closed.value) break;
       at.touch();
       for (const message of reader.push(chunk)) socket.send(message[0] === 3 ? outcome(message, at.protocol) : message);
-      await clientDrained(at.clock, socket, () => at.closed.value);
+      await waitForClientDrain(at.clock, socket, () => at.closed.value);
     }
     if (!at.closed.value) socket.close(1000, '');
   } catch (error) {

@@ -16,7 +16,7 @@ import type { ResourceRoute } from './request-path.ts';
 const LOG_HEADERS = { 'content-type': 'text/plain' };
 
 /** The header of a `kubelet.logs` stream. */
-export interface LogRequest {
+export interface PodLogRequest {
   namespace: string;
   pod: string;
   uid: string;
@@ -40,7 +40,7 @@ export async function sendPodLogs(
   const name = route.name ?? '';
   verbs.require(kind, 'get', { namespace: route.namespace, name, subresource: 'log' });
   const pod = (await at.own.get(kind, { namespace: route.namespace, name })).object() as Pod;
-  const request = logRequestOf(exchange.query, pod);
+  const request = parsePodLogRequest(exchange.query, pod);
   const node = pod.spec?.nodeName ?? '';
   // A Pod without a node has no log yet, which is no error.
   if (node === '') {
@@ -53,7 +53,7 @@ export async function sendPodLogs(
 /** Streams a Pod's log to the client. The caller must have checked the permission. */
 export async function relayPodLogs(
   exchange: ApiExchange,
-  { pod, request, streams, clock }: { pod: Pod; request: LogRequest; streams: Peers; clock: Clock },
+  { pod, request, streams, clock }: { pod: Pod; request: PodLogRequest; streams: Peers; clock: Clock },
 ): Promise<void> {
   refuseUnstarted(pod, request);
   const stream = await openKubeletStream(streams, pod, { method: 'kubelet.logs', header: request });
@@ -124,7 +124,7 @@ export function requestedContainerName(query: URLSearchParams, pod: Pod): string
  * Parses the query of a log request. @throws ApiError 400 for options that cannot be parsed or an unknown container,
  * 422 for invalid values.
  */
-export function logRequestOf(query: URLSearchParams, pod: Pod): LogRequest {
+export function parsePodLogRequest(query: URLSearchParams, pod: Pod): PodLogRequest {
   const name = pod.metadata.name ?? '';
   const sinceTime = query.get('sinceTime');
   if (sinceTime !== null && (!/^\d{4}-\d\d-\d\dT/.test(sinceTime) || Number.isNaN(Date.parse(sinceTime))))
@@ -179,7 +179,7 @@ interface ContainerState {
  * Rejects a request for a container that has not started, and so has no log. The error uses Kubernetes' wording, which
  * users search for.
  */
-function refuseUnstarted(pod: Pod, request: LogRequest): void {
+function refuseUnstarted(pod: Pod, request: PodLogRequest): void {
   const status = pod.status as
     | {
         containerStatuses?: ContainerState[];

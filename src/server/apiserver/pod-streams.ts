@@ -6,25 +6,25 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import { acceptChannelWebSocket } from './base64-channels.ts';
 import { openKubeletStream } from './kubelet-stream.ts';
 import {
-  CLOSING_EXEC_PROTOCOL,
+  EXEC_PROTOCOL_V5,
   type ExecRequest,
   execRequestOf,
   relayWebSocketExec,
   WEBSOCKET_EXEC_PROTOCOLS,
 } from './pod-exec.ts';
 import {
-  forwardChannels,
+  forwardPortsOverWebSocket,
   parsePortForwardPorts,
-  PORT_FORWARD_CHANNELS,
+  PORT_FORWARD_CHANNEL_PROTOCOLS,
   PORT_FORWARD_PROTOCOL,
-  PORT_FORWARD_TUNNEL,
+  PORT_FORWARD_TUNNEL_PROTOCOL,
   PortForwarder,
 } from './port-forward.ts';
 import { ExecStreams, relaySpdyExec, SPDY_EXEC_PROTOCOLS } from './spdy-exec.ts';
-import { negotiateSpdy, negotiateWebSocket, upgradeKind } from './stream-negotiation.ts';
+import { connectionUpgradeKind, negotiateSpdy, negotiateWebSocket } from './stream-negotiation.ts';
 import { acceptSpdy, acceptSpdyOverWebSocket } from './stream-socket.ts';
 
-export interface PodUpgrade {
+export interface PodStreamUpgrade {
   upgrade: HttpUpgrade;
   query: URLSearchParams;
   pod: Pod;
@@ -33,15 +33,15 @@ export interface PodUpgrade {
 }
 
 /** Serves the stream. The caller must have checked the permission. @throws ApiError before the handshake. */
-export async function servePodStream(asked: PodUpgrade, what: string): Promise<void> {
+export async function servePodStream(asked: PodStreamUpgrade, what: string): Promise<void> {
   if (what === 'portforward') await servePortForward(asked);
   else await serveExec(asked, what === 'attach');
 }
 
-async function serveExec({ upgrade, query, pod, streams, clock }: PodUpgrade, attach: boolean): Promise<void> {
+async function serveExec({ upgrade, query, pod, streams, clock }: PodStreamUpgrade, attach: boolean): Promise<void> {
   const { headers } = upgrade.request;
   const request = execRequestOf(query, pod, attach);
-  const isSpdy = upgradeKind(headers) === 'spdy';
+  const isSpdy = connectionUpgradeKind(headers) === 'spdy';
   // If the WebSocket is rejected, kubectl retries with SPDY and shows the error from that attempt.
   const protocol = isSpdy
     ? negotiateSpdy(headers, SPDY_EXEC_PROTOCOLS)
@@ -53,7 +53,7 @@ async function serveExec({ upgrade, query, pod, streams, clock }: PodUpgrade, at
     await relaySpdyExec(served, stream, { streams: collected, protocol, clock });
   } else {
     const socket = await acceptChannelWebSocket(upgrade, protocol);
-    if (protocol !== CLOSING_EXEC_PROTOCOL) socket.send(new Uint8Array([firstOutput(request)]));
+    if (protocol !== EXEC_PROTOCOL_V5) socket.send(new Uint8Array([firstOutput(request)]));
     await relayWebSocketExec(socket, stream, { protocol: protocol ?? '', clock });
   }
 }
@@ -67,17 +67,17 @@ function firstOutput({ stdout, stderr }: ExecRequest): number {
   return stderr ? 2 : 3;
 }
 
-async function servePortForward({ upgrade, query, pod, streams, clock }: PodUpgrade): Promise<void> {
+async function servePortForward({ upgrade, query, pod, streams, clock }: PodStreamUpgrade): Promise<void> {
   const { headers } = upgrade.request;
   const target = { streams, clock, pod };
-  if (upgradeKind(headers) === 'spdy') {
+  if (connectionUpgradeKind(headers) === 'spdy') {
     const protocol = negotiateSpdy(headers, [PORT_FORWARD_PROTOCOL]);
     const forwarder = new PortForwarder(target);
     await acceptSpdy(upgrade, protocol, { clock, onStream: (stream) => forwarder.add(stream) }).closed;
     return;
   }
-  const protocol = negotiateWebSocket(headers, [PORT_FORWARD_TUNNEL, ...PORT_FORWARD_CHANNELS]);
-  if (protocol === PORT_FORWARD_TUNNEL) {
+  const protocol = negotiateWebSocket(headers, [PORT_FORWARD_TUNNEL_PROTOCOL, ...PORT_FORWARD_CHANNEL_PROTOCOLS]);
+  if (protocol === PORT_FORWARD_TUNNEL_PROTOCOL) {
     const forwarder = new PortForwarder(target);
     const onStream = forwarder.add.bind(forwarder);
     await (
@@ -86,5 +86,5 @@ async function servePortForward({ upgrade, query, pod, streams, clock }: PodUpgr
     return;
   }
   const ports = parsePortForwardPorts(query);
-  await forwardChannels(await acceptChannelWebSocket(upgrade, protocol), target, ports);
+  await forwardPortsOverWebSocket(await acceptChannelWebSocket(upgrade, protocol), target, ports);
 }

@@ -11,11 +11,11 @@ import { badRequest } from '#src/server/registry/refusals.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { openKubeletStream } from './kubelet-stream.ts';
-import { clientDrained, createStreamIdleTimer } from './stream-socket.ts';
+import { createStreamIdleTimer, waitForClientDrain } from './stream-socket.ts';
 
 export const PORT_FORWARD_PROTOCOL = 'portforward.k8s.io';
-export const PORT_FORWARD_TUNNEL = `SPDY/3.1+${PORT_FORWARD_PROTOCOL}`;
-export const PORT_FORWARD_CHANNELS = [
+export const PORT_FORWARD_TUNNEL_PROTOCOL = `SPDY/3.1+${PORT_FORWARD_PROTOCOL}`;
+export const PORT_FORWARD_CHANNEL_PROTOCOLS = [
   'v4.channel.k8s.io',
   'v4.base64.channel.k8s.io',
   'channel.k8s.io',
@@ -164,7 +164,7 @@ export function parsePortForwardPorts(query: URLSearchParams): number[] {
  * Forwards ports over WebSocket channels. Channel 2i carries the data of port i, and 2i + 1 its errors; each starts
  * with the port number in two bytes, little-endian.
  */
-export async function forwardChannels(
+export async function forwardPortsOverWebSocket(
   socket: HttpWebSocket,
   target: PortForwardTarget,
   ports: number[],
@@ -183,7 +183,7 @@ export async function forwardChannels(
     message[0] = channel;
     message.set(bytes, 1);
     socket.send(message);
-    await clientDrained(clock, socket, () => gone);
+    await waitForClientDrain(clock, socket, () => gone);
   };
   const inputs = ports.map((port, i) => startChannel(target, { port, channel: 2 * i, send }));
   let pendingBytes = 0;

@@ -8,16 +8,16 @@ import { utf8 } from '#src/server/registry/bytes.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import { negotiatePresentation, type ResponsePresentation } from './negotiate.ts';
 
-export type IncludeObject = TableOptions['includeObject'];
+export type TableIncludeObjectOption = TableOptions['includeObject'];
 
-export interface Presenter {
+export interface ResponsePresenter {
   clock: Clock;
   kind: ApiKind;
   presentation: ResponsePresentation;
-  includeObject: IncludeObject;
+  includeObject: TableIncludeObjectOption;
 }
 
-export function includeObjectOf(query: URLSearchParams): IncludeObject {
+export function parseIncludeObjectParam(query: URLSearchParams): TableIncludeObjectOption {
   const text = query.get('includeObject');
   if (text === null || text === '') return 'Metadata';
   if (text === 'None' || text === 'Metadata' || text === 'Object') return text;
@@ -57,17 +57,19 @@ export function partialMetadataPrefix(version: 'v1' | 'v1beta1'): Uint8Array {
 export const PARTIAL_METADATA_SUFFIX = utf8('}');
 
 /** Returns the response body for a single object. */
-export function presentSingleObject(presenter: Presenter, object: KubeObject): unknown {
+export function presentSingleObject(presenter: ResponsePresenter, object: KubeObject): unknown {
   const { presentation } = presenter;
   if (presentation.form === 'table') {
     const { resourceVersion } = object.metadata ?? {};
-    return tableFor(presenter, [object], { listMeta: resourceVersion === undefined ? {} : { resourceVersion } });
+    return buildTableResponse(presenter, [object], {
+      listMeta: resourceVersion === undefined ? {} : { resourceVersion },
+    });
   }
   return presentation.form === 'metadata' ? metadataOnlyFormOf(object, presentation.version) : object;
 }
 
-export function tableFor(
-  presenter: Presenter,
+export function buildTableResponse(
+  presenter: ResponsePresenter,
   objects: KubeObject[],
   extra: Pick<TableOptions, 'listMeta' | 'withColumns'>,
 ): MetaTable {

@@ -13,7 +13,7 @@ import { storedValueByteLength } from '#src/base/store/command.ts';
 import type { RawList } from '#src/server/registry/read.ts';
 import type { ApiExchange } from './exchange.ts';
 import { prefersProtobuf, PROTOBUF_MEDIA_TYPE } from './negotiate.ts';
-import type { Presenter } from './present.ts';
+import type { ResponsePresenter } from './present.ts';
 
 /**
  * The maximum size of a protobuf list, measured as JSON. A protobuf list is built in memory, since its length comes
@@ -24,7 +24,7 @@ export const PROTOBUF_LIST_BYTES_MAX = 16 * 1024 * 1024;
 const SLICE_BYTES = 256 * 1024;
 export const PROTOBUF_WATCH_TYPE = `${PROTOBUF_MEDIA_TYPE};stream=watch`;
 
-export function wantsProtobuf(exchange: ApiExchange, { presentation, kind }: Presenter): boolean {
+export function wantsProtobuf(exchange: ApiExchange, { presentation, kind }: ResponsePresenter): boolean {
   if (presentation.form !== 'object' || kind.custom !== undefined) return false;
   return (
     prefersProtobuf(exchange.request.headers['accept']) && protobufTypeOf(kind.apiVersion, kind.kind) !== undefined
@@ -34,7 +34,7 @@ export function wantsProtobuf(exchange: ApiExchange, { presentation, kind }: Pre
 /** Sends a list in protobuf. Returns false if the client does not prefer protobuf, or the list is too long. */
 export async function sendProtobufList(
   exchange: ApiExchange,
-  presenter: Presenter,
+  presenter: ResponsePresenter,
   list: RawList,
   metadata: object,
 ): Promise<boolean> {

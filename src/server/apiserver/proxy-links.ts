@@ -51,7 +51,7 @@ export interface ProxiedPageAddress {
 }
 
 /** Returns the link that the client must follow. Relative links and links to other servers are unchanged. */
-export function rewriteLink(link: string, { hosts, prefix }: ProxiedPageAddress): string {
+export function rewriteProxiedLink(link: string, { hosts, prefix }: ProxiedPageAddress): string {
   const [, host, rest] = /^(?:https?:)?\/\/([^/?#]*)(.*)$/is.exec(link) ?? [];
   const path = host === undefined ? link : hosts.includes(host) ? (rest ?? '') : '';
   if (!path.startsWith('/')) return link;
@@ -59,7 +59,7 @@ export function rewriteLink(link: string, { hosts, prefix }: ProxiedPageAddress)
 }
 
 /** Takes the bytes of a page and returns them with rewritten links. The encoding must be a superset of ASCII, like UTF-8. */
-export class LinkRewriter {
+export class HtmlLinkRewriter {
   readonly #address: ProxiedPageAddress;
   /** The beginning of a tag whose end has not arrived yet. */
   #held: Uint8Array = new Uint8Array();
@@ -131,7 +131,7 @@ export class LinkRewriter {
         if (!attributes.includes(attribute.toLowerCase())) return whole;
         const quote = /^["']/.exec(value)?.[0] ?? '';
         const link = quote === '' ? value : value.slice(1, -1);
-        return `${attribute}${equals}${quote}${rewriteLink(link, this.#address)}${quote}`;
+        return `${attribute}${equals}${quote}${rewriteProxiedLink(link, this.#address)}${quote}`;
       },
     );
   }

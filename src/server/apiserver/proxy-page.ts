@@ -1,9 +1,9 @@
 /** Streams a page of a proxied server: decompresses it and rewrites its links (proxy-target.ts). */
 import { findInHeaderList, type HeaderList, type PodHttpResponse } from './http-client.ts';
-import { LinkRewriter, type ProxiedPageAddress } from './proxy-links.ts';
+import { HtmlLinkRewriter, type ProxiedPageAddress } from './proxy-links.ts';
 
 /** The content encodings that the proxy can decompress. Links in a page with any other encoding are not rewritten. */
-export const PAGE_ENCODINGS = ['gzip', 'deflate'];
+export const REWRITABLE_PAGE_ENCODINGS = ['gzip', 'deflate'];
 const ZLIB_FIRST_BYTE = 0x78;
 
 /** Returns an HTML response with its links rewritten; undefined if the response is not a page, or only part of one. */
@@ -13,19 +13,19 @@ export function rewriteProxiedPage(
 ): { headers: HeaderList; body: AsyncGenerator<Uint8Array>; wasPacked: boolean } | undefined {
   const encoding = (findInHeaderList(headers, 'content-encoding') ?? '').trim().toLowerCase();
   const isPage = /^\s*text\/html\s*(?:;|$)/i.test(findInHeaderList(headers, 'content-type') ?? '');
-  const isReadable = encoding === '' || encoding === 'identity' || PAGE_ENCODINGS.includes(encoding);
+  const isReadable = encoding === '' || encoding === 'identity' || REWRITABLE_PAGE_ENCODINGS.includes(encoding);
   // The body of a redirect is not rewritten, as in Kubernetes.
   const isWhole = method !== 'HEAD' && status !== 206 && findInHeaderList(headers, 'location') === undefined;
   if (!isPage || !isReadable || !isWhole) return undefined;
-  const wasPacked = PAGE_ENCODINGS.includes(encoding);
+  const wasPacked = REWRITABLE_PAGE_ENCODINGS.includes(encoding);
   return {
     headers: headers.filter(([name]) => name !== 'content-length' && name !== 'content-encoding'),
-    body: rewritten(wasPacked ? unpacked(body, encoding) : body, new LinkRewriter(address)),
+    body: rewritten(wasPacked ? unpacked(body, encoding) : body, new HtmlLinkRewriter(address)),
     wasPacked,
   };
 }
 
-async function* rewritten(body: AsyncIterable<Uint8Array>, links: LinkRewriter): AsyncGenerator<Uint8Array> {
+async function* rewritten(body: AsyncIterable<Uint8Array>, links: HtmlLinkRewriter): AsyncGenerator<Uint8Array> {
   for await (const chunk of body) yield* links.push(chunk);
   const rest = links.end();
   if (rest.length > 0) yield rest;

@@ -17,8 +17,8 @@ import type { ApiExchange, ResponseHeaders } from './exchange.ts';
 import { findInHeaderList, type HeaderList, type PodHttpResponse, sendHttpOverStream } from './http-client.ts';
 import { type KubeletPathRequest, serveKubeletPath, serveKubeletUpgrade } from './kubelet/paths.ts';
 import { writeAndYield } from './list-response.ts';
-import { type ProxiedPageAddress, rewriteLink } from './proxy-links.ts';
-import { PAGE_ENCODINGS, rewriteProxiedPage } from './proxy-page.ts';
+import { type ProxiedPageAddress, rewriteProxiedLink } from './proxy-links.ts';
+import { REWRITABLE_PAGE_ENCODINGS, rewriteProxiedPage } from './proxy-page.ts';
 import {
   type PodProxyTarget,
   proxyUnavailableError,
@@ -173,7 +173,7 @@ function readable([name, value]: [string, string]): [string, string] {
   if (name !== 'accept-encoding') return [name, value];
   const kept = value
     .split(',')
-    .filter((one) => PAGE_ENCODINGS.includes((one.split(';')[0] ?? '').trim().toLowerCase()));
+    .filter((one) => REWRITABLE_PAGE_ENCODINGS.includes((one.split(';')[0] ?? '').trim().toLowerCase()));
   return [name, kept.length === 0 ? 'identity' : kept.map((one) => one.trim()).join(', ')];
 }
 
@@ -189,7 +189,7 @@ function hostsOf({ headers }: HttpRequest, { host }: PodProxyTarget): string[] {
 }
 
 /** Rewrites a redirect from the server to itself so that it goes through this proxy. */
-export function rewriteLocation(location: string, at: ProxiedPageAddress & { base: string }): string {
+export function rewriteLocationHeader(location: string, at: ProxiedPageAddress & { base: string }): string {
   const [host = ''] = at.hosts;
   let resolved: URL;
   try {
@@ -199,7 +199,7 @@ export function rewriteLocation(location: string, at: ProxiedPageAddress & { bas
   }
   if (!at.hosts.some((own) => new URL(`http://${own}`).host === resolved.host)) return location;
   const { pathname, search, hash } = resolved;
-  return rewriteLink(`${pathname}${search}${hash}`, at);
+  return rewriteProxiedLink(`${pathname}${search}${hash}`, at);
 }
 
 function answerHeaders(
@@ -221,7 +221,7 @@ function answerHeaders(
     const { request, route, target } = at;
     const base = route.rest === '' ? '/' : route.rest;
     const address = { hosts: hostsOf(request, target), prefix: prefixOf(request.url, route) };
-    headers['location'] = rewriteLocation(location, { ...address, base });
+    headers['location'] = rewriteLocationHeader(location, { ...address, base });
   }
   return headers;
 }

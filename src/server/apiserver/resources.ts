@@ -12,7 +12,7 @@ import { waitForSharedTimeSlice } from '#src/base/shared-slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { PatchType, Write } from '#src/client/client.ts';
-import type { RegistryWriteResult, WriteTarget } from '#src/server/registry/plan.ts';
+import type { ApiWriteTarget, RegistryWriteResult } from '#src/server/registry/plan.ts';
 import { badRequest, methodNotAllowed } from '#src/server/registry/refusals.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
 import { LARGE_OBJECT_BYTES, yieldIfLargeWrite } from '#src/server/registry/large-writes.ts';
@@ -21,14 +21,14 @@ import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import type { RawWatch } from '#src/server/registry/watch.ts';
 import type { ApiExchange } from './exchange.ts';
 import type { BindingRequestBody, EvictionRequestBody } from './intake.ts';
-import { joinBytePieces, sendList } from './list-response.ts';
+import { joinBytePieces, sendListResponse } from './list-response.ts';
 import { sendPodLogs } from './pod-logs.ts';
 import {
-  includeObjectOf,
+  parseIncludeObjectParam,
   partialMetadataPrefix,
   requirePresentation,
   presentSingleObject,
-  type Presenter,
+  type ResponsePresenter,
 } from './present.ts';
 import type { ResponsePresentation } from './negotiate.ts';
 import {
@@ -119,7 +119,12 @@ async function handleCollection(call: Call): Promise<void> {
       const selection = parseListOptions(exchange.query, route.namespace);
       const presenter = presenterOf(call, ['table', 'metadataList']);
       const { items, revision } = await verbs.deleteCollection(kind, selection, options);
-      await sendList(exchange, presenter, { items, revision, continue: undefined, remainingItemCount: undefined });
+      await sendListResponse(exchange, presenter, {
+        items,
+        revision,
+        continue: undefined,
+        remainingItemCount: undefined,
+      });
       return;
     }
     default:
@@ -129,7 +134,7 @@ async function handleCollection(call: Call): Promise<void> {
 
 async function handleNamed(call: Call): Promise<void> {
   const { exchange, kind, route, verbs } = call;
-  const place: WriteTarget = { namespace: route.namespace, name: route.name ?? '' };
+  const place: ApiWriteTarget = { namespace: route.namespace, name: route.name ?? '' };
   switch (exchange.request.method) {
     case 'GET': {
       // `?watch=true` is for lists; with a single object it has no effect, as in Kubernetes.
@@ -158,7 +163,7 @@ async function handleNamed(call: Call): Promise<void> {
   }
 }
 
-function sendOne({ exchange }: Call, presenter: Presenter, raw: RawObject): void {
+function sendOne({ exchange }: Call, presenter: ResponsePresenter, raw: RawObject): void {
   const { presentation } = presenter;
   if (presentation.form === 'object') exchange.sendBytes(200, 'application/json', raw.bytes);
   else if (presentation.form === 'metadata')
@@ -170,13 +175,13 @@ function sendOne({ exchange }: Call, presenter: Presenter, raw: RawObject): void
   else exchange.sendJson(200, presentSingleObject(presenter, raw.object()));
 }
 
-function presenterOf(call: Call, allowed: ResponsePresentation['form'][]): Presenter {
+function presenterOf(call: Call, allowed: ResponsePresentation['form'][]): ResponsePresenter {
   const { exchange, kind, clock } = call;
   return {
     clock,
     kind,
     presentation: requirePresentation(exchange.request.headers['accept'], allowed),
-    includeObject: includeObjectOf(exchange.query),
+    includeObject: parseIncludeObjectParam(exchange.query),
   };
 }
 
@@ -184,7 +189,7 @@ async function answerList(call: Call): Promise<void> {
   const presenter = presenterOf(call, ['table', 'metadataList']);
   const list = await call.verbs.list(call.kind, parseListOptions(call.exchange.query, call.route.namespace));
   markStaleResponse(call.exchange, call.verbs);
-  await sendList(call.exchange, presenter, list);
+  await sendListResponse(call.exchange, presenter, list);
 }
 
 async function answerWatch(call: Call, name: string | undefined): Promise<void> {
@@ -251,7 +256,7 @@ async function answerBindings(call: Call): Promise<void> {
 }
 
 /** Builds the write that binds the named Pod from a Binding. @throws ApiError 400. */
-function bindingOf(object: KubeObject, { namespace, name }: WriteTarget): Write {
+function bindingOf(object: KubeObject, { namespace, name }: ApiWriteTarget): Write {
   const { target, metadata = {} } = object as KubeObject & BindingRequestBody;
   const { kind: targetKind = '' } = (target ?? {}) as { kind?: string };
   if (targetKind !== '' && targetKind !== 'Node')
@@ -270,7 +275,7 @@ function bindingOf(object: KubeObject, { namespace, name }: WriteTarget): Write 
   };
 }
 
-async function answerUpdate(call: Call, place: WriteTarget): Promise<void> {
+async function answerUpdate(call: Call, place: ApiWriteTarget): Promise<void> {
   const { exchange, kind, verbs } = call;
   const subresource = kind.subresources.find((known) => known.name === place.subresource);
   const options = parseWriteOptions(exchange.query, 'UpdateOptions');
@@ -283,7 +288,7 @@ async function answerUpdate(call: Call, place: WriteTarget): Promise<void> {
   sendWritten(presenter, call, answer.outcome === 'created' ? 201 : 200, answer, warnings);
 }
 
-async function answerPatch(call: Call, place: WriteTarget): Promise<void> {
+async function answerPatch(call: Call, place: ApiWriteTarget): Promise<void> {
   const { exchange, kind, verbs } = call;
   const options = parseWriteOptions(exchange.query, 'PatchOptions');
   const allowed = kind.custom === undefined ? ALL_PATCHES : CUSTOM_PATCHES;
@@ -303,7 +308,7 @@ const LINE_END = utf8('\n');
  * that the object was written.
  */
 function sendWritten(
-  presenter: Presenter,
+  presenter: ResponsePresenter,
   { exchange }: Call,
   status: number,
   answer: RegistryWriteResult,
@@ -329,7 +334,7 @@ const SHOWN_WHEN_DELETED: ReadonlySet<string> = new Set([
  * Sends the result of a delete. Like Kubernetes, it returns the object for certain kinds and while the object still
  * exists, and otherwise a Status.
  */
-function answerDelete(call: Call, presenter: Presenter, answer: RegistryWriteResult): void {
+function answerDelete(call: Call, presenter: ResponsePresenter, answer: RegistryWriteResult): void {
   const { exchange, kind } = call;
   const showsObject = kind.group === '' && SHOWN_WHEN_DELETED.has(kind.resource);
   if (answer.outcome !== 'removed' || showsObject) {
@@ -352,7 +357,7 @@ async function handleSubresource(call: Call, name: string): Promise<void> {
   const subresource = kind.subresources.find((known) => known.name === name);
   if (subresource === undefined || (route.rest !== '' && name !== 'proxy')) throw pathNotFoundError();
   if (name === 'proxy') return await proxyRequest(exchange, call);
-  const place: WriteTarget = { namespace: route.namespace, name: route.name ?? '', subresource: name };
+  const place: ApiWriteTarget = { namespace: route.namespace, name: route.name ?? '', subresource: name };
   const verb = SUBRESOURCE_VERBS[exchange.request.method];
   if (verb === undefined || !subresource.verbs.includes(verb)) throw notAllowed();
   // The permission is checked first, so that an unauthorized caller learns nothing, not even that the request is
@@ -385,7 +390,7 @@ async function handleSubresource(call: Call, name: string): Promise<void> {
 }
 
 /** Serves a subresource that is part of the object, or a view of it (Scale). */
-async function answerPart(call: Call, verb: ApiVerb, place: WriteTarget): Promise<void> {
+async function answerPart(call: Call, verb: ApiVerb, place: ApiWriteTarget): Promise<void> {
   const { exchange, kind, verbs } = call;
   if (verb === 'update') return await answerUpdate(call, place);
   if (verb === 'patch') return await answerPatch(call, place);
@@ -397,7 +402,7 @@ async function answerPart(call: Call, verb: ApiVerb, place: WriteTarget): Promis
   sendOne(call, presenterOf(call, ['table', 'metadata']), await verbs.get(kind, place));
 }
 
-async function answerAction(call: Call, subresource: Subresource, place: WriteTarget): Promise<void> {
+async function answerAction(call: Call, subresource: Subresource, place: ApiWriteTarget): Promise<void> {
   const { exchange, kind, verbs } = call;
   const options = parseWriteOptions(exchange.query, 'CreateOptions');
   const { object, warnings } = await readObjectBody(
@@ -418,7 +423,7 @@ async function answerAction(call: Call, subresource: Subresource, place: WriteTa
 }
 
 /** Serves a TokenRequest. The response is the request itself, with the token in its status. */
-async function answerToken(call: Call, subresource: Subresource, place: WriteTarget): Promise<void> {
+async function answerToken(call: Call, subresource: Subresource, place: ApiWriteTarget): Promise<void> {
   const { exchange, kind, verbs } = call;
   const options = parseWriteOptions(exchange.query, 'CreateOptions');
   const expected = expectedOf(kind, subresource);

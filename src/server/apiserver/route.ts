@@ -48,7 +48,7 @@ export type RouteAccessRequirement =
   /** Requires the permissions and an authenticated user, so that no role can grant the route to anonymous callers. */
   | readonly ['signed-in', RoutePermissionsFor];
 
-export interface RouteCall extends RouteRequestLine {
+export interface HttpRouteCall extends RouteRequestLine {
   request: HttpRequest;
   response: HttpResponse;
   identity: Identity;
@@ -86,7 +86,7 @@ export interface NodeHttpRoute {
    */
   refusal?(error: unknown): RouteReply | undefined;
   /** Handles the request. Returns the body of a 200 response, unless it has already responded through `response`. */
-  answer(call: RouteCall): unknown;
+  answer(call: HttpRouteCall): unknown;
   /** Handles a protocol upgrade, and resolves when the connection has closed. Absent if the route supports none. */
   upgrade?(upgrade: HttpUpgrade, asked: RouteRequestLine & { identity: Identity }): Promise<void>;
 }

@@ -8,7 +8,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
 import { encodeExecOutcome, EXEC_MESSAGE_BYTES_MAX, type ExecRequest } from './pod-exec.ts';
-import type { ServedSpdy } from './stream-socket.ts';
+import type { AcceptedSpdyConnection } from './stream-socket.ts';
 
 /**
  * The supported protocols, newest first. Over SPDY, v5 is the same as v4, since a stream can be closed without a
@@ -72,7 +72,7 @@ export class ExecStreams {
 
 /** Relays from the first stream until the connection ends. Never rejects. */
 export async function relaySpdyExec(
-  served: ServedSpdy,
+  served: AcceptedSpdyConnection,
   stream: ByteStream,
   at: { streams: ExecStreams; protocol: string; clock: Clock },
 ): Promise<void> {

@@ -13,19 +13,19 @@ import { type ApiExchange, warningHeaders } from './exchange.ts';
  * The age above which the local state is reported as stale. A healthy node hears from its leader many times a second,
  * and an election takes less than a second.
  */
-export const STATE_AGE_MS_MAX = 5_000;
+export const STALE_READ_WARNING_MS = 5_000;
 
 /**
  * The state age at which watches are closed. It is long enough that elections and brief network failures close no
  * watch.
  */
-export const WATCH_AGE_MS_MAX = 30_000;
+export const STALE_WATCH_CLOSE_MS = 30_000;
 
 /** Adds the staleness header and warning if needed. Call this before the response head is sent. */
 export function markStaleResponse(exchange: ApiExchange, verbs: RegistryVerbs): void {
   if (exchange.query.get('resourceVersion') !== '0') return;
   const ageMs = verbs.stateAgeMs();
-  if (ageMs !== undefined && ageMs <= STATE_AGE_MS_MAX) return;
+  if (ageMs !== undefined && ageMs <= STALE_READ_WARNING_MS) return;
   const when = ageMs === undefined ? 'never since this node started' : `${Math.round(ageMs / 1000)} s ago`;
   const warning = `this node has lost contact with the cluster: the answer is of a state last confirmed ${when}`;
   exchange.add({
@@ -44,8 +44,8 @@ export function closeWatchWhenStale(
   let lost: Fault | undefined;
   let timer: Timer | undefined;
   const checkAge = (ageMs: number | undefined): void => {
-    if (ageMs !== undefined && ageMs <= WATCH_AGE_MS_MAX)
-      timer = clock.after(WATCH_AGE_MS_MAX, () => checkAge(verbs.stateAgeMs()));
+    if (ageMs !== undefined && ageMs <= STALE_WATCH_CLOSE_MS)
+      timer = clock.after(STALE_WATCH_CLOSE_MS, () => checkAge(verbs.stateAgeMs()));
     else {
       const why = 'this node has lost contact with the cluster and hears of no changes; watch on another node';
       lost = new Fault('REPLICA_NOT_READY', why, 'elsewhere');

@@ -8,7 +8,7 @@ export function isWebSocket(headers: HttpHeaders): boolean {
 }
 
 /** Returns whether an upgrade is to WebSocket or SPDY. @throws ApiError 400 for any other upgrade. */
-export function upgradeKind(headers: HttpHeaders): 'websocket' | 'spdy' {
+export function connectionUpgradeKind(headers: HttpHeaders): 'websocket' | 'spdy' {
   if (isWebSocket(headers)) return 'websocket';
   const asked = (headers['upgrade'] ?? '').toLowerCase();
   if (asked.startsWith('spdy/3.1')) return 'spdy';

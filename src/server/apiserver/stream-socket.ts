@@ -23,7 +23,7 @@ export function createStreamIdleTimer(clock: Clock, onIdle: () => void): { touch
 }
 
 /** Resolves when a slow client has read enough, or has disconnected. */
-export async function clientDrained(clock: Clock, socket: HttpWebSocket, isGone: () => boolean): Promise<void> {
+export async function waitForClientDrain(clock: Clock, socket: HttpWebSocket, isGone: () => boolean): Promise<void> {
   while (socket.bufferedBytes() > CLIENT_BUFFERED_BYTES_MAX && !isGone()) {
     await pause(clock, CLIENT_POLL_MS);
   }
@@ -34,14 +34,14 @@ interface Accepting {
   onStream: (stream: SpdyStream) => void;
 }
 
-export interface ServedSpdy {
+export interface AcceptedSpdyConnection {
   connection: SpdyConnection;
   /** Resolves with the reason when the connection has ended. */
   closed: Promise<string>;
 }
 
 /** Accepts `Upgrade: SPDY/3.1`. `protocol` is the protocol inside the streams. */
-export function acceptSpdy(upgrade: HttpUpgrade, protocol: string, accepting: Accepting): ServedSpdy {
+export function acceptSpdy(upgrade: HttpUpgrade, protocol: string, accepting: Accepting): AcceptedSpdyConnection {
   const raw = upgrade.acceptRaw({
     Connection: 'Upgrade',
     Upgrade: 'SPDY/3.1',
@@ -68,7 +68,7 @@ export async function acceptSpdyOverWebSocket(
   upgrade: HttpUpgrade,
   protocol: string,
   accepting: Accepting,
-): Promise<ServedSpdy> {
+): Promise<AcceptedSpdyConnection> {
   const socket = await upgrade.acceptWebSocket(protocol);
   let gone = false;
   const served = serve(
@@ -77,7 +77,7 @@ export async function acceptSpdyOverWebSocket(
         if (!gone) socket.send(bytes);
         return gone || socket.bufferedBytes() <= CLIENT_BUFFERED_BYTES_MAX;
       },
-      drained: async () => await clientDrained(accepting.clock, socket, () => gone),
+      drained: async () => await waitForClientDrain(accepting.clock, socket, () => gone),
       pause: () => socket.pause(),
       resume: () => socket.resume(),
       end: () => {
@@ -97,7 +97,7 @@ export async function acceptSpdyOverWebSocket(
 function serve(
   transport: SpdyTransport,
   { clock, onStream }: Accepting,
-): ServedSpdy & { receive: (chunk: Uint8Array) => void } {
+): AcceptedSpdyConnection & { receive: (chunk: Uint8Array) => void } {
   const ended = Promise.withResolvers<string>();
   const idle = createStreamIdleTimer(clock, () => connection.close('nothing went over the connection for too long'));
   const connection = createSpdyConnection({

@@ -7,7 +7,7 @@ import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import { applyAdmittedConnectOptions, connectOptionsOf } from './connect-options.ts';
-import { servePodStream, type PodUpgrade } from './pod-streams.ts';
+import { servePodStream, type PodStreamUpgrade } from './pod-streams.ts';
 import { proxyUpgrade } from './proxy.ts';
 import type { ApiRequestTarget } from './request-path.ts';
 import { pathNotFoundError } from './status.ts';
@@ -46,7 +46,7 @@ export async function serveResourceUpgrade(
   const wanted = connectOptionsOf(kind, { subresource, query });
   const { options } = await verbs.connect(kind, { namespace, name, subresource }, wanted);
   const pod = (await own.get(kind, { namespace, name })).object() as Pod;
-  const asked: PodUpgrade = {
+  const asked: PodStreamUpgrade = {
     upgrade,
     query: applyAdmittedConnectOptions(query, wanted, options),
     pod,

@@ -10,13 +10,13 @@ import type { RawObject } from '#src/server/registry/raw.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import type { RawWatch, RawWatchEvent } from '#src/server/registry/watch.ts';
 import type { ApiExchange } from './exchange.ts';
-import { joinBytePieces, LIST_CHUNK_BYTES, STALLED_READER_MS } from './list-response.ts';
+import { joinBytePieces, LIST_CHUNK_BYTES, STALLED_CLIENT_TIMEOUT_MS } from './list-response.ts';
 import {
   PARTIAL_METADATA_SUFFIX,
   metadataOnlyFormOf,
   partialMetadataPrefix,
-  tableFor,
-  type Presenter,
+  buildTableResponse,
+  type ResponsePresenter,
 } from './present.ts';
 import { PROTOBUF_WATCH_TYPE, protobufWatchFrame, wantsProtobuf } from './protobuf-response.ts';
 import { toApiError, toFailureStatus } from './status.ts';
@@ -79,7 +79,7 @@ export class WatchFrameCache {
 
 export async function sendWatch(
   exchange: ApiExchange,
-  presenter: Presenter,
+  presenter: ResponsePresenter,
   watch: RawWatch,
   frames: WatchFrameCache,
 ): Promise<void> {
@@ -134,8 +134,8 @@ async function writeFrames(exchange: ApiExchange, clock: Clock, chunk: Uint8Arra
     return false;
   }
   if (isTaken) return true;
-  const stalled: Timer = clock.after(STALLED_READER_MS, () => {
-    response.abort(`the watcher took nothing for ${STALLED_READER_MS} ms`);
+  const stalled: Timer = clock.after(STALLED_CLIENT_TIMEOUT_MS, () => {
+    response.abort(`the watcher took nothing for ${STALLED_CLIENT_TIMEOUT_MS} ms`);
   });
   try {
     await response.drained();
@@ -146,7 +146,7 @@ async function writeFrames(exchange: ApiExchange, clock: Clock, chunk: Uint8Arra
   return !response.closed;
 }
 
-function encoderOf(presenter: Presenter, frames: WatchFrameCache): (event: RawWatchEvent) => Uint8Array {
+function encoderOf(presenter: ResponsePresenter, frames: WatchFrameCache): (event: RawWatchEvent) => Uint8Array {
   const { presentation, kind, clock } = presenter;
   let isFirst = true;
   return (event) => {
@@ -181,13 +181,13 @@ function encoderOf(presenter: Presenter, frames: WatchFrameCache): (event: RawWa
   };
 }
 
-function tableOfEvent(presenter: Presenter, raw: RawObject, withColumns: boolean): unknown {
+function tableOfEvent(presenter: ResponsePresenter, raw: RawObject, withColumns: boolean): unknown {
   const object = raw.object();
   const { resourceVersion = '' } = object.metadata;
-  return tableFor(presenter, [object], { withColumns, listMeta: { resourceVersion } });
+  return buildTableResponse(presenter, [object], { withColumns, listMeta: { resourceVersion } });
 }
 
-function protobufEncoderOf(presenter: Presenter, frames: WatchFrameCache): Encode {
+function protobufEncoderOf(presenter: ResponsePresenter, frames: WatchFrameCache): Encode {
   const { kind } = presenter;
   return (event) => {
     if (event.type === 'BOOKMARK') return protobufWatchFrame('BOOKMARK', bookmarkOf(presenter, kind, event) as object);
@@ -201,7 +201,7 @@ function frame(type: string, object: unknown): Uint8Array {
 }
 
 function bookmarkOf(
-  presenter: Presenter,
+  presenter: ResponsePresenter,
   kind: ApiKind,
   event: { revision: number; initialEventsEnd: boolean },
 ): unknown {
@@ -214,7 +214,7 @@ function bookmarkOf(
     // The metadata of a table has no annotations: the annotation that ends the initial events goes into a row.
     const marks = event.initialEventsEnd ? [{ apiVersion: kind.apiVersion, kind: kind.kind, metadata }] : [];
     const { resourceVersion } = metadata;
-    return tableFor(presenter, marks, { withColumns: false, listMeta: { resourceVersion } });
+    return buildTableResponse(presenter, marks, { withColumns: false, listMeta: { resourceVersion } });
   }
   if (presentation.form === 'metadata' || presentation.form === 'metadataList')
     return metadataOnlyFormOf({ metadata }, presentation.version);

@@ -8,7 +8,7 @@ import type { HttpHeaders, HttpResponse, HttpUpgrade, HttpWebSocket } from '#src
 import { joinBytePieces } from './list-response.ts';
 import { PROTOBUF_WATCH_TYPE } from './protobuf-response.ts';
 import { negotiateWebSocket, splitHeaderList } from './stream-negotiation.ts';
-import { CLIENT_BUFFERED_BYTES_MAX, clientDrained } from './stream-socket.ts';
+import { CLIENT_BUFFERED_BYTES_MAX, waitForClientDrain } from './stream-socket.ts';
 
 const BASE64_LOG = 'base64.binary.k8s.io';
 const LOG_PROTOCOLS = ['binary.k8s.io', BASE64_LOG];
@@ -186,7 +186,7 @@ class Line {
 
   async drained(clock: Clock): Promise<void> {
     await this.#opening;
-    if (this.#socket !== undefined) await clientDrained(clock, this.#socket, () => this.#gone);
+    if (this.#socket !== undefined) await waitForClientDrain(clock, this.#socket, () => this.#gone);
   }
 
   close(code: number, reason: string): void {

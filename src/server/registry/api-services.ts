@@ -11,7 +11,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { decodeStoredObject } from './bytes.ts';
 import type { RegistryCore } from './core.ts';
-import { objectRange, objectStoreKey } from './keys.ts';
+import { objectKeyRange, objectStoreKey } from './keys.ts';
 import type { NamedObject } from './raw.ts';
 
 export interface StoredApiService extends KubeObject {
@@ -120,7 +120,7 @@ export function remoteApiService(core: RegistryCore, group: string, version: str
 export function remoteApiServices(core: RegistryCore): () => readonly StoredApiService[] {
   let known: { values: readonly StoredValue[]; services: readonly StoredApiService[] } = { values: [], services: [] };
   return () => {
-    const { items } = core.reader.local().range({ ...objectRange(kindOf(), undefined), ...UNLIMITED_RANGE_READ });
+    const { items } = core.reader.local().range({ ...objectKeyRange(kindOf(), undefined), ...UNLIMITED_RANGE_READ });
     const isSame = items.length === known.values.length && items.every(({ value }, at) => value === known.values[at]);
     if (!isSame) {
       const values = items.map(({ value }) => value);

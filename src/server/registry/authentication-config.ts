@@ -61,7 +61,7 @@ function merged(
   return next;
 }
 
-export async function publishAuthentication(
+export async function publishAuthenticationConfigMap(
   client: Client,
   trust: AuthenticationTrust,
   options: WriteOptions = {},

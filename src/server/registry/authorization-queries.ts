@@ -31,7 +31,7 @@ export interface WebhookAccessDecision {
   reason: string;
 }
 
-export interface AccessWebhook {
+export interface AuthorizationWebhook {
   /** Returns the webhook's cached grant; undefined if it denied the request or has not been asked yet. */
   grantOf(question: AuthorizationQuery): AuthorizationGrant | undefined;
   /** Queries the webhook. Never rejects: a webhook that does not respond allows nothing. */
@@ -61,7 +61,7 @@ export interface Rbac {
    */
   isRelated?: IsRelatedToNode;
   /** The authorization webhook, which decides requests that nothing else allows; absent if there is none. */
-  webhook?: AccessWebhook | undefined;
+  webhook?: AuthorizationWebhook | undefined;
   /** Returns true if the roles that every cluster starts with exist. */
   isSeeded(): boolean;
   /**

@@ -13,11 +13,14 @@ const PUBLIC = ['/healthz', '/livez', '/readyz', '/version', '/version/'];
 const DISCOVERY = [...PUBLIC, '/api', '/api/*', '/apis', '/apis/*', '/openapi', '/openapi/*'];
 
 export function isPathAllowed(question: PathAccessQuery, rbac: Rbac | undefined): boolean {
-  return pathGrantOf(question, rbac) !== undefined;
+  return findNonResourcePathGrant(question, rbac) !== undefined;
 }
 
 /** Returns the grant that allows the request; undefined if nothing does. */
-export function pathGrantOf(question: PathAccessQuery, rbac: Rbac | undefined): AuthorizationGrant | undefined {
+export function findNonResourcePathGrant(
+  question: PathAccessQuery,
+  rbac: Rbac | undefined,
+): AuthorizationGrant | undefined {
   const { identity, verb, path } = question;
   if (hasUnlimitedAccess(identity)) return { by: 'unlimited' };
   if (ALWAYS_ALLOWED.includes(path) && (verb === 'get' || verb === 'head')) return { by: 'path' };

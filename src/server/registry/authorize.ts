@@ -6,7 +6,7 @@
 import type { Identity } from '#src/client/client.ts';
 import { type AuthorizationAttributes, type AuthorizationGrant, NotPermittedError } from './authorization-queries.ts';
 import { builtInRuleAllows, COMPONENT_ACCESS_RULES } from './fixed-rules.ts';
-import { matchingNodeRuleIndex } from './node-authorizer.ts';
+import { matchingNodeAuthorizerRule } from './node-authorizer.ts';
 import { qualifiedResourceName } from './refusals.ts';
 
 /** The users that may do everything. system:kube-controller-manager represents the leader's controllers. */
@@ -41,7 +41,7 @@ export function hasUnlimitedAccess(identity: Identity): boolean {
 }
 
 /** Whether the identity has built-in permissions that appear in no role. */
-export function hasFixedRules(identity: Identity): boolean {
+export function hasBuiltInPermissions(identity: Identity): boolean {
   return nodeNameOfIdentity(identity) !== undefined || Object.hasOwn(COMPONENT_ACCESS_RULES, identity.user);
 }
 
@@ -74,7 +74,7 @@ function reviewGrantOf({
 
 function nodeGrantOf(asked: AuthorizationAttributes): AuthorizationGrant | undefined {
   const node = nodeNameOfIdentity(asked.identity);
-  const rule = node === undefined ? undefined : matchingNodeRuleIndex(node, asked, asked.rbac?.isRelated);
+  const rule = node === undefined ? undefined : matchingNodeAuthorizerRule(node, asked, asked.rbac?.isRelated);
   return rule === undefined ? undefined : { by: 'node', rule };
 }
 

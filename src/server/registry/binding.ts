@@ -7,24 +7,24 @@ import type { StoredValue } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Write } from '#src/client/client.ts';
 import { hasWebhooksOrPolicies, thenMaybeAsync } from './admission/admission.ts';
-import type { BodyKind } from './admission/attributes.ts';
+import type { SubresourceBodyKind } from './admission/attributes.ts';
 import { topologyLabels } from './admission/pod-topology.ts';
 import { nodeNameOfIdentity } from './authorize.ts';
-import { admitBody, type AdmittedBody } from './body-admission.ts';
+import { type AdmittedBody, runAdmissionOnBody } from './body-admission.ts';
 import type { RegistryCore } from './core.ts';
 import { objectStoreKey } from './keys.ts';
 import { managedFieldsWriterOf } from './managers.ts';
-import { planUpdate, type UpdateSpec } from './patch.ts';
-import type { RegistryWriteRequest, WritePlanner } from './plan.ts';
-import type { QuickBinding } from './quick-binding.ts';
+import { type ObjectUpdateSpec, planObjectUpdate } from './patch.ts';
+import type { ApiWritePlanner, RegistryWriteRequest } from './plan.ts';
+import type { FastPodBinding } from './quick-binding.ts';
 import type { NamedObject } from './raw.ts';
 import { conflictError } from './refusals.ts';
 
-const BINDING: BodyKind = { group: '', version: 'v1', kind: 'Binding' };
+const BINDING: SubresourceBodyKind = { group: '', version: 'v1', kind: 'Binding' };
 
 type Binding = Extract<Write, { verb: 'bind' }>;
 
-export function planBinding(core: RegistryCore, asked: RegistryWriteRequest, what: Binding): WritePlanner {
+export function planPodBinding(core: RegistryCore, asked: RegistryWriteRequest, what: Binding): ApiWritePlanner {
   const { kind, options } = asked;
   const hasMore = what.annotations !== undefined || what.labels !== undefined || what.resourceVersion !== undefined;
   const isPlain = options.dryRun !== true && what.uid !== '' && what.node !== '' && !hasMore;
@@ -37,10 +37,10 @@ export function planBinding(core: RegistryCore, asked: RegistryWriteRequest, wha
     const warnings: string[] = [];
     const object = bindingObject(what, labels);
     const body: AdmittedBody = { operation: 'CREATE', body: BINDING, object, optionsKind: 'CreateOptions' };
-    return thenMaybeAsync(admitBody(core, view, { asked, body, warnings }), () => {
+    return thenMaybeAsync(runAdmissionOnBody(core, view, { asked, body, warnings }), () => {
       const admitted = admittedBinding(kind, what, object, core.clock.wallMs());
-      const produce: UpdateSpec['produce'] = (current) => ({ object: bound(current, admitted), warnings });
-      return thenMaybeAsync(planUpdate(core, asked, { produce })(view), (plan) => {
+      const produce: ObjectUpdateSpec['produce'] = (current) => ({ object: bound(current, admitted), warnings });
+      return thenMaybeAsync(planObjectUpdate(core, asked, { produce })(view), (plan) => {
         if (quick !== undefined) core.bindings.learn(quick.pod, quick.binding, plan);
         return plan;
       });
@@ -56,8 +56,8 @@ function quickBindingOf(
   core: RegistryCore,
   view: StoreView,
   { kind, namespace, name, identity, options }: RegistryWriteRequest,
-  { uid, node, labels }: Pick<QuickBinding, 'uid' | 'node' | 'labels'>,
-): { pod: StoredValue; binding: QuickBinding } | undefined {
+  { uid, node, labels }: Pick<FastPodBinding, 'uid' | 'node' | 'labels'>,
+): { pod: StoredValue; binding: FastPodBinding } | undefined {
   if (nodeNameOfIdentity(identity) !== undefined || hasWebhooksOrPolicies(core, view)) return undefined;
   const key = objectStoreKey(kind, namespace, name);
   const pod = view.get(key);

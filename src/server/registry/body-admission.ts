@@ -5,7 +5,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { admissionOptionsOf, thenMaybeAsync } from './admission/admission.ts';
-import type { AdmissionAttributes, AdmissionOperation, BodyKind } from './admission/attributes.ts';
+import type { AdmissionAttributes, AdmissionOperation, SubresourceBodyKind } from './admission/attributes.ts';
 import { mutateByPolicies } from './admission/mutating-policies.ts';
 import { runValidatingPolicies } from './admission/validating-policies.ts';
 import { callMutatingWebhooks, callValidatingWebhooks } from './admission/webhooks.ts';
@@ -15,7 +15,7 @@ import type { NamedObject } from './raw.ts';
 
 export interface AdmittedBody {
   operation: AdmissionOperation;
-  body: BodyKind;
+  body: SubresourceBodyKind;
   /** Webhooks change this object in place. */
   object: KubeObject;
   old?: KubeObject;
@@ -26,7 +26,7 @@ export interface AdmittedBody {
 }
 
 /** Runs mutating and validating admission on a body. @throws ApiError. */
-export function admitBody(
+export function runAdmissionOnBody(
   core: RegistryCore,
   view: StoreView,
   { asked, body: sent, warnings }: { asked: RegistryWriteRequest; body: AdmittedBody; warnings: string[] },
@@ -78,7 +78,7 @@ export async function admitConnect(
     // If admission runs again, it starts from the options as they were sent.
     connected = { options: { ...options }, warnings: [] };
     const sent: AdmittedBody = { operation: 'CONNECT', body, object: connected.options };
-    return admitBody(core, view, { asked, body: sent, warnings: connected.warnings });
+    return runAdmissionOnBody(core, view, { asked, body: sent, warnings: connected.warnings });
   });
   return connected;
 }

@@ -6,7 +6,7 @@ import { deepEqual, type KubeObject, type ObjectMeta } from '#src/api/object.ts'
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import { skimManagedFields } from './skim-metadata.ts';
+import { scanManagedFieldsRange } from './skim-metadata.ts';
 
 const encoder = new TextEncoder();
 
@@ -54,7 +54,7 @@ function headOf(apiVersion: string | undefined, kind: string | undefined): Uint8
  * half of it.
  */
 export function decodeStoredObject(value: StoredValue, isLean = false): KubeObject & { metadata: ObjectMeta } {
-  const cut = isLean ? skimManagedFields(value) : undefined;
+  const cut = isLean ? scanManagedFieldsRange(value) : undefined;
   const object = parseExactJson(value.bytes, cut) as KubeObject & { metadata: ObjectMeta };
   const metadata = object.metadata as unknown as Record<string, unknown>;
   // Earlier releases stored a null when an apply had removed the last label, annotation, finalizer or owner.
@@ -63,14 +63,14 @@ export function decodeStoredObject(value: StoredValue, isLean = false): KubeObje
 }
 
 /** Returns the value of a marker key, which names the object that holds the key. */
-export function markerBytes(holder: Record<string, string>): { head: Uint8Array; tail: Uint8Array } {
+export function encodeMarkerKeyValue(holder: Record<string, string>): { head: Uint8Array; tail: Uint8Array } {
   return {
     head: encoder.encode(`{"holder":${JSON.stringify(holder)},"revision":"`),
     tail: encoder.encode('"}'),
   };
 }
 
-export function isMarkerHeldBy(marker: StoredValue, holder: Record<string, string>): boolean {
+export function isMarkerKeyHeldBy(marker: StoredValue, holder: Record<string, string>): boolean {
   const { holder: found } = parseExactJson(marker.bytes) as { holder?: Record<string, string> };
   return deepEqual(found, holder);
 }

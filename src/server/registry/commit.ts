@@ -8,21 +8,21 @@ import { isFault } from '#src/base/fault.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import type { StoreKey, Transaction, TransactionCondition, TransactionResult } from '#src/base/store/command.ts';
 import type { Identity, WriteOptions } from '#src/client/client.ts';
-import { inStoredVersion, withConversions } from './conversion.ts';
-import { awaitFreshView, REGISTRY_WRITE_DEADLINE_MS, type RegistryCore, withConfirmedRejection } from './core.ts';
+import { convertPlanToStorageVersion, planWithWebhookConversions } from './conversion.ts';
+import { awaitFreshStoreView, REGISTRY_WRITE_DEADLINE_MS, type RegistryCore, withConfirmedRejection } from './core.ts';
 import { LARGE_OBJECT_BYTES, yieldIfLargeWrite } from './large-writes.ts';
-import type { RegistryWriteResult, WritePlan, WritePlanner } from './plan.ts';
+import type { ApiWritePlan, ApiWritePlanner, RegistryWriteResult } from './plan.ts';
 import { isStoredForm } from './raw.ts';
 import { fencedWriteError, qualifiedResourceName } from './refusals.ts';
 
 /** How long, and how many times, a write that loses races is replanned. Its client may wait for a minute. */
-export const CONTENTION_MS_MAX = 30_000;
+export const WRITE_CONTENTION_MS_MAX = 30_000;
 export const WRITE_ATTEMPTS_MAX = 1000;
 /**
  * The number of deletions planned concurrently, since each may have to wait for webhooks. Other writes are planned one
  * at a time, because they may be large and pause between their stages.
  */
-export const DELETIONS_AT_ONCE = 16;
+export const CONCURRENT_DELETIONS_MAX = 16;
 /** The number of writes in a batch that are planned before yielding to other work. */
 const PLAN_SLICE_WRITES = 64;
 /**
@@ -38,7 +38,7 @@ export interface CommitWriteOptions extends WriteOptions {
 
 export async function commitWrite(
   core: RegistryCore,
-  planner: WritePlanner,
+  planner: ApiWritePlanner,
   options: CommitWriteOptions,
 ): Promise<RegistryWriteResult> {
   const [committed] = await commitWrites(core, [planner], options);
@@ -47,7 +47,7 @@ export async function commitWrite(
   return committed;
 }
 
-export type CommitResult = ({ ok: true } & RegistryWriteResult) | { ok: false; error: Error };
+export type CommitWriteResult = ({ ok: true } & RegistryWriteResult) | { ok: false; error: Error };
 
 /**
  * Commits independent writes as one proposal, or several if they are large. Writes that lose a race are replanned and
@@ -56,17 +56,17 @@ export type CommitResult = ({ ok: true } & RegistryWriteResult) | { ok: false; e
  */
 export async function commitWrites(
   core: RegistryCore,
-  planners: readonly (WritePlanner | ApiError)[],
+  planners: readonly (ApiWritePlanner | ApiError)[],
   options: CommitWriteOptions,
   plansAtOnce = 1,
-): Promise<CommitResult[]> {
-  const done = planners.map((one): CommitResult | undefined =>
+): Promise<CommitWriteResult[]> {
+  const done = planners.map((one): CommitWriteResult | undefined =>
     one instanceof ApiError ? { ok: false, error: one } : undefined,
   );
   let waiting = planners.flatMap((_, i) => (done[i] === undefined ? [i] : []));
-  const endMs = core.clock.monotonicMs() + CONTENTION_MS_MAX;
+  const endMs = core.clock.monotonicMs() + WRITE_CONTENTION_MS_MAX;
   /** The last plan of each write that has lost a race. */
-  const lost = new Map<number, WritePlan>();
+  const lost = new Map<number, ApiWritePlan>();
   let endTurn: (() => void) | undefined;
   try {
     for (let attempt = 0; attempt < WRITE_ATTEMPTS_MAX && waiting.length > 0; attempt += 1) {
@@ -100,12 +100,12 @@ function lostKey(transaction: Transaction | undefined, result: TransactionResult
 
 /** One attempt to commit those writes of a batch that have no outcome yet. */
 interface Batch {
-  planners: readonly (WritePlanner | ApiError)[];
+  planners: readonly (ApiWritePlanner | ApiError)[];
   /** The indexes of the planners that have no outcome yet. */
   waiting: readonly number[];
   plansAtOnce: number;
   options: CommitWriteOptions;
-  done: (CommitResult | undefined)[];
+  done: (CommitWriteResult | undefined)[];
   /** The first position in `waiting` that has not been planned yet. */
   next: number;
   /** The write plans that have not been assigned to a proposal yet, in the order in which the writes were given. */
@@ -113,7 +113,7 @@ interface Batch {
 }
 
 /** The write plans of one proposal, each with the index of its write. */
-type Part = [number, WritePlan][];
+type Part = [number, ApiWritePlan][];
 
 /** Plans writes until there are enough for one proposal, and returns them. */
 async function planPart(core: RegistryCore, batch: Batch): Promise<Part> {
@@ -123,7 +123,7 @@ async function planPart(core: RegistryCore, batch: Batch): Promise<Part> {
   while (batch.next < waiting.length && bytes < WRITE_BATCH_BYTES_MAX) {
     const some = waiting.slice(batch.next, batch.next + plansAtOnce);
     batch.next += some.length;
-    const begun = some.map((i) => planAtOnce(core, planners[i] as WritePlanner, options));
+    const begun = some.map((i) => planAtOnce(core, planners[i] as ApiWritePlanner, options));
     const isReady = !begun.some((one) => one instanceof Promise);
     const ended = isReady ? (begun as Planned[]) : await Promise.all(begun.map(async (one) => await one));
     for (const [at, one] of ended.entries()) {
@@ -141,13 +141,13 @@ async function planPart(core: RegistryCore, batch: Batch): Promise<Part> {
   return planned.splice(0, count);
 }
 
-function putBytes({ operations: [first] }: WritePlan): number {
+function putBytes({ operations: [first] }: ApiWritePlan): number {
   return first?.type === 'put' ? first.tail.length : 0;
 }
 
-const bytesMovedBy = (plan: WritePlan): number => plan.removedBytes ?? putBytes(plan);
+const bytesMovedBy = (plan: ApiWritePlan): number => plan.removedBytes ?? putBytes(plan);
 
-function withoutRemoved(plan: WritePlan): WritePlan {
+function withoutRemoved(plan: ApiWritePlan): ApiWritePlan {
   if ((plan.removedBytes ?? 0) < LARGE_OBJECT_BYTES) return plan;
   const { apiVersion = '', kind = '', metadata } = plan.object;
   return { ...plan, object: { apiVersion, kind, metadata } };
@@ -168,7 +168,7 @@ async function proposePart(
     // The store's quota is checked again, because the local state may lack a deletion that another server has
     // acknowledged.
     room.release();
-    await awaitFreshView(core, { type: 'linearizable' });
+    await awaitFreshStoreView(core, { type: 'linearizable' });
     room = core.storeQuota.reserve(plans, options);
     for (const [at, error] of [...room.refusals].toReversed()) done[part.splice(at, 1)[0]![0]] = { ok: false, error };
   }
@@ -192,15 +192,15 @@ async function propose(core: RegistryCore, transactions: Transaction[]): Promise
   }
 }
 
-type Planned = { plan: WritePlan } | { committed: CommitResult };
+type Planned = { plan: ApiWritePlan } | { committed: CommitWriteResult };
 
 /**
  * Most writes wait for nothing and are not refused. Planning them synchronously saves a promise for each, which is noticeable
  * in a large batch.
  */
-function planAtOnce(core: RegistryCore, planner: WritePlanner, options: WriteOptions): Planned | Promise<Planned> {
+function planAtOnce(core: RegistryCore, planner: ApiWritePlanner, options: WriteOptions): Planned | Promise<Planned> {
   /** The first result, from the local state, is reused below, so that no webhook is called twice. */
-  let first: (() => WritePlan | Promise<WritePlan>) | undefined;
+  let first: (() => ApiWritePlan | Promise<ApiWritePlan>) | undefined;
   if (options.dryRun !== true) {
     try {
       const plan = planner(core.reader.local());
@@ -212,30 +212,30 @@ function planAtOnce(core: RegistryCore, planner: WritePlanner, options: WriteOpt
       };
     }
   }
-  const next: WritePlanner = (view) => {
+  const next: ApiWritePlanner = (view) => {
     const known = first;
     first = undefined;
     return known === undefined ? planner(view) : known();
   };
-  return withConversions(core, async () => await planOne(core, next, options)).catch(refusalOf);
+  return planWithWebhookConversions(core, async () => await planOne(core, next, options)).catch(refusalOf);
 }
 
 /** Whether the plan writes something and needs no conversion to the stored version. */
-function isReady({ operations, resource }: WritePlan): boolean {
+function isReady({ operations, resource }: ApiWritePlan): boolean {
   return operations.length > 0 && (resource as Partial<ApiKind>).custom?.conversion === undefined;
 }
 
-async function planOne(core: RegistryCore, planner: WritePlanner, options: WriteOptions): Promise<Planned> {
+async function planOne(core: RegistryCore, planner: ApiWritePlanner, options: WriteOptions): Promise<Planned> {
   try {
     if (options.dryRun !== true) {
       const plan = await withConfirmedRejection(core, planner);
-      if (plan.operations.length > 0) return { plan: await inStoredVersion(core, plan) };
+      if (plan.operations.length > 0) return { plan: await convertPlanToStorageVersion(core, plan) };
     }
     // This plan writes nothing, so no condition will be checked when the log is applied; the state behind it must be
     // confirmed by a quorum now.
-    const confirmed = await planner(await awaitFreshView(core, { type: 'linearizable' }));
+    const confirmed = await planner(await awaitFreshStoreView(core, { type: 'linearizable' }));
     if (confirmed.operations.length > 0 && options.dryRun !== true)
-      return { plan: await inStoredVersion(core, confirmed) };
+      return { plan: await convertPlanToStorageVersion(core, confirmed) };
     const { object, outcome, warnings } = confirmed;
     return { committed: { ok: true, object, outcome, warnings } };
   } catch (error) {
@@ -248,13 +248,13 @@ async function planOne(core: RegistryCore, planner: WritePlanner, options: Write
  * Turns an error into the result of one write, even if it is a bug, so that the other writes proceed. Faults of the
  * replica affect all writes and are rethrown.
  */
-function refusalOf(error: unknown): { committed: CommitResult } {
+function refusalOf(error: unknown): { committed: CommitWriteResult } {
   if (error instanceof ApiError || (error instanceof Error && !isFault(error)))
     return { committed: { ok: false, error } };
   throw error;
 }
 
-function transactionOf(plan: WritePlan, options: WriteOptions): Transaction {
+function transactionOf(plan: ApiWritePlan, options: WriteOptions): Transaction {
   const fence: TransactionCondition[] = options.term === undefined ? [] : [{ type: 'entryTerm', term: options.term }];
   return { conditions: [...fence, ...plan.conditions], operations: plan.operations };
 }
@@ -264,10 +264,10 @@ function transactionOf(plan: WritePlan, options: WriteOptions): Transaction {
  * replanned.
  */
 function interpretResult(
-  plan: WritePlan,
+  plan: ApiWritePlan,
   result: TransactionResult | undefined,
   options: WriteOptions,
-): CommitResult | undefined {
+): CommitWriteResult | undefined {
   if (result === undefined) return undefined;
   if (!result.ok) {
     const isFence = options.term !== undefined && result.failed.type === 'condition' && result.failed.index === 0;
@@ -293,7 +293,7 @@ function interpretResult(
 }
 
 /** Builds the stored bytes of a written object with its new resourceVersion, as the store does (store/version.ts). */
-function bytesOf({ resource, outcome, operations }: WritePlan, resourceVersion: string): Uint8Array | undefined {
+function bytesOf({ resource, outcome, operations }: ApiWritePlan, resourceVersion: string): Uint8Array | undefined {
   const [put] = operations;
   if (put?.type !== 'put' || outcome === 'removed' || !('storedAs' in resource)) return undefined;
   const kind = resource as ApiKind;
@@ -310,7 +310,7 @@ function bytesOf({ resource, outcome, operations }: WritePlan, resourceVersion: 
  * Returns 429 for a write that kept losing races. It is not a 409, because no condition set by the client failed, and
  * clients retry a 429 by themselves.
  */
-function lostRace(plan: WritePlan | undefined): CommitResult {
+function lostRace(plan: ApiWritePlan | undefined): CommitWriteResult {
   if (plan === undefined) return { ok: false, error: new ApiError(500, 'InternalError', 'a write was never planned') };
   const text = `${qualifiedResourceName(plan.resource)} "${plan.name}" was not written, because too many other writes compete with it; try again`;
   return { ok: false, error: new ApiError(429, 'TooManyRequests', text, { details: { retryAfterSeconds: 1 } }) };

@@ -7,7 +7,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { ListOptions } from '#src/client/client.ts';
-import { awaitFreshView, type RegistryCore } from './core.ts';
+import { awaitFreshStoreView, type RegistryCore } from './core.ts';
 import { computedRawObject, type RawObject } from './raw.ts';
 import { parseObjectSelection, type RawList } from './read.ts';
 import { notFoundError } from './refusals.ts';
@@ -35,7 +35,7 @@ export async function listComponentStatuses(core: RegistryCore, kind: ApiKind, o
 /** Returns why no quorum confirms the state; undefined if one does. */
 async function problemOf(core: RegistryCore): Promise<string | undefined> {
   try {
-    await awaitFreshView(core, { type: 'linearizable' });
+    await awaitFreshStoreView(core, { type: 'linearizable' });
     return undefined;
   } catch (error) {
     if (isApiError(error) || isFault(error)) return errorMessageOf(error);

@@ -2,7 +2,7 @@
 import type { PodSecuritySettings } from '#src/api/pod-security.ts';
 import type { JwtSigningAlgorithm } from '#src/base/ports/web-keys.ts';
 
-export interface AccessWebhookSettings {
+export interface AuthorizationWebhookSettings {
   server: ReviewWebhookServer;
   allowedCacheSeconds: number;
   refusedCacheSeconds: number;
@@ -44,7 +44,7 @@ export interface OidcSettings {
 export interface ExternalAuthSettings {
   oidc?: OidcSettings | undefined;
   tokenWebhook?: TokenWebhookSettings | undefined;
-  accessWebhook?: AccessWebhookSettings | undefined;
+  accessWebhook?: AuthorizationWebhookSettings | undefined;
 }
 
 export interface TokenWebhookSettings {
@@ -75,6 +75,6 @@ type Check<T> = (value: T) => unknown;
  * The validators of settings ConfigMaps, keyed by name: one for the whole data, or one per key. A validator throws an
  * error that names the field, its value and what is expected.
  */
-export type SettingsChecks = Readonly<
+export type SettingsValidators = Readonly<
   Record<string, Check<Readonly<Record<string, string>>> | Readonly<Record<string, Check<string>>>>
 >;

@@ -11,13 +11,13 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { ListOptions, WatchOptions } from '#src/client/client.ts';
 import { splitAroundRevision } from './bytes.ts';
 import type { RegistryCore, WebhookContext } from './core.ts';
-import type { WritePlan } from './plan.ts';
+import type { ApiWritePlan } from './plan.ts';
 import { DerivedRawObject, type NamedObject, type RawObject } from './raw.ts';
 import { type RawList, readList, readObject } from './read.ts';
 import { openWatch, type RawWatch } from './watch.ts';
 import { callWebhook } from './webhook-client.ts';
 
-export const CONVERSION_TIMEOUT_MS = 30_000;
+export const CONVERSION_WEBHOOK_TIMEOUT_MS = 30_000;
 /** The number of objects per webhook call. */
 const CONVERSION_LOT_OBJECTS = 250;
 /** The maximum number of conversions that one write may need. */
@@ -44,7 +44,7 @@ async function convert(
     let answer: unknown;
     try {
       const { clientConfig = {} } = conversion.webhook;
-      answer = await callWebhook(core, clientConfig, buildConversionReview(asked), CONVERSION_TIMEOUT_MS);
+      answer = await callWebhook(core, clientConfig, buildConversionReview(asked), CONVERSION_WEBHOOK_TIMEOUT_MS);
     } catch (error) {
       throw refuse(errorMessageOf(error), error);
     }
@@ -115,7 +115,7 @@ export async function watchConvertedObjects(
 }
 
 /** Plans a write, and plans it again when the webhook has converted the objects that it needs. */
-export async function withConversions<T>(core: WebhookContext, plan: () => Promise<T>): Promise<T> {
+export async function planWithWebhookConversions<T>(core: WebhookContext, plan: () => Promise<T>): Promise<T> {
   for (let asked = 0; ; asked += 1) {
     try {
       return await plan();
@@ -129,7 +129,7 @@ export async function withConversions<T>(core: WebhookContext, plan: () => Promi
 }
 
 /** Converts the object of the plan into the storage version. */
-export async function inStoredVersion(core: WebhookContext, plan: WritePlan): Promise<WritePlan> {
+export async function convertPlanToStorageVersion(core: WebhookContext, plan: ApiWritePlan): Promise<ApiWritePlan> {
   const conversion = (plan.resource as Partial<ApiKind>).custom?.conversion;
   const [first, ...rest] = plan.operations;
   if (conversion === undefined || first?.type !== 'put' || plan.object.apiVersion === conversion.storedVersion) {

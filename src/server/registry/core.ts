@@ -16,13 +16,13 @@ import type { Proposer, StoreKey } from '#src/base/store/command.ts';
 import type { ReadFreshness, StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Rbac } from './authorization-queries.ts';
 import type { ValidationCache } from './validation-cache.ts';
-import type { RegistryConfig, SettingsChecks } from './config.ts';
+import type { RegistryConfig, SettingsValidators } from './config.ts';
 import type { ContendedWriteQueue } from './contention.ts';
 import type { CelProgramCache } from './programs.ts';
 import { StateIndependentRejection } from './final-refusal.ts';
 import type { WebhookFailures } from './admission/webhook-failures.ts';
-import type { FastBindingPlanner } from './quick-binding.ts';
-import type { DecodedCache } from './raw.ts';
+import type { FastPodBindingPlanner } from './quick-binding.ts';
+import type { DecodedObjectCache } from './raw.ts';
 import { badRequest, revisionTooLargeError } from './refusals.ts';
 import { LINEARIZABLE_READ_DEADLINE_MS, type ServedKinds } from './served-kinds.ts';
 import type { StoreLimit, StoreQuota } from './store-quota.ts';
@@ -58,18 +58,18 @@ export interface RegistryPorts {
     objects: { nodes: readonly Node[]; volumes: readonly PersistentVolume[] },
   ) => string[];
   /** Validates the user-written settings of Kontiki. */
-  settingsChecks?: SettingsChecks;
+  settingsChecks?: SettingsValidators;
   /** Returns the certificate that this server presents to aggregated API servers. */
   frontProxy?: () => Promise<{ certificatePem: string; privateKeyPem: string }>;
 }
 
 export interface RegistryCore extends RegistryPorts {
   config: Required<RegistryConfig>;
-  decoded: DecodedCache;
+  decoded: DecodedObjectCache;
   lookups: StoredObjectCache;
   /** The last new object of each kind, whose validation result is reused for objects from the same template. */
   alike: ValidationCache;
-  bindings: FastBindingPlanner;
+  bindings: FastPodBindingPlanner;
   contention: ContendedWriteQueue;
   storeQuota: StoreQuota;
   kinds: ServedKinds;
@@ -103,7 +103,7 @@ export type AdmissionContext = WebhookContext &
   RegistryCoreSubset<'cordonWarnings' | 'isFederated' | 'podCidrOf' | 'settingsChecks'>;
 
 /** The dependencies of all stages of a write together. None of the stages can propose. */
-export type WriteContext = AdmissionContext & RegistryCoreSubset<'alike'>;
+export type ApiWriteContext = AdmissionContext & RegistryCoreSubset<'alike'>;
 
 /** The per-request fields of the registry core. */
 export type PerRequestRegistryState = Pick<RegistryCore, 'waits' | 'newest'>;
@@ -112,9 +112,9 @@ export type PerRequestRegistryState = Pick<RegistryCore, 'waits' | 'newest'>;
  * Returns a view of the store once the local state has the requested freshness. @throws ApiError 504 if the revision
  * does not arrive in time.
  */
-export async function awaitFreshView(core: RegistryCore, freshness: ReadFreshness): Promise<StoreView> {
+export async function awaitFreshStoreView(core: RegistryCore, freshness: ReadFreshness): Promise<StoreView> {
   if (freshness.type === 'linearizable' && core.newest !== undefined)
-    return await awaitFreshView(core, { type: 'atLeast', revision: await core.newest });
+    return await awaitFreshStoreView(core, { type: 'atLeast', revision: await core.newest });
   const deadlineMs = freshness.type === 'atLeast' ? FRESHNESS_DEADLINE_MS : LINEARIZABLE_READ_DEADLINE_MS;
   try {
     return await core.reader.confirm(freshness, { deadlineMs });
@@ -151,7 +151,7 @@ export async function withConfirmedRejection<T>(
     return await judge(core.reader.local());
   } catch (error) {
     if (!(error instanceof ApiError) || error instanceof StateIndependentRejection) throw error;
-    const confirmed = await awaitFreshView(core, { type: 'linearizable' });
+    const confirmed = await awaitFreshStoreView(core, { type: 'linearizable' });
     if (error instanceof ObjectVersionRejection) {
       const { key, revision } = error.judged;
       if (confirmed.get(key)?.modRevision === revision) throw error;

@@ -10,28 +10,28 @@ import { isNamespaceKind, prepareNamespace, requireOpenNamespace } from './names
 import { requireCrdNotTerminating } from './definitions.ts';
 import { objectStoreKey } from './keys.ts';
 import { FIELDS_SET_AT_CREATION } from './metadata.ts';
-import type { RegistryWriteRequest, WritePlanner } from './plan.ts';
+import type { ApiWritePlanner, RegistryWriteRequest } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 import { badRequest } from './refusals.ts';
 import { isServiceKind } from './services.ts';
-import { planWrite } from './write.ts';
-import type { WriteDraft } from './admission/attributes.ts';
+import { planApiWrite } from './write.ts';
+import type { ApiWriteDraft } from './admission/attributes.ts';
 
 /** The number of names tried for one generateName, as in Kubernetes since 1.30. */
 const GENERATE_NAME_TRIES_MAX = 8;
 
 /** Plans a create. `isApply` marks a server-side apply, whose object already has its managedFields. */
-export function planCreate(
+export function planObjectCreate(
   core: RegistryCore,
   asked: RegistryWriteRequest,
   sent: KubeObject,
   { isApply = false } = {},
-): WritePlanner {
+): ApiWritePlanner {
   let given: Given | undefined;
   return (view) => {
     given ??= { uid: core.random.uuid(), creationTimestamp: formatTime(core.clock.wallMs()), name: '' };
     const object = prepare(core, view, { asked, sent, given });
-    return planWrite(begin(core, view, { asked, sent, object, isApply }));
+    return planApiWrite(begin(core, view, { asked, sent, object, isApply }));
   };
 }
 
@@ -53,7 +53,7 @@ interface Started {
   isApply: boolean;
 }
 
-function begin(core: RegistryCore, view: StoreView, { asked, sent, object, isApply }: Started): WriteDraft {
+function begin(core: RegistryCore, view: StoreView, { asked, sent, object, isApply }: Started): ApiWriteDraft {
   const { kind, identity, options } = asked;
   const { namespace, name = '' } = object.metadata;
   requireCrdNotTerminating(kind, name);

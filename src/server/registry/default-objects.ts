@@ -18,7 +18,7 @@ import { Fault } from '#src/base/fault.ts';
 import { type Client, found, type WriteOptions } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_RESOURCE, readSettingsObject } from '#src/client/cluster-settings.ts';
 import { createMissingObjects } from './first-objects.ts';
-import { rulesCoverRule } from './rbac.ts';
+import { rbacRulesCoverRule } from './rbac.ts';
 
 const RECORD = { namespace: 'kube-system', name: 'kontiki-first-objects' };
 /**
@@ -152,7 +152,7 @@ const isDefinitionIn = (groups: readonly string[], object: KubeObject): boolean 
  * longer omitted. Returns false while CRDs of the group are being deleted. Faults: MANIFEST_IN_USE if the group has
  * user objects, which would be deleted with their CRDs.
  */
-export async function omitDefinitions(
+export async function removeBuiltInCrds(
   client: Client,
   { manifests, group }: { manifests: DefaultManifests; group: string },
   options: WriteOptions = {},
@@ -280,7 +280,7 @@ function completed(stored: Access, wanted: Access): Access | undefined {
   // The rules of an aggregated role come from the roles that it aggregates, so they are not added here.
   const rules =
     wanted.aggregationRule === undefined
-      ? (wanted.rules ?? []).filter((rule) => !rulesCoverRule(stored.rules ?? [], rule))
+      ? (wanted.rules ?? []).filter((rule) => !rbacRulesCoverRule(stored.rules ?? [], rule))
       : [];
   const subjects = (wanted.subjects ?? []).filter((one) => !stored.subjects?.some((held) => isSame(held, one)));
   if (rules.length === 0 && subjects.length === 0) return undefined;

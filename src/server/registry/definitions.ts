@@ -15,7 +15,7 @@ import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { decodeStoredObject } from './bytes.ts';
-import { objectRange } from './keys.ts';
+import { objectKeyRange } from './keys.ts';
 import type { NamedObject } from './raw.ts';
 import { forbiddenError } from './refusals.ts';
 
@@ -79,7 +79,7 @@ function takenNames(view: StoreView, kind: ApiKind, definition: CustomResourceDe
     listKind: known.listKind,
   }));
   const stored = view
-    .range({ ...objectRange(kind, undefined), ...UNLIMITED_RANGE_READ })
+    .range({ ...objectKeyRange(kind, undefined), ...UNLIMITED_RANGE_READ })
     .items.flatMap(({ key, value }) => {
       // A CRD's name ends with its group, so those of other groups need not be decoded.
       if (!key.endsWith(`.${group}`)) return [];

@@ -6,10 +6,10 @@ import { parseExactJson } from '#src/base/exact-integers.ts';
 import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import type { DeleteOptions, Identity, ListOptions } from '#src/client/client.ts';
-import { commitWrites, DELETIONS_AT_ONCE } from './commit.ts';
+import { commitWrites, CONCURRENT_DELETIONS_MAX } from './commit.ts';
 import { listConvertedObjects } from './conversion.ts';
 import type { RegistryCore } from './core.ts';
-import { planDelete } from './delete.ts';
+import { planObjectDelete } from './delete.ts';
 import type { RawObject } from './raw.ts';
 
 /** The number of objects deleted in one proposal. */
@@ -33,7 +33,7 @@ export async function deleteCollection(
     const lot = await metadataOf(core, raws);
     const planners = lot.map(({ namespace, name = '', uid }) =>
       // The uid precondition protects a new object with the same name.
-      planDelete(core, {
+      planObjectDelete(core, {
         kind,
         namespace,
         name,
@@ -41,7 +41,7 @@ export async function deleteCollection(
         options: { ...options, preconditions: { ...(uid === undefined ? {} : { uid }), ...options.preconditions } },
       }),
     );
-    const results = await commitWrites(core, planners, { ...options, identity }, DELETIONS_AT_ONCE);
+    const results = await commitWrites(core, planners, { ...options, identity }, CONCURRENT_DELETIONS_MAX);
     return raws.filter((_, i) => {
       const result = results[i];
       if (result?.ok === false && !isGone(result.error)) throw result.error;

@@ -14,16 +14,16 @@ import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/bas
 import { admissionOptionsOf, thenMaybeAsync } from './admission/admission.ts';
 import { requireOwnBoundPod } from './admission/node-restriction.ts';
 import type { RegistryCore } from './core.ts';
-import { encodeDraftAsPlan, isReadyForRemoval, planUnchanged } from './encode-draft.ts';
+import { encodeDraftAsWritePlan, isReadyForRemoval, planNoOpWrite } from './encode-draft.ts';
 import { isNamespaceKind, rejectProtectedNamespace } from './namespaces.ts';
 import { markTerminatingIfCrd } from './definitions.ts';
 import { objectStoreKey } from './keys.ts';
 import { yieldIfLargeWrite } from './large-writes.ts';
-import type { RegistryWriteRequest, WritePlan, WritePlanner } from './plan.ts';
+import type { ApiWritePlan, ApiWritePlanner, RegistryWriteRequest } from './plan.ts';
 import { decodeObjectAsKind, type NamedObject } from './raw.ts';
 import { conflictError, notFoundError } from './refusals.ts';
-import { planWrite } from './write.ts';
-import type { WriteDraft } from './admission/attributes.ts';
+import { planApiWrite } from './write.ts';
+import type { ApiWriteDraft } from './admission/attributes.ts';
 
 export const POD_GRACE_PERIOD_SECONDS_DEFAULT = 30;
 const ORPHAN = 'orphan';
@@ -41,11 +41,11 @@ export interface DeleteRequest extends RegistryWriteRequest {
   readonly eviction?: Omit<PodCondition, 'lastTransitionTime'>;
 }
 
-export function planDelete(core: RegistryCore, request: DeleteRequest): WritePlanner {
+export function planObjectDelete(core: RegistryCore, request: DeleteRequest): ApiWritePlanner {
   const { kind, namespace, name, options } = request;
   checkOptions(options);
   const key = objectStoreKey(kind, namespace, name);
-  const planFrom = (view: StoreView): WritePlan | Promise<WritePlan> => {
+  const planFrom = (view: StoreView): ApiWritePlan | Promise<ApiWritePlan> => {
     const value = view.get(key);
     if (value === undefined) throw notFoundError(kind, name);
     const current = decodeObjectAsKind(kind, value);
@@ -53,9 +53,9 @@ export function planDelete(core: RegistryCore, request: DeleteRequest): WritePla
     checkPreconditions(request, current);
     const warnings = options.propagationPolicy === undefined && kind.resource === 'jobs' ? [PRESERVED] : [];
     const marked = mark(core, request, current);
-    if (marked === undefined) return planUnchanged(kind, current, warnings);
+    if (marked === undefined) return planNoOpWrite(kind, current, warnings);
     const draft = begin(core, view, request, { key, value, current, marked, warnings });
-    return request.eviction === undefined ? planWrite(draft) : encodeDraftAsPlan(draft);
+    return request.eviction === undefined ? planApiWrite(draft) : encodeDraftAsWritePlan(draft);
   };
   return (view) => {
     rejectProtectedNamespace(kind, name);
@@ -72,7 +72,7 @@ interface Started {
   warnings: string[];
 }
 
-function begin(core: RegistryCore, view: StoreView, request: DeleteRequest, started: Started): WriteDraft {
+function begin(core: RegistryCore, view: StoreView, request: DeleteRequest, started: Started): ApiWriteDraft {
   const { kind, namespace, name, identity, options } = request;
   const { gracePeriodSeconds, propagationPolicy, preconditions, dryRun } = options;
   const { key, value, current, marked, warnings } = started;

@@ -24,7 +24,7 @@ const NAMESPACES = requireBuiltInKind('', 'v1', 'namespaces');
 const ADMIN_ACCESS = 'resource.kubernetes.io/admin-access';
 
 /** Validates the changed fields of a resource.k8s.io object. Does nothing for other kinds. */
-export function validateDeviceRules(
+export function validateDeviceResourceFields(
   { view, kind }: { view: StoreView; kind: ApiKind },
   object: NamedObject,
   current: NamedObject | undefined,

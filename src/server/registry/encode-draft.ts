@@ -6,32 +6,32 @@ import { deepEqual } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { objectWarnings } from '#src/api/warnings.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
-import { isPodKind, type WriteDraft } from './admission/attributes.ts';
-import { releaseGroupKey } from './admission/definition-names.ts';
+import { type ApiWriteDraft, isPodKind } from './admission/attributes.ts';
+import { releaseCrdGroupKey } from './admission/definition-names.ts';
 import { releaseQuota } from './admission/resource-quota.ts';
 import { decodeStoredObject, splitAroundRevision } from './bytes.ts';
 import type { RegistryCoreSubset } from './core.ts';
 import { deleteOpenNamespaceMarker, isNamespaceKind, putOpenNamespaceMarker } from './namespaces.ts';
-import type { WritePlan } from './plan.ts';
+import type { ApiWritePlan } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 import { alreadyExistsError, generatedNameTakenError } from './refusals.ts';
 import { deleteEndpointsOf } from './service-endpoints.ts';
 import { allocateServiceAddresses, isServiceKind, releaseServiceAddresses } from './services.ts';
 
-export function encodeDraftAsPlan(
-  draft: WriteDraft<RegistryCoreSubset<'clock' | 'config' | 'lookups' | 'random'>>,
-): WritePlan {
+export function encodeDraftAsWritePlan(
+  draft: ApiWriteDraft<RegistryCoreSubset<'clock' | 'config' | 'lookups' | 'random'>>,
+): ApiWritePlan {
   return draft.old === undefined ? planNew(draft) : planChanged(draft, draft.old);
 }
 
 /** Returns the plan for a write that changes nothing. */
-export function planUnchanged(kind: ApiKind, object: NamedObject, warnings: string[]): WritePlan {
+export function planNoOpWrite(kind: ApiKind, object: NamedObject, warnings: string[]): ApiWritePlan {
   const name = object.metadata.name ?? '';
   return { resource: kind, name, outcome: 'unchanged', object, conditions: [], operations: [], warnings };
 }
 
 /** Plans the write of a new object. @throws ApiError 409 if the name is taken. */
-function planNew(draft: WriteDraft<RegistryCoreSubset<'config' | 'random'>>): WritePlan {
+function planNew(draft: ApiWriteDraft<RegistryCoreSubset<'config' | 'random'>>): ApiWritePlan {
   const { kind, key, name, result, taken } = draft;
   if (taken !== undefined) {
     const isGoing = decodeStoredObject(taken).metadata.deletionTimestamp !== undefined;
@@ -72,19 +72,19 @@ function asRead(kind: ApiKind, object: NamedObject): NamedObject {
 }
 
 /** Whether the update has to be written; false if it leaves the object unchanged. */
-function isWritten({ allocation, isSame, result, old }: WriteDraft<unknown>): boolean {
+function isWritten({ allocation, isSame, result, old }: ApiWriteDraft<unknown>): boolean {
   if (isSame !== true || (allocation?.operations.length ?? 0) > 0) return true;
   return !deepEqual(result.metadata.managedFields, old?.metadata.managedFields);
 }
 
-function planChanged(draft: WriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>, old: NamedObject): WritePlan {
+function planChanged(draft: ApiWriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>, old: NamedObject): ApiWritePlan {
   const { kind, key, name, result, allocation = { conditions: [], operations: [] } } = draft;
-  const unchanged = planUnchanged(kind, old, warningsOfChange(draft, old));
+  const unchanged = planNoOpWrite(kind, old, warningsOfChange(draft, old));
   if (!isWritten(draft)) return unchanged;
-  const conditions: WritePlan['conditions'] = [{ type: 'modRevision', key, revision: draft.revision }];
+  const conditions: ApiWritePlan['conditions'] = [{ type: 'modRevision', key, revision: draft.revision }];
   if (isReadyForRemoval(kind, result)) {
     const endpoints = isServiceKind(kind) ? deleteEndpointsOf(draft, old) : undefined;
-    const group = isCrdKind(kind) ? releaseGroupKey(draft.view, kind, old) : undefined;
+    const group = isCrdKind(kind) ? releaseCrdGroupKey(draft.view, kind, old) : undefined;
     // An update returns the updated object. A delete returns the object as it was, or a Pod with its deletion timestamp
     // and grace period.
     return {
@@ -110,7 +110,7 @@ function planChanged(draft: WriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>,
   };
 }
 
-function warningsOfChange({ kind, operation, result, ...draft }: WriteDraft<unknown>, old: NamedObject): string[] {
+function warningsOfChange({ kind, operation, result, ...draft }: ApiWriteDraft<unknown>, old: NamedObject): string[] {
   const isWritersOwn = operation === 'UPDATE' && result.metadata.generation !== old.metadata.generation;
   const own = isWritersOwn ? [...missingControllerWarnings(kind), ...objectWarnings(kind, result)] : [];
   return [...draft.sentWarnings, ...own, ...draft.warnings];
@@ -121,7 +121,7 @@ function warningsOfChange({ kind, operation, result, ...draft }: WriteDraft<unkn
  * stored version holds, not those of the version that this write would have produced.
  */
 function removalOf(
-  { core, view, kind, key, name }: WriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>,
+  { core, view, kind, key, name }: ApiWriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>,
   old: NamedObject,
 ): StoreOperation[] {
   const operations: StoreOperation[] = [{ type: 'delete', key }];

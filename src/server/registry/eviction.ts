@@ -21,18 +21,18 @@ import type { StoredValue } from '#src/base/store/command.ts';
 import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
 import { thenMaybeAsync } from './admission/admission.ts';
-import type { BodyKind } from './admission/attributes.ts';
-import { admitBody, type AdmittedBody } from './body-admission.ts';
+import type { SubresourceBodyKind } from './admission/attributes.ts';
+import { type AdmittedBody, runAdmissionOnBody } from './body-admission.ts';
 import { splitAroundRevision } from './bytes.ts';
 import type { RegistryCore } from './core.ts';
-import { planDelete, type DeleteRequest } from './delete.ts';
-import { objectRange, objectStoreKey } from './keys.ts';
-import type { RegistryWriteRequest, WritePlan, WritePlanner } from './plan.ts';
+import { planObjectDelete, type DeleteRequest } from './delete.ts';
+import { objectKeyRange, objectStoreKey } from './keys.ts';
+import type { ApiWritePlan, ApiWritePlanner, RegistryWriteRequest } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 import { badRequest } from './refusals.ts';
 import { toScaleSubresource } from './scale.ts';
 
-const EVICTION: BodyKind = { group: 'policy', version: 'v1', kind: 'Eviction' };
+const EVICTION: SubresourceBodyKind = { group: 'policy', version: 'v1', kind: 'Eviction' };
 /** The reason in the condition of the Pod, which controllers read when they count failures. */
 const EVICTED = { reason: 'EvictionByEvictionAPI', message: 'Eviction API: evicting' };
 
@@ -43,20 +43,20 @@ type PodObject = NamedObject & Pod;
  * Plans an eviction. @throws ApiError 429 if a budget does not allow it, 500 if several budgets cover the Pod (as in
  * Kubernetes).
  */
-export function planEviction(core: RegistryCore, asked: RegistryWriteRequest, sent: KubeObject): WritePlanner {
+export function planEviction(core: RegistryCore, asked: RegistryWriteRequest, sent: KubeObject): ApiWritePlanner {
   const { name, options } = asked;
   return (view) => {
     const eviction = structuredClone(sent);
     const warnings: string[] = [];
     const body: AdmittedBody = { operation: 'CREATE', body: EVICTION, object: eviction, optionsKind: 'CreateOptions' };
-    return thenMaybeAsync(admitBody(core, view, { asked, body, warnings }), () => {
+    return thenMaybeAsync(runAdmissionOnBody(core, view, { asked, body, warnings }), () => {
       const deletion: DeleteRequest = {
         ...asked,
         subresource: '',
         options: { ...(evictionOptions(eviction, name) as DeleteOptions), ...options },
         eviction: { type: 'DisruptionTarget', status: 'True', ...EVICTED },
       };
-      return thenMaybeAsync(planDelete(core, deletion)(view), (plan) => {
+      return thenMaybeAsync(planObjectDelete(core, deletion)(view), (plan) => {
         const { warnings: own, ...allowed } = spared(core, deletion, view, plan);
         return { ...allowed, warnings: [...own, ...warnings] };
       });
@@ -71,7 +71,7 @@ function evictionOptions(eviction: KubeObject, name: string): Record<string, unk
   return sent.deleteOptions ?? {};
 }
 
-function spared(core: RegistryCore, request: DeleteRequest, view: StoreView, plan: WritePlan): WritePlan {
+function spared(core: RegistryCore, request: DeleteRequest, view: StoreView, plan: ApiWritePlan): ApiWritePlan {
   const value = view.get(objectStoreKey(request.kind, request.namespace, request.name));
   if (value === undefined || plan.operations.length === 0) return plan;
   const pod = core.decoded.peek(request.kind, value) as PodObject;
@@ -95,7 +95,7 @@ interface FoundBudget {
 function budgetOf(core: RegistryCore, view: StoreView, pod: PodObject): FoundBudget | undefined {
   const kind = findKindByName('policy/v1', 'PodDisruptionBudget');
   if (kind === undefined) return undefined;
-  const { items } = view.range({ ...objectRange(kind, pod.metadata.namespace), ...UNLIMITED_RANGE_READ });
+  const { items } = view.range({ ...objectKeyRange(kind, pod.metadata.namespace), ...UNLIMITED_RANGE_READ });
   const found = items.flatMap(({ key, value }) => {
     const budget = core.decoded.peek(kind, value) as BudgetObject;
     return budgetSelectsPod(budget, pod) ? [{ key, value, kind, budget }] : [];
@@ -108,12 +108,12 @@ function budgetOf(core: RegistryCore, view: StoreView, pod: PodObject): FoundBud
 }
 
 interface Spending extends FoundBudget {
-  plan: WritePlan;
+  plan: ApiWritePlan;
   request: DeleteRequest;
   pod: PodObject;
 }
 
-function spend(core: RegistryCore, view: StoreView, at: Spending): WritePlan {
+function spend(core: RegistryCore, view: StoreView, at: Spending): ApiWritePlan {
   const { plan, request, pod, budget, kind } = at;
   const policy = budget.spec?.unhealthyPodEvictionPolicy ?? 'IfHealthyBudget';
   const healthy = isHealthyPod(pod);
@@ -163,7 +163,7 @@ function refused(budget: BudgetObject, desired: number, current: number): ApiErr
 }
 
 function podsOf(core: RegistryCore, view: StoreView, kind: ApiKind, budget: BudgetObject): PodObject[] {
-  const { items } = view.range({ ...objectRange(kind, budget.metadata.namespace), ...UNLIMITED_RANGE_READ });
+  const { items } = view.range({ ...objectKeyRange(kind, budget.metadata.namespace), ...UNLIMITED_RANGE_READ });
   return items
     .map(({ value }) => core.decoded.peek(kind, value) as PodObject)
     .filter((pod) => budgetSelectsPod(budget, pod) && !isPodTerminal(pod));

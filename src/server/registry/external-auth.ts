@@ -3,14 +3,14 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { assert, errorMessageOf } from '#src/base/fault.ts';
-import type { AccessWebhook } from './authorization-queries.ts';
+import type { AuthorizationWebhook } from './authorization-queries.ts';
 import { ReviewResponseCache, sendWebhookReview } from './review-server.ts';
-import { createIssuerKeys } from './tokens/issuer-keys.ts';
+import { createOidcIssuerKeys } from './tokens/issuer-keys.ts';
 import { TOKEN_CHARACTERS_MAX } from './tokens/jwt.ts';
 import { createOidcAuthenticator } from './tokens/oidc.ts';
 import { API_AUDIENCES, type TokenAuthenticator, type TokenAuthResult } from './tokens/tokens.ts';
-import { createAccessWebhook } from './webhook-authorizer.ts';
-import { INVALID_TOKEN, invalidTokenResult } from './tokens/token-judge.ts';
+import { createAuthorizationWebhook } from './webhook-authorizer.ts';
+import { INVALID_TOKEN_MESSAGE, invalidTokenResult } from './tokens/token-judge.ts';
 import type { TokenWebhookSettings, ExternalAuthSettings } from './config.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { WebKeys } from '#src/base/ports/web-keys.ts';
@@ -24,7 +24,7 @@ const WEBHOOK_DOWN: ExpiringProblemKind = {
 export function createExternalAuth(
   { oidc, tokenWebhook, accessWebhook }: ExternalAuthSettings,
   ports: { http?: Pick<Http, 'fetch'> | undefined; webKeys?: WebKeys | undefined; clock: Clock; log: Log },
-): { judges: TokenAuthenticator[]; access: AccessWebhook | undefined } {
+): { judges: TokenAuthenticator[]; access: AuthorizationWebhook | undefined } {
   if (oidc === undefined && tokenWebhook === undefined && accessWebhook === undefined)
     return { judges: [], access: undefined };
   const { http, webKeys, clock, log } = ports;
@@ -33,11 +33,11 @@ export function createExternalAuth(
   if (oidc !== undefined) {
     assert(webKeys !== undefined, 'tokens of an OpenID issuer need the port that verifies them');
     judges.push(
-      createOidcAuthenticator(oidc, { keys: createIssuerKeys({ ...oidc, http, clock, log }), webKeys, clock }),
+      createOidcAuthenticator(oidc, { keys: createOidcIssuerKeys({ ...oidc, http, clock, log }), webKeys, clock }),
     );
   }
   if (tokenWebhook !== undefined) judges.push(createTokenWebhook(tokenWebhook, { http, clock, log }));
-  return { judges, access: accessWebhook && createAccessWebhook(accessWebhook, { http, clock, log }) };
+  return { judges, access: accessWebhook && createAuthorizationWebhook(accessWebhook, { http, clock, log }) };
 }
 
 const ANSWERS_MAX = 4096;
@@ -52,7 +52,7 @@ function createTokenWebhook(
 ): TokenAuthenticator {
   const known = new ReviewResponseCache<TokenAuthResult>(ANSWERS_MAX);
   return async (token, asked) => {
-    if (token.length > TOKEN_CHARACTERS_MAX) return { ok: false, why: INVALID_TOKEN };
+    if (token.length > TOKEN_CHARACTERS_MAX) return { ok: false, why: INVALID_TOKEN_MESSAGE };
     const audiences = asked.length === 0 ? API_AUDIENCES : asked;
     const key = JSON.stringify([token, audiences]);
     const remembered = known.get(key, clock.monotonicMs());
@@ -79,7 +79,7 @@ function createTokenWebhook(
 
 function judgementOf(status: Record<string, unknown>, wanted: readonly string[]): TokenAuthResult {
   const { authenticated, user, audiences } = status;
-  if (authenticated !== true) return { ok: false, why: INVALID_TOKEN };
+  if (authenticated !== true) return { ok: false, why: INVALID_TOKEN_MESSAGE };
   const { username, uid, groups = [], extra } = (user ?? {}) as Record<string, unknown>;
   if (typeof username !== 'string' || username === '' || !isTexts(groups))
     return invalidTokenResult('the webhook for tokens names no user');

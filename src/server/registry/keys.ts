@@ -17,7 +17,7 @@ export function objectStoreKey(kind: ApiKind, namespace: string | undefined, nam
  * Returns the key range of a kind's objects. It covers all keys below the prefix's slash, because '0' is the code unit
  * after '/'.
  */
-export function objectRange(kind: ApiKind, namespace: string | undefined): { from: StoreKey; to: StoreKey } {
+export function objectKeyRange(kind: ApiKind, namespace: string | undefined): { from: StoreKey; to: StoreKey } {
   const from = prefixOf(kind, kind.namespaced ? namespace : undefined);
   return { from, to: `${from.slice(0, -1)}0` };
 }
@@ -41,7 +41,7 @@ export function nodePortKey(protocol: string, port: number): StoreKey {
 }
 
 /** Returns the key that is written with every CRD of the group, and deleted with the last one. */
-export function definitionNamesKey(group: string): StoreKey {
+export function crdGroupNamesKey(group: string): StoreKey {
   return `/kontiki/definition-names/${group}`;
 }
 
@@ -58,4 +58,4 @@ export function quotaCounterKey(namespace: string, uid: string, resource: string
 }
 
 /** A pseudo resource name for the counter that holds the requests for a recount. */
-export const QUOTA_RECOUNT = 'recount';
+export const QUOTA_RECOUNT_COUNTER_NAME = 'recount';

@@ -8,8 +8,8 @@ import {
 import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { WriteDraft } from './admission/attributes.ts';
-import { templateFingerprintOf, type TemplateFingerprint } from './validation-cache.ts';
+import type { ApiWriteDraft } from './admission/attributes.ts';
+import { sharedContentFingerprintOf, type SharedContentFingerprint } from './validation-cache.ts';
 import type { RegistryCoreSubset } from './core.ts';
 import { LARGE_OBJECT_BYTES } from './large-writes.ts';
 import { withManagedFields } from './metadata.ts';
@@ -40,19 +40,23 @@ export function managedFieldsWriterOf(
  * Returns the validation cache's fingerprint of a new object; undefined for a custom resource, or for an object too
  * large to serialize quickly.
  */
-export function fingerprintOfNewObject({ kind, result, bytes }: WriteDraft<unknown>): TemplateFingerprint | undefined {
-  return kind.custom === undefined && bytes < LARGE_OBJECT_BYTES ? templateFingerprintOf(result) : undefined;
+export function fingerprintOfNewObject({
+  kind,
+  result,
+  bytes,
+}: ApiWriteDraft<unknown>): SharedContentFingerprint | undefined {
+  return kind.custom === undefined && bytes < LARGE_OBJECT_BYTES ? sharedContentFingerprintOf(result) : undefined;
 }
 
 /** Prepares the computation of which fields the write changes. */
-export function computeFieldOwnership(draft: WriteDraft<RegistryCoreSubset<'alike' | 'clock'>>): void {
+export function computeFieldOwnership(draft: ApiWriteDraft<RegistryCoreSubset<'alike' | 'clock'>>): void {
   const compute = draft.old === undefined ? managersOfNew(draft) : managersOfChanged(draft, draft.old);
   let known: { entries: Entries } | undefined;
   draft.managersOf = () => (known ??= { entries: compute() }).entries;
 }
 
 /** Writes the resulting managedFields into the object. */
-export function recordManagers(draft: WriteDraft<unknown>): void {
+export function recordManagedFields(draft: ApiWriteDraft<unknown>): void {
   const { old, result, managersOf } = draft;
   if (old !== undefined) draft.isSame = saysTheSame(old, result);
   result.metadata = withManagedFields(result.metadata, managersOf?.());
@@ -60,7 +64,7 @@ export function recordManagers(draft: WriteDraft<unknown>): void {
 
 type Entries = NamedObject['metadata']['managedFields'];
 
-function managersOfNew(draft: WriteDraft<RegistryCoreSubset<'alike' | 'clock'>>): () => Entries {
+function managersOfNew(draft: ApiWriteDraft<RegistryCoreSubset<'alike' | 'clock'>>): () => Entries {
   const { core, kind, result, sentManagers } = draft;
   if (draft.isApply || (draft.isChecked === true && sentManagers !== undefined)) return () => sentManagers;
   const writer = managedFieldsWriterOf(core, draft.identity, draft);
@@ -77,7 +81,7 @@ function managersOfNew(draft: WriteDraft<RegistryCoreSubset<'alike' | 'clock'>>)
   };
 }
 
-function managersOfChanged(draft: WriteDraft<RegistryCoreSubset<'clock'>>, old: NamedObject): () => Entries {
+function managersOfChanged(draft: ApiWriteDraft<RegistryCoreSubset<'clock'>>, old: NamedObject): () => Entries {
   const { core, kind, result, sentManagers } = draft;
   if (draft.isApply) return () => sentManagers;
   const before = old.metadata.managedFields;

@@ -26,7 +26,7 @@ export const unsentSystemFields = ({ metadata }: NamedObject): SystemField[] =>
   FIELDS_SET_AT_CREATION.filter((field) => !metadata?.[field]);
 
 /** Returns the metadata that results from writing a subresource. */
-export function metadataAfterSubresource(
+export function metadataAfterSubresourceWrite(
   kind: ApiKind,
   subresource: string,
   sent: Metadata,

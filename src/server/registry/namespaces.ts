@@ -5,7 +5,7 @@ import { NAMESPACES } from '#src/api/resources.ts';
 import { NAMESPACE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { markerBytes } from './bytes.ts';
+import { encodeMarkerKeyValue } from './bytes.ts';
 import { openNamespaceKey } from './keys.ts';
 import type { NamedObject } from './raw.ts';
 import { forbiddenError, notFoundError } from './refusals.ts';
@@ -47,7 +47,7 @@ export function requireOpenNamespace(
 }
 
 export function putOpenNamespaceMarker(namespace: string): StoreOperation {
-  return { type: 'put', key: openNamespaceKey(namespace), ...markerBytes({ namespace }) };
+  return { type: 'put', key: openNamespaceKey(namespace), ...encodeMarkerKeyValue({ namespace }) };
 }
 
 /**

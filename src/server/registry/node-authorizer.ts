@@ -18,7 +18,7 @@ import {
  * The subresource for the reduced lists of node-view.ts. It is a separate permission, so that an access review of
  * whether a node may list Pods, such as the dashboard's, is denied.
  */
-export const REDUCED_SUBRESOURCE = 'reduced';
+export const REDUCED_NODE_VIEW_SUBRESOURCE = 'reduced';
 
 export interface NodeAccessQuery {
   verb: string;
@@ -92,11 +92,11 @@ const RULES: readonly (readonly [BuiltInAccessRule, Condition?])[] = [
   [
     builtInAccessRule(
       '',
-      [`pods/${REDUCED_SUBRESOURCE}`, `persistentvolumes/${REDUCED_SUBRESOURCE}`],
+      [`pods/${REDUCED_NODE_VIEW_SUBRESOURCE}`, `persistentvolumes/${REDUCED_NODE_VIEW_SUBRESOURCE}`],
       BUILT_IN_READ_VERBS,
     ),
   ],
-  [builtInAccessRule('storage.k8s.io', [`volumeattachments/${REDUCED_SUBRESOURCE}`], ['get'])],
+  [builtInAccessRule('storage.k8s.io', [`volumeattachments/${REDUCED_NODE_VIEW_SUBRESOURCE}`], ['get'])],
   // A node reports whether a volume's directory is in use or has been removed.
   [builtInAccessRule('', ['persistentvolumes'], ['patch']), related],
   // A node keeps every image that was loaded into the cluster.
@@ -104,7 +104,7 @@ const RULES: readonly (readonly [BuiltInAccessRule, Condition?])[] = [
 ];
 
 /** Returns the position, starting at 1, of the first rule that allows the request; undefined if none does. */
-export function matchingNodeRuleIndex(
+export function matchingNodeAuthorizerRule(
   node: string,
   question: NodeAccessQuery,
   isRelated: IsRelatedToNode = () => false,

@@ -12,9 +12,9 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { assert } from '#src/base/fault.ts';
 import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
-import { keyAfter, objectRange, objectStoreKey } from './keys.ts';
+import { keyAfter, objectKeyRange, objectStoreKey } from './keys.ts';
 import type { IsRelatedToNode } from './node-authorizer.ts';
-import { decodeObjectAsKind, storedRawObject, type DecodedCache, type NamedObject } from './raw.ts';
+import { decodeObjectAsKind, storedRawObject, type DecodedObjectCache, type NamedObject } from './raw.ts';
 import { parseObjectSelection } from './read.ts';
 
 /** The kinds that Pods name. */
@@ -48,7 +48,7 @@ function kindOf(resource: ResourceRef): ApiKind {
   return kind;
 }
 
-export function createNodeRelations(reader: StoreReader, decoded: DecodedCache): IsRelatedToNode {
+export function createNodeRelationCheck(reader: StoreReader, decoded: DecodedObjectCache): IsRelatedToNode {
   const pods = kindOf(PODS);
   /**
    * For each relation, the key of the Pod that last proved it. The Pod is read again each time, so a relation ends with
@@ -85,7 +85,7 @@ export function createNodeRelations(reader: StoreReader, decoded: DecodedCache):
     const known = witnesses.get(id);
     if (known !== undefined && shows(view.get(known))) return true;
     witnesses.delete(id);
-    const range = objectRange(pods, namespace);
+    const range = objectKeyRange(pods, namespace);
     for (let { from } = range; ;) {
       const { items, more } = view.range({
         from,

@@ -12,8 +12,8 @@ import type { StoredValue } from '#src/base/store/command.ts';
 import { NotPermittedError } from './authorization-queries.ts';
 import { isRequestAuthorized } from './authorize.ts';
 import { watchConvertedObjects } from './conversion.ts';
-import { awaitFreshView, type RegistryCore } from './core.ts';
-import { REDUCED_SUBRESOURCE } from './node-authorizer.ts';
+import { awaitFreshStoreView, type RegistryCore } from './core.ts';
+import { REDUCED_NODE_VIEW_SUBRESOURCE } from './node-authorizer.ts';
 import { computedRawObject, type RawObject } from './raw.ts';
 import { readList, readObject } from './read.ts';
 import type { RegistryVerbs } from './verbs.ts';
@@ -32,7 +32,7 @@ export function withReducedNodeView(core: RegistryCore, verbs: RegistryVerbs, no
       identity: verbs.identity,
       verb,
       resource,
-      subresource: REDUCED_SUBRESOURCE,
+      subresource: REDUCED_NODE_VIEW_SUBRESOURCE,
       rbac: core.rbac,
     });
 
@@ -42,7 +42,7 @@ export function withReducedNodeView(core: RegistryCore, verbs: RegistryVerbs, no
    */
   const confirmed = <T>(act: () => Promise<T>): Promise<T> =>
     unlessRefused(act, async () => {
-      await awaitFreshView(core, { type: 'linearizable' });
+      await awaitFreshStoreView(core, { type: 'linearizable' });
       return await act();
     });
 

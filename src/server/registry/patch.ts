@@ -9,27 +9,27 @@ import { applyResizeToPodSpec } from '#src/api/validation/resize.ts';
 import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { admissionOptionsOf, thenMaybeAsync } from './admission/admission.ts';
-import { isExternalWrite, type WriteDraft } from './admission/attributes.ts';
+import { type ApiWriteDraft, isExternalWrite } from './admission/attributes.ts';
 import { requireOwnBoundPod } from './admission/node-restriction.ts';
 import type { RegistryCore } from './core.ts';
 import { objectStoreKey } from './keys.ts';
 import { yieldIfLargeWrite } from './large-writes.ts';
-import { metadataAfterSubresource, unsentSystemFields, withSystemFields } from './metadata.ts';
+import { metadataAfterSubresourceWrite, unsentSystemFields, withSystemFields } from './metadata.ts';
 import { isNamespaceKind } from './namespaces.ts';
-import type { RegistryWriteRequest, WritePlanner } from './plan.ts';
+import type { ApiWritePlanner, RegistryWriteRequest } from './plan.ts';
 import { decodeObjectAsKind, type NamedObject } from './raw.ts';
 import { badRequest, conflictError, notFoundError, OBJECT_MODIFIED_MESSAGE } from './refusals.ts';
-import { planWrite } from './write.ts';
+import { planApiWrite } from './write.ts';
 
 /** Describes how an update turns the stored object into the desired one. */
-export interface UpdateSpec {
+export interface ObjectUpdateSpec {
   /**
    * Returns the desired object. It does not modify the current object, but may share parts with it. A PUT ignores the
    * current object.
    */
   produce: (current: NamedObject, view: StoreView) => { object: NamedObject; warnings: string[] };
   /** The plan of a create, for kinds that a PUT may create. */
-  createInstead?: WritePlanner;
+  createInstead?: ApiWritePlanner;
   /** Set for a server-side apply, whose produced object already has its managedFields. */
   isApply?: boolean;
   /**
@@ -59,7 +59,11 @@ const SUBRESOURCE_FIELDS: Record<string, string[]> = {
  * Plans a PUT or PATCH: starts a draft from the stored object and the desired one, and keeps the fields that the caller
  * may not change.
  */
-export function planUpdate(core: RegistryCore, asked: RegistryWriteRequest, change: UpdateSpec): WritePlanner {
+export function planObjectUpdate(
+  core: RegistryCore,
+  asked: RegistryWriteRequest,
+  change: ObjectUpdateSpec,
+): ApiWritePlanner {
   const { kind, namespace, name, identity, options } = asked;
   const key = objectStoreKey(kind, namespace, name);
   return (view) => {
@@ -77,22 +81,22 @@ export function planUpdate(core: RegistryCore, asked: RegistryWriteRequest, chan
     return thenMaybeAsync(yieldIfLargeWrite(core.clock, bytes), () => {
       const produced = change.produce(old, view);
       return thenMaybeAsync(yieldIfLargeWrite(core.clock, bytes), () =>
-        planWrite(begin(core, view, asked, { change, key, revision: value.modRevision, old, produced, bytes })),
+        planApiWrite(begin(core, view, asked, { change, key, revision: value.modRevision, old, produced, bytes })),
       );
     });
   };
 }
 
 interface Started {
-  change: UpdateSpec;
+  change: ObjectUpdateSpec;
   key: StoreKey;
   revision: number;
   old: NamedObject;
-  produced: ReturnType<UpdateSpec['produce']>;
+  produced: ReturnType<ObjectUpdateSpec['produce']>;
   bytes: number;
 }
 
-function begin(core: RegistryCore, view: StoreView, asked: RegistryWriteRequest, started: Started): WriteDraft {
+function begin(core: RegistryCore, view: StoreView, asked: RegistryWriteRequest, started: Started): ApiWriteDraft {
   const { kind, namespace, name, subresource = '', identity, options } = asked;
   const { change, key, revision, old, produced, bytes } = started;
   const isPut = change.isPut === true;
@@ -190,7 +194,7 @@ function refuseDeletionMarks(
 function carryOver(kind: ApiKind, subresource: string, wanted: NamedObject, current: NamedObject): NamedObject {
   const sent = wanted.metadata;
   const fields = SUBRESOURCE_FIELDS[subresource];
-  const metadata = subresource === '' ? sent : metadataAfterSubresource(kind, subresource, sent, current.metadata);
+  const metadata = subresource === '' ? sent : metadataAfterSubresourceWrite(kind, subresource, sent, current.metadata);
   const updated = subresource === '' ? { ...wanted } : { ...current };
   const from = wanted as unknown as Record<string, unknown>;
   const into = updated as unknown as Record<string, unknown>;

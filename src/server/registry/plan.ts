@@ -6,7 +6,7 @@ import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity, WriteOptions } from '#src/client/client.ts';
 import type { NamedObject } from './raw.ts';
 
-export interface WriteTarget {
+export interface ApiWriteTarget {
   namespace?: string | undefined;
   name: string;
   /** The subresource; '' or absent for the object itself. */
@@ -14,7 +14,7 @@ export interface WriteTarget {
 }
 
 /** A write request without its content. It stays the same object when the write is replanned. */
-export interface RegistryWriteRequest extends WriteTarget {
+export interface RegistryWriteRequest extends ApiWriteTarget {
   readonly kind: ApiKind;
   readonly identity: Identity;
   readonly options: WriteOptions;
@@ -36,7 +36,7 @@ export interface RegistryWriteResult {
  * once it is applied. `object` does not have its new resourceVersion yet; an unchanged or removed object has the old
  * one. A plan without operations writes nothing.
  */
-export interface WritePlan extends Transaction, Omit<RegistryWriteResult, 'bytes'> {
+export interface ApiWritePlan extends Transaction, Omit<RegistryWriteResult, 'bytes'> {
   resource: ResourceRef;
   name: string;
   /** Whether the write marks the object as being deleted. */
@@ -46,4 +46,4 @@ export interface WritePlan extends Transaction, Omit<RegistryWriteResult, 'bytes
 }
 
 /** Makes the plan of one write from a state of the store. @throws ApiError if the write is rejected. */
-export type WritePlanner = (view: StoreView) => WritePlan | Promise<WritePlan>;
+export type ApiWritePlanner = (view: StoreView) => ApiWritePlan | Promise<ApiWritePlan>;

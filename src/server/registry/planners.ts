@@ -4,18 +4,23 @@ import type { KubeObject } from '#src/api/object.ts';
 import { PODS } from '#src/api/resources.ts';
 import type { Identity, Patch, Write, WriteOptions } from '#src/client/client.ts';
 import { applyPatch, subresourceBodyType } from './apply-patch.ts';
-import { planBinding } from './binding.ts';
+import { planPodBinding } from './binding.ts';
 import type { RegistryCore } from './core.ts';
-import { planCreate } from './create.ts';
-import { planDelete } from './delete.ts';
+import { planObjectCreate } from './create.ts';
+import { planObjectDelete } from './delete.ts';
 import { planEviction } from './eviction.ts';
-import { planUpdate } from './patch.ts';
-import type { RegistryWriteRequest, WritePlanner, WriteTarget } from './plan.ts';
+import { planObjectUpdate } from './patch.ts';
+import type { ApiWritePlanner, ApiWriteTarget, RegistryWriteRequest } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 import { badRequest } from './refusals.ts';
-import { planScale, toScaleSubresource } from './scale.ts';
+import { planScaleWrite, toScaleSubresource } from './scale.ts';
 import { requireKind, requireVerb } from './served-kinds.ts';
-import { planApply, planCreateInstead, requireSameName, type WithCreatePermission } from './server-side-apply.ts';
+import {
+  planCreateOnMissingObject,
+  planServerSideApply,
+  requireBodyNameMatchesUrl,
+  type WithCreatePermission,
+} from './server-side-apply.ts';
 
 /** Checks a permission. @throws ApiError 403 if the identity does not have it. */
 export type RequirePermission = (
@@ -30,13 +35,13 @@ export type RequirePermission = (
 ) => void;
 
 /** Checks the permission for a write, and returns its planner. @throws ApiError. */
-export type WritePlannerFactory = (write: Write, options: WriteOptions) => WritePlanner;
+export type ApiWritePlannerFactory = (write: Write, options: WriteOptions) => ApiWritePlanner;
 
-export function createWritePlannerFactory(
+export function createApiWritePlannerFactory(
   core: RegistryCore,
   identity: Identity,
   require: RequirePermission,
-): WritePlannerFactory {
+): ApiWritePlannerFactory {
   return (write, options) => {
     const kind = requireKind(core, 'resource' in write ? write.resource : PODS);
     const { namespace, name, subresource } = placeOf(write);
@@ -52,15 +57,15 @@ export function createWritePlannerFactory(
       case 'create':
         // A kind without `get`, such as a review, is only answered and never stored.
         requireVerb(kind, 'get');
-        return planCreate(core, asked, write.object);
+        return planObjectCreate(core, asked, write.object);
       case 'update':
         return planPut(core, asked, write.object, creating);
       case 'patch':
         return planPatch(core, asked, write.patch, creating);
       case 'delete':
-        return planDelete(core, { ...asked, options: { ...options, ...write.options } });
+        return planObjectDelete(core, { ...asked, options: { ...options, ...write.options } });
       case 'bind':
-        return planBinding(core, asked, write);
+        return planPodBinding(core, asked, write);
       case 'evict':
         return planEviction(core, asked, write.eviction);
     }
@@ -68,7 +73,7 @@ export function createWritePlannerFactory(
 }
 
 /** Returns the target of a write. The name of a new object is '' here, since it may be generated later. */
-function placeOf(write: Write): WriteTarget & { subresource: string } {
+function placeOf(write: Write): ApiWriteTarget & { subresource: string } {
   switch (write.verb) {
     case 'create':
       return { namespace: write.namespace ?? write.object.metadata?.namespace, name: '', subresource: '' };
@@ -93,19 +98,19 @@ function planPut(
   asked: RegistryWriteRequest,
   object: KubeObject,
   creating: WithCreatePermission,
-): WritePlanner {
+): ApiWritePlanner {
   const { kind, name, subresource } = asked;
   const wanted = { ...object, metadata: { ...object.metadata } } as NamedObject;
   // This check precedes the lookup, so that a body with a different name is rejected as such, even if the object in the
   // URL does not exist.
-  requireSameName(wanted.metadata.name ?? '', name);
-  if (subresource === 'scale') return planScale(core, asked, () => ({ object, warnings: [] }), {});
+  requireBodyNameMatchesUrl(wanted.metadata.name ?? '', name);
+  if (subresource === 'scale') return planScaleWrite(core, asked, () => ({ object, warnings: [] }), {});
   const mayCreate = subresource === '' && kind.allowCreateOnUpdate && (wanted.metadata.resourceVersion ?? '') === '';
-  return planUpdate(core, asked, {
+  return planObjectUpdate(core, asked, {
     produce: () => ({ object: wanted, warnings: [] }),
     isPut: true,
     ...(mayCreate
-      ? { createInstead: creating(planCreateInstead(core, asked, object, { sent: object, isApply: false })) }
+      ? { createInstead: creating(planCreateOnMissingObject(core, asked, object, { sent: object, isApply: false })) }
       : {}),
   });
 }
@@ -115,11 +120,11 @@ function planPatch(
   asked: RegistryWriteRequest,
   patch: Patch,
   creating: WithCreatePermission,
-): WritePlanner {
-  if (patch.type === 'apply') return planApply(core, asked, patch, creating);
+): ApiWritePlanner {
+  if (patch.type === 'apply') return planServerSideApply(core, asked, patch, creating);
   const { kind, subresource = '' } = asked;
   const type = subresourceBodyType(kind, subresource);
   if (subresource === 'scale')
-    return planScale(core, asked, (current) => applyPatch(type, toScaleSubresource(current, kind), patch), {});
-  return planUpdate(core, asked, { produce: (current) => applyPatch(type, current, patch) });
+    return planScaleWrite(core, asked, (current) => applyPatch(type, toScaleSubresource(current, kind), patch), {});
+  return planObjectUpdate(core, asked, { produce: (current) => applyPatch(type, current, patch) });
 }

@@ -27,7 +27,7 @@ const SCALARS: Record<string, CelType> = {
 };
 
 /** Sets status.observedGeneration and status.typeChecking in place. It leaves objects of other kinds alone. */
-export function checkPolicyTypes(kinds: ServedKinds, kind: ApiKind, object: NamedObject): void {
+export function typeCheckAdmissionPolicy(kinds: ServedKinds, kind: ApiKind, object: NamedObject): void {
   if (kind.resource !== 'validatingadmissionpolicies' || kind.group !== 'admissionregistration.k8s.io') return;
   const policy = object as NamedObject & ValidatingAdmissionPolicy;
   const expressionWarnings = warningsOf(kinds, policy);

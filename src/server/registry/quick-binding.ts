@@ -8,7 +8,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 import { utf8 } from './bytes.ts';
-import type { WritePlan } from './plan.ts';
+import type { ApiWritePlan } from './plan.ts';
 import { decodeObjectAsKind, type NamedObject } from './raw.ts';
 
 const { indexOf, lastIndexOf } = Buffer.prototype;
@@ -38,7 +38,7 @@ const MANAGED_ENTRY_HEAD_MAX = 512;
 const MANAGED_ENTRY_HEAD =
   /^\{"manager":"([ !#-[\]-~]*)","operation":"(Apply|Update)","apiVersion":"v1","time":"([^"]*)",$/;
 
-export interface QuickBinding {
+export interface FastPodBinding {
   readonly key: StoreKey;
   readonly name: string;
   readonly uid: string;
@@ -69,7 +69,7 @@ interface Texts {
 /** The maximum number of field managers (schedulers) whose texts are cached. */
 const MANAGERS_MAX = 32;
 
-export class FastBindingPlanner {
+export class FastPodBindingPlanner {
   /** The texts that a binding inserts, keyed by field manager and by the label names, which managedFields lists. */
   readonly #texts = new BoundedCache<string, Texts>({ bytesMax: 4 * MIB, entriesMax: MANAGERS_MAX });
   #newest: { texts: Texts; time: string; book: Uint8Array; status: Uint8Array } | undefined;
@@ -78,7 +78,7 @@ export class FastBindingPlanner {
    * Plans a binding on the fast path. Returns undefined if it must be planned as a normal update, from which `learn`
    * then takes the texts.
    */
-  plan(kind: ApiKind, pod: StoredValue, binding: QuickBinding): WritePlan | undefined {
+  plan(kind: ApiKind, pod: StoredValue, binding: FastPodBinding): ApiWritePlan | undefined {
     const texts = this.#texts.get(writerKey(binding));
     const places = texts && placesIn(pod, binding);
     if (texts === undefined || places === undefined) return undefined;
@@ -102,7 +102,7 @@ export class FastBindingPlanner {
   }
 
   /** Learns the texts that a binding inserts from the plan that the normal path produced for this Pod. */
-  learn(pod: StoredValue, binding: QuickBinding, { object, operations }: WritePlan): void {
+  learn(pod: StoredValue, binding: FastPodBinding, { object, operations }: ApiWritePlan): void {
     const places = placesIn(pod, binding);
     const [put, ...more] = operations;
     if (places === undefined || put?.type !== 'put' || more.length > 0) return;
@@ -126,7 +126,7 @@ export class FastBindingPlanner {
     this.#texts.set(writerKey(binding), texts);
   }
 
-  #join(pod: StoredValue, { node, labels = {}, time }: QuickBinding, at: Places, texts: Texts): Uint8Array {
+  #join(pod: StoredValue, { node, labels = {}, time }: FastPodBinding, at: Places, texts: Texts): Uint8Array {
     const { bytes, revisionAt, revisionLength } = pod;
     if (this.#newest?.texts !== texts || this.#newest.time !== time)
       this.#newest = { texts, time, book: utf8(texts.book.join(time)), status: utf8(texts.status.join(time)) };
@@ -151,7 +151,7 @@ export class FastBindingPlanner {
  */
 function placesIn(
   { bytes, revisionAt, revisionLength }: StoredValue,
-  { uid, labels, manager, time }: QuickBinding,
+  { uid, labels, manager, time }: FastPodBinding,
 ): Places | undefined {
   const metadataEnd = indexOf.call(bytes, SPEC, revisionAt);
   const books = metadataEnd < 0 ? -1 : indexOf.call(bytes, MANAGED_FIELDS_KEY, revisionAt);
@@ -186,7 +186,7 @@ function endOfLabels(metadata: Uint8Array, keys: readonly string[]): number | un
 
 const textOfLabel = ([key, value]: [string, string]): string => `,${JSON.stringify(key)}:${JSON.stringify(value)}`;
 
-const writerKey = ({ manager, labels = {} }: QuickBinding): string => [manager, ...Object.keys(labels)].join(' ');
+const writerKey = ({ manager, labels = {} }: FastPodBinding): string => [manager, ...Object.keys(labels)].join(' ');
 
 /**
  * Whether managedFields has exactly one entry, and the binding's entry sorts after it (managed-fields.ts defines the
@@ -194,7 +194,7 @@ const writerKey = ({ manager, labels = {} }: QuickBinding): string => [manager, 
  */
 function isAfterOnly(
   { bytes, from, to }: { bytes: Uint8Array; from: number; to: number },
-  { manager, time }: Pick<QuickBinding, 'manager' | 'time'>,
+  { manager, time }: Pick<FastPodBinding, 'manager' | 'time'>,
 ): boolean {
   const next = indexOf.call(bytes, MANAGED_ENTRY_START, from + 1);
   const fields = indexOf.call(bytes, MANAGED_ENTRY_FIELDS, from);

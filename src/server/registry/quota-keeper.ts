@@ -14,8 +14,8 @@ import type { StoreOperation } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { formatQuotaUnits, quotaAppliesTo, quotaCountResourceName, quotaUsageOf } from './admission/quota-usage.ts';
 import { splitAroundRevision } from './bytes.ts';
-import { awaitFreshView, REGISTRY_WRITE_DEADLINE_MS, type RegistryCore } from './core.ts';
-import { keyAfter, objectRange, QUOTA_RECOUNT, quotaCounterKey } from './keys.ts';
+import { awaitFreshStoreView, REGISTRY_WRITE_DEADLINE_MS, type RegistryCore } from './core.ts';
+import { keyAfter, objectKeyRange, QUOTA_RECOUNT_COUNTER_NAME, quotaCounterKey } from './keys.ts';
 import { decodeObjectAsKind } from './raw.ts';
 
 /** Interval at which `status.used` is updated from the counters. */
@@ -26,9 +26,9 @@ export const QUOTA_RECOUNT_MS = 300_000;
 const COUNT_SLICE_OBJECTS = 256;
 const COUNT_SLICE_BYTES = 512 * 1024;
 /** The maximum number of ResourceQuotas handled in one pass; the next pass continues after the last of them. */
-export const ROUND_QUOTAS_MAX = 5_000;
+export const QUOTAS_PER_SYNC_MAX = 5_000;
 
-export interface QuotaKeeper {
+export interface QuotaStatusReconciler {
   /** Starts the keeper for the leader of this term. */
   start(term: number): void;
   stop(): void;
@@ -38,7 +38,7 @@ export interface QuotaKeeper {
   round(term?: number): Promise<void>;
 }
 
-export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
+export function createQuotaStatusReconciler(core: RegistryCore): QuotaStatusReconciler {
   /**
    * For each ResourceQuota uid: the time of its last recount, and the `spec` that was counted. Only quotas seen in the
    * current sweep over all quotas are kept.
@@ -54,7 +54,7 @@ export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
   async function round(term?: number): Promise<void> {
     const kind = findKindByResource({ group: '', version: 'v1', resource: 'resourcequotas' });
     if (kind === undefined) return;
-    const range = objectRange(kind, undefined);
+    const range = objectKeyRange(kind, undefined);
     const current = lap;
     const { items, more } = core.reader
       .local()
@@ -124,14 +124,14 @@ async function settle(core: RegistryCore, { kind, key, counted, term }: Settling
   const spec = JSON.stringify(quota.spec ?? {});
   const last = counted.get(uid);
   const nowMs = core.clock.monotonicMs();
-  const recountKey = quotaCounterKey(quota.metadata.namespace ?? '', uid, QUOTA_RECOUNT);
+  const recountKey = quotaCounterKey(quota.metadata.namespace ?? '', uid, QUOTA_RECOUNT_COUNTER_NAME);
   const isAsked = local.counter(recountKey) > 0;
   const isDue = last === undefined || last.spec !== spec || nowMs - last.atMs >= QUOTA_RECOUNT_MS || isAsked;
   if (!isDue) {
     await write(core, { key, kind, revision: known.modRevision, quota, status: statusOf(local, quota), term });
     return;
   }
-  const view = await awaitFreshView(core, { type: 'linearizable' });
+  const view = await awaitFreshStoreView(core, { type: 'linearizable' });
   const value = view.get(key);
   if (value === undefined) return;
   const fresh = decodeObjectAsKind(kind, value) as ResourceQuota;
@@ -247,7 +247,7 @@ async function countKind(
   at: { view: StoreView; quota: ResourceQuota; kind: ApiKind; atRevision: number; total: Map<string, number> },
 ): Promise<void> {
   const { view, quota, kind, atRevision, total } = at;
-  const range = objectRange(kind, quota.metadata.namespace);
+  const range = objectKeyRange(kind, quota.metadata.namespace);
   let { from } = range;
   for (;;) {
     const page = view.range({

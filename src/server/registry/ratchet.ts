@@ -15,7 +15,7 @@ import { objectStoreKey } from './keys.ts';
 import { decodeObjectAsKind, type NamedObject } from './raw.ts';
 
 /** Validates an object as a new one, or as an update of `old`, and returns the errors. It may modify `object`. */
-export type ValidationRules = (object: NamedObject, old: NamedObject | undefined) => readonly StatusCause[];
+export type ObjectValidator = (object: NamedObject, old: NamedObject | undefined) => readonly StatusCause[];
 
 const CONTROLLERS = 'system:kube-controller-manager';
 const METADATA: ReadonlySet<string> = new Set(['metadata']);
@@ -27,7 +27,7 @@ const METADATA: ReadonlySet<string> = new Set(['metadata']);
 export function causesAfterRatcheting(
   attributes: AdmissionAttributes<RegistryCoreSubset<'kinds'>>,
   causes: readonly StatusCause[],
-  rules: ValidationRules,
+  rules: ObjectValidator,
 ): StatusCause[] {
   const { object, old, isRestored, identity, kind } = attributes;
   if (causes.length === 0 || object === undefined) return [...causes];
@@ -61,7 +61,7 @@ const isAmong = (causes: readonly StatusCause[], cause: StatusCause): boolean =>
 const isOfMetadata = (cause: StatusCause | undefined): boolean => cause?.field?.startsWith('metadata.') === true;
 
 /** Returns the errors in the object itself: as a new object, or in an update that changes nothing. */
-function faultsOf({ old }: AdmissionAttributes<unknown>, object: NamedObject, rules: ValidationRules): StatusCause[] {
+function faultsOf({ old }: AdmissionAttributes<unknown>, object: NamedObject, rules: ObjectValidator): StatusCause[] {
   const asNew = rules(deepCopy(object), undefined);
   const unchanged = old === undefined ? [] : rules(deepCopy(object), object);
   return [...asNew, ...unchanged.filter((cause) => !isAmong(asNew, cause))];

@@ -6,7 +6,7 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { decodeStoredObject, utf8 } from './bytes.ts';
-import { skimLabels, type SkimmedLabels, skimMetadata } from './skim-metadata.ts';
+import { scanMetadataBytes, type ScannedLabels, scanStoredLabels } from './skim-metadata.ts';
 
 export type NamedObject = KubeObject & { metadata: ObjectMeta };
 
@@ -94,7 +94,7 @@ class StoredRaw implements RawObject {
   }
 
   metadata(): Uint8Array {
-    const ready = isReady(this.#kind, this.value) ? skimMetadata(this.value) : undefined;
+    const ready = isReady(this.#kind, this.value) ? scanMetadataBytes(this.value) : undefined;
     return ready ?? utf8(JSON.stringify(this.object().metadata));
   }
 }
@@ -140,18 +140,18 @@ const DECODED_FACTOR = 2;
 const SKIMMED_MAX = 512;
 
 /** A cache of recently decoded values. The objects are shared and must not be modified. */
-export class DecodedCache {
+export class DecodedObjectCache {
   /** Decoded objects by value. Each is stored with its kind, since another version of a kind has other fields. */
   readonly #objects = new BoundedCache<StoredValue, { kind: ApiKind | 'stored'; object: NamedObject }[]>({
     bytesMax: DECODED_CACHE_BYTES_MAX,
   });
   /** Labels of the most recently selected values, for the next selector. */
-  readonly #labels = new BoundedCache<StoredValue, SkimmedLabels>({ bytesMax: 4 * MIB, entriesMax: SKIMMED_MAX });
+  readonly #labels = new BoundedCache<StoredValue, ScannedLabels>({ bytesMax: 4 * MIB, entriesMax: SKIMMED_MAX });
 
-  skim(value: StoredValue): SkimmedLabels {
+  skim(value: StoredValue): ScannedLabels {
     const known = this.#labels.get(value);
     if (known !== undefined) return known;
-    const labels = skimLabels(value);
+    const labels = scanStoredLabels(value);
     this.#labels.set(value, labels);
     return labels;
   }

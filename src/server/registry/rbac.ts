@@ -10,12 +10,12 @@ import type { Identity } from '#src/client/client.ts';
 import type { Rbac, ResourceAccessQuery, RoleGrant, RoleRefLike } from './authorization-queries.ts';
 import { objectStoreKey } from './keys.ts';
 import { hasDefaultRoles, nonResourceUrlMatches } from './path-rules.ts';
-import type { DecodedCache, NamedObject } from './raw.ts';
+import type { DecodedObjectCache, NamedObject } from './raw.ts';
 import { StoredObjectCache } from './stored-objects.ts';
 
 const GROUP = 'rbac.authorization.k8s.io';
 
-export function createRbac(reader: StoreReader, decoded: DecodedCache): Rbac {
+export function createRbac(reader: StoreReader, decoded: DecodedObjectCache): Rbac {
   /** A cache, so that reads between two writes reuse the same decoded bindings. */
   const lookups = new StoredObjectCache(decoded);
   const kindOf = (resource: string): ApiKind | undefined =>
@@ -139,7 +139,7 @@ export function policyRuleAllows(rule: PolicyRule, question: Omit<ResourceAccess
 }
 
 /** Returns true if `held` together allow everything that `wanted` allows, compared permission by permission. */
-export function rulesCoverRule(held: readonly PolicyRule[], wanted: PolicyRule): boolean {
+export function rbacRulesCoverRule(held: readonly PolicyRule[], wanted: PolicyRule): boolean {
   const each = (list: readonly string[] | undefined): readonly string[] => list ?? [];
   for (const verb of wanted.verbs) {
     for (const url of each(wanted.nonResourceURLs)) {

@@ -10,14 +10,14 @@ import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
 import type { KeyRange, ReadFreshness, StoreRangeResult, StoreView } from '#src/base/store/view.ts';
 import type { ListOptions } from '#src/client/client.ts';
-import { awaitFreshView, parseResourceVersion, type RegistryCore } from './core.ts';
-import { keyAfter, objectRange, objectStoreKey } from './keys.ts';
+import { awaitFreshStoreView, parseResourceVersion, type RegistryCore } from './core.ts';
+import { keyAfter, objectKeyRange, objectStoreKey } from './keys.ts';
 import { checkListOptions } from './list-options.ts';
 import { decodeContinueToken, encodeContinueToken } from './list-token.ts';
 import { isStoredForm, type NamedObject, type RawObject, storedRawObject } from './raw.ts';
 import { badRequest, notFoundError, resourceExpiredError } from './refusals.ts';
-import { createFieldSkimmer, OUTLINE_FIELDS } from './skim-fields.ts';
-import { skimLabels, type SkimmedLabels } from './skim-metadata.ts';
+import { createRawBytesFieldMatcher, OBJECT_SUMMARY_FIELDS } from './skim-fields.ts';
+import { type ScannedLabels, scanStoredLabels } from './skim-metadata.ts';
 
 export interface RawList {
   revision: number;
@@ -57,7 +57,7 @@ export interface ObjectSelection {
   everything: boolean;
   matches(object: NamedObject): boolean;
   /** Like `matches`, but for a stored value, which it decodes only if necessary. */
-  selects(raw: RawObject, look: { decode: () => NamedObject; skim?: (value: StoredValue) => SkimmedLabels }): boolean;
+  selects(raw: RawObject, look: { decode: () => NamedObject; skim?: (value: StoredValue) => ScannedLabels }): boolean;
   /** The only name that can match, if the field selector names one. */
   name: string | undefined;
 }
@@ -74,14 +74,16 @@ export function parseObjectSelection(
   const fields = parseFieldSelector(kind, options.fieldSelector);
   const isReady = kind.custom?.conversion === undefined;
   // The selector refers to fields of the requested version, so bytes stored in another version cannot be skimmed.
-  const skimFields = isReady && isStoredForm(kind) && !fields.everything ? createFieldSkimmer(fields) : undefined;
-  const isOutlined = isReady && isStoredForm(kind) && fields.terms.every(({ path }) => OUTLINE_FIELDS.includes(path));
+  const skimFields =
+    isReady && isStoredForm(kind) && !fields.everything ? createRawBytesFieldMatcher(fields) : undefined;
+  const isOutlined =
+    isReady && isStoredForm(kind) && fields.terms.every(({ path }) => OBJECT_SUMMARY_FIELDS.includes(path));
   const matches = (object: NamedObject): boolean => labels.matches(object.metadata.labels) && fields.matches(object);
   return {
     everything: labels.everything && fields.everything,
     name: fields.exact('metadata.name'),
     matches,
-    selects: (raw, { decode, skim = skimLabels }) => {
+    selects: (raw, { decode, skim = scanStoredLabels }) => {
       const outline = raw.value.outline?.members as NamedObject | undefined;
       if (outline !== undefined && isOutlined) return matches(outline);
       let labelsMatch: boolean | undefined = labels.everything ? true : undefined;
@@ -108,7 +110,7 @@ export function keyRangeForSelection(
   selection: ObjectSelection,
 ): { from: StoreKey; to: StoreKey } {
   const isPlaced = !kind.namespaced || (namespace !== undefined && namespace !== '');
-  if (selection.name === undefined || !isPlaced) return objectRange(kind, namespace);
+  if (selection.name === undefined || !isPlaced) return objectKeyRange(kind, namespace);
   const from = objectStoreKey(kind, namespace, selection.name);
   return { from, to: keyAfter(from) };
 }
@@ -118,19 +120,19 @@ export async function readObject(
   kind: ApiKind,
   place: { namespace?: string | undefined; name: string; resourceVersion?: string | undefined },
 ): Promise<RawObject> {
-  const freshness = freshnessOf(place.resourceVersion);
-  const view = await awaitFreshView(core, freshness);
+  const freshness = readFreshnessOf(place.resourceVersion);
+  const view = await awaitFreshStoreView(core, freshness);
   const value = view.get(objectStoreKey(kind, place.namespace, place.name));
   if (value !== undefined) return storedRawObject(kind, value);
   if (freshness.type !== 'any') throw notFoundError(kind, place.name);
   // A "not found" result from local state of unknown age must be confirmed by a quorum, like any rejection.
-  const confirmed = await awaitFreshView(core, { type: 'linearizable' });
+  const confirmed = await awaitFreshStoreView(core, { type: 'linearizable' });
   const again = confirmed.get(objectStoreKey(kind, place.namespace, place.name));
   if (again === undefined) throw notFoundError(kind, place.name);
   return storedRawObject(kind, again);
 }
 
-export function freshnessOf(resourceVersion: string | undefined): ReadFreshness {
+export function readFreshnessOf(resourceVersion: string | undefined): ReadFreshness {
   if (resourceVersion === undefined || resourceVersion === '') return { type: 'linearizable' };
   const revision = parseResourceVersion(resourceVersion);
   return revision === 0 ? { type: 'any' } : { type: 'atLeast', revision };
@@ -148,7 +150,7 @@ function planList(options: ListOptions): ListPlan {
   const match = options.resourceVersionMatch ?? '';
   const given = options.resourceVersion ?? '';
   if (options.continue !== undefined && options.continue !== '') return planContinuation(options.continue, given);
-  const freshness = freshnessOf(given);
+  const freshness = readFreshnessOf(given);
   // Before resourceVersionMatch existed, a limited list at a revision meant exactly that revision.
   const legacyExact = match === '' && (options.limit ?? 0) > 0 && freshness.type === 'atLeast';
   const exact = freshness.type === 'atLeast' && (match === 'Exact' || legacyExact);
@@ -170,9 +172,9 @@ export async function readList(core: RegistryCore, kind: ApiKind, options: ListO
   const plan = planList(options);
   const limit = options.limit ?? 0;
   if (!Number.isSafeInteger(limit) || limit < 0) throw badRequest(`limit ${limit} is not a whole number of objects`);
-  const view = await awaitFreshView(core, plan.freshness);
+  const view = await awaitFreshStoreView(core, plan.freshness);
   const range = keyRangeForSelection(kind, options.namespace, selection);
-  const prefix = objectRange(kind, options.namespace).from;
+  const prefix = objectKeyRange(kind, options.namespace).from;
   const from = plan.after === undefined ? range.from : keyAfter(prefix + plan.after);
   const page: Page = { view, kind, range: { ...range, from }, limit, plan, prefix };
   return selection.everything ? await readPage(core, page) : await readSelected(core, page, selection);
@@ -223,7 +225,7 @@ function tooOld({ plan }: Page): ApiError {
  * Reads a range at one revision, in steps with other work in between, or in a single step if the history is not
  * retained that long. With a `limit` the result is a page, which also ends at `LIST_PAGE_BYTES_MAX`.
  */
-export async function readRange(
+export async function readStoreRange(
   core: RegistryCore,
   view: StoreView,
   range: KeyRange & { limit: number; atRevision?: number | undefined },
@@ -283,7 +285,11 @@ async function readPage(core: RegistryCore, page: Page): Promise<RawList> {
 
 async function rangeOf(core: RegistryCore, page: Page): Promise<StoreRangeResult> {
   try {
-    return await readRange(core, page.view, { ...page.range, limit: page.limit, atRevision: page.plan.atRevision });
+    return await readStoreRange(core, page.view, {
+      ...page.range,
+      limit: page.limit,
+      atRevision: page.plan.atRevision,
+    });
   } catch (error) {
     throw isFault(error, 'STORE_COMPACTED') ? tooOld(page) : error;
   }

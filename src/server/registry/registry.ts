@@ -9,12 +9,12 @@
 import { type ApiKind } from '#src/api/kinds.ts';
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import { assert } from '#src/base/fault.ts';
-import type { AccessWebhook, AuthorizationAttributes } from './authorization-queries.ts';
+import type { AuthorizationAttributes, AuthorizationWebhook } from './authorization-queries.ts';
 import { POD_SECURITY_DEFAULTS } from './admission/pod-security-policy.ts';
 import { createApiAggregator, type ApiAggregator } from './aggregation.ts';
 import type { Client, ClientFor, Identity } from '#src/client/client.ts';
 import { requirePathAllowed } from './authorize-path.ts';
-import { type RegistryCore, type RegistryPorts, type PerRequestRegistryState, awaitFreshView } from './core.ts';
+import { type RegistryCore, type RegistryPorts, type PerRequestRegistryState, awaitFreshStoreView } from './core.ts';
 import type { RegistryConfig } from './config.ts';
 import { impersonate, type ImpersonationRequest } from './impersonate.ts';
 import { createServedKinds, type ServedKinds } from './served-kinds.ts';
@@ -26,16 +26,16 @@ import { WATCHES_PER_TURN_MAX } from './watch.ts';
 import { ValidationCache } from './validation-cache.ts';
 import { WebhookFailures } from './admission/webhook-failures.ts';
 import { CelProgramCache } from './programs.ts';
-import { createQuotaKeeper, ROUND_QUOTAS_MAX, type QuotaKeeper } from './quota-keeper.ts';
+import { createQuotaStatusReconciler, QUOTAS_PER_SYNC_MAX, type QuotaStatusReconciler } from './quota-keeper.ts';
 import { inProcessClient } from './in-process-client.ts';
-import { keyAfter, objectRange, objectStoreKey } from './keys.ts';
+import { keyAfter, objectKeyRange, objectStoreKey } from './keys.ts';
 import { requireAllowed, restrictedNodeOf } from './authorize.ts';
-import { createNodeRelations } from './node-relations.ts';
+import { createNodeRelationCheck } from './node-relations.ts';
 import { withReducedNodeView } from './node-view.ts';
 import { createExternalAuth } from './external-auth.ts';
 import { createRbac } from './rbac.ts';
-import { FastBindingPlanner } from './quick-binding.ts';
-import { DecodedCache } from './raw.ts';
+import { FastPodBindingPlanner } from './quick-binding.ts';
+import { DecodedObjectCache } from './raw.ts';
 import { parseIpv4Range } from './services.ts';
 import type { DashboardUser } from './tokens/dashboard-tokens.ts';
 import { chainTokenAuthenticators, createTokenAuthenticator } from './tokens/token-judge.ts';
@@ -78,7 +78,7 @@ export interface Registry {
   lifeOf(namespace: string): NamespaceIncarnation;
   readonly config: Required<RegistryConfig>;
   /** The quota keeper, which runs on the leader. */
-  readonly quotas: QuotaKeeper;
+  readonly quotas: QuotaStatusReconciler;
   /** The built-in kinds and the custom resources in the local state. */
   readonly kinds: ServedKinds;
   /** Finds the owner of a bearer token; absent where no tokens are accepted. */
@@ -92,14 +92,14 @@ export interface Registry {
   /** Ends all sessions that this user has now, on all nodes. Faults: those of `Proposer.propose`. */
   spendTokensOf(user: string): Promise<void>;
   /** The authorization webhook, asked about requests that no local rule allows; undefined if none is configured. */
-  readonly webhook: AccessWebhook | undefined;
+  readonly webhook: AuthorizationWebhook | undefined;
   /** The API groups that aggregated API servers serve. */
   readonly aggregation: ApiAggregator;
 }
 
 export function createRegistry(from: RegistryPorts & { config: RegistryConfig }): Registry {
   const config: Required<RegistryConfig> = {
-    roundQuotasMax: from.config.roundQuotasMax ?? ROUND_QUOTAS_MAX,
+    roundQuotasMax: from.config.roundQuotasMax ?? QUOTAS_PER_SYNC_MAX,
     serviceCidr: from.config.serviceCidr,
     outside: from.config.outside ?? {},
     podSecurity: from.config.podSecurity ?? POD_SECURITY_DEFAULTS,
@@ -111,7 +111,7 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     parseIpv4Range(config.serviceCidr) !== undefined,
     `serviceCidr ${config.serviceCidr} is not an IPv4 range such as ${SERVICE_CIDR_DEFAULT}`,
   );
-  const decoded = new DecodedCache();
+  const decoded = new DecodedObjectCache();
   const outside = createExternalAuth(config.outside, { ...from, log: from.log.scope('registry') });
   const core: RegistryCore = {
     ...from,
@@ -120,13 +120,13 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     decoded,
     lookups: new StoredObjectCache(decoded),
     alike: new ValidationCache(),
-    bindings: new FastBindingPlanner(),
+    bindings: new FastPodBindingPlanner(),
     contention: new ContendedWriteQueue(),
     storeQuota: new StoreQuota(from),
     rbac: {
       ...createRbac(from.reader, decoded),
       webhook: outside.access,
-      isRelated: createNodeRelations(from.reader, decoded),
+      isRelated: createNodeRelationCheck(from.reader, decoded),
     },
     kinds: createServedKinds(from.reader),
     programs: new CelProgramCache(),
@@ -147,7 +147,7 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     spendToken: (person) => revokeDashboardToken(placeNow(), person),
     spendTokensOf: (user) => revokeAllUserTokens(placeNow(), user),
     webhook: outside.access,
-    quotas: createQuotaKeeper(core),
+    quotas: createQuotaStatusReconciler(core),
     kinds: core.kinds,
     aggregation: createApiAggregator(core),
     verbsFor(identity, annotations, request) {
@@ -155,17 +155,17 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
         annotations === undefined ? core : { ...core, annotations, waits: request?.waits, newest: request?.newest };
       return verbsOf(noting, identity);
     },
-    newest: async () => (await awaitFreshView(core, { type: 'linearizable' })).revision,
+    newest: async () => (await awaitFreshStoreView(core, { type: 'linearizable' })).revision,
     requireAllowed: (question) => requireAllowed({ ...question, rbac: core.rbac }),
     requirePath: (identity, verb, path) => requirePathAllowed({ identity, verb, path }, core.rbac),
     impersonate: (identity, as) => impersonate(core.rbac, identity, as),
     countOf: (kind, namespace) =>
       core.reader
         .local()
-        .range({ ...objectRange(kind, kind.namespaced ? namespace : undefined), ...FIRST_KEY_RANGE_READ }).count,
+        .range({ ...objectKeyRange(kind, kind.namespaced ? namespace : undefined), ...FIRST_KEY_RANGE_READ }).count,
     bytesOf(kind, { namespace, name }) {
       const from = name === undefined ? undefined : objectStoreKey(kind, namespace, name);
-      const range = from === undefined ? objectRange(kind, namespace) : { from, to: keyAfter(from) };
+      const range = from === undefined ? objectKeyRange(kind, namespace) : { from, to: keyAfter(from) };
       return core.reader.local().storedBytesIn(range);
     },
     clientFor: (identity): Client => inProcessClient(core, verbsOf(core, identity)),

@@ -22,8 +22,8 @@ import { invalidObjectError, validateFields } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isSelectorOperator } from '#src/api/validation/vocabulary.ts';
 import type { AuthorizationQuery, Rbac } from './authorization-queries.ts';
-import { pathGrantOf } from './authorize-path.ts';
-import { findAuthorizationGrant, hasFixedRules, isRequestAuthorized } from './authorize.ts';
+import { findNonResourcePathGrant } from './authorize-path.ts';
+import { findAuthorizationGrant, hasBuiltInPermissions, isRequestAuthorized } from './authorize.ts';
 import { describeGrant } from './grants.ts';
 import { userInfoOf, type Identity } from '#src/client/client.ts';
 import type { NamedObject } from './raw.ts';
@@ -201,7 +201,8 @@ async function decision(
           subresource: resource.subresource || undefined,
           selectedNode: selectedNodeIn(resource),
         };
-  const grant = 'path' in question ? pathGrantOf(question, rbac) : findAuthorizationGrant({ ...question, rbac });
+  const grant =
+    'path' in question ? findNonResourcePathGrant(question, rbac) : findAuthorizationGrant({ ...question, rbac });
   if (grant !== undefined) return { allowed: true, reason: describeGrant(grant, identity) };
   const asked = await rbac?.webhook?.ask(question);
   if (asked?.allowed === true)
@@ -244,7 +245,7 @@ function rulesIn(question: Question): NonNullable<SelfSubjectRulesReview['status
       incomplete: false,
     };
   }
-  if (question.rbac?.isSeeded() === true && !hasFixedRules(identity))
+  if (question.rbac?.isSeeded() === true && !hasBuiltInPermissions(identity))
     return rulesHeld(question.rbac, identity, namespace);
   const rules = new Map<string, { verbs: string[]; apiGroups: string[]; resources: string[] }>();
   for (const kind of BUILT_IN_KINDS) {

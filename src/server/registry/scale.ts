@@ -7,18 +7,18 @@ import { formatLabelSelector } from '#src/api/selectors.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { hasWebhooksOrPolicies, thenMaybeAsync } from './admission/admission.ts';
-import type { BodyKind } from './admission/attributes.ts';
-import { admitBody, type AdmittedBody } from './body-admission.ts';
+import type { SubresourceBodyKind } from './admission/attributes.ts';
+import { type AdmittedBody, runAdmissionOnBody } from './body-admission.ts';
 import type { RegistryCore } from './core.ts';
 import { objectStoreKey } from './keys.ts';
 import { managedFieldsWriterOf } from './managers.ts';
 import { withManagedFields } from './metadata.ts';
-import type { RegistryWriteRequest, WritePlanner } from './plan.ts';
+import type { ApiWritePlanner, RegistryWriteRequest } from './plan.ts';
 import { decodeObjectAsKind, type NamedObject } from './raw.ts';
 import { badRequest, notFoundError } from './refusals.ts';
-import { planUpdate, type UpdateSpec } from './patch.ts';
+import { type ObjectUpdateSpec, planObjectUpdate } from './patch.ts';
 
-const SCALE: BodyKind = { group: 'autoscaling', version: 'v1', kind: 'Scale' };
+const SCALE: SubresourceBodyKind = { group: 'autoscaling', version: 'v1', kind: 'Scale' };
 
 export interface ScaleSubresource extends KubeObject {
   metadata: ObjectMeta;
@@ -127,7 +127,7 @@ export function scaleAsPartialObject({ apiVersion, kind, custom }: ApiKind, scal
 }
 
 /** Plans a write of …/scale. `wanted` returns the Scale that was sent, or the result of patching the current one. */
-export function planScale(
+export function planScaleWrite(
   core: RegistryCore,
   asked: RegistryWriteRequest,
   wanted: (current: NamedObject) => { object: KubeObject; warnings: string[] },
@@ -136,7 +136,7 @@ export function planScale(
     /** Puts the admitted Scale into the object; by default only the replicas change. */
     write?: (current: NamedObject, scale: KubeObject) => NamedObject;
   },
-): WritePlanner {
+): ApiWritePlanner {
   const { kind, namespace, name } = asked;
   return (view) => {
     const value = view.get(objectStoreKey(kind, namespace, name));
@@ -154,11 +154,11 @@ export function planScale(
         for (const one of [old, scale]) delete one.metadata?.managedFields;
       };
     }
-    return thenMaybeAsync(admitBody(core, view, { asked, body, warnings }), () => {
+    return thenMaybeAsync(runAdmissionOnBody(core, view, { asked, body, warnings }), () => {
       const admitted = { ...sent, spec: scale.spec } as KubeObject;
       const write = how.write ?? ((now: NamedObject) => applyScaleToObject(kind, now, admitted));
-      const produce: UpdateSpec['produce'] = (now) => ({ object: write(now, admitted), warnings });
-      return planUpdate(core, asked, { produce, from: value, isApply: how.isApply === true })(view);
+      const produce: ObjectUpdateSpec['produce'] = (now) => ({ object: write(now, admitted), warnings });
+      return planObjectUpdate(core, asked, { produce, from: value, isApply: how.isApply === true })(view);
     });
   };
 }

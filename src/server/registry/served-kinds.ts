@@ -10,7 +10,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { decodeStoredObject } from './bytes.ts';
-import { objectRange, objectStoreKey } from './keys.ts';
+import { objectKeyRange, objectStoreKey } from './keys.ts';
 import { methodNotAllowed } from './refusals.ts';
 
 export const CRD_RESOURCE_KIND = findKindByResource({
@@ -61,7 +61,9 @@ export function createServedKinds(reader: StoreReader): ServedKinds {
   };
 
   const all = (): readonly ApiKind[] => {
-    const { items } = reader.local().range({ ...objectRange(CRD_RESOURCE_KIND, undefined), ...UNLIMITED_RANGE_READ });
+    const { items } = reader
+      .local()
+      .range({ ...objectKeyRange(CRD_RESOURCE_KIND, undefined), ...UNLIMITED_RANGE_READ });
     const values = items.map((item) => item.value);
     const same = values.length === whole.values.length && values.every((value, i) => value === whole.values[i]);
     if (!same) {

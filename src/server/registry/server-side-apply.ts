@@ -8,28 +8,28 @@ import type { KubeObject } from '#src/api/object.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import type { Patch } from '#src/client/client.ts';
 import type { RegistryCore } from './core.ts';
-import { planCreate } from './create.ts';
+import { planObjectCreate } from './create.ts';
 import { managedFieldsWriterOf } from './managers.ts';
 import { withManagedFields } from './metadata.ts';
-import { planUpdate } from './patch.ts';
-import type { RegistryWriteRequest, WritePlanner } from './plan.ts';
+import { planObjectUpdate } from './patch.ts';
+import type { ApiWritePlanner, RegistryWriteRequest } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 import { badRequest, conflictError } from './refusals.ts';
-import { applyScaleToObject, planScale, scaleAsPartialObject, scaleKind, type ScaleSubresource } from './scale.ts';
+import { applyScaleToObject, planScaleWrite, scaleAsPartialObject, scaleKind, type ScaleSubresource } from './scale.ts';
 
 /** Wraps the planner for an update or apply that finds no object, so that it also requires the verb `create`. */
-export type WithCreatePermission = (planner: WritePlanner) => WritePlanner;
+export type WithCreatePermission = (planner: ApiWritePlanner) => ApiWritePlanner;
 
 /** Plans a PUT or an apply that finds no object. `sent` is the body as it was received. */
-export function planCreateInstead(
+export function planCreateOnMissingObject(
   core: RegistryCore,
   asked: RegistryWriteRequest,
   object: KubeObject,
   { sent, isApply }: { sent: KubeObject; isApply: boolean },
-): WritePlanner {
+): ApiWritePlanner {
   const { kind, name } = asked;
   const { resourceVersion: _ofAnother, ...metadata } = object.metadata ?? {};
-  const create = planCreate(core, asked, { ...object, metadata }, { isApply });
+  const create = planObjectCreate(core, asked, { ...object, metadata }, { isApply });
   return (view) => {
     // Controllers send the uid so that an object which was deleted in the meantime is not recreated.
     const uid = sent.metadata?.uid ?? '';
@@ -46,7 +46,7 @@ export function planCreateInstead(
 }
 
 /** Requires the name in the body to match the name in the URL. @throws ApiError 400. */
-export function requireSameName(sent: string, asked: string): void {
+export function requireBodyNameMatchesUrl(sent: string, asked: string): void {
   if (sent !== '' && sent !== asked)
     throw badRequest(`the name of the object (${sent}) does not match the name on the URL (${asked})`);
 }
@@ -55,12 +55,12 @@ export function requireSameName(sent: string, asked: string): void {
  * Plans a server-side apply. @throws ApiError 409 for fields that others manage, 400 and 422 for a configuration that
  * cannot be read.
  */
-export function planApply(
+export function planServerSideApply(
   core: RegistryCore,
   asked: RegistryWriteRequest,
   patch: Patch,
   creating: WithCreatePermission,
-): WritePlanner {
+): ApiWritePlanner {
   const { kind, name, subresource = '', identity, options } = asked;
   const { fieldManager, force = false } = options;
   if ((fieldManager ?? '') === '')
@@ -74,9 +74,9 @@ export function planApply(
   const writer = { ...managedFieldsWriterOf(core, identity, { fieldManager, subresource }), force };
   if (subresource === 'scale') return planApplyScale(core, asked, patch, writer);
   const { config, warnings } = configurationOf(asked, patch);
-  requireSameName(config.metadata?.name ?? '', name);
+  requireBodyNameMatchesUrl(config.metadata?.name ?? '', name);
   const created = subresource === '' ? serverSideApply(kind, undefined, config, writer) : undefined;
-  return planUpdate(core, asked, {
+  return planObjectUpdate(core, asked, {
     isApply: true,
     produce: (current) => {
       const applied = serverSideApply(kind, current, config, writer) as NamedObject;
@@ -92,7 +92,10 @@ export function planApply(
       ? {}
       : {
           createInstead: creating(
-            planCreateInstead(core, asked, canonical(created, kind), { sent: patch.body as KubeObject, isApply: true }),
+            planCreateOnMissingObject(core, asked, canonical(created, kind), {
+              sent: patch.body as KubeObject,
+              isApply: true,
+            }),
           ),
         }),
   });
@@ -107,15 +110,15 @@ function planApplyScale(
   asked: RegistryWriteRequest,
   patch: Patch,
   writer: FieldManagerIdentity & { force: boolean },
-): WritePlanner {
+): ApiWritePlanner {
   const { kind, name } = asked;
   const { config, warnings } = configurationOf({ ...asked, kind: scaleKind(kind) }, patch);
-  requireSameName(config.metadata?.name ?? '', name);
+  requireBodyNameMatchesUrl(config.metadata?.name ?? '', name);
   if ((config as Partial<ScaleSubresource>).spec?.replicas === undefined)
     throw invalidObjectError({ group: 'autoscaling', kind: 'Scale' }, name, [
       { reason: 'FieldValueRequired', field: 'spec.replicas', message: 'Required value' },
     ]);
-  return planScale(core, asked, () => ({ object: config, warnings }), {
+  return planScaleWrite(core, asked, () => ({ object: config, warnings }), {
     isApply: true,
     write: (current, scale) => {
       const { metadata } = applyScaleToObject(kind, current, scale);

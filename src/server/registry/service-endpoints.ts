@@ -7,7 +7,7 @@ import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { controllerOf, formatTime } from '#src/api/object.ts';
 import { ENDPOINTS } from '#src/api/resources.ts';
 import type { Transaction } from '#src/base/store/command.ts';
-import type { WriteDraft } from './admission/attributes.ts';
+import type { ApiWriteDraft } from './admission/attributes.ts';
 import type { RegistryCoreSubset } from './core.ts';
 import { releaseQuota } from './admission/resource-quota.ts';
 import { splitAroundRevision } from './bytes.ts';
@@ -21,7 +21,7 @@ const KIND = findKindByResource(ENDPOINTS) as ApiKind;
  * and those that the Service controls are left to the garbage collector.
  */
 export function deleteEndpointsOf(
-  at: Pick<WriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>, 'core' | 'view'>,
+  at: Pick<ApiWriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>, 'core' | 'view'>,
   { metadata: service }: NamedObject,
 ): Transaction {
   const key = objectStoreKey(KIND, service.namespace, service.name ?? '');

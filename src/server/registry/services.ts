@@ -9,7 +9,7 @@ import type { Service, ServicePort, ServiceSpec } from '#src/api/objects/service
 import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoreKey, StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { isMarkerHeldBy, markerBytes } from './bytes.ts';
+import { encodeMarkerKeyValue, isMarkerKeyHeldBy } from './bytes.ts';
 import { clusterIpKey, fillClusterIps, pickFreeNumber } from './cluster-ips.ts';
 import type { RegistryCore } from './core.ts';
 import { nodePortKey } from './keys.ts';
@@ -88,7 +88,7 @@ export function allocateServiceAddresses(
   }
   fillNodePorts(place.core, service, { taken, owned }, refuse);
   const wanted = allocatedKeys(service);
-  const holder = markerBytes(holderOf(service));
+  const holder = encodeMarkerKeyValue(holderOf(service));
   // The keys to create include those of health check ports that earlier releases stored without allocating them.
   const fresh = wanted.filter((key) => place.view.get(key) === undefined);
   const dropped = old === undefined ? [] : heldKeys(place.view, old).filter((key) => !wanted.includes(key));
@@ -110,7 +110,7 @@ export function releaseServiceAddresses(view: StoreView, object: NamedObject): S
 function heldKeys(view: StoreView, service: ServiceObject): StoreKey[] {
   return allocatedKeys(service).filter((key) => {
     const value = view.get(key);
-    return value !== undefined && isMarkerHeldBy(value, holderOf(service));
+    return value !== undefined && isMarkerKeyHeldBy(value, holderOf(service));
   });
 }
 

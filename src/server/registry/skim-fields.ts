@@ -20,7 +20,7 @@ const CLOSE_BRACE = 0x7d;
  * Matches a stored value against a field selector. Returns undefined if the bytes are not in the form that we write,
  * and must be decoded.
  */
-export type FieldSkimmer = (value: StoredValue) => boolean | undefined;
+export type RawBytesFieldMatcher = (value: StoredValue) => boolean | undefined;
 
 /** Members to read; `true` means the whole value. */
 type Wanted = Map<string, Wanted | true>;
@@ -31,7 +31,7 @@ type Wanted = Map<string, Wanted | true>;
  * remaining objects it walks to the members that the selector names and skips the rest. It works only for bytes in the
  * version that the selector refers to.
  */
-export function createFieldSkimmer(fields: FieldMatcher): FieldSkimmer {
+export function createRawBytesFieldMatcher(fields: FieldMatcher): RawBytesFieldMatcher {
   const searches = fields.terms.map((term) => ({ equal: term.equal, texts: textsOf(term) }));
   const wanted: Wanted = new Map();
   const paths = fields.terms.flatMap(({ path }) => selectorFieldPaths(path));
@@ -53,16 +53,16 @@ export function createFieldSkimmer(fields: FieldMatcher): FieldSkimmer {
   };
 }
 
-/** The fields that `skimOutline` reads besides the labels. A Secret cannot be selected by any others. */
-export const OUTLINE_FIELDS: readonly string[] = ['metadata.name', 'metadata.namespace', 'type'];
+/** The fields that `scanObjectSummary` reads besides the labels. A Secret cannot be selected by any others. */
+export const OBJECT_SUMMARY_FIELDS: readonly string[] = ['metadata.name', 'metadata.namespace', 'type'];
 const OUTLINE: Wanted = new Map();
-for (const path of [...OUTLINE_FIELDS, 'metadata.labels']) want(OUTLINE, path.split('.'));
+for (const path of [...OBJECT_SUMMARY_FIELDS, 'metadata.labels']) want(OUTLINE, path.split('.'));
 
 /**
- * Returns the object with only its labels and `OUTLINE_FIELDS`; undefined if the bytes are not in the form that we
+ * Returns the object with only its labels and `OBJECT_SUMMARY_FIELDS`; undefined if the bytes are not in the form that we
  * write.
  */
-export function skimOutline(bytes: Uint8Array): object | undefined {
+export function scanObjectSummary(bytes: Uint8Array): object | undefined {
   return project({ bytes: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), at: 0 }, OUTLINE);
 }
 

@@ -22,20 +22,20 @@ const LABELS = new TextEncoder().encode('labels":');
  * The labels read from stored bytes. `known: false` means that the bytes are not in the form that we write, and must be
  * decoded.
  */
-export type SkimmedLabels = { known: true; labels: Labels | undefined } | { known: false };
+export type ScannedLabels = { known: true; labels: Labels | undefined } | { known: false };
 
-const UNKNOWN: SkimmedLabels = { known: false };
-const NONE: SkimmedLabels = { known: true, labels: undefined };
+const UNKNOWN: ScannedLabels = { known: false };
+const NONE: ScannedLabels = { known: true, labels: undefined };
 
 /** False if the labels of a stored object certainly fail the test. It neither decodes nor decrypts the object. */
-export function mayHaveLabels(value: StoredValue, matches: (labels: Labels) => boolean): boolean {
+export function mayMatchLabelSelector(value: StoredValue, matches: (labels: Labels) => boolean): boolean {
   const outline = value.outline?.members as { metadata?: { labels?: Labels } } | undefined;
-  const skimmed: SkimmedLabels =
-    outline === undefined ? skimLabels(value) : { known: true, labels: outline.metadata?.labels };
+  const skimmed: ScannedLabels =
+    outline === undefined ? scanStoredLabels(value) : { known: true, labels: outline.metadata?.labels };
   return !skimmed.known || matches(skimmed.labels ?? {});
 }
 
-export function skimLabels({ bytes, revisionAt, revisionLength }: StoredValue): SkimmedLabels {
+export function scanStoredLabels({ bytes, revisionAt, revisionLength }: StoredValue): ScannedLabels {
   let at = revisionAt + revisionLength;
   if (bytes[at] !== QUOTE) return UNKNOWN;
   at += 1;
@@ -59,7 +59,7 @@ export function skimLabels({ bytes, revisionAt, revisionLength }: StoredValue): 
 const META_START = new TextEncoder().encode('{"resourceVersion":"');
 
 /** Returns the bytes of `metadata`; undefined if the bytes are not in the form that we write. */
-export function skimMetadata({ bytes, revisionAt }: StoredValue): Uint8Array | undefined {
+export function scanMetadataBytes({ bytes, revisionAt }: StoredValue): Uint8Array | undefined {
   const from = revisionAt - META_START.length;
   for (let i = 0; i < META_START.length; i += 1) if (bytes[from + i] !== META_START[i]) return undefined;
   const end = jsonValueEnd(bytes, from);
@@ -74,7 +74,7 @@ const { indexOf } = Buffer.prototype;
  * Returns the byte range of `managedFields`, the last member of `metadata`, including the comma before it; undefined if
  * there are none.
  */
-export function skimManagedFields({ bytes, revisionAt }: StoredValue): { from: number; to: number } | undefined {
+export function scanManagedFieldsRange({ bytes, revisionAt }: StoredValue): { from: number; to: number } | undefined {
   const from = indexOf.call(bytes, MANAGED_FIELDS_KEY, revisionAt);
   const to = from < 0 ? -1 : jsonValueEnd(bytes, from + MANAGED_FIELDS_KEY.length - 1);
   return to < 0 || bytes[to] !== CLOSE_BRACE ? undefined : { from, to };

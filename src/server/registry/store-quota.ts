@@ -16,7 +16,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { storedValueByteLength, storeEntrySizeBytes } from '#src/base/store/command.ts';
 import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { WritePlan } from './plan.ts';
+import type { ApiWritePlan } from './plan.ts';
 import { qualifiedResourceName } from './refusals.ts';
 import { formatWholeMebibytes } from './store-usage.ts';
 
@@ -85,7 +85,7 @@ export class StoreQuota {
   }
 
   /** Reserves space for the plans that fit, and rejects the others. */
-  reserve(plans: readonly WritePlan[], writer: Writer): StoreSpaceReservation {
+  reserve(plans: readonly ApiWritePlan[], writer: Writer): StoreSpaceReservation {
     const view = this.#ports.reader.local();
     const limit = this.#limit(view);
     const usedBytes = view.storedBytes + this.#pendingBytes;
@@ -115,7 +115,7 @@ export class StoreQuota {
   }
 }
 
-function writtenBy({ operations }: WritePlan): number {
+function writtenBy({ operations }: ApiWritePlan): number {
   let bytes = 0;
   for (const one of operations)
     if (one.type === 'put') bytes += storeEntrySizeBytes(one.key, one.head.length + one.tail.length);
@@ -126,7 +126,7 @@ function writtenBy({ operations }: WritePlan): number {
  * Returns the number of bytes by which a plan grows the state. Revision digits are not counted, so a Lease does not
  * grow when its revision gains a digit.
  */
-function growthOf(plan: WritePlan, view: StoreView): number {
+function growthOf(plan: ApiWritePlan, view: StoreView): number {
   if (plan.outcome === 'removed') return 0;
   let bytes = writtenBy(plan);
   for (const one of plan.operations) {
@@ -139,7 +139,7 @@ function growthOf(plan: WritePlan, view: StoreView): number {
 
 /** Returns the maximum state size that this write may reach. */
 function ceilingOf(
-  { plan, growth, writer, view }: { plan: WritePlan; growth: number; writer: Writer; view: StoreView },
+  { plan, growth, writer, view }: { plan: ApiWritePlan; growth: number; writer: Writer; view: StoreView },
   { quotaBytes, reserveFromBytes }: StoreLimit,
 ): number {
   if (plan.isDeletion === true) return Infinity;
@@ -159,10 +159,10 @@ function ceilingOf(
   return isSmall && !isNew ? withReserve(1 / 2) : quotaBytes;
 }
 
-const isLease = ({ resource }: WritePlan): boolean =>
+const isLease = ({ resource }: ApiWritePlan): boolean =>
   resource.resource === 'leases' && resource.group === 'coordination.k8s.io';
 
-const isEvent = ({ resource }: WritePlan): boolean =>
+const isEvent = ({ resource }: ApiWritePlan): boolean =>
   resource.resource === 'events' && (resource.group === '' || resource.group === 'events.k8s.io');
 
 /**
@@ -175,7 +175,7 @@ function isClusterItself({ identity, isRestored }: Writer): boolean {
   return user.startsWith('system:') && !isOthers && isRestored !== true;
 }
 
-function refusalOf(plan: WritePlan, usedBytes: number, { quotaBytes }: StoreLimit): ApiError {
+function refusalOf(plan: ApiWritePlan, usedBytes: number, { quotaBytes }: StoreLimit): ApiError {
   const message =
     `${qualifiedResourceName(plan.resource)} "${plan.name}" was not written: the cluster's store has no room for it ` +
     `(${formatWholeMebibytes(usedBytes)} of its quota of ${formatWholeMebibytes(quotaBytes)} are used). Delete objects, or raise the quota; ` +

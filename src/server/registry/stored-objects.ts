@@ -5,17 +5,17 @@
  */
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { objectRange, objectStoreKey } from './keys.ts';
-import type { DecodedCache, NamedObject } from './raw.ts';
+import { objectKeyRange, objectStoreKey } from './keys.ts';
+import type { DecodedObjectCache, NamedObject } from './raw.ts';
 
 export class StoredObjectCache {
-  readonly #decoded: DecodedCache;
+  readonly #decoded: DecodedObjectCache;
   #view: StoreView | undefined;
   #revision = -1;
   /** Results by kind, then by namespace; '' means all namespaces. */
   readonly #found = new Map<ApiKind, Map<string, readonly NamedObject[]>>();
 
-  constructor(decoded: DecodedCache) {
+  constructor(decoded: DecodedObjectCache) {
     this.#decoded = decoded;
   }
 
@@ -38,7 +38,7 @@ export class StoredObjectCache {
     let objects = found.get(namespace ?? '');
     if (objects === undefined) {
       const { items } = view.range({
-        ...objectRange(kind, namespace),
+        ...objectKeyRange(kind, namespace),
         limit: most,
         bytesMax: Infinity,
         uncounted: true,

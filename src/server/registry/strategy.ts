@@ -25,7 +25,7 @@ import { JOB_NAME_LABEL, JOB_UID_LABEL } from '#src/api/well-known.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { NamedObject } from './raw.ts';
 
-export interface StrategyRequest {
+export interface RestStrategyRequest {
   identity: Identity;
   nowMs: number;
   /** The subresource being written, or '' for the object itself. */
@@ -33,12 +33,12 @@ export interface StrategyRequest {
 }
 
 interface Strategy {
-  create?: (object: never, request: StrategyRequest) => void;
+  create?: (object: never, request: RestStrategyRequest) => void;
   /**
    * Prepares an update. If the write may not change the status or the spec, `updated` already has that part from
    * `current`.
    */
-  update?: (updated: never, current: never, request: StrategyRequest) => void;
+  update?: (updated: never, current: never, request: RestStrategyRequest) => void;
 }
 
 const STRATEGIES: Record<string, Strategy> = {
@@ -75,10 +75,10 @@ function keyOf(kind: ApiKind): string {
 }
 
 /** Applies the create strategy of the kind. Modifies the object in place. */
-export function prepareForCreate(kind: ApiKind, object: NamedObject, request: StrategyRequest): void {
+export function prepareForCreate(kind: ApiKind, object: NamedObject, request: RestStrategyRequest): void {
   if (kind.hasStatus && !OWN_STATUS.has(keyOf(kind))) resetStatus(kind, object as NamedObject & { status?: unknown });
   const create = STRATEGIES[keyOf(kind)]?.create as
-    | ((object: NamedObject, request: StrategyRequest) => void)
+    | ((object: NamedObject, request: RestStrategyRequest) => void)
     | undefined;
   create?.(object, request);
 }
@@ -88,10 +88,10 @@ export function prepareForUpdate(
   kind: ApiKind,
   updated: NamedObject,
   current: NamedObject,
-  request: StrategyRequest,
+  request: RestStrategyRequest,
 ): void {
   const update = STRATEGIES[keyOf(kind)]?.update as
-    | ((updated: NamedObject, current: NamedObject, request: StrategyRequest) => void)
+    | ((updated: NamedObject, current: NamedObject, request: RestStrategyRequest) => void)
     | undefined;
   update?.(updated, current, request);
 }
@@ -124,7 +124,7 @@ function resetStatus(kind: ApiKind, object: { status?: unknown }): void {
 /**
  * Sets the initial status of a Pod: its phase, its QoS class and, if it has scheduling gates, the matching condition.
  */
-function startPod(pod: Pod, { nowMs }: StrategyRequest): void {
+function startPod(pod: Pod, { nowMs }: RestStrategyRequest): void {
   mergeMatchLabelKeys(pod);
   copyAppArmorAnnotations(pod);
   const isGated = (pod.spec?.schedulingGates ?? []).length > 0;
@@ -240,11 +240,11 @@ function countTemplateGeneration(updated: DaemonSet, current: DaemonSet): void {
   setTemplateGeneration(updated, (Number.isSafeInteger(before) ? before : 1) + (changed ? 1 : 0));
 }
 
-function startPhase(volume: PersistentVolume, request: StrategyRequest): void {
+function startPhase(volume: PersistentVolume, request: RestStrategyRequest): void {
   volume.status = { ...volume.status, lastPhaseTransitionTime: formatTime(request.nowMs) };
 }
 
-function notePhase(updated: PersistentVolume, current: PersistentVolume, request: StrategyRequest): void {
+function notePhase(updated: PersistentVolume, current: PersistentVolume, request: RestStrategyRequest): void {
   if (request.subresource !== 'status' || updated.status?.phase === current.status?.phase) return;
   const { lastPhaseTransitionTime: given } = updated.status ?? {};
   if (given !== undefined && given !== current.status?.lastPhaseTransitionTime) return;
@@ -265,7 +265,11 @@ function normalizeDataSources(claim: PersistentVolumeClaim): void {
 }
 
 /** Removes the status of each device that is no longer allocated to the claim. */
-function forgetReturnedDevices(updated: ResourceClaim, current: ResourceClaim, { subresource }: StrategyRequest): void {
+function forgetReturnedDevices(
+  updated: ResourceClaim,
+  current: ResourceClaim,
+  { subresource }: RestStrategyRequest,
+): void {
   const { devices, ...status } = updated.status ?? {};
   if (subresource !== 'status' || devices === undefined) return;
   const idOf = ({ driver, pool, device }: Pick<AllocatedDeviceStatus, 'driver' | 'pool' | 'device'>): string =>
@@ -279,7 +283,7 @@ function forgetReturnedDevices(updated: ResourceClaim, current: ResourceClaim, {
 }
 
 /** Sets the username, groups and uid of a CertificateSigningRequest to those of the caller. */
-function setRequester(object: CertificateSigningRequest, { identity }: StrategyRequest): void {
+function setRequester(object: CertificateSigningRequest, { identity }: RestStrategyRequest): void {
   const { username: _user, uid: _uid, groups: _groups, extra: _extra, ...spec } = object.spec ?? {};
   object.spec = {
     ...spec,
@@ -300,7 +304,7 @@ const VERDICTS = ['Approved', 'Denied'];
 function keepRequest(
   updated: CertificateSigningRequest,
   current: CertificateSigningRequest,
-  request: StrategyRequest,
+  request: RestStrategyRequest,
 ): void {
   updated.spec = current.spec;
   if (request.subresource === '') return;
@@ -318,7 +322,7 @@ function keepRequest(
 function stamped(
   condition: CertificateSigningRequestCondition,
   known: readonly CertificateSigningRequestCondition[],
-  { nowMs }: StrategyRequest,
+  { nowMs }: RestStrategyRequest,
 ): CertificateSigningRequestCondition {
   const before = known.find(({ type }) => type === condition.type);
   const now = formatTime(nowMs);

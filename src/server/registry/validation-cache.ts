@@ -12,7 +12,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 const ALIKE_CHARS_MAX = 16 * 1024;
 
 /** An object's content without the fields that differ between objects from the same template. */
-export interface TemplateFingerprint {
+export interface SharedContentFingerprint {
   /** JSON of the members other than apiVersion, kind and metadata. */
   readonly content: string;
   /** `content` with a gap wherever the name of a Pod's token volume occurs. */
@@ -20,7 +20,7 @@ export interface TemplateFingerprint {
   readonly metadata: string;
 }
 
-interface Last extends TemplateFingerprint {
+interface Last extends SharedContentFingerprint {
   manager: string;
   managedFields: readonly ManagedFieldsEntry[];
 }
@@ -30,12 +30,12 @@ const GAP = '\0';
 /** Matches the name of a token volume. All names of this form are equally valid. */
 const TOKEN_VOLUME = /^kube-api-access-[a-z0-9]{5}$/;
 
-export function templateFingerprintOf({
+export function sharedContentFingerprintOf({
   apiVersion: _version,
   kind,
   metadata,
   ...members
-}: KubeObject): TemplateFingerprint {
+}: KubeObject): SharedContentFingerprint {
   const { name: _name, uid: _uid, creationTimestamp: _created, ...others } = metadata ?? {};
   const volumes = kind === 'Pod' ? (members as Pod).spec?.volumes : undefined;
   const volume = volumes?.find(({ name }) => TOKEN_VOLUME.test(name))?.name;
@@ -50,18 +50,18 @@ export class ValidationCache {
   readonly #valid = new WeakMap<ApiKind, string>();
 
   /** Whether the last valid object of the kind had the same content, so that the new object is valid too. */
-  isKnown(kind: ApiKind, { shape }: TemplateFingerprint): boolean {
+  isKnown(kind: ApiKind, { shape }: SharedContentFingerprint): boolean {
     return this.#valid.get(kind) === shape;
   }
 
-  noteValid(kind: ApiKind, { shape }: TemplateFingerprint): void {
+  noteValid(kind: ApiKind, { shape }: SharedContentFingerprint): void {
     if (shape.length <= ALIKE_CHARS_MAX) this.#valid.set(kind, shape);
   }
 
   /** Returns the cached managedFields for a new object; undefined if they must be computed. */
   managedFields(
     kind: ApiKind,
-    { content, metadata }: TemplateFingerprint,
+    { content, metadata }: SharedContentFingerprint,
     writer: FieldManagerIdentity,
   ): ManagedFieldsEntry[] | undefined {
     const last = this.#last.get(kind);
@@ -72,7 +72,7 @@ export class ValidationCache {
 
   note(
     kind: ApiKind,
-    likeness: TemplateFingerprint,
+    likeness: SharedContentFingerprint,
     { manager }: FieldManagerIdentity,
     managedFields: ManagedFieldsEntry[],
   ): void {

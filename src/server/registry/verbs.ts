@@ -11,14 +11,14 @@ import type { TokenRequestObject } from '#src/api/token-request.ts';
 import type { DeleteOptions, Identity, ListOptions, WatchOptions, Write, WriteOptions } from '#src/client/client.ts';
 import { requireAllowed } from './authorize.ts';
 import { admitConnect, type ConnectAdmissionResult } from './body-admission.ts';
-import { type CommitResult, commitWrite, commitWrites, DELETIONS_AT_ONCE } from './commit.ts';
+import { commitWrite, type CommitWriteResult, commitWrites, CONCURRENT_DELETIONS_MAX } from './commit.ts';
 import { getComponentStatus, isComponentStatus, listComponentStatuses } from './component-statuses.ts';
 import { listConvertedObjects, readConvertedObject, watchConvertedObjects } from './conversion.ts';
 import type { RegistryCore } from './core.ts';
 import { deleteCollection, type DeleteCollectionResult } from './delete-collection.ts';
 import { isNamespaceKind } from './namespaces.ts';
-import type { RegistryWriteResult, WritePlanner, WriteTarget } from './plan.ts';
-import { createWritePlannerFactory, type RequirePermission } from './planners.ts';
+import type { ApiWritePlanner, ApiWriteTarget, RegistryWriteResult } from './plan.ts';
+import { createApiWritePlannerFactory, type RequirePermission } from './planners.ts';
 import type { RawObject } from './raw.ts';
 import type { RawList } from './read.ts';
 import { evaluateReview, isReviewKind } from './reviews.ts';
@@ -37,20 +37,20 @@ export interface RegistryVerbs {
   stateAgeMs(): number | undefined;
   /** Checks a permission. @throws ApiError 403 if this identity does not have it. */
   require: RequirePermission;
-  get(kind: ApiKind, place: WriteTarget & { resourceVersion?: string | undefined }): Promise<RawObject>;
+  get(kind: ApiKind, place: ApiWriteTarget & { resourceVersion?: string | undefined }): Promise<RawObject>;
   /** Returns the Scale subresource of the object. */
-  getScale(kind: ApiKind, place: WriteTarget): Promise<KubeObject>;
+  getScale(kind: ApiKind, place: ApiWriteTarget): Promise<KubeObject>;
   list(kind: ApiKind, options: ListOptions): Promise<RawList>;
   watch(kind: ApiKind, options: WatchOptions): Promise<RawWatch>;
   write(write: Write, options?: WriteOptions): Promise<RegistryWriteResult>;
   /** Commits independent writes in one proposal, and returns one result for each, in order. */
-  writeAll(writes: readonly Write[], options?: WriteOptions): Promise<CommitResult[]>;
+  writeAll(writes: readonly Write[], options?: WriteOptions): Promise<CommitWriteResult[]>;
   /** Runs admission for exec, attach, portforward or proxy with the given options. */
-  connect(kind: ApiKind, place: WriteTarget, options: KubeObject): Promise<ConnectAdmissionResult>;
+  connect(kind: ApiKind, place: ApiWriteTarget, options: KubeObject): Promise<ConnectAdmissionResult>;
   /** Handles POST serviceaccounts/NAME/token. */
   requestToken(
     kind: ApiKind,
-    place: WriteTarget,
+    place: ApiWriteTarget,
     request: TokenRequestObject,
     options: WriteOptions,
   ): Promise<TokenRequestObject & { warnings: string[] }>;
@@ -85,9 +85,9 @@ export function createRegistryVerbs(core: RegistryCore, identity: Identity): Reg
       rbac: core.rbac,
     });
   };
-  const plan = createWritePlannerFactory(core, identity, require);
+  const plan = createApiWritePlannerFactory(core, identity, require);
   /** An error during planning fails only that one write of the batch. */
-  const tryPlan = (write: Write, options: WriteOptions): WritePlanner | ApiError => {
+  const tryPlan = (write: Write, options: WriteOptions): ApiWritePlanner | ApiError => {
     try {
       return plan(write, options);
     } catch (error) {
@@ -131,7 +131,7 @@ export function createRegistryVerbs(core: RegistryCore, identity: Identity): Reg
     async writeAll(writes, options = {}) {
       const planners = writes.map((write) => tryPlan(write, options));
       const isDeletion = writes.every(({ verb }) => verb === 'delete');
-      return await commitWrites(core, planners, { ...options, identity }, isDeletion ? DELETIONS_AT_ONCE : 1);
+      return await commitWrites(core, planners, { ...options, identity }, isDeletion ? CONCURRENT_DELETIONS_MAX : 1);
     },
     connect: async (kind, place, options) =>
       await admitConnect(core, { kind, ...place, identity, options: {} }, options),

@@ -9,10 +9,16 @@ import { isFault } from '#src/base/fault.ts';
 import { storedValueByteLength, type StoreEvent } from '#src/base/store/command.ts';
 import type { StoreView, StoreWatch } from '#src/base/store/view.ts';
 import type { WatchOptions } from '#src/client/client.ts';
-import { awaitFreshView, type RegistryCore } from './core.ts';
+import { awaitFreshStoreView, type RegistryCore } from './core.ts';
 import { checkWatchOptions } from './list-options.ts';
 import { DerivedRawObject, storedRawObject, type NamedObject, type RawObject } from './raw.ts';
-import { freshnessOf, keyRangeForSelection, type ObjectSelection, parseObjectSelection, readRange } from './read.ts';
+import {
+  keyRangeForSelection,
+  type ObjectSelection,
+  parseObjectSelection,
+  readFreshnessOf,
+  readStoreRange,
+} from './read.ts';
 import { resourceExpiredError, revisionTooOldError } from './refusals.ts';
 import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 
@@ -63,8 +69,8 @@ export async function openWatch(core: RegistryCore, kind: ApiKind, options: Watc
   checkWatchOptions(options);
   const selection = parseObjectSelection(kind, options);
   const given = options.resourceVersion ?? '';
-  const freshness = freshnessOf(given);
-  const view = await awaitFreshView(core, freshness);
+  const freshness = readFreshnessOf(given);
+  const view = await awaitFreshStoreView(core, freshness);
   const range = keyRangeForSelection(kind, options.namespace, selection);
   // A watch without a revision, at revision 0, or with sendInitialEvents begins with the current objects.
   const fromNow = freshness.type === 'atLeast' && options.sendInitialEvents !== true;
@@ -81,7 +87,7 @@ async function initialOf(
   { kind, range, options }: { kind: ApiKind; range: { from: string; to: string }; options: WatchOptions },
 ): Promise<WatchStart> {
   if (options.sendInitialEvents === false) return { initial: [], revision: view.revision, endsWithBookmark: false };
-  const found = await readRange(core, view, { ...range, limit: 0 });
+  const found = await readStoreRange(core, view, { ...range, limit: 0 });
   return {
     initial: found.items.map((item) => storedRawObject(kind, item.value)),
     revision: found.revision,

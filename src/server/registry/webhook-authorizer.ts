@@ -11,12 +11,12 @@ import type { Http } from '#src/base/ports/http.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Identity } from '#src/client/client.ts';
 import type {
-  AccessWebhook,
   AuthorizationAttributes,
   AuthorizationQuery,
+  AuthorizationWebhook,
   WebhookAccessDecision,
 } from './authorization-queries.ts';
-import type { AccessWebhookSettings } from './config.ts';
+import type { AuthorizationWebhookSettings } from './config.ts';
 import { ReviewResponseCache, sendWebhookReview } from './review-server.ts';
 
 const WEBHOOK_DOWN: ExpiringProblemKind = {
@@ -29,10 +29,10 @@ const ANSWERS_MAX = 8192;
 /** The maximum length of a review. Kubernetes does not cache longer reviews, and Kontiki does not send them. */
 const QUESTION_CHARACTERS_MAX = 10_000;
 
-export function createAccessWebhook(
-  { server, allowedCacheSeconds, refusedCacheSeconds }: AccessWebhookSettings,
+export function createAuthorizationWebhook(
+  { server, allowedCacheSeconds, refusedCacheSeconds }: AuthorizationWebhookSettings,
   { http, clock, log }: { http: Pick<Http, 'fetch'>; clock: Clock; log: Log },
-): AccessWebhook {
+): AuthorizationWebhook {
   const known = new ReviewResponseCache<WebhookAccessDecision>(ANSWERS_MAX);
   const asking = new Map<string, Promise<WebhookAccessDecision>>();
 

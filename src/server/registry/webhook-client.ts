@@ -7,8 +7,8 @@ import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { decodeStoredObject, utf8 } from './bytes.ts';
 import type { WebhookContext } from './core.ts';
-import { objectRange, objectStoreKey } from './keys.ts';
-import { mayHaveLabels } from './skim-metadata.ts';
+import { objectKeyRange, objectStoreKey } from './keys.ts';
+import { mayMatchLabelSelector } from './skim-metadata.ts';
 
 export interface WebhookTarget {
   url?: string;
@@ -134,9 +134,9 @@ export function findReadyServiceEndpoint(
   const wanted = service.spec?.ports?.find((one) => one.port === port);
   if (wanted === undefined) throw new Error(`no service port ${port} found for service "${name}"`);
   if (service.spec?.type === 'ExternalName') return { host: service.spec.externalName ?? '', port };
-  const range = objectRange(kindOf('discovery.k8s.io', 'endpointslices'), namespace);
+  const range = objectKeyRange(kindOf('discovery.k8s.io', 'endpointslices'), namespace);
   const found = view.range({ ...range, ...UNLIMITED_RANGE_READ }).items.flatMap(({ value }) => {
-    if (!mayHaveLabels(value, (labels) => labels[SERVICE_NAME_LABEL] === name)) return [];
+    if (!mayMatchLabelSelector(value, (labels) => labels[SERVICE_NAME_LABEL] === name)) return [];
     const slice = decodeStoredObject(value) as unknown as EndpointSlice;
     if (slice.metadata.labels?.[SERVICE_NAME_LABEL] !== name) return [];
     const at = slice.ports?.find((one) => (one.name ?? '') === (wanted.name ?? ''))?.port;

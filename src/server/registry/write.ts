@@ -14,24 +14,24 @@ import {
   validateUpdate,
 } from '#src/api/validation.ts';
 import { runMutatingAdmission, runValidatingAdmission, thenMaybeAsync } from './admission/admission.ts';
-import { isPodKind, type WriteDraft, isExternalWrite } from './admission/attributes.ts';
+import { isPodKind, type ApiWriteDraft, isExternalWrite } from './admission/attributes.ts';
 import { defaultAndValidateApiService, markLocalApiService } from './api-services.ts';
 import type { AdmissionContext, RegistryCoreSubset } from './core.ts';
 import { acceptNamesIfCrd, applyDefaultsIfCrd, defaultAndValidateCrd } from './definitions.ts';
-import { validateDeviceRules } from './device-rules.ts';
-import { encodeDraftAsPlan } from './encode-draft.ts';
+import { validateDeviceResourceFields } from './device-rules.ts';
+import { encodeDraftAsWritePlan } from './encode-draft.ts';
 import { yieldIfLargeWrite } from './large-writes.ts';
-import { computeFieldOwnership, fingerprintOfNewObject, recordManagers } from './managers.ts';
+import { computeFieldOwnership, fingerprintOfNewObject, recordManagedFields } from './managers.ts';
 import { updateGeneration, withManagedFields } from './metadata.ts';
-import type { WritePlan } from './plan.ts';
-import { checkPolicyTypes } from './policy-types.ts';
+import type { ApiWritePlan } from './plan.ts';
+import { typeCheckAdmissionPolicy } from './policy-types.ts';
 import { causesAfterRatcheting } from './ratchet.ts';
 import type { NamedObject } from './raw.ts';
 import { allocateServiceAddresses, isServiceKind } from './services.ts';
 import { prepareForCreate, prepareForUpdate } from './strategy.ts';
 
 /** A stage returns a promise only when it must wait, so that most writes are planned synchronously. @throws ApiError. */
-type Stage = (draft: WriteDraft) => void | Promise<void>;
+type Stage = (draft: ApiWriteDraft) => void | Promise<void>;
 
 const STAGES: readonly Stage[] = [
   fillDefaults,
@@ -41,7 +41,7 @@ const STAGES: readonly Stage[] = [
   mutateAsSent,
   applyStrategy,
   validateKind,
-  recordManagers,
+  recordManagedFields,
   admit,
 ];
 
@@ -49,21 +49,21 @@ const STAGES: readonly Stage[] = [
 const DELETION_STAGES: readonly Stage[] = [runMutatingAdmission, admit];
 
 /** Runs a draft through the stages, starting at index `from`, and returns its plan. @throws ApiError. */
-export function planWrite(draft: WriteDraft, from = 0): WritePlan | Promise<WritePlan> {
+export function planApiWrite(draft: ApiWriteDraft, from = 0): ApiWritePlan | Promise<ApiWritePlan> {
   const stages = draft.operation === 'DELETE' ? DELETION_STAGES : STAGES;
   for (let at = from; at < stages.length; at += 1) {
     const waiting = stages[at]!(draft) ?? yieldIfLargeWrite(draft.core.clock, draft.bytes);
-    if (waiting !== undefined) return waiting.then(() => planWrite(draft, at + 1));
+    if (waiting !== undefined) return waiting.then(() => planApiWrite(draft, at + 1));
   }
-  return encodeDraftAsPlan(draft);
+  return encodeDraftAsWritePlan(draft);
 }
 
-function fillDefaults({ kind, result }: WriteDraft<unknown>): void {
+function fillDefaults({ kind, result }: ApiWriteDraft<unknown>): void {
   applyDefaults(kind, result);
   applyDefaultsIfCrd(kind, result);
 }
 
-function mutateAsSent(draft: WriteDraft<AdmissionContext>): void | Promise<void> {
+function mutateAsSent(draft: ApiWriteDraft<AdmissionContext>): void | Promise<void> {
   draft.asSent = () => {
     const metadata = { ...withManagedFields(draft.result.metadata, draft.managersOf?.()) };
     for (const field of draft.unsent ?? []) delete metadata[field];
@@ -76,7 +76,7 @@ function mutateAsSent(draft: WriteDraft<AdmissionContext>): void | Promise<void>
  * Applies the strategy of the kind. This runs after mutating admission, because the resources that a LimitRange adds to
  * a Pod affect its QoS class.
  */
-function applyStrategy(draft: WriteDraft<RegistryCoreSubset<'clock' | 'config' | 'random'>>): void {
+function applyStrategy(draft: ApiWriteDraft<RegistryCoreSubset<'clock' | 'config' | 'random'>>): void {
   const { core, kind, result, old, identity, subresource } = draft;
   const request = { identity, nowMs: core.clock.wallMs(), subresource };
   if (old === undefined) {
@@ -90,7 +90,7 @@ function applyStrategy(draft: WriteDraft<RegistryCoreSubset<'clock' | 'config' |
 }
 
 /** Validates the object against the rules of its kind. @throws ApiError 422 with all violations. */
-function validateKind(draft: WriteDraft<RegistryCoreSubset<'alike' | 'clock' | 'kinds'>>): void {
+function validateKind(draft: ApiWriteDraft<RegistryCoreSubset<'alike' | 'clock' | 'kinds'>>): void {
   const { core, view, kind, result, old } = draft;
   const isChecked = draft.isChecked === true;
   if (old === undefined && !isChecked && isPodKind(kind)) draft.likeness = fingerprintOfNewObject(draft);
@@ -103,7 +103,7 @@ function validateKind(draft: WriteDraft<RegistryCoreSubset<'alike' | 'clock' | '
   } else if (draft.likeness !== undefined) core.alike.noteValid(kind, draft.likeness);
   acceptNamesIfCrd({ clock: core.clock, view, kind, isChecked }, result, old);
   markLocalApiService(core.clock, kind, result);
-  if (draft.subresource === '') checkPolicyTypes(core.kinds, kind, result);
+  if (draft.subresource === '') typeCheckAdmissionPolicy(core.kinds, kind, result);
 }
 
 /**
@@ -111,7 +111,7 @@ function validateKind(draft: WriteDraft<RegistryCoreSubset<'alike' | 'clock' | '
  * metadata.
  */
 function causesOf(
-  draft: WriteDraft<unknown>,
+  draft: ApiWriteDraft<unknown>,
   object: NamedObject,
   old: NamedObject | undefined,
   isKnown: boolean,
@@ -122,7 +122,7 @@ function causesOf(
     ...(old === undefined ? validateNew(kind, object) : validateUpdate(kind, object, old, subresource)),
     ...defaultAndValidateCrd({ kind, isChecked: draft.isChecked === true }, object, old),
     ...defaultAndValidateApiService(kind, object),
-    ...validateDeviceRules({ view, kind }, object, old),
+    ...validateDeviceResourceFields({ view, kind }, object, old),
   ];
   if (isExternalWrite(draft))
     causes.push(...validateFields(kind, object, { current: old, subresource, known: causes }));
@@ -130,6 +130,6 @@ function causesOf(
 }
 
 /** Runs validating admission. Conditions and usage counts that its plugins add become part of the transaction. */
-function admit(draft: WriteDraft<AdmissionContext>): void | Promise<void> {
+function admit(draft: ApiWriteDraft<AdmissionContext>): void | Promise<void> {
   return runValidatingAdmission(draft, draft);
 }

@@ -11,7 +11,7 @@ import { createLogRoutes } from '#src/node/routes/log-routes.ts';
 import { createMetricsRoutes } from '#src/node/routes/metrics-routes.ts';
 import { AUDIT_LOG_DEFAULTS } from '#src/server/apiserver/audit/log-file.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
-import { createRequestGate } from '#src/server/apiserver/gate.ts';
+import { createApiRequestGate } from '#src/server/apiserver/gate.ts';
 import { kubeletRoutes } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import { findRoute, type NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import { Stage } from '#test/cluster/stage.ts';
@@ -204,7 +204,7 @@ for (const port of ['telemetry', 'kubelet'])
       port === 'kubelet'
         ? kubeletRoutes({ registry, clock, node: 'n1', streams: { request: leak } as never })
         : [...createLogRoutes({ registry, telemetry, clock }), ...createMetricsRoutes({ registry, telemetry })];
-    const { handle } = createRequestGate({ registry, clock, log, audit, metrics: createMetrics() }).port(routes);
+    const { handle } = createApiRequestGate({ registry, clock, log, audit, metrics: createMetrics() }).port(routes);
     const ask = async (request: FakeRequest): Promise<FakeAnswer> => {
       const answer = send(handle, request);
       await run(answer.done);

@@ -4,7 +4,7 @@ import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { architectureWarnings, imageRoutes } from '#src/node/routes/image-routes.ts';
 import { findRoute, type RoutePermissionsFor } from '#src/server/apiserver/route.ts';
-import { matchingNodeRuleIndex } from '#src/server/registry/node-authorizer.ts';
+import { matchingNodeAuthorizerRule } from '#src/server/registry/node-authorizer.ts';
 import { CLUSTER_ROLES, CONFIG_MAPS } from '#src/api/resources.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
@@ -39,7 +39,7 @@ test("the image-loader role in a namespace may list, load and remove only that n
 
 test('a node may read the list of loaded images, and may not change it', (t) => {
   const may = (verb: string, name: string): boolean =>
-    matchingNodeRuleIndex('a1', { verb, resource: CONFIG_MAPS, ...LOADED_IMAGES_CONFIG_MAP, name }) !== undefined;
+    matchingNodeAuthorizerRule('a1', { verb, resource: CONFIG_MAPS, ...LOADED_IMAGES_CONFIG_MAP, name }) !== undefined;
   t.deepEqual(
     [may('get', LOADED_IMAGES_CONFIG_MAP.name), may('update', LOADED_IMAGES_CONFIG_MAP.name), may('get', 'backups')],
     [true, false, false],

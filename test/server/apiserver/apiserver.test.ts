@@ -2,7 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { EXEMPT_REQUESTS_MAX } from '#src/server/apiserver/fairness/fairness.ts';
 import { API_BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
-import { STALLED_READER_MS } from '#src/server/apiserver/list-response.ts';
+import { STALLED_CLIENT_TIMEOUT_MS } from '#src/server/apiserver/list-response.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeLengthPrefixedFrame } from '#src/base/length-frames.ts';
@@ -218,7 +218,7 @@ test('a long list is streamed in chunks as one document, and is aborted if the c
   const before = f.world.nowMs();
   await f.run(stalled.done);
   t.regex(stalled.aborted ?? '', /took nothing/);
-  t.is(f.world.nowMs() - before, STALLED_READER_MS);
+  t.is(f.world.nowMs() - before, STALLED_CLIENT_TIMEOUT_MS);
 });
 
 test('watches stream events and end cleanly at their timeout', async (t) => {

@@ -8,7 +8,7 @@ import { request as httpsRequest } from 'node:https';
 import { deflateRawSync, deflateSync, gunzipSync, gzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { LinkRewriter, type ProxiedPageAddress, rewriteLink } from '#src/server/apiserver/proxy-links.ts';
+import { HtmlLinkRewriter, type ProxiedPageAddress, rewriteProxiedLink } from '#src/server/apiserver/proxy-links.ts';
 import { twoNodes } from '#test/support/two-nodes.ts';
 
 const ADDRESS: ProxiedPageAddress = { hosts: ['10.0.0.7:80', 'localhost:8001'], prefix: '/api/v1/x/proxy' };
@@ -30,7 +30,7 @@ for (const [link, want] of [
   ['mailto:a@example.com', 'mailto:a@example.com'],
   ['data:image/png;base64,AA==', 'data:image/png;base64,AA=='],
 ] as const) {
-  test(`rewriteLink turns ${link} into ${want}`, (t) => t.is(rewriteLink(link, ADDRESS), want));
+  test(`rewriteLink turns ${link} into ${want}`, (t) => t.is(rewriteProxiedLink(link, ADDRESS), want));
 }
 
 const PAGE = `<!DOCTYPE html><HTML manifest=/m><head><title><a href="/title"></title>
@@ -47,7 +47,7 @@ const REWRITTEN = PAGE.replace('=/m>', '=/api/v1/x/proxy/m>')
   .replace('"/v"', '"/api/v1/x/proxy/v"');
 
 function through(page: Buffer, cuts: number[]): string {
-  const links = new LinkRewriter(ADDRESS);
+  const links = new HtmlLinkRewriter(ADDRESS);
   const ends = [...cuts.map((cut) => cut % (page.length + 1)).toSorted((a, b) => a - b), page.length];
   const parts = ends.flatMap((end, i) => links.push(page.subarray(i === 0 ? 0 : ends[i - 1], end)));
   return Buffer.concat([...parts, links.end()]).toString();
@@ -72,7 +72,7 @@ test('LinkRewriter passes bytes that are not HTML through unchanged', (t) => {
     .map((bytes) => Buffer.from(bytes.map((byte) => (byte % 3 === 0 ? 0x3c : byte))));
   fc.assert(
     fc.property(junk, (bytes) => {
-      const links = new LinkRewriter({ hosts: [], prefix: '' });
+      const links = new HtmlLinkRewriter({ hosts: [], prefix: '' });
       return Buffer.concat([...links.push(bytes), links.end()]).equals(bytes);
     }),
     { seed: 7, numRuns: 300 },

@@ -12,9 +12,9 @@ import { buildMetaTable } from '#src/api/table.ts';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { isComponentStatus } from '#src/server/registry/component-statuses.ts';
-import { skimLabels, skimMetadata } from '#src/server/registry/skim-metadata.ts';
+import { scanMetadataBytes, scanStoredLabels } from '#src/server/registry/skim-metadata.ts';
 import { isMetricsKind } from '#src/server/registry/usage.ts';
-import { objectRange, objectStoreKey } from '#src/server/registry/keys.ts';
+import { objectKeyRange, objectStoreKey } from '#src/server/registry/keys.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
@@ -46,7 +46,7 @@ function shown(kind: ApiKind, value: StoredValue): KubeObject {
 }
 
 function allShown(f: ServerFixture, kind: ApiKind): KubeObject[] {
-  const { items } = f.replica.store.range({ ...objectRange(kind, namespaceOf(kind)), ...UNLIMITED_RANGE_READ });
+  const { items } = f.replica.store.range({ ...objectKeyRange(kind, namespaceOf(kind)), ...UNLIMITED_RANGE_READ });
   return items.map(({ value }) => shown(kind, value));
 }
 
@@ -118,8 +118,8 @@ for (const kind of stored) {
       equal(t, table['rows'], tableRows(f, kind, [object]));
       // Also check the values that are skimmed from the bytes without decoding them.
       const stored = JSON.parse(decoder.decode(value.bytes)) as KubeObject;
-      equal(t, skimLabels(value), { known: true, labels: stored.metadata?.labels });
-      equal(t, JSON.parse(decoder.decode(skimMetadata(value))), stored.metadata);
+      equal(t, scanStoredLabels(value), { known: true, labels: stored.metadata?.labels });
+      equal(t, JSON.parse(decoder.decode(scanMetadataBytes(value))), stored.metadata);
     }
     equal(t, ((await f.ask({ url: collectionOf(kind) })).json as Json)['items'], slow);
     equal(t, await pages(f, kind, 'application/json'), slow);
@@ -195,8 +195,11 @@ test('skimLabels finds the labels whatever other fields the metadata has', (t) =
           modRevision: 7,
           createRevision: 7,
         };
-        t.deepEqual(skimLabels(value), { known: true, labels: JSON.parse(JSON.stringify(kept)).labels as never });
-        t.deepEqual(JSON.parse(decoder.decode(skimMetadata(value))), plain({ resourceVersion: '7', ...kept }) as never);
+        t.deepEqual(scanStoredLabels(value), { known: true, labels: JSON.parse(JSON.stringify(kept)).labels as never });
+        t.deepEqual(
+          JSON.parse(decoder.decode(scanMetadataBytes(value))),
+          plain({ resourceVersion: '7', ...kept }) as never,
+        );
       },
     ),
     { numRuns: runs(300) },
@@ -206,6 +209,6 @@ test('skimLabels finds the labels whatever other fields the metadata has', (t) =
 test('skimLabels and skimMetadata give up on bytes that are not in the stored layout, so that they are decoded instead', (t) => {
   const bytes = new TextEncoder().encode('{"metadata": {"labels": {"a": "b"}, "resourceVersion": "7"}}');
   const at = { bytes, revisionAt: 57, revisionLength: 1, modRevision: 7, createRevision: 7 };
-  t.deepEqual(skimLabels({ ...at, revisionAt: 20 }), { known: false });
-  t.is(skimMetadata(at), undefined);
+  t.deepEqual(scanStoredLabels({ ...at, revisionAt: 20 }), { known: false });
+  t.is(scanMetadataBytes(at), undefined);
 });

@@ -9,7 +9,7 @@ import fc from '#test/support/fast-check.ts';
 import { WebSocket } from 'ws';
 import { createRandom } from '#src/drivers/random.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
-import { rewriteLocation } from '#src/server/apiserver/proxy.ts';
+import { rewriteLocationHeader } from '#src/server/apiserver/proxy.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { patchOf, webhookServer } from '#test/support/webhook-server.ts';
@@ -495,7 +495,7 @@ for (const [location, want] of [
   ['http://[broken', 'http://[broken'],
 ] as const) {
   test(`the Pod proxy rewrites the Location header ${location} to ${want}`, (t) => {
-    t.is(rewriteLocation(location, { hosts: ['pod'], prefix: '/prefix', base: '/a/b' }), want);
+    t.is(rewriteLocationHeader(location, { hosts: ['pod'], prefix: '/prefix', base: '/a/b' }), want);
   });
 }
 

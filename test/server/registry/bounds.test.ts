@@ -7,7 +7,7 @@ import {
   WebhookConversionCache,
 } from '#src/api/custom/conversion.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
-import { DECODED_CACHE_BYTES_MAX, DecodedCache } from '#src/server/registry/raw.ts';
+import { DECODED_CACHE_BYTES_MAX, DecodedObjectCache } from '#src/server/registry/raw.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { CEL_PROGRAMS_BYTES_MAX, CelProgramCache } from '#src/server/registry/programs.ts';
 
@@ -33,7 +33,7 @@ test('the cache of decoded objects is bounded in bytes', (t) => {
       createRevision: 1,
     } as StoredValue;
   };
-  const cache = new DecodedCache();
+  const cache = new DecodedObjectCache();
   const small = value('small', 1);
   const first = cache.peek(kind, small);
   t.is(cache.peek(kind, small), first);

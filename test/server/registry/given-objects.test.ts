@@ -6,7 +6,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { readManifests } from '#src/host/manifests.ts';
-import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
+import { publishAuthenticationConfigMap } from '#src/server/registry/authentication-config.ts';
 import { applyDefaultManifests, defaultObjectExists } from '#src/server/registry/default-objects.ts';
 import { createMissingObjects, DEFAULT_NAMESPACES } from '#src/server/registry/first-objects.ts';
 import { definitions as ofGateways } from '#test/scripts/gateway-api/definitions.ts';
@@ -194,7 +194,7 @@ test('extension-apiserver-authentication publishes the client and front-proxy CA
   const f = await apiFixture();
   const trust = { client: 'CLIENT\n', frontProxy: 'FRONT\n', frontProxyNames: ['front-proxy-client'] };
   const read = async (): Promise<ConfigMap> => {
-    await f.run(publishAuthentication(f.admin, trust));
+    await f.run(publishAuthenticationConfigMap(f.admin, trust));
     return await f.run(
       f.admin.get<ConfigMap>(CONFIG_MAPS, 'extension-apiserver-authentication', { namespace: 'kube-system' }),
     );

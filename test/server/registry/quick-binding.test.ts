@@ -6,7 +6,7 @@ import test from 'ava';
 import { formatTime, type ManagedFieldsEntry } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { FastBindingPlanner } from '#src/server/registry/quick-binding.ts';
+import { FastPodBindingPlanner } from '#src/server/registry/quick-binding.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
 
@@ -74,14 +74,14 @@ test.serial('the fast path for binding a Pod stores the same bytes as an ordinar
   const f = await lab();
   const { create, bind } = f;
   // oxlint-disable-next-line typescript/unbound-method -- called with the `this` that it is given
-  const plan = FastBindingPlanner.prototype.plan;
+  const plan = FastPodBindingPlanner.prototype.plan;
   let count = 0;
-  FastBindingPlanner.prototype.plan = function (...given) {
+  FastPodBindingPlanner.prototype.plan = function (...given) {
     const planned = plan.apply(this, given);
     if (planned !== undefined) count += 1;
     return planned;
   };
-  t.teardown(() => (FastBindingPlanner.prototype.plan = plan));
+  t.teardown(() => (FastPodBindingPlanner.prototype.plan = plan));
   const first = await create('first', {});
   t.true((await bind('first', first.metadata.uid ?? ''))?.ok);
   t.is(count, 0, 'the first is learned from');

@@ -16,7 +16,7 @@ import {
 import { decodeStoredObject, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { isStoredForm, storedRawObject } from '#src/server/registry/raw.ts';
 import { parseObjectSelection } from '#src/server/registry/read.ts';
-import { createFieldSkimmer } from '#src/server/registry/skim-fields.ts';
+import { createRawBytesFieldMatcher } from '#src/server/registry/skim-fields.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { arbitraryObject } from '../../api/arbitrary-object.ts';
 
@@ -63,7 +63,7 @@ for (const kind of BUILT_IN_KINDS.filter((one) => one.verbs.includes('list') && 
       for (const wanted of new Set([...seen, '', '0', 'false', 'true', 'Running', 'a'])) {
         for (const equal of [true, false]) {
           const fields = matcherOf([{ path, equal, value: wanted }]);
-          const skim = createFieldSkimmer(fields);
+          const skim = createRawBytesFieldMatcher(fields);
           const want = seen.map((value) => (value === wanted) === equal);
           t.deepEqual(values.map(skim), want, `${path} ${equal ? '=' : '!='} ${wanted}`);
         }
@@ -119,7 +119,7 @@ test('a field selector with several terms gives the same result on stored bytes 
       const isMeta = typeof metadata === 'object' && metadata !== null && !Array.isArray(metadata);
       const value = stored({ ...object, apiVersion: 'v1', kind: 'X', metadata: isMeta ? metadata : {} } as KubeObject);
       const fields = matcherOf(terms);
-      t.is(createFieldSkimmer(fields)(value), fields.matches(decodeStoredObject(value)));
+      t.is(createRawBytesFieldMatcher(fields)(value), fields.matches(decodeStoredObject(value)));
     }),
     { numRuns: runs(2000) },
   );
@@ -155,7 +155,7 @@ for (const [fieldSelector, labelSelector, want] of [
 }
 
 test("createFieldSkimmer does not match a field's text inside a string or at a deeper level", (t) => {
-  const skim = createFieldSkimmer(parseFieldSelector(PODS, 'spec.nodeName=n1'));
+  const skim = createRawBytesFieldMatcher(parseFieldSelector(PODS, 'spec.nodeName=n1'));
   t.false(skim(stored(pod('n2'))));
   const deeper = { ...pod('n2'), status: { nodeName: 'n1', spec: { nodeName: 'n1' } } } as KubeObject;
   t.false(skim(stored(deeper)));
@@ -164,5 +164,5 @@ test("createFieldSkimmer does not match a field's text inside a string or at a d
 test('createFieldSkimmer gives up on bytes that are not in the stored layout, so that they are decoded instead', (t) => {
   const bytes = new TextEncoder().encode('{"spec": {"nodeName": "n1"} , "status":{"nodeName":"n1"}}');
   const value: StoredValue = { bytes, revisionAt: 0, revisionLength: 1, modRevision: 7, createRevision: 7 };
-  t.is(createFieldSkimmer(parseFieldSelector(PODS, 'spec.nodeName=n1'))(value), undefined);
+  t.is(createRawBytesFieldMatcher(parseFieldSelector(PODS, 'spec.nodeName=n1'))(value), undefined);
 });

@@ -6,7 +6,7 @@ import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { templateFingerprintOf } from '#src/server/registry/validation-cache.ts';
+import { sharedContentFingerprintOf } from '#src/server/registry/validation-cache.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { tokenKeys } from '#test/support/token-keys.ts';
 import { runFor } from '#test/support/virtual.ts';
@@ -66,7 +66,7 @@ test("Pods that differ only in their token volume's name share a cache entry, an
   const volumeOf = ({ spec }: Pod): string => spec?.volumes?.[0]?.name ?? '';
   const fieldsOf = ({ metadata }: Pod): string => JSON.stringify(metadata.managedFields);
   t.not(volumeOf(first), volumeOf(second));
-  t.is(templateFingerprintOf(first).shape, templateFingerprintOf(second).shape);
+  t.is(sharedContentFingerprintOf(first).shape, sharedContentFingerprintOf(second).shape);
   t.false(fieldsOf(first).includes(volumeOf(first)));
   t.is(fieldsOf(second), fieldsOf(first));
 });

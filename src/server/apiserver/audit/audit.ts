@@ -38,7 +38,7 @@ export interface AuditOptions {
 const CONFIDENTIAL = new Set(['/secrets', '/serviceaccounts/token', 'authentication.k8s.io/tokenreviews']);
 
 /** The audit record of one request. Its methods are cheap and never throw. */
-export interface AuditTrail {
+export interface RequestAuditRecord {
   readonly id: string;
   /** Returns the request, and records its body if the policy asks for it. */
   watchRequest(request: HttpRequest): HttpRequest;
@@ -57,7 +57,7 @@ export interface ApiAuditor {
     request: HttpRequest,
     who: { identity: Identity; as?: Identity | undefined },
     info: RequestInfo,
-  ): AuditTrail | undefined;
+  ): RequestAuditRecord | undefined;
 }
 
 export function createApiAuditor(setup: AuditOptions & { clock: Clock; metrics: Metrics }): ApiAuditor {
@@ -99,7 +99,7 @@ interface TrailSetup {
   emit: (event: object) => void;
 }
 
-class Trail implements AuditTrail {
+class Trail implements RequestAuditRecord {
   readonly id: string;
   readonly #setup: TrailSetup;
   readonly #receivedAt: string;

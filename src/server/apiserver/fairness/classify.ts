@@ -1,7 +1,13 @@
 /** Finds the FlowSchema of a request: the first that matches, by precedence and then by name. Pure. */
 import type { Identity } from '#src/client/client.ts';
 import type { RequestInfo } from '../request-info.ts';
-import type { FlowConfiguration, FlowResourceRule, FlowRule, FlowSchemaConfig, FlowSubject } from './configuration.ts';
+import type {
+  FlowControlConfiguration,
+  FlowSchemaConfig,
+  FlowSchemaResourceRule,
+  FlowSchemaRule,
+  FlowSchemaSubject,
+} from './configuration.ts';
 
 export interface RequestFlow {
   schema: FlowSchemaConfig;
@@ -18,7 +24,7 @@ export function sortFlowSchemas(schemas: readonly FlowSchemaConfig[]): FlowSchem
  * mandatory schemas prevent.
  */
 export function classifyRequestFlow(
-  ordered: FlowConfiguration['flowSchemas'],
+  ordered: FlowControlConfiguration['flowSchemas'],
   identity: Identity,
   info: RequestInfo,
 ): RequestFlow | undefined {
@@ -29,7 +35,7 @@ export function classifyRequestFlow(
   return { schema, distinguisher };
 }
 
-function matches(rule: FlowRule, identity: Identity, info: RequestInfo): boolean {
+function matches(rule: FlowSchemaRule, identity: Identity, info: RequestInfo): boolean {
   if (!rule.subjects.some((subject) => isSubject(subject, identity))) return false;
   if (info.isResource) return rule.resourceRules.some((one) => coversResource(one, info));
   return rule.nonResourceRules.some(
@@ -37,7 +43,7 @@ function matches(rule: FlowRule, identity: Identity, info: RequestInfo): boolean
   );
 }
 
-function isSubject(subject: FlowSubject, identity: Identity): boolean {
+function isSubject(subject: FlowSchemaSubject, identity: Identity): boolean {
   switch (subject.kind) {
     case 'User':
       return subject.name === '*' || subject.name === identity.user;
@@ -52,7 +58,7 @@ function isSubject(subject: FlowSubject, identity: Identity): boolean {
   }
 }
 
-function coversResource(rule: FlowResourceRule, info: RequestInfo): boolean {
+function coversResource(rule: FlowSchemaResourceRule, info: RequestInfo): boolean {
   const resource = info.subresource === '' ? info.resource : `${info.resource}/${info.subresource}`;
   if (!has(rule.verbs, info.verb) || !has(rule.apiGroups, info.group) || !has(rule.resources, resource)) return false;
   return info.namespace === '' ? rule.clusterScope === true : has(rule.namespaces ?? [], info.namespace);

@@ -21,13 +21,13 @@ export interface PriorityLevel {
   limited?: PriorityLevelLimits;
 }
 
-export interface FlowSubject {
+export interface FlowSchemaSubject {
   kind: 'User' | 'Group' | 'ServiceAccount';
   name: string;
   namespace?: string;
 }
 
-export interface FlowResourceRule {
+export interface FlowSchemaResourceRule {
   verbs: string[];
   apiGroups: string[];
   resources: string[];
@@ -35,9 +35,9 @@ export interface FlowResourceRule {
   namespaces?: string[];
 }
 
-export interface FlowRule {
-  subjects: FlowSubject[];
-  resourceRules: FlowResourceRule[];
+export interface FlowSchemaRule {
+  subjects: FlowSchemaSubject[];
+  resourceRules: FlowSchemaResourceRule[];
   nonResourceRules: { verbs: string[]; nonResourceURLs: string[] }[];
 }
 
@@ -51,19 +51,19 @@ export interface FlowSchemaConfig {
    */
   matchingPrecedence: number;
   distinguisher?: 'ByUser' | 'ByNamespace';
-  rules: FlowRule[];
+  rules: FlowSchemaRule[];
 }
 
-export interface FlowConfiguration {
+export interface FlowControlConfiguration {
   priorityLevels: PriorityLevel[];
   flowSchemas: FlowSchemaConfig[];
 }
 
 /** Names of mandatory objects, which cannot be removed: otherwise a request might match no schema. */
-export const EXEMPT_LEVEL_NAME = 'exempt';
-export const CATCH_ALL_LEVEL_NAME = 'catch-all';
+export const EXEMPT_PRIORITY_LEVEL_NAME = 'exempt';
+export const CATCH_ALL_PRIORITY_LEVEL_NAME = 'catch-all';
 
-const EVERYTHING: FlowResourceRule = {
+const EVERYTHING: FlowSchemaResourceRule = {
   verbs: ['*'],
   apiGroups: ['*'],
   resources: ['*'],
@@ -72,9 +72,9 @@ const EVERYTHING: FlowResourceRule = {
 };
 const EVERY_PATH = { verbs: ['*'], nonResourceURLs: ['*'] };
 
-const user = (name: string): FlowSubject => ({ kind: 'User', name });
-const group = (name: string): FlowSubject => ({ kind: 'Group', name });
-const account = (namespace: string, name: string): FlowSubject => ({ kind: 'ServiceAccount', namespace, name });
+const user = (name: string): FlowSchemaSubject => ({ kind: 'User', name });
+const group = (name: string): FlowSchemaSubject => ({ kind: 'Group', name });
+const account = (namespace: string, name: string): FlowSchemaSubject => ({ kind: 'ServiceAccount', namespace, name });
 const EVERYBODY = [group('system:unauthenticated'), group('system:authenticated')];
 
 function level(name: string, limited?: PriorityLevelLimits): PriorityLevel {
@@ -94,12 +94,12 @@ type SchemaRow = [
   precedence: number,
   priorityLevel: string,
   distinguisher: FlowSchemaConfig['distinguisher'],
-  subjects: FlowSubject[],
-  resourceRules: FlowResourceRule[],
-  paths?: FlowRule['nonResourceRules'],
+  subjects: FlowSchemaSubject[],
+  resourceRules: FlowSchemaResourceRule[],
+  paths?: FlowSchemaRule['nonResourceRules'],
 ];
 
-function onLeases(): FlowResourceRule {
+function onLeases(): FlowSchemaResourceRule {
   return {
     verbs: ['get', 'create', 'update'],
     apiGroups: ['coordination.k8s.io'],
@@ -109,11 +109,19 @@ function onLeases(): FlowResourceRule {
 }
 
 const SCHEMAS: SchemaRow[] = [
-  [EXEMPT_LEVEL_NAME, 1, EXEMPT_LEVEL_NAME, undefined, [group('system:masters')], [EVERYTHING], [EVERY_PATH]],
+  [
+    EXEMPT_PRIORITY_LEVEL_NAME,
+    1,
+    EXEMPT_PRIORITY_LEVEL_NAME,
+    undefined,
+    [group('system:masters')],
+    [EVERYTHING],
+    [EVERY_PATH],
+  ],
   [
     'probes',
     2,
-    EXEMPT_LEVEL_NAME,
+    EXEMPT_PRIORITY_LEVEL_NAME,
     undefined,
     EVERYBODY,
     [],
@@ -169,14 +177,22 @@ const SCHEMAS: SchemaRow[] = [
   ],
   ['service-accounts', 9000, 'workload-low', 'ByUser', [group('system:serviceaccounts')], [EVERYTHING], [EVERY_PATH]],
   ['global-default', 9900, 'global-default', 'ByUser', EVERYBODY, [EVERYTHING], [EVERY_PATH]],
-  [CATCH_ALL_LEVEL_NAME, 10_000, CATCH_ALL_LEVEL_NAME, 'ByUser', EVERYBODY, [EVERYTHING], [EVERY_PATH]],
+  [
+    CATCH_ALL_PRIORITY_LEVEL_NAME,
+    10_000,
+    CATCH_ALL_PRIORITY_LEVEL_NAME,
+    'ByUser',
+    EVERYBODY,
+    [EVERYTHING],
+    [EVERY_PATH],
+  ],
 ];
 
 /** The objects that every cluster starts with. */
-export const SUGGESTED_FLOW_CONFIGURATION: FlowConfiguration = {
+export const SUGGESTED_FLOW_CONFIGURATION: FlowControlConfiguration = {
   priorityLevels: [
-    level(EXEMPT_LEVEL_NAME),
-    level(CATCH_ALL_LEVEL_NAME, { nominalConcurrencyShares: 5, lendablePercent: 0 }),
+    level(EXEMPT_PRIORITY_LEVEL_NAME),
+    level(CATCH_ALL_PRIORITY_LEVEL_NAME, { nominalConcurrencyShares: 5, lendablePercent: 0 }),
     level('system', queued(30, 33, 64, 6)),
     level('node-high', queued(40, 25, 64, 6)),
     level('leader-election', queued(10, 0, 16, 4)),

@@ -11,22 +11,22 @@ import type { Metric, Metrics, MetricSeries } from '#src/base/metrics.ts';
 import type { RequestInfo } from '../request-info.ts';
 import { classifyRequestFlow, type RequestFlow, sortFlowSchemas } from './classify.ts';
 import {
-  CATCH_ALL_LEVEL_NAME,
-  EXEMPT_LEVEL_NAME,
-  type FlowConfiguration,
+  CATCH_ALL_PRIORITY_LEVEL_NAME,
+  EXEMPT_PRIORITY_LEVEL_NAME,
+  type FlowControlConfiguration,
   type FlowSchemaConfig,
   type PriorityLevel,
   SUGGESTED_FLOW_CONFIGURATION,
 } from './configuration.ts';
 import { type QueuedFlowRequest, QueueSet } from './queue-set.ts';
-import { REQUEST_WIDTH_FRACTION_MAX } from './width.ts';
+import { REQUEST_SEATS_FRACTION_MAX } from './width.ts';
 
 /** Seats of all levels together: --max-requests-inflight 400 and --max-mutating-requests-inflight 200 of Kubernetes. */
 export const FAIRNESS_SEATS_TOTAL = 600;
 /**
  * The longest time that a request waits for a seat before it is rejected: a quarter of its deadline, as in Kubernetes.
  */
-export const QUEUE_WAIT_MS_MAX = 15_000;
+export const FAIRNESS_QUEUE_WAIT_MS_MAX = 15_000;
 export const FAIRNESS_RETRY_AFTER_SECONDS = 1;
 /**
  * The maximum number of concurrent administrator requests. They skip the queues, but still need memory. Health checks
@@ -57,7 +57,7 @@ export interface PriorityLevelView {
 export interface PriorityAndFairness {
   /**
    * Waits for a seat. `width` returns the number of seats that the request needs, capped at a fraction of its level's
-   * seats (`REQUEST_WIDTH_FRACTION_MAX`). @throws ApiError 429 if the queue is full or the wait is too long.
+   * seats (`REQUEST_SEATS_FRACTION_MAX`). @throws ApiError 429 if the queue is full or the wait is too long.
    */
   admit(identity: Identity, info: RequestInfo, width?: () => number): Promise<FairnessSeat>;
   /**
@@ -66,7 +66,7 @@ export interface PriorityAndFairness {
    */
   exempt(identity: Identity, info: RequestInfo): FairnessSeat | undefined;
   /** Replaces the configuration, adding the mandatory objects. Queued and running requests stay in their level. */
-  configure(configuration: FlowConfiguration): void;
+  configure(configuration: FlowControlConfiguration): void;
   levels(): PriorityLevelView[];
 }
 
@@ -116,7 +116,7 @@ class Admission implements PriorityAndFairness {
     this.configure(SUGGESTED_FLOW_CONFIGURATION);
   }
 
-  configure(given: FlowConfiguration): void {
+  configure(given: FlowControlConfiguration): void {
     const configuration = withMandatory(given);
     const limited = configuration.priorityLevels.filter((level) => level.limited !== undefined);
     const shares = limited.reduce((sum, level) => sum + (level.limited?.nominalConcurrencyShares ?? 0), 0);
@@ -181,7 +181,7 @@ class Admission implements PriorityAndFairness {
 
   async admit(identity: Identity, info: RequestInfo, asked: () => number = () => 1): Promise<FairnessSeat> {
     const flow = this.#flowOf(identity, info);
-    const level = this.#levels.get(flow?.schema.priorityLevel ?? CATCH_ALL_LEVEL_NAME);
+    const level = this.#levels.get(flow?.schema.priorityLevel ?? CATCH_ALL_PRIORITY_LEVEL_NAME);
     if (flow === undefined || level === undefined) throw tooManyRequestsError();
     const { schema } = flow;
     if (level.config.limited === undefined && level.executing >= EXEMPT_REQUESTS_MAX && isCapped(schema, info)) {
@@ -189,7 +189,7 @@ class Admission implements PriorityAndFairness {
       throw tooManyRequestsError();
     }
     if (level.config.limited === undefined) return this.#seat(level, schema, 1, () => undefined);
-    const width = Math.max(1, Math.min(asked(), Math.ceil(level.nominal * REQUEST_WIDTH_FRACTION_MAX)));
+    const width = Math.max(1, Math.min(asked(), Math.ceil(level.nominal * REQUEST_SEATS_FRACTION_MAX)));
     this.#meters.width.observe(labelsOf(level, schema), width);
     if (level.queues === undefined && this.#hasSeats(level, width)) {
       return this.#seat(level, schema, width, () => undefined);
@@ -240,7 +240,7 @@ class Admission implements PriorityAndFairness {
       this.#serve(level);
       // Most requests leave the queue at once.
       if (!isWaiting) return;
-      timer = this.#clock.after(QUEUE_WAIT_MS_MAX, () => {
+      timer = this.#clock.after(FAIRNESS_QUEUE_WAIT_MS_MAX, () => {
         if (queues.remove(request, this.#clock.monotonicMs())) refuse('time-out');
       });
     });
@@ -322,8 +322,8 @@ function sameQueuing(a: PriorityLevel, b: PriorityLevel): boolean {
 }
 
 /** The levels exempt and catch-all always exist with fixed values (mandatory objects of Kubernetes). */
-function withMandatory(given: FlowConfiguration): FlowConfiguration {
-  const names = [EXEMPT_LEVEL_NAME, CATCH_ALL_LEVEL_NAME];
+function withMandatory(given: FlowControlConfiguration): FlowControlConfiguration {
+  const names = [EXEMPT_PRIORITY_LEVEL_NAME, CATCH_ALL_PRIORITY_LEVEL_NAME];
   const mandatory = <T extends { name: string }>(all: T[], own: T[]): T[] => [
     ...all.filter(({ name }) => !names.includes(name)),
     ...own

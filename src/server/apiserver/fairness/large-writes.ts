@@ -5,7 +5,7 @@
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
-import { QUEUE_WAIT_MS_MAX, tooManyRequestsError } from './fairness.ts';
+import { FAIRNESS_QUEUE_WAIT_MS_MAX, tooManyRequestsError } from './fairness.ts';
 
 const MIB = 1024 * 1024;
 /** A write is large when its body, or the object that it changes, has this many bytes. */
@@ -61,7 +61,11 @@ export class LargeWriteLimiter {
         reject(tooManyRequestsError());
         this.#serve();
       };
-      const write = { bytes, timer: this.#clock.after(QUEUE_WAIT_MS_MAX, giveUp), start: () => resolve(release) };
+      const write = {
+        bytes,
+        timer: this.#clock.after(FAIRNESS_QUEUE_WAIT_MS_MAX, giveUp),
+        start: () => resolve(release),
+      };
       user.waiting.push(write);
       this.#count(user, { served: 0, waiting: bytes });
       this.#serve();
@@ -102,7 +106,7 @@ export class LargeWriteLimiter {
  * Wraps a request with a body of unknown length, so that reading waits for `admit` as soon as the body turns out to be
  * large. `admit` may be called twice.
  */
-export function waitingIfLarge(request: HttpRequest, admit: () => Promise<unknown>): HttpRequest {
+export function withLargeBodyAdmission(request: HttpRequest, admit: () => Promise<unknown>): HttpRequest {
   return {
     ...request,
     async body(limits) {

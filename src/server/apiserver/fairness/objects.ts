@@ -13,13 +13,13 @@ import type { Client } from '#src/client/client.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
   SUGGESTED_FLOW_CONFIGURATION,
-  type FlowConfiguration,
-  type FlowRule,
+  type FlowControlConfiguration,
+  type FlowSchemaRule,
   type FlowSchemaConfig,
   type PriorityLevelLimits,
   type PriorityLevel,
-  type FlowResourceRule,
-  type FlowSubject,
+  type FlowSchemaResourceRule,
+  type FlowSchemaSubject,
 } from './configuration.ts';
 import type { PriorityAndFairness } from './fairness.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
@@ -33,9 +33,9 @@ const TOO_MANY: ProblemKind = {
 };
 
 /** The interval at which changes are applied. */
-export const FLOW_OBJECTS_POLL_MS = 5_000;
+export const FLOW_CONTROL_POLL_MS = 5_000;
 /** The maximum number of objects that are applied, since each level needs memory for its queues. */
-export const FLOW_OBJECTS_MAX = 500;
+export const FLOW_CONTROL_OBJECTS_MAX = 500;
 /** The maximum number of queues in one level; Kubernetes' own levels have at most 128. */
 const QUEUES_MAX = 1_024;
 const INT32_MAX = 2 ** 31 - 1;
@@ -46,7 +46,7 @@ const LEVELS: ResourceRef = { ...SCHEMAS, resource: 'prioritylevelconfigurations
 type Loose = Record<string, unknown>;
 
 /** Polls the objects and applies them until `stop` is called. It does nothing if their kinds are not served. */
-export function followFlowObjects(from: {
+export function pollFlowControlObjects(from: {
   client: Client;
   clock: Clock;
   log: Log;
@@ -56,23 +56,23 @@ export function followFlowObjects(from: {
   const log = from.log.scope('fairness');
   let seen = '';
   const applyStoredObjects = async (): Promise<void> => {
-    const options = { resourceVersion: '0', limit: FLOW_OBJECTS_MAX };
+    const options = { resourceVersion: '0', limit: FLOW_CONTROL_OBJECTS_MAX };
     const [schemas, levels] = await Promise.all([client.list(SCHEMAS, options), client.list(LEVELS, options)]);
     const isCut = [schemas, levels].some(({ metadata }) => Boolean(metadata.continue));
     reportOrClearProblem(
       log.problems,
       TOO_MANY,
-      isCut ? `there are more than ${FLOW_OBJECTS_MAX} FlowSchemas or PriorityLevelConfigurations` : undefined,
+      isCut ? `there are more than ${FLOW_CONTROL_OBJECTS_MAX} FlowSchemas or PriorityLevelConfigurations` : undefined,
     );
     const marks = [...schemas.items, ...levels.items].map(({ metadata }) => metadata?.resourceVersion ?? '');
     if (marks.join() === seen) return;
     seen = marks.join();
-    fairness.configure(withSuggestedFlowObjects(toFlowConfiguration(schemas.items, levels.items)));
+    fairness.configure(withSuggestedFlowControlObjects(toFlowControlConfiguration(schemas.items, levels.items)));
   };
   const loop = createLoop({
     clock,
     look: applyStoredObjects,
-    pauseMs: FLOW_OBJECTS_POLL_MS,
+    pauseMs: FLOW_CONTROL_POLL_MS,
     failed: (error) => log.debug('the flow objects could not be read', { error: errorMessageOf(error) }),
     log,
     problem: {
@@ -86,12 +86,15 @@ export function followFlowObjects(from: {
 }
 
 /** Converts the stored objects to a configuration, ignoring any that cannot be understood. */
-export function toFlowConfiguration(schemas: readonly KubeObject[], levels: readonly KubeObject[]): FlowConfiguration {
+export function toFlowControlConfiguration(
+  schemas: readonly KubeObject[],
+  levels: readonly KubeObject[],
+): FlowControlConfiguration {
   return { priorityLevels: levels.map(levelOf), flowSchemas: schemas.flatMap(schemaOf) };
 }
 
 /** Adds the suggested objects that Kubernetes creates in every cluster, unless a stored object has the same name. */
-export function withSuggestedFlowObjects(given: FlowConfiguration): FlowConfiguration {
+export function withSuggestedFlowControlObjects(given: FlowControlConfiguration): FlowControlConfiguration {
   const missing = <T extends { name: string }>(all: readonly T[], own: readonly T[]): T[] =>
     own.filter(({ name }) => !all.some((one) => one.name === name));
   return {
@@ -144,7 +147,7 @@ function schemaOf(object: KubeObject): FlowSchemaConfig[] {
   ];
 }
 
-function ruleOf(rule: Loose): FlowRule {
+function ruleOf(rule: Loose): FlowSchemaRule {
   return {
     subjects: listOf(rule['subjects']).flatMap(subjectOf),
     resourceRules: listOf(rule['resourceRules']).map(resourceRuleOf),
@@ -156,7 +159,7 @@ function ruleOf(rule: Loose): FlowRule {
 }
 
 /** An older release may have stored an object with fewer checks: a rule with missing fields does not match. */
-function resourceRuleOf(rule: Loose): FlowResourceRule {
+function resourceRuleOf(rule: Loose): FlowSchemaResourceRule {
   return {
     verbs: textsOf(rule['verbs']),
     apiGroups: textsOf(rule['apiGroups']),
@@ -166,7 +169,7 @@ function resourceRuleOf(rule: Loose): FlowResourceRule {
   };
 }
 
-function subjectOf(subject: Loose): FlowSubject[] {
+function subjectOf(subject: Loose): FlowSchemaSubject[] {
   const { kind } = subject;
   if (kind !== 'User' && kind !== 'Group' && kind !== 'ServiceAccount') return [];
   const { name, namespace } = recordOf(subject[kind === 'ServiceAccount' ? 'serviceAccount' : kind.toLowerCase()]);

@@ -7,7 +7,7 @@ import { LIST_PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
 import type { RequestInfo } from '../request-info.ts';
 
 /** The maximum number of seats that one request can need, as in Kubernetes. */
-export const REQUEST_WIDTH_MAX = 10;
+export const REQUEST_SEATS_MAX = 10;
 /** The number of listed objects that cost one seat, as in Kubernetes' work estimator. */
 export const OBJECTS_PER_SEAT = 100;
 /** The number of bytes that cost one seat: a hundred objects of 10 KB. */
@@ -16,14 +16,14 @@ export const BYTES_PER_SEAT = 1024 * 1024;
  * The largest fraction of its level's nominal seats that one request may use, so that it can find seats while others
  * are running.
  */
-export const REQUEST_WIDTH_FRACTION_MAX = 0.15;
+export const REQUEST_SEATS_FRACTION_MAX = 0.15;
 
 /**
- * Returns a request's width, from 1 to `REQUEST_WIDTH_MAX`. `count` returns the number of objects in the collection, or
+ * Returns a request's width, from 1 to `REQUEST_SEATS_MAX`. `count` returns the number of objects in the collection, or
  * undefined if that is unknown or another server has the collection. Objects are read from memory, so a page costs its
  * length, and a selector costs the whole collection.
  */
-export function estimateRequestWidth(
+export function estimateRequestSeats(
   info: RequestInfo,
   query: URLSearchParams,
   count: () => number | undefined,
@@ -37,12 +37,12 @@ export function estimateRequestWidth(
   const limit = isWatch ? 0 : Number(query.get('limit') ?? 0);
   const isSelected = fields !== '' || (query.get('labelSelector') ?? '') !== '';
   const looked = limit > 0 && !isSelected ? Math.min(limit, stored) : stored;
-  return Math.min(REQUEST_WIDTH_MAX, Math.max(1, Math.ceil(looked / OBJECTS_PER_SEAT)));
+  return Math.min(REQUEST_SEATS_MAX, Math.max(1, Math.ceil(looked / OBJECTS_PER_SEAT)));
 }
 
 /** The width of a request that writes or reads this many bytes. */
-export const requestWidthForBytes = (bytes: number): number =>
-  Math.min(REQUEST_WIDTH_MAX, Math.ceil(bytes / BYTES_PER_SEAT));
+export const requestSeatsForBytes = (bytes: number): number =>
+  Math.min(REQUEST_SEATS_MAX, Math.ceil(bytes / BYTES_PER_SEAT));
 
 /**
  * Estimates the bytes that a request writes or reads. `stored` returns the size of its object, or of its collection if

@@ -13,7 +13,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { ApiExchange } from '../exchange.ts';
-import type { RequestGate } from '../gate.ts';
+import type { ApiRequestGate } from '../gate.ts';
 import type { NodeHttpRoute, RoutePermission, RoutePermissionsFor } from '../route.ts';
 import { kubeletPermissionsFor } from './access.ts';
 import { serveKubeletPath, serveKubeletUpgrade } from './paths.ts';
@@ -48,7 +48,7 @@ export function createKubeletServer(options: {
   clock: Clock;
   log: Log;
   registry: Registry;
-  gate: RequestGate;
+  gate: ApiRequestGate;
   streams: Peers;
   node: string;
 }): KubeletServer {

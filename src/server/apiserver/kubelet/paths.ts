@@ -14,7 +14,7 @@ import { utf8 } from '#src/server/registry/bytes.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import type { ApiExchange } from '../exchange.ts';
-import { logRequestOf, relayPodLogs } from '../pod-logs.ts';
+import { parsePodLogRequest, relayPodLogs } from '../pod-logs.ts';
 import { servePodStream } from '../pod-streams.ts';
 import { proxyUnavailableError } from '../proxy-target.ts';
 import { serveKubeletRun } from './run-command.ts';
@@ -95,7 +95,7 @@ export async function serveKubeletPath(exchange: ApiExchange, asked: KubeletPath
   const { pod, container } = found;
   const query = apiQuery(exchange.query, container);
   if (found.what === 'run') return await serveKubeletRun(exchange, { streams, pod, query });
-  await relayPodLogs(exchange, { pod, request: logRequestOf(query, pod), streams, clock });
+  await relayPodLogs(exchange, { pod, request: parsePodLogRequest(query, pod), streams, clock });
 }
 
 async function sendPage(

@@ -22,7 +22,7 @@ import { cordonWarningsPlugin } from './cordon.ts';
 import { defaultIngressClassPlugin } from './default-ingress-class.ts';
 import { defaultStorageClassPlugin } from './default-storage-class.ts';
 import { defaultTolerationsPlugin } from './default-tolerations.ts';
-import { definitionNamesPlugin } from './definition-names.ts';
+import { crdNamesPlugin } from './definition-names.ts';
 import { endpointAddressesPlugin } from './endpoint-addresses.ts';
 import { federationAdmissionPlugin } from './federation.ts';
 import { limitRangerPlugin } from './limit-ranger.ts';
@@ -63,7 +63,7 @@ const PLUGINS: readonly AdmissionPlugin[] = [
   signingRequestsPlugin,
   endpointAddressesPlugin,
   compiledExpressionsPlugin,
-  definitionNamesPlugin,
+  crdNamesPlugin,
   clusterSettingsPlugin,
   cordonWarningsPlugin,
   federationAdmissionPlugin,

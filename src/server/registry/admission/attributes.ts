@@ -6,8 +6,8 @@ import { assert } from '#src/base/fault.ts';
 import type { TransactionCondition, StoreOperation, StoreKey, StoredValue } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { TemplateFingerprint } from '../validation-cache.ts';
-import type { AdmissionContext, WriteContext } from '../core.ts';
+import type { SharedContentFingerprint } from '../validation-cache.ts';
+import type { AdmissionContext, ApiWriteContext } from '../core.ts';
 import type { SystemField } from '../metadata.ts';
 import type { NamedObject } from '../raw.ts';
 import type { ServiceAllocation } from '../services.ts';
@@ -15,7 +15,7 @@ import type { ServiceAllocation } from '../services.ts';
 export type AdmissionOperation = 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
 
 /** The type of a subresource's body, where that is not the object itself (binding.ts). */
-export interface BodyKind {
+export interface SubresourceBodyKind {
   group: string;
   version: string;
   kind: string;
@@ -33,7 +33,7 @@ export interface AdmissionAttributes<Core = AdmissionContext> {
   /** The subresource; '' for the object itself. */
   subresource: string;
   /** The type of `object` and `old`, if it differs from `kind`. */
-  body?: BodyKind;
+  body?: SubresourceBodyKind;
   namespace: string | undefined;
   name: string;
   /** The new object, which plugins change in place in the mutating phase; undefined for DELETE. */
@@ -55,7 +55,7 @@ export interface AdmissionAttributes<Core = AdmissionContext> {
 }
 
 /** A write in progress. Admission sees it as `AdmissionAttributes`; the write stages add what the transaction needs. */
-export interface WriteDraft<Core = WriteContext> extends AdmissionAttributes<Core> {
+export interface ApiWriteDraft<Core = ApiWriteContext> extends AdmissionAttributes<Core> {
   readonly key: StoreKey;
   /** The object that will be stored: `object`, except for a deletion, which shows admission no new object. */
   readonly result: NamedObject;
@@ -91,7 +91,7 @@ export interface WriteDraft<Core = WriteContext> extends AdmissionAttributes<Cor
   /**
    * For a new Pod, a fingerprint of its stored content, without the fields that differ between Pods of one template.
    */
-  likeness?: TemplateFingerprint | undefined;
+  likeness?: SharedContentFingerprint | undefined;
   /** Returns the managedFields entries, computing them on the first call. Set by `computeFieldOwnership`. */
   managersOf?: () => ManagedFieldsEntry[] | undefined;
   /** Whether the update changes nothing, except possibly managedFields. */
@@ -151,6 +151,6 @@ const OWN_WRITER = /^system:(?!serviceaccount:|anonymous$)/;
  * field rules. The cluster's components derive objects from stored objects, which a release with fewer rules may have
  * accepted: the Pods of an old template, or the mirror of a running Pod. ratchet.ts covers all other rules.
  */
-export function isExternalWrite({ identity, isChecked }: Pick<WriteDraft, 'identity' | 'isChecked'>): boolean {
+export function isExternalWrite({ identity, isChecked }: Pick<ApiWriteDraft, 'identity' | 'isChecked'>): boolean {
   return isChecked !== true && !OWN_WRITER.test(identity.user);
 }

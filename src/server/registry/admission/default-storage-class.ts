@@ -7,7 +7,7 @@ import { findKindByResource } from '#src/api/kinds.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { decodeStoredObject } from '../bytes.ts';
-import { objectRange } from '../keys.ts';
+import { objectKeyRange } from '../keys.ts';
 import type { AdmissionPlugin } from './attributes.ts';
 
 export const defaultStorageClassPlugin: AdmissionPlugin = {
@@ -18,7 +18,7 @@ export const defaultStorageClassPlugin: AdmissionPlugin = {
     if (claim.spec === undefined || !hasUnsetStorageClass(claim)) return;
     const classes = findKindByResource({ group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' });
     if (classes === undefined) return;
-    const { items } = view.range({ ...objectRange(classes, undefined), ...UNLIMITED_RANGE_READ, uncounted: true });
+    const { items } = view.range({ ...objectKeyRange(classes, undefined), ...UNLIMITED_RANGE_READ, uncounted: true });
     const name = defaultStorageClassName(items.map(({ value }) => decodeStoredObject(value)));
     if (name !== undefined) claim.spec.storageClassName = name;
   },

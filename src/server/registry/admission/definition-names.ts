@@ -4,8 +4,8 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import { markerBytes } from '../bytes.ts';
-import { definitionNamesKey, objectRange } from '../keys.ts';
+import { encodeMarkerKeyValue } from '../bytes.ts';
+import { crdGroupNamesKey, objectKeyRange } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
 import type { AdmissionPlugin } from './attributes.ts';
 
@@ -14,7 +14,7 @@ import type { AdmissionPlugin } from './attributes.ts';
  * a CRD also writes a key for its group, so two CRDs that are written concurrently conflict, and the later write is
  * replanned.
  */
-export const definitionNamesPlugin: AdmissionPlugin = {
+export const crdNamesPlugin: AdmissionPlugin = {
   name: 'DefinitionNames',
   validate({ kind, object, old, view }) {
     if (!isCrdKind(kind) || object === undefined) return undefined;
@@ -25,9 +25,9 @@ export const definitionNamesPlugin: AdmissionPlugin = {
 };
 
 /** Returns the group key write for the removal of a CRD. The key is deleted with the group's last CRD. */
-export function releaseGroupKey(view: StoreView, kind: ApiKind, removed: NamedObject): GroupKeyWrite {
+export function releaseCrdGroupKey(view: StoreView, kind: ApiKind, removed: NamedObject): GroupKeyWrite {
   const { group } = (removed as unknown as CustomResourceDefinition).spec;
-  const { items } = view.range({ ...objectRange(kind, undefined), ...UNLIMITED_RANGE_READ });
+  const { items } = view.range({ ...objectKeyRange(kind, undefined), ...UNLIMITED_RANGE_READ });
   // A definition is named PLURAL.GROUP.
   const ofGroup = items.filter(({ key }) => key.slice(key.indexOf('.', key.lastIndexOf('/')) + 1) === group);
   return writeGroupKey(view, group, ofGroup.length > 1 ? 'put' : 'delete');
@@ -39,12 +39,12 @@ interface GroupKeyWrite {
 }
 
 function writeGroupKey(view: StoreView, group: string, type: 'put' | 'delete'): GroupKeyWrite {
-  const key = definitionNamesKey(group);
+  const key = crdGroupNamesKey(group);
   const known = view.get(key);
   return {
     conditions: [
       known === undefined ? { type: 'absent', key } : { type: 'modRevision', key, revision: known.modRevision },
     ],
-    operations: [type === 'put' ? { type, key, ...markerBytes({ group }) } : { type, key }],
+    operations: [type === 'put' ? { type, key, ...encodeMarkerKeyValue({ group }) } : { type, key }],
   };
 }

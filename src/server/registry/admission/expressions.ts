@@ -109,7 +109,7 @@ export type MatchConditionsResult = boolean | { error: string };
  * Evaluates matchConditions. One false condition decides the result, even if others failed with an error (as in
  * Kubernetes).
  */
-export function matchesConditions(
+export function evaluateMatchConditions(
   conditions: readonly MatchCondition[] | undefined,
   at: { programs: CelProgramCache; budget: AdmissionCostBudget; bindings: () => AdmissionCelVariables },
 ): MatchConditionsResult {

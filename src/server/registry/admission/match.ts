@@ -41,7 +41,10 @@ export function isExemptFromWebhooks({ kind, subresource, body }: AdmissionAttri
 }
 
 /** Returns the kind and version in which the webhook or policy sees the write; undefined if it does not apply. */
-export function matchedKind(matching: AdmissionMatchCriteria, attributes: AdmissionAttributes): ApiKind | undefined {
+export function admissionMatchedKind(
+  matching: AdmissionMatchCriteria,
+  attributes: AdmissionAttributes,
+): ApiKind | undefined {
   const isUnder = (kind: ApiKind): boolean =>
     (matching.rules ?? []).some((rule) => matchesAdmissionRule(rule, kind, attributes)) &&
     !(matching.excluded ?? []).some((rule) => matchesAdmissionRule(rule, kind, attributes));

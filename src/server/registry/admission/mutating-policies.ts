@@ -23,10 +23,15 @@ import {
   admissionCelVariablesOf,
   AdmissionCostBudget,
   type AdmissionCelVariables,
-  matchesConditions,
+  evaluateMatchConditions,
 } from './expressions.ts';
 import { convertBetweenVersions, toMatchedVersion } from './match.ts';
-import { boundPolicies, NO_POLICY_PARAMS_MESSAGE, lazyPolicyVariables, type BoundPolicy } from './policies.ts';
+import {
+  boundAdmissionPolicies,
+  NO_POLICY_PARAMS_MESSAGE,
+  lazyPolicyVariables,
+  type BoundAdmissionPolicy,
+} from './policies.ts';
 import { replaceObjectContent, replaceSubresourceBody } from './replace-object.ts';
 import type { AdmissionCelResultType } from '../programs.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -39,7 +44,7 @@ const IGNORED: ExpiringProblemKind = {
 
 type Policy = NamedObject & MutatingAdmissionPolicy;
 type Binding = NamedObject & MutatingAdmissionPolicyBinding;
-type Bound = BoundPolicy<Policy, Binding>;
+type Bound = BoundAdmissionPolicy<Policy, Binding>;
 
 /** A policy with a binding and a parameter: the unit that is invoked and reinvoked. */
 interface Invocation {
@@ -77,7 +82,7 @@ export function mutateByPolicies(attributes: AdmissionAttributes): { changed: bo
 
 /** Lists the policy invocations for a write. @throws ApiError 422 for a binding whose parameters do not exist. */
 function invocationsOf(attributes: AdmissionAttributes): Invocation[] {
-  const all = boundPolicies<Policy, Binding>(attributes, {
+  const all = boundAdmissionPolicies<Policy, Binding>(attributes, {
     policies: 'mutatingadmissionpolicies',
     bindings: 'mutatingadmissionpolicybindings',
   });
@@ -92,7 +97,7 @@ function invoke(attributes: AdmissionAttributes, { bound, param }: Invocation): 
   const { policy, shown } = bound;
   const spec = policy.spec ?? {};
   const { programs } = attributes.core;
-  const matches = matchesConditions(spec.matchConditions, {
+  const matches = evaluateMatchConditions(spec.matchConditions, {
     programs,
     budget: new AdmissionCostBudget(),
     bindings: () => ({ ...admissionCelVariablesOf(attributes, shown), params: celFromJson(param ?? null) }),

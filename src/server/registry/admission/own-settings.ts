@@ -17,7 +17,7 @@ import {
   type SettingsSection,
   describeSettingsPrecedence,
 } from '#src/client/cluster-settings.ts';
-import type { SettingsChecks } from '../config.ts';
+import type { SettingsValidators } from '../config.ts';
 import { requireBuiltInKind, type AdmissionPlugin, type AdmissionAttributes } from './attributes.ts';
 
 const CONFIG_MAPS = requireBuiltInKind('', 'v1', 'configmaps');
@@ -80,7 +80,7 @@ function validateMap({ core, view, name, object, old, warnings }: AdmissionAttri
 
 /** The errors in changed data, by key; without a key, the data is validated as a whole. */
 function mistakesIn(
-  checks: SettingsChecks[string] | undefined,
+  checks: SettingsValidators[string] | undefined,
   data: Readonly<Record<string, string>> = {},
   before?: Readonly<Record<string, string>>,
 ): { key?: string; why: string }[] {

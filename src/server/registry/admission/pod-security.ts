@@ -14,7 +14,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import type { PodSecurityLevel, PodSecurityMode, PodSecurityPolicyLevel } from '#src/api/pod-security.ts';
 import { nodeNameOfIdentity } from '../authorize.ts';
-import { objectRange, objectStoreKey } from '../keys.ts';
+import { objectKeyRange, objectStoreKey } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
 import { forbiddenError } from '../refusals.ts';
 import { type AdmissionAttributes, type AdmissionPlugin, isPodKind, requireBuiltInKind } from './attributes.ts';
@@ -106,7 +106,7 @@ function requireIsolatingNode({ core, view, kind, name }: AdmissionAttributes, p
   if (level === undefined) return;
   const nodeName = pod.spec?.nodeName ?? '';
   const key = objectStoreKey(NODES, undefined, nodeName);
-  const range = nodeName === '' ? objectRange(NODES, undefined) : { from: key, to: `${key}\0` };
+  const range = nodeName === '' ? objectKeyRange(NODES, undefined) : { from: key, to: `${key}\0` };
   const haveNoContainers = (limit: number): boolean => {
     const { items } = view.range({ ...range, limit, bytesMax: Infinity, uncounted: true });
     return items.length > 0 && items.every(({ value }) => usesProcessRuntime(core.decoded.peek(NODES, value) as Node));

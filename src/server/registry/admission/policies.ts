@@ -13,12 +13,12 @@ import type {
 } from '#src/api/objects/admission.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import { objectRange, objectStoreKey } from '../keys.ts';
+import { objectKeyRange, objectStoreKey } from '../keys.ts';
 import { decodeObjectAsKind, type NamedObject } from '../raw.ts';
-import { mayHaveLabels } from '../skim-metadata.ts';
+import { mayMatchLabelSelector } from '../skim-metadata.ts';
 import { admissionConfigKind, type AdmissionAttributes } from './attributes.ts';
 import type { AdmissionCelVariables, AdmissionCostBudget } from './expressions.ts';
-import { type AdmissionMatchCriteria, isExemptFromWebhooks, matchedKind } from './match.ts';
+import { type AdmissionMatchCriteria, admissionMatchedKind, isExemptFromWebhooks } from './match.ts';
 import type { AdmissionCelResultType } from '../programs.ts';
 
 export const NO_POLICY_PARAMS_MESSAGE = 'no params found for policy binding with `Deny` parameterNotFoundAction';
@@ -32,7 +32,7 @@ interface AnyBinding extends NamedObject {
 }
 
 /** A policy with a binding that applies to a write. */
-export interface BoundPolicy<P, B> {
+export interface BoundAdmissionPolicy<P, B> {
   policy: P;
   binding: B;
   /** The version in which the policy sees the object. */
@@ -42,10 +42,10 @@ export interface BoundPolicy<P, B> {
 }
 
 /** Returns the policies and bindings that apply to a write, ordered by policy and then by binding. */
-export function boundPolicies<P extends AnyPolicy, B extends AnyBinding>(
+export function boundAdmissionPolicies<P extends AnyPolicy, B extends AnyBinding>(
   attributes: AdmissionAttributes,
   resources: { policies: string; bindings: string },
-): BoundPolicy<P, B>[] {
+): BoundAdmissionPolicy<P, B>[] {
   if (isExemptFromWebhooks(attributes)) return [];
   const policies = stored<P>(attributes, resources.policies);
   if (policies.length === 0) return [];
@@ -53,7 +53,7 @@ export function boundPolicies<P extends AnyPolicy, B extends AnyBinding>(
   return policies.flatMap((policy) => {
     const bound = bindings.filter(({ spec }) => spec?.policyName === policy.metadata.name);
     if (bound.length === 0 || policy.spec === undefined) return [];
-    const shown = matchedKind(matchingOf(policy.spec.matchConstraints, attributes.name), attributes);
+    const shown = admissionMatchedKind(matchingOf(policy.spec.matchConstraints, attributes.name), attributes);
     if (shown === undefined) return [];
     const { paramKind } = policy.spec;
     return bound
@@ -82,7 +82,7 @@ function concernsBinding(attributes: AdmissionAttributes, { spec }: AnyBinding):
   if (resources === undefined) return true;
   const everything = [{ operations: ['*'], apiGroups: ['*'], apiVersions: ['*'], resources: ['*', '*/*'] }];
   const own = (resources.resourceRules ?? []).length === 0 ? { ...resources, resourceRules: everything } : resources;
-  return matchedKind(matchingOf(own, attributes.name), attributes) !== undefined;
+  return admissionMatchedKind(matchingOf(own, attributes.name), attributes) !== undefined;
 }
 
 /** Returns the parameter objects of a binding. A policy without parameters is evaluated once, with `undefined`. */
@@ -103,8 +103,8 @@ function paramsOf(
   }
   const matcher = labelSelectorMatcher(ref.selector);
   const found = view
-    .range({ ...objectRange(kind, namespace), ...UNLIMITED_RANGE_READ, uncounted: true })
-    .items.filter(({ value }) => mayHaveLabels(value, (labels) => matcher.matches(labels)))
+    .range({ ...objectKeyRange(kind, namespace), ...UNLIMITED_RANGE_READ, uncounted: true })
+    .items.filter(({ value }) => mayMatchLabelSelector(value, (labels) => matcher.matches(labels)))
     .map(({ value }) => decodeObjectAsKind(kind, value))
     .filter(({ metadata }) => matcher.matches(metadata.labels ?? {}));
   return found.length === 0 ? 'missing' : found;

@@ -2,7 +2,7 @@
 import { deepEqual } from '#src/api/object.ts';
 import type { ClusterRole, PolicyRule, RoleRef } from '#src/api/objects/access.ts';
 import { isRequestAuthorized } from '../authorize.ts';
-import { rulesCoverRule } from '../rbac.ts';
+import { rbacRulesCoverRule } from '../rbac.ts';
 import { forbiddenError, notFoundError } from '../refusals.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
 import type { NamedObject } from '../raw.ts';
@@ -73,7 +73,7 @@ function validateBinding(attributes: AdmissionAttributes): void {
 function requireHeld(attributes: AdmissionAttributes, wanted: readonly PolicyRule[]): void {
   const { core, identity, kind, name, namespace } = attributes;
   const held = core.rbac.rulesOf(identity, kind.namespaced ? namespace : undefined);
-  const missing = wanted.filter((rule) => !rulesCoverRule(held, rule));
+  const missing = wanted.filter((rule) => !rbacRulesCoverRule(held, rule));
   if (missing.length === 0) return;
   const who = `user ${JSON.stringify(identity.user)} (groups=[${identity.groups.map((one) => JSON.stringify(one)).join(' ')}])`;
   const listed = missing.slice(0, SHOWN_MAX).map(textOf).join('\n');

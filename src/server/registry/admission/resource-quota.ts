@@ -11,7 +11,7 @@ import { parseQuantity } from '#src/api/quantity.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { RegistryCore } from '../core.ts';
-import { QUOTA_RECOUNT, quotaCounterKey } from '../keys.ts';
+import { QUOTA_RECOUNT_COUNTER_NAME, quotaCounterKey } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
 import { forbiddenError } from '../refusals.ts';
 import {
@@ -81,12 +81,17 @@ function lower(view: StoreView, quota: ResourceQuota, resource: string, by: numb
 }
 
 function askForRecount(quota: ResourceQuota): StoreOperation {
-  return { type: 'addBounded', key: counterOf(quota, QUOTA_RECOUNT), delta: 1, max: Number.MAX_SAFE_INTEGER };
+  return {
+    type: 'addBounded',
+    key: counterOf(quota, QUOTA_RECOUNT_COUNTER_NAME),
+    delta: 1,
+    max: Number.MAX_SAFE_INTEGER,
+  };
 }
 
 function forget(view: StoreView, object: NamedObject): StoreOperation[] {
   const quota = object as ResourceQuota;
-  return [...Object.keys(quota.spec?.hard ?? {}), QUOTA_RECOUNT].flatMap((resource) =>
+  return [...Object.keys(quota.spec?.hard ?? {}), QUOTA_RECOUNT_COUNTER_NAME].flatMap((resource) =>
     lower(view, quota, resource, Number.MAX_SAFE_INTEGER),
   );
 }

@@ -7,7 +7,7 @@ import type { Volume } from '#src/api/objects/volume.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import type { NamedObject } from '../raw.ts';
 import { forbiddenError } from '../refusals.ts';
-import { POD_TOKEN_SECONDS } from '../tokens/tokens.ts';
+import { POD_TOKEN_LIFETIME_SECONDS } from '../tokens/tokens.ts';
 import { isPodKind, requireBuiltInKind, type AdmissionPlugin, type AdmissionAttributes } from './attributes.ts';
 
 const ACCOUNTS = requireBuiltInKind('', 'v1', 'serviceaccounts');
@@ -63,7 +63,7 @@ function accessVolume(name: string): Volume {
     name,
     projected: {
       sources: [
-        { serviceAccountToken: { expirationSeconds: POD_TOKEN_SECONDS, path: 'token' } },
+        { serviceAccountToken: { expirationSeconds: POD_TOKEN_LIFETIME_SECONDS, path: 'token' } },
         { configMap: { name: 'kube-root-ca.crt', items: [{ key: 'ca.crt', path: 'ca.crt' }] } },
         {
           downwardAPI: {

@@ -14,9 +14,9 @@ import {
   admissionCelVariablesOf,
   AdmissionCostBudget,
   type AdmissionCelVariables,
-  matchesConditions,
+  evaluateMatchConditions,
 } from './expressions.ts';
-import { boundPolicies, lazyPolicyVariables, NO_POLICY_PARAMS_MESSAGE } from './policies.ts';
+import { boundAdmissionPolicies, lazyPolicyVariables, NO_POLICY_PARAMS_MESSAGE } from './policies.ts';
 
 const MESSAGE_CHARACTERS_MAX = 5 * 1024;
 const CODES: Record<string, number> = { Forbidden: 403, Unauthorized: 401, RequestEntityTooLarge: 413, Invalid: 422 };
@@ -42,7 +42,7 @@ export const validatingPoliciesPlugin: AdmissionPlugin = {
 
 /** Evaluates the validating policies for a write. @throws ApiError if a binding denies it. */
 export function runValidatingPolicies(attributes: AdmissionAttributes): void {
-  const all = boundPolicies<Policy, Binding>(attributes, {
+  const all = boundAdmissionPolicies<Policy, Binding>(attributes, {
     policies: 'validatingadmissionpolicies',
     bindings: 'validatingadmissionpolicybindings',
   });
@@ -69,7 +69,7 @@ function evaluate(
     params: celFromJson(at.param ?? null),
   };
   const isIgnored = spec.failurePolicy === 'Ignore';
-  const matches = matchesConditions(spec.matchConditions, { programs, budget, bindings: () => bindings });
+  const matches = evaluateMatchConditions(spec.matchConditions, { programs, budget, bindings: () => bindings });
   if (matches === false) return [];
   if (matches !== true) return isIgnored ? [] : [{ message: matches.error, reason: 'Invalid', index: -1 }];
   bindings['variables'] = lazyPolicyVariables(attributes, spec.variables, { bindings, budget, result: 'dyn' });

@@ -7,7 +7,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { userInfoOf } from '#src/client/client.ts';
 import type { NamedObject } from '../raw.ts';
 import { postToWebhook } from '../webhook-client.ts';
-import type { AdmissionAttributes, BodyKind } from './attributes.ts';
+import type { AdmissionAttributes, SubresourceBodyKind } from './attributes.ts';
 import { toMatchedVersion } from './match.ts';
 
 export const WEBHOOK_TIMEOUT_SECONDS_DEFAULT = 10;
@@ -91,7 +91,7 @@ export function buildAdmissionRequest({
   shown,
 }: Pick<AdmissionWebhookCall, 'attributes' | 'shown'>): Record<string, unknown> {
   const { kind, subresource, identity, operation, body, options } = attributes;
-  const gvk = (one: BodyKind) => ({ group: one.group, version: one.version, kind: one.kind });
+  const gvk = (one: SubresourceBodyKind) => ({ group: one.group, version: one.version, kind: one.kind });
   const gvr = (one: ApiKind) => ({ group: one.group, version: one.version, resource: one.resource });
   return {
     kind: gvk(body ?? shown),

@@ -15,15 +15,15 @@ import { chooseWebhookReviewVersion } from '#src/api/review-versions.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { applyPatch, type PatchedType, subresourceBodyType } from '../apply-patch.ts';
-import { withConversions } from '../conversion.ts';
+import { planWithWebhookConversions } from '../conversion.ts';
 import { ObjectVersionRejection } from '../core.ts';
 import { StateIndependentRejection } from '../final-refusal.ts';
 import { objectStoreKey } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
 import { badRequest } from '../refusals.ts';
 import { admissionConfigKind, type AdmissionAttributes } from './attributes.ts';
-import { convertBetweenVersions, isExemptFromWebhooks, matchedKind, toMatchedVersion } from './match.ts';
-import { admissionCelVariablesOf, AdmissionCostBudget, matchesConditions } from './expressions.ts';
+import { admissionMatchedKind, convertBetweenVersions, isExemptFromWebhooks, toMatchedVersion } from './match.ts';
+import { admissionCelVariablesOf, AdmissionCostBudget, evaluateMatchConditions } from './expressions.ts';
 import { replaceObjectContent, replaceSubresourceBody } from './replace-object.ts';
 import { type AdmissionReviewResponse, callAdmissionWebhook } from './webhook-call.ts';
 import { WebhookCallError } from './webhook-failures.ts';
@@ -48,7 +48,7 @@ function concernedOf<T extends Webhook>(attributes: AdmissionAttributes, resourc
   )[];
   return configurations.flatMap(({ webhooks = [] }) =>
     webhooks.flatMap((webhook) => {
-      const shown = matchedKind(webhook, attributes);
+      const shown = admissionMatchedKind(webhook, attributes);
       return shown === undefined ? [] : [{ webhook: webhook as T, shown }];
     }),
   );
@@ -110,7 +110,9 @@ async function mutateOnce(attributes: AdmissionAttributes, one: Concerned<Mutati
     return JSON.stringify(object) !== before;
   }
   const patched = patchedObject(one, one.shown, { object: toMatchedVersion(attributes, one.shown, object), patch });
-  const result = await withConversions(attributes.core, async () => convertBetweenVersions(one.shown, kind, patched));
+  const result = await planWithWebhookConversions(attributes.core, async () =>
+    convertBetweenVersions(one.shown, kind, patched),
+  );
   if (kind.namespaced && (result.metadata.namespace || attributes.namespace) !== attributes.namespace)
     throw new StateIndependentRejection(
       400,
@@ -168,7 +170,7 @@ async function invokeWebhook(
   isMutating: boolean,
 ): Promise<AdmissionReviewResponse | undefined> {
   await convertFor(attributes, shown);
-  const matches = matchesConditions(webhook.matchConditions, {
+  const matches = evaluateMatchConditions(webhook.matchConditions, {
     programs: attributes.core.programs,
     budget: new AdmissionCostBudget(),
     bindings: () => admissionCelVariablesOf(attributes, shown),
@@ -211,7 +213,7 @@ function checkPatchFields({ patch, patchType }: AdmissionReviewResponse, isMutat
 async function convertFor(attributes: AdmissionAttributes, shown: ApiKind): Promise<void> {
   const { core, kind, object, old } = attributes;
   if (shown.custom?.conversion === undefined || shown === kind) return;
-  await withConversions(core, async () => {
+  await planWithWebhookConversions(core, async () => {
     for (const one of [object, old]) if (one !== undefined) toMatchedVersion(attributes, shown, one);
   });
 }

@@ -13,7 +13,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { EncryptedValueSummary, StoredValue, StoreEvent, StoreKey } from '#src/base/store/command.ts';
-import { skimOutline } from '../skim-fields.ts';
+import { scanObjectSummary } from '../skim-fields.ts';
 import { encryptedKeyPrefixes, type Keyring } from './keyring.ts';
 import { type DataEncryptionKey, dataKeyIdOf, decryptStoredValue, isEncryptedValue } from './encrypted-value.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -54,7 +54,7 @@ class OutlinedValue implements StoredValue {
     this.revisionLength = revisionLength;
     this.modRevision = modRevision;
     this.createRevision = createRevision;
-    this.outline = { byteLength: bytes.length, members: skimOutline(bytes) };
+    this.outline = { byteLength: bytes.length, members: scanObjectSummary(bytes) };
     this.#decrypt = decrypt;
   }
 

@@ -22,7 +22,7 @@ export interface DataEncryptionKey {
 }
 
 /** The bytes of a value before and after its revision. */
-export interface ValueHalves {
+export interface RevisionSplitValue {
   head: Uint8Array;
   tail: Uint8Array;
 }
@@ -35,12 +35,12 @@ export function dataKeyIdOf({ bytes }: Pick<StoredValue, 'bytes'>): string {
 
 const valueContextOf = (id: string, key: StoreKey): string => `kontiki value v1 ${id} ${key}`;
 
-export function encryptValueHalves(
+export function encryptRevisionSplitValue(
   crypto: Pick<Crypto, 'sealNow'>,
   by: DataEncryptionKey,
   key: StoreKey,
-  { head, tail }: ValueHalves,
-): ValueHalves {
+  { head, tail }: RevisionSplitValue,
+): RevisionSplitValue {
   assert(
     by.id.length === DATA_KEY_ID_LENGTH,
     `the id of a key has ${by.id.length} characters instead of ${DATA_KEY_ID_LENGTH}`,
@@ -56,12 +56,12 @@ export function encryptValueHalves(
 }
 
 /** Decrypts a value into its two halves. Faults: SEAL_BROKEN. */
-export function decryptValueHalves(
+export function decryptToRevisionSplitValue(
   crypto: Pick<Crypto, 'openNow'>,
   by: DataEncryptionKey,
   key: StoreKey,
   value: StoredValue,
-): ValueHalves {
+): RevisionSplitValue {
   const sealed = value.bytes.subarray(value.revisionAt + value.revisionLength);
   const plain = crypto.openNow(by.secret, sealed, valueContextOf(by.id, key));
   const headEnd = LENGTH_BYTES + new DataView(plain.buffer, plain.byteOffset).getUint32(0);
@@ -75,7 +75,7 @@ export function decryptStoredValue(
   key: StoreKey,
   value: StoredValue,
 ): StoredValue {
-  const { head, tail } = decryptValueHalves(crypto, by, key, value);
+  const { head, tail } = decryptToRevisionSplitValue(crypto, by, key, value);
   const { revisionAt, revisionLength, modRevision, createRevision } = value;
   const bytes = new Uint8Array(head.length + revisionLength + tail.length);
   bytes.set(head, 0);
@@ -85,6 +85,6 @@ export function decryptStoredValue(
 }
 
 /** Splits a plaintext value around its revision. */
-export function splitValueHalves({ bytes, revisionAt, revisionLength }: StoredValue): ValueHalves {
+export function splitValueAtRevision({ bytes, revisionAt, revisionLength }: StoredValue): RevisionSplitValue {
   return { head: bytes.slice(0, revisionAt), tail: bytes.slice(revisionAt + revisionLength) };
 }

@@ -21,7 +21,7 @@ import type {
   TransactionResult,
 } from '#src/base/store/command.ts';
 import type { StoreReader, StoreView } from '#src/base/store/view.ts';
-import { createEncryptionKeeper, type EncryptionKeeper, type EncryptionKeeperOptions } from './keeper.ts';
+import { createEncryptionReconciler, type EncryptionReconciler, type EncryptionReconcilerOptions } from './keeper.ts';
 import {
   ACTIVE_DATA_KEY_PREFIX,
   type ClusterKeys,
@@ -33,13 +33,13 @@ import {
 } from './keyring.ts';
 import { DecryptingStoreView, ValueDecrypter } from './decrypting-view.ts';
 import { createEncryptionAdmin, type EncryptionAdmin } from './orders.ts';
-import { encryptValueHalves } from './encrypted-value.ts';
+import { encryptRevisionSplitValue } from './encrypted-value.ts';
 
 /** How long Secrets of a new cluster wait for the first key. */
 const FIRST_KEY_MS = 10_000;
 
 export interface EncryptionAtRestOptions extends Pick<
-  EncryptionKeeperOptions,
+  EncryptionReconcilerOptions,
   'isNew' | 'commandVersion' | 'appliedIndex' | 'forgetHistory'
 > {
   crypto: Crypto;
@@ -57,7 +57,7 @@ export interface EncryptionAtRest {
   /** The proposer and reader for the registry, which deal only in plaintext values. */
   proposer: Proposer;
   reader: StoreReader;
-  keeper: EncryptionKeeper;
+  keeper: EncryptionReconciler;
   orders: EncryptionAdmin;
   /** Whether the objects of this resource are to be encrypted. */
   isWanted: (group: string, resource: string) => boolean;
@@ -87,7 +87,7 @@ export function createEncryptionAtRest(options: EncryptionAtRestOptions): Encryp
       local: () => open(reader.local()),
       ageMs: () => reader.ageMs(),
     },
-    keeper: createEncryptionKeeper(shared),
+    keeper: createEncryptionReconciler(shared),
     orders: createEncryptionAdmin(shared),
     isWanted: (group, resource) =>
       keyring.settings(view())?.resources[group === '' ? resource : `${group}/${resource}`] === true,
@@ -161,7 +161,7 @@ function sealedOf(
     if (!transaction.operations.some((one) => isIn(prefixes, one))) return transaction;
     const operations = transaction.operations.map((one) =>
       by !== undefined && one.type === 'put' && isIn(prefixes, one)
-        ? { ...one, ...encryptValueHalves(crypto, by, one.key, one) }
+        ? { ...one, ...encryptRevisionSplitValue(crypto, by, one.key, one) }
         : one,
     );
     // The new condition goes last, because callers identify their own conditions by index.

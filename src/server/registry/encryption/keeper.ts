@@ -24,7 +24,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import {
   ACTIVE_DATA_KEY_PREFIX,
-  clusterKeyUnchanged,
+  clusterKeyUnchangedCondition,
   DEFAULT_ENCRYPTED_RESOURCES,
   ENCRYPTION_SETTINGS_KEY,
   type EncryptionSettings,
@@ -38,9 +38,9 @@ import type { ValueDecrypter } from './decrypting-view.ts';
 import {
   type DataEncryptionKey,
   dataKeyIdOf,
-  encryptValueHalves,
+  encryptRevisionSplitValue,
   isEncryptedValue,
-  splitValueHalves,
+  splitValueAtRevision,
 } from './encrypted-value.ts';
 
 /** The command version at which all members can read encrypted values. */
@@ -68,7 +68,7 @@ const DEADLINE_MS = 10_000;
 /** A key is rotated automatically after this time. */
 export const ENCRYPTION_KEY_LIFETIME_MS = 365 * 86_400_000;
 
-export interface EncryptionKeeperOptions {
+export interface EncryptionReconcilerOptions {
   /** The raw proposer, not the registry's, because the keeper reads and writes values as they are stored. */
   proposer: Proposer;
   view: () => StoreView;
@@ -86,12 +86,12 @@ export interface EncryptionKeeperOptions {
   forgetHistory: (revision: number) => void;
 }
 
-export interface EncryptionKeeper {
+export interface EncryptionReconciler {
   start(term: number): void;
   stop(): void;
 }
 
-export function createEncryptionKeeper(options: EncryptionKeeperOptions): EncryptionKeeper {
+export function createEncryptionReconciler(options: EncryptionReconcilerOptions): EncryptionReconciler {
   const { clock, log } = options;
   let leading: number | undefined;
   let office: Leadership | undefined;
@@ -137,12 +137,12 @@ interface Settled {
 
 /** The re-encryption work of one leader in one term. */
 class Leadership {
-  readonly #of: EncryptionKeeperOptions;
+  readonly #of: EncryptionReconcilerOptions;
   readonly #leads: () => boolean;
   /** The settings and the revision at which every value was last found to be encrypted as required. */
   #settled: Settled | undefined;
 
-  constructor(of: EncryptionKeeperOptions, leads: () => boolean) {
+  constructor(of: EncryptionReconcilerOptions, leads: () => boolean) {
     this.#of = of;
     this.#leads = leads;
   }
@@ -187,7 +187,7 @@ class Leadership {
     };
     const conditions: TransactionCondition[] = [
       { type: 'absent', key: ENCRYPTION_SETTINGS_KEY },
-      clusterKeyUnchanged(view),
+      clusterKeyUnchangedCondition(view),
     ];
     const operations = [
       putEncryptionRecord(ENCRYPTION_MARKER_KEY, {}),
@@ -269,8 +269,8 @@ class Leadership {
     const { crypto, opener } = this.#of;
     const opened = opener.open(view, key, value);
     if (typeof opened === 'string') return undefined;
-    const halves = splitValueHalves(opened);
-    return { type: 'put', key, ...(by === undefined ? halves : encryptValueHalves(crypto, by, key, halves)) };
+    const halves = splitValueAtRevision(opened);
+    return { type: 'put', key, ...(by === undefined ? halves : encryptRevisionSplitValue(crypto, by, key, halves)) };
   }
 
   /** Drops the old keys and history, once every value has been encrypted as required since the given revision. */
@@ -290,7 +290,7 @@ class Leadership {
       return FIRST_CHECK_MS * 5;
     }
     const { isStale: _done, isHurried: _over, ...rest } = settings;
-    const conditions: TransactionCondition[] = [encryptionSettingsUnchanged(view)];
+    const conditions: TransactionCondition[] = [sameEncryptionSettingsCondition(view)];
     const operations: StoreOperation[] = [
       ...old.map(({ id }): StoreOperation => ({ type: 'delete', key: OLD_DATA_KEYS_PREFIX + id })),
       ...(isOpen ? [{ type: 'delete' as const, key: ENCRYPTION_MARKER_KEY }] : []),
@@ -312,7 +312,7 @@ class Leadership {
   }
 }
 
-export function encryptionSettingsUnchanged(view: StoreView): TransactionCondition {
+export function sameEncryptionSettingsCondition(view: StoreView): TransactionCondition {
   return {
     type: 'modRevision',
     key: ENCRYPTION_SETTINGS_KEY,
@@ -322,7 +322,7 @@ export function encryptionSettingsUnchanged(view: StoreView): TransactionConditi
 
 /** Returns the transaction that creates a new key for new values. The previous key is then used only for decryption. */
 export function dataKeyRotationTransaction(
-  { view: viewOf, keyring, random, clock }: Pick<EncryptionKeeperOptions, 'view' | 'keyring' | 'random' | 'clock'>,
+  { view: viewOf, keyring, random, clock }: Pick<EncryptionReconcilerOptions, 'view' | 'keyring' | 'random' | 'clock'>,
   changes: Partial<EncryptionSettings> = {},
 ): Transaction {
   const view = viewOf();
@@ -331,8 +331,8 @@ export function dataKeyRotationTransaction(
   const settings = keyring.settings(view);
   return {
     conditions: [
-      encryptionSettingsUnchanged(view),
-      clusterKeyUnchanged(view),
+      sameEncryptionSettingsCondition(view),
+      clusterKeyUnchangedCondition(view),
       ...before.map((one): TransactionCondition => ({ type: 'exists', key: ACTIVE_DATA_KEY_PREFIX + one.id })),
     ],
     operations: [

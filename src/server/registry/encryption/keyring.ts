@@ -95,7 +95,7 @@ export function listDataKeys(view: StoreView, prefix: StoreKey): { id: string; r
   }));
 }
 
-export const dataKeyContextOf = (id: string): string => `kontiki key v1 ${id}`;
+export const dataKeyEncryptionContext = (id: string): string => `kontiki key v1 ${id}`;
 
 /** Returns the cluster keys, 32 bytes each, for a given state. The first one encrypts, and all of them decrypt. */
 export type ClusterKeys = (view: StoreView) => readonly Uint8Array[];
@@ -104,7 +104,7 @@ export type ClusterKeys = (view: StoreView) => readonly Uint8Array[];
  * Returns a condition that holds until the cluster key is rotated. A data key that was encrypted with the old cluster
  * key must not be written after that.
  */
-export function clusterKeyUnchanged(view: StoreView): TransactionCondition {
+export function clusterKeyUnchangedCondition(view: StoreView): TransactionCondition {
   const value = view.get(CLUSTER_KEY_STORE_KEY);
   return value === undefined
     ? { type: 'absent', key: CLUSTER_KEY_STORE_KEY }
@@ -153,7 +153,7 @@ export class Keyring {
     const value = view.get(ACTIVE_DATA_KEY_PREFIX + id) ?? view.get(OLD_DATA_KEYS_PREFIX + id);
     if (value === undefined) return undefined;
     const sealed = Buffer.from(decodeEncryptionRecord<DataKeyRecord>(value).secret, 'hex');
-    const key = { id, secret: this.#open(view, sealed, dataKeyContextOf(id)) };
+    const key = { id, secret: this.#open(view, sealed, dataKeyEncryptionContext(id)) };
     this.#known.set(id, key);
     return key;
   }
@@ -173,7 +173,7 @@ export class Keyring {
   make(view: StoreView, random: Random, nowMs: number): { id: string; record: DataKeyRecord } {
     const id = toHex(random.bytes(DATA_KEY_ID_LENGTH / 2));
     const [clusterKey = new Uint8Array()] = this.#clusterKeys(view);
-    const sealed = this.#crypto.sealNow(clusterKey, random.bytes(KEY_BYTES), dataKeyContextOf(id));
+    const sealed = this.#crypto.sealNow(clusterKey, random.bytes(KEY_BYTES), dataKeyEncryptionContext(id));
     return { id, record: { secret: toHex(sealed), madeMs: Math.round(nowMs) } };
   }
 

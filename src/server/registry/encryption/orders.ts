@@ -9,9 +9,9 @@ import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/bas
 import {
   dataKeyRotationTransaction,
   retireActiveDataKeys,
-  encryptionSettingsUnchanged,
+  sameEncryptionSettingsCondition,
   ENCRYPTION_COMMAND_VERSION,
-  type EncryptionKeeperOptions,
+  type EncryptionReconcilerOptions,
 } from './keeper.ts';
 import {
   ACTIVE_DATA_KEY_PREFIX,
@@ -68,7 +68,7 @@ export interface EncryptionAdmin {
   give(order: EncryptionCommand): Promise<string>;
 }
 
-export function createEncryptionAdmin(of: EncryptionKeeperOptions & { reader: StoreReader }): EncryptionAdmin {
+export function createEncryptionAdmin(of: EncryptionReconcilerOptions & { reader: StoreReader }): EncryptionAdmin {
   const { reader, proposer, keyring, commandVersion } = of;
   const viewNow = (): Promise<StoreView> => reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
 
@@ -93,7 +93,7 @@ export function createEncryptionAdmin(of: EncryptionKeeperOptions & { reader: St
         );
       if (order.action === 'remove') return await remove(order.object, view, settings);
       const { operations, said } = changeFor(order, settings, { ...of, view: () => view });
-      await write({ conditions: [encryptionSettingsUnchanged(view)], operations });
+      await write({ conditions: [sameEncryptionSettingsCondition(view)], operations });
       return said;
     },
   };
@@ -105,7 +105,7 @@ export function createEncryptionAdmin(of: EncryptionKeeperOptions & { reader: St
       throw refused(`'${name.slice(0, 300)}' is no object that cannot be read; 'kontiki secrets status' lists them`);
     const revision = view.get(key)?.modRevision ?? 0;
     await write({
-      conditions: [{ type: 'modRevision', key, revision }, encryptionSettingsUnchanged(view)],
+      conditions: [{ type: 'modRevision', key, revision }, sameEncryptionSettingsCondition(view)],
       // With encryption off, this may have been the last encrypted value, so the leader is made to check again.
       operations: [
         { type: 'delete', key },
@@ -123,7 +123,7 @@ const refused = (message: string): Fault => new Fault('SEALING_REFUSED', message
 function changeFor(
   order: Exclude<EncryptionCommand, { action: 'remove' }>,
   settings: EncryptionSettings,
-  of: EncryptionKeeperOptions,
+  of: EncryptionReconcilerOptions,
 ): { operations: StoreOperation[]; said: string } {
   const view = of.view();
   const isOff = settings.isOff === true;
@@ -174,7 +174,7 @@ interface Seen {
   unreadable: string[];
 }
 
-async function scan({ keyring, opener, clock }: EncryptionKeeperOptions, view: StoreView): Promise<Seen> {
+async function scan({ keyring, opener, clock }: EncryptionReconcilerOptions, view: StoreView): Promise<Seen> {
   const settings = keyring.settings(view);
   const active = settings?.isOff === true ? undefined : listDataKeys(view, ACTIVE_DATA_KEY_PREFIX)[0]?.id;
   const slices = new TimeSlicer(clock, SCAN_OBJECTS);
@@ -200,7 +200,7 @@ async function scan({ keyring, opener, clock }: EncryptionKeeperOptions, view: S
   return seen;
 }
 
-async function reportOf(of: EncryptionKeeperOptions, view: StoreView): Promise<EncryptionReport> {
+async function reportOf(of: EncryptionReconcilerOptions, view: StoreView): Promise<EncryptionReport> {
   const settings = of.keyring.settings(view);
   if (settings === undefined) return { state: 'waiting for upgrade', oldKeys: [], resources: [], unreadable: [] };
   const { resources, unreadable } = await scan(of, view);

@@ -29,7 +29,7 @@ const KEYS_MAX = 100;
 const DOCUMENT_BYTES_MAX = 1024 * 1024;
 const FETCH_TIMEOUT_MS = 5_000;
 
-export interface IssuerKeys {
+export interface OidcIssuerKeys {
   /** Returns the keys that may have signed a token with this key id, or all keys if there is no id. */
   find(keyId: string | undefined): Promise<readonly JsonWebKeyData[]>;
   /**
@@ -39,14 +39,14 @@ export interface IssuerKeys {
   findAgain(keyId: string | undefined): Promise<readonly JsonWebKeyData[]>;
 }
 
-export function createIssuerKeys(options: {
+export function createOidcIssuerKeys(options: {
   issuerUrl: string;
   /** The CA certificates for the issuer. If absent, the system's CAs are trusted. */
   authorityPem?: string | undefined;
   http: Pick<Http, 'fetch'>;
   clock: Clock;
   log: Log;
-}): IssuerKeys {
+}): OidcIssuerKeys {
   const { issuerUrl, authorityPem, http, clock, log } = options;
   let keys: readonly JsonWebKeyData[] = [];
   let fetchedMs = -Infinity;

@@ -7,9 +7,9 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { JsonWebKeyData, JwtSigningAlgorithm, WebKeys } from '#src/base/ports/web-keys.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { OidcSettings } from '../config.ts';
-import type { IssuerKeys } from './issuer-keys.ts';
+import type { OidcIssuerKeys } from './issuer-keys.ts';
 import { decodeJwt } from './jwt.ts';
-import { INVALID_TOKEN, invalidTokenResult } from './token-judge.ts';
+import { INVALID_TOKEN_MESSAGE, invalidTokenResult } from './token-judge.ts';
 import { API_AUDIENCES, type TokenAuthenticator } from './tokens.ts';
 
 type Claims = Record<string, unknown>;
@@ -22,11 +22,11 @@ const RESERVED = 'system:';
 
 export function createOidcAuthenticator(
   settings: OidcSettings,
-  { keys, webKeys, clock }: { keys: IssuerKeys; webKeys: WebKeys; clock: Clock },
+  { keys, webKeys, clock }: { keys: OidcIssuerKeys; webKeys: WebKeys; clock: Clock },
 ): TokenAuthenticator {
   return async (token, asked) => {
     const jwt = decodeJwt(token, settings.signingAlgorithms);
-    if (jwt === undefined || jwt.claims['iss'] !== settings.issuerUrl) return { ok: false, why: INVALID_TOKEN };
+    if (jwt === undefined || jwt.claims['iss'] !== settings.issuerUrl) return { ok: false, why: INVALID_TOKEN_MESSAGE };
     const isSignedByAny = async (candidates: readonly JsonWebKeyData[]): Promise<boolean> => {
       for (const key of candidates)
         if (await webKeys.verify(key, jwt.algorithm as JwtSigningAlgorithm, token)) return true;

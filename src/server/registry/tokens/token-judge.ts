@@ -4,7 +4,7 @@
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { awaitFreshView, type RegistryCore } from '../core.ts';
+import { awaitFreshStoreView, type RegistryCore } from '../core.ts';
 import { lookUpCoreObject } from './bound-objects.ts';
 import { identityFromClaims, parseServiceAccountClaims, type ServiceAccountClaims } from './claims.ts';
 import { decodeJwt, type Jwt, TOKEN_CHARACTERS_MAX } from './jwt.ts';
@@ -98,7 +98,7 @@ export function createTokenAuthenticator(core: RegistryCore, keys: TokenKeys): T
     // rejection.
     const problem =
       problemOfObjects(core, core.reader.local(), claims, nowMs) &&
-      problemOfObjects(core, await awaitFreshView(core, { type: 'linearizable' }), claims, nowMs);
+      problemOfObjects(core, await awaitFreshStoreView(core, { type: 'linearizable' }), claims, nowMs);
     if (problem !== undefined) return refused(problem);
     return { ok: true, identity: identityFromClaims(claims), audiences };
   };
@@ -149,8 +149,11 @@ function problemOfObjects(
 }
 
 /** The error for a token that this authenticator does not recognize as its own. */
-export const INVALID_TOKEN = INVALID;
-export const invalidTokenResult = (why: string): TokenAuthResult => ({ ok: false, why: `[${INVALID_TOKEN}, ${why}]` });
+export const INVALID_TOKEN_MESSAGE = INVALID;
+export const invalidTokenResult = (why: string): TokenAuthResult => ({
+  ok: false,
+  why: `[${INVALID_TOKEN_MESSAGE}, ${why}]`,
+});
 
 /**
  * Chains token authenticators: first the authenticator for the cluster's own tokens, then those for external users. A
@@ -160,8 +163,8 @@ export function chainTokenAuthenticators(judges: readonly TokenAuthenticator[]):
   return async (token, audiences) => {
     for (const judge of judges) {
       const found = await judge(token, audiences);
-      if (found.ok || found.why !== INVALID_TOKEN) return found;
+      if (found.ok || found.why !== INVALID_TOKEN_MESSAGE) return found;
     }
-    return { ok: false, why: INVALID_TOKEN };
+    return { ok: false, why: INVALID_TOKEN_MESSAGE };
   };
 }

@@ -7,7 +7,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { requireNodeMayRequestToken } from '../admission/node-restriction.ts';
-import { admitBody, type AdmittedBody } from '../body-admission.ts';
+import { type AdmittedBody, runAdmissionOnBody } from '../body-admission.ts';
 import { type RegistryCore, withConfirmedRejection } from '../core.ts';
 import type { RegistryWriteRequest } from '../plan.ts';
 import type { NamedObject } from '../raw.ts';
@@ -15,7 +15,7 @@ import { badRequest, conflictError, methodNotAllowed, notFoundError } from '../r
 import { lookUpCoreObject, uidMismatchMessage } from './bound-objects.ts';
 import { type ServiceAccountClaims, serviceAccountUserName, type TokenBinding } from './claims.ts';
 import { encodeJwt } from './jwt.ts';
-import { API_AUDIENCES, POD_TOKEN_SECONDS, SERVICE_ACCOUNT_ISSUER } from './tokens.ts';
+import { API_AUDIENCES, POD_TOKEN_LIFETIME_SECONDS, SERVICE_ACCOUNT_ISSUER } from './tokens.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 
 export type { TokenRequestObject } from '#src/api/token-request.ts';
@@ -54,7 +54,7 @@ export async function requestToken(
   const { wanted, found } = await withConfirmedRejection(core, async (view) => {
     const request = prepared(asked);
     const body: AdmittedBody = { operation: 'CREATE', body: TYPE, object: request, optionsKind: 'CreateOptions' };
-    await admitBody(core, view, { asked, body, warnings });
+    await runAdmissionOnBody(core, view, { asked, body, warnings });
     validate(request);
     requireNodeMayRequestToken(core, view, { ...asked, request });
     const account = objectIn(core, view, 'serviceaccounts', asked.namespace, asked.name);
@@ -194,7 +194,7 @@ function claimsOf(
   const audiences = spec?.audiences ?? [];
   const seconds = spec?.expirationSeconds ?? 0;
   const isForApi = audiences.every((one) => API_AUDIENCES.includes(one));
-  const isExtended = binding.pod !== undefined && seconds === POD_TOKEN_SECONDS && isForApi;
+  const isExtended = binding.pod !== undefined && seconds === POD_TOKEN_LIFETIME_SECONDS && isForApi;
   // The keys are sorted, as Go writes them.
   return {
     aud: audiences,

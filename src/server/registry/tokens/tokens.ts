@@ -42,7 +42,7 @@ export const SERVICE_ACCOUNT_ISSUER = 'https://kubernetes.default.svc.cluster.lo
 export const API_AUDIENCES: readonly string[] = [SERVICE_ACCOUNT_ISSUER];
 
 /** The lifetime that admission requests for Pod tokens. Such tokens are recognized by this exact value. */
-export const POD_TOKEN_SECONDS = 3607;
+export const POD_TOKEN_LIFETIME_SECONDS = 3607;
 
 /** Returns the key set served at /openid/v1/jwks (RFC 7517). */
 export function jsonWebKeys(keys: TokenKeys): object {

@@ -4,17 +4,20 @@ import { isApiError } from '#src/api/api-error.ts';
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { classifyRequestFlow, sortFlowSchemas } from '#src/server/apiserver/fairness/classify.ts';
-import { type FlowConfiguration, SUGGESTED_FLOW_CONFIGURATION } from '#src/server/apiserver/fairness/configuration.ts';
+import {
+  type FlowControlConfiguration,
+  SUGGESTED_FLOW_CONFIGURATION,
+} from '#src/server/apiserver/fairness/configuration.ts';
 import {
   createPriorityAndFairness,
   EXEMPT_REQUESTS_MAX,
-  QUEUE_WAIT_MS_MAX,
+  FAIRNESS_QUEUE_WAIT_MS_MAX,
   type PriorityAndFairness,
   type FairnessSeat,
 } from '#src/server/apiserver/fairness/fairness.ts';
-import { toFlowConfiguration, withSuggestedFlowObjects } from '#src/server/apiserver/fairness/objects.ts';
+import { toFlowControlConfiguration, withSuggestedFlowControlObjects } from '#src/server/apiserver/fairness/objects.ts';
 import { shuffleShardQueues } from '#src/server/apiserver/fairness/queue-set.ts';
-import { estimateRequestWidth, OBJECTS_PER_SEAT, REQUEST_WIDTH_MAX } from '#src/server/apiserver/fairness/width.ts';
+import { estimateRequestSeats, OBJECTS_PER_SEAT, REQUEST_SEATS_MAX } from '#src/server/apiserver/fairness/width.ts';
 import { type RequestInfo, requestInfoOf } from '#src/server/apiserver/request-info.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
@@ -166,7 +169,7 @@ test("with fair queuing, a flood from one user does not delay another user's req
 
 test('with a single queue instead of fair queuing, a flood starves the other user', async (t) => {
   const at = lab(100);
-  const one: FlowConfiguration = {
+  const one: FlowControlConfiguration = {
     priorityLevels: [
       {
         name: 'all',
@@ -224,7 +227,7 @@ test('a queued request times out with 429, catch-all rejects at once when full, 
   const held: Promise<FairnessSeat>[] = [];
   for (let i = 0; i < 40; i += 1) held.push(at.fairness.admit(person('eve'), LIST));
   const outcomes = Promise.allSettled(held);
-  await runFor(at.world, QUEUE_WAIT_MS_MAX + 1);
+  await runFor(at.world, FAIRNESS_QUEUE_WAIT_MS_MAX + 1);
   const refused = (await outcomes).filter((one) => one.status === 'rejected');
   t.true(refused.length > 20);
   for (const one of refused) t.like(one.reason, { status: 429, details: { retryAfterSeconds: 1 } });
@@ -288,7 +291,7 @@ test('FlowSchema and PriorityLevelConfiguration objects determine classification
   });
   const lost = made('FlowSchema', 'lost', { priorityLevelConfiguration: { name: 'nowhere' }, matchingPrecedence: 1 });
   const at = lab(15);
-  at.fairness.configure(toFlowConfiguration([schema, lost], [level]));
+  at.fairness.configure(toFlowControlConfiguration([schema, lost], [level]));
   const seats: FairnessSeat[] = [];
   const refusals: unknown[] = [];
   for (let i = 0; i < 30; i += 1) {
@@ -304,7 +307,7 @@ test('FlowSchema and PriorityLevelConfiguration objects determine classification
   const ci = await at.fairness.admit(person('system:serviceaccount:other:x', 'system:serviceaccounts'), LIST);
   t.is(ci.schema, 'catch-all', 'nobody else is a robot');
 
-  at.fairness.configure(withSuggestedFlowObjects(toFlowConfiguration([schema], [level])));
+  at.fairness.configure(withSuggestedFlowControlObjects(toFlowControlConfiguration([schema], [level])));
   const again = await at.fairness.admit(person('system:serviceaccount:other:x', 'system:serviceaccounts'), LIST);
   t.is(again.schema, 'service-accounts', 'one object more does not take away the others');
   const names = at.fairness.levels().map(({ name }) => name);
@@ -327,7 +330,7 @@ test('a stored FlowSchema with missing or malformed fields matches nothing and f
   for (const given of rules) {
     const at = lab(15);
     const spec = { priorityLevelConfiguration: { name: 'exempt' }, matchingPrecedence: 1, rules: given };
-    at.fairness.configure(toFlowConfiguration([made('FlowSchema', 'torn', spec)], []));
+    at.fairness.configure(toFlowControlConfiguration([made('FlowSchema', 'torn', spec)], []));
     for (const request of requests) {
       const seat = await at.fairness.admit(person('robot'), request);
       t.is(seat.schema, 'catch-all', JSON.stringify(given));
@@ -364,7 +367,7 @@ test("administrators' requests are admitted whatever a stored FlowSchema or prio
   const judged = fc.asyncProperty(schema, level, async (schemaSpec, levelSpec) => {
     const at = lab(15);
     at.fairness.configure(
-      toFlowConfiguration(
+      toFlowControlConfiguration(
         [made('FlowSchema', 's', schemaSpec)],
         [made('PriorityLevelConfiguration', 'l', levelSpec), made('PriorityLevelConfiguration', 'm', levelSpec)],
       ),
@@ -384,26 +387,26 @@ for (const [line, stored, want] of [
   ['GET /api/v1/pods', 0, 1],
   ['GET /api/v1/pods', 100, 1],
   ['GET /api/v1/pods', 101, 2],
-  ['GET /api/v1/pods', 100_000, REQUEST_WIDTH_MAX],
+  ['GET /api/v1/pods', 100_000, REQUEST_SEATS_MAX],
   ['GET /api/v1/pods', undefined, 1],
   ['GET /api/v1/pods?limit=500', 100_000, 5],
   ['GET /api/v1/pods?limit=500', 250, 3],
-  ['GET /api/v1/pods?limit=500&labelSelector=a%3Db', 100_000, REQUEST_WIDTH_MAX],
+  ['GET /api/v1/pods?limit=500&labelSelector=a%3Db', 100_000, REQUEST_SEATS_MAX],
   ['GET /api/v1/pods?fieldSelector=spec.nodeName%3Dn1', 300, 3],
   ['GET /api/v1/namespaces/a/pods?fieldSelector=metadata.name%3Dx', 100_000, 1],
-  ['GET /api/v1/namespaces/a/pods?fieldSelector=metadata.name!%3Dx', 100_000, REQUEST_WIDTH_MAX],
+  ['GET /api/v1/namespaces/a/pods?fieldSelector=metadata.name!%3Dx', 100_000, REQUEST_SEATS_MAX],
   ['GET /api/v1/namespaces/a/pods/x', 100_000, 1],
   ['POST /api/v1/namespaces/a/pods', 100_000, 1],
   ['GET /version', 100_000, 1],
   ['GET /api/v1/pods?watch=true&resourceVersion=7', 100_000, 1],
-  ['GET /api/v1/pods?watch=true', 100_000, REQUEST_WIDTH_MAX],
+  ['GET /api/v1/pods?watch=true', 100_000, REQUEST_SEATS_MAX],
   ['GET /api/v1/pods?watch=true&resourceVersion=7&sendInitialEvents=true', 250, 3],
   ['GET /api/v1/pods?watch=true&sendInitialEvents=false', 100_000, 1],
 ] as const) {
   test(`the request ${line} with ${stored ?? 'an unknown number of'} stored objects takes ${want} seats`, (t) => {
     const { query } = parseRequestTarget(line.split(' ')[1] ?? '');
     t.is(
-      estimateRequestWidth(info(line), query, () => stored),
+      estimateRequestSeats(info(line), query, () => stored),
       want,
     );
     t.is(OBJECTS_PER_SEAT, 100);
@@ -447,7 +450,7 @@ test("a request that needs many seats takes at most 15 % of its priority level's
   const at = lab(600);
   const level = () => at.fairness.levels().find(({ name }) => name === 'global-default');
   t.is(level()?.nominalSeats, 49);
-  const seat = await at.fairness.admit(person('eve'), LIST, () => REQUEST_WIDTH_MAX);
+  const seat = await at.fairness.admit(person('eve'), LIST, () => REQUEST_SEATS_MAX);
   t.is(level()?.executing, 8);
   const more = await at.fairness.admit(person('eve'), LIST);
   t.is(level()?.executing, 9);
@@ -456,7 +459,7 @@ test("a request that needs many seats takes at most 15 % of its priority level's
   t.is(level()?.executing, 1);
   more.release();
   t.is(level()?.executing, 0);
-  const admin = await at.fairness.admit(person('root', 'system:masters'), LIST, () => REQUEST_WIDTH_MAX);
+  const admin = await at.fairness.admit(person('root', 'system:masters'), LIST, () => REQUEST_SEATS_MAX);
   t.is(
     at.fairness.levels().find(({ name }) => name === 'exempt')?.executing,
     1,

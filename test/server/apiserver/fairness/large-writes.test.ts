@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { QUEUE_WAIT_MS_MAX } from '#src/server/apiserver/fairness/fairness.ts';
+import { FAIRNESS_QUEUE_WAIT_MS_MAX } from '#src/server/apiserver/fairness/fairness.ts';
 import {
   LARGE_WRITE_TOTAL_BYTES_MAX,
   LARGE_WRITE_USER_BYTES_MAX,
@@ -40,7 +40,7 @@ test('a large write that waits too long or finds the queue full is rejected, and
     Array.from({ length: QUEUED_WRITE_USER_BYTES_MAX / MIB }, () => writes.admit('a', MIB)),
   );
   await t.throwsAsync(writes.admit('a', MIB), { code: 'API_TooManyRequests' });
-  await runFor(world, QUEUE_WAIT_MS_MAX);
+  await runFor(world, FAIRNESS_QUEUE_WAIT_MS_MAX);
   t.true((await waiting).every(({ status }) => status === 'rejected'));
   release();
   await t.notThrowsAsync(writes.admit('a', LARGE_WRITE_USER_BYTES_MAX));
@@ -62,7 +62,7 @@ test("a user's hanging large writes block only that user's large writes, includi
   const client = { commonName: 'other', organizations: ['system:masters'] };
   t.is((await f.ask({ ...create('others', 100_000), client })).status, 201);
   t.is(patch.status, 0);
-  await runFor(f.world, QUEUE_WAIT_MS_MAX);
+  await runFor(f.world, FAIRNESS_QUEUE_WAIT_MS_MAX);
   t.is(patch.status, 429);
 });
 
@@ -79,6 +79,6 @@ test('a create without Content-Length waits only if its body is large, and frees
 
   t.is((await f.ask(create('small', 100))).status, 201);
   t.is(large.status, 0);
-  await runFor(f.world, QUEUE_WAIT_MS_MAX);
+  await runFor(f.world, FAIRNESS_QUEUE_WAIT_MS_MAX);
   t.is(large.status, 429);
 });

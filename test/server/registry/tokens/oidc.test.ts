@@ -4,7 +4,7 @@ import test, { type ExecutionContext } from 'ava';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import {
-  createIssuerKeys,
+  createOidcIssuerKeys,
   ISSUER_FETCH_INTERVAL_MS,
   ISSUER_KEYS_TTL_MS,
 } from '#src/server/registry/tokens/issuer-keys.ts';
@@ -56,7 +56,7 @@ async function bench(t: ExecutionContext, more: Partial<OidcSettings> = {}) {
     authorityPem: issuer.authorityPem,
     ...more,
   };
-  const keys = createIssuerKeys({ ...settings, http: issuer.http, clock, log: createSimLog(clock) });
+  const keys = createOidcIssuerKeys({ ...settings, http: issuer.http, clock, log: createSimLog(clock) });
   const judge = createOidcAuthenticator(settings, { keys, webKeys: createWebKeys(), clock });
   const claims = (own: object = {}): object => ({
     iss: issuer.url,
