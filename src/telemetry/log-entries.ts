@@ -21,7 +21,7 @@ export interface LogLineEntry extends Entry {
   text: string;
 }
 
-export interface RestartEntry extends Entry {
+export interface RestartLogEntry extends Entry {
   kind: 'restart';
   node: string;
   container: string;
@@ -30,7 +30,7 @@ export interface RestartEntry extends Entry {
   text: string;
 }
 
-export interface EventEntry extends Entry {
+export interface EventLogEntry extends Entry {
   kind: 'event';
   type: string;
   reason: string;
@@ -38,7 +38,7 @@ export interface EventEntry extends Entry {
 }
 
 /** A span of a trace, shown between the log lines that carry the trace id. */
-export interface SpanEntry extends Entry {
+export interface SpanLogEntry extends Entry {
   kind: 'span';
   service: string;
   name: string;
@@ -51,7 +51,7 @@ export interface SpanEntry extends Entry {
   attributes: Record<string, unknown>;
 }
 
-export type LogEntry = LogLineEntry | RestartEntry | EventEntry | SpanEntry;
+export type LogSearchEntry = LogLineEntry | RestartLogEntry | EventLogEntry | SpanLogEntry;
 
 export interface NodeLogResponse {
   node: string;
@@ -59,7 +59,10 @@ export interface NodeLogResponse {
 }
 
 /** Merges the spans of a trace with the log lines that carry its id. Restarts and Events are left out. */
-export function mergeTraceSpans(entries: readonly LogEntry[], spans: readonly StoredTraceSpan[]): LogEntry[] {
+export function mergeTraceSpans(
+  entries: readonly LogSearchEntry[],
+  spans: readonly StoredTraceSpan[],
+): LogSearchEntry[] {
   const parents = new Map(spans.map(({ spanId, parentId }) => [spanId, parentId]));
   const depthOf = (id: string): number => {
     let depth = 0;
@@ -68,7 +71,7 @@ export function mergeTraceSpans(entries: readonly LogEntry[], spans: readonly St
       depth += 1;
     return depth;
   };
-  const shown = spans.map((span): SpanEntry => {
+  const shown = spans.map((span): SpanLogEntry => {
     const { namespace, pod, service, name, isError, spanId, parentId, attributes } = span;
     return {
       kind: 'span',
@@ -92,7 +95,7 @@ export function mergeTraceSpans(entries: readonly LogEntry[], spans: readonly St
 export const formatMicrosecondTime = (atUs: number): string =>
   `${new Date(Math.floor(atUs / 1000)).toISOString().slice(0, -1)}${String(atUs % 1000).padStart(3, '0')}Z`;
 
-export function lineEntries({ node, answer }: NodeLogResponse): (LogLineEntry & { atUs: number })[] {
+export function toLogLineEntries({ node, answer }: NodeLogResponse): (LogLineEntry & { atUs: number })[] {
   return answer.lines.flatMap(({ run, atUs, isError, text }) => {
     const at = answer.runs[run];
     if (at === undefined) return [];
@@ -112,8 +115,8 @@ export function mergeLogs(
   answers: readonly NodeLogResponse[],
   events: readonly Event[],
   filter: LogFilter & { linesMax: number },
-): { entries: LogEntry[]; isCut: boolean } {
-  const all = answers.flatMap(lineEntries).toSorted((a, b) => a.atUs - b.atUs);
+): { entries: LogSearchEntry[]; isCut: boolean } {
+  const all = answers.flatMap(toLogLineEntries).toSorted((a, b) => a.atUs - b.atUs);
   const lines = all.slice(-filter.linesMax);
   const isCut = all.length > lines.length || answers.some(({ answer }) => answer.isCut);
   const fromUs = isCut ? (lines[0]?.atUs ?? filter.sinceUs) : filter.sinceUs;
@@ -124,10 +127,10 @@ export function mergeLogs(
   const isWanted = (of: { namespace: string; pod: string }, atUs: number): boolean =>
     atUs >= fromUs && atUs <= filter.untilUs && (isSearch ? shown : known).has(podKey(of));
   const restarts = runs.flatMap((run) =>
-    run.begunUs !== undefined && isWanted(run, run.begunUs) ? [restartEntry(run, run.begunUs)] : [],
+    run.begunUs !== undefined && isWanted(run, run.begunUs) ? [toRestartLogEntry(run, run.begunUs)] : [],
   );
   const happened = events.flatMap((event) => {
-    const found = eventEntry(event);
+    const found = toEventLogEntry(event);
     return found !== undefined && isWanted(found, found.atUs) ? [found] : [];
   });
   const entries = [...restarts, ...happened, ...lines]
@@ -138,10 +141,10 @@ export function mergeLogs(
 
 const podKey = ({ namespace, pod }: { namespace: string; pod: string }): string => `${namespace}/${pod}`;
 
-export function restartEntry(
+export function toRestartLogEntry(
   run: LoggedContainerRun & { node: string },
   atUs: number,
-): RestartEntry & { atUs: number } {
+): RestartLogEntry & { atUs: number } {
   const { node, namespace, pod, container, attempt, why } = run;
   const text = `${container} restarted${why === undefined ? '' : `; ${why}`}`;
   return {
@@ -158,7 +161,7 @@ export function restartEntry(
 }
 
 /** Converts an Event into a log entry. Returns undefined if the Event is not about a Pod. */
-export function eventEntry(event: Event): (EventEntry & { atUs: number }) | undefined {
+export function toEventLogEntry(event: Event): (EventLogEntry & { atUs: number }) | undefined {
   const { involvedObject: about, type = 'Normal', reason = '', message = '' } = event;
   if (about.kind !== 'Pod' || about.name === undefined) return undefined;
   const last = event.series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? event.firstTimestamp;

@@ -9,7 +9,7 @@ export interface PodLogIdentity {
 
 export interface TelemetryPodInfo extends PodLogIdentity {
   labels: Record<string, string>;
-  /** The value of the annotation LEAVE_OUT_ANNOTATION. */
+  /** The value of the annotation EXCLUDE_LOG_LINES_ANNOTATION. */
   leaveOut?: string;
   ips: string[];
   /**
@@ -23,7 +23,7 @@ export interface TelemetryPodInfo extends PodLogIdentity {
  * The Pod annotation with regular expressions, one per line. Container log lines that match any of them are neither
  * stored nor forwarded.
  */
-export const LEAVE_OUT_ANNOTATION = 'kontiki/leave-out-logs';
+export const EXCLUDE_LOG_LINES_ANNOTATION = 'kontiki/leave-out-logs';
 
 /**
  * The response to `logs.output`: a container's timestamped lines as the engine returns them. True marks a line from

@@ -12,7 +12,7 @@ import type { NodeCache } from '#src/client/cache.ts';
 import { type Client, found } from '#src/client/client.ts';
 import {
   type ContainerOutputResponse,
-  LEAVE_OUT_ANNOTATION,
+  EXCLUDE_LOG_LINES_ANNOTATION,
   type PodLogIdentity,
   type TelemetryPodInfo,
 } from './pod-facts.ts';
@@ -122,7 +122,7 @@ async function outputOf(
 }
 
 function factsOf({ metadata, status }: Pod, name: PodLogIdentity): TelemetryPodInfo {
-  const leaveOut = metadata.annotations?.[LEAVE_OUT_ANNOTATION];
+  const leaveOut = metadata.annotations?.[EXCLUDE_LOG_LINES_ANNOTATION];
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
   return {
     ...name,

@@ -1,6 +1,6 @@
 /** The state that a node's telemetry reports about its receivers of logs, alerts and samples. */
 
-export interface ReceiverState {
+export interface TelemetryReceiverState {
   what: 'logs' | 'alerts' | 'samples';
   /** The receiver's display name, without secrets. */
   receiver: string;
@@ -18,16 +18,16 @@ export interface ReceiverState {
 }
 
 /** Returns only the host of a URL, because its path and user information may be secrets. */
-export const receiverName = (url: string): string => URL.parse(url)?.host ?? '';
+export const telemetryReceiverName = (url: string): string => URL.parse(url)?.host ?? '';
 
 /** Emits the series of all receivers. Receivers with the same name are summed. */
-export function emitReceiverStates(
-  states: readonly ReceiverState[],
+export function emitTelemetryReceiverMetrics(
+  states: readonly TelemetryReceiverState[],
   to: { add: (name: string, labels: Record<string, string>, value: number) => void },
 ): void {
   for (const same of Map.groupBy(states, ({ what, receiver }) => `${what} ${receiver}`).values()) {
     const { what, receiver } = same[0]!;
-    const add = (name: string, valueOf: (state: ReceiverState) => number): void =>
+    const add = (name: string, valueOf: (state: TelemetryReceiverState) => number): void =>
       to.add(
         `kontiki_receiver_${name}`,
         { what, receiver },

@@ -26,7 +26,7 @@ export const resolvedSettingHeaders = (headers: Record<string, StringOrSecretRef
   Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, resolvedSettingText(value)]));
 
 /** The settings for verifying a server's certificate. */
-export interface ServerTrust {
+export interface ServerTlsVerification {
   /** The only CA certificates to trust for this server, as PEM. If absent, the host's CAs are trusted. */
   ca?: StringOrSecretRef;
   /**
@@ -36,7 +36,7 @@ export interface ServerTrust {
   serverName?: string;
 }
 
-interface Common extends ServerTrust {
+interface Common extends ServerTlsVerification {
   /** The receiver gets only alerts with all of these labels. */
   match?: Record<string, string>;
 }
@@ -62,7 +62,7 @@ export interface MailReceiverSettings extends Common {
 
 export type AlertReceiverSettings = WebhookReceiverSettings | AlertmanagerReceiverSettings | MailReceiverSettings;
 
-export interface RemoteWriteSettings extends ServerTrust {
+export interface RemoteWriteSettings extends ServerTlsVerification {
   url: string;
   headers?: Record<string, StringOrSecretRef>;
   /** An RE2 expression for the names of metrics that are sent; without it, all are. */
@@ -77,7 +77,7 @@ export interface MetricsAndAlertSettings {
   /** If false, the built-in rules are disabled. */
   ownRules?: boolean;
   alerts?: AlertReceiverSettings[];
-  rules?: RuleGroupSpec[];
+  rules?: PrometheusRuleGroupSpec[];
   remoteWrite?: RemoteWriteSettings[];
 }
 
@@ -92,11 +92,11 @@ const isAuthority: ValueCheck = (value) =>
 
 const OR_SECRET = 'or {secret: NAME, key: KEY}';
 /** Field checks that the log settings also use. */
-export const URL_FIELD: SettingsFields[string] = [isUrl, 'a URL that begins with http:// or https://'];
+export const URL_SETTING_FIELD: SettingsFields[string] = [isUrl, 'a URL that begins with http:// or https://'];
 export const PASSWORD_SETTING_FIELD: SettingsFields[string] = [optionalCheck(HIDDEN), `a text, ${OR_SECRET}`, 'hidden'];
 const TOP: SettingsFields = {
   externalLabels: [optionalCheck(LABELS), 'a mapping of names to texts'],
-  externalUrl: [optionalCheck(isUrl), URL_FIELD[1]],
+  externalUrl: [optionalCheck(isUrl), URL_SETTING_FIELD[1]],
   ownRules: [optionalCheck(isFlag), 'true or false'],
   alerts: [optionalCheck(isListOf(() => true, 50)), 'a list of at most 50 receivers'],
   rules: [optionalCheck(isListOf(matchesShape({}), 500)), 'a list of at most 500 groups of rules'],
@@ -108,8 +108,8 @@ export const SERVER_SETTING_FIELDS: SettingsFields = {
 };
 const MATCH: SettingsFields = { match: [optionalCheck(LABELS), 'a mapping of names to texts'] };
 const RECEIVERS: Record<string, SettingsFields> = {
-  webhook: { webhook: URL_FIELD, ...SERVER_SETTING_FIELDS, ...MATCH },
-  alertmanager: { alertmanager: URL_FIELD, ...SERVER_SETTING_FIELDS, ...MATCH },
+  webhook: { webhook: URL_SETTING_FIELD, ...SERVER_SETTING_FIELDS, ...MATCH },
+  alertmanager: { alertmanager: URL_SETTING_FIELD, ...SERVER_SETTING_FIELDS, ...MATCH },
   mail: {
     mail: [isListOf(TEXT, 50), 'a list of addresses'],
     from: [TEXT, 'an address'],
@@ -121,7 +121,7 @@ const RECEIVERS: Record<string, SettingsFields> = {
   },
 };
 const REMOTE: SettingsFields = {
-  url: URL_FIELD,
+  url: URL_SETTING_FIELD,
   keep: [optionalCheck(TEXT), 'a regular expression for names of metrics'],
   ...SERVER_SETTING_FIELDS,
 };
@@ -150,7 +150,7 @@ export function validateMetricsSettings(value: unknown): MetricsAndAlertSettings
 }
 
 /** Saves the URL's host as the TLS server name, before a Service name is replaced by its address. */
-function withName<T extends ServerTrust>(one: T, url: string): T {
+function withName<T extends ServerTlsVerification>(one: T, url: string): T {
   const { protocol, hostname } = new URL(url);
   return protocol === 'http:' ? one : { ...one, serverName: hostname.replace(/^\[|\]$/g, '') };
 }
@@ -197,7 +197,7 @@ export interface PrometheusRuleSpec {
   annotations?: Record<string, string>;
 }
 
-export interface RuleGroupSpec {
+export interface PrometheusRuleGroupSpec {
   name?: string;
   interval?: string;
   limit?: number;

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { createClock } from '#src/drivers/clock.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { createRangeQueryCache } from '#src/telemetry/api/query-cache.ts';
-import { evaluatePromql, QUERY_LIMITS, readExpression, type QueryTime } from '#src/telemetry/promql/promql.ts';
+import { evaluatePromql, PROMQL_QUERY_LIMITS, readExpression, type QueryTime } from '#src/telemetry/promql/promql.ts';
 import type { MetricSample, SeriesStore } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -185,7 +185,7 @@ async function run(path: string, series: number, hours: number, only?: Query): P
 }
 
 async function asked(store: SeriesStore, endMs: number, queries: readonly Query[]): Promise<QueryCost[]> {
-  const limits = { ...QUERY_LIMITS, clock: createClock() };
+  const limits = { ...PROMQL_QUERY_LIMITS, clock: createClock() };
   const costs: QueryCost[] = [];
   for (const query of queries)
     costs.push(await costOf(() => evaluatePromql(query.text, timeOf(query, endMs - SCRAPE_MS), store, limits), cpuMs));
@@ -207,7 +207,7 @@ async function refreshed(store: SeriesStore, endMs: number): Promise<number> {
       scope: '',
       source: store,
       time: { startMs: START_MS, endMs: nowMs, stepMs },
-      limits: { ...QUERY_LIMITS, clock },
+      limits: { ...PROMQL_QUERY_LIMITS, clock },
     });
     times.push(cpuMs() - began);
   }

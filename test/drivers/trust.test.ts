@@ -6,7 +6,7 @@ import test from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { HttpFetchOptions } from '#src/base/ports/http.ts';
-import { postToReceiver } from '#src/telemetry/notify/post.ts';
+import { postToAlertReceiver } from '#src/telemetry/notify/post.ts';
 import { validateMetricsSettings } from '#src/telemetry/settings-object.ts';
 
 const http = createHttp();
@@ -87,7 +87,7 @@ test('an alert webhook behind a Service is contacted at its address, and its cer
   ] as const) {
     const { alerts = [] } = validateMetricsSettings({ alerts: [{ webhook: `https://${name}/alerts`, ca }] });
     const request = { headers: {}, body: '{}', timeoutMs: 20_000, trust: alerts[0]! };
-    const told = postToReceiver(`https://127.0.0.1:${port}/alerts`, request).then(
+    const told = postToAlertReceiver(`https://127.0.0.1:${port}/alerts`, request).then(
       ({ status }) => status,
       (error: { code: string }) => error.code,
     );

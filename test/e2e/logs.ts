@@ -3,7 +3,7 @@
  * period. A user finds only the logs of their namespaces, and lines with passwords are not stored.
  */
 import type { ExecutionContext } from 'ava';
-import type { LogEntry } from '#src/telemetry/log-entries.ts';
+import type { LogSearchEntry } from '#src/telemetry/log-entries.ts';
 import { eventually, type Lab } from '#test/support/lab.ts';
 import { setTelemetry } from './metrics.ts';
 import { make, read } from './reads.ts';
@@ -56,9 +56,9 @@ roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: view }
 subjects: [{ kind: User, name: reader }]
 `;
 
-async function entriesOf(lab: Lab, node: string, query: string, as?: string): Promise<LogEntry[]> {
+async function entriesOf(lab: Lab, node: string, query: string, as?: string): Promise<LogSearchEntry[]> {
   const text = await read(lab, `/telemetry/v1/logs?${query}`, { node, ...(as !== undefined && { as }) });
-  return (JSON.parse(text) as { entries: LogEntry[] }).entries;
+  return (JSON.parse(text) as { entries: LogSearchEntry[] }).entries;
 }
 
 export async function logs(t: ExecutionContext, lab: Lab): Promise<void> {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import type { ContainerLogLine } from '#src/telemetry/logs/line.ts';
 import { openLogHistory, type LogHistory, type Source } from '#src/telemetry/logs/store/history.ts';
-import { readRunLines } from '#src/telemetry/logs/store/ranges.ts';
+import { readContainerRunLogLines } from '#src/telemetry/logs/store/ranges.ts';
 import { type LogSearchCriteria, searchLogHistory } from '#src/telemetry/logs/store/search.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
@@ -169,7 +169,7 @@ test('after a restart, the log history resumes at its stored position and line n
     'at 705',
   );
   t.deepEqual(
-    readRunLines(second, again, 698, 100).map(({ number, text }) => `${number} ${text}`),
+    readContainerRunLogLines(second, again, 698, 100).map(({ number, text }) => `${number} ${text}`),
     Array.from({ length: 7 }, (_, at) => `${698 + at} line ${698 + at}`),
   );
   second.close();
@@ -189,11 +189,11 @@ test('the oldest log file is deleted by size or age, and all remaining lines are
     await history.tidy();
   }
   t.true(readdirSync(world.directory).filter((name) => name.endsWith('.db')).length > 3);
-  const kept = readRunLines(history, source, 0, 1);
+  const kept = readContainerRunLogLines(history, source, 0, 1);
   t.is(kept[0]?.text, `line ${kept[0]?.number}`);
   const all = [];
   for (let next = kept[0]?.number ?? 0; next < source.next; next = (all.at(-1)?.number ?? NaN) + 1)
-    all.push(...readRunLines(history, source, next, 100));
+    all.push(...readContainerRunLogLines(history, source, next, 100));
   t.deepEqual(
     all.map(({ number }) => number),
     all.map((_, at) => (kept[0]?.number ?? 0) + at),
@@ -218,11 +218,11 @@ test("a container's log lines are read in order across log history files, even p
   }
   t.is(readdirSync(world.directory).filter((name) => name.endsWith('.db')).length, 5);
   t.deepEqual(
-    readRunLines(history, source, 1, 1).map(({ number, text }) => [number, text]),
+    readContainerRunLogLines(history, source, 1, 1).map(({ number, text }) => [number, text]),
     [[1, 'in file 0']],
   );
   t.deepEqual(
-    readRunLines(history, source, 2, 9).map(({ number, text }) => [number, text]),
+    readContainerRunLogLines(history, source, 2, 9).map(({ number, text }) => [number, text]),
     [
       [2, 'in file 3'],
       [3, 'in file 3'],
@@ -317,7 +317,7 @@ test('a noisy Pod loses only its own oldest log lines, and the health problem na
   t.is((await of('shop')).length, 600 + 2 * (rounds - 1));
   t.is((await of('neighbour')).length, rounds);
   t.is((await textsOf(history, { search: 'shop-17-end' })).length, 1, 'copied blocks are in the index');
-  t.is(readRunLines(history, write('quiet', 'shop', 0), 0, 1)[0]?.number, 0);
+  t.is(readContainerRunLogLines(history, write('quiet', 'shop', 0), 0, 1)[0]?.number, 0);
   const chatter = await of('chatter');
   t.notRegex(chatter[0] ?? '', /^chatter-0-/);
   t.regex(chatter.at(-1) ?? '', /^chatter-59999-/);

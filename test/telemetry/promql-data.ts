@@ -1,6 +1,6 @@
 /** Generates seeded series like those of a real cluster, for the store and as OpenMetrics text for Prometheus. */
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import { compileMatchers } from '#src/telemetry/series/matchers.ts';
+import { compileSeriesLabelMatchers } from '#src/telemetry/series/matchers.ts';
 import {
   type MetricSample,
   type SeriesLabels,
@@ -196,7 +196,7 @@ export function fillStore(store: SeriesStore, series: readonly TimeSeries[]): vo
 export function memorySource(series: readonly TimeSeries[], missing: string[] = []): SeriesSource {
   return {
     select(matchers, fromMs, toMs): Promise<SeriesSelection> {
-      const fits = compileMatchers(matchers);
+      const fits = compileSeriesLabelMatchers(matchers);
       const found = series
         .filter(({ labels }) => fits(labels))
         .map(({ labels, times, values }) => {

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
-import { evaluatePromql, QUERY_LIMITS, QueryProblem, type QueryTime } from '#src/telemetry/promql/promql.ts';
+import { evaluatePromql, PROMQL_QUERY_LIMITS, PromqlQueryError, type QueryTime } from '#src/telemetry/promql/promql.ts';
 import { seriesKeyOf } from '#src/telemetry/series/labels.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -36,7 +36,7 @@ test.after.always(() => {
   source.close();
   rmSync(directory, { recursive: true, force: true });
 });
-const limits = { ...QUERY_LIMITS, clock: createClock() };
+const limits = { ...PROMQL_QUERY_LIMITS, clock: createClock() };
 
 // A query time that lies between two samples, and between two steps of every subquery.
 const INSTANT = { timeMs: END_MS - 600_250 };
@@ -49,7 +49,7 @@ async function ours(text: string, time: QueryTime): Promise<Outcome> {
     const { resultType, result } = await evaluatePromql(text, time, source, limits);
     return { resultType, result };
   } catch (error) {
-    if (!(error instanceof QueryProblem)) throw error;
+    if (!(error instanceof PromqlQueryError)) throw error;
     return { errorType: error.errorType };
   }
 }

@@ -21,7 +21,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
-import { evaluatePromql, QUERY_LIMITS } from '#src/telemetry/promql/promql.ts';
+import { evaluatePromql, PROMQL_QUERY_LIMITS } from '#src/telemetry/promql/promql.ts';
 import {
   STALE_MARKER,
   type SeriesLabels,
@@ -320,7 +320,7 @@ test('downsampling of old samples keeps queries on counters accurate, also acros
   const before = (await read(whole))['a'] ?? [];
   const after = (await read(thin))['a'] ?? [];
   t.true(after.length < before.length * 0.6, `${after.length} of ${before.length} samples are left`);
-  const limits = { ...QUERY_LIMITS, clock: createClock() };
+  const limits = { ...PROMQL_QUERY_LIMITS, clock: createClock() };
   const range = { startMs: START_MS + HOUR_MS, endMs: toMs - HOUR_MS, stepMs: 60_000 };
   for (const query of [
     'rate(x_total[5m])',

@@ -4,7 +4,7 @@
  */
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import type { LogEntry } from '#src/telemetry/log-entries.ts';
+import type { LogSearchEntry } from '#src/telemetry/log-entries.ts';
 import { LOG_QUERY_LINES_DEFAULT } from '#src/telemetry/log-query.ts';
 import { openStreamWithFailover, requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
@@ -39,7 +39,7 @@ export const LOGS_FLAGS = {
 } as const satisfies FlagTable;
 
 interface Found {
-  entries: LogEntry[];
+  entries: LogSearchEntry[];
   isCut: boolean;
   away: Away[];
 }
@@ -139,7 +139,7 @@ function queryOf(flags: ParsedFlags, namespace: string): URLSearchParams {
   return new URLSearchParams(pairs);
 }
 
-function printerOf({ values }: ParsedFlags): (entry: LogEntry | (Away & { kind: 'away' })) => void {
+function printerOf({ values }: ParsedFlags): (entry: LogSearchEntry | (Away & { kind: 'away' })) => void {
   const isAll = values['all-namespaces'] === true;
   return (entry) => {
     if (entry.kind === 'away') {
@@ -165,13 +165,13 @@ function printerOf({ values }: ParsedFlags): (entry: LogEntry | (Away & { kind: 
 const warnMissing = ({ node, why }: Away): void => console.error(`the lines of ${node} are missing: ${why}`);
 
 /** Prints log entries as they are streamed. Faults: CLI_REFUSED; HTTP_UNREACHABLE if the node becomes unreachable. */
-async function follow(answer: HttpStreamingResponse, print: (entry: LogEntry) => void): Promise<void> {
+async function follow(answer: HttpStreamingResponse, print: (entry: LogSearchEntry) => void): Promise<void> {
   const decoder = new TextDecoder();
   let rest = '';
   for (let part = await answer.read(); part !== undefined; part = await answer.read()) {
     const lines = (rest + decoder.decode(part, { stream: true })).split('\n');
     rest = lines.pop() ?? '';
-    if (answer.status === 200) for (const line of lines) print(JSON.parse(line) as LogEntry);
+    if (answer.status === 200) for (const line of lines) print(JSON.parse(line) as LogSearchEntry);
     else rest = [...lines, rest].join('\n');
   }
   if (answer.status === 200)

@@ -15,12 +15,12 @@ import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { assert, errorMessageOf } from '#src/base/fault.ts';
 import {
-  lineEntries,
-  type LogEntry,
+  type LogSearchEntry,
   mergeLogs,
   mergeTraceSpans,
   type NodeLogResponse,
-  restartEntry,
+  toLogLineEntries,
+  toRestartLogEntry,
 } from '#src/telemetry/log-entries.ts';
 import { type LogQuery, parseLogQuery } from '#src/telemetry/log-query.ts';
 import type { LogCursor, LogFilter, LogResponse } from '#src/telemetry/log-requests.ts';
@@ -210,7 +210,7 @@ async function followLogs(options: {
   filter: LogFilter;
   own: NamespaceHistoryFilter;
   nodes: readonly string[] | undefined;
-  begin: { found: readonly NodeLogResponse[]; entries: readonly LogEntry[]; away: readonly Away[] };
+  begin: { found: readonly NodeLogResponse[]; entries: readonly LogSearchEntry[]; away: readonly Away[] };
 }): Promise<void> {
   const { telemetry, clock, response, filter, own, nodes, begin } = options;
   const cursors: Record<string, LogCursor> = {};
@@ -238,9 +238,9 @@ async function followLogs(options: {
     const rows = (await ownAnswers(own, answers)).flatMap(({ node, answer: found }) => {
       cursors[node] = found.cursor;
       const begun = found.runs.flatMap((run) =>
-        run.begunUs === undefined ? [] : [restartEntry({ ...run, node }, run.begunUs)],
+        run.begunUs === undefined ? [] : [toRestartLogEntry({ ...run, node }, run.begunUs)],
       );
-      return [...lineEntries({ node, answer: found }), ...begun];
+      return [...toLogLineEntries({ node, answer: found }), ...begun];
     });
     await write(rows.toSorted((a, b) => a.atUs - b.atUs).map(({ atUs: _, ...row }) => row));
     await reportAway(away);

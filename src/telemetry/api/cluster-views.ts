@@ -1,28 +1,28 @@
 /** The targets, rules and alerts of the whole cluster. Each node knows its own targets; the leader's node evaluates the rules. */
 import type { NodeTelemetryResponses } from '#src/telemetry/telemetry.ts';
 import type { MetricMetadata } from '../scrape/exposition.ts';
-import { compileMatchers } from '../series/matchers.ts';
+import { compileSeriesLabelMatchers } from '../series/matchers.ts';
 import type { SeriesLabels } from '../series/series.ts';
 import { METRICS_RESPONSE_MS_MAX, type PrometheusResponseData, truncateToLimit } from './data.ts';
 import { unpackJson } from './pack.ts';
 import { parseSeriesSelector, PrometheusParams } from './params.ts';
-import type { AlertView, RuleGroupView, TargetsView } from './views.ts';
+import type { AlertView, PrometheusRuleGroupView, ScrapeTargetsView } from './views.ts';
 
 /** This node's own targets, rules and metadata, and the function that queries the other nodes. */
-export interface ClusterViewSources {
+export interface ClusterPrometheusViewSources {
   askOthers: (question: string, body: unknown, how: { timeoutMs: number }) => Promise<NodeTelemetryResponses>;
-  targets: () => TargetsView;
+  targets: () => ScrapeTargetsView;
   /** The rule groups, if this node evaluates them. */
-  groups: () => RuleGroupView[] | undefined;
+  groups: () => PrometheusRuleGroupView[] | undefined;
   /** The metadata of this node's metrics, keyed by metric name. */
   metadata: () => ReadonlyMap<string, MetricMetadata>;
   /** The metrics of this node's targets. */
-  targetsMetadata: () => Promise<TargetMetadata[]>;
+  targetsMetadata: () => Promise<ScrapeTargetMetadata[]>;
 }
 
-export type TargetMetadata = MetricMetadata & { target: SeriesLabels; metric: string };
+export type ScrapeTargetMetadata = MetricMetadata & { target: SeriesLabels; metric: string };
 
-export interface ClusterViews {
+export interface ClusterPrometheusViews {
   targets(params: PrometheusParams, namespace: string | undefined): Promise<PrometheusResponseData>;
   rules(params: PrometheusParams, namespace: string | undefined): Promise<PrometheusResponseData>;
   alerts(namespace: string | undefined): Promise<PrometheusResponseData>;
@@ -31,7 +31,7 @@ export interface ClusterViews {
   pools(namespace: string | undefined): Promise<PrometheusResponseData>;
 }
 
-export function createClusterViews(own: ClusterViewSources): ClusterViews {
+export function createClusterPrometheusViews(own: ClusterPrometheusViewSources): ClusterPrometheusViews {
   /** Collects the same view from each node. */
   async function views<T>(question: string, here: T): Promise<{ all: T[]; missing: string[] }> {
     const { answers, away } = await own.askOthers(question, null, { timeoutMs: METRICS_RESPONSE_MS_MAX });
@@ -57,7 +57,9 @@ export function createClusterViews(own: ClusterViewSources): ClusterViews {
     };
   }
 
-  async function groups(namespace: string | undefined): Promise<{ found: RuleGroupView[]; missing: string[] }> {
+  async function groups(
+    namespace: string | undefined,
+  ): Promise<{ found: PrometheusRuleGroupView[]; missing: string[] }> {
     const known = own.groups();
     const { all, missing } = known ? { all: [known], missing: [] } : await views('metrics.groups', known);
     const found = all.find((one) => one !== undefined && one !== null) ?? [];
@@ -110,7 +112,7 @@ export function createClusterViews(own: ClusterViewSources): ClusterViews {
   ): Promise<PrometheusResponseData> {
     const metric = params.get('metric') || undefined;
     const selector = params.get('match_target') || undefined;
-    const fits = compileMatchers(selector === undefined ? [] : parseSeriesSelector(selector));
+    const fits = compileSeriesLabelMatchers(selector === undefined ? [] : parseSeriesSelector(selector));
     const { all, missing } = await views('metrics.targets-metadata', await own.targetsMetadata());
     const found = all
       .flat()
@@ -124,7 +126,7 @@ export function createClusterViews(own: ClusterViewSources): ClusterViews {
 
   async function pools(namespace: string | undefined): Promise<PrometheusResponseData> {
     const { data, missing = [] } = await targets(new PrometheusParams([]), namespace);
-    const { activeTargets } = data as TargetsView;
+    const { activeTargets } = data as ScrapeTargetsView;
     return { data: { scrapePools: [...new Set(activeTargets.map((one) => one.scrapePool))].toSorted() }, missing };
   }
 
@@ -135,7 +137,7 @@ export function createClusterViews(own: ClusterViewSources): ClusterViews {
  * Limits the rule groups to what a user of one namespace may see: the rules defined in that namespace, and the alerts
  * about it.
  */
-function confined(groups: readonly RuleGroupView[], namespace: string): RuleGroupView[] {
+function confined(groups: readonly PrometheusRuleGroupView[], namespace: string): PrometheusRuleGroupView[] {
   return groups.flatMap((group) => {
     const isOwn = group.file.startsWith(`${namespace}/`);
     const rules = group.rules.flatMap((rule) => {

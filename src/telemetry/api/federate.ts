@@ -21,7 +21,7 @@ function createPlain(): (name: string) => string {
   };
 }
 
-export function formatFederationPage(
+export function formatPrometheusFederatePage(
   found: readonly TimeSeries[],
   metadata: (name: string) => MetricMetadata | undefined,
 ): string {

@@ -1,6 +1,6 @@
 /** Parses the parameters of Prometheus' HTTP API. Errors use Prometheus' wording where clients depend on it. */
 import { parsePrometheusDuration } from '#src/telemetry/durations.ts';
-import { QueryProblem, readExpression } from '../promql/promql.ts';
+import { PromqlQueryError, readExpression } from '../promql/promql.ts';
 import type { SeriesLabelMatcher } from '../series/series.ts';
 
 /** The parameters of one request, sent in the URL or as a form. A name may occur several times. */
@@ -66,8 +66,8 @@ export class PrometheusParams {
 
 const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
 
-export const invalidParameterError = (name: string, why: string): QueryProblem =>
-  new QueryProblem('bad_data', `invalid parameter "${name}": ${why}`);
+export const invalidParameterError = (name: string, why: string): PromqlQueryError =>
+  new PromqlQueryError('bad_data', `invalid parameter "${name}": ${why}`);
 
 /** Reads the matchers of one selector. @throws QueryProblem bad_data. */
 export function parseSeriesSelector(text: string): SeriesLabelMatcher[] {

@@ -5,7 +5,7 @@
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { NodeTelemetryResponses } from '#src/telemetry/telemetry.ts';
-import { QueryProblem } from '../promql/promql.ts';
+import { PromqlQueryError } from '../promql/promql.ts';
 import type { SeriesLabelMatcher } from '../series/series.ts';
 
 /**
@@ -53,7 +53,10 @@ export function createPartialResultGuard(clock: Clock): PartialResultGuard {
       });
       if (missed.length === 0) return;
       const nodes = missed.map(({ node }) => node).toSorted();
-      throw new QueryProblem('timeout', `${nodes.join(', ')} did not answer, and the value may be too low without it`);
+      throw new PromqlQueryError(
+        'timeout',
+        `${nodes.join(', ')} did not answer, and the value may be too low without it`,
+      );
     },
   };
 }

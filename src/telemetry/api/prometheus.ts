@@ -7,19 +7,24 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
-  formatQuery,
+  formatPromqlQuery,
   evaluatePromql,
-  QUERY_LIMITS,
-  QueryProblem,
+  PROMQL_QUERY_LIMITS,
+  PromqlQueryError,
   readExpression,
   type QueryTime,
 } from '../promql/promql.ts';
 import type { SeriesLabelMatcher, SeriesStore, TimeSeries } from '../series/series.ts';
-import { type ClusterViewSources, createClusterViews } from './cluster-views.ts';
+import { type ClusterPrometheusViewSources, createClusterPrometheusViews } from './cluster-views.ts';
 import { METRICS_RESPONSE_MS_MAX, type PrometheusResponseData, truncateToLimit } from './data.ts';
-import { formatFederationPage } from './federate.ts';
+import { formatPrometheusFederatePage } from './federate.ts';
 import { createPartialResultGuard } from './partial-result-guard.ts';
-import { listAlertmanagers, prometheusStatusPage, seriesCardinalityStats, type StatusSources } from './status.ts';
+import {
+  listAlertmanagers,
+  prometheusStatusPage,
+  type PrometheusStatusSources,
+  seriesCardinalityStats,
+} from './status.ts';
 import { invalidParameterError, PrometheusParams } from './params.ts';
 import { createClusterSeriesSource, labelSetKey, type ClusterSeriesSource } from './all-nodes-source.ts';
 import { createRangeQueryCache } from './query-cache.ts';
@@ -43,11 +48,11 @@ export interface PrometheusResponse {
   body: string;
 }
 
-export interface PrometheusApiSources extends ClusterViewSources {
+export interface PrometheusApiSources extends ClusterPrometheusViewSources {
   clock: Clock;
   store: SeriesStore;
   version: string;
-  status: StatusSources;
+  status: PrometheusStatusSources;
 }
 
 const STATUS: Record<string, number> = { bad_data: 400, execution: 422, timeout: 503, canceled: 499, internal: 500 };
@@ -62,7 +67,7 @@ export function createPrometheusApi(
   const seats = createSeats();
   const silence = createPartialResultGuard(clock);
   const ranges = createRangeQueryCache(clock);
-  const views = createClusterViews(sources);
+  const views = createClusterPrometheusViews(sources);
 
   async function answer({
     path,
@@ -103,7 +108,7 @@ export function createPrometheusApi(
       case 'alertmanagers':
         return { data: listAlertmanagers(sources.status, namespace !== undefined) };
       case 'format_query':
-        return { data: formatQuery(params.needed('query')) };
+        return { data: formatPromqlQuery(params.needed('query')) };
       case 'status/buildinfo':
         return { data: buildInfo(sources.version) };
       case 'status/tsdb':
@@ -136,9 +141,12 @@ export function createPrometheusApi(
     time: QueryTime,
     scope?: unknown,
   ): Promise<PrometheusResponseData> {
-    const timeoutMs = Math.min(params.durationMs('timeout') ?? QUERY_LIMITS.timeoutMs, QUERY_LIMITS.timeoutMs);
-    const lookbackMs = params.durationMs('lookback_delta') ?? QUERY_LIMITS.lookbackMs;
-    const limits = { ...QUERY_LIMITS, clock, samplesMax: SAMPLES_MAX, timeoutMs, lookbackMs };
+    const timeoutMs = Math.min(
+      params.durationMs('timeout') ?? PROMQL_QUERY_LIMITS.timeoutMs,
+      PROMQL_QUERY_LIMITS.timeoutMs,
+    );
+    const lookbackMs = params.durationMs('lookback_delta') ?? PROMQL_QUERY_LIMITS.lookbackMs;
+    const limits = { ...PROMQL_QUERY_LIMITS, clock, samplesMax: SAMPLES_MAX, timeoutMs, lookbackMs };
     const text = params.needed('query');
     const expression = readExpression(text);
     const { warnings, missing, resultType, result } = await ('timeMs' in time
@@ -169,10 +177,10 @@ export function createPrometheusApi(
     const nowMs = clock.wallMs();
     const found = new Map<string, TimeSeries>();
     for (const matchers of new PrometheusParams(given).selectors())
-      for (const one of (await all.select(matchers, nowMs - QUERY_LIMITS.lookbackMs, nowMs)).series)
+      for (const one of (await all.select(matchers, nowMs - PROMQL_QUERY_LIMITS.lookbackMs, nowMs)).series)
         found.set(labelSetKey(one.labels), one);
     const metadata = sources.metadata();
-    const body = formatFederationPage([...found.values()], (name) => metadata.get(name));
+    const body = formatPrometheusFederatePage([...found.values()], (name) => metadata.get(name));
     return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body };
   }
 
@@ -194,7 +202,7 @@ export function createPrometheusApi(
       };
       return { status: 200, body: JSON.stringify(body) };
     } catch (error) {
-      const isAsked = error instanceof QueryProblem;
+      const isAsked = error instanceof PromqlQueryError;
       const errorType = error instanceof NotFound ? 'not_found' : isAsked ? error.errorType : 'internal';
       const status = error instanceof NotFound ? 404 : (STATUS[errorType] ?? 500);
       return { status, body: JSON.stringify({ status: 'error', errorType, error: errorMessageOf(error) }) };
@@ -229,7 +237,8 @@ function createSeats(): <T>(work: () => Promise<T>) => Promise<T> {
   let running = 0;
   return async (work) => {
     if (running >= QUERIES_MAX) {
-      if (waiting.length >= WAITING_MAX) throw new QueryProblem('timeout', 'too many queries wait; try again later');
+      if (waiting.length >= WAITING_MAX)
+        throw new PromqlQueryError('timeout', 'too many queries wait; try again later');
       await new Promise<void>((resolve) => waiting.push(resolve));
     }
     running += 1;
@@ -300,7 +309,7 @@ function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    throw new QueryProblem('bad_data', `invalid label name: "${part}"`);
+    throw new PromqlQueryError('bad_data', `invalid label name: "${part}"`);
   }
 }
 

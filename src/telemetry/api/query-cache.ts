@@ -6,7 +6,7 @@
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { QueryResultPoint } from '../promql/answer.ts';
-import { evaluatePromql, type Expression, type PromqlResult, type QueryLimits } from '../promql/promql.ts';
+import { evaluatePromql, type Expression, type PromqlQueryLimits, type PromqlResult } from '../promql/promql.ts';
 import { seriesKeyOf } from '../series/labels.ts';
 import type { SeriesLabels, SeriesSource } from '../series/series.ts';
 
@@ -50,7 +50,7 @@ export interface RangeQueryCache {
     scope: string;
     time: QueryTimeRange;
     source: SeriesSource;
-    limits: QueryLimits;
+    limits: PromqlQueryLimits;
   }): Promise<PromqlResult>;
 }
 

@@ -4,14 +4,14 @@
  */
 import { formatPrometheusDuration } from '#src/telemetry/durations.ts';
 import type { MetricsAndAlertSettings } from '#src/telemetry/settings-object.ts';
-import { QUERY_LIMITS } from '../promql/promql.ts';
+import { PROMQL_QUERY_LIMITS } from '../promql/promql.ts';
 import type { MetricMetadata } from '../scrape/exposition.ts';
 import type { SeriesLabels, SeriesStoreStats } from '../series/series.ts';
 import type { PrometheusParams } from './params.ts';
-import type { TargetsView } from './views.ts';
+import type { ScrapeTargetsView } from './views.ts';
 
 /** Information about a node's telemetry that is not available from any series. */
-export interface StatusSources {
+export interface PrometheusStatusSources {
   startedMs: number;
   limits: { maxSizeMb: number; maxAgeHours: number };
   settings: () => MetricsAndAlertSettings;
@@ -27,7 +27,7 @@ const FACTS = ['config', 'flags', 'runtimeinfo', 'walreplay'] as const;
  */
 export function prometheusStatusPage(
   page: string,
-  { startedMs, limits, settings }: StatusSources,
+  { startedMs, limits, settings }: PrometheusStatusSources,
   { nowMs, isConfined }: { nowMs: number; isConfined: boolean },
 ): unknown {
   const retention = { time: `${limits.maxAgeHours}h`, size: `${limits.maxSizeMb}MB` };
@@ -38,8 +38,8 @@ export function prometheusStatusPage(
       yaml: `global: ${JSON.stringify({ scrape_interval: '30s', scrape_timeout: '10s', evaluation_interval: '30s', external_labels: externalLabels })}\n`,
     }),
     flags: () => ({
-      'query.lookback-delta': formatPrometheusDuration(QUERY_LIMITS.lookbackMs),
-      'query.timeout': formatPrometheusDuration(QUERY_LIMITS.timeoutMs),
+      'query.lookback-delta': formatPrometheusDuration(PROMQL_QUERY_LIMITS.lookbackMs),
+      'query.timeout': formatPrometheusDuration(PROMQL_QUERY_LIMITS.timeoutMs),
       'storage.tsdb.retention.size': retention.size,
       'storage.tsdb.retention.time': retention.time,
       'web.enable-remote-write-receiver': 'true',
@@ -66,7 +66,7 @@ export function prometheusStatusPage(
   return name && pages[name]();
 }
 
-export function listAlertmanagers({ settings }: StatusSources, isConfined: boolean): unknown {
+export function listAlertmanagers({ settings }: PrometheusStatusSources, isConfined: boolean): unknown {
   const urls = (isConfined ? [] : (settings().alerts ?? [])).flatMap((one) => {
     if (!('alertmanager' in one)) return [];
     const { protocol, host, pathname } = new URL(one.alertmanager);
@@ -78,7 +78,7 @@ export function listAlertmanagers({ settings }: StatusSources, isConfined: boole
 /** Counts this node's series, to help find labels with too many values. */
 export function seriesCardinalityStats(
   series: readonly SeriesLabels[],
-  { stats }: StatusSources,
+  { stats }: PrometheusStatusSources,
   { nowMs, params }: { nowMs: number; params: PrometheusParams },
 ): unknown {
   const names = new Map<string, number>();
@@ -117,8 +117,8 @@ export function seriesCardinalityStats(
 const PARTS = /_(bucket|sum|count)$/;
 
 /** Yields the metrics of each target with their metadata. `series` are the series of the last few minutes. */
-export function* metadataOfTargets(
-  { activeTargets }: TargetsView,
+export function* metadataOfScrapeTargets(
+  { activeTargets }: ScrapeTargetsView,
   series: readonly SeriesLabels[],
   metadata: ReadonlyMap<string, MetricMetadata>,
 ): Generator<{ target: SeriesLabels; metric: string } & MetricMetadata> {

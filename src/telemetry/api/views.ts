@@ -1,7 +1,7 @@
 /** The shapes of targets, rules and alerts in the HTTP API. The field names are those of Prometheus. */
 import type { SeriesLabels } from '../series/series.ts';
 
-export interface TargetsView {
+export interface ScrapeTargetsView {
   activeTargets: {
     discoveredLabels: SeriesLabels;
     labels: SeriesLabels;
@@ -26,7 +26,7 @@ export interface AlertView {
   value: string;
 }
 
-export interface RuleView {
+export interface PrometheusRuleView {
   type: 'alerting' | 'recording';
   name: string;
   query: string;
@@ -43,7 +43,7 @@ export interface RuleView {
   alerts?: AlertView[];
 }
 
-export interface RuleGroupView {
+export interface PrometheusRuleGroupView {
   name: string;
   /** The object that defines the group, as NAMESPACE/NAME. */
   file: string;
@@ -51,5 +51,5 @@ export interface RuleGroupView {
   limit: number;
   evaluationTime: number;
   lastEvaluation: string;
-  rules: RuleView[];
+  rules: PrometheusRuleView[];
 }

@@ -42,7 +42,7 @@ interface OAuth2Fields extends ProxyFields {
   tlsConfig?: TlsFields;
 }
 
-export interface MonitorAccessFields extends ProxyFields {
+export interface ScrapeAuthFields extends ProxyFields {
   basicAuth?: { username?: KeySelector; password?: KeySelector };
   authorization?: { type?: string; credentials?: KeySelector };
   /** The older form of `authorization`. An empty key means that no token is set. */
@@ -52,7 +52,7 @@ export interface MonitorAccessFields extends ProxyFields {
 }
 
 /** A reference to one key of a Secret or ConfigMap. */
-export interface MonitorValueRef {
+export interface SecretOrConfigMapKeyRef {
   kind: 'Secret' | 'ConfigMap';
   namespace: string;
   name: string;
@@ -61,9 +61,9 @@ export interface MonitorValueRef {
 }
 
 export interface ScrapeTlsRefs {
-  ca?: MonitorValueRef;
-  cert?: MonitorValueRef;
-  key?: MonitorValueRef;
+  ca?: SecretOrConfigMapKeyRef;
+  cert?: SecretOrConfigMapKeyRef;
+  key?: SecretOrConfigMapKeyRef;
   skipsVerification: boolean;
   minVersion?: string;
   maxVersion?: string;
@@ -73,14 +73,14 @@ export interface ScrapeProxyRefs {
   /** The proxy URL, or undefined if the proxy comes from the process's environment. */
   url?: string;
   noProxy: string;
-  connectHeaders: Record<string, MonitorValueRef[]>;
+  connectHeaders: Record<string, SecretOrConfigMapKeyRef[]>;
   skipsVerification: boolean;
 }
 
 export interface ScrapeOAuth2Refs {
   tokenUrl: string;
-  clientId: MonitorValueRef;
-  clientSecret: MonitorValueRef;
+  clientId: SecretOrConfigMapKeyRef;
+  clientSecret: SecretOrConfigMapKeyRef;
   scopes: readonly string[];
   params: Readonly<Record<string, string>>;
   serverName?: string;
@@ -94,7 +94,7 @@ export interface ScrapeAccessRefs extends ScrapeTlsRefs {
    * The type of the `authorization` header and the parts that follow it. For Basic, these are the user name and the
    * password.
    */
-  credentials?: { type: string; parts: (MonitorValueRef | undefined)[] };
+  credentials?: { type: string; parts: (SecretOrConfigMapKeyRef | undefined)[] };
   oauth2?: ScrapeOAuth2Refs;
   proxy?: ScrapeProxyRefs;
 }
@@ -104,7 +104,7 @@ const WAYS = ['basicAuth', 'authorization', 'bearerTokenSecret', 'oauth2'] as co
 /**
  * Parses the access settings of an endpoint. Returns undefined if it has none. @throws Error for conflicting fields.
  */
-export function parseScrapeAccessRefs(endpoint: MonitorAccessFields, namespace: string): ScrapeAccessRefs | undefined {
+export function parseScrapeAccessRefs(endpoint: ScrapeAuthFields, namespace: string): ScrapeAccessRefs | undefined {
   const placeOf = placesIn(namespace);
   const { basicAuth, authorization, bearerTokenSecret } = endpoint;
   const used = WAYS.filter((name) => endpoint[name] && (name !== 'bearerTokenSecret' || bearerTokenSecret?.key));
@@ -124,14 +124,17 @@ export function parseScrapeAccessRefs(endpoint: MonitorAccessFields, namespace: 
   return { ...(credentials && { credentials }), ...(oauth2 && { oauth2 }), ...(proxy && { proxy }), ...tls };
 }
 
-type PlaceOf = (kind: MonitorValueRef['kind'], from: KeySelector | undefined) => MonitorValueRef | undefined;
+type PlaceOf = (
+  kind: SecretOrConfigMapKeyRef['kind'],
+  from: KeySelector | undefined,
+) => SecretOrConfigMapKeyRef | undefined;
 
 function placesIn(namespace: string): PlaceOf {
   return (kind, from) =>
     from?.key ? { kind, namespace, name: from.name ?? '', key: from.key, optional: from.optional === true } : undefined;
 }
 
-const eitherOf = (from: SecretOrConfigMap | undefined, placeOf: PlaceOf): MonitorValueRef | undefined =>
+const eitherOf = (from: SecretOrConfigMap | undefined, placeOf: PlaceOf): SecretOrConfigMapKeyRef | undefined =>
   placeOf('Secret', from?.secret) ?? placeOf('ConfigMap', from?.configMap);
 
 function tlsFieldsOf(fields: TlsFields = {}, placeOf: PlaceOf, at: string): ScrapeTlsRefs {

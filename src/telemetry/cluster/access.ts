@@ -4,15 +4,21 @@
  * Read next: access-fields.ts.
  */
 import type { TargetDiscoveryConfig } from '#src/telemetry/scrape/resolve-names.ts';
-import type { OAuth2Access, ScrapeAccess, ScrapeProxy, ScrapeTarget, TlsAccess } from '#src/telemetry/scrape/target.ts';
 import type {
-  MonitorValueRef,
+  OAuth2ClientCredentials,
+  ScrapeCredentials,
+  ScrapeProxy,
+  ScrapeTarget,
+  ScrapeTlsSettings,
+} from '#src/telemetry/scrape/target.ts';
+import type {
   ScrapeAccessRefs,
   ScrapeOAuth2Refs,
   ScrapeProxyRefs,
   ScrapeTlsRefs,
+  SecretOrConfigMapKeyRef,
 } from './access-fields.ts';
-import type { DiscoveredTargets } from './found-targets.ts';
+import type { DiscoveredScrapeTargets } from './found-targets.ts';
 import { type ReadSecretOrConfigMap, UndecryptableObjectError } from './secret-texts.ts';
 
 /** Returns the address of a Service. The host's DNS cannot resolve Service names. */
@@ -21,7 +27,7 @@ export type ServiceAddressLookup = (namespace: string, name: string) => string |
 interface Filled {
   targets: ScrapeTarget[];
   discoveries: TargetDiscoveryConfig[];
-  dropped: DiscoveredTargets['dropped'];
+  dropped: DiscoveredScrapeTargets['dropped'];
 }
 
 /**
@@ -29,7 +35,7 @@ interface Filled {
  * ConfigMap key. Faults: those of `read`.
  */
 export async function resolveTargetCredentials(
-  { targets, discoveries, dropped }: DiscoveredTargets,
+  { targets, discoveries, dropped }: DiscoveredScrapeTargets,
   read: ReadSecretOrConfigMap,
   addressOf: ServiceAddressLookup = () => undefined,
 ): Promise<Filled> {
@@ -75,7 +81,7 @@ export async function resolveScrapeAccess(
   wants: ScrapeAccessRefs | undefined,
   isOutside: boolean,
   from: SecretValueResolver,
-): Promise<ScrapeAccess | undefined> {
+): Promise<ScrapeCredentials | undefined> {
   if (wants === undefined) return isOutside ? { isVerified: true } : undefined;
   return await accessOf(wants, from, isOutside);
 }
@@ -89,7 +95,7 @@ export function createSecretValueResolver(
   addressOf: ServiceAddressLookup,
 ): SecretValueResolver {
   const objects = new Map<string, ReturnType<ReadSecretOrConfigMap>>();
-  const valueOf = async (place: MonitorValueRef | undefined): Promise<string | undefined> => {
+  const valueOf = async (place: SecretOrConfigMapKeyRef | undefined): Promise<string | undefined> => {
     if (place === undefined) return undefined;
     const { kind, namespace, name, key, optional } = place;
     const id = `${kind}/${namespace}/${name}`;
@@ -103,7 +109,7 @@ export function createSecretValueResolver(
   return { valueOf, addressOf };
 }
 
-const TLS_VERSIONS: Readonly<Record<string, ScrapeAccess['minVersion']>> = {
+const TLS_VERSIONS: Readonly<Record<string, ScrapeCredentials['minVersion']>> = {
   TLS10: 'TLSv1',
   TLS11: 'TLSv1.1',
   TLS12: 'TLSv1.2',
@@ -111,7 +117,7 @@ const TLS_VERSIONS: Readonly<Record<string, ScrapeAccess['minVersion']>> = {
 };
 
 export interface SecretValueResolver {
-  valueOf: (place: MonitorValueRef | undefined) => Promise<string | undefined>;
+  valueOf: (place: SecretOrConfigMapKeyRef | undefined) => Promise<string | undefined>;
   addressOf: ServiceAddressLookup;
 }
 
@@ -119,7 +125,7 @@ async function accessOf(
   { credentials, oauth2, proxy, ...tls }: ScrapeAccessRefs,
   from: SecretValueResolver,
   isOutside: boolean,
-): Promise<ScrapeAccess> {
+): Promise<ScrapeCredentials> {
   const parts: string[] = [];
   for (const place of credentials?.parts ?? []) parts.push(await readSecretLine(place, from));
   const text = credentials?.type === 'Basic' ? Buffer.from(parts.join(':')).toString('base64') : parts.join('');
@@ -134,11 +140,15 @@ async function accessOf(
 
 /** Reads a value without trailing line breaks. Files often end with one, and headers must not contain any. */
 export const readSecretLine = async (
-  place: MonitorValueRef | undefined,
+  place: SecretOrConfigMapKeyRef | undefined,
   { valueOf }: SecretValueResolver,
 ): Promise<string> => ((await valueOf(place)) ?? '').replace(/[\r\n]+$/, '');
 
-async function tlsOf(tls: ScrapeTlsRefs, { valueOf }: SecretValueResolver, provesName: boolean): Promise<TlsAccess> {
+async function tlsOf(
+  tls: ScrapeTlsRefs,
+  { valueOf }: SecretValueResolver,
+  provesName: boolean,
+): Promise<ScrapeTlsSettings> {
   const ca = await valueOf(tls.ca);
   const cert = await valueOf(tls.cert);
   const key = await valueOf(tls.key);
@@ -155,7 +165,7 @@ async function tlsOf(tls: ScrapeTlsRefs, { valueOf }: SecretValueResolver, prove
   };
 }
 
-async function oauth2Of(wanted: ScrapeOAuth2Refs, from: SecretValueResolver): Promise<OAuth2Access> {
+async function oauth2Of(wanted: ScrapeOAuth2Refs, from: SecretValueResolver): Promise<OAuth2ClientCredentials> {
   const { tokenUrl, scopes, params, serverName, proxy } = wanted;
   return {
     tokenUrl,

@@ -5,10 +5,10 @@
 import { isApiError } from '#src/api/api-error.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { AlertDestination } from '#src/telemetry/notify/destinations.ts';
-import { type KeySelector, type MonitorAccessFields, parseScrapeAccessRefs } from './access-fields.ts';
+import { type KeySelector, parseScrapeAccessRefs, type ScrapeAuthFields } from './access-fields.ts';
 import { readSecretLine, resolveScrapeAccess, resolveServiceUrl, type SecretValueResolver } from './access.ts';
 
-interface HttpConfig extends MonitorAccessFields {
+interface HttpConfig extends ScrapeAuthFields {
   /** The older name of `proxyUrl`. */
   proxyURL?: string;
 }

@@ -4,14 +4,14 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { SCRAPE_LIMITS, type ScrapeTarget } from '#src/telemetry/scrape/target.ts';
-import { hostPort, isPort, type TargetLabels } from './found-targets.ts';
+import { isPort, joinHostAndPort, type ScrapeTargetLabels } from './found-targets.ts';
 import { listContainerPorts } from './meta-labels.ts';
 import { SCRAPE_INTERVAL_MS_DEFAULT } from './monitors.ts';
 
 const ANNOTATION = 'prometheus.io/';
 
 /** Returns the targets of one Pod. Without a port annotation, every declared port is scraped. */
-export function annotatedPodTargets(pod: Pod): ScrapeTarget[] {
+export function annotatedPodScrapeTargets(pod: Pod): ScrapeTarget[] {
   const { metadata, status, spec } = pod;
   const asked = (name: string): string | undefined => metadata.annotations?.[ANNOTATION + name];
   if (asked('scrape') !== 'true' || status?.phase !== 'Running') return [];
@@ -28,7 +28,7 @@ export function annotatedPodTargets(pod: Pod): ScrapeTarget[] {
   const scheme = asked('scheme') === 'https' ? 'https' : 'http';
   return ports.flatMap((one) => {
     if (!isPort(one.port)) return [];
-    const address = hostPort(status.podIP ?? '', one.port);
+    const address = joinHostAndPort(status.podIP ?? '', one.port);
     return {
       pool: 'kubernetes-pods',
       url: `${scheme}://${address}${path.startsWith('/') ? '' : '/'}${path}`,
@@ -49,10 +49,10 @@ export function annotatedPodTargets(pod: Pod): ScrapeTarget[] {
   });
 }
 
-const withoutEmpty = (labels: TargetLabels): TargetLabels =>
+const withoutEmpty = (labels: ScrapeTargetLabels): ScrapeTargetLabels =>
   Object.fromEntries(Object.entries(labels).filter(([, value]) => value !== ''));
 
-export const podContainerLabels = ({ metadata }: Pod, container: string): TargetLabels => ({
+export const podContainerLabels = ({ metadata }: Pod, container: string): ScrapeTargetLabels => ({
   namespace: metadata.namespace ?? '',
   pod: metadata.name ?? '',
   container,

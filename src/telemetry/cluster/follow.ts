@@ -14,7 +14,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { TelemetryRequester } from '../between-nodes.ts';
 import type { TelemetryClusterFeed } from '../telemetry.ts';
 import { secretNamesIn, validateMetricsSettings } from '../settings-object.ts';
-import type { DroppedTarget } from './found-targets.ts';
+import type { DroppedScrapeTarget } from './found-targets.ts';
 import { createConfigErrorReporter } from './config-events.ts';
 import { createTelemetryClusterReader, type TelemetryClusterReader, type NodeTelemetryView } from './reader.ts';
 import { createTelemetryClusterWatch } from './watch.ts';
@@ -25,8 +25,8 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
-import type { ObjectChange } from '#src/telemetry/kube-state/kube-state.ts';
-import { INGRESS_CLASS } from '#src/telemetry/kube-state/services.ts';
+import type { KubeStateObjectChange } from '#src/telemetry/kube-state/kube-state.ts';
+import { LEGACY_INGRESS_CLASS_ANNOTATION } from '#src/telemetry/kube-state/services.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const WRONG_SETTINGS: ExpiringProblemKind = {
@@ -83,7 +83,7 @@ export function followClusterForTelemetry(options: {
       const message = isPart ? `endpoint ${endpoint} is not scraped: ${why}` : why;
       mistaken(monitor, mistake === 'twice' ? 'CountedTwice' : 'InvalidConfiguration', message);
     },
-    unanswered: async () => (await ask('metrics.unanswered', null, { timeoutMs: ASK_MS_MAX })) as DroppedTarget[],
+    unanswered: async () => (await ask('metrics.unanswered', null, { timeoutMs: ASK_MS_MAX })) as DroppedScrapeTarget[],
   });
   const watch = createTelemetryClusterWatch({
     ...options,
@@ -209,7 +209,7 @@ function createMirror(options: {
   clock: Clock;
   log: Log;
   /** Sends changes to the telemetry process. With `isFirst`, the process first discards all objects that it has. */
-  send: (state: { isFirst: boolean; changes: ObjectChange[] }, how: { timeoutMs: number }) => Promise<unknown>;
+  send: (state: { isFirst: boolean; changes: KubeStateObjectChange[] }, how: { timeoutMs: number }) => Promise<unknown>;
 }): Mirror {
   const { cache, clock, log, send } = options;
   const views: Pick<Informer<KubeObject>, 'start' | 'stop' | 'onChange' | 'resource'>[] = [
@@ -294,13 +294,13 @@ interface Unsent {
   /** True until the telemetry process has discarded the objects that it was sent earlier. */
   isFirst: boolean;
   /** The newest change of each object. */
-  changes: Map<string, ObjectChange>;
+  changes: Map<string, KubeStateObjectChange>;
 }
 
 const isLeft = ({ isFirst, changes }: Unsent): boolean => isFirst || changes.size > 0;
 
 /** Strips the parts of an object that no series uses: templates, annotations and the image lists of Nodes. */
-function lean(change: ObjectChange): ObjectChange {
+function lean(change: KubeStateObjectChange): KubeStateObjectChange {
   const { object, resource } = change;
   if (object === undefined) return change;
   const { annotations, managedFields: _fields, ...metadata } = object.metadata ?? {};
@@ -311,8 +311,9 @@ function lean(change: ObjectChange): ObjectChange {
   const { spec, status } = object as KubeObject & { spec?: Record<string, unknown>; status?: Record<string, unknown> };
   if (resource === 'pods') return { ...change, object: { metadata, ...leanPod(object as Pod) } as KubeObject };
   if (resource === 'storageclasses') return { ...change, object: { ...object, metadata } };
-  const ingressClass = annotations?.[INGRESS_CLASS];
-  if (ingressClass !== undefined) Object.assign(metadata, { annotations: { [INGRESS_CLASS]: ingressClass } });
+  const ingressClass = annotations?.[LEGACY_INGRESS_CLASS_ANNOTATION];
+  if (ingressClass !== undefined)
+    Object.assign(metadata, { annotations: { [LEGACY_INGRESS_CLASS_ANNOTATION]: ingressClass } });
   const { template: _template, jobTemplate: _jobTemplate, ...plain } = spec ?? {};
   const { images: _images, ...now } = status ?? {};
   return { ...change, object: { metadata, spec: plain, status: now } as unknown as KubeObject };

@@ -13,7 +13,7 @@ import type { TargetDiscoveryConfig } from '#src/telemetry/scrape/resolve-names.
 import type { ScrapeTarget } from '#src/telemetry/scrape/target.ts';
 import type { ScrapeAccessRefs } from './access-fields.ts';
 
-export interface DiscoveredTargets {
+export interface DiscoveredScrapeTargets {
   targets: (ScrapeTarget & { /** References to the target's credentials. */ wants?: ScrapeAccessRefs })[];
   /** The HTTP and DNS discoveries that the telemetry process queries for more targets. */
   discoveries: (TargetDiscoveryConfig & {
@@ -24,10 +24,10 @@ export interface DiscoveredTargets {
    * The targets that are not scraped, each with the reason: the monitor is invalid for the target, or a relabeling
    * drops it.
    */
-  dropped: DroppedTarget[];
+  dropped: DroppedScrapeTarget[];
 }
 
-export interface DroppedTarget {
+export interface DroppedScrapeTarget {
   pool: string;
   why: string;
   /**
@@ -48,11 +48,11 @@ export interface TargetDiscoveryContext {
   beyond: { ingresses: readonly Ingress[] } | undefined;
 }
 
-export type TargetLabels = Record<string, string>;
+export type ScrapeTargetLabels = Record<string, string>;
 
 /** A candidate target that a monitor selected, with its address and all labels that relabelings may read. */
-export interface TargetCandidate {
-  labels: TargetLabels;
+export interface ScrapeTargetCandidate {
+  labels: ScrapeTargetLabels;
   /** The IP address of the Pod, if the candidate is a Pod. */
   podIp?: string;
   /** The candidate's name in messages to users. */
@@ -60,18 +60,18 @@ export interface TargetCandidate {
 }
 
 export const bracketIpv6Host = (host: string): string => (host.includes(':') ? `[${host}]` : host);
-export const hostPort = (host: string, port: number): string => `${bracketIpv6Host(host)}:${port}`;
+export const joinHostAndPort = (host: string, port: number): string => `${bracketIpv6Host(host)}:${port}`;
 
 export const isPort = (port: number): boolean => Number.isInteger(port) && port > 0 && port < 65_536;
 
 /** Adds the targets of a job. @throws Error if a field of the job is invalid. */
-export function addJobTargets(
-  found: DiscoveredTargets,
+export function addScrapeJobTargets(
+  found: DiscoveredScrapeTargets,
   { job, wants }: { job: ScrapeJob; wants: ScrapeAccessRefs | undefined },
-  places: Iterable<TargetCandidate>,
+  places: Iterable<ScrapeTargetCandidate>,
 ): void {
   const make = createScrapeTargetBuilder(job);
-  const made: DiscoveredTargets['targets'] = [];
+  const made: DiscoveredScrapeTargets['targets'] = [];
   for (const { labels, podIp, name } of places)
     try {
       made.push({ ...make(labels, podIp), ...(wants && { wants }) });

@@ -7,11 +7,11 @@ import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { podContainerLabels } from './annotated.ts';
 import {
   bracketIpv6Host,
-  hostPort,
   isPort,
-  type TargetCandidate,
+  joinHostAndPort,
+  type ScrapeTargetCandidate,
+  type ScrapeTargetLabels,
   type TargetDiscoveryContext,
-  type TargetLabels,
 } from './found-targets.ts';
 import {
   containerMetaLabels,
@@ -23,7 +23,7 @@ import {
   serviceMetaLabels,
   type PodContainerPort,
 } from './meta-labels.ts';
-import type { MonitorEndpoint, PrometheusMonitor } from './monitors.ts';
+import type { PrometheusMonitor, PrometheusMonitorEndpoint } from './monitors.ts';
 
 type Named = { metadata: ObjectMeta };
 
@@ -32,7 +32,7 @@ type Named = { metadata: ObjectMeta };
  */
 const ENDED = ['Failed', 'Succeeded'];
 
-const isLeftOut = ({ status }: Pod, { filterRunning }: MonitorEndpoint): boolean =>
+const isLeftOut = ({ status }: Pod, { filterRunning }: PrometheusMonitorEndpoint): boolean =>
   filterRunning !== false && ENDED.includes(status?.phase ?? '');
 
 export function isSelectedByMonitor(
@@ -46,7 +46,7 @@ export function isSelectedByMonitor(
 }
 
 /** Returns the labels of a Pod's Node, if the monitor requests them. */
-function attached({ spec }: PrometheusMonitor, pod: Pod, nodes: readonly Node[]): TargetLabels {
+function attached({ spec }: PrometheusMonitor, pod: Pod, nodes: readonly Node[]): ScrapeTargetLabels {
   if (spec?.attachMetadata?.node !== true) return {};
   const node = nodes.find(({ metadata }) => metadata.name === pod.spec?.nodeName);
   return node === undefined ? {} : nodeMetaLabels(node);
@@ -56,9 +56,13 @@ function attached({ spec }: PrometheusMonitor, pod: Pod, nodes: readonly Node[])
  * Builds a candidate for a Pod. For a container without ports the address is only the Pod's IP, and relabelings may add
  * a port.
  */
-const placeOf = ({ metadata, status }: Pod, port: number | undefined, labels: TargetLabels): TargetCandidate => {
+const placeOf = (
+  { metadata, status }: Pod,
+  port: number | undefined,
+  labels: ScrapeTargetLabels,
+): ScrapeTargetCandidate => {
   const podIp = status?.podIP ?? '';
-  const address = port === undefined ? bracketIpv6Host(podIp) : hostPort(podIp, port);
+  const address = port === undefined ? bracketIpv6Host(podIp) : joinHostAndPort(podIp, port);
   return { labels: { ...labels, __address__: address }, podIp, name: `${metadata.namespace}/${metadata.name}` };
 };
 
@@ -68,13 +72,13 @@ const isOpening = ({ port }: PodContainerPort, wanted: string | number): boolean
 export function podMonitorCandidates(
   { pods, nodes }: TargetDiscoveryContext,
   monitor: PrometheusMonitor,
-  endpoint: MonitorEndpoint,
-): TargetCandidate[] {
+  endpoint: PrometheusMonitorEndpoint,
+): ScrapeTargetCandidate[] {
   const { metadata: own, spec = {} } = monitor;
   const wanted = endpoint.port || endpoint.portNumber || endpoint.targetPort || undefined;
   return pods.flatMap((pod) => {
     if (!isSelectedByMonitor(monitor, pod) || isLeftOut(pod, endpoint)) return [];
-    const labelsOf = (container: string): TargetLabels => ({
+    const labelsOf = (container: string): ScrapeTargetLabels => ({
       ...podMetaLabels(pod),
       ...attached(monitor, pod, nodes),
       ...podContainerLabels(pod, container),
@@ -93,13 +97,14 @@ export function podMonitorCandidates(
   });
 }
 
-const endpointLabel = (port: string | number | undefined): TargetLabels => (port ? { endpoint: String(port) } : {});
+const endpointLabel = (port: string | number | undefined): ScrapeTargetLabels =>
+  port ? { endpoint: String(port) } : {};
 
 export function serviceMonitorCandidates(
   ground: TargetDiscoveryContext,
   monitor: PrometheusMonitor,
-  endpoint: MonitorEndpoint,
-): TargetCandidate[] {
+  endpoint: PrometheusMonitorEndpoint,
+): ScrapeTargetCandidate[] {
   const pods = new Map(ground.pods.map((pod) => [`${pod.metadata.namespace}/${pod.metadata.name}`, pod]));
   return ground.services.flatMap((service) => {
     if (!isSelectedByMonitor(monitor, service)) return [];
@@ -120,7 +125,11 @@ export function serviceMonitorCandidates(
 }
 
 /** Selects the ports that a monitor's endpoint refers to, by Service port name or by container port. */
-function portsOf(pod: Pod, ports: readonly EndpointPort[], { port, targetPort }: MonitorEndpoint): EndpointPort[] {
+function portsOf(
+  pod: Pod,
+  ports: readonly EndpointPort[],
+  { port, targetPort }: PrometheusMonitorEndpoint,
+): EndpointPort[] {
   if (port) return ports.filter(({ name }) => name === port);
   const all = [...ports, ...portsNotInService(pod, ports)];
   if (!targetPort) return all;
@@ -142,7 +151,7 @@ interface Behind {
   slice: EndpointSlice;
   one: Endpoint;
   monitor: PrometheusMonitor;
-  endpoint: MonitorEndpoint;
+  endpoint: PrometheusMonitorEndpoint;
 }
 
 /**
@@ -152,8 +161,8 @@ interface Behind {
 function serviceLabels(
   { service, slice, one, monitor, endpoint }: Behind,
   port: EndpointPort,
-  more: TargetLabels,
-): TargetLabels {
+  more: ScrapeTargetLabels,
+): ScrapeTargetLabels {
   const { name = '', namespace = '', labels = {} } = service.metadata;
   const { spec = {} } = monitor;
   return {
@@ -168,7 +177,7 @@ function serviceLabels(
   };
 }
 
-function podLabels(behind: Behind, pod: Pod, port: EndpointPort): TargetLabels {
+function podLabels(behind: Behind, pod: Pod, port: EndpointPort): ScrapeTargetLabels {
   const inside = listContainerPorts(pod).find((one) => one.port?.containerPort === port.port);
   return {
     ...podMetaLabels(pod),
@@ -179,17 +188,17 @@ function podLabels(behind: Behind, pod: Pod, port: EndpointPort): TargetLabels {
 }
 
 /** The addresses of a Service without Pods, such as those of a database outside of the cluster. */
-function outsidePlaces(behind: Behind, nodes: readonly Node[]): TargetCandidate[] {
+function outsidePlaces(behind: Behind, nodes: readonly Node[]): ScrapeTargetCandidate[] {
   const { service, slice, one, endpoint } = behind;
   const { port: wanted, targetPort } = endpoint;
   const ports = (slice.ports ?? []).filter(({ name, port }) =>
     wanted ? name === wanted : !targetPort || port === Number(targetPort),
   );
-  const node: TargetLabels = one.targetRef?.kind === 'Node' ? { node: one.targetRef.name ?? '' } : {};
+  const node: ScrapeTargetLabels = one.targetRef?.kind === 'Node' ? { node: one.targetRef.name ?? '' } : {};
   return ports.flatMap((port) => {
     const [ip = ''] = one.addresses;
     if (!isPort(port.port ?? 0) || isCollected(service, ip, port.port, nodes)) return [];
-    const address = hostPort(ip, port.port ?? 0);
+    const address = joinHostAndPort(ip, port.port ?? 0);
     const name = `${service.metadata.namespace}/${service.metadata.name}`;
     return { labels: { ...node, ...serviceLabels(behind, port, {}), __address__: address }, name };
   });
@@ -208,7 +217,7 @@ function isCollected({ metadata }: Service, ip: string, port: number | undefined
   );
 }
 
-const copied = (names: readonly string[] = [], { metadata }: Named): TargetLabels =>
+const copied = (names: readonly string[] = [], { metadata }: Named): ScrapeTargetLabels =>
   Object.fromEntries(
     names.flatMap((name) => {
       const value = metadata.labels?.[name] ?? '';

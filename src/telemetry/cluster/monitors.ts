@@ -8,9 +8,9 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { SCRAPE_LIMITS, type Relabeling, type ScrapeLimits } from '#src/telemetry/scrape/target.ts';
 import { parsePrometheusDuration } from '../durations.ts';
-import type { MonitorAccessFields } from './access-fields.ts';
+import type { ScrapeAuthFields } from './access-fields.ts';
 
-export interface MonitorEndpoint extends MonitorAccessFields {
+export interface PrometheusMonitorEndpoint extends ScrapeAuthFields {
   port?: string;
   portNumber?: number;
   targetPort?: string | number;
@@ -41,21 +41,21 @@ export interface NamespaceSelector {
   matchNames?: string[];
 }
 
-export interface MonitorSpec extends ScrapeLimitFields {
+export interface PrometheusMonitorSpec extends ScrapeLimitFields {
   selector?: LabelSelector;
   namespaceSelector?: NamespaceSelector;
   attachMetadata?: { node?: boolean };
   jobLabel?: string;
   targetLabels?: string[];
   podTargetLabels?: string[];
-  endpoints?: MonitorEndpoint[];
-  podMetricsEndpoints?: MonitorEndpoint[];
+  endpoints?: PrometheusMonitorEndpoint[];
+  podMetricsEndpoints?: PrometheusMonitorEndpoint[];
 }
 
 /** A ServiceMonitor or a PodMonitor. */
 export interface PrometheusMonitor extends KubeObject {
   metadata: ObjectMeta;
-  spec?: MonitorSpec;
+  spec?: PrometheusMonitorSpec;
 }
 
 export const SCRAPE_INTERVAL_MS_DEFAULT = 30_000;
@@ -64,7 +64,10 @@ export const SCRAPE_INTERVAL_MS_MIN = 5000;
 const TIMEOUT_MS = 10_000;
 const DAY_MS = 86_400_000;
 
-export function parseScrapeTiming({ interval, scrapeTimeout }: Pick<MonitorEndpoint, 'interval' | 'scrapeTimeout'>): {
+export function parseScrapeTiming({
+  interval,
+  scrapeTimeout,
+}: Pick<PrometheusMonitorEndpoint, 'interval' | 'scrapeTimeout'>): {
   intervalMs: number;
   timeoutMs: number;
 } {

@@ -7,11 +7,11 @@ import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
 import type { Relabeling } from '#src/telemetry/scrape/target.ts';
-import { parseScrapeAccessRefs, type MonitorAccessFields } from './access-fields.ts';
+import { parseScrapeAccessRefs, type ScrapeAuthFields } from './access-fields.ts';
 import {
-  addJobTargets,
-  type DiscoveredTargets,
-  type TargetCandidate,
+  addScrapeJobTargets,
+  type DiscoveredScrapeTargets,
+  type ScrapeTargetCandidate,
   type TargetDiscoveryContext,
 } from './found-targets.ts';
 import { isSelectedByMonitor } from './monitor-candidates.ts';
@@ -25,7 +25,7 @@ import {
 import { ingressTargetCandidates } from './roles.ts';
 
 interface Prober extends Pick<
-  MonitorAccessFields,
+  ScrapeAuthFields,
   'proxyUrl' | 'noProxy' | 'proxyFromEnvironment' | 'proxyConnectHeader'
 > {
   url?: string;
@@ -33,7 +33,7 @@ interface Prober extends Pick<
   path?: string;
 }
 
-export interface PrometheusProbeSpec extends MonitorAccessFields, ScrapeLimitFields {
+export interface PrometheusProbeSpec extends ScrapeAuthFields, ScrapeLimitFields {
   jobName?: string;
   prober?: Prober;
   module?: string;
@@ -57,8 +57,8 @@ export interface PrometheusProbe extends KubeObject {
 }
 
 /** Adds the targets of one Probe. A single node scrapes the prober for the whole cluster. */
-export function addProbeTargets(
-  found: DiscoveredTargets,
+export function addPrometheusProbeTargets(
+  found: DiscoveredScrapeTargets,
   { beyond }: TargetDiscoveryContext,
   probe: PrometheusProbe,
 ): void {
@@ -81,7 +81,7 @@ export function addProbeTargets(
     const job = { ...jobOf(pool, spec), targetRelabelings: parseRelabelings(relabelingConfigs, 'relabelingConfigs') };
     const prober = proberOf(spec);
     const wants = parseScrapeAccessRefs({ ...spec, ...accessOf(spec.prober) }, metadata.namespace ?? '');
-    addJobTargets(
+    addScrapeJobTargets(
       found,
       { job, wants },
       places.map(({ labels, name }) => ({ labels: { ...labels, __address__: prober }, name })),
@@ -92,12 +92,12 @@ export function addProbeTargets(
 }
 
 /** The probed address is a parameter of the request to the prober, and relabelings may change it. */
-const placeOf = (probed: string, labels: TargetCandidate['labels']): TargetCandidate => ({
+const placeOf = (probed: string, labels: ScrapeTargetCandidate['labels']): ScrapeTargetCandidate => ({
   labels: { ...labels, __param_target: probed, instance: probed },
   name: probed,
 });
 
-const placesOfIngress = (ingress: Parameters<typeof ingressTargetCandidates>[0]): TargetCandidate[] =>
+const placesOfIngress = (ingress: Parameters<typeof ingressTargetCandidates>[0]): ScrapeTargetCandidate[] =>
   ingressTargetCandidates(ingress).flatMap(({ labels }) => {
     const {
       __address__: host = '',
@@ -124,12 +124,7 @@ function proberOf({ prober }: PrometheusProbeSpec): string {
   return url;
 }
 
-const accessOf = ({
-  proxyUrl,
-  noProxy,
-  proxyFromEnvironment,
-  proxyConnectHeader,
-}: Prober = {}): MonitorAccessFields => ({
+const accessOf = ({ proxyUrl, noProxy, proxyFromEnvironment, proxyConnectHeader }: Prober = {}): ScrapeAuthFields => ({
   ...(proxyUrl && { proxyUrl }),
   ...(noProxy && { noProxy }),
   ...(proxyFromEnvironment && { proxyFromEnvironment }),

@@ -20,13 +20,13 @@ import type { ScrapeTarget } from '#src/telemetry/scrape/target.ts';
 import type { MetricsAndAlertSettings } from '../settings-object.ts';
 import { resolveTargetCredentials, type ServiceAddressLookup } from './access.ts';
 import { type AlertmanagerConfig, type AlertRoutingsResult, readAlertRoutings } from './alertmanager-configs.ts';
-import { type DiscoveredTargets, type DroppedTarget, hostPort } from './found-targets.ts';
+import { type DiscoveredScrapeTargets, type DroppedScrapeTarget, joinHostAndPort } from './found-targets.ts';
 import type { PrometheusMonitor } from './monitors.ts';
 import type { PrometheusProbe } from './probes.ts';
 import type { ScrapeConfig } from './scrape-configs.ts';
 import { createSecretOrConfigMapReader } from './secret-texts.ts';
-import { createSettingsReader, type SettingsReaderOptions } from './settings.ts';
-import { readTargetFiles } from './target-files.ts';
+import { createTelemetrySettingsReader, type TelemetrySettingsReaderOptions } from './settings.ts';
+import { readScrapeTargetFiles } from './target-files.ts';
 import { discoverScrapeTargets, type TargetDiscoveryInputs } from './targets.ts';
 
 export const PROMETHEUS_OPERATOR_GROUP = 'monitoring.coreos.com';
@@ -63,9 +63,9 @@ export function createTelemetryClusterReader(options: {
   /** Called for an error in the settings. */
   wrong: (object: EventSubject, error: unknown) => void;
   /** Called for a monitor whose endpoint is not scraped because of a configuration error. */
-  wrongMonitor: (monitor: EventSubject, dropped: DroppedTarget) => void;
+  wrongMonitor: (monitor: EventSubject, dropped: DroppedScrapeTarget) => void;
   /** Returns the HTTP and DNS discoveries that gave the telemetry process no targets on their last query. */
-  unanswered: () => Promise<DroppedTarget[]>;
+  unanswered: () => Promise<DroppedScrapeTarget[]>;
 }): TelemetryClusterReader {
   const { cache, client, parse, readSettings, wrong } = options;
   const pods = cache.whole<Pod>(resources.PODS, { indices: { node: indexByNodeName } });
@@ -84,7 +84,7 @@ export function createTelemetryClusterReader(options: {
     const ready = endpoints.flatMap(({ conditions, addresses }) => (conditions?.ready === false ? [] : addresses));
     return ready.toSorted()[0];
   };
-  const endpointsOf: SettingsReaderOptions['endpointsOf'] = (namespace, name, port) => {
+  const endpointsOf: TelemetrySettingsReaderOptions['endpointsOf'] = (namespace, name, port) => {
     const service = services.get(namespace, name);
     const own = service?.spec?.ports?.find((one) => one.port === port);
     const isHeadless = service?.spec?.clusterIP === 'None';
@@ -97,15 +97,24 @@ export function createTelemetryClusterReader(options: {
       // The DNS name of a headless Service resolves directly to its Pods, so the port is not translated.
       const at = isHeadless ? port : own && target;
       const ready = (slice.endpoints ?? []).filter(({ conditions }) => conditions?.ready !== false);
-      return at === undefined ? [] : ready.flatMap(({ addresses: [ip] }) => (ip === undefined ? [] : hostPort(ip, at)));
+      return at === undefined
+        ? []
+        : ready.flatMap(({ addresses: [ip] }) => (ip === undefined ? [] : joinHostAndPort(ip, at)));
     });
     return [...new Set(found)].toSorted();
   };
-  const settingsNow = createSettingsReader({ client, readObject, readSettings, wrong, addressOf, endpointsOf });
+  const settingsNow = createTelemetrySettingsReader({
+    client,
+    readObject,
+    readSettings,
+    wrong,
+    addressOf,
+    endpointsOf,
+  });
   return {
     routings: async () =>
       await readAlertRoutings(
-        await listOperatorObjects<AlertmanagerConfig>(client, 'alertmanagerconfigs'),
+        await listPrometheusOperatorObjects<AlertmanagerConfig>(client, 'alertmanagerconfigs'),
         readObject,
         addressOf,
       ),
@@ -116,17 +125,17 @@ export function createTelemetryClusterReader(options: {
       for (const view of views) view.stop();
     },
     async viewOf(node, { beyond, isAgent } = { beyond: false }) {
-      const scrapeConfigs = await listOperatorObjects<ScrapeConfig>(client, 'scrapeconfigs');
+      const scrapeConfigs = await listPrometheusOperatorObjects<ScrapeConfig>(client, 'scrapeconfigs');
       const around: TargetDiscoveryInputs = {
         pods: pods.byIndex('node', node),
         services: services.list(),
         nodes: nodes.list(),
         beyond: beyond ? { ingresses: ingresses.list() } : undefined,
         scrapeConfigs,
-        readTargets: await readTargetFiles(beyond ? scrapeConfigs : [], readObject, parse),
-        probes: beyond ? await listOperatorObjects<PrometheusProbe>(client, 'probes') : [],
-        serviceMonitors: await listOperatorObjects<PrometheusMonitor>(client, 'servicemonitors'),
-        podMonitors: await listOperatorObjects<PrometheusMonitor>(client, 'podmonitors'),
+        readTargets: await readScrapeTargetFiles(beyond ? scrapeConfigs : [], readObject, parse),
+        probes: beyond ? await listPrometheusOperatorObjects<PrometheusProbe>(client, 'probes') : [],
+        serviceMonitors: await listPrometheusOperatorObjects<PrometheusMonitor>(client, 'servicemonitors'),
+        podMonitors: await listPrometheusOperatorObjects<PrometheusMonitor>(client, 'podmonitors'),
         slices: (namespace: string, service: string) => slices.byIndex('service', `${namespace}/${service}`),
       };
       const { targets, discoveries, dropped } = await resolveTargetCredentials(
@@ -154,11 +163,11 @@ export function createTelemetryClusterReader(options: {
  * Finds the targets of an agent. An agent creates its own mirror Pods, in any namespace and with any labels, so it
  * receives no monitor credentials for them.
  */
-function targetsOfAgent(around: TargetDiscoveryInputs): DiscoveredTargets {
+function targetsOfAgent(around: TargetDiscoveryInputs): DiscoveredScrapeTargets {
   const all = discoverScrapeTargets(around);
   const pods = around.pods.filter(({ metadata }) => metadata.annotations?.[MIRROR_POD_ANNOTATION] === undefined);
   if (pods.length === around.pods.length) return all;
-  const hasCredentials = ({ wants }: DiscoveredTargets['targets'][number]): boolean =>
+  const hasCredentials = ({ wants }: DiscoveredScrapeTargets['targets'][number]): boolean =>
     Object.keys(wants ?? {}).some((need) => need !== 'skipsVerification');
   const granted = discoverScrapeTargets({ ...around, pods }).targets.filter(hasCredentials);
   const pools = Map.groupBy(all.targets.filter(hasCredentials), ({ pool }) => pool);
@@ -188,7 +197,10 @@ function monitorOf(pool: string, around: TargetDiscoveryInputs): EventSubject | 
 }
 
 /** Lists objects of a kind that exists only if its CRD is installed. */
-export async function listOperatorObjects<T extends KubeObject>(client: Client, resource: string): Promise<T[]> {
+export async function listPrometheusOperatorObjects<T extends KubeObject>(
+  client: Client,
+  resource: string,
+): Promise<T[]> {
   const kind = client.kinds().find((one) => one.group === PROMETHEUS_OPERATOR_GROUP && one.resource === resource);
   if (kind === undefined) return [];
   const ref: ResourceRef = { group: kind.group, version: kind.version, resource };

@@ -9,7 +9,12 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { parseLabelSelector, selectorFieldValue } from '#src/api/selectors.ts';
-import { bracketIpv6Host, hostPort, type TargetDiscoveryContext, type TargetCandidate } from './found-targets.ts';
+import {
+  bracketIpv6Host,
+  joinHostAndPort,
+  type TargetDiscoveryContext,
+  type ScrapeTargetCandidate,
+} from './found-targets.ts';
 import {
   containerMetaLabels,
   endpointMetaLabels,
@@ -22,7 +27,7 @@ import {
 } from './meta-labels.ts';
 import { portsNotInService } from './monitor-candidates.ts';
 
-export interface KubernetesDiscovery {
+export interface KubernetesSdConfig {
   role?: string;
   apiServer?: string;
   namespaces?: { names?: string[]; ownNamespace?: boolean };
@@ -30,7 +35,7 @@ export interface KubernetesDiscovery {
   attachMetadata?: { node?: boolean };
 }
 
-type Find = (ground: TargetDiscoveryContext, asked: Asked) => TargetCandidate[];
+type Find = (ground: TargetDiscoveryContext, asked: Asked) => ScrapeTargetCandidate[];
 
 interface Asked {
   /** Whether an object is in one of the namespaces and matches the selectors. */
@@ -52,9 +57,9 @@ const ROLES: Readonly<Record<string, Find>> = {
 /** Returns the candidates of one Kubernetes discovery. @throws Error that names the field, its value and the fix. */
 export function kubernetesSdCandidates(
   ground: TargetDiscoveryContext,
-  asked: KubernetesDiscovery,
+  asked: KubernetesSdConfig,
   ownNamespace: string,
-): TargetCandidate[] {
+): ScrapeTargetCandidate[] {
   const role = asked.role?.toLowerCase() ?? '';
   const find = Object.hasOwn(ROLES, role) ? ROLES[role] : undefined;
   if (find === undefined)
@@ -90,13 +95,13 @@ function fieldTerms(text: string): { path: string; isEqual: boolean; value: stri
 const nameOf = ({ metadata }: KubeObject): string =>
   [metadata?.namespace ?? '', metadata?.name ?? ''].filter((part) => part !== '').join('/');
 
-function podPlaces(pod: Pod, nodes: readonly Node[]): TargetCandidate[] {
+function podPlaces(pod: Pod, nodes: readonly Node[]): ScrapeTargetCandidate[] {
   const podIp = pod.status?.podIP ?? '';
   const node = nodes.find(({ metadata }) => metadata.name === pod.spec?.nodeName);
   const common = { ...podMetaLabels(pod), ...(node && nodeMetaLabels(node)) };
   return listContainerPorts(pod).map((one) => {
     // A container without ports is a target, too: relabelings may add the port.
-    const address = one.port === undefined ? bracketIpv6Host(podIp) : hostPort(podIp, one.port.containerPort);
+    const address = one.port === undefined ? bracketIpv6Host(podIp) : joinHostAndPort(podIp, one.port.containerPort);
     return { labels: { ...common, ...containerMetaLabels(one), __address__: address }, podIp, name: nameOf(pod) };
   });
 }
@@ -104,7 +109,7 @@ function podPlaces(pod: Pod, nodes: readonly Node[]): TargetCandidate[] {
 function endpointPlaces(
   { pods, services, slices, beyond }: TargetDiscoveryContext,
   { isChosen }: Asked,
-): TargetCandidate[] {
+): ScrapeTargetCandidate[] {
   const near = new Map(pods.map((pod) => [nameOf(pod), pod]));
   return services.filter(isChosen).flatMap((service) => {
     const { namespace = '', name = '' } = service.metadata;
@@ -117,7 +122,7 @@ function placesOfSlice(
   slice: EndpointSlice,
   near: ReadonlyMap<string, Pod>,
   findsOthers: boolean,
-): TargetCandidate[] {
+): ScrapeTargetCandidate[] {
   const { namespace = '', name = '' } = service.metadata;
   return (slice.endpoints ?? []).flatMap((endpoint) => {
     const { targetRef, addresses } = endpoint;
@@ -134,7 +139,7 @@ function placesOfSlice(
           ...(inside && containerMetaLabels(inside)),
           ...serviceMetaLabels(service),
           ...endpointMetaLabels(slice, endpoint, port, name),
-          __address__: hostPort(ip, port.port ?? 0),
+          __address__: joinHostAndPort(ip, port.port ?? 0),
         },
         ...(pod && { podIp: ip }),
         name: pod ? nameOf(pod) : nameOf(service),
@@ -143,7 +148,7 @@ function placesOfSlice(
   });
 }
 
-const servicePlaces = (service: Service): TargetCandidate[] =>
+const servicePlaces = (service: Service): ScrapeTargetCandidate[] =>
   (service.spec?.ports ?? []).map((port) => ({
     labels: {
       ...serviceMetaLabels(service),
@@ -153,12 +158,12 @@ const servicePlaces = (service: Service): TargetCandidate[] =>
     name: nameOf(service),
   }));
 
-function nodePlaces(node: Node): TargetCandidate[] {
+function nodePlaces(node: Node): ScrapeTargetCandidate[] {
   const { addresses = [], daemonEndpoints } = node.status ?? {};
   const ofType = (wanted: string): string | undefined => addresses.find(({ type }) => type === wanted)?.address;
   const ip = ofType('InternalIP') ?? ofType('ExternalIP') ?? ofType('Hostname');
   if (ip === undefined) return [];
-  const address = hostPort(ip, daemonEndpoints?.kubeletEndpoint?.Port ?? 0);
+  const address = joinHostAndPort(ip, daemonEndpoints?.kubeletEndpoint?.Port ?? 0);
   return [
     {
       labels: { ...nodeMetaLabels(node), __address__: address, instance: node.metadata.name ?? '' },
@@ -168,7 +173,7 @@ function nodePlaces(node: Node): TargetCandidate[] {
 }
 
 /** Returns one candidate for each path of each Ingress rule. */
-export function ingressTargetCandidates(ingress: Ingress): TargetCandidate[] {
+export function ingressTargetCandidates(ingress: Ingress): ScrapeTargetCandidate[] {
   const secure = (ingress.spec?.tls ?? []).flatMap(({ hosts = [] }) => hosts);
   const isSecure = (host: string): boolean =>
     secure.some((one) => one === host || (one.startsWith('*.') && host.slice(host.indexOf('.')) === one.slice(1)));

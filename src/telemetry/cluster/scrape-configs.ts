@@ -5,21 +5,21 @@
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { TargetGroup } from '#src/telemetry/scrape/target-groups.ts';
+import type { ScrapeTargetGroup } from '#src/telemetry/scrape/target-groups.ts';
 import type { Relabeling } from '#src/telemetry/scrape/target.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
 import { parsePrometheusDuration } from '../durations.ts';
-import { parseScrapeAccessRefs, type MonitorAccessFields, type ScrapeAccessRefs } from './access-fields.ts';
+import { parseScrapeAccessRefs, type ScrapeAuthFields, type ScrapeAccessRefs } from './access-fields.ts';
 import {
-  addJobTargets,
-  type DiscoveredTargets,
-  type TargetCandidate,
+  addScrapeJobTargets,
+  type DiscoveredScrapeTargets,
+  type ScrapeTargetCandidate,
   type TargetDiscoveryContext,
 } from './found-targets.ts';
 import { parseScrapeLimits, parseRelabelings, parseScrapeTiming, type ScrapeLimitFields } from './monitors.ts';
-import { kubernetesSdCandidates, type KubernetesDiscovery } from './roles.ts';
+import { kubernetesSdCandidates, type KubernetesSdConfig } from './roles.ts';
 
-interface HttpDiscovery extends MonitorAccessFields {
+interface HttpDiscovery extends ScrapeAuthFields {
   url?: string;
   refreshInterval?: string;
 }
@@ -31,10 +31,10 @@ interface DnsDiscovery {
   refreshInterval?: string;
 }
 
-export interface ScrapeConfigSpec extends MonitorAccessFields, ScrapeLimitFields {
+export interface ScrapeConfigSpec extends ScrapeAuthFields, ScrapeLimitFields {
   jobName?: string;
-  staticConfigs?: TargetGroup[];
-  kubernetesSDConfigs?: KubernetesDiscovery[];
+  staticConfigs?: ScrapeTargetGroup[];
+  kubernetesSDConfigs?: KubernetesSdConfig[];
   httpSDConfigs?: HttpDiscovery[];
   dnsSDConfigs?: DnsDiscovery[];
   fileSDConfigs?: { files?: string[] }[];
@@ -55,17 +55,17 @@ export interface ScrapeConfig extends KubeObject {
 }
 
 /** Returns the target groups in a file. @throws Error that explains why they cannot be read. */
-export type ReadTargetFile = (namespace: string, path: string) => readonly TargetGroup[];
+export type ReadScrapeTargetFile = (namespace: string, path: string) => readonly ScrapeTargetGroup[];
 
 export const scrapeConfigPoolName = ({ metadata }: ScrapeConfig): string =>
   `scrapeConfig/${metadata.namespace}/${metadata.name}`;
 
 /** Adds the targets of one ScrapeConfig. An invalid or unsupported field drops only the targets that depend on it. */
 export function addScrapeConfigTargets(
-  found: DiscoveredTargets,
+  found: DiscoveredScrapeTargets,
   ground: TargetDiscoveryContext,
   config: ScrapeConfig,
-  readTargets: ReadTargetFile,
+  readTargets: ReadScrapeTargetFile,
 ): void {
   const { metadata, spec = {} } = config;
   const { namespace = '' } = metadata;
@@ -84,11 +84,11 @@ export function addScrapeConfigTargets(
   };
   const asked = attempt('', () => ({ job: jobOf(pool, spec), wants: parseScrapeAccessRefs(spec, namespace) }));
   if (asked === undefined) return;
-  const places: TargetCandidate[] = [];
+  const places: ScrapeTargetCandidate[] = [];
   const collect = <T>(
     field: string,
     items: readonly T[] | undefined,
-    placesOf: (item: T) => readonly TargetCandidate[],
+    placesOf: (item: T) => readonly ScrapeTargetCandidate[],
   ): void => {
     for (const [i, item] of (items ?? []).entries())
       places.push(...(attempt(`${field}[${i}]: `, () => placesOf(item)) ?? []));
@@ -106,7 +106,7 @@ export function addScrapeConfigTargets(
     for (const [i, one] of (spec.dnsSDConfigs ?? []).entries())
       attempt(`dnsSDConfigs[${i}]: `, () => found.discoveries.push(dnsDiscovery(one, asked)));
   }
-  attempt('', () => addJobTargets(found, asked, places));
+  attempt('', () => addScrapeJobTargets(found, asked, places));
   for (const name of unsupported(spec))
     wrong(`${name} is not supported; use ${KNOWN.join(', ')}, or an HTTP server that lists the targets`);
 }
@@ -142,9 +142,9 @@ function jobOf(pool: string, spec: ScrapeConfigSpec): ScrapeJob {
 }
 
 const groupPlaces = (
-  { targets = [], labels = {} }: TargetGroup,
+  { targets = [], labels = {} }: ScrapeTargetGroup,
   meta: Record<string, string> = {},
-): TargetCandidate[] =>
+): ScrapeTargetCandidate[] =>
   targets.map((target) => ({ labels: { ...meta, ...labels, __address__: target }, name: target }));
 
 interface Asked {
@@ -163,7 +163,7 @@ function httpDiscovery(
   given: HttpDiscovery,
   { job, wants }: Asked,
   namespace: string,
-): DiscoveredTargets['discoveries'][number] {
+): DiscoveredScrapeTargets['discoveries'][number] {
   const url = URL.parse(given.url ?? '');
   if (url === null || !['http:', 'https:'].includes(url.protocol))
     throw new Error('url must be an address that begins with http:// or https://');
@@ -181,7 +181,7 @@ function httpDiscovery(
 
 const RECORDS = ['A', 'AAAA', 'MX', 'NS', 'SRV'] as const;
 
-function dnsDiscovery(given: DnsDiscovery, { job, wants }: Asked): DiscoveredTargets['discoveries'][number] {
+function dnsDiscovery(given: DnsDiscovery, { job, wants }: Asked): DiscoveredScrapeTargets['discoveries'][number] {
   const { names = [], type = 'SRV', port } = given;
   const record = RECORDS.find((one) => one === type);
   if (record === undefined) throw new Error(`type is '${type}'; it must be one of ${RECORDS.join(', ')}`);

@@ -10,7 +10,7 @@ import {
 } from '../settings-object.ts';
 import { type ReadSecretOrConfigMap, UndecryptableObjectError } from './secret-texts.ts';
 
-export interface SettingsReaderOptions {
+export interface TelemetrySettingsReaderOptions {
   client: Client;
   readObject: ReadSecretOrConfigMap;
   /** Reads the settings from their text. @throws Error that names the field. */
@@ -28,8 +28,8 @@ export interface SettingsReaderOptions {
  * undefined if there never were any. Without this fallback, samples queued for a remote store would be dropped. Faults:
  * ApiError if an object is temporarily unreadable.
  */
-export function createSettingsReader(
-  options: SettingsReaderOptions,
+export function createTelemetrySettingsReader(
+  options: TelemetrySettingsReaderOptions,
 ): () => Promise<MetricsAndAlertSettings | undefined> {
   const { client, readObject, readSettings } = options;
   let right: MetricsAndAlertSettings | undefined;
@@ -83,7 +83,7 @@ const PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
  */
 function withAddresses(
   settings: MetricsAndAlertSettings,
-  { addressOf, endpointsOf }: Pick<SettingsReaderOptions, 'addressOf' | 'endpointsOf'>,
+  { addressOf, endpointsOf }: Pick<TelemetrySettingsReaderOptions, 'addressOf' | 'endpointsOf'>,
 ): MetricsAndAlertSettings {
   const resolved = (text: string): string => {
     const url = new URL(text);

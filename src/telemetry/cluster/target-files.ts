@@ -4,8 +4,12 @@
  * namespace:
  * /etc/prometheus/configmaps/NAME/KEY, /etc/prometheus/secrets/NAME/KEY
  */
-import { isTargetGroups, TARGET_GROUPS_EXAMPLE, type TargetGroup } from '#src/telemetry/scrape/target-groups.ts';
-import type { ReadTargetFile, ScrapeConfig } from './scrape-configs.ts';
+import {
+  isScrapeTargetGroupList,
+  SCRAPE_TARGET_GROUPS_EXAMPLE,
+  type ScrapeTargetGroup,
+} from '#src/telemetry/scrape/target-groups.ts';
+import type { ReadScrapeTargetFile, ScrapeConfig } from './scrape-configs.ts';
 import type { ReadSecretOrConfigMap } from './secret-texts.ts';
 
 const PATH = /^\/etc\/prometheus\/(configmaps|secrets)\/([^/]+)\/([^/]+)$/;
@@ -14,11 +18,11 @@ const PATH = /^\/etc\/prometheus\/(configmaps|secrets)\/([^/]+)\/([^/]+)$/;
  * Reads the ConfigMaps and Secrets for all files in advance, so that target discovery can run synchronously. Faults:
  * those of `read`.
  */
-export async function readTargetFiles(
+export async function readScrapeTargetFiles(
   configs: readonly ScrapeConfig[],
   read: ReadSecretOrConfigMap,
   parse: (text: string) => unknown,
-): Promise<ReadTargetFile> {
+): Promise<ReadScrapeTargetFile> {
   const objects = new Map<string, ReadonlyMap<string, string> | undefined>();
   for (const { metadata, spec } of configs)
     for (const path of (spec?.fileSDConfigs ?? []).flatMap(({ files = [] }) => files)) {
@@ -56,15 +60,16 @@ function isMatch(pattern: string, key: string): boolean {
   return key.length >= begin.length + end.length && key.startsWith(begin) && key.endsWith(end);
 }
 
-function groupsIn(text: string, parse: (text: string) => unknown, where: string): readonly TargetGroup[] {
+function groupsIn(text: string, parse: (text: string) => unknown, where: string): readonly ScrapeTargetGroup[] {
   let value: unknown;
   try {
     value = parse(text);
   } catch {
     // The parser's error is discarded because it quotes the text, which may be a secret, and this message appears in
     // Events.
-    throw new Error(`${where} is no valid YAML or JSON; it must be a list such as ${TARGET_GROUPS_EXAMPLE}`);
+    throw new Error(`${where} is no valid YAML or JSON; it must be a list such as ${SCRAPE_TARGET_GROUPS_EXAMPLE}`);
   }
-  if (!isTargetGroups(value)) throw new Error(`${where} must be a list such as ${TARGET_GROUPS_EXAMPLE}`);
-  return value as TargetGroup[];
+  if (!isScrapeTargetGroupList(value))
+    throw new Error(`${where} must be a list such as ${SCRAPE_TARGET_GROUPS_EXAMPLE}`);
+  return value as ScrapeTargetGroup[];
 }

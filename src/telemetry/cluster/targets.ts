@@ -8,23 +8,23 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { parseScrapeAccessRefs } from './access-fields.ts';
-import { annotatedPodTargets } from './annotated.ts';
+import { annotatedPodScrapeTargets } from './annotated.ts';
 import {
-  addJobTargets,
-  type DiscoveredTargets,
-  type TargetCandidate,
+  addScrapeJobTargets,
+  type DiscoveredScrapeTargets,
+  type ScrapeTargetCandidate,
   type TargetDiscoveryContext,
 } from './found-targets.ts';
 import { podMonitorCandidates, serviceMonitorCandidates } from './monitor-candidates.ts';
 import {
-  type MonitorEndpoint,
   parseRelabelings,
   parseScrapeLimits,
   parseScrapeTiming,
   type PrometheusMonitor,
+  type PrometheusMonitorEndpoint,
 } from './monitors.ts';
-import { addProbeTargets, type PrometheusProbe } from './probes.ts';
-import { addScrapeConfigTargets, type ReadTargetFile, type ScrapeConfig } from './scrape-configs.ts';
+import { addPrometheusProbeTargets, type PrometheusProbe } from './probes.ts';
+import { addScrapeConfigTargets, type ReadScrapeTargetFile, type ScrapeConfig } from './scrape-configs.ts';
 
 /** The maximum number of targets on one node. */
 const TARGETS_MAX = 2000;
@@ -43,15 +43,15 @@ export interface TargetDiscoveryInputs extends TargetDiscoveryContext {
   scrapeConfigs: readonly ScrapeConfig[];
   probes: readonly PrometheusProbe[];
   /** Reads the files that ScrapeConfigs name. */
-  readTargets: ReadTargetFile;
+  readTargets: ReadScrapeTargetFile;
 }
 
 /** The targets of one node. */
-export function discoverScrapeTargets(around: TargetDiscoveryInputs): DiscoveredTargets {
-  const found: DiscoveredTargets = { targets: [], discoveries: [], dropped: [] };
+export function discoverScrapeTargets(around: TargetDiscoveryInputs): DiscoveredScrapeTargets {
+  const found: DiscoveredScrapeTargets = { targets: [], discoveries: [], dropped: [] };
   const pods = around.pods.filter(({ status }) => status?.podIP !== undefined && status.podIP !== '');
   const ground: TargetDiscoveryContext = { ...around, pods };
-  for (const pod of pods) found.targets.push(...annotatedPodTargets(pod));
+  for (const pod of pods) found.targets.push(...annotatedPodScrapeTargets(pod));
   for (const monitor of around.podMonitors)
     addMonitor(found, monitor, {
       kind: 'podMonitor',
@@ -63,7 +63,7 @@ export function discoverScrapeTargets(around: TargetDiscoveryInputs): Discovered
       placesOf: (endpoint) => serviceMonitorCandidates(ground, monitor, endpoint),
     });
   for (const config of around.scrapeConfigs) addScrapeConfigTargets(found, ground, config, around.readTargets);
-  for (const probe of around.probes) addProbeTargets(found, ground, probe);
+  for (const probe of around.probes) addPrometheusProbeTargets(found, ground, probe);
   const tooMany = found.targets.splice(TARGETS_MAX);
   if (tooMany.length > 0)
     found.dropped.push({ pool: 'all', why: `${tooMany.length} targets more than ${TARGETS_MAX} on one node` });
@@ -71,9 +71,12 @@ export function discoverScrapeTargets(around: TargetDiscoveryInputs): Discovered
 }
 
 function addMonitor(
-  found: DiscoveredTargets,
+  found: DiscoveredScrapeTargets,
   monitor: PrometheusMonitor,
-  { kind, placesOf }: { kind: string; placesOf: (endpoint: MonitorEndpoint) => readonly TargetCandidate[] },
+  {
+    kind,
+    placesOf,
+  }: { kind: string; placesOf: (endpoint: PrometheusMonitorEndpoint) => readonly ScrapeTargetCandidate[] },
 ): void {
   const { metadata, spec = {} } = monitor;
   for (const [i, endpoint] of (spec.podMetricsEndpoints ?? spec.endpoints ?? []).entries()) {
@@ -99,7 +102,7 @@ function addMonitor(
         relabelings: parseRelabelings(endpoint.metricRelabelings, 'metricRelabelings'),
       };
       const before = found.targets.length;
-      addJobTargets(found, { job, wants }, places);
+      addScrapeJobTargets(found, { job, wants }, places);
       const twice = found.targets.slice(before).find(({ labels }) => OWN_JOBS.has(labels['job'] ?? ''));
       if (twice !== undefined) found.dropped.push({ pool, why: countedTwice(twice.labels['job']), mistake: 'twice' });
     } catch (error) {

@@ -12,14 +12,14 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { AlertRouting } from '#src/telemetry/notify/routing.ts';
 import type { ReportConfigError } from './config-events.ts';
 import {
-  listOperatorObjects,
+  listPrometheusOperatorObjects,
   PROMETHEUS_OPERATOR_GROUP,
   type TelemetryClusterReader,
   type NodeTelemetryView,
 } from './reader.ts';
-import type { RuleGroupSpec } from '../settings-object.ts';
+import type { PrometheusRuleGroupSpec } from '../settings-object.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { RuleSource } from '#src/telemetry/rules/groups.ts';
+import type { PrometheusRuleSource } from '#src/telemetry/rules/groups.ts';
 
 const STALE_TARGETS: ExpiringProblemKind = {
   part: 'scrape-targets',
@@ -34,7 +34,7 @@ const TELL_MS_MAX = 30_000;
 
 export interface TelemetryClusterView extends NodeTelemetryView {
   /** The rules, if this node evaluates them. */
-  rules?: RuleSource[];
+  rules?: PrometheusRuleSource[];
   /** The routes and receivers of AlertmanagerConfigs, if this node sends alerts and there are any. */
   routings?: AlertRouting[];
 }
@@ -70,7 +70,10 @@ export function createTelemetryClusterWatch(options: {
     try {
       const found = await reader.viewOf(nodeName, { beyond: leads });
       const objects = leads
-        ? await listOperatorObjects<KubeObject & { spec?: { groups?: RuleGroupSpec[] } }>(client, 'prometheusrules')
+        ? await listPrometheusOperatorObjects<KubeObject & { spec?: { groups?: PrometheusRuleGroupSpec[] } }>(
+            client,
+            'prometheusrules',
+          )
         : [];
       const rules = objects.map(({ metadata, spec }) => ({
         file: `${metadata?.namespace}/${metadata?.name}`,

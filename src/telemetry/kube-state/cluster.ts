@@ -11,11 +11,11 @@ import {
   quantityToSampleValue,
   flagToSampleValue,
   timestampToSeconds,
-  emitConditions,
-  emitOwners,
-  emitResources,
-  emitStates,
-  emitResourceVersion,
+  emitConditionMetrics,
+  emitOwnerMetrics,
+  emitResourceQuantityMetrics,
+  emitStateSetMetrics,
+  emitResourceVersionMetric,
   type EmitKubeStateSample,
 } from './samples.ts';
 
@@ -23,7 +23,7 @@ const ROLE = 'node-role.kubernetes.io/';
 /** Free-space alerts ignore a PersistentVolumeClaim that has this label set to `true`. */
 const EXCLUDED = 'excluded-from-alerts';
 
-export function emitNode({ metadata, spec, status }: Node, emit: EmitKubeStateSample): void {
+export function emitNodeMetrics({ metadata, spec, status }: Node, emit: EmitKubeStateSample): void {
   const labels = { node: metadata.name ?? '' };
   const {
     kernelVersion = '',
@@ -52,22 +52,25 @@ export function emitNode({ metadata, spec, status }: Node, emit: EmitKubeStateSa
     emit('kube_node_spec_taint', { ...labels, key, value, effect }, 1);
   for (const name of Object.keys(metadata.labels ?? {}))
     if (name.startsWith(ROLE)) emit('kube_node_role', { ...labels, role: name.slice(ROLE.length) }, 1);
-  emitConditions(emit, 'kube_node_status_condition', labels, status?.conditions);
-  emitResources(emit, 'kube_node_status_capacity', labels, status?.capacity);
-  emitResources(emit, 'kube_node_status_allocatable', labels, status?.allocatable);
+  emitConditionMetrics(emit, 'kube_node_status_condition', labels, status?.conditions);
+  emitResourceQuantityMetrics(emit, 'kube_node_status_capacity', labels, status?.capacity);
+  emitResourceQuantityMetrics(emit, 'kube_node_status_allocatable', labels, status?.allocatable);
 }
 
-export function emitNamespace({ metadata, status }: Namespace, emit: EmitKubeStateSample): void {
+export function emitNamespaceMetrics({ metadata, status }: Namespace, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.name ?? '' };
   emit('kube_namespace_created', labels, timestampToSeconds(metadata.creationTimestamp));
-  emitStates(emit, 'kube_namespace_status_phase', labels, {
+  emitStateSetMetrics(emit, 'kube_namespace_status_phase', labels, {
     label: 'phase',
     states: ['Active', 'Terminating'],
     value: status?.phase,
   });
 }
 
-export function emitClaim({ metadata, spec, status }: PersistentVolumeClaim, emit: EmitKubeStateSample): void {
+export function emitVolumeClaimMetrics(
+  { metadata, spec, status }: PersistentVolumeClaim,
+  emit: EmitKubeStateSample,
+): void {
   const labels = { namespace: metadata.namespace ?? '', persistentvolumeclaim: metadata.name ?? '' };
   const { storageClassName = '', volumeName = '', volumeMode = '', resources } = spec ?? {};
   emit(
@@ -82,14 +85,17 @@ export function emitClaim({ metadata, spec, status }: PersistentVolumeClaim, emi
     emit('kube_persistentvolumeclaim_access_mode', { ...labels, access_mode: mode }, 1);
   const requested = quantityToSampleValue(resources?.requests?.['storage']);
   emit('kube_persistentvolumeclaim_resource_requests_storage_bytes', labels, requested);
-  emitStates(emit, 'kube_persistentvolumeclaim_status_phase', labels, {
+  emitStateSetMetrics(emit, 'kube_persistentvolumeclaim_status_phase', labels, {
     label: 'phase',
     states: ['Lost', 'Bound', 'Pending'],
     value: status?.phase,
   });
 }
 
-export function emitVolume({ metadata, spec, status }: PersistentVolume, emit: EmitKubeStateSample): void {
+export function emitPersistentVolumeMetrics(
+  { metadata, spec, status }: PersistentVolume,
+  emit: EmitKubeStateSample,
+): void {
   const labels = { persistentvolume: metadata.name ?? '' };
   emit('kube_persistentvolume_info', { ...labels, storageclass: spec?.storageClassName ?? '' }, 1);
   emit('kube_persistentvolume_capacity_bytes', labels, quantityToSampleValue(spec?.capacity?.['storage']));
@@ -99,14 +105,14 @@ export function emitVolume({ metadata, spec, status }: PersistentVolume, emit: E
       { ...labels, claim_namespace: spec.claimRef.namespace ?? '', name: spec.claimRef.name ?? '' },
       1,
     );
-  emitStates(emit, 'kube_persistentvolume_status_phase', labels, {
+  emitStateSetMetrics(emit, 'kube_persistentvolume_status_phase', labels, {
     label: 'phase',
     states: ['Pending', 'Available', 'Bound', 'Released', 'Failed'],
     value: status?.phase,
   });
 }
 
-export function emitQuota({ metadata, status }: ResourceQuota, emit: EmitKubeStateSample): void {
+export function emitResourceQuotaMetrics({ metadata, status }: ResourceQuota, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', resourcequota: metadata.name ?? '' };
   emit('kube_resourcequota_created', labels, timestampToSeconds(metadata.creationTimestamp));
   for (const type of ['hard', 'used'] as const)
@@ -114,7 +120,7 @@ export function emitQuota({ metadata, status }: ResourceQuota, emit: EmitKubeSta
       emit('kube_resourcequota', { ...labels, resource, type }, quantityToSampleValue(amount));
 }
 
-export function emitStorageClass(object: StorageClass, emit: EmitKubeStateSample): void {
+export function emitStorageClassMetrics(object: StorageClass, emit: EmitKubeStateSample): void {
   const { metadata, provisioner, reclaimPolicy = '', volumeBindingMode = '' } = object;
   const labels = { storageclass: metadata.name ?? '' };
   const settings = { provisioner, reclaim_policy: reclaimPolicy, volume_binding_mode: volumeBindingMode };
@@ -125,19 +131,19 @@ export function emitStorageClass(object: StorageClass, emit: EmitKubeStateSample
 /** A ConfigMap or Secret without its content. The telemetry process receives only the metadata and a Secret's type. */
 type Named = KubeObject & { metadata: ObjectMeta; type?: string };
 
-export function emitConfigMap({ metadata }: Named, emit: EmitKubeStateSample): void {
+export function emitConfigMapMetrics({ metadata }: Named, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', configmap: metadata.name ?? '' };
   emit('kube_configmap_info', labels, 1);
   emit('kube_configmap_created', labels, timestampToSeconds(metadata.creationTimestamp));
-  emitResourceVersion(emit, 'kube_configmap', labels, metadata);
+  emitResourceVersionMetric(emit, 'kube_configmap', labels, metadata);
 }
 
-export function emitSecret(object: Named, emit: EmitKubeStateSample): void {
+export function emitSecretMetrics(object: Named, emit: EmitKubeStateSample): void {
   const { metadata, type = 'Opaque' } = object;
   const labels = { namespace: metadata.namespace ?? '', secret: metadata.name ?? '' };
   emit('kube_secret_info', labels, 1);
   emit('kube_secret_type', { ...labels, type }, 1);
   emit('kube_secret_created', labels, timestampToSeconds(metadata.creationTimestamp));
-  emitResourceVersion(emit, 'kube_secret', labels, metadata);
-  emitOwners(emit, 'kube_secret_owner', labels, object);
+  emitResourceVersionMetric(emit, 'kube_secret', labels, metadata);
+  emitOwnerMetrics(emit, 'kube_secret_owner', labels, object);
 }

@@ -8,15 +8,15 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { MetricMetadata } from '../scrape/exposition.ts';
 import { STALE_MARKER, type SeriesLabels, type MetricSample } from '../series/series.ts';
 import * as cluster from './cluster.ts';
-import { KUBE_STATE_RANK_COUNT, kubeStateRank } from './rank.ts';
-import { emitIngress, emitNetworkPolicy, emitService } from './services.ts';
+import { KUBE_STATE_PRIORITY_LEVELS, kubeStateMetricPriority } from './rank.ts';
+import { emitIngressMetrics, emitNetworkPolicyMetrics, emitServiceMetrics } from './services.ts';
 import {
   type EmitKubeStateSample,
   flagToSampleValue,
   timestampToSeconds,
-  emitOwners,
-  emitResources,
-  emitStates,
+  emitOwnerMetrics,
+  emitResourceQuantityMetrics,
+  emitStateSetMetrics,
 } from './samples.ts';
 import * as workloads from './workloads.ts';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
@@ -44,17 +44,17 @@ function emitPod(pod: Pod, emit: EmitKubeStateSample): void {
     },
     1,
   );
-  emitOwners(emit, 'kube_pod_owner', labels, pod);
+  emitOwnerMetrics(emit, 'kube_pod_owner', labels, pod);
   emit('kube_pod_created', labels, timestampToSeconds(metadata.creationTimestamp));
   emit('kube_pod_start_time', labels, timestampToSeconds(status?.startTime));
   emit('kube_pod_deletion_timestamp', labels, timestampToSeconds(metadata.deletionTimestamp));
-  emitStates(emit, 'kube_pod_status_phase', labels, { label: 'phase', states: PHASES, value: status?.phase });
+  emitStateSetMetrics(emit, 'kube_pod_status_phase', labels, { label: 'phase', states: PHASES, value: status?.phase });
   for (const [type, name] of [
     ['Ready', 'kube_pod_status_ready'],
     ['PodScheduled', 'kube_pod_status_scheduled'],
   ] as const) {
     const value = status?.conditions?.find((one) => one.type === type)?.status.toLowerCase();
-    if (value !== undefined) emitStates(emit, name, labels, { label: 'condition', states: ANSWERS, value });
+    if (value !== undefined) emitStateSetMetrics(emit, name, labels, { label: 'condition', states: ANSWERS, value });
   }
   const scheduled = status?.conditions?.find(({ type }) => type === 'PodScheduled');
   emit('kube_pod_status_unschedulable', labels, scheduled?.reason === 'Unschedulable' ? 1 : undefined);
@@ -74,8 +74,8 @@ function emitPod(pod: Pod, emit: EmitKubeStateSample): void {
   ] as const) {
     for (const { name, resources } of containers ?? []) {
       const own = { ...labels, container: name, node };
-      emitResources(emit, `${prefix}_resource_requests`, own, resources?.requests);
-      emitResources(emit, `${prefix}_resource_limits`, own, resources?.limits);
+      emitResourceQuantityMetrics(emit, `${prefix}_resource_requests`, own, resources?.requests);
+      emitResourceQuantityMetrics(emit, `${prefix}_resource_limits`, own, resources?.limits);
     }
     for (const one of statuses ?? []) emitContainer(emit, prefix, { ...labels, container: one.name }, one);
   }
@@ -111,28 +111,28 @@ function emitContainer(
 /** The functions that emit an object's series, keyed by resource name. */
 const EMITTERS: Readonly<Record<string, (object: never, emit: EmitKubeStateSample) => void>> = {
   pods: emitPod,
-  nodes: cluster.emitNode,
-  namespaces: cluster.emitNamespace,
-  deployments: workloads.emitDeployment,
-  replicasets: workloads.emitReplicaSet,
-  statefulsets: workloads.emitStatefulSet,
-  daemonsets: workloads.emitDaemonSet,
-  jobs: workloads.emitJob,
-  cronjobs: workloads.emitCronJob,
-  horizontalpodautoscalers: workloads.emitAutoscaler,
-  poddisruptionbudgets: workloads.emitDisruptionBudget,
-  persistentvolumeclaims: cluster.emitClaim,
-  persistentvolumes: cluster.emitVolume,
-  storageclasses: cluster.emitStorageClass,
-  resourcequotas: cluster.emitQuota,
-  configmaps: cluster.emitConfigMap,
-  secrets: cluster.emitSecret,
-  services: emitService,
-  ingresses: emitIngress,
-  networkpolicies: emitNetworkPolicy,
+  nodes: cluster.emitNodeMetrics,
+  namespaces: cluster.emitNamespaceMetrics,
+  deployments: workloads.emitDeploymentMetrics,
+  replicasets: workloads.emitReplicaSetMetrics,
+  statefulsets: workloads.emitStatefulSetMetrics,
+  daemonsets: workloads.emitDaemonSetMetrics,
+  jobs: workloads.emitJobMetrics,
+  cronjobs: workloads.emitCronJobMetrics,
+  horizontalpodautoscalers: workloads.emitAutoscalerMetrics,
+  poddisruptionbudgets: workloads.emitDisruptionBudgetMetrics,
+  persistentvolumeclaims: cluster.emitVolumeClaimMetrics,
+  persistentvolumes: cluster.emitPersistentVolumeMetrics,
+  storageclasses: cluster.emitStorageClassMetrics,
+  resourcequotas: cluster.emitResourceQuotaMetrics,
+  configmaps: cluster.emitConfigMapMetrics,
+  secrets: cluster.emitSecretMetrics,
+  services: emitServiceMetrics,
+  ingresses: emitIngressMetrics,
+  networkpolicies: emitNetworkPolicyMetrics,
 };
 
-export interface ObjectChange {
+export interface KubeStateObjectChange {
   resource: string;
   /** The object's name as NAMESPACE/NAME. */
   key: string;
@@ -151,11 +151,11 @@ interface Kept extends MetricSample {
   isStored: boolean;
 }
 
-export class KubeState {
+export class KubeStateMetrics {
   readonly #common: SeriesLabels;
   readonly #seriesMax: number;
   /** The series of each object, grouped by priority rank. An object has either all of its series or none. */
-  readonly #ranks = Array.from({ length: KUBE_STATE_RANK_COUNT }, () => new Map<string, Map<string, Kept>>());
+  readonly #ranks = Array.from({ length: KUBE_STATE_PRIORITY_LEVELS }, () => new Map<string, Map<string, Kept>>());
   #series = 0;
   /** Objects that did not fit, with the number of their series. */
   readonly #omitted = new Map<string, number>();
@@ -176,7 +176,7 @@ export class KubeState {
     explainAll(metadata);
   }
 
-  take({ resource, key, object }: ObjectChange): void {
+  take({ resource, key, object }: KubeStateObjectChange): void {
     const name = `${resource}/${key}`;
     const before = this.#remove(name);
     const now = new Map<string, Kept>();
@@ -185,7 +185,7 @@ export class KubeState {
       EMITTERS[resource]?.(object as never, (metric, own, value) => {
         if (value !== undefined && !Number.isNaN(value)) emitted.push([metric, own, value]);
       });
-      const rank = kubeStateRank(resource, object);
+      const rank = kubeStateMetricPriority(resource, object);
       if (this.#makeRoom(emitted.length, rank)) {
         for (const [metric, own, value = 0] of emitted) {
           // The store recognizes a series by its labels object, so the old sample is used again.
@@ -262,7 +262,7 @@ export class KubeState {
   /** Omits less important objects until `count` more series fit. Returns false if that is not possible. */
   #makeRoom(count: number, rank: number): boolean {
     const fits = (): boolean => this.#series + count <= this.#seriesMax;
-    for (let lower = KUBE_STATE_RANK_COUNT - 1; lower > rank && !fits(); lower -= 1)
+    for (let lower = KUBE_STATE_PRIORITY_LEVELS - 1; lower > rank && !fits(); lower -= 1)
       for (const [name, samples] of this.#ranks[lower] ?? []) {
         this.#remove(name);
         this.#omit(name, samples.size);

@@ -2,7 +2,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 
-export const KUBE_STATE_RANK_COUNT = 4;
+export const KUBE_STATE_PRIORITY_LEVELS = 4;
 /** Kinds of which a cluster has many, and that few alerts read. */
 const NUMEROUS = new Set(['replicasets', 'configmaps', 'secrets']);
 /** The waiting reasons that every container has during a normal start. */
@@ -12,7 +12,7 @@ const STARTING = new Set(['ContainerCreating', 'PodInitializing']);
  * Returns an object's rank, where 0 is the most important: Nodes, then workloads and other objects, then unhealthy
  * Pods, then the rest.
  */
-export function kubeStateRank(resource: string, object: KubeObject): number {
+export function kubeStateMetricPriority(resource: string, object: KubeObject): number {
   if (resource === 'nodes') return 0;
   if (resource === 'pods') return isInTrouble(object as Pod) ? 2 : 3;
   return NUMEROUS.has(resource) ? 3 : 1;

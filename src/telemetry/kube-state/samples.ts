@@ -15,7 +15,7 @@ export const timestampToSeconds = (time: string | undefined): number | undefined
 export const flagToSampleValue = (flag: boolean | undefined): number => (flag === true ? 1 : 0);
 
 /** Adds one series for each possible state. The series of the current state has the value 1. */
-export function emitStates(
+export function emitStateSetMetrics(
   emit: EmitKubeStateSample,
   name: string,
   labels: SeriesLabels,
@@ -24,7 +24,7 @@ export function emitStates(
   for (const state of now.states) emit(name, { ...labels, [now.label]: state }, flagToSampleValue(state === now.value));
 }
 
-export function emitConditions(
+export function emitConditionMetrics(
   emit: EmitKubeStateSample,
   name: string,
   labels: SeriesLabels,
@@ -42,7 +42,7 @@ export function emitConditions(
 const UNITS: Record<string, string> = { cpu: 'core', memory: 'byte', 'ephemeral-storage': 'byte', storage: 'byte' };
 
 /** Adds one series for each resource, with the resource and its unit as labels. */
-export function emitResources(
+export function emitResourceQuantityMetrics(
   emit: EmitKubeStateSample,
   name: string,
   labels: SeriesLabels,
@@ -57,7 +57,7 @@ export function emitResources(
 export const quantityToSampleValue = (text: string | undefined): number | undefined =>
   text === undefined || !isQuantity(text) ? undefined : quantityMilliValue(parseQuantity(text)) / 1000;
 
-export function emitOwners(
+export function emitOwnerMetrics(
   emit: EmitKubeStateSample,
   name: string,
   labels: SeriesLabels,
@@ -73,7 +73,7 @@ export function emitOwners(
  * Emits the resourceVersion. It increases with each change, so PromQL's `changes()` on it counts how often an object
  * changed.
  */
-export const emitResourceVersion = (
+export const emitResourceVersionMetric = (
   emit: EmitKubeStateSample,
   kind: string,
   labels: SeriesLabels,

@@ -1,9 +1,9 @@
 /** Emits the series of Services, Ingresses and NetworkPolicies. */
 import type { Ingress, NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { timestampToSeconds, emitResourceVersion, type EmitKubeStateSample } from './samples.ts';
+import { timestampToSeconds, emitResourceVersionMetric, type EmitKubeStateSample } from './samples.ts';
 
-export function emitService({ metadata, spec = {}, status }: Service, emit: EmitKubeStateSample): void {
+export function emitServiceMetrics({ metadata, spec = {}, status }: Service, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', service: metadata.name ?? '', uid: metadata.uid ?? '' };
   const { clusterIP = '', externalName = '', loadBalancerIP = '', externalTrafficPolicy = '' } = spec;
   emit(
@@ -26,14 +26,14 @@ export function emitService({ metadata, spec = {}, status }: Service, emit: Emit
 }
 
 /** The legacy annotation for the Ingress class, which takes precedence over `ingressClassName`. */
-export const INGRESS_CLASS = 'kubernetes.io/ingress.class';
+export const LEGACY_INGRESS_CLASS_ANNOTATION = 'kubernetes.io/ingress.class';
 
-export function emitIngress({ metadata, spec }: Ingress, emit: EmitKubeStateSample): void {
+export function emitIngressMetrics({ metadata, spec }: Ingress, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', ingress: metadata.name ?? '' };
-  const ingressclass = metadata.annotations?.[INGRESS_CLASS] ?? spec?.ingressClassName ?? '_default';
+  const ingressclass = metadata.annotations?.[LEGACY_INGRESS_CLASS_ANNOTATION] ?? spec?.ingressClassName ?? '_default';
   emit('kube_ingress_info', { ...labels, ingressclass }, 1);
   emit('kube_ingress_created', labels, timestampToSeconds(metadata.creationTimestamp));
-  emitResourceVersion(emit, 'kube_ingress', labels, metadata);
+  emitResourceVersionMetric(emit, 'kube_ingress', labels, metadata);
   for (const { host = '', http } of spec?.rules ?? [])
     for (const { path = '', pathType, backend } of http?.paths ?? []) {
       const { service, resource } = backend;
@@ -50,7 +50,7 @@ export function emitIngress({ metadata, spec }: Ingress, emit: EmitKubeStateSamp
     for (const host of hosts) emit('kube_ingress_tls', { ...labels, tls_host: host, secret: secretName }, 1);
 }
 
-export function emitNetworkPolicy({ metadata, spec }: NetworkPolicy, emit: EmitKubeStateSample): void {
+export function emitNetworkPolicyMetrics({ metadata, spec }: NetworkPolicy, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', networkpolicy: metadata.name ?? '' };
   emit('kube_networkpolicy_created', labels, timestampToSeconds(metadata.creationTimestamp));
   emit('kube_networkpolicy_spec_ingress_rules', labels, spec?.ingress?.length ?? 0);

@@ -7,8 +7,8 @@ import type { ObjectMeta } from '#src/api/object.ts';
 import {
   flagToSampleValue,
   timestampToSeconds,
-  emitConditions,
-  emitOwners,
+  emitConditionMetrics,
+  emitOwnerMetrics,
   type EmitKubeStateSample,
 } from './samples.ts';
 
@@ -28,7 +28,7 @@ function emitAll(
   return labels;
 }
 
-export function emitDeployment({ metadata, spec, status }: Deployment, emit: EmitKubeStateSample): void {
+export function emitDeploymentMetrics({ metadata, spec, status }: Deployment, emit: EmitKubeStateSample): void {
   const labels = emitAll(emit, 'deployment', metadata, {
     spec_replicas: spec?.replicas ?? 1,
     spec_paused: flagToSampleValue(spec?.paused),
@@ -39,10 +39,10 @@ export function emitDeployment({ metadata, spec, status }: Deployment, emit: Emi
     status_replicas_unavailable: status?.unavailableReplicas ?? 0,
     status_replicas_updated: status?.updatedReplicas ?? 0,
   });
-  emitConditions(emit, 'kube_deployment_status_condition', labels, status?.conditions);
+  emitConditionMetrics(emit, 'kube_deployment_status_condition', labels, status?.conditions);
 }
 
-export function emitReplicaSet(set: ReplicaSet, emit: EmitKubeStateSample): void {
+export function emitReplicaSetMetrics(set: ReplicaSet, emit: EmitKubeStateSample): void {
   const { metadata, spec, status } = set;
   const labels = emitAll(emit, 'replicaset', metadata, {
     spec_replicas: spec?.replicas ?? 1,
@@ -50,10 +50,10 @@ export function emitReplicaSet(set: ReplicaSet, emit: EmitKubeStateSample): void
     status_ready_replicas: status?.readyReplicas ?? 0,
     status_observed_generation: status?.observedGeneration,
   });
-  emitOwners(emit, 'kube_replicaset_owner', labels, set);
+  emitOwnerMetrics(emit, 'kube_replicaset_owner', labels, set);
 }
 
-export function emitStatefulSet({ metadata, spec, status }: StatefulSet, emit: EmitKubeStateSample): void {
+export function emitStatefulSetMetrics({ metadata, spec, status }: StatefulSet, emit: EmitKubeStateSample): void {
   const labels = emitAll(emit, 'statefulset', metadata, {
     replicas: spec?.replicas ?? 1,
     status_observed_generation: status?.observedGeneration,
@@ -67,7 +67,7 @@ export function emitStatefulSet({ metadata, spec, status }: StatefulSet, emit: E
     if (revision !== undefined) emit(`kube_statefulset_status_${name}_revision`, { ...labels, revision }, 1);
 }
 
-export function emitDaemonSet({ metadata, status }: DaemonSet, emit: EmitKubeStateSample): void {
+export function emitDaemonSetMetrics({ metadata, status }: DaemonSet, emit: EmitKubeStateSample): void {
   emitAll(emit, 'daemonset', metadata, {
     status_observed_generation: status?.observedGeneration,
     status_current_number_scheduled: status?.currentNumberScheduled ?? 0,
@@ -80,7 +80,7 @@ export function emitDaemonSet({ metadata, status }: DaemonSet, emit: EmitKubeSta
   });
 }
 
-export function emitJob(job: Job, emit: EmitKubeStateSample): void {
+export function emitJobMetrics(job: Job, emit: EmitKubeStateSample): void {
   const { metadata, spec, status } = job;
   const labels = { namespace: metadata.namespace ?? '', job_name: metadata.name ?? '' };
   const values: Values = {
@@ -94,7 +94,7 @@ export function emitJob(job: Job, emit: EmitKubeStateSample): void {
     status_completion_time: timestampToSeconds(status?.completionTime),
   };
   for (const [name, value] of Object.entries(values)) emit(`kube_job_${name}`, labels, value);
-  emitOwners(emit, 'kube_job_owner', labels, job);
+  emitOwnerMetrics(emit, 'kube_job_owner', labels, job);
   for (const [type, name] of [
     ['Complete', 'complete'],
     ['Failed', 'failed'],
@@ -104,7 +104,7 @@ export function emitJob(job: Job, emit: EmitKubeStateSample): void {
   }
 }
 
-export function emitCronJob({ metadata, spec, status }: CronJob, emit: EmitKubeStateSample): void {
+export function emitCronJobMetrics({ metadata, spec, status }: CronJob, emit: EmitKubeStateSample): void {
   const labels = emitAll(emit, 'cronjob', metadata, {
     spec_suspend: flagToSampleValue(spec?.suspend),
     status_active: status?.active?.length ?? 0,
@@ -115,17 +115,23 @@ export function emitCronJob({ metadata, spec, status }: CronJob, emit: EmitKubeS
   emit('kube_cronjob_info', { ...labels, schedule, concurrency_policy: concurrencyPolicy }, 1);
 }
 
-export function emitAutoscaler({ metadata, spec, status }: HorizontalPodAutoscaler, emit: EmitKubeStateSample): void {
+export function emitAutoscalerMetrics(
+  { metadata, spec, status }: HorizontalPodAutoscaler,
+  emit: EmitKubeStateSample,
+): void {
   const labels = emitAll(emit, 'horizontalpodautoscaler', metadata, {
     spec_min_replicas: spec?.minReplicas ?? 1,
     spec_max_replicas: spec?.maxReplicas,
     status_current_replicas: status?.currentReplicas ?? 0,
     status_desired_replicas: status?.desiredReplicas ?? 0,
   });
-  emitConditions(emit, 'kube_horizontalpodautoscaler_status_condition', labels, status?.conditions);
+  emitConditionMetrics(emit, 'kube_horizontalpodautoscaler_status_condition', labels, status?.conditions);
 }
 
-export function emitDisruptionBudget({ metadata, status }: PodDisruptionBudget, emit: EmitKubeStateSample): void {
+export function emitDisruptionBudgetMetrics(
+  { metadata, status }: PodDisruptionBudget,
+  emit: EmitKubeStateSample,
+): void {
   emitAll(emit, 'poddisruptionbudget', metadata, {
     status_observed_generation: status?.observedGeneration,
     status_current_healthy: status?.currentHealthy ?? 0,

@@ -10,7 +10,7 @@ import {
 import type { StoredLogLine } from './line.ts';
 import type { LogHistory, Run } from './store/history.ts';
 import { compileLogSearch } from './store/line-match.ts';
-import { readRunLines } from './store/ranges.ts';
+import { readContainerRunLogLines } from './store/ranges.ts';
 import { searchLogHistory } from './store/search.ts';
 
 /**
@@ -45,7 +45,7 @@ export function handleLogFollow(history: LogHistory, nodeName: string, question:
       cursor[source.id] = from;
       continue;
     }
-    const next = readRunLines(history, source, from, FOLLOWED_MAX);
+    const next = readContainerRunLogLines(history, source, from, FOLLOWED_MAX);
     cursor[source.id] = (next.at(-1)?.number ?? source.next - 1) + 1;
     const places = match.find?.(next.map(({ text }) => text).join('\n'));
     const matching = places === undefined ? next : next.filter((_, at) => places.includes(at));

@@ -12,12 +12,12 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { LogFollowRequest, LogSearchRequest } from '#src/telemetry/log-requests.ts';
 import type { OtlpLogRecord } from '#src/telemetry/otlp/records.ts';
 import type { ContainerOutputResponse, TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
-import type { ReceiverState } from '#src/telemetry/receiver-state.ts';
+import type { TelemetryReceiverState } from '#src/telemetry/receiver-state.ts';
 import type { TelemetrySubsystem, TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
 import { watchClockJumps } from '#src/base/stored-time.ts';
 import { handleLogFollow, handleLogSearch } from './answers.ts';
 import { type ContainerLogGap, createContainerLogReader } from './files/containers.ts';
-import { createForwardServer } from './forward/server.ts';
+import { createFluentdForwardServer } from './forward/server.ts';
 import { LogCollector } from './keeper.ts';
 import type { ReceivedLogEvent } from './line.ts';
 import { createTelemetryListener } from './listener.ts';
@@ -40,7 +40,7 @@ const NO_SHARED_KEY: ProblemKind = {
 const ASK_MS_MAX = 5000;
 
 export interface LogPipelineStats {
-  receivers: ReceiverState[];
+  receivers: TelemetryReceiverState[];
   gaps: readonly ContainerLogGap[];
 }
 
@@ -60,7 +60,7 @@ export function createLogSubsystem(
     log,
     what: 'lines of the forward protocol',
     listen: (wanted) =>
-      createForwardServer({
+      createFluentdForwardServer({
         ...wanted,
         log,
         nodeName: options.nodeName,

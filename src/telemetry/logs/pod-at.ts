@@ -3,7 +3,7 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
 import type { TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
-import { NODE_REQUEST_MS_MAX } from './settings-watch.ts';
+import { TELEMETRY_NODE_REQUEST_MS_MAX } from './settings-watch.ts';
 
 /** How long a result is cached. It must expire because another Pod may get the address. */
 const KEPT_MS = 10_000;
@@ -26,9 +26,13 @@ export function createPodByIpLookup(
     idle: { clock, ms: KEPT_MS },
   });
   const ask = async (ip: string): Promise<TelemetryPodInfo | undefined> => {
-    const own = (await askNode('logs.sender', { ip }, { timeoutMs: NODE_REQUEST_MS_MAX })) as TelemetryPodInfo | null;
+    const own = (await askNode(
+      'logs.sender',
+      { ip },
+      { timeoutMs: TELEMETRY_NODE_REQUEST_MS_MAX },
+    )) as TelemetryPodInfo | null;
     if (own !== null) return own;
-    const { answers } = await askOthers(question, { ip }, { timeoutMs: NODE_REQUEST_MS_MAX });
+    const { answers } = await askOthers(question, { ip }, { timeoutMs: TELEMETRY_NODE_REQUEST_MS_MAX });
     return answers.map(({ answer }) => answer as TelemetryPodInfo | null).find((pod) => pod !== null) ?? undefined;
   };
   return (ip) => {

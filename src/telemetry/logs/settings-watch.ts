@@ -11,7 +11,7 @@ import { type LogSecretValues, parseLogSettings, type TelemetryLogSettings } fro
 const LOOK_MS = 15_000;
 /** The pause after a failure, such as those while the node starts. */
 const FAILED_MS = 2000;
-export const NODE_REQUEST_MS_MAX = 5000;
+export const TELEMETRY_NODE_REQUEST_MS_MAX = 5000;
 
 export function watchLogSettings(options: {
   askNode: TelemetrySubsystemOptions['askNode'];
@@ -32,7 +32,7 @@ export function watchLogSettings(options: {
       const answer = (await askNode(
         'logs.settings',
         { secrets: secretNames },
-        { timeoutMs: NODE_REQUEST_MS_MAX },
+        { timeoutMs: TELEMETRY_NODE_REQUEST_MS_MAX },
       )) as LogSettingsResponse;
       isAnswered = true;
       return answer;

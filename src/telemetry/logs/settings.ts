@@ -16,7 +16,7 @@ import {
   resolveSecretRefs,
   SERVER_SETTING_FIELDS,
   type StringOrSecretRef,
-  URL_FIELD,
+  URL_SETTING_FIELD,
 } from '#src/telemetry/settings-object.ts';
 
 interface Common {
@@ -60,11 +60,11 @@ const COMMON: SettingsFields = {
 const SEND: Record<string, SettingsFields> = {
   elasticsearch: {
     ...COMMON,
-    elasticsearch: URL_FIELD,
+    elasticsearch: URL_SETTING_FIELD,
     index: [optionalCheck(isNameLike), NAME_WANTED],
   },
-  loki: { ...COMMON, loki: URL_FIELD },
-  otlp: { ...COMMON, otlp: URL_FIELD },
+  loki: { ...COMMON, loki: URL_SETTING_FIELD },
+  otlp: { ...COMMON, otlp: URL_SETTING_FIELD },
   forward: {
     ...COMMON,
     forward: [isForward, 'tcp://HOST:PORT, or tls://HOST:PORT'],

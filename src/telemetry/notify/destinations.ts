@@ -4,7 +4,7 @@
  * of PagerDuty's Events API v2.
  */
 import type { ScrapeRequester } from '../scrape/request.ts';
-import type { ScrapeAccess } from '../scrape/target.ts';
+import type { ScrapeCredentials } from '../scrape/target.ts';
 import { type MailServer, sendMail } from '#src/drivers/egress/mail.ts';
 import { isLocalAddress } from '#src/drivers/trust.ts';
 import type { SeriesLabels } from '../series/series.ts';
@@ -20,7 +20,7 @@ interface Posted extends Common {
   url: string;
   /** The address of the Service that the URL names. */
   address?: string;
-  access?: ScrapeAccess;
+  access?: ScrapeCredentials;
 }
 
 /** A receiver of alert notifications. Its text fields are Alertmanager templates. */

@@ -48,7 +48,11 @@ function isReported({ labels }: Alert, notified: NotificationLog): boolean {
   return last !== undefined && last.isOver !== true;
 }
 
-export function recordNotified(notified: NotificationLog, { firing, resolved }: AlertMessage, nowMs: number): void {
+export function recordNotifiedAlerts(
+  notified: NotificationLog,
+  { firing, resolved }: AlertMessage,
+  nowMs: number,
+): void {
   for (const { labels, activeAtMs } of resolved)
     notified.set(alertKey(labels), { activeAtMs, reportedMs: nowMs, isOver: true });
   for (const { labels, activeAtMs } of firing) notified.set(alertKey(labels), { activeAtMs, reportedMs: nowMs });

@@ -8,7 +8,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { sendMail } from '#src/drivers/egress/mail.ts';
-import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
+import { telemetryReceiverName, type TelemetryReceiverState } from '#src/telemetry/receiver-state.ts';
 import {
   type AlertmanagerReceiverSettings,
   type AlertReceiverSettings,
@@ -24,11 +24,11 @@ import {
   alertMatchesLabels,
   nextAlertMessage,
   recordInheritedAlerts,
-  recordNotified,
+  recordNotifiedAlerts,
   type NotificationLog,
 } from './due.ts';
 import { type AlertMessage, alertWebhookBody, formatAlertMail, toAlertmanagerAlert } from './forms.ts';
-import { postToReceiver } from './post.ts';
+import { postToAlertReceiver } from './post.ts';
 
 /** How long alerts are batched, so that those that start together are sent together. */
 const GATHER_MS = 10_000;
@@ -54,7 +54,7 @@ export interface AlertNotifier {
   /** Accepts all firing and resolved alerts, and notifies the receivers of changes. */
   look(alerts: readonly Alert[]): void;
   /** Returns the state of each receiver. A receiver counts as failing only while there is something to send to it. */
-  states(): ReceiverState[];
+  states(): TelemetryReceiverState[];
   stop(): void;
 }
 
@@ -96,7 +96,7 @@ export function createAlertNotifier(options: {
     post.isSending = true;
     try {
       await deliver(receiver, message);
-      recordNotified(notified, message, clock.wallMs());
+      recordNotifiedAlerts(notified, message, clock.wallMs());
       const { firing, resolved } = message;
       post.backoff.reset();
       post.isFailing = false;
@@ -218,7 +218,7 @@ export function createAlertNotifier(options: {
         const url = 'mail' in receiver ? receiver.server : nameOf(receiver);
         return {
           what: 'alerts',
-          receiver: receiverName(url),
+          receiver: telemetryReceiverName(url),
           waiting,
           sent,
           dropped: 0,
@@ -240,7 +240,12 @@ async function postJson(
   body: string,
 ): Promise<void> {
   const all = { 'content-type': 'application/json', ...resolvedSettingHeaders(receiver.headers) };
-  const { status, said } = await postToReceiver(url, { headers: all, body, timeoutMs: TIMEOUT_MS, trust: receiver });
+  const { status, said } = await postToAlertReceiver(url, {
+    headers: all,
+    body,
+    timeoutMs: TIMEOUT_MS,
+    trust: receiver,
+  });
   if (status < 200 || status > 299) throw new Error(`it answered ${status} ${said}`.trim());
 }
 

@@ -1,12 +1,12 @@
 /** Sends a request to an address that an administrator has set. A redirect is an error, since it would lead elsewhere. */
 import { sendEgressRequest } from '#src/drivers/egress/egress.ts';
 import { tlsTrustOptions } from '#src/drivers/trust.ts';
-import { resolvedSettingText, type ServerTrust } from '#src/telemetry/settings-object.ts';
+import { resolvedSettingText, type ServerTlsVerification } from '#src/telemetry/settings-object.ts';
 
 /** The maximum number of bytes of a response body that are kept for the error message. */
 const SAID_BYTES_MAX = 1000;
 
-export interface ReceiverResponse {
+export interface AlertReceiverResponse {
   status: number;
   /** The start of the response body. */
   said: string;
@@ -14,15 +14,15 @@ export interface ReceiverResponse {
 }
 
 /** Sends a POST request. @throws Error if there is no response. */
-export function postToReceiver(
+export function postToAlertReceiver(
   url: string,
   {
     headers,
     body,
     timeoutMs,
     trust: { ca, serverName } = {},
-  }: { headers: Record<string, string>; body: Uint8Array | string; timeoutMs: number; trust?: ServerTrust },
-): Promise<ReceiverResponse> {
+  }: { headers: Record<string, string>; body: Uint8Array | string; timeoutMs: number; trust?: ServerTlsVerification },
+): Promise<AlertReceiverResponse> {
   return new Promise((resolve, reject) => {
     const bytes = Buffer.from(body);
     const asked = sendEgressRequest(new URL(url), {

@@ -7,17 +7,17 @@ import { Backoff } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { ReceiverState } from '#src/telemetry/receiver-state.ts';
+import type { TelemetryReceiverState } from '#src/telemetry/receiver-state.ts';
 import { alertKey, type Alert } from '../rules/alerts.ts';
 import type { SeriesLabels } from '../series/series.ts';
 import type { AlertDestination, DeliverNotification } from './destinations.ts';
-import { nextAlertMessage, recordInheritedAlerts, recordNotified, type NotificationLog } from './due.ts';
+import { nextAlertMessage, recordInheritedAlerts, recordNotifiedAlerts, type NotificationLog } from './due.ts';
 import {
   alertGroupLabels,
   type AlertRoute,
   type AlertRouting,
   matchingAlertRoutes,
-  withoutInhibited,
+  withoutInhibitedAlerts,
 } from './routing.ts';
 import { isInAlertTimeIntervals } from './times.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -46,7 +46,7 @@ export interface AlertRouter {
   use(routings: readonly AlertRouting[], about: { external: SeriesLabels; externalUrl: string }): void;
   /** Accepts all firing and resolved alerts, and notifies the receivers of changes. */
   look(alerts: readonly Alert[]): void;
-  states(): ReceiverState[];
+  states(): TelemetryReceiverState[];
   stop(): void;
 }
 
@@ -98,7 +98,7 @@ export function createAlertRouter(options: {
     const found = new Map<string, { route: AlertRoute; labels: SeriesLabels; to: AlertDestination; alerts: Alert[] }>();
     const { namespace } = routing;
     const own = alerts.filter(({ labels }) => namespace === undefined || labels['namespace'] === namespace);
-    for (const alert of withoutInhibited(own, routing.inhibitions))
+    for (const alert of withoutInhibitedAlerts(own, routing.inhibitions))
       for (const route of matchingAlertRoutes(routing.route, alert.labels)) {
         const labels = alertGroupLabels(route, alert.labels);
         for (const to of routing.receivers[route.receiver] ?? []) {
@@ -148,7 +148,7 @@ export function createAlertRouter(options: {
           groupLabels: labels,
           groupKey: hash(JSON.stringify([routing.name, route.matchers, alertKey(labels)])),
         });
-      recordNotified(notified, message, clock.wallMs());
+      recordNotifiedAlerts(notified, message, clock.wallMs());
       group.backoff.reset();
       Object.assign(group, { sentMs: clock.wallMs(), isFailing: false });
       const name = nameOf(group);

@@ -85,7 +85,7 @@ export function alertGroupLabels({ groupBy }: AlertRoute, labels: SeriesLabels):
 }
 
 /** Removes the alerts that another firing alert inhibits. */
-export function withoutInhibited(alerts: readonly Alert[], inhibitions: readonly AlertInhibitRule[]): Alert[] {
+export function withoutInhibitedAlerts(alerts: readonly Alert[], inhibitions: readonly AlertInhibitRule[]): Alert[] {
   const firing = alerts.filter(({ state }) => state === 'firing');
   return alerts.filter(({ labels, state }) => {
     if (state !== 'firing') return true;

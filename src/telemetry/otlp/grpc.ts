@@ -11,7 +11,7 @@ import {
 } from 'node:http2';
 import { gunzipSync } from 'node:zlib';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { encodePartialSuccess } from './partial-success.ts';
+import { encodeOtlpPartialSuccess } from './partial-success.ts';
 import { OTLP_BODY_BYTES_MAX, type OtlpServer, type OtlpServerOptions, type OtlpSignalHandler } from './server.ts';
 
 const FRAME_BYTES = 5;
@@ -81,7 +81,7 @@ async function grpcAnswer(
     if (pod === undefined)
       throw new Refusal(CODES.denied, 'requests are taken from Pods with an address of their own, and this is none');
     const keep = read(signal, await messageIn(stream, headers['grpc-encoding']));
-    body = encodePartialSuccess(await keep(pod));
+    body = encodeOtlpPartialSuccess(await keep(pod));
   } catch (error) {
     status = { code: error instanceof Refusal ? error.code : CODES.unavailable, message: errorMessageOf(error) };
   }

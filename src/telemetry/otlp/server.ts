@@ -6,7 +6,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { gunzipSync } from 'node:zlib';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
-import { encodePartialSuccess, encodePartialSuccessJson } from './partial-success.ts';
+import { encodeOtlpPartialSuccess, encodeOtlpPartialSuccessJson } from './partial-success.ts';
 
 export const OTLP_BODY_BYTES_MAX = 16 * 1024 * 1024;
 const CONNECTIONS_MAX = 1000;
@@ -85,7 +85,7 @@ async function answer(request: IncomingMessage, response: ServerResponse, option
     }
     const kept = await keep(pod);
     response.writeHead(200, { 'content-type': isJson ? type : 'application/x-protobuf' });
-    response.end(isJson ? encodePartialSuccessJson(kept) : encodePartialSuccess(kept));
+    response.end(isJson ? encodeOtlpPartialSuccessJson(kept) : encodeOtlpPartialSuccess(kept));
   } catch (error) {
     // Exporters repeat a request after a 503, but not after a 400 or 500.
     if (!response.headersSent) refuse(503, errorMessageOf(error));

@@ -39,7 +39,7 @@ const ANSWER_MS_MAX = 20_000;
  * The number of metric slots (positions in the node's array of metric values) whose names the telemetry process has
  * already received.
  */
-export interface KnownMetricSlots {
+export interface KnownMetricNameCounts {
   node: number;
   kubelet: { own: number; probes: number };
 }
@@ -83,7 +83,7 @@ export function collectBuiltinMetrics(options: {
   clock: Clock;
   log: Log;
   store: Pick<SeriesStore, 'append'>;
-  ask: (known: KnownMetricSlots, how: { timeoutMs: number }) => Promise<unknown>;
+  ask: (known: KnownMetricNameCounts, how: { timeoutMs: number }) => Promise<unknown>;
   metadata: (name: string, change: Partial<MetricMetadata>) => void;
   /** Called after each metrics collection, to store other series at the same interval. */
   after: (atMs: number) => void;
@@ -204,7 +204,7 @@ class OwnSeries {
     this.#reports = new SeriesSet({}, (name) => metadata(name, hostMetricMetadata(name)));
   }
 
-  get kubeletPlaces(): KnownMetricSlots['kubelet'] {
+  get kubeletPlaces(): KnownMetricNameCounts['kubelet'] {
     return { own: this.#kubelet.places, probes: this.#probes.places };
   }
 

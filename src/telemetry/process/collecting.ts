@@ -10,14 +10,14 @@ import { createLoop } from '#src/base/loop.ts';
 import type { TelemetryClusterView } from '#src/telemetry/cluster/watch.ts';
 import { formatPrometheusDuration } from '#src/telemetry/durations.ts';
 import type { LogPipelineStats } from '#src/telemetry/logs/logs.ts';
-import { type ReceiverState, emitReceiverStates } from '#src/telemetry/receiver-state.ts';
+import { type TelemetryReceiverState, emitTelemetryReceiverMetrics } from '#src/telemetry/receiver-state.ts';
 import type { TelemetrySubsystem, TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
 import { watchClockJumps } from '#src/base/stored-time.ts';
 import { createSeriesRequestHandlers } from '../api/peer-handlers.ts';
-import type { TargetMetadata } from '../api/cluster-views.ts';
+import type { ScrapeTargetMetadata } from '../api/cluster-views.ts';
 import { packJson } from '../api/pack.ts';
-import { metadataOfTargets } from '../api/status.ts';
-import type { TargetsView } from '../api/views.ts';
+import { metadataOfScrapeTargets } from '../api/status.ts';
+import type { ScrapeTargetsView } from '../api/views.ts';
 import { hostMetricMetadata } from '../own/about-machine.ts';
 import {
   BUILTIN_METRICS_INTERVAL_MS,
@@ -29,13 +29,13 @@ import { SeriesSet } from '../own/series-set.ts';
 import type { RemoteWriteRequest } from '../remote-write/read-request.ts';
 import { createRemoteWriter } from '../remote-write/remote-write.ts';
 import { createClusterNameResolver } from '../scrape/cluster-names.ts';
-import { createTargetDiscoverer } from '../scrape/discovery.ts';
+import { createScrapeTargetDiscoverer } from '../scrape/discovery.ts';
 import type { MetricMetadata } from '../scrape/exposition.ts';
 import { createMetricsPageFetcher } from '../scrape/fetch-page.ts';
 import { createScraper, type ScrapeTargetState } from '../scrape/scraper.ts';
 import type { MetricSample, SeriesStore } from '../series/series.ts';
 import { openSeriesStore } from '../series/store.ts';
-import { MetadataTable } from './metadata-table.ts';
+import { MetricMetadataTable } from './metadata-table.ts';
 import { createSampleReceiver } from './receive.ts';
 
 const CHECK_MS = 5000;
@@ -51,8 +51,8 @@ export interface MetricsCollector {
   metadata: () => ReadonlyMap<string, MetricMetadata>;
   /** Scrapes the targets of this view from now on, and forwards samples according to its settings. */
   use(view: TelemetryClusterView): void;
-  targets: () => TargetsView;
-  targetsMetadata: () => Promise<TargetMetadata[]>;
+  targets: () => ScrapeTargetsView;
+  targetsMetadata: () => Promise<ScrapeTargetMetadata[]>;
   /** The metrics request handlers that every node has. */
   questions: TelemetrySubsystem['questions'];
   close(): void;
@@ -64,7 +64,7 @@ export interface MetricsCollector {
  */
 export function startMetricsCollector(
   options: TelemetrySubsystemOptions,
-  { after, receivers }: { after?: (atMs: number) => void; receivers?: () => ReceiverState[] } = {},
+  { after, receivers }: { after?: (atMs: number) => void; receivers?: () => TelemetryReceiverState[] } = {},
 ): MetricsCollector {
   const { directory, nodeName, settings, clock, log, askNode } = options;
   const store = openSeriesStore({
@@ -80,7 +80,7 @@ export function startMetricsCollector(
     store.append(timeMs, all);
     writer.take(timeMs, all);
   };
-  const metadata = new MetadataTable(clock, settings.maxAgeHours * 3_600_000);
+  const metadata = new MetricMetadataTable(clock, settings.maxAgeHours * 3_600_000);
   const explain = metadata.setOwn;
   const names = createClusterNameResolver(async () => {
     const place = { namespace: 'kube-system', name: 'kube-dns' };
@@ -90,7 +90,7 @@ export function startMetricsCollector(
   const scraper = createScraper({ clock, store: { append }, fetcher, metadata: metadata.setReported });
   let given: TelemetryClusterView['targets'] = [];
   const scrape = (): void => scraper.use([...given, ...discoverer.targets()]);
-  const discoverer = createTargetDiscoverer({ clock, log, fetcher, names, changed: scrape });
+  const discoverer = createScrapeTargetDiscoverer({ clock, log, fetcher, names, changed: scrape });
   const own = collectBuiltinMetrics({
     nodeName,
     clock,
@@ -109,7 +109,7 @@ export function startMetricsCollector(
   async function sampleReceivers(atMs: number): Promise<void> {
     // The log subsystem may not be open.
     const logs = (await options.askPart('logs.figures', null).catch(() => undefined)) as LogPipelineStats | undefined;
-    emitReceiverStates([...(logs?.receivers ?? []), ...writer.states(), ...(receivers?.() ?? [])], figures);
+    emitTelemetryReceiverMetrics([...(logs?.receivers ?? []), ...writer.states(), ...(receivers?.() ?? [])], figures);
     for (const { run, count } of logs?.gaps ?? []) {
       const { namespace, pod, container } = run;
       figures.add('kontiki_log_gaps_total', { namespace, pod, container }, count);
@@ -134,7 +134,7 @@ export function startMetricsCollector(
   const readClock = watchClockJumps(clock);
   const checking = createLoop({ clock, look: () => store.check(readClock()), pauseMs: CHECK_MS });
   checking.start();
-  const targets = (): TargetsView =>
+  const targets = (): ScrapeTargetsView =>
     targetsView({
       scraper: scraper.states(),
       own: own.state(),
@@ -142,9 +142,9 @@ export function startMetricsCollector(
       dropped: [...dropped, ...discoverer.dropped()],
     });
 
-  const targetsMetadata = async (): Promise<TargetMetadata[]> => {
+  const targetsMetadata = async (): Promise<ScrapeTargetMetadata[]> => {
     const series = await store.seriesOf([], clock.wallMs() - LOOKBACK_MS, clock.wallMs());
-    return [...metadataOfTargets(targets(), series, metadata.all())];
+    return [...metadataOfScrapeTargets(targets(), series, metadata.all())];
   };
 
   return {
@@ -198,7 +198,7 @@ function targetsView({
   dropped: readonly { pool: string; why: string }[];
   own: ReturnType<BuiltinMetricsCollector['state']>;
   nodeName: string;
-}): TargetsView {
+}): ScrapeTargetsView {
   const active = scraper.map(({ target, health, lastError, lastScrapeMs, lastDurationSeconds }) => ({
     discoveredLabels: { ...target.labels, __address__: new URL(target.url).host },
     labels: target.labels,

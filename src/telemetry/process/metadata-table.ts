@@ -11,7 +11,7 @@ const REPORTED_MAX = 20_000;
 const REPORTED_BYTES_MAX = 16 * MIB;
 const UNKNOWN: MetricMetadata = { type: 'unknown', help: '', unit: '' };
 
-export class MetadataTable {
+export class MetricMetadataTable {
   /** Kontiki's own metrics are a fixed set, and are described only once. */
   readonly #own = new Map<string, MetricMetadata>();
   /**

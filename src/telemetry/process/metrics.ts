@@ -11,17 +11,17 @@ import type { PrometheusRuleErrors, TelemetryClusterView } from '#src/telemetry/
 import { createClusterSeriesSource } from '../api/all-nodes-source.ts';
 import { packJson } from '../api/pack.ts';
 import { createPrometheusApi, type PrometheusRequest } from '../api/prometheus.ts';
-import { KubeState, type ObjectChange } from '../kube-state/kube-state.ts';
+import { KubeStateMetrics, type KubeStateObjectChange } from '../kube-state/kube-state.ts';
 import { createNotificationDelivery } from '../notify/destinations.ts';
 import { createAlertNotifier } from '../notify/notify.ts';
 import { createAlertRouter } from '../notify/router.ts';
 import { readExpression } from '../promql/promql.ts';
-import { createRuleEvaluator, type RuleEvaluator } from '../rules/evaluator.ts';
-import { parseRuleGroups, PROMETHEUS_RULES_MAX, type RuleSource } from '../rules/groups.ts';
+import { createPrometheusRuleEvaluator, type PrometheusRuleEvaluator } from '../rules/evaluator.ts';
+import { parsePrometheusRuleGroups, PROMETHEUS_RULES_MAX, type PrometheusRuleSource } from '../rules/groups.ts';
 import { createScrapeRequester } from '../scrape/request.ts';
 import { startMetricsCollector } from './collecting.ts';
 import type { TelemetrySubsystem, TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
-import type { PrometheusRuleSpec, RuleGroupSpec } from '#src/telemetry/settings-object.ts';
+import type { PrometheusRuleGroupSpec, PrometheusRuleSpec } from '#src/telemetry/settings-object.ts';
 
 const OTHERS_MS_MAX = 15_000;
 const STATE_LABELS = { job: 'kube-state-metrics', instance: 'kontiki' };
@@ -36,7 +36,7 @@ const OBJECTS_OMITTED: ProblemKind = {
 export function createMetricsSubsystem(options: TelemetrySubsystemOptions): TelemetrySubsystem {
   const { clock, log, askOthers } = options;
   let view: TelemetryClusterView = { targets: [], dropped: [] };
-  let evaluator: RuleEvaluator | undefined;
+  let evaluator: PrometheusRuleEvaluator | undefined;
   const notifier = createAlertNotifier({ clock, log });
   const requester = createScrapeRequester();
   const router = createAlertRouter({
@@ -54,7 +54,7 @@ export function createMetricsSubsystem(options: TelemetrySubsystemOptions): Tele
     receivers: () => [...notifier.states(), ...router.states()],
   });
   const { store, append, targets } = collecting;
-  const state = new KubeState(STATE_LABELS, collecting.explain);
+  const state = new KubeStateMetrics(STATE_LABELS, collecting.explain);
 
   function use(next: TelemetryClusterView): PrometheusRuleErrors {
     view = next;
@@ -70,7 +70,7 @@ export function createMetricsSubsystem(options: TelemetrySubsystemOptions): Tele
     const { externalLabels = {}, externalUrl = '', alerts = [] } = next.settings ?? {};
     notifier.use(alerts, externalLabels);
     router.use(next.routings ?? [], { external: externalLabels, externalUrl });
-    evaluator ??= createRuleEvaluator({
+    evaluator ??= createPrometheusRuleEvaluator({
       clock,
       store: { append },
       source: createClusterSeriesSource({ store, askOthers, timeoutMs: OTHERS_MS_MAX, onlySilent: true }),
@@ -89,7 +89,7 @@ export function createMetricsSubsystem(options: TelemetrySubsystemOptions): Tele
     return problems;
   }
 
-  const groups = (): ReturnType<RuleEvaluator['views']> | undefined => evaluator?.views();
+  const groups = (): ReturnType<PrometheusRuleEvaluator['views']> | undefined => evaluator?.views();
   const api = createPrometheusApi({
     clock,
     store,
@@ -116,7 +116,7 @@ export function createMetricsSubsystem(options: TelemetrySubsystemOptions): Tele
       },
       'metrics.use': (next) => use(next as TelemetryClusterView),
       'metrics.state'(body) {
-        const { isFirst, changes } = body as { isFirst: boolean; changes: ObjectChange[] };
+        const { isFirst, changes } = body as { isFirst: boolean; changes: KubeStateObjectChange[] };
         if (isFirst) state.clear();
         for (const change of changes) state.take(change);
         return { wantsAll: state.hasRoomAgain };
@@ -134,7 +134,7 @@ export function createMetricsSubsystem(options: TelemetrySubsystemOptions): Tele
 }
 
 /** Returns the built-in rules and the rules from the settings. */
-function ownRules({ settings = {} }: TelemetryClusterView): RuleSource[] {
+function ownRules({ settings = {} }: TelemetryClusterView): PrometheusRuleSource[] {
   const given = settings.rules ?? [];
   return [
     ...(settings.ownRules === false ? [] : [{ file: 'kube-system/kontiki', groups: BUILTIN_METRIC_RULES }]),
@@ -142,7 +142,7 @@ function ownRules({ settings = {} }: TelemetryClusterView): RuleSource[] {
   ];
 }
 
-function readRules(objects: readonly RuleSource[]): {
+function readRules(objects: readonly PrometheusRuleSource[]): {
   groups: ReturnType<typeof groupsFrom>;
   problems: PrometheusRuleErrors;
 } {
@@ -162,7 +162,8 @@ function readRules(objects: readonly RuleSource[]): {
   return { groups, problems };
 }
 
-const groupsFrom = (object: RuleSource) => parseRuleGroups(object, (query) => readExpression(query));
+const groupsFrom = (object: PrometheusRuleSource) =>
+  parsePrometheusRuleGroups(object, (query) => readExpression(query));
 
 const alert = (
   name: string,
@@ -186,7 +187,7 @@ const BACKUP = 'cluster:kontiki_backup_timestamp_seconds:max';
  * The built-in rules. Their alerts warn an operator of problems before users notice them. They work without
  * kube-prometheus' rules, and do not replace them. docs/reference/metrics.md lists them.
  */
-export const BUILTIN_METRIC_RULES: RuleGroupSpec[] = [
+export const BUILTIN_METRIC_RULES: PrometheusRuleGroupSpec[] = [
   {
     name: 'nodes',
     rules: [

@@ -1,6 +1,6 @@
 /** The aggregations that can consume their input one series at a time, each with its values for all steps. */
-import { ABSENT_VALUE, absentRow } from './rows.ts';
-import { StepTotals } from './totals.ts';
+import { ABSENT_SAMPLE_VALUE, absentSampleRow } from './rows.ts';
+import { QueryStepTotals } from './totals.ts';
 
 export interface AggregationAccumulator {
   /** Adds a series, with one value per step. The caller may reuse the array afterwards. */
@@ -10,12 +10,13 @@ export interface AggregationAccumulator {
 }
 
 export const AGGREGATION_ACCUMULATORS: ReadonlyMap<string, (steps: number) => AggregationAccumulator> = new Map([
-  ['sum', (steps) => accumulating(new StepTotals(steps), (totals) => totals.sum())],
-  ['avg', (steps) => accumulating(new StepTotals(steps), (totals) => totals.mean())],
+  ['sum', (steps) => accumulating(new QueryStepTotals(steps), (totals) => totals.sum())],
+  ['avg', (steps) => accumulating(new QueryStepTotals(steps), (totals) => totals.mean())],
   ['count', (steps) => accumulating(new Counts(steps), ({ counts }) => counts)],
   [
     'group',
-    (steps) => accumulating(new Counts(steps), ({ counts }) => counts.map((one) => (one === ABSENT_VALUE ? one : 1))),
+    (steps) =>
+      accumulating(new Counts(steps), ({ counts }) => counts.map((one) => (one === ABSENT_SAMPLE_VALUE ? one : 1))),
   ],
   ['max', (steps) => accumulating(new Extremes(steps, 1), ({ best }) => best)],
   ['min', (steps) => accumulating(new Extremes(steps, -1), ({ best }) => best)],
@@ -32,14 +33,14 @@ class Counts {
   readonly counts: Float64Array;
 
   constructor(steps: number) {
-    this.counts = absentRow(steps);
+    this.counts = absentSampleRow(steps);
   }
 
   add(values: Float64Array): void {
     const { counts } = this;
     for (let step = 0; step < counts.length; step++) {
-      if (values[step] === ABSENT_VALUE) continue;
-      counts[step] = counts[step] === ABSENT_VALUE ? 1 : (counts[step] ?? 0) + 1;
+      if (values[step] === ABSENT_SAMPLE_VALUE) continue;
+      counts[step] = counts[step] === ABSENT_SAMPLE_VALUE ? 1 : (counts[step] ?? 0) + 1;
     }
   }
 }
@@ -50,7 +51,7 @@ class Extremes {
   readonly #sign: 1 | -1;
 
   constructor(steps: number, sign: 1 | -1) {
-    this.best = absentRow(steps);
+    this.best = absentSampleRow(steps);
     this.#sign = sign;
   }
 
@@ -58,10 +59,10 @@ class Extremes {
     const { best } = this;
     const sign = this.#sign;
     for (let step = 0; step < best.length; step++) {
-      const value = values[step] ?? ABSENT_VALUE;
-      const known = best[step] ?? ABSENT_VALUE;
-      if (value === ABSENT_VALUE) continue;
-      if (known === ABSENT_VALUE || value * sign > known * sign || Number.isNaN(known)) best[step] = value;
+      const value = values[step] ?? ABSENT_SAMPLE_VALUE;
+      const known = best[step] ?? ABSENT_SAMPLE_VALUE;
+      if (value === ABSENT_SAMPLE_VALUE) continue;
+      if (known === ABSENT_SAMPLE_VALUE || value * sign > known * sign || Number.isNaN(known)) best[step] = value;
     }
   }
 }

@@ -3,29 +3,29 @@ import { AGGREGATION_ACCUMULATORS, type AggregationAccumulator } from './accumul
 import { isRangeFunction, streamRangeFunction } from './call.ts';
 import type { PromqlContext } from './context.ts';
 import { formatValueWithoutExponent } from './literals.ts';
-import { QueryProblem } from './problems.ts';
+import { PromqlQueryError } from './problems.ts';
 import { NAME_PRESERVING_FUNCTIONS } from './range-functions.ts';
 import { type SeriesConsumer, streamInstantVector } from './read-series.ts';
 import {
-  ABSENT_VALUE,
-  absentRow,
-  isAllAbsent,
+  ABSENT_SAMPLE_VALUE,
+  absentSampleRow,
+  areAllSamplesAbsent,
   keyOf,
   labelKeyWith,
   METRIC_NAME_LABEL,
   omitSeriesLabels,
   pickSeriesLabels,
   type PromqlRow,
-  requireDistinctWithoutName,
+  requireDistinctWithoutMetricName,
   withLabel,
 } from './rows.ts';
 import { quantileOf } from './sums.ts';
-import { StepTotals } from './totals.ts';
+import { QueryStepTotals } from './totals.ts';
 import { type AggregateExpression, stripParentheses } from './tree.ts';
 import type { QueryStepGrid } from './windows.ts';
 
 /** Evaluates an aggregation one series at a time. Returns undefined if the expression cannot be evaluated that way. */
-export async function aggregateStreaming(
+export async function aggregateSeriesStreaming(
   node: AggregateExpression,
   grid: QueryStepGrid,
   context: PromqlContext,
@@ -50,11 +50,11 @@ export async function aggregateStreaming(
   if (body.type === 'selector') await streamInstantVector(body, grid, context, { take, room });
   else if (body.type === 'call' && isRangeFunction(body.name) && !labels.includes(METRIC_NAME_LABEL)) {
     await streamRangeFunction(body, grid, context, { take, room });
-    if (!NAME_PRESERVING_FUNCTIONS.has(body.name)) requireDistinctWithoutName(seen);
+    if (!NAME_PRESERVING_FUNCTIONS.has(body.name)) requireDistinctWithoutMetricName(seen);
   } else return undefined;
   context.budget.release(groups.size * grid.steps);
   return Array.from(groups.values(), (group) => ({ labels: group.labels, values: group.values.row() })).filter(
-    ({ values }) => !isAllAbsent(values),
+    ({ values }) => !areAllSamplesAbsent(values),
   );
 }
 
@@ -83,13 +83,14 @@ const FOLDS: ReadonlyMap<string, Fold> = new Map<string, Fold>([
   ['stdvar', variance],
   [
     'stddev',
-    (rows, steps) => variance(rows, steps).map((value) => (value === ABSENT_VALUE ? ABSENT_VALUE : Math.sqrt(value))),
+    (rows, steps) =>
+      variance(rows, steps).map((value) => (value === ABSENT_SAMPLE_VALUE ? ABSENT_SAMPLE_VALUE : Math.sqrt(value))),
   ],
   ['quantile', quantile],
 ]);
 
 /** Evaluates `sum by (job) (…)` and the other operators that combine many elements into one, or select some of them. */
-export function aggregateRows(
+export function aggregatePromqlRows(
   { operator, grouping, steps }: { operator: string; grouping: Grouping; steps: number },
   rows: readonly PromqlRow[],
   parameter: Float64Array,
@@ -99,7 +100,7 @@ export function aggregateRows(
   if (fold === undefined) return choose(operator, groups, parameter);
   return groups
     .map((group) => ({ labels: group.labels, values: fold(group.rows, steps, parameter) }))
-    .filter((row) => !isAllAbsent(row.values));
+    .filter((row) => !areAllSamplesAbsent(row.values));
 }
 
 function groupsOf(rows: readonly PromqlRow[], grouping: Grouping): Group[] {
@@ -116,8 +117,8 @@ function groupsOf(rows: readonly PromqlRow[], grouping: Grouping): Group[] {
   return [...groups.values()];
 }
 
-function totalsOf(rows: readonly PromqlRow[], steps: number): StepTotals {
-  const totals = new StepTotals(steps);
+function totalsOf(rows: readonly PromqlRow[], steps: number): QueryStepTotals {
+  const totals = new QueryStepTotals(steps);
   for (const { values } of rows) totals.add(values);
   return totals;
 }
@@ -126,15 +127,19 @@ function variance(rows: readonly PromqlRow[], steps: number): Float64Array {
   const means = totalsOf(rows, steps).mean();
   const squares = rows.map(({ labels, values }) => ({
     labels,
-    values: values.map((value, step) => (value === ABSENT_VALUE ? ABSENT_VALUE : (value - (means[step] ?? 0)) ** 2)),
+    values: values.map((value, step) =>
+      value === ABSENT_SAMPLE_VALUE ? ABSENT_SAMPLE_VALUE : (value - (means[step] ?? 0)) ** 2,
+    ),
   }));
   return totalsOf(squares, steps).mean();
 }
 
 function quantile(rows: readonly PromqlRow[], steps: number, parameter: Float64Array): Float64Array {
-  const result = absentRow(steps);
+  const result = absentSampleRow(steps);
   for (let step = 0; step < steps; step++) {
-    const present = rows.map(({ values }) => values[step] ?? ABSENT_VALUE).filter((value) => value !== ABSENT_VALUE);
+    const present = rows
+      .map(({ values }) => values[step] ?? ABSENT_SAMPLE_VALUE)
+      .filter((value) => value !== ABSENT_SAMPLE_VALUE);
     if (present.length > 0) result[step] = quantileOf(parameter[step] ?? NaN, Float64Array.from(present));
   }
   return result;
@@ -147,11 +152,11 @@ function choose(operator: string, groups: readonly Group[], parameter: Float64Ar
   const sign = operator === 'limitk' ? 0 : operator === 'topk' ? 1 : -1;
   for (let step = 0; step < steps; step++) {
     const limit = parameter[step] ?? NaN;
-    if (Number.isNaN(limit)) throw new QueryProblem('execution', 'Parameter value is NaN');
+    if (Number.isNaN(limit)) throw new PromqlQueryError('execution', 'Parameter value is NaN');
     for (const group of groups)
       for (const row of best(group.rows, step, Math.trunc(limit), sign)) {
-        const values = chosen.get(row) ?? absentRow(steps);
-        values[step] = row.values[step] ?? ABSENT_VALUE;
+        const values = chosen.get(row) ?? absentSampleRow(steps);
+        values[step] = row.values[step] ?? ABSENT_SAMPLE_VALUE;
         chosen.set(row, values);
       }
   }
@@ -165,10 +170,10 @@ const INSERTED_MAX = 64;
 function best(rows: readonly PromqlRow[], step: number, limit: number, sign: number): PromqlRow[] {
   if (limit < 1) return [];
   const rank = (row: PromqlRow): number => {
-    const value = (row.values[step] ?? ABSENT_VALUE) * sign;
+    const value = (row.values[step] ?? ABSENT_SAMPLE_VALUE) * sign;
     return Number.isNaN(value) ? -Infinity : value;
   };
-  const present = rows.filter(({ values }) => values[step] !== ABSENT_VALUE);
+  const present = rows.filter(({ values }) => values[step] !== ABSENT_SAMPLE_VALUE);
   if (sign === 0) return present.slice(0, limit);
   if (limit > INSERTED_MAX)
     return present
@@ -194,7 +199,7 @@ function best(rows: readonly PromqlRow[], step: number, limit: number, sign: num
 }
 
 /** Counts the elements that have each value; the value becomes a label. */
-export function countValues(
+export function promqlCountValues(
   { label, grouping, steps }: { label: string; grouping: Grouping; steps: number },
   rows: readonly PromqlRow[],
 ): PromqlRow[] {
@@ -202,16 +207,16 @@ export function countValues(
   const excluded = new Set([...grouping.labels, METRIC_NAME_LABEL]);
   for (const row of rows)
     for (let step = 0; step < steps; step++) {
-      const value = row.values[step] ?? ABSENT_VALUE;
-      if (value === ABSENT_VALUE) continue;
+      const value = row.values[step] ?? ABSENT_SAMPLE_VALUE;
+      if (value === ABSENT_SAMPLE_VALUE) continue;
       const all = withLabel(row.labels, label, formatValueWithoutExponent(value));
       const labels = grouping.without
         ? omitSeriesLabels(all, excluded)
         : pickSeriesLabels(all, [...grouping.labels, label]);
       const key = keyOf(labels);
-      const counter = counts.get(key) ?? { labels, values: absentRow(steps) };
+      const counter = counts.get(key) ?? { labels, values: absentSampleRow(steps) };
       counts.set(key, counter);
-      counter.values[step] = counter.values[step] === ABSENT_VALUE ? 1 : (counter.values[step] ?? 0) + 1;
+      counter.values[step] = counter.values[step] === ABSENT_SAMPLE_VALUE ? 1 : (counter.values[step] ?? 0) + 1;
     }
   return [...counts.values()];
 }

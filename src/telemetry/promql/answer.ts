@@ -1,7 +1,7 @@
 /** Converts result rows into the response format of Prometheus' HTTP API. */
 import type { SeriesLabels } from '../series/series.ts';
 import { formatSampleValue } from './literals.ts';
-import { ABSENT_VALUE, keyOf, type PromqlRow } from './rows.ts';
+import { ABSENT_SAMPLE_VALUE, keyOf, type PromqlRow } from './rows.ts';
 import type { QueryStepGrid } from './windows.ts';
 
 /** One value: its time in seconds since 1970, and the value as text. */
@@ -19,7 +19,7 @@ export function toQueryResultPoint(ms: number, value: number): QueryResultPoint 
 /** Builds the result of an instant query. The rows keep the order that sort() or topk() gave them. */
 export function toVectorResult(rows: readonly PromqlRow[], { startMs }: QueryStepGrid): QueryResult {
   const result = rows
-    .filter(({ values }) => values[0] !== ABSENT_VALUE)
+    .filter(({ values }) => values[0] !== ABSENT_SAMPLE_VALUE)
     .map(({ labels, values }) => ({ metric: labels, value: toQueryResultPoint(startMs, values[0] ?? NaN) }));
   return { resultType: 'vector', result };
 }
@@ -32,7 +32,7 @@ export function toMatrixResult(rows: readonly PromqlRow[], { startMs, stepMs }: 
     .map(({ row }) => {
       const points: QueryResultPoint[] = [];
       for (const [step, value] of row.values.entries())
-        if (value !== ABSENT_VALUE) points.push(toQueryResultPoint(startMs + step * stepMs, value));
+        if (value !== ABSENT_SAMPLE_VALUE) points.push(toQueryResultPoint(startMs + step * stepMs, value));
       return { metric: row.labels, values: points };
     })
     .filter(({ values }) => values.length > 0);

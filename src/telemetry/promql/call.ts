@@ -4,14 +4,21 @@ import { createRateExtrapolator, EXTRAPOLATED_FUNCTIONS, type SeriesFunction } f
 import { bucketFraction, bucketQuantile, mapHistograms } from './histogram.ts';
 import { labelJoin, labelReplace, sortByLabels } from './label-functions.ts';
 import {
-  EDGE_ONLY_FUNCTIONS,
+  FIRST_OR_LAST_SAMPLE_FUNCTIONS,
   NAME_PRESERVING_FUNCTIONS,
   RANGE_FUNCTIONS,
   type RangeFunction,
   type SampleWindow,
 } from './range-functions.ts';
-import { rangeReadWindows, readRanges, readTimestamps, type SeriesConsumer } from './read-series.ts';
-import { ABSENT_VALUE, absentRow, dropMetricName, isAllAbsent, METRIC_NAME_LABEL, type PromqlRow } from './rows.ts';
+import { rangeVectorWindows, readRangeVector, readSampleTimestamps, type SeriesConsumer } from './read-series.ts';
+import {
+  ABSENT_SAMPLE_VALUE,
+  absentSampleRow,
+  areAllSamplesAbsent,
+  dropMetricName,
+  METRIC_NAME_LABEL,
+  type PromqlRow,
+} from './rows.ts';
 import {
   type PromqlCall,
   type PromqlExpression,
@@ -39,12 +46,12 @@ export async function callPromqlFunction(
     const rows = input.map(({ labels, values }) => ({
       labels,
       values: values.map((value, step) => {
-        if (value === ABSENT_VALUE) return ABSENT_VALUE;
+        if (value === ABSENT_SAMPLE_VALUE) return ABSENT_SAMPLE_VALUE;
         for (let index = 0; index < scalars.length; index++) atStep[index] = scalars[index]?.[step] ?? NaN;
         return valueFunction(value, atStep);
       }),
     }));
-    return dropMetricName(rows.filter(({ values }) => !isAllAbsent(values)));
+    return dropMetricName(rows.filter(({ values }) => !areAllSamplesAbsent(values)));
   }
   if (first === undefined) return [];
   const strings = args.slice(1).map((arg) => textOf(arg));
@@ -124,17 +131,17 @@ export async function streamRangeFunction(
   const { range, others } = matrixOf(node.args);
   const scalars = await scalarsOf(others, grid, context);
   if (node.name === 'quantile_over_time' && scalars[0] !== undefined) warnIfInvalidQuantile(scalars[0], context);
-  const reading = rangeReadWindows(range, grid, context);
+  const reading = rangeVectorWindows(range, grid, context);
   const windowsOf = memoizeWindowRanges(reading);
   const extrapolation = EXTRAPOLATED_FUNCTIONS.get(node.name);
   const compute =
     extrapolation === undefined
       ? byWindow(RANGE_FUNCTIONS.get(node.name)!, { reading, grid, scalars })
       : createRateExtrapolator(extrapolation, reading);
-  const needs = extrapolation !== undefined || EDGE_ONLY_FUNCTIONS.has(node.name) ? 'edges' : 'all';
-  for (const series of await readRanges(range, grid, context, needs)) {
+  const needs = extrapolation !== undefined || FIRST_OR_LAST_SAMPLE_FUNCTIONS.has(node.name) ? 'edges' : 'all';
+  for (const series of await readRangeVector(range, grid, context, needs)) {
     const values = compute(series, windowsOf(series.times), room);
-    if (!isAllAbsent(values)) take(series, values);
+    if (!areAllSamplesAbsent(values)) take(series, values);
     const pause = context.budget.pause(series.times.length + grid.steps);
     if (pause !== undefined) await pause;
   }
@@ -167,7 +174,7 @@ function byWindow(
       window.from = from[step] ?? 0;
       window.to = to[step] ?? 0;
       if (window.from === window.to) {
-        result[step] = ABSENT_VALUE;
+        result[step] = ABSENT_SAMPLE_VALUE;
         continue;
       }
       window.endMs = reading.firstMs + step * reading.stepMs;
@@ -182,13 +189,13 @@ function byWindow(
 
 async function timestamps(arg: PromqlExpression, grid: QueryStepGrid, context: PromqlContext): Promise<PromqlRow[]> {
   const inner = stripParentheses(arg);
-  if (inner.type === 'selector') return dropMetricName(await readTimestamps(inner, grid, context));
+  if (inner.type === 'selector') return dropMetricName(await readSampleTimestamps(inner, grid, context));
   const seconds = stepTimesInSeconds(grid);
   const rows = await context.vector(inner, grid);
   return dropMetricName(
     rows.map(({ labels, values }) => ({
       labels,
-      values: values.map((value, step) => (value === ABSENT_VALUE ? ABSENT_VALUE : (seconds[step] ?? 0))),
+      values: values.map((value, step) => (value === ABSENT_SAMPLE_VALUE ? ABSENT_SAMPLE_VALUE : (seconds[step] ?? 0))),
     })),
   );
 }
@@ -196,15 +203,15 @@ async function timestamps(arg: PromqlExpression, grid: QueryStepGrid, context: P
 function presence(rows: readonly PromqlRow[], steps: number): Uint8Array {
   const present = new Uint8Array(steps);
   for (const { values } of rows)
-    for (let step = 0; step < steps; step++) if (values[step] !== ABSENT_VALUE) present[step] = 1;
+    for (let step = 0; step < steps; step++) if (values[step] !== ABSENT_SAMPLE_VALUE) present[step] = 1;
   return present;
 }
 
 /** Implements absent(): 1 at the steps where no series is present, with the labels of the selector's `=` matchers. */
 function absent(arg: PromqlExpression, present: Uint8Array): PromqlRow[] {
-  const values = absentRow(present.length);
+  const values = absentSampleRow(present.length);
   for (const [step, isThere] of present.entries()) if (isThere === 0) values[step] = 1;
-  if (isAllAbsent(values)) return [];
+  if (areAllSamplesAbsent(values)) return [];
   const inner = stripParentheses(arg);
   const labels: Record<string, string> = {};
   if (inner.type === 'selector') {
@@ -227,9 +234,9 @@ async function absentOverTime(
   context: PromqlContext,
 ): Promise<PromqlRow[]> {
   const { range } = matrixOf([arg]);
-  const windowsOf = memoizeWindowRanges(rangeReadWindows(range, grid, context));
+  const windowsOf = memoizeWindowRanges(rangeVectorWindows(range, grid, context));
   const present = new Uint8Array(grid.steps);
-  for (const { times } of await readRanges(range, grid, context)) {
+  for (const { times } of await readRangeVector(range, grid, context)) {
     const { from, to } = windowsOf(times);
     for (let step = 0; step < grid.steps; step++) if ((to[step] ?? 0) > (from[step] ?? 0)) present[step] = 1;
   }
@@ -330,7 +337,7 @@ const VALUE_FUNCTIONS: ReadonlyMap<string, ValueFunction> = new Map<string, Valu
   ['sgn', (value) => (value === 0 ? value : Math.sign(value))],
   ['rad', (value) => (value * Math.PI) / 180],
   ['deg', (value) => (value * 180) / Math.PI],
-  ['clamp', (value, [min = NaN, max = NaN]) => (max < min ? ABSENT_VALUE : Math.max(min, Math.min(max, value)))],
+  ['clamp', (value, [min = NaN, max = NaN]) => (max < min ? ABSENT_SAMPLE_VALUE : Math.max(min, Math.min(max, value)))],
   ['clamp_min', (value, [min = NaN]) => Math.max(min, value)],
   ['clamp_max', (value, [max = NaN]) => Math.min(max, value)],
   ['round', round],

@@ -1,5 +1,5 @@
 /** Type-checks an expression: operand types, argument counts and vector matching clauses. */
-import { ExpressionProblem } from './problems.ts';
+import { PromqlExpressionError } from './problems.ts';
 import { PROMQL_FUNCTION_SIGNATURES } from './signatures.ts';
 import {
   COMPARISON_OPERATORS,
@@ -42,7 +42,7 @@ export function promqlTypeOf(expression: PromqlExpression): PromqlValueType {
 /** Checks one node whose children have already been checked. @throws ExpressionProblem */
 export function checkPromqlNode(node: PromqlExpression, text: string): void {
   const fail = (part: PromqlExpression, message: string): never => {
-    throw new ExpressionProblem(text, part.from, message);
+    throw new PromqlExpressionError(text, part.from, message);
   };
   const expect = (part: PromqlExpression, type: PromqlValueType, place: string): void => {
     const got = promqlTypeOf(part);

@@ -1,23 +1,23 @@
 /** The context that all parts of an evaluation share. */
 import type { SeriesSource } from '../series/series.ts';
 import type { PromqlRow } from './rows.ts';
-import { QueryProblem } from './problems.ts';
+import { PromqlQueryError } from './problems.ts';
 import type { PromqlExpression } from './tree.ts';
 import type { QueryStepGrid } from './windows.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
-export interface QueryBounds {
+export interface PromqlQueryBounds {
   readonly startMs: number;
   readonly endMs: number;
 }
 
 export interface PromqlContext {
   readonly source: SeriesSource;
-  readonly limits: QueryLimits;
-  readonly budget: QueryBudget;
+  readonly limits: PromqlQueryLimits;
+  readonly budget: PromqlQueryBudget;
   /** The time range of the whole query, for `@ start()` and `@ end()`. */
-  readonly times: QueryBounds;
+  readonly times: PromqlQueryBounds;
   /** The cluster nodes that did not respond. */
   readonly missing: Set<string>;
   readonly warnings: Set<string>;
@@ -40,13 +40,13 @@ const CELLS_A_SLICE = 200_000;
  * Enforces the limits of a running query: how many values it holds at once, how long it runs, and how long it may block
  * the event loop.
  */
-export class QueryBudget {
-  readonly #limits: QueryLimits;
+export class PromqlQueryBudget {
+  readonly #limits: PromqlQueryLimits;
   readonly #slices: TimeSlicer;
   readonly #beganMs: number;
   #numbers = 0;
 
-  constructor(limits: QueryLimits) {
+  constructor(limits: PromqlQueryLimits) {
     this.#limits = limits;
     this.#slices = new TimeSlicer(limits.clock, CELLS_A_SLICE);
     this.#beganMs = limits.clock.monotonicMs();
@@ -56,7 +56,7 @@ export class QueryBudget {
   hold(numbers: number): void {
     this.#numbers += numbers;
     if (this.#numbers > this.#limits.samplesMax)
-      throw new QueryProblem(
+      throw new PromqlQueryError(
         'execution',
         `query processing would load too many samples into memory in query execution (more than ${this.#limits.samplesMax}): ` +
           'choose fewer series by more labels, a shorter range or a larger step',
@@ -80,14 +80,14 @@ export class QueryBudget {
   /** Checks that the query may continue. @throws QueryProblem if it was canceled or has timed out */
   check(): void {
     const { clock, signal, timeoutMs } = this.#limits;
-    if (signal?.aborted) throw new QueryProblem('canceled', 'query was canceled in expression evaluation');
+    if (signal?.aborted) throw new PromqlQueryError('canceled', 'query was canceled in expression evaluation');
     if (clock.monotonicMs() - this.#beganMs > timeoutMs)
-      throw new QueryProblem('timeout', `query timed out in expression evaluation after ${timeoutMs / 1000} s`);
+      throw new PromqlQueryError('timeout', `query timed out in expression evaluation after ${timeoutMs / 1000} s`);
   }
 }
 
 /** The resource limits of one query. */
-export interface QueryLimits {
+export interface PromqlQueryLimits {
   /** The clock for the timeout, and for letting other work run during long queries. */
   clock: Clock;
   /** Cancels the query, for instance when the client disconnects. */
@@ -105,7 +105,7 @@ export interface QueryLimits {
   subqueryStepMs: number;
 }
 
-export const QUERY_LIMITS: Omit<QueryLimits, 'clock'> = {
+export const PROMQL_QUERY_LIMITS: Omit<PromqlQueryLimits, 'clock'> = {
   samplesMax: 10_000_000,
   seriesMax: 200_000,
   stepsMax: 11_000,

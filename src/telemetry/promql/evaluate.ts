@@ -4,14 +4,14 @@
  * Owns: the tree traversal.
  * Read next: read-series.ts (reads the series), operators.ts (operators between vectors), call.ts (functions).
  */
-import { aggregateRows, aggregateStreaming, countValues } from './aggregate.ts';
+import { aggregatePromqlRows, aggregateSeriesStreaming, promqlCountValues } from './aggregate.ts';
 import { callPromqlFunction } from './call.ts';
 import { promqlTypeOf } from './check.ts';
 import { type PromqlContext, warnIfInvalidQuantile } from './context.ts';
-import { combineSets, combineVectors } from './matching.ts';
+import { applyPromqlSetOperator, applyPromqlVectorOperator } from './matching.ts';
 import { binaryOperatorFunction, combineVectorAndScalar } from './operators.ts';
 import { readInstantVector } from './read-series.ts';
-import { ABSENT_VALUE, dropMetricName, type PromqlRow } from './rows.ts';
+import { ABSENT_SAMPLE_VALUE, dropMetricName, type PromqlRow } from './rows.ts';
 import { aggregateSummedCounters } from './summed.ts';
 import {
   type AggregateExpression,
@@ -28,10 +28,10 @@ import {
 import { type QueryStepGrid, stepTimesInSeconds } from './windows.ts';
 
 /** The evaluation context without its `vector` and `scalar` functions. */
-export type SharedQueryState = Omit<PromqlContext, 'vector' | 'scalar'>;
+export type SharedPromqlQueryState = Omit<PromqlContext, 'vector' | 'scalar'>;
 
 /** Creates the context of a whole query. */
-export function createPromqlContext(shared: SharedQueryState): PromqlContext {
+export function createPromqlContext(shared: SharedPromqlQueryState): PromqlContext {
   return partsOf(shared).context;
 }
 
@@ -39,7 +39,7 @@ export function createPromqlContext(shared: SharedQueryState): PromqlContext {
  * Creates the context for evaluating the children of one syntax tree node. `done` releases the query budget that their
  * results hold.
  */
-function partsOf(shared: SharedQueryState): { context: PromqlContext; done: () => void } {
+function partsOf(shared: SharedPromqlQueryState): { context: PromqlContext; done: () => void } {
   let cells = 0;
   const context: PromqlContext = {
     ...shared,
@@ -57,7 +57,7 @@ function partsOf(shared: SharedQueryState): { context: PromqlContext; done: () =
 async function vectorOf(
   expression: PromqlExpression,
   grid: QueryStepGrid,
-  shared: SharedQueryState,
+  shared: SharedPromqlQueryState,
 ): Promise<PromqlRow[]> {
   const { context, done } = partsOf(shared);
   const rows = await vectorNode(stripParentheses(expression), grid, context);
@@ -88,7 +88,7 @@ async function vectorNode(node: PromqlExpression, grid: QueryStepGrid, context: 
   }
 }
 
-const negative = (value: number): number => (value === ABSENT_VALUE ? ABSENT_VALUE : -value);
+const negative = (value: number): number => (value === ABSENT_SAMPLE_VALUE ? ABSENT_SAMPLE_VALUE : -value);
 
 async function scalarOf(
   expression: PromqlExpression,
@@ -124,11 +124,11 @@ async function scalarCall(
   if (name === 'pi') return new Float64Array(grid.steps).fill(Math.PI);
   if (name === 'time' || arg === undefined) return stepTimesInSeconds(grid);
   // scalar() gives the value of the only element, or NaN when there is not exactly one.
-  const result = new Float64Array(grid.steps).fill(ABSENT_VALUE);
+  const result = new Float64Array(grid.steps).fill(ABSENT_SAMPLE_VALUE);
   for (const { values } of await context.vector(arg, grid))
     for (const [step, value] of values.entries())
-      if (value !== ABSENT_VALUE) result[step] = result[step] === ABSENT_VALUE ? value : NaN;
-  return result.map((value) => (value === ABSENT_VALUE ? NaN : value));
+      if (value !== ABSENT_SAMPLE_VALUE) result[step] = result[step] === ABSENT_SAMPLE_VALUE ? value : NaN;
+  return result.map((value) => (value === ABSENT_SAMPLE_VALUE ? NaN : value));
 }
 
 async function binary(node: PromqlBinaryExpression, grid: QueryStepGrid, context: PromqlContext): Promise<PromqlRow[]> {
@@ -147,9 +147,9 @@ async function binary(node: PromqlBinaryExpression, grid: QueryStepGrid, context
     );
   }
   const [left, right] = await Promise.all([context.vector(node.left, grid), context.vector(node.right, grid)]);
-  if (isOperatorIn(SET_OPERATORS, operator)) return combineSets({ operator, matching, steps }, left, right);
+  if (isOperatorIn(SET_OPERATORS, operator)) return applyPromqlSetOperator({ operator, matching, steps }, left, right);
   if (isOperatorIn(ARITHMETIC_OPERATORS, operator) || isOperatorIn(COMPARISON_OPERATORS, operator))
-    return combineVectors({ operator, bool, matching, steps }, left, right);
+    return applyPromqlVectorOperator({ operator, bool, matching, steps }, left, right);
   throw new Error(`unknown operator ${String(operator)}`);
 }
 
@@ -164,15 +164,15 @@ async function aggregated(
   if (operator === 'count_values') {
     const label = parameter === undefined ? undefined : stripParentheses(parameter);
     const name = label?.type === 'string' ? label.value : '';
-    return countValues({ label: name, grouping, steps }, await context.vector(node.body, grid));
+    return promqlCountValues({ label: name, grouping, steps }, await context.vector(node.body, grid));
   }
   const summed =
-    (await aggregateSummedCounters(node, grid, context)) ?? (await aggregateStreaming(node, grid, context));
+    (await aggregateSummedCounters(node, grid, context)) ?? (await aggregateSeriesStreaming(node, grid, context));
   if (summed !== undefined) return summed;
   const [rows, values] = await Promise.all([
     context.vector(node.body, grid),
     parameter === undefined ? new Float64Array(steps) : context.scalar(parameter, grid),
   ]);
   if (operator === 'quantile') warnIfInvalidQuantile(values, context);
-  return aggregateRows({ operator, grouping, steps }, rows, values);
+  return aggregatePromqlRows({ operator, grouping, steps }, rows, values);
 }

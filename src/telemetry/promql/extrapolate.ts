@@ -4,7 +4,7 @@
  * Source: promql/functions.go (extrapolatedRate) of Prometheus 3.
  */
 import type { SeriesSamples } from './read-series.ts';
-import { ABSENT_VALUE } from './rows.ts';
+import { ABSENT_SAMPLE_VALUE } from './rows.ts';
 import type { SelectorWindows, WindowIndexRanges } from './windows.ts';
 
 /**
@@ -84,24 +84,27 @@ function sumAfter(numbers: Float64Array, from: number, last: number): number {
 }
 
 /**
- * Computes all steps of one series. A step without a result is `ABSENT_VALUE`. The result is written to the buffer `room` if
+ * Computes all steps of one series. A step without a result is `ABSENT_SAMPLE_VALUE`. The result is written to the buffer `room` if
  * one is given.
  */
 export type SeriesFunction = (series: SeriesSamples, windows: WindowIndexRanges, room?: Float64Array) => Float64Array;
 
-export interface Extrapolation {
+export interface RateExtrapolationMode {
   isCounter: boolean;
   isRate: boolean;
 }
 
-export const EXTRAPOLATED_FUNCTIONS: ReadonlyMap<string, Extrapolation> = new Map([
+export const EXTRAPOLATED_FUNCTIONS: ReadonlyMap<string, RateExtrapolationMode> = new Map([
   ['rate', { isCounter: true, isRate: true }],
   ['increase', { isCounter: true, isRate: false }],
   ['delta', { isCounter: false, isRate: false }],
 ]);
 
 /** Returns a function that computes all steps of a series, to be called for one series after another. */
-export function createRateExtrapolator({ isCounter, isRate }: Extrapolation, reading: SelectorWindows): SeriesFunction {
+export function createRateExtrapolator(
+  { isCounter, isRate }: RateExtrapolationMode,
+  reading: SelectorWindows,
+): SeriesFunction {
   let known: { windows: WindowIndexRanges; stretch: ExtrapolationFactors } | undefined;
   const seconds = isRate ? reading.rangeMs / 1000 : 1;
   return ({ times, values, counts, losses = NONE }, windows, room) => {
@@ -127,7 +130,7 @@ function increases(
     const at = from[step] ?? 0;
     const last = (to[step] ?? 0) - 1;
     if (last <= at) {
-      result[step] = ABSENT_VALUE;
+      result[step] = ABSENT_SAMPLE_VALUE;
       continue;
     }
     const first = values[at] ?? 0;
@@ -146,6 +149,6 @@ function differences(
   for (let step = 0; step < result.length; step++) {
     const at = from[step] ?? 0;
     const last = (to[step] ?? 0) - 1;
-    result[step] = last <= at ? ABSENT_VALUE : ((values[last] ?? 0) - (values[at] ?? 0)) * (whole[step] ?? 1);
+    result[step] = last <= at ? ABSENT_SAMPLE_VALUE : ((values[last] ?? 0) - (values[at] ?? 0)) * (whole[step] ?? 1);
   }
 }

@@ -14,7 +14,7 @@ const WIDTH_MAX = 100;
 const INDENT = '  ';
 
 /** Formats a query. Its comments are lost. @throws ExpressionProblem */
-export function formatQuery(query: string | PromqlExpression): string {
+export function formatPromqlQuery(query: string | PromqlExpression): string {
   return write(typeof query === 'string' ? parsePromql(query) : query, '');
 }
 

@@ -1,8 +1,8 @@
 /** Quantiles and fractions of classic histograms: one series for each upper bound, in the label `le`, with cumulative counts. */
 import {
-  ABSENT_VALUE,
-  absentRow,
-  isAllAbsent,
+  ABSENT_SAMPLE_VALUE,
+  absentSampleRow,
+  areAllSamplesAbsent,
   keyOf,
   METRIC_NAME_LABEL,
   omitSeriesLabels,
@@ -34,13 +34,13 @@ export function mapHistograms(
 ): PromqlRow[] {
   const result: PromqlRow[] = [];
   for (const { labels, bounds, rows: counted } of histogramsIn(rows)) {
-    const values = absentRow(steps);
+    const values = absentSampleRow(steps);
     for (let step = 0; step < steps; step++) {
       const stepBounds: number[] = [];
       const counts: number[] = [];
       for (const [index, bound] of bounds.entries()) {
-        const count = counted[index]?.[step] ?? ABSENT_VALUE;
-        if (count === ABSENT_VALUE) continue;
+        const count = counted[index]?.[step] ?? ABSENT_SAMPLE_VALUE;
+        if (count === ABSENT_SAMPLE_VALUE) continue;
         // The same bound may be written as 1 and as 1.0, for instance by two versions of a program.
         if (stepBounds.at(-1) === bound) counts[counts.length - 1] = (counts.at(-1) ?? 0) + count;
         else {
@@ -52,7 +52,7 @@ export function mapHistograms(
       rising(counts);
       values[step] = compute(step, stepBounds, counts);
     }
-    if (!isAllAbsent(values)) result.push({ labels, values });
+    if (!areAllSamplesAbsent(values)) result.push({ labels, values });
   }
   return result;
 }

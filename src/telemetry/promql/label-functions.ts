@@ -1,6 +1,6 @@
 /** The functions label_replace, label_join and sorting by labels, which read no values. */
 import { compileRegexp, type Regexp, RegexpError } from '#src/base/re2.ts';
-import { QueryProblem } from './problems.ts';
+import { PromqlQueryError } from './problems.ts';
 import { keyOf, mergeRowsByLabels, type PromqlRow, withLabel } from './rows.ts';
 
 /**
@@ -18,7 +18,7 @@ export function labelReplace(
     regexp = compileRegexp(`^(?s:${pattern})$`);
   } catch (error) {
     if (!(error instanceof RegexpError)) throw error;
-    throw new QueryProblem('execution', `invalid regular expression in label_replace(): ${pattern}`);
+    throw new PromqlQueryError('execution', `invalid regular expression in label_replace(): ${pattern}`);
   }
   const names = groupNames(pattern);
   const known = new Map<string, string | undefined>();
@@ -80,7 +80,7 @@ export function labelJoin(
 }
 
 function refuseName(name: string, which: string, call: string): void {
-  if (name === '') throw new QueryProblem('execution', `invalid ${which} label name in ${call}(): ${name}`);
+  if (name === '') throw new PromqlQueryError('execution', `invalid ${which} label name in ${call}(): ${name}`);
 }
 
 /** Sorts rows by labels in natural order, so that n2 comes before n10. */

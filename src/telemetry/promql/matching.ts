@@ -1,12 +1,12 @@
 /** Operators between two vectors. They pair up matching elements, and report ambiguous matches. */
 import { binaryOperatorFunction, dropsMetricName } from './operators.ts';
-import { QueryProblem } from './problems.ts';
+import { PromqlQueryError } from './problems.ts';
 import {
-  ABSENT_VALUE,
-  absentRow,
+  ABSENT_SAMPLE_VALUE,
+  absentSampleRow,
+  areAllSamplesAbsent,
   duplicateLabelsetError,
   formatSeriesLabels,
-  isAllAbsent,
   keyOf,
   labelKeyWith,
   labelKeyWithout,
@@ -44,11 +44,11 @@ function bySignature(rows: readonly PromqlRow[], matching: VectorMatching): Map<
 function presence(rows: readonly PromqlRow[], steps: number): Uint8Array {
   const present = new Uint8Array(steps);
   for (const { values } of rows)
-    for (let step = 0; step < steps; step++) if (values[step] !== ABSENT_VALUE) present[step] = 1;
+    for (let step = 0; step < steps; step++) if (values[step] !== ABSENT_SAMPLE_VALUE) present[step] = 1;
   return present;
 }
 
-export function combineSets(
+export function applyPromqlSetOperator(
   { operator, matching = EQUAL, steps }: { operator: SetOperator; matching: VectorMatching | undefined; steps: number },
   left: readonly PromqlRow[],
   right: readonly PromqlRow[],
@@ -60,8 +60,8 @@ export function combineSets(
     return rows.flatMap((row) => {
       const present = presences.get(sign(row));
       if (present === undefined) return wanted === 0 ? [row] : [];
-      const values = row.values.map((value, step) => (present[step] === wanted ? value : ABSENT_VALUE));
-      return isAllAbsent(values) ? [] : [{ labels: row.labels, values }];
+      const values = row.values.map((value, step) => (present[step] === wanted ? value : ABSENT_SAMPLE_VALUE));
+      return areAllSamplesAbsent(values) ? [] : [{ labels: row.labels, values }];
     });
   };
   if (operator === 'and') return keep(left, right, 1);
@@ -77,7 +77,7 @@ export interface VectorOperation {
 }
 
 /** Combines the matching elements of two vectors. @throws QueryProblem if an element has several matches */
-export function combineVectors(
+export function applyPromqlVectorOperator(
   operation: VectorOperation,
   left: readonly PromqlRow[],
   right: readonly PromqlRow[],
@@ -107,7 +107,7 @@ function refuseTwins(group: readonly PromqlRow[], both: Uint8Array, matching: Ve
   const seen: (PromqlRow | undefined)[] = [];
   for (const row of group)
     for (const [step, value] of row.values.entries()) {
-      if (value === ABSENT_VALUE || both[step] === 0) continue;
+      if (value === ABSENT_SAMPLE_VALUE || both[step] === 0) continue;
       const other = seen[step];
       if (other === undefined) {
         seen[step] = row;
@@ -117,7 +117,7 @@ function refuseTwins(group: readonly PromqlRow[], both: Uint8Array, matching: Ve
         ? pickSeriesLabels(row.labels, matching.labels)
         : omitSeriesLabels(row.labels, new Set([...matching.labels, METRIC_NAME_LABEL]));
       const side = matching.many === 'right' ? 'left' : 'right';
-      throw new QueryProblem(
+      throw new PromqlQueryError(
         'execution',
         `found duplicate series for the match group ${formatSeriesLabels(labels)} on the ${side} hand-side of the operation: ` +
           `[${formatSeriesLabels(row.labels)}, ${formatSeriesLabels(other.labels)}];many-to-many matching not allowed: matching labels must be unique on one side`,
@@ -148,18 +148,18 @@ class Results {
     const met = this.#matching.many === undefined ? this.#metAt(signature) : undefined;
     const labels = this.#labels(many, one);
     const key = keyOf(labels);
-    const result = this.#byKey.get(key) ?? { labels, values: absentRow(steps), signatures: [] };
+    const result = this.#byKey.get(key) ?? { labels, values: absentSampleRow(steps), signatures: [] };
     for (let step = 0; step < steps; step++) {
-      const from = many.values[step] ?? ABSENT_VALUE;
-      const to = one.values[step] ?? ABSENT_VALUE;
-      if (from === ABSENT_VALUE || to === ABSENT_VALUE) continue;
+      const from = many.values[step] ?? ABSENT_SAMPLE_VALUE;
+      const to = one.values[step] ?? ABSENT_SAMPLE_VALUE;
+      if (from === ABSENT_SAMPLE_VALUE || to === ABSENT_SAMPLE_VALUE) continue;
       if (met !== undefined) {
         if (met[step] === 1) throw multiple('many-to-one matching must be explicit (group_left/group_right)');
         met[step] = 1;
       }
       const value = swapped ? this.#compute(to, from) : this.#compute(from, to);
-      if (value === ABSENT_VALUE) continue;
-      if (result.values[step] !== ABSENT_VALUE)
+      if (value === ABSENT_SAMPLE_VALUE) continue;
+      if (result.values[step] !== ABSENT_SAMPLE_VALUE)
         throw result.signatures.includes(signature)
           ? multiple('grouping labels must ensure unique matches')
           : duplicateLabelsetError();
@@ -170,7 +170,7 @@ class Results {
   }
 
   rows(): PromqlRow[] {
-    return [...this.#byKey.values()].filter(({ values }) => !isAllAbsent(values));
+    return [...this.#byKey.values()].filter(({ values }) => !areAllSamplesAbsent(values));
   }
 
   #metAt(signature: string): Uint8Array {
@@ -190,6 +190,6 @@ class Results {
   }
 }
 
-function multiple(reason: string): QueryProblem {
-  return new QueryProblem('execution', `multiple matches for labels: ${reason}`);
+function multiple(reason: string): PromqlQueryError {
+  return new PromqlQueryError('execution', `multiple matches for labels: ${reason}`);
 }

@@ -1,7 +1,7 @@
 /**
  * Operators between two numbers, and between a vector and a scalar.
  */
-import { ABSENT_VALUE, dropMetricName, type PromqlRow } from './rows.ts';
+import { ABSENT_SAMPLE_VALUE, dropMetricName, type PromqlRow } from './rows.ts';
 import { type ArithmeticOperator, COMPARISON_OPERATORS, type ComparisonOperator, isOperatorIn } from './tree.ts';
 
 type Compute = (left: number, right: number) => number;
@@ -31,7 +31,7 @@ export function binaryOperatorFunction(operator: ArithmeticOperator | Comparison
   if (!isOperatorIn(COMPARISON_OPERATORS, operator)) return ARITHMETIC_FUNCTIONS[operator];
   const holds = COMPARISON_FUNCTIONS[operator];
   if (bool) return (left, right) => (holds(left, right) ? 1 : 0);
-  return (left, right) => (holds(left, right) ? left : ABSENT_VALUE);
+  return (left, right) => (holds(left, right) ? left : ABSENT_SAMPLE_VALUE);
 }
 
 /** Whether an operator drops the metric name, because its result is a different metric than the operand. */
@@ -60,11 +60,11 @@ export function combineVectorAndScalar(
   const computed = rows.map(({ labels, values }) => ({
     labels,
     values: values.map((value, step) => {
-      if (value === ABSENT_VALUE) return ABSENT_VALUE;
+      if (value === ABSENT_SAMPLE_VALUE) return ABSENT_SAMPLE_VALUE;
       const other = scalar[step] ?? NaN;
       if (vector === 'left') return compute(value, other);
       const result = compute(other, value);
-      return filters && result !== ABSENT_VALUE ? value : result;
+      return filters && result !== ABSENT_SAMPLE_VALUE ? value : result;
     }),
   }));
   return dropsMetricName(operator, bool) ? dropMetricName(computed) : computed;

@@ -6,7 +6,7 @@
  */
 export type QueryErrorType = 'bad_data' | 'execution' | 'timeout' | 'canceled' | 'internal';
 
-export class QueryProblem extends Error {
+export class PromqlQueryError extends Error {
   override readonly name = 'QueryProblem';
   readonly errorType: QueryErrorType;
 
@@ -17,7 +17,7 @@ export class QueryProblem extends Error {
 }
 
 /** Thrown when the text is not a valid expression. The message starts with the line and column, counted from 1. */
-export class ExpressionProblem extends QueryProblem {
+export class PromqlExpressionError extends PromqlQueryError {
   readonly line: number;
   readonly column: number;
 

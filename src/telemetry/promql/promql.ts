@@ -6,21 +6,21 @@
  * Read next: read.ts (text → tree), evaluate.ts (tree → rows), call.ts (functions).
  */
 import { RegexpError } from '#src/base/re2.ts';
-import { SelectorProblem } from '../series/matchers.ts';
+import { SeriesSelectorError } from '../series/matchers.ts';
 import type { SeriesSource } from '../series/series.ts';
 import { type QueryResult, toMatrixResult, toQueryResultPoint, toVectorResult } from './answer.ts';
 import { promqlTypeOf } from './check.ts';
-import { type PromqlContext, QueryBudget, type QueryLimits } from './context.ts';
+import { type PromqlContext, PromqlQueryBudget, type PromqlQueryLimits } from './context.ts';
 import { createPromqlContext } from './evaluate.ts';
-import { QueryProblem } from './problems.ts';
-import { rangeReadWindows, readRanges } from './read-series.ts';
+import { PromqlQueryError } from './problems.ts';
+import { rangeVectorWindows, readRangeVector } from './read-series.ts';
 import { parsePromql } from './read.ts';
 import { type PromqlExpression, stripParentheses } from './tree.ts';
 import { findWindowIndexRanges, type QueryStepGrid } from './windows.ts';
 
-export { formatQuery } from './format.ts';
-export { QUERY_LIMITS, type QueryLimits } from './context.ts';
-export { QueryProblem } from './problems.ts';
+export { formatPromqlQuery } from './format.ts';
+export { PROMQL_QUERY_LIMITS, type PromqlQueryLimits } from './context.ts';
+export { PromqlQueryError } from './problems.ts';
 export { parsePromql as readExpression, type PromqlExpression as Expression };
 
 /** The time of an instant query, or of a range query with both ends included. */
@@ -40,14 +40,14 @@ export async function evaluatePromql(
   query: string | PromqlExpression,
   time: QueryTime,
   source: SeriesSource,
-  limits: QueryLimits,
+  limits: PromqlQueryLimits,
 ): Promise<PromqlResult> {
   const grid = gridOf(time, limits);
   const expression = typeof query === 'string' ? parsePromql(query) : query;
   const context = createPromqlContext({
     source,
     limits,
-    budget: new QueryBudget(limits),
+    budget: new PromqlQueryBudget(limits),
     times: 'timeMs' in time ? { startMs: time.timeMs, endMs: time.timeMs } : time,
     missing: new Set<string>(),
     warnings: new Set<string>(),
@@ -57,24 +57,24 @@ export async function evaluatePromql(
     const result = await resultOf(expression, grid, { context, isRange: !('timeMs' in time) });
     return { ...result, warnings: [...context.warnings], missing: [...context.missing].toSorted() };
   } catch (error) {
-    if (error instanceof RegexpError || error instanceof SelectorProblem)
-      throw new QueryProblem('execution', error.message);
+    if (error instanceof RegexpError || error instanceof SeriesSelectorError)
+      throw new PromqlQueryError('execution', error.message);
     throw error;
   }
 }
 
-function gridOf(time: QueryTime, { stepsMax }: QueryLimits): QueryStepGrid {
+function gridOf(time: QueryTime, { stepsMax }: PromqlQueryLimits): QueryStepGrid {
   if ('timeMs' in time) return { startMs: time.timeMs, stepMs: 0, steps: 1 };
   const { startMs, endMs, stepMs } = time;
-  if (!(endMs >= startMs)) throw new QueryProblem('bad_data', 'end timestamp must not be before start time');
+  if (!(endMs >= startMs)) throw new PromqlQueryError('bad_data', 'end timestamp must not be before start time');
   if (!(stepMs > 0))
-    throw new QueryProblem(
+    throw new PromqlQueryError(
       'bad_data',
       'zero or negative query resolution step widths are not accepted. Try a positive integer',
     );
   const steps = Math.floor((endMs - startMs) / stepMs) + 1;
   if (steps - 1 > stepsMax)
-    throw new QueryProblem(
+    throw new PromqlQueryError(
       'bad_data',
       `exceeded maximum resolution of ${stepsMax} points per timeseries. Try decreasing the query resolution (?step=XX)`,
     );
@@ -92,7 +92,7 @@ async function resultOf(
     if (type === 'scalar')
       return toMatrixResult([{ labels: {}, values: await context.scalar(expression, grid) }], grid);
     const name = type === 'matrix' ? 'range vector' : type;
-    throw new QueryProblem(
+    throw new PromqlQueryError(
       'bad_data',
       `invalid expression type "${name}" for range query, must be Scalar or instant Vector`,
     );
@@ -116,9 +116,9 @@ async function resultOf(
 /** Returns the raw samples, as an instant query for `x[5m]` does. */
 async function samplesOf(node: PromqlExpression, grid: QueryStepGrid, context: PromqlContext): Promise<QueryResult> {
   if (node.type !== 'selector' && node.type !== 'subquery') throw new Error(`${node.type} is no range`);
-  const reading = rangeReadWindows(node, grid, context);
+  const reading = rangeVectorWindows(node, grid, context);
   const result: Extract<QueryResult, { resultType: 'matrix' }>['result'] = [];
-  for (const { labels, times, values } of await readRanges(node, grid, context)) {
+  for (const { labels, times, values } of await readRangeVector(node, grid, context)) {
     context.budget.hold(times.length);
     const { from, to } = findWindowIndexRanges(times, reading);
     const first = from[0] ?? 0;

@@ -1,9 +1,9 @@
 /**
- * Functions of the samples in a window, such as `max_over_time(x[1h])`. Each returns one number, or `ABSENT_VALUE`.
+ * Functions of the samples in a window, such as `max_over_time(x[1h])`. Each returns one number, or `ABSENT_SAMPLE_VALUE`.
  * Read next: extrapolate.ts (rate, increase and delta).
  */
-import { QueryProblem } from './problems.ts';
-import { ABSENT_VALUE } from './rows.ts';
+import { PromqlQueryError } from './problems.ts';
+import { ABSENT_SAMPLE_VALUE } from './rows.ts';
 import { KahanSum, meanOf, quantileOf, varianceOf } from './sums.ts';
 
 /**
@@ -50,14 +50,15 @@ export const RANGE_FUNCTIONS: ReadonlyMap<string, RangeFunction> = new Map<strin
   ['resets', resets],
   [
     'deriv',
-    (window) => (window.to - window.from < 2 ? ABSENT_VALUE : line(window, window.times[window.from] ?? 0).slope),
+    (window) =>
+      window.to - window.from < 2 ? ABSENT_SAMPLE_VALUE : line(window, window.times[window.from] ?? 0).slope,
   ],
   ['predict_linear', predict],
   ['double_exponential_smoothing', smoothed],
 ]);
 
 /** The functions that read only the first or the last sample of a window. */
-export const EDGE_ONLY_FUNCTIONS: ReadonlySet<string> = new Set([
+export const FIRST_OR_LAST_SAMPLE_FUNCTIONS: ReadonlySet<string> = new Set([
   ...['first_over_time', 'last_over_time', 'present_over_time', 'ts_of_first_over_time', 'ts_of_last_over_time'],
 ]);
 
@@ -66,7 +67,7 @@ export const NAME_PRESERVING_FUNCTIONS: ReadonlySet<string> = new Set(['first_ov
 
 /** Returns the difference between the last two samples: per second for a counter, otherwise absolute. */
 function lastDifference({ times, values, from, to }: SampleWindow, isCounter: boolean): number {
-  if (to - from < 2) return ABSENT_VALUE;
+  if (to - from < 2) return ABSENT_SAMPLE_VALUE;
   const last = values[to - 1] ?? 0;
   const before = values[to - 2] ?? 0;
   if (!isCounter) return last - before;
@@ -146,7 +147,7 @@ function line({ times, values, from, to }: SampleWindow, zeroMs: number): { slop
 }
 
 function predict(window: SampleWindow): number {
-  if (window.to - window.from < 2) return ABSENT_VALUE;
+  if (window.to - window.from < 2) return ABSENT_SAMPLE_VALUE;
   const { slope, value } = line(window, window.stepMs);
   return slope * (window.args[0] ?? NaN) + value;
 }
@@ -158,8 +159,8 @@ function smoothed({ values, from, to, args }: SampleWindow): number {
     ['trend', trend],
   ] as const)
     if (!(factor > 0 && factor < 1))
-      throw new QueryProblem('execution', `invalid ${name} factor. Expected: 0 < factor < 1, got: ${factor}`);
-  if (to - from < 2) return ABSENT_VALUE;
+      throw new PromqlQueryError('execution', `invalid ${name} factor. Expected: 0 < factor < 1, got: ${factor}`);
+  if (to - from < 2) return ABSENT_SAMPLE_VALUE;
   let before = 0;
   let now = values[from] ?? 0;
   let slope = (values[from + 1] ?? 0) - now;

@@ -1,7 +1,7 @@
 /** Parser helpers that need no syntax tree of Kontiki's own: parsing durations, and rejecting experimental syntax. */
 import type { SyntaxNode } from '@lezer/common';
 import { parsePromqlNumber } from './literals.ts';
-import { ExpressionProblem } from './problems.ts';
+import { PromqlExpressionError } from './problems.ts';
 
 /** Returns the children of a syntax node, skipping comments. */
 export function syntaxChildren(node: SyntaxNode): SyntaxNode[] {
@@ -27,14 +27,14 @@ const UNSUPPORTED: Record<string, string> = {
 export function rejectExperimentalSyntax(text: string, node: SyntaxNode): void {
   const name = UNSUPPORTED[node.name];
   if (name !== undefined)
-    throw new ExpressionProblem(text, node.from, `"${name}" is an experiment of Prometheus and not supported here`);
+    throw new PromqlExpressionError(text, node.from, `"${name}" is an experiment of Prometheus and not supported here`);
 }
 
 /** Reads a duration in milliseconds. @throws ExpressionProblem unless it is positive */
 export function parsePositiveDurationMs(text: string, node: SyntaxNode): number {
   const ms = Math.round(parseDurationNodeSeconds(text, node) * 1000);
-  if (!(ms > 0)) throw new ExpressionProblem(text, node.from, 'duration must be greater than 0');
-  if (!Number.isSafeInteger(ms)) throw new ExpressionProblem(text, node.from, 'duration out of range');
+  if (!(ms > 0)) throw new PromqlExpressionError(text, node.from, 'duration must be greater than 0');
+  if (!Number.isSafeInteger(ms)) throw new PromqlExpressionError(text, node.from, 'duration out of range');
   return ms;
 }
 

@@ -1,9 +1,9 @@
 /** Reads the data of selectors and subqueries, finding the samples for each query step. */
 import { counterResetLosses } from '../series/losses.ts';
 import { ScratchBuffer, type SeriesLabels, STALE_MARKER, type TimeSeries } from '../series/series.ts';
-import type { PromqlContext, QueryBounds } from './context.ts';
-import { QueryProblem } from './problems.ts';
-import { ABSENT_VALUE, isAllAbsent, type PromqlRow } from './rows.ts';
+import type { PromqlContext, PromqlQueryBounds } from './context.ts';
+import { PromqlQueryError } from './problems.ts';
+import { ABSENT_SAMPLE_VALUE, areAllSamplesAbsent, type PromqlRow } from './rows.ts';
 import type { PromqlSelector, Subquery, TimeShiftModifiers } from './tree.ts';
 import { memoizeWindowRanges, type QueryStepGrid, type SelectorWindows } from './windows.ts';
 
@@ -31,7 +31,7 @@ function readingOf(
   shift: TimeShiftModifiers,
   rangeMs: number,
   grid: QueryStepGrid,
-  times: QueryBounds,
+  times: PromqlQueryBounds,
 ): SelectorWindows {
   const { at, offsetMs } = shift;
   const fixedMs =
@@ -61,7 +61,7 @@ export async function selectPromqlSeries(
   for (const node of missing) context.missing.add(node);
   const { seriesMax } = context.limits;
   if (series.length > seriesMax)
-    throw new QueryProblem(
+    throw new PromqlQueryError(
       'execution',
       `a selector finds ${series.length} series, more than ${seriesMax}: choose fewer by more labels`,
     );
@@ -78,7 +78,7 @@ export async function readInstantVector(
 }
 
 /** Reads the time at which the newest sample of each step was taken, as `timestamp(x)` gives it. */
-export async function readTimestamps(
+export async function readSampleTimestamps(
   selector: PromqlSelector,
   grid: QueryStepGrid,
   context: PromqlContext,
@@ -128,10 +128,10 @@ export async function streamInstantVector(
     const found = room ?? new Float64Array(grid.steps);
     for (let step = 0; step < grid.steps; step++) {
       const last = (to[step] ?? 0) - 1;
-      const value = last < (from[step] ?? 0) ? ABSENT_VALUE : (values[last] ?? ABSENT_VALUE);
-      found[step] = what === 'value' || value === ABSENT_VALUE ? value : (times[last] ?? 0) / 1000;
+      const value = last < (from[step] ?? 0) ? ABSENT_SAMPLE_VALUE : (values[last] ?? ABSENT_SAMPLE_VALUE);
+      found[step] = what === 'value' || value === ABSENT_SAMPLE_VALUE ? value : (times[last] ?? 0) / 1000;
     }
-    if (!isAllAbsent(found)) take(series, found);
+    if (!areAllSamplesAbsent(found)) take(series, found);
     const pause = context.budget.pause(times.length + grid.steps);
     if (pause !== undefined) await pause;
   }
@@ -141,18 +141,18 @@ export async function streamInstantVector(
  * Reads `x[5m]` or `x[1h:5m]`. The values of a series are overwritten when the next one is read. A caller that `needs`
  * only the window edges may get series without their other samples.
  */
-export async function readRanges(
+export async function readRangeVector(
   node: PromqlSelector | Subquery,
   grid: QueryStepGrid,
   context: PromqlContext,
   needs: 'all' | 'edges' = 'all',
 ): Promise<Iterable<SeriesSamples>> {
-  const reading = rangeReadWindows(node, grid, context);
+  const reading = rangeVectorWindows(node, grid, context);
   if (node.type === 'selector') return samplesOf(await selectPromqlSeries(node, reading, context, needs), needs);
   const inner = innerGrid(reading, node.stepMs ?? context.limits.subqueryStepMs);
   if (inner.steps < 1) return [];
   if (inner.steps > context.limits.samplesMax)
-    throw new QueryProblem('execution', `the subquery has ${inner.steps} steps: choose a larger one`);
+    throw new PromqlQueryError('execution', `the subquery has ${inner.steps} steps: choose a larger one`);
   const times = new Float64Array(inner.steps).map((_, step) => inner.startMs + step * inner.stepMs);
   const rows = await context.vector(node.body, inner);
   return samplesOf(
@@ -161,7 +161,7 @@ export async function readRanges(
   );
 }
 
-export function rangeReadWindows(
+export function rangeVectorWindows(
   node: PromqlSelector | Subquery,
   grid: QueryStepGrid,
   context: PromqlContext,

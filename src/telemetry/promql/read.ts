@@ -7,11 +7,11 @@
 import type { SyntaxNode, Tree } from '@lezer/common';
 import { parser } from '@prometheus-io/lezer-promql';
 import { unquote } from '#src/base/go-template/quoted.ts';
-import { compileMatcher, SelectorProblem } from '../series/matchers.ts';
+import { compileSeriesLabelMatcher, SeriesSelectorError } from '../series/matchers.ts';
 import type { SeriesLabelMatcher } from '../series/series.ts';
 import { checkPromqlNode } from './check.ts';
 import { parsePromqlNumber } from './literals.ts';
-import { ExpressionProblem } from './problems.ts';
+import { PromqlExpressionError } from './problems.ts';
 import {
   parseDurationNodeSeconds,
   parsePositiveDurationMs,
@@ -37,11 +37,11 @@ const DEPTH_MAX = 500;
 /** Reads and checks an expression. @throws ExpressionProblem, whose message begins with line and column */
 export function parsePromql(text: string): PromqlExpression {
   if (text.length > LENGTH_MAX)
-    throw new ExpressionProblem(text, 0, `the expression has ${text.length} characters, more than ${LENGTH_MAX}`);
+    throw new PromqlExpressionError(text, 0, `the expression has ${text.length} characters, more than ${LENGTH_MAX}`);
   const tree = parser.parse(text);
   refuseErrors(tree, text);
   const top = syntaxChildren(tree.topNode)[0];
-  if (top === undefined) throw new ExpressionProblem(text, 0, 'no expression found in input');
+  if (top === undefined) throw new PromqlExpressionError(text, 0, 'no expression found in input');
   return new Reader(text).expression(top, 0);
 }
 
@@ -50,7 +50,7 @@ function refuseErrors(tree: Tree, text: string): void {
   do {
     if (!cursor.type.isError) continue;
     const { at, message } = describePromqlSyntaxError(text, cursor.from);
-    throw new ExpressionProblem(text, at, message);
+    throw new PromqlExpressionError(text, at, message);
   } while (cursor.next());
 }
 
@@ -67,7 +67,7 @@ class Reader {
   }
 
   #fail(node: SyntaxNode, message: string): never {
-    throw new ExpressionProblem(this.#text, node.from, message);
+    throw new PromqlExpressionError(this.#text, node.from, message);
   }
 
   expression(node: SyntaxNode, depth: number): PromqlExpression {
@@ -189,7 +189,7 @@ class Reader {
     if (metric !== undefined) {
       if (named !== undefined) this.#fail(node, `metric name must not be set twice: "${metric}" or "${named.value}"`);
       matchers.push({ name: '__name__', type: '=', value: metric });
-    } else if (matchers.every((matcher) => compileMatcher(matcher)(''))) {
+    } else if (matchers.every((matcher) => compileSeriesLabelMatcher(matcher)(''))) {
       this.#fail(node, 'vector selector must contain at least one non-empty matcher');
     }
     return { type: 'selector', from: node.from, to: node.to, metric, matchers, shift: { offsetMs: 0 } };
@@ -207,9 +207,9 @@ class Reader {
       value: this.#string(value),
     };
     try {
-      compileMatcher(made);
+      compileSeriesLabelMatcher(made);
     } catch (error) {
-      if (!(error instanceof SelectorProblem)) throw error;
+      if (!(error instanceof SeriesSelectorError)) throw error;
       this.#fail(node, error.message);
     }
     return made;

@@ -1,16 +1,16 @@
 /**
  * The rows that a query computes with: one row per series, with one value per step. A step without a sample holds
- * `ABSENT_VALUE`. Label sets are compared by keys, which list names and values sorted by name.
+ * `ABSENT_SAMPLE_VALUE`. Label sets are compared by keys, which list names and values sorted by name.
  */
 import { seriesKeyOf } from '../series/labels.ts';
 import { type SeriesLabels, STALE_MARKER } from '../series/series.ts';
-import { QueryProblem } from './problems.ts';
+import { PromqlQueryError } from './problems.ts';
 
 /**
  * The value of a step that has no sample. It is the staleness marker, which has the same meaning and which no
  * computation produces.
  */
-export const ABSENT_VALUE = STALE_MARKER;
+export const ABSENT_SAMPLE_VALUE = STALE_MARKER;
 
 export interface PromqlRow {
   labels: SeriesLabels;
@@ -88,7 +88,7 @@ export function dropMetricName(rows: readonly PromqlRow[], apart = false): Promq
  * Checks that series stay distinct without their metric name, which the result drops. @throws QueryProblem if two
  * differ only by name
  */
-export function requireDistinctWithoutName(
+export function requireDistinctWithoutMetricName(
   all: readonly { labels: SeriesLabels; unnamed?: number | undefined }[],
 ): void {
   const name = all[0]?.labels[METRIC_NAME_LABEL];
@@ -114,8 +114,8 @@ export function mergeRowsByLabels(rows: readonly PromqlRow[]): PromqlRow[] {
     }
     const values = other.values.slice();
     for (const [step, value] of row.values.entries()) {
-      if (value === ABSENT_VALUE) continue;
-      if (values[step] !== ABSENT_VALUE) throw duplicateLabelsetError();
+      if (value === ABSENT_SAMPLE_VALUE) continue;
+      if (values[step] !== ABSENT_SAMPLE_VALUE) throw duplicateLabelsetError();
       values[step] = value;
     }
     byKey.set(key, { labels: other.labels, values });
@@ -123,15 +123,15 @@ export function mergeRowsByLabels(rows: readonly PromqlRow[]): PromqlRow[] {
   return [...byKey.values()];
 }
 
-export function duplicateLabelsetError(): QueryProblem {
-  return new QueryProblem('execution', 'vector cannot contain metrics with the same labelset');
+export function duplicateLabelsetError(): PromqlQueryError {
+  return new PromqlQueryError('execution', 'vector cannot contain metrics with the same labelset');
 }
 
-export function isAllAbsent(values: Float64Array): boolean {
-  for (let step = 0; step < values.length; step++) if (values[step] !== ABSENT_VALUE) return false;
+export function areAllSamplesAbsent(values: Float64Array): boolean {
+  for (let step = 0; step < values.length; step++) if (values[step] !== ABSENT_SAMPLE_VALUE) return false;
   return true;
 }
 
-export function absentRow(steps: number): Float64Array {
-  return new Float64Array(steps).fill(ABSENT_VALUE);
+export function absentSampleRow(steps: number): Float64Array {
+  return new Float64Array(steps).fill(ABSENT_SAMPLE_VALUE);
 }

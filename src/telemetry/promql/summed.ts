@@ -6,17 +6,17 @@
 import { ScratchBuffer, type SummableCounters, type SeriesLabels, type TimeSeries } from '../series/series.ts';
 import type { PromqlContext } from './context.ts';
 import { createRateExtrapolator, EXTRAPOLATED_FUNCTIONS, ExtrapolationFactors } from './extrapolate.ts';
-import { decodeSeriesSamples, rangeReadWindows, selectPromqlSeries } from './read-series.ts';
+import { decodeSeriesSamples, rangeVectorWindows, selectPromqlSeries } from './read-series.ts';
 import {
-  ABSENT_VALUE,
-  isAllAbsent,
+  ABSENT_SAMPLE_VALUE,
+  areAllSamplesAbsent,
   labelKeyWith,
   METRIC_NAME_LABEL,
   pickSeriesLabels,
   type PromqlRow,
-  requireDistinctWithoutName,
+  requireDistinctWithoutMetricName,
 } from './rows.ts';
-import { StepTotals } from './totals.ts';
+import { QueryStepTotals } from './totals.ts';
 import { stripParentheses, type AggregateExpression } from './tree.ts';
 import { findWindowIndexRanges, type QueryStepGrid, type SelectorWindows, type WindowIndexRanges } from './windows.ts';
 
@@ -27,7 +27,7 @@ const SUMS_MAX = 2_000_000;
 
 interface Group {
   readonly labels: SeriesLabels;
-  readonly totals: StepTotals;
+  readonly totals: QueryStepTotals;
 }
 
 /**
@@ -49,7 +49,7 @@ export async function aggregateSummedCounters(
   const extrapolation = EXTRAPOLATED_FUNCTIONS.get(node.name);
   const range = node.args[0] === undefined ? undefined : stripParentheses(node.args[0]);
   if (extrapolation === undefined || range?.type !== 'selector') return undefined;
-  const reading = rangeReadWindows(range, grid, context);
+  const reading = rangeVectorWindows(range, grid, context);
   const groups = new Map<string, Group>();
   const byTimes = new Map<Float64Array, Alike>();
   for (const series of await selectPromqlSeries(range, reading, context, 'edges')) {
@@ -58,7 +58,7 @@ export async function aggregateSummedCounters(
     if (group === undefined)
       groups.set(
         key,
-        (group = { labels: pickSeriesLabels(series.labels, labels), totals: new StepTotals(grid.steps) }),
+        (group = { labels: pickSeriesLabels(series.labels, labels), totals: new QueryStepTotals(grid.steps) }),
       );
     let alike = byTimes.get(series.times);
     if (alike === undefined) byTimes.set(series.times, (alike = { series: [], groups: [] }));
@@ -80,7 +80,7 @@ export async function aggregateSummedCounters(
         samples.times === times ? windows : findWindowIndexRanges(samples.times, reading),
         row,
       );
-      if (!isAllAbsent(values)) {
+      if (!areAllSamplesAbsent(values)) {
         seen.push(series);
         left.groups[index]?.totals.add(values);
       }
@@ -88,11 +88,11 @@ export async function aggregateSummedCounters(
       if (pause !== undefined) await pause;
     }
   }
-  requireDistinctWithoutName(seen);
+  requireDistinctWithoutMetricName(seen);
   return Array.from(groups.values(), ({ labels: own, totals }) => ({
     labels: own,
     values: operator === 'sum' ? totals.sum() : totals.mean(),
-  })).filter(({ values }) => !isAllAbsent(values));
+  })).filter(({ values }) => !areAllSamplesAbsent(values));
 }
 
 /** A set of series that share the same timestamps, with the aggregation group of each series. */
@@ -223,7 +223,7 @@ class Sums {
       const end = to[step] ?? 0;
       let sum = 0;
       for (let next = at + 1; next < end; next++) sum += increases[next] ?? 0;
-      row[step] = end - at < 2 ? ABSENT_VALUE : sum * (whole[step] ?? 1) - (less?.[step] ?? 0);
+      row[step] = end - at < 2 ? ABSENT_SAMPLE_VALUE : sum * (whole[step] ?? 1) - (less?.[step] ?? 0);
     }
     return row;
   }

@@ -1,7 +1,7 @@
 /** Sums rows step by step, one row at a time, carrying along the rounding error of each addition. */
-import { ABSENT_VALUE } from './rows.ts';
+import { ABSENT_SAMPLE_VALUE } from './rows.ts';
 
-export class StepTotals {
+export class QueryStepTotals {
   readonly counts: Int32Array;
   readonly #totals: Float64Array;
   readonly #lost: Float64Array;
@@ -19,8 +19,8 @@ export class StepTotals {
     const totals = this.#totals;
     const lost = this.#lost;
     for (let step = 0; step < counts.length; step++) {
-      const value = values[step] ?? ABSENT_VALUE;
-      if (value === ABSENT_VALUE) continue;
+      const value = values[step] ?? ABSENT_SAMPLE_VALUE;
+      if (value === ABSENT_SAMPLE_VALUE) continue;
       counts[step] = (counts[step] ?? 0) + members;
       // Most counters are constant most of the time.
       if (value === 0 && (counts[step] ?? 0) > members) continue;
@@ -34,7 +34,7 @@ export class StepTotals {
 
   sum(): Float64Array {
     return this.#totals.map((total, step) => {
-      if (this.counts[step] === 0) return ABSENT_VALUE;
+      if (this.counts[step] === 0) return ABSENT_SAMPLE_VALUE;
       // An infinite sum needs no rounding correction.
       const lost = this.#lost[step] ?? 0;
       return lost === 0 || !Number.isFinite(total) ? total : total + lost;
@@ -42,6 +42,8 @@ export class StepTotals {
   }
 
   mean(): Float64Array {
-    return this.sum().map((total, step) => (total === ABSENT_VALUE ? ABSENT_VALUE : total / (this.counts[step] ?? 1)));
+    return this.sum().map((total, step) =>
+      total === ABSENT_SAMPLE_VALUE ? ABSENT_SAMPLE_VALUE : total / (this.counts[step] ?? 1),
+    );
   }
 }

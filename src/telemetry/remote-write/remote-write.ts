@@ -15,9 +15,9 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { compileRegexp } from '#src/base/re2.ts';
-import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
+import { telemetryReceiverName, type TelemetryReceiverState } from '#src/telemetry/receiver-state.ts';
 import { type RemoteWriteSettings, resolvedSettingHeaders } from '#src/telemetry/settings-object.ts';
-import { postToReceiver } from '../notify/post.ts';
+import { postToAlertReceiver } from '../notify/post.ts';
 import type { MetricSample, SeriesLabels } from '../series/series.ts';
 import { openRemoteWriteQueue, type RemoteWriteQueue } from './queue.ts';
 import { encodeRemoteWriteRequest, type OutgoingSeries } from './write-request.ts';
@@ -48,7 +48,7 @@ export interface RemoteWriter {
   use(stores: readonly RemoteWriteSettings[], externalLabels: SeriesLabels): void;
   /** Accepts samples that are being stored locally. They are consumed before the call returns. */
   take(timeMs: number, samples: Iterable<MetricSample>): void;
-  states(): ReceiverState[];
+  states(): TelemetryReceiverState[];
   /** Stops sending. Waiting requests stay in their files. */
   stop(): void;
 }
@@ -133,9 +133,9 @@ class Sink {
     else this.#gather ??= this.#clock.after(GATHER_MS, () => this.#pack());
   }
 
-  state(): ReceiverState {
+  state(): TelemetryReceiverState {
     const waiting = this.#waiting.length + this.#queue.samples;
-    const receiver = receiverName(this.#store.url);
+    const receiver = telemetryReceiverName(this.#store.url);
     return {
       what: 'samples',
       receiver,
@@ -224,7 +224,7 @@ class Sink {
       ...resolvedSettingHeaders(headers),
     };
     try {
-      const { status, said, retryAfterMs } = await postToReceiver(url, {
+      const { status, said, retryAfterMs } = await postToAlertReceiver(url, {
         headers: all,
         body,
         timeoutMs: TIMEOUT_MS,

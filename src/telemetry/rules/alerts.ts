@@ -33,7 +33,7 @@ export interface PreviousAlertState {
   wasFiring: boolean;
 }
 
-export interface RuleResultElement {
+export interface PrometheusRuleSample {
   labels: SeriesLabels;
   value: number;
 }
@@ -53,7 +53,7 @@ export const alertKey = (labels: SeriesLabels): string =>
  * this process restarted.
  * @throws Error if two elements map to the same alert
  */
-export function nextAlerts<E>(
+export function alertsAfterEvaluation<E>(
   rule: Pick<PrometheusRule<E>, 'name' | 'texts' | 'forMs' | 'keepFiringForMs'> & { query?: string },
   before: ReadonlyMap<string, Alert>,
   {
@@ -62,7 +62,7 @@ export function nextAlerts<E>(
     earlier,
     texts,
   }: {
-    found: readonly RuleResultElement[];
+    found: readonly PrometheusRuleSample[];
     nowMs: number;
     earlier?: (labels: SeriesLabels) => PreviousAlertState | undefined;
     /** The data that alert templates may use in addition to the labels and value of the query result. */
@@ -121,7 +121,7 @@ export function alertStateSamples(alerts: ReadonlyMap<string, Alert>): MetricSam
  */
 function described<E>(
   { name, texts }: Pick<PrometheusRule<E>, 'name' | 'texts'>,
-  { labels, value }: RuleResultElement,
+  { labels, value }: PrometheusRuleSample,
   around: Omit<AlertTemplateData, 'labels' | 'value'>,
 ): { labels: SeriesLabels; annotations: SeriesLabels } {
   const { __name__: _metric, ...own } = labels;

@@ -7,8 +7,8 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ClusterSeriesSource, PrefetchingSeriesSource } from '../api/all-nodes-source.ts';
-import type { RuleGroupView } from '../api/views.ts';
-import { evaluatePromql, type Expression, QUERY_LIMITS, type QueryLimits } from '../promql/promql.ts';
+import type { PrometheusRuleGroupView } from '../api/views.ts';
+import { evaluatePromql, type Expression, PROMQL_QUERY_LIMITS, type PromqlQueryLimits } from '../promql/promql.ts';
 import {
   type MetricSample,
   type SeriesLabels,
@@ -21,14 +21,14 @@ import {
   type Alert,
   alertKey,
   ALERTS_FOR_STATE_METRIC,
+  alertsAfterEvaluation,
   alertStateSamples,
-  nextAlerts,
   type PreviousAlertState,
-  type RuleResultElement,
+  type PrometheusRuleSample,
 } from './alerts.ts';
 import type { PrometheusRule, PrometheusRuleGroup } from './groups.ts';
-import { type RuleHealth, ruleView } from './rule-view.ts';
-import { createTemplateQueries, toRuleResultElements } from './text-queries.ts';
+import { type PrometheusRuleHealth, toPrometheusRuleView } from './rule-view.ts';
+import { createAlertTemplateQueries, toPrometheusRuleSamples } from './text-queries.ts';
 
 const SAMPLES_MAX = 8_000_000;
 /** The maximum age of an alert state recorded by another node that is still restored. */
@@ -36,16 +36,16 @@ const KNOWN_MS_MAX = 10 * 60_000;
 /** How long an alert keeps firing while nodes are unresponsive, because its series may be on those nodes. */
 const UNSURE_MS_MAX = 10 * 60_000;
 
-interface RuleState extends RuleHealth {
+interface RuleState extends PrometheusRuleHealth {
   rule: PrometheusRule<Expression>;
   alerts: Map<string, Alert>;
   /** The samples that the rule stored in its last evaluation, keyed by labels. */
   stored: Map<string, MetricSample>;
 }
 
-export interface RuleEvaluator {
+export interface PrometheusRuleEvaluator {
   use(groups: readonly PrometheusRuleGroup<Expression>[]): void;
-  views(): RuleGroupView[];
+  views(): PrometheusRuleGroupView[];
   /** Returns all alerts that are firing or were recently resolved. */
   alerts(): Alert[];
   stop(): void;
@@ -61,7 +61,7 @@ interface EvaluatorOptions {
   changed: () => void;
 }
 
-export function createRuleEvaluator(options: EvaluatorOptions): RuleEvaluator {
+export function createPrometheusRuleEvaluator(options: EvaluatorOptions): PrometheusRuleEvaluator {
   let groups = new Map<string, GroupLoop>();
   return {
     use(given) {
@@ -90,7 +90,7 @@ class GroupLoop {
   readonly #group: PrometheusRuleGroup<Expression>;
   readonly #text: string;
   readonly #rules: RuleState[];
-  readonly #limits: QueryLimits;
+  readonly #limits: PromqlQueryLimits;
   readonly #loop: PeriodicLoop;
   #isOver = false;
   /** True while alerts of a previous evaluator may not have been restored yet. */
@@ -108,7 +108,12 @@ class GroupLoop {
     this.#isFirst = before === undefined;
     this.#beganMs = options.clock.wallMs();
     const { clock } = options;
-    this.#limits = { ...QUERY_LIMITS, clock, samplesMax: SAMPLES_MAX, timeoutMs: Math.max(group.intervalMs, 30_000) };
+    this.#limits = {
+      ...PROMQL_QUERY_LIMITS,
+      clock,
+      samplesMax: SAMPLES_MAX,
+      timeoutMs: Math.max(group.intervalMs, 30_000),
+    };
     const known = new Map((before === undefined ? [] : before.#rules).map((state) => [ruleText(state.rule), state]));
     this.#rules = group.rules.map((rule) => {
       const fresh = {
@@ -184,7 +189,7 @@ class GroupLoop {
     const { limit, offsetMs } = this.#group;
     const timeMs = nowMs - offsetMs;
     const answer = await evaluatePromql(rule.expression, { timeMs }, this.#source, this.#limits);
-    const found = toRuleResultElements(answer);
+    const found = toPrometheusRuleSamples(answer);
     if (this.#isOver) return;
     if (limit > 0 && found.length > limit)
       throw new Error(`it yields ${found.length} series, more than the limit of ${limit}`);
@@ -197,7 +202,7 @@ class GroupLoop {
       // A receiver that got an alert must also get its resolution, which may have happened while the rule was not being
       // evaluated.
       const then = await evaluatePromql(rule.expression, { timeMs: earlier.lastMs }, this.#source, this.#limits);
-      const at = { found: toRuleResultElements(then), nowMs: earlier.lastMs, earlier: earlier.of };
+      const at = { found: toPrometheusRuleSamples(then), nowMs: earlier.lastMs, earlier: earlier.of };
       const before = await this.#next(rule, new Map(), at);
       state.alerts = new Map([...before, ...state.alerts]);
       // Record the samples of these alerts as stored, so that their series are marked stale when they resolve.
@@ -219,14 +224,14 @@ class GroupLoop {
   async #next(
     rule: PrometheusRule<Expression>,
     before: ReadonlyMap<string, Alert>,
-    at: Parameters<typeof nextAlerts>[2],
+    at: Parameters<typeof alertsAfterEvaluation>[2],
   ): Promise<Map<string, Alert>> {
     const { texts } = this.#options;
-    const { query, answer } = createTemplateQueries(async (text) =>
-      toRuleResultElements(await evaluatePromql(text, { timeMs: at.nowMs }, this.#source, this.#limits)),
+    const { query, answer } = createAlertTemplateQueries(async (text) =>
+      toPrometheusRuleSamples(await evaluatePromql(text, { timeMs: at.nowMs }, this.#source, this.#limits)),
     );
     for (;;) {
-      const next = nextAlerts(rule, before, { ...at, texts: { ...texts?.(), query } });
+      const next = alertsAfterEvaluation(rule, before, { ...at, texts: { ...texts?.(), query } });
       if (!(await answer())) return next;
     }
   }
@@ -278,7 +283,7 @@ class GroupLoop {
     this.#options.store.append(timeMs, [...next.values(), ...ended]);
   }
 
-  view(): RuleGroupView {
+  view(): PrometheusRuleGroupView {
     const { name, file, intervalMs, limit } = this.#group;
     return {
       name,
@@ -287,7 +292,7 @@ class GroupLoop {
       interval: intervalMs / 1000,
       evaluationTime: this.#seconds,
       lastEvaluation: new Date(this.#atMs).toISOString(),
-      rules: this.#rules.map((state) => ruleView(state)),
+      rules: this.#rules.map((state) => toPrometheusRuleView(state)),
     };
   }
 }
@@ -308,7 +313,7 @@ const ruleText = ({
 
 const recorded = (
   { name, labels: own }: PrometheusRule<Expression>,
-  found: readonly RuleResultElement[],
+  found: readonly PrometheusRuleSample[],
 ): MetricSample[] =>
   found.map(({ labels, value }) => {
     const all = Object.entries({ ...labels, ...own, __name__: name }).filter(([, text]) => text !== '');

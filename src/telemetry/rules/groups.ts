@@ -5,15 +5,15 @@
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import { parsePrometheusDuration } from '#src/telemetry/durations.ts';
-import type { PrometheusRuleSpec, RuleGroupSpec } from '#src/telemetry/settings-object.ts';
+import type { PrometheusRuleGroupSpec, PrometheusRuleSpec } from '#src/telemetry/settings-object.ts';
 import type { SeriesLabels } from '../series/series.ts';
 import { type AlertTemplate, compileAlertTemplate } from './alert-texts.ts';
 
 /** The rules of one object, as the node reads them. */
-export interface RuleSource {
+export interface PrometheusRuleSource {
   /** The name of the object as NAMESPACE/NAME. */
   file: string;
-  groups: RuleGroupSpec[];
+  groups: PrometheusRuleGroupSpec[];
 }
 
 /** A rule with a parsed expression of type `E`. */
@@ -40,7 +40,7 @@ export interface PrometheusRuleGroup<E> {
   rules: PrometheusRule<E>[];
 }
 
-export const RULE_INTERVAL_MS_DEFAULT = 30_000;
+export const RULE_EVALUATION_MS_DEFAULT = 30_000;
 const INTERVAL_MS_MIN = 5000;
 /** The maximum number of rules across all objects. */
 export const PROMETHEUS_RULES_MAX = 5000;
@@ -48,7 +48,10 @@ const METRIC = /^[a-zA-Z_:][\w:]*$/;
 const LABEL = /^[a-zA-Z_]\w*$/;
 
 /** Reads the groups of one object. @throws Error that names the group and the rule. */
-export function parseRuleGroups<E>({ file, groups }: RuleSource, read: (query: string) => E): PrometheusRuleGroup<E>[] {
+export function parsePrometheusRuleGroups<E>(
+  { file, groups }: PrometheusRuleSource,
+  read: (query: string) => E,
+): PrometheusRuleGroup<E>[] {
   if (!Array.isArray(groups)) throw new Error(`${file}: groups must be a list`);
   const names = new Set<string>();
   return groups.map((group) => {
@@ -61,7 +64,7 @@ export function parseRuleGroups<E>({ file, groups }: RuleSource, read: (query: s
       name,
       file,
       limit: group.limit ?? 0,
-      intervalMs: Math.max(INTERVAL_MS_MIN, duration(group.interval, where, 'interval') || RULE_INTERVAL_MS_DEFAULT),
+      intervalMs: Math.max(INTERVAL_MS_MIN, duration(group.interval, where, 'interval') || RULE_EVALUATION_MS_DEFAULT),
       offsetMs: duration(group.query_offset, where, 'query_offset'),
       rules: rules.map((rule) => ruleOf(rule, { where, common: group.labels ?? {}, read })),
     };

@@ -1,24 +1,24 @@
 /** Writes the state of a rule as Prometheus' API shows it. */
-import type { RuleView } from '../api/views.ts';
+import type { PrometheusRuleView } from '../api/views.ts';
 import type { Alert } from './alerts.ts';
 import type { PrometheusRule } from './groups.ts';
 
-export interface RuleHealth {
-  health: RuleView['health'];
+export interface PrometheusRuleHealth {
+  health: PrometheusRuleView['health'];
   error: string;
   /** The duration of the last evaluation, and its time. */
   seconds: number;
   atMs: number;
 }
 
-export function ruleView({
+export function toPrometheusRuleView({
   rule,
   alerts,
   health,
   error,
   seconds,
   atMs,
-}: RuleHealth & { rule: PrometheusRule<unknown>; alerts: ReadonlyMap<string, Alert> }): RuleView {
+}: PrometheusRuleHealth & { rule: PrometheusRule<unknown>; alerts: ReadonlyMap<string, Alert> }): PrometheusRuleView {
   const { name, isAlert, query, labels, annotations, forMs, keepFiringForMs } = rule;
   const common = {
     name,

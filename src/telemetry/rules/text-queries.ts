@@ -4,10 +4,10 @@ import { GoTemplateError } from '#src/base/go-template/values.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { PromqlResult } from '../promql/promql.ts';
 import { parseSampleValue } from '../scrape/exposition.ts';
-import type { RuleResultElement } from './alerts.ts';
+import type { PrometheusRuleSample } from './alerts.ts';
 
 /** Converts a vector or scalar result into elements. @throws Error for a range or string result. */
-export function toRuleResultElements(answer: PromqlResult): RuleResultElement[] {
+export function toPrometheusRuleSamples(answer: PromqlResult): PrometheusRuleSample[] {
   if (answer.resultType === 'scalar') return [{ labels: {}, value: parseSampleValue(answer.result[1]) ?? Number.NaN }];
   if (answer.resultType !== 'vector') throw new Error('a rule needs a vector or a scalar');
   return answer.result.map(({ metric, value }) => ({
@@ -30,7 +30,9 @@ interface TextQueries {
  * Resolves the queries in alert templates. Templates are rendered synchronously, so a query without a result is
  * recorded and run afterwards, and the templates are rendered again.
  */
-export function createTemplateQueries(ask: (text: string) => Promise<readonly RuleResultElement[]>): TextQueries {
+export function createAlertTemplateQueries(
+  ask: (text: string) => Promise<readonly PrometheusRuleSample[]>,
+): TextQueries {
   const known = new Map<string, readonly GoTemplateQuerySample[] | GoTemplateError>();
   const noted = new Set<string>();
   return {

@@ -11,14 +11,14 @@ import type { ClusterNameResolver } from './cluster-names.ts';
 import type { MetricsPageFetcher } from './fetch-page.ts';
 import { createScrapeTargetBuilder, type ScrapeJob, TargetDroppedError } from './job.ts';
 import { discoverDnsTargets, type TargetDiscoveryConfig } from './resolve-names.ts';
-import { isTargetGroups, TARGET_GROUPS_EXAMPLE, type TargetGroup } from './target-groups.ts';
+import { isScrapeTargetGroupList, SCRAPE_TARGET_GROUPS_EXAMPLE, type ScrapeTargetGroup } from './target-groups.ts';
 import { SCRAPE_LIMITS, type ScrapeTarget } from './target.ts';
 
 /** The maximum number of targets, both per source and in total. */
 const FOUND_MAX = 2000;
 const TIMEOUT_MS = 30_000;
 
-export interface TargetDiscoverer {
+export interface ScrapeTargetDiscoverer {
   use(discoveries: readonly TargetDiscoveryConfig[]): void;
   targets(): ScrapeTarget[];
   /** Returns the sources that did not respond, and the targets that are not scraped. */
@@ -36,14 +36,14 @@ interface Source {
   problem: string;
 }
 
-export function createTargetDiscoverer(options: {
+export function createScrapeTargetDiscoverer(options: {
   clock: Clock;
   log: Log;
   fetcher: Pick<MetricsPageFetcher, 'fetch'>;
   names: Pick<ClusterNameResolver, 'resolverFor'>;
   /** Called when the set of targets has changed. */
   changed: () => void;
-}): TargetDiscoverer {
+}): ScrapeTargetDiscoverer {
   const { clock, log, fetcher, names, changed } = options;
   let sources = new Map<string, Source>();
 
@@ -141,8 +141,9 @@ async function asked(
     ...(serverName !== undefined && { serverName }),
     access: access ?? { isVerified: true },
   });
-  const groups = JSON.parse(text) as TargetGroup[];
-  if (!isTargetGroups(groups)) throw new Error(`it must answer with a list such as ${TARGET_GROUPS_EXAMPLE}`);
+  const groups = JSON.parse(text) as ScrapeTargetGroup[];
+  if (!isScrapeTargetGroupList(groups))
+    throw new Error(`it must answer with a list such as ${SCRAPE_TARGET_GROUPS_EXAMPLE}`);
   return groups.flatMap(({ targets = [], labels = {} }) =>
     targets.map((target) => ({ __meta_url: url, ...labels, __address__: target })),
   );

@@ -4,7 +4,7 @@
  * Sources: prometheus.io/docs/instrumenting/exposition_formats; OpenMetrics 1.0, ABNF.
  */
 
-export class ExpositionProblem extends Error {}
+export class ExpositionParseError extends Error {}
 
 export interface MetricMetadata {
   type: string;
@@ -42,11 +42,11 @@ export function parseExposition(text: string, isOpenMetrics: boolean, reader: Ex
       type = readComment(text.slice(first, end), reader.metadata) ?? type;
     } else if (first < end && text.charCodeAt(first) !== 13) {
       const problem = readSample(text, first, end, isOpenMetrics, sample);
-      if (problem !== undefined) throw new ExpositionProblem(`line ${line}: ${problem}`);
+      if (problem !== undefined) throw new ExpositionParseError(`line ${line}: ${problem}`);
     }
     at = end + 1;
   }
-  if (isOpenMetrics) throw new ExpositionProblem("the page ends without '# EOF'");
+  if (isOpenMetrics) throw new ExpositionParseError("the page ends without '# EOF'");
 }
 
 function skipBlanks(text: string, from: number, end: number): number {
@@ -168,16 +168,16 @@ export function parseExpositionLabels(series: string): Record<string, string> {
     PART.lastIndex = at;
     const [whole = '', plain, quoted, value] = PART.exec(series) ?? [];
     if (whole === '' || (plain !== undefined && value === undefined))
-      throw new ExpositionProblem(`the labels cannot be read from '${shown(series.slice(at))}' on`);
+      throw new ExpositionParseError(`the labels cannot be read from '${shown(series.slice(at))}' on`);
     const label = plain ?? unescaped(quoted ?? '');
     // The metric name itself may appear inside the braces, in quotes.
     if (value === undefined) labels['__name__'] = label;
     else if (Object.hasOwn(labels, label))
-      throw new ExpositionProblem(`label '${shown(label)}' occurs twice in one series`);
+      throw new ExpositionParseError(`label '${shown(label)}' occurs twice in one series`);
     else labels[label] = unescaped(value);
     at += whole.length;
   }
-  if (labels['__name__'] === undefined) throw new ExpositionProblem(`a series has no name: ${shown(series)}`);
+  if (labels['__name__'] === undefined) throw new ExpositionParseError(`a series has no name: ${shown(series)}`);
   return labels;
 }
 

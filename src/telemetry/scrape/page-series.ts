@@ -4,7 +4,7 @@
  */
 import type { Relabel } from '#src/telemetry/relabel.ts';
 import { type MetricSample, type SeriesLabels, STALE_MARKER } from '../series/series.ts';
-import { ExpositionProblem, normalizeNumericLabels, parseExpositionLabels } from './exposition.ts';
+import { ExpositionParseError, normalizeNumericLabels, parseExpositionLabels } from './exposition.ts';
 import type { ScrapeLimits } from './target.ts';
 
 interface Known {
@@ -57,7 +57,7 @@ export class ScrapedSeriesCache {
     if (known.sample === undefined) return undefined;
     this.kept += 1;
     if (this.kept > this.#options.limits.samplesMax)
-      throw new ExpositionProblem(`it has more than ${this.#options.limits.samplesMax} samples (sampleLimit)`);
+      throw new ExpositionParseError(`it has more than ${this.#options.limits.samplesMax} samples (sampleLimit)`);
     known.sample.value = value;
     return known.sample;
   }
@@ -108,7 +108,7 @@ export class ScrapedSeriesCache {
 function checkLimits(labels: SeriesLabels, limits: ScrapeLimits): void {
   const names = Object.keys(labels);
   const fail = (what: string, limit: number, field: string): never => {
-    throw new ExpositionProblem(`${labels['__name__']?.slice(0, 100)} has ${what} than ${limit} (${field})`);
+    throw new ExpositionParseError(`${labels['__name__']?.slice(0, 100)} has ${what} than ${limit} (${field})`);
   };
   if (names.length > limits.labelsMax) fail('more labels', limits.labelsMax, 'labelLimit');
   for (const name of names) {

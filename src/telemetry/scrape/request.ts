@@ -9,7 +9,7 @@ import { createEgressAgents, type EgressRoute, sendEgressRequest } from '#src/dr
 import { environmentProxyFor, matchesNoProxyList } from '#src/drivers/egress/machine-proxy.ts';
 import { unbracketedUrlHost, urlPortOrDefault } from '#src/drivers/egress/tunnel.ts';
 import { isLocalAddress, nonLocalConnectOptions, tlsServerNameOptions, tlsTrustOptions } from '#src/drivers/trust.ts';
-import type { ScrapeProxy, TlsAccess } from './target.ts';
+import type { ScrapeProxy, ScrapeTlsSettings } from './target.ts';
 
 const KEPT_MS_MAX = 90_000;
 
@@ -18,7 +18,7 @@ export interface ScrapeRequest {
   headers: Record<string, string>;
   /** The body of a POST request; without it, the request is a GET. */
   body?: string;
-  tls?: TlsAccess | undefined;
+  tls?: ScrapeTlsSettings | undefined;
   serverName?: string | undefined;
   proxy?: ScrapeProxy | undefined;
   /**

@@ -5,7 +5,7 @@
 import { isIPv6 } from 'node:net';
 import type { ClusterNameResolver } from './cluster-names.ts';
 import type { ScrapeJob } from './job.ts';
-import type { ScrapeAccess } from './target.ts';
+import type { ScrapeCredentials } from './target.ts';
 
 export type TargetDiscoveryConfig = {
   refreshMs: number;
@@ -16,7 +16,7 @@ export type TargetDiscoveryConfig = {
       url: string;
       /** The address of the Service that the URL names, if any. */ address?: string;
       serverName?: string;
-      access?: ScrapeAccess;
+      access?: ScrapeCredentials;
     }
   | {
       type: 'dns';

@@ -33,7 +33,7 @@ export const SCRAPE_LIMITS: ScrapeLimits = {
   labelValueLengthMax: 4096,
 };
 
-export interface TlsAccess {
+export interface ScrapeTlsSettings {
   /** The CA certificate that signs the server's certificate, and the client certificate and key, all as PEM. */
   ca?: string;
   cert?: string;
@@ -61,7 +61,7 @@ export interface ScrapeProxy {
 }
 
 /** The OAuth 2.0 client credentials with which tokens are requested (RFC 6749 §4.4). */
-export interface OAuth2Access {
+export interface OAuth2ClientCredentials {
   tokenUrl: string;
   /** The address of the server, if its name is that of a Service. */
   address?: string;
@@ -71,15 +71,15 @@ export interface OAuth2Access {
   /** Additional parameters of the token request. */
   params: Readonly<Record<string, string>>;
   serverName?: string;
-  tls: TlsAccess;
+  tls: ScrapeTlsSettings;
   proxy?: ScrapeProxy;
 }
 
 /** The secrets and certificates of a request. They are never logged, stored or shown. */
-export interface ScrapeAccess extends TlsAccess {
+export interface ScrapeCredentials extends ScrapeTlsSettings {
   /** The value of the `authorization` header. */
   authorization?: string;
-  oauth2?: OAuth2Access;
+  oauth2?: OAuth2ClientCredentials;
   proxy?: ScrapeProxy;
 }
 
@@ -94,7 +94,7 @@ export interface ScrapeTarget {
   outside?: { address?: string };
   /** The TLS server name to request. */
   serverName?: string;
-  access?: ScrapeAccess;
+  access?: ScrapeCredentials;
   /** The labels of all its series: job, instance and others. */
   labels: SeriesLabels;
   intervalMs: number;

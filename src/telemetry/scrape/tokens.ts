@@ -5,7 +5,7 @@
 import type { IncomingMessage } from 'node:http';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { ScrapeRequester } from './request.ts';
-import type { OAuth2Access } from './target.ts';
+import type { OAuth2ClientCredentials } from './target.ts';
 
 /** A token is replaced this long before it expires, since a scrape takes time. */
 const EARLY_MS = 10_000;
@@ -23,9 +23,9 @@ export interface OAuth2TokenCache {
    * Returns the value of the `authorization` header. @throws Error if no token can be obtained. The error contains no
    * secret.
    */
-  authorizationFor(access: OAuth2Access, timeoutMs: number): Promise<string>;
+  authorizationFor(access: OAuth2ClientCredentials, timeoutMs: number): Promise<string>;
   /** Forgets a token that a target refused. */
-  forget(access: OAuth2Access): void;
+  forget(access: OAuth2ClientCredentials): void;
 }
 
 export function createOAuth2TokenCache(options: {
@@ -36,7 +36,7 @@ export function createOAuth2TokenCache(options: {
   const { nowMs } = options;
   const known = new BoundedCache<string, Promise<Token>>({ bytesMax: 16 * MIB });
 
-  async function requestToken(access: OAuth2Access, timeoutMs: number): Promise<Token> {
+  async function requestToken(access: OAuth2ClientCredentials, timeoutMs: number): Promise<Token> {
     // The client credentials are sent in the header first, which most servers accept. Some servers read them only from
     // the body.
     const first = await answerOf(access, 'header', timeoutMs);
@@ -53,7 +53,7 @@ export function createOAuth2TokenCache(options: {
   }
 
   async function answerOf(
-    { tokenUrl, address, clientId, clientSecret, scopes, params, serverName, tls, proxy }: OAuth2Access,
+    { tokenUrl, address, clientId, clientSecret, scopes, params, serverName, tls, proxy }: OAuth2ClientCredentials,
     way: 'header' | 'body',
     timeoutMs: number,
   ): Promise<{ status: number; fields: Record<string, unknown> }> {

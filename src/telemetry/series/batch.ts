@@ -3,7 +3,14 @@
  * be summed while they are decoded, so `sum(rate(x[5m]))` computes its windows once for the sum rather than for each
  * series.
  */
-import { COLUMN, OFFSET_ENTRY_LENGTH, RISES, RISES_AS_DECIMALS, type SeriesOffsets, VALUES_AT } from './block.ts';
+import {
+  NON_DECREASING_DECIMALS,
+  NON_DECREASING_FIELD,
+  SERIES_OFFSET_FIELD_COUNT,
+  type SeriesOffsets,
+  TIME_COLUMN_FIELD,
+  VALUES_OFFSET_FIELD,
+} from './block.ts';
 import { addCounterIncreases, columnEndValues } from './increases.ts';
 import type { CounterSumRequest, ScratchBuffer, SummableCounters } from './series.ts';
 import type { StoredSeries } from './stored-series.ts';
@@ -66,9 +73,13 @@ class Addition {
   #countsUp(place: number): boolean {
     const { series, blocks } = this.#batch;
     if (series[place]?.openRises !== true) return false;
-    const entry = place * OFFSET_ENTRY_LENGTH;
+    const entry = place * SERIES_OFFSET_FIELD_COUNT;
     for (const { entries } of blocks)
-      if (entries[entry + RISES] !== RISES_AS_DECIMALS && (entries[entry + VALUES_AT] ?? -1) >= 0) return false;
+      if (
+        entries[entry + NON_DECREASING_FIELD] !== NON_DECREASING_DECIMALS &&
+        (entries[entry + VALUES_OFFSET_FIELD] ?? -1) >= 0
+      )
+        return false;
     return true;
   }
 
@@ -77,15 +88,15 @@ class Addition {
     const until = this.#until;
     const last = this.#last;
     const at = this.#at;
-    const any = (members[0] ?? 0) * OFFSET_ENTRY_LENGTH;
+    const any = (members[0] ?? 0) * SERIES_OFFSET_FIELD_COUNT;
     // The series have the same timestamps, and therefore the same time columns.
-    if ((entries[any + VALUES_AT] ?? -1) < 0) return;
-    const length = columns[entries[any + COLUMN] ?? 0]?.times.length ?? 0;
+    if ((entries[any + VALUES_OFFSET_FIELD] ?? -1) < 0) return;
+    const length = columns[entries[any + TIME_COLUMN_FIELD] ?? 0]?.times.length ?? 0;
     const row = this.#starts.length * members.length;
     for (let member = 0; member < members.length; member++) {
       if ((until[member] ?? 0) < 0) continue;
       const own = sums[member]!;
-      const place = entries[(members[member] ?? 0) * OFFSET_ENTRY_LENGTH + VALUES_AT] ?? 0;
+      const place = entries[(members[member] ?? 0) * SERIES_OFFSET_FIELD_COUNT + VALUES_OFFSET_FIELD] ?? 0;
       addCounterIncreases(data, place, length, own, at, 1);
       const first = columnEndValues[0] ?? 0;
       if (at > 0 && first < (last[member] ?? 0)) {
@@ -133,15 +144,15 @@ class Addition {
 
   /** Subtracts a counter from the sums again, because it was reset between two blocks. */
   #takeAway(member: number): void {
-    const entry = (this.#asked.members[member] ?? 0) * OFFSET_ENTRY_LENGTH;
+    const entry = (this.#asked.members[member] ?? 0) * SERIES_OFFSET_FIELD_COUNT;
     const own = this.#asked.sums[member]!;
     let at = 0;
     let last = 0;
     for (const { data, entries, columns } of this.#batch.blocks) {
-      const place = entries[entry + VALUES_AT] ?? -1;
+      const place = entries[entry + VALUES_OFFSET_FIELD] ?? -1;
       if (place < 0) continue;
       if (at === this.#at) break;
-      const length = columns[entries[entry + COLUMN] ?? 0]?.times.length ?? 0;
+      const length = columns[entries[entry + TIME_COLUMN_FIELD] ?? 0]?.times.length ?? 0;
       addCounterIncreases(data, place, length, own, at, -1);
       if (at > 0) own[at] = (own[at] ?? 0) - ((columnEndValues[0] ?? 0) - last);
       last = columnEndValues[1] ?? 0;

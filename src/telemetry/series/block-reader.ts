@@ -2,11 +2,16 @@
  * Reads the blocks that hold the selected series. If a block's outline (its summary, see outline.ts) has all samples at
  * the edges of the query's windows, only the outline is read.
  */
-import { ColumnPool, findInBlock, type BlockTimeColumn, type SeriesOffsets } from './block.ts';
-import type { BlockRow, OutlineRow, SeriesDatabase } from './database.ts';
-import { findInOutline, outlineCoversEdges, OUTLINE_SLOT_MS, type OutlineColumn } from './outline.ts';
+import { TimeColumnCache, findSeriesInBlock, type BlockTimeColumn, type SeriesOffsets } from './block.ts';
+import type { BlockSummaryRow, SeriesBlockRow, SeriesDatabase } from './database.ts';
+import {
+  findSeriesInBlockSummary,
+  blockSummaryCoversWindowEdges,
+  BLOCK_SUMMARY_INTERVAL_MS,
+  type BlockSummaryColumn,
+} from './outline.ts';
 import type { QueryWindowEdges } from './series.ts';
-import { BLOCK_WINDOW_MS, firstWindowOfSpan, WINDOWS_PER_SPAN } from './window.ts';
+import { firstWindowOfDownsampledBlock, SERIES_BLOCK_WINDOW_MS, WINDOWS_PER_DOWNSAMPLED_BLOCK } from './window.ts';
 
 interface Asked {
   metric: number;
@@ -19,16 +24,18 @@ interface Asked {
 
 export class SeriesBlockReader {
   readonly #edges: QueryWindowEdges | undefined;
-  readonly #times = new ColumnPool<BlockTimeColumn>();
-  readonly #columns = new ColumnPool<OutlineColumn>();
-  readonly #fitting = new Map<OutlineColumn, boolean>();
+  readonly #times = new TimeColumnCache<BlockTimeColumn>();
+  readonly #columns = new TimeColumnCache<BlockSummaryColumn>();
+  readonly #fitting = new Map<BlockSummaryColumn, boolean>();
 
   constructor(edges: QueryWindowEdges | undefined) {
     // Block outlines do not help if the query step is not a multiple of their 5-minute slots, or for a single short
     // window, because window edges then fall inside every block.
     const isWorth =
       edges !== undefined &&
-      (edges.steps === 1 ? edges.rangeMs > WINDOWS_PER_SPAN * BLOCK_WINDOW_MS : edges.stepMs % OUTLINE_SLOT_MS === 0);
+      (edges.steps === 1
+        ? edges.rangeMs > WINDOWS_PER_DOWNSAMPLED_BLOCK * SERIES_BLOCK_WINDOW_MS
+        : edges.stepMs % BLOCK_SUMMARY_INTERVAL_MS === 0);
     this.#edges = isWorth ? edges : undefined;
   }
 
@@ -39,22 +46,22 @@ export class SeriesBlockReader {
     const isWanted = ({ level, window }: { level: number; window: number }): boolean => level > 0 || window >= first;
     const whole = (from: number, to: number): SeriesOffsets[] =>
       database
-        .rows<BlockRow>('blocks', metric, from, to)
+        .rows<SeriesBlockRow>('blocks', metric, from, to)
         .filter(isWanted)
-        .map(({ data }) => findInBlock(data, ids, this.#times));
-    if (this.#edges === undefined) return whole(firstWindowOfSpan(first), last);
+        .map(({ data }) => findSeriesInBlock(data, ids, this.#times));
+    if (this.#edges === undefined) return whole(firstWindowOfDownsampledBlock(first), last);
     return database
-      .rows<OutlineRow>('outlines', metric, firstWindowOfSpan(first), last)
+      .rows<BlockSummaryRow>('outlines', metric, firstWindowOfDownsampledBlock(first), last)
       .flatMap(({ window, data }): SeriesOffsets[] => {
-        const outline = data === null ? undefined : findInOutline(data, ids, this.#columns);
+        const outline = data === null ? undefined : findSeriesInBlockSummary(data, ids, this.#columns);
         return outline?.columns.every((column) => this.#fits(column)) ? [outline] : whole(window, window);
       });
   }
 
-  #fits(column: OutlineColumn): boolean {
+  #fits(column: BlockSummaryColumn): boolean {
     let fits = this.#fitting.get(column);
     if (fits === undefined) {
-      fits = this.#edges !== undefined && outlineCoversEdges(column, this.#edges);
+      fits = this.#edges !== undefined && blockSummaryCoversWindowEdges(column, this.#edges);
       this.#fitting.set(column, fits);
     }
     return fits;

@@ -7,8 +7,8 @@
  *   series  = count; for each: id (difference to the previous one), column, length in bytes × 2 + 1 if the values only rise;
  *             then all their values (numbers.ts)
  */
-import { BlockByteCursor, BlockByteWriter, DamagedBlock } from './bytes.ts';
-import { isDecimalColumnForm, readNumberColumn, writeNumberColumn } from './numbers.ts';
+import { BlockByteCursor, BlockByteWriter, DamagedSeriesBlockError } from './bytes.ts';
+import { isDecimalColumnEncoding, readNumberColumn, writeNumberColumn } from './numbers.ts';
 import { STALE_MARKER } from './series.ts';
 
 /** The block format version. Version 1, which had fewer column encodings, can still be read. */
@@ -42,7 +42,7 @@ export function encodeSeriesBlock(parts: readonly SeriesSampleRange[]): Uint8Arr
     writeNumberColumn(all, values, from, to);
     directory.varint(id - lastId);
     directory.varint(columns.indexOf(times, from, to));
-    directory.varint((all.length - start) * 2 + Number(onlyRises(values, from, to)));
+    directory.varint((all.length - start) * 2 + Number(isNonDecreasingSeries(values, from, to)));
     lastId = id;
   }
   const block = new BlockByteWriter();
@@ -55,7 +55,7 @@ export function encodeSeriesBlock(parts: readonly SeriesSampleRange[]): Uint8Arr
 }
 
 /** Whether the values never decrease and contain no staleness marker. */
-export function onlyRises(values: Float64Array, from: number, to: number): boolean {
+export function isNonDecreasingSeries(values: Float64Array, from: number, to: number): boolean {
   let before = -Infinity;
   for (let at = from; at < to; at++) {
     const value = values[at] ?? 0;
@@ -111,7 +111,7 @@ export interface EncodedSeries {
  * A cache of decoded time columns. The blocks of all metrics from one scrape have equal time columns. These are decoded
  * into one shared object, so that results computed from it can be reused for all their series.
  */
-export class ColumnPool<Column> {
+export class TimeColumnCache<Column> {
   /** The columns with their encoded bytes, keyed by first timestamp and length. */
   readonly #known = new Map<number, { code: Uint8Array; column: Column }>();
 
@@ -152,7 +152,7 @@ export interface BlockTimeColumn {
 export interface SeriesOffsets<C extends BlockTimeColumn = BlockTimeColumn> {
   readonly data: Uint8Array;
   readonly columns: readonly C[];
-  /** `OFFSET_ENTRY_LENGTH` numbers for each series. */
+  /** `SERIES_OFFSET_FIELD_COUNT` numbers for each series. */
   readonly entries: Int32Array;
   /** The column shared by all series, if every series is in the block and uses the same one. */
   readonly only: C | undefined;
@@ -164,13 +164,15 @@ export interface SeriesOffsets<C extends BlockTimeColumn = BlockTimeColumn> {
  * The number of fields in an entry: the offset of the values (-1 if the series is not in the block), the column index,
  * whether the values rise, and the offset of the losses.
  */
-export const OFFSET_ENTRY_LENGTH = 4;
-export const [VALUES_AT, COLUMN, RISES, LOSSES_AT] = [0, 1, 2, 3] as const;
+export const SERIES_OFFSET_FIELD_COUNT = 4;
+export const [VALUES_OFFSET_FIELD, TIME_COLUMN_FIELD, NON_DECREASING_FIELD, RESET_LOSSES_OFFSET_FIELD] = [
+  0, 1, 2, 3,
+] as const;
 /**
- * The value of the `RISES` field for values that only rise and are integers or decimals, and therefore finite. It is 1
+ * The value of the `NON_DECREASING_FIELD` field for values that only rise and are integers or decimals, and therefore finite. It is 1
  * for other rising values, and 0 for values that fall.
  */
-export const RISES_AS_DECIMALS = 2;
+export const NON_DECREASING_DECIMALS = 2;
 
 /** The number of distinct lengths that can be combined with a millisecond timestamp in one safe integer. */
 const COUNTS = 4096;
@@ -184,7 +186,7 @@ function isEqual(code: Uint8Array, data: Uint8Array, from: number, to: number): 
 /** Reads all series. @throws DamagedBlock */
 export function readSeriesBlock(
   data: Uint8Array,
-  pool: ColumnPool<BlockTimeColumn> = new ColumnPool(),
+  pool: TimeColumnCache<BlockTimeColumn> = new TimeColumnCache(),
 ): EncodedSeries[] {
   const cursor = new BlockByteCursor(data);
   const columns = readColumns(cursor, pool);
@@ -196,20 +198,20 @@ export function readSeriesBlock(
     id += cursor.varint();
     const times = columns[cursor.varint()]?.times;
     const code = cursor.varint();
-    if (times === undefined) throw new DamagedBlock('a block has no times for a series');
+    if (times === undefined) throw new DamagedSeriesBlockError('a block has no times for a series');
     found.push({ id, times, data, at: offset });
     offset += Math.floor(code / 2);
   }
-  if (cursor.at + offset > data.length) throw new DamagedBlock('a block ends too early');
+  if (cursor.at + offset > data.length) throw new DamagedSeriesBlockError('a block ends too early');
   for (const stored of found) stored.at += cursor.at;
   return found;
 }
 
 /** Finds the series with these ids, which must be in ascending order. @throws DamagedBlock */
-export function findInBlock(
+export function findSeriesInBlock(
   data: Uint8Array,
   ids: readonly number[],
-  pool: ColumnPool<BlockTimeColumn>,
+  pool: TimeColumnCache<BlockTimeColumn>,
 ): SeriesOffsets {
   const cursor = new BlockByteCursor(data);
   return findSeriesOffsets(cursor, { ids, columns: readColumns(cursor, pool), hasLosses: false });
@@ -221,7 +223,7 @@ export function findSeriesOffsets<C extends BlockTimeColumn>(
   { ids, columns, hasLosses }: { ids: readonly number[]; columns: readonly C[]; hasLosses: boolean },
 ): SeriesOffsets<C> {
   const { data } = cursor;
-  const entries = new Int32Array(ids.length * OFFSET_ENTRY_LENGTH).fill(-1);
+  const entries = new Int32Array(ids.length * SERIES_OFFSET_FIELD_COUNT).fill(-1);
   const count = readBoundedCount(cursor, data.length);
   let id = 0;
   let offset = 0;
@@ -232,45 +234,45 @@ export function findSeriesOffsets<C extends BlockTimeColumn>(
     id += cursor.varint();
     const column = cursor.varint();
     const code = cursor.varint();
-    if (column >= columns.length) throw new DamagedBlock('a block has no times for a series');
-    if (code > data.length * 2) throw new DamagedBlock('a block ends too early');
+    if (column >= columns.length) throw new DamagedSeriesBlockError('a block has no times for a series');
+    if (code > data.length * 2) throw new DamagedSeriesBlockError('a block ends too early');
     while ((ids[next] ?? Infinity) < id) next++;
     const length = code >>> 1;
     if (ids[next] === id) {
-      const entry = next * OFFSET_ENTRY_LENGTH;
-      entries[entry + VALUES_AT] = offset;
-      entries[entry + COLUMN] = column;
-      entries[entry + RISES] = code & 1;
-      entries[entry + LOSSES_AT] = offset + length;
+      const entry = next * SERIES_OFFSET_FIELD_COUNT;
+      entries[entry + VALUES_OFFSET_FIELD] = offset;
+      entries[entry + TIME_COLUMN_FIELD] = column;
+      entries[entry + NON_DECREASING_FIELD] = code & 1;
+      entries[entry + RESET_LOSSES_OFFSET_FIELD] = offset + length;
       found++;
-      if (column !== entries[COLUMN]) different++;
+      if (column !== entries[TIME_COLUMN_FIELD]) different++;
     }
     offset += length;
     if (hasLosses && (code & 1) === 0) offset += cursor.varint();
   }
   const start = cursor.at;
-  if (start + offset > data.length) throw new DamagedBlock('a block ends too early');
-  for (let entry = 0; entry < entries.length; entry += OFFSET_ENTRY_LENGTH) {
-    const place = entries[entry + VALUES_AT] ?? 0;
+  if (start + offset > data.length) throw new DamagedSeriesBlockError('a block ends too early');
+  for (let entry = 0; entry < entries.length; entry += SERIES_OFFSET_FIELD_COUNT) {
+    const place = entries[entry + VALUES_OFFSET_FIELD] ?? 0;
     if (place < 0) continue;
-    entries[entry + VALUES_AT] = place + start;
-    if (entries[entry + RISES] === 1 && isDecimalColumnForm(data[place + start] ?? 0))
-      entries[entry + RISES] = RISES_AS_DECIMALS;
-    entries[entry + LOSSES_AT] = (entries[entry + LOSSES_AT] ?? 0) + start;
+    entries[entry + VALUES_OFFSET_FIELD] = place + start;
+    if (entries[entry + NON_DECREASING_FIELD] === 1 && isDecimalColumnEncoding(data[place + start] ?? 0))
+      entries[entry + NON_DECREASING_FIELD] = NON_DECREASING_DECIMALS;
+    entries[entry + RESET_LOSSES_OFFSET_FIELD] = (entries[entry + RESET_LOSSES_OFFSET_FIELD] ?? 0) + start;
   }
   const isUniform = found === ids.length && different === 0;
-  return { data, columns, entries, only: isUniform ? columns[entries[COLUMN] ?? 0] : undefined, hasLosses };
+  return { data, columns, entries, only: isUniform ? columns[entries[TIME_COLUMN_FIELD] ?? 0] : undefined, hasLosses };
 }
 
 /** Reads the version and the columns of times. */
-function readColumns(cursor: BlockByteCursor, pool: ColumnPool<BlockTimeColumn>): BlockTimeColumn[] {
+function readColumns(cursor: BlockByteCursor, pool: TimeColumnCache<BlockTimeColumn>): BlockTimeColumn[] {
   const version = cursor.varint();
-  if (version < 1 || version > VERSION) throw new DamagedBlock('a block has an unknown version');
+  if (version < 1 || version > VERSION) throw new DamagedSeriesBlockError('a block has an unknown version');
   let room = TIMES_MAX;
   return Array.from({ length: readBoundedCount(cursor, cursor.data.length) }, () => {
     const column = pool.read(cursor, (at) => ({ times: readTimes(at, room) }));
     room -= column.times.length;
-    if (room < 0) throw new DamagedBlock('a block has an impossible number of times');
+    if (room < 0) throw new DamagedSeriesBlockError('a block has an impossible number of times');
     return column;
   });
 }
@@ -279,7 +281,7 @@ function readTimes(cursor: BlockByteCursor, room: number): Float64Array {
   const count = cursor.varint();
   let time = cursor.varint();
   const length = cursor.varint();
-  if (count < 1 || count > room) throw new DamagedBlock('a block has an impossible number of times');
+  if (count < 1 || count > room) throw new DamagedSeriesBlockError('a block has an impossible number of times');
   const times = new Float64Array(count);
   readNumberColumn(cursor.data, cursor.at, count - 1, times, 1);
   cursor.at += length;
@@ -290,7 +292,7 @@ function readTimes(cursor: BlockByteCursor, room: number): Float64Array {
 
 export function readBoundedCount(cursor: BlockByteCursor, max: number): number {
   const count = cursor.varint();
-  if (count > max) throw new DamagedBlock('a block has an impossible number of entries');
+  if (count > max) throw new DamagedSeriesBlockError('a block has an impossible number of entries');
   return count;
 }
 

@@ -68,7 +68,7 @@ export class BlockByteCursor {
     let factor = 1;
     for (;;) {
       const octet = this.data[this.at++];
-      if (octet === undefined) throw new DamagedBlock('a block ends too early');
+      if (octet === undefined) throw new DamagedSeriesBlockError('a block ends too early');
       value += (octet & 127) * factor;
       if (octet < 128) return value;
       factor *= 128;
@@ -77,4 +77,4 @@ export class BlockByteCursor {
 }
 
 /** Thrown when a stored block is malformed. */
-export class DamagedBlock extends Error {}
+export class DamagedSeriesBlockError extends Error {}

@@ -1,8 +1,8 @@
 /** The catalog of all series in the store, indexed by labels and by metric. */
-import { hashLabelsWithoutName, labelsOfKey, normalizedSeriesKey } from './labels.ts';
-import { compileMatcher, compileMatchers } from './matchers.ts';
+import { hashLabelsWithoutName, labelsOfSeriesKey, normalizedSeriesKey } from './labels.ts';
+import { compileSeriesLabelMatcher, compileSeriesLabelMatchers } from './matchers.ts';
 import type { SeriesLabelMatcher, SeriesLabels } from './series.ts';
-import { type OpenSamples, OpenSampleTrimmer } from './open-samples.ts';
+import { type InMemorySamples, InMemorySampleTrimmer } from './open-samples.ts';
 
 export interface CatalogSeries {
   readonly id: number;
@@ -14,7 +14,7 @@ export interface CatalogSeries {
   sinceMs: number;
   untilMs: number;
   /** Samples that are not in a block yet. */
-  open: OpenSamples | undefined;
+  open: InMemorySamples | undefined;
 }
 
 /** The maximum number of distinct label strings that are shared between series. */
@@ -57,7 +57,7 @@ export class SeriesCatalog {
 
   /** Adds a series that was read from the database. */
   add({ id, key, sinceMs, untilMs }: Pick<CatalogSeries, 'id' | 'key' | 'sinceMs' | 'untilMs'>): CatalogSeries {
-    const labels = labelsOfKey(key, (text) => this.#shared(text));
+    const labels = labelsOfSeriesKey(key, (text) => this.#shared(text));
     const series: CatalogSeries = {
       id,
       key,
@@ -106,9 +106,11 @@ export class SeriesCatalog {
 
   /** Yields the matching series, grouped by metric and sorted by id. @throws SelectorProblem */
   *select(matchers: readonly SeriesLabelMatcher[], fromMs: number, toMs: number): Generator<[string, CatalogSeries[]]> {
-    const names = matchers.filter(({ name }) => name === '__name__').map((matcher) => compileMatcher(matcher));
+    const names = matchers
+      .filter(({ name }) => name === '__name__')
+      .map((matcher) => compileSeriesLabelMatcher(matcher));
     const exact = matchers.find(({ name, type }) => name === '__name__' && type === '=');
-    const fits = compileMatchers(matchers.filter(({ name }) => name !== '__name__'));
+    const fits = compileSeriesLabelMatchers(matchers.filter(({ name }) => name !== '__name__'));
     for (const metric of exact === undefined ? this.#byMetric.keys() : [exact.value]) {
       if (!names.every((name) => name(metric))) continue;
       const found: CatalogSeries[] = [];
@@ -120,7 +122,7 @@ export class SeriesCatalog {
 
   /** Trims the samples in memory, keeping those from index `from` up to but excluding `to`. */
   cut(keep: (times: Float64Array, count: number) => [from: number, to: number]): void {
-    const cut = new OpenSampleTrimmer();
+    const cut = new InMemorySampleTrimmer();
     for (const series of this.all()) {
       const { open } = series;
       if (open === undefined) continue;

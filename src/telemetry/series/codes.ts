@@ -9,7 +9,7 @@
 import type { BlockByteWriter } from './bytes.ts';
 
 /** The form byte for fixed-width integers. For decimal values, the number of decimals is added to it. */
-export const FORM_FIXED_WIDTH = 16;
+export const FIXED_WIDTH_COLUMN_ENCODING = 16;
 /** Precomputed powers of ten, because `**` costs as much as reading a short column. */
 export const POWERS_OF_TEN: readonly number[] = Array.from({ length: 10 }, (_, exponent) => 10 ** exponent);
 const WIDTHS = [1, 2, 3] as const;
@@ -106,7 +106,7 @@ export function readFixedWidthColumn(
   target: Float64Array,
   to: number,
 ): void {
-  const scale = POWERS_OF_TEN[(data[at] ?? 0) - FORM_FIXED_WIDTH] ?? 1;
+  const scale = POWERS_OF_TEN[(data[at] ?? 0) - FIXED_WIDTH_COLUMN_ENCODING] ?? 1;
   const width = data[at + 1] ?? 0;
   const end = to + count;
   const first = at + 2;

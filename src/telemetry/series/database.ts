@@ -9,7 +9,7 @@ import { dirname } from 'node:path';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { encodeSeriesBlock, type SeriesSampleRange } from './block.ts';
-import { encodeOutline } from './outline.ts';
+import { encodeSeriesBlockSummary } from './outline.ts';
 
 /** The schema version, incremented with every schema change. A file of another version is moved aside. */
 const VERSION = 1;
@@ -41,7 +41,7 @@ export interface SeriesRow {
   until: number;
 }
 
-export interface BlockRow {
+export interface SeriesBlockRow {
   metric: number;
   window: number;
   level: number;
@@ -52,7 +52,7 @@ export interface BlockRow {
 /**
  * A block's row without its samples. `data` is the block's outline (outline.ts), which blocks of earlier releases lack.
  */
-export interface OutlineRow {
+export interface BlockSummaryRow {
   window: number;
   data: Uint8Array | null;
 }
@@ -124,12 +124,12 @@ export class SeriesDatabase {
 
   /** Writes a block and its outline. Call it inside a transaction. */
   putBlock(
-    { metric, window, level }: Pick<BlockRow, 'metric' | 'window' | 'level'>,
+    { metric, window, level }: Pick<SeriesBlockRow, 'metric' | 'window' | 'level'>,
     parts: readonly SeriesSampleRange[],
   ): void {
     const samples = parts.reduce((sum, { from, to }) => sum + to - from, 0);
     this.run('putBlock', metric, window, level, samples, encodeSeriesBlock(parts));
-    this.run('putOutline', metric, window, encodeOutline(parts));
+    this.run('putOutline', metric, window, encodeSeriesBlockSummary(parts));
   }
 
   rows<T>(name: keyof typeof STATEMENTS, ...values: (number | string)[]): T[] {
@@ -196,7 +196,7 @@ const BESIDE = ['', '-wal', '-shm'];
 const DAMAGED = '.damaged';
 
 /** Renames a damaged file. It overwrites any earlier one, so the disk holds at most one damaged file. */
-export function setAsideSeriesDatabase(path: string): string {
+export function quarantineSeriesDatabase(path: string): string {
   for (const end of BESIDE) {
     rmSync(path + DAMAGED + end, { force: true });
     if (existsSync(path + end)) renameSync(path + end, path + DAMAGED + end);

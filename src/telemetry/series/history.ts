@@ -8,15 +8,21 @@ import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.
 import { CLOCK_TRUSTED_AFTER_MS, type ClockReading } from '#src/base/stored-time.ts';
 import type { SeriesBlockReader } from './block-reader.ts';
 import { encodeSeriesBlock, readSeriesBlock, type SeriesOffsets, type SeriesSampleRange } from './block.ts';
-import { DamagedBlock } from './bytes.ts';
+import { DamagedSeriesBlockError } from './bytes.ts';
 import type { CatalogSeries, SeriesCatalog } from './catalog.ts';
-import { classifySeriesDbError, freeDiskMb, SeriesDatabase, setAsideSeriesDatabase } from './database.ts';
+import { classifySeriesDbError, freeDiskMb, quarantineSeriesDatabase, SeriesDatabase } from './database.ts';
 import { replaySampleJournal, unjournaledSamples } from './journal.ts';
 import type { LateSamples } from './late-samples.ts';
 import { ScrapeAppender } from './open-samples.ts';
 import { PUSHED_SAMPLE_AHEAD_MS_MAX } from './series.ts';
 import { SeriesRetention, type SeriesRetentionLimits } from './retention.ts';
-import { BLOCK_WINDOW_MS, blockWindowAt, firstWindowOfSpan, sampleIndexAfter, WINDOWS_PER_SPAN } from './window.ts';
+import {
+  firstWindowOfDownsampledBlock,
+  sampleIndexAfter,
+  SERIES_BLOCK_WINDOW_MS,
+  seriesBlockWindowAt,
+  WINDOWS_PER_DOWNSAMPLED_BLOCK,
+} from './window.ts';
 
 const NOT_WRITTEN: ProblemKind = {
   part: 'metric-history',
@@ -96,7 +102,7 @@ export class SampleHistory {
 
   /** The start of the first open window. Older samples belong to a window that is closed. */
   get openFromMs(): number {
-    return this.#openWindow * BLOCK_WINDOW_MS;
+    return this.#openWindow * SERIES_BLOCK_WINDOW_MS;
   }
 
   saw(timeMs: number): void {
@@ -135,7 +141,7 @@ export class SampleHistory {
   #putAside(reason: string): void {
     const { path, log } = this.#options;
     try {
-      const file = setAsideSeriesDatabase(path);
+      const file = quarantineSeriesDatabase(path);
       log.error(
         'the history of metrics is damaged: it was moved aside, and a new one was started',
         { file, reason },
@@ -166,7 +172,7 @@ export class SampleHistory {
       byId.set(id, this.#catalog.add({ id, key, sinceMs: since, untilMs: until }));
     this.#openWindow = -Infinity;
     for (const { level, window } of database.rows<{ level: number; window: number }>('newest'))
-      this.#openWindow = Math.max(this.#openWindow, window + (level === 0 ? 1 : WINDOWS_PER_SPAN));
+      this.#openWindow = Math.max(this.#openWindow, window + (level === 0 ? 1 : WINDOWS_PER_DOWNSAMPLED_BLOCK));
     this.saw(this.openFromMs);
     for (const { data } of database.rows<{ data: Uint8Array }>('journal'))
       replaySampleJournal(readSeriesBlock(data), byId, this.openFromMs);
@@ -217,7 +223,7 @@ export class SampleHistory {
   #failed(error: unknown): void {
     const { kind, message } = classifySeriesDbError(error);
     if (kind === 'no room') this.#complain(message);
-    else if (kind === 'damaged' || error instanceof DamagedBlock) this.#startAnew(message);
+    else if (kind === 'damaged' || error instanceof DamagedSeriesBlockError) this.#startAnew(message);
     else throw error;
   }
 
@@ -234,7 +240,12 @@ export class SampleHistory {
     if (this.#database === undefined || id === undefined || fromMs >= this.openFromMs) return [];
     try {
       const ids = group.map((series) => series.id);
-      return reader.read(this.#database, { metric: id, ids, first: blockWindowAt(fromMs), last: blockWindowAt(toMs) });
+      return reader.read(this.#database, {
+        metric: id,
+        ids,
+        first: seriesBlockWindowAt(fromMs),
+        last: seriesBlockWindowAt(toMs),
+      });
     } catch (error) {
       this.#failed(error);
       return [];
@@ -259,7 +270,7 @@ export class SampleHistory {
     // A closed storage window accepts no more samples, so after the clock jumps forward, closing is delayed by one
     // window length. If the clock jumps back after that delay, the window that was open before the jump has ended
     // anyway.
-    if (this.#jumpedFromMs === undefined || steadyMs >= BLOCK_WINDOW_MS) this.#closeWindows(nowMs);
+    if (this.#jumpedFromMs === undefined || steadyMs >= SERIES_BLOCK_WINDOW_MS) this.#closeWindows(nowMs);
     if (this.#problem === undefined && this.#database !== undefined)
       try {
         this.#upkeep.work(this.#database, now);
@@ -279,12 +290,15 @@ export class SampleHistory {
   }
 
   #closeWindows(nowMs: number): void {
-    const current = blockWindowAt(nowMs - LATE_MS);
+    const current = seriesBlockWindowAt(nowMs - LATE_MS);
     if (current <= this.#openWindow) return;
     for (let window = this.#oldestWindow(); window < current; window = this.#oldestWindow()) {
       const isWritten = this.#closeWindow(window);
       if (!isWritten && window > current - OPEN_WINDOWS_MAX) return;
-      this.#catalog.cut((times, count) => [sampleIndexAfter(times, count, (window + 1) * BLOCK_WINDOW_MS - 1), count]);
+      this.#catalog.cut((times, count) => [
+        sampleIndexAfter(times, count, (window + 1) * SERIES_BLOCK_WINDOW_MS - 1),
+        count,
+      ]);
       this.#openWindow = window + 1;
     }
     this.#openWindow = current;
@@ -295,11 +309,11 @@ export class SampleHistory {
     let first = Infinity;
     for (const { open } of this.#catalog.all())
       if (open !== undefined && open.count > 0) first = Math.min(first, open.column.times[0] ?? Infinity);
-    return blockWindowAt(first);
+    return seriesBlockWindowAt(first);
   }
 
   #closeWindow(window: number): boolean {
-    const endMs = (window + 1) * BLOCK_WINDOW_MS;
+    const endMs = (window + 1) * SERIES_BLOCK_WINDOW_MS;
     const byMetric = new Map<string, SeriesSampleRange[]>();
     const seen: CatalogSeries[] = [];
     for (const series of this.#catalog.all()) {
@@ -343,9 +357,9 @@ export class SampleHistory {
       },
       CLOCK_SET_BACK,
     );
-    const window = blockWindowAt(nowMs);
+    const window = seriesBlockWindowAt(nowMs);
     const isWritten = this.#write((database) => {
-      database.run('removeFrom', window, firstWindowOfSpan(window));
+      database.run('removeFrom', window, firstWindowOfDownsampledBlock(window));
       database.run('clearJournal');
     });
     if (!isWritten) return;
@@ -370,7 +384,7 @@ export class SampleHistory {
       samples: samples + stored,
       bytes: this.#database?.bytes() ?? 0,
       problem: this.#problem,
-      sinceMs: Math.max(0, Math.min(oldest?.window ?? Infinity, this.#openWindow)) * BLOCK_WINDOW_MS,
+      sinceMs: Math.max(0, Math.min(oldest?.window ?? Infinity, this.#openWindow)) * SERIES_BLOCK_WINDOW_MS,
     };
   }
 

@@ -1,5 +1,5 @@
 /** Decodes only the increases of counter columns, and adds them to the increases of other counters. */
-import { FORM_FIXED_WIDTH, POWERS_OF_TEN } from './codes.ts';
+import { FIXED_WIDTH_COLUMN_ENCODING, POWERS_OF_TEN } from './codes.ts';
 
 /**
  * The first and the last value of the most recently read column. Returning an object for each column would cost as much
@@ -20,7 +20,7 @@ export function addCounterIncreases(
   sign: number,
 ): void {
   const form = data[at] ?? 0;
-  if (form >= FORM_FIXED_WIDTH) addCodes(data, at, count, sums, to, sign);
+  if (form >= FIXED_WIDTH_COLUMN_ENCODING) addCodes(data, at, count, sums, to, sign);
   else addVarints(data, at, count, sums, to, sign);
 }
 
@@ -70,7 +70,7 @@ function addVarints(data: Uint8Array, at: number, count: number, sums: Float64Ar
 }
 
 function addCodes(data: Uint8Array, at: number, count: number, sums: Float64Array, to: number, sign: number): void {
-  const scale = POWERS_OF_TEN[(data[at] ?? 0) - FORM_FIXED_WIDTH] ?? 1;
+  const scale = POWERS_OF_TEN[(data[at] ?? 0) - FIXED_WIDTH_COLUMN_ENCODING] ?? 1;
   const unit = (0.5 / scale) * sign;
   const width = data[at + 1] ?? 0;
   const end = to + count;

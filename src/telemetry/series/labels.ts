@@ -54,7 +54,7 @@ export function hashLabelsWithoutName(key: string): number {
  * Converts a label key back into labels, without empty ones. `share` returns the same string instance for equal texts,
  * which saves memory.
  */
-export function labelsOfKey(key: string, share: (text: string) => string): SeriesLabels {
+export function labelsOfSeriesKey(key: string, share: (text: string) => string): SeriesLabels {
   const labels: Record<string, string> = {};
   for (const pair of key.split(VALUE_END)) {
     const end = pair.indexOf(NAME_END);

@@ -10,11 +10,11 @@ import {
   type SeriesSampleRange,
 } from './block.ts';
 import type { SeriesCatalog } from './catalog.ts';
-import type { BlockRow, SeriesDatabase } from './database.ts';
+import type { SeriesBlockRow, SeriesDatabase } from './database.ts';
 import { normalizedSeriesKey } from './labels.ts';
 import type { SeriesLabels } from './series.ts';
 import { downsampleBlocks } from './retention.ts';
-import { blockWindowAt, firstWindowOfSpan, WINDOWS_PER_SPAN } from './window.ts';
+import { firstWindowOfDownsampledBlock, seriesBlockWindowAt, WINDOWS_PER_DOWNSAMPLED_BLOCK } from './window.ts';
 
 interface Waiting {
   labels: SeriesLabels;
@@ -60,7 +60,7 @@ export class LateSamples {
       const metric = series.labels['__name__'] ?? '';
       const windows = byMetric.get(metric) ?? new Map<number, Late[]>();
       byMetric.set(metric, windows);
-      for (const [window, own] of Map.groupBy(times, blockWindowAt)) {
+      for (const [window, own] of Map.groupBy(times, seriesBlockWindowAt)) {
         const late = { id: series.id, times: own, values: own.map((time) => samples.get(time) ?? 0) };
         const others = windows.get(window);
         if (others === undefined) windows.set(window, [late]);
@@ -86,8 +86,8 @@ function putLate(
   { metric, name, window }: { metric: number; name: string; window: number },
   late: readonly Late[],
 ): void {
-  const span = firstWindowOfSpan(window);
-  const rows = database.rows<BlockRow>('blocks', metric, span, span + WINDOWS_PER_SPAN - 1);
+  const span = firstWindowOfDownsampledBlock(window);
+  const rows = database.rows<SeriesBlockRow>('blocks', metric, span, span + WINDOWS_PER_DOWNSAMPLED_BLOCK - 1);
   // A downsampled time span is stored as exactly one block, so late samples must be merged into that block.
   const whole = rows.find(({ level }) => level > 0);
   const before = whole ?? rows.find((row) => row.window === window);

@@ -6,10 +6,10 @@ import type { SeriesLabelMatcher, SeriesLabels } from './series.ts';
 const REMEMBERED_MAX = 100_000;
 
 /** Thrown when a regular expression of a selector is invalid or takes too long. */
-export class SelectorProblem extends Error {}
+export class SeriesSelectorError extends Error {}
 
 /** Returns a predicate for the value of one label, where '' means a missing label. @throws SelectorProblem */
-export function compileMatcher({ name, type, value }: SeriesLabelMatcher): (text: string) => boolean {
+export function compileSeriesLabelMatcher({ name, type, value }: SeriesLabelMatcher): (text: string) => boolean {
   if (type === '=') return (text) => text === value;
   if (type === '!=') return (text) => text !== value;
   const fits = compilePattern(name, value);
@@ -17,8 +17,8 @@ export function compileMatcher({ name, type, value }: SeriesLabelMatcher): (text
 }
 
 /** Returns a predicate that is true if labels satisfy all matchers. @throws SelectorProblem */
-export function compileMatchers(matchers: readonly SeriesLabelMatcher[]): (labels: SeriesLabels) => boolean {
-  const tests = matchers.map((matcher) => ({ name: matcher.name, fits: compileMatcher(matcher) }));
+export function compileSeriesLabelMatchers(matchers: readonly SeriesLabelMatcher[]): (labels: SeriesLabels) => boolean {
+  const tests = matchers.map((matcher) => ({ name: matcher.name, fits: compileSeriesLabelMatcher(matcher) }));
   return (labels) => {
     for (const { name, fits } of tests) if (!fits(labels[name] ?? '')) return false;
     return true;
@@ -61,6 +61,6 @@ function guarded<T>(name: string, pattern: string, work: () => T): T {
     return work();
   } catch (error) {
     if (!(error instanceof RegexpError)) throw error;
-    throw new SelectorProblem(`the regular expression "${pattern}" for label ${name}: ${error.message}`);
+    throw new SeriesSelectorError(`the regular expression "${pattern}" for label ${name}: ${error.message}`);
   }
 }

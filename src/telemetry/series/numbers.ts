@@ -12,7 +12,7 @@
  */
 import type { BlockByteWriter } from './bytes.ts';
 import {
-  FORM_FIXED_WIDTH,
+  FIXED_WIDTH_COLUMN_ENCODING,
   IntegerDeltas,
   POWERS_OF_TEN,
   readColumnVarint,
@@ -52,7 +52,7 @@ export function writeNumberColumn(bytes: BlockByteWriter, values: Float64Array, 
   }
   const width = differences.width();
   if (width !== undefined) {
-    bytes.octet(FORM_FIXED_WIDTH + decimals);
+    bytes.octet(FIXED_WIDTH_COLUMN_ENCODING + decimals);
     return differences.write(bytes, width);
   }
   bytes.octet(decimals);
@@ -143,8 +143,10 @@ function changesMostly(values: Float64Array, from: number, to: number): boolean 
  * Whether a column's form byte means integers or decimals, so that all values are finite and none is a staleness
  * marker.
  */
-export function isDecimalColumnForm(form: number): boolean {
-  return form <= DECIMALS_MAX || (form >= FORM_FIXED_WIDTH && form <= FORM_FIXED_WIDTH + DECIMALS_MAX);
+export function isDecimalColumnEncoding(form: number): boolean {
+  return (
+    form <= DECIMALS_MAX || (form >= FIXED_WIDTH_COLUMN_ENCODING && form <= FIXED_WIDTH_COLUMN_ENCODING + DECIMALS_MAX)
+  );
 }
 
 /** Reads `count` values from `at` on into `target`, from index `to` on. */
@@ -152,7 +154,7 @@ export function readNumberColumn(data: Uint8Array, at: number, count: number, ta
   const form = data[at] ?? 0;
   if (form === FORM_XOR) return readChangedBytes(data, at + 1, count, target, to);
   if (form === FORM_WHOLE) return readRawDoubles(data, at + 1, count, target, to);
-  if (form >= FORM_FIXED_WIDTH) return readFixedWidthColumn(data, at, count, target, to);
+  if (form >= FIXED_WIDTH_COLUMN_ENCODING) return readFixedWidthColumn(data, at, count, target, to);
   const scale = POWERS_OF_TEN[form] ?? 1;
   let position = at + 1;
   let integer = 0;

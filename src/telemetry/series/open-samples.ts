@@ -26,7 +26,7 @@ export class TimeColumn {
   }
 }
 
-export class OpenSamples {
+export class InMemorySamples {
   column: TimeColumn;
   values = new Float64Array(FIRST_ROOM);
   /** The number of values, which never exceeds the number of timestamps in the column. */
@@ -81,9 +81,9 @@ export class ScrapeAppender {
   }
 
   /** Creates the in-memory sample buffer for a series that has none. */
-  begin(): OpenSamples {
+  begin(): InMemorySamples {
     this.#fresh ??= this.#startColumn();
-    return new OpenSamples(this.#fresh);
+    return new InMemorySamples(this.#fresh);
   }
 
   #startColumn(): TimeColumn {
@@ -93,7 +93,7 @@ export class ScrapeAppender {
   }
 
   /** Appends a value. Returns false if the sample is not newer than the series' last one. */
-  add(samples: OpenSamples, value: number): boolean {
+  add(samples: InMemorySamples, value: number): boolean {
     const { column, count } = samples;
     if (this.#timeMs <= samples.lastMs) return false;
     if (count === column.length) column.push(this.#timeMs);
@@ -114,11 +114,11 @@ export class ScrapeAppender {
 }
 
 /** Trims samples from the start or end of many series, while keeping their time columns shared. */
-export class OpenSampleTrimmer {
+export class InMemorySampleTrimmer {
   readonly #columns = new Map<TimeColumn, Map<number, TimeColumn>>();
 
   /** Keeps the samples from index `from` up to but excluding `to`. */
-  keep(samples: OpenSamples, from: number, to: number): void {
+  keep(samples: InMemorySamples, from: number, to: number): void {
     const known = this.#columns.get(samples.column) ?? new Map<number, TimeColumn>();
     this.#columns.set(samples.column, known);
     const key = from * 2 ** 24 + to;

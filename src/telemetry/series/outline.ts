@@ -12,29 +12,29 @@
 import {
   readBoundedCount,
   findSeriesOffsets,
-  onlyRises,
+  isNonDecreasingSeries,
   type BlockTimeColumn,
-  type ColumnPool,
+  type TimeColumnCache,
   type SeriesSampleRange,
   type SeriesOffsets,
 } from './block.ts';
-import { BlockByteCursor, BlockByteWriter, DamagedBlock } from './bytes.ts';
+import { BlockByteCursor, BlockByteWriter, DamagedSeriesBlockError } from './bytes.ts';
 import { readNumberColumn, writeNumberColumn } from './numbers.ts';
 import { STALE_MARKER, type QueryWindowEdges } from './series.ts';
 
 const VERSION = 1;
-export const OUTLINE_SLOT_MS = 300_000;
+export const BLOCK_SUMMARY_INTERVAL_MS = 300_000;
 const ENTRIES_MAX = 2 ** 20;
 
-export interface OutlineColumn extends BlockTimeColumn {
+export interface BlockSummaryColumn extends BlockTimeColumn {
   readonly counts: Float64Array;
   /** For each entry, the time since the last omitted sample, or 0 if none was omitted since the previous entry. */
   readonly gapsMs: Float64Array;
 }
 
 /** Encodes the outline of a block. `parts` must be sorted by id. */
-export function encodeOutline(parts: readonly SeriesSampleRange[]): Uint8Array {
-  const columns: OutlineColumn[] = [];
+export function encodeSeriesBlockSummary(parts: readonly SeriesSampleRange[]): Uint8Array {
+  const columns: BlockSummaryColumn[] = [];
   const directory = new BlockByteWriter();
   const all = new BlockByteWriter();
   const numbers = new BlockByteWriter();
@@ -42,7 +42,7 @@ export function encodeOutline(parts: readonly SeriesSampleRange[]): Uint8Array {
   let last: { part: SeriesSampleRange; kept: Int32Array } | undefined;
   for (const part of parts) {
     const { id, times, values, from, to } = part;
-    const rises = onlyRises(values, from, to);
+    const rises = isNonDecreasingSeries(values, from, to);
     const markers = !rises && hasMarker(part);
     if (last === undefined || markers || last.part.times !== times || last.part.from !== from || last.part.to !== to) {
       const kept = keptOf(part);
@@ -88,7 +88,7 @@ function hasMarker({ values, from, to }: SeriesSampleRange): boolean {
 function keptOf({ times, values, from, to }: SeriesSampleRange): Int32Array {
   const kept: number[] = [];
   // A sample exactly at the end of a slot belongs to it, because query windows include their right edge.
-  const slotAt = (at: number): number => Math.ceil((times[at] ?? 0) / OUTLINE_SLOT_MS);
+  const slotAt = (at: number): number => Math.ceil((times[at] ?? 0) / BLOCK_SUMMARY_INTERVAL_MS);
   const isMarker = (at: number): boolean => at >= from && at < to && values[at] === STALE_MARKER;
   for (let at = from; at < to; at++) {
     const isEdge = at === from || at === to - 1 || slotAt(at) !== slotAt(at - 1) || slotAt(at) !== slotAt(at + 1);
@@ -97,7 +97,7 @@ function keptOf({ times, values, from, to }: SeriesSampleRange): Int32Array {
   return Int32Array.from(kept);
 }
 
-function columnOf(times: Float64Array, from: number, kept: Int32Array): OutlineColumn {
+function columnOf(times: Float64Array, from: number, kept: Int32Array): BlockSummaryColumn {
   const counts = Float64Array.from(kept, (at, index) => at - (kept[index - 1] ?? from - 1));
   return {
     times: Float64Array.from(kept, (at) => times[at] ?? 0),
@@ -121,7 +121,7 @@ function lossesOf({ values, from }: SeriesSampleRange, kept: Int32Array): Float6
   return losses;
 }
 
-function writeColumn(outline: BlockByteWriter, { times, counts, gapsMs }: OutlineColumn): void {
+function writeColumn(outline: BlockByteWriter, { times, counts, gapsMs }: BlockSummaryColumn): void {
   const content = new BlockByteWriter();
   const numbers = new BlockByteWriter();
   for (const column of [times, counts, gapsMs]) {
@@ -136,11 +136,12 @@ function writeColumn(outline: BlockByteWriter, { times, counts, gapsMs }: Outlin
   outline.append(content);
 }
 
-function readColumn(cursor: BlockByteCursor): OutlineColumn {
+function readColumn(cursor: BlockByteCursor): BlockSummaryColumn {
   const count = cursor.varint();
   cursor.varint();
   const end = cursor.varint() + cursor.at;
-  if (count < 1 || count > ENTRIES_MAX) throw new DamagedBlock('an outline has an impossible number of times');
+  if (count < 1 || count > ENTRIES_MAX)
+    throw new DamagedSeriesBlockError('an outline has an impossible number of times');
   const [times, counts, gapsMs] = [0, 1, 2].map(() => {
     const length = cursor.varint();
     const numbers = new Float64Array(count);
@@ -153,13 +154,13 @@ function readColumn(cursor: BlockByteCursor): OutlineColumn {
 }
 
 /** Finds the series with these ids, which must be in ascending order. @throws DamagedBlock */
-export function findInOutline(
+export function findSeriesInBlockSummary(
   data: Uint8Array,
   ids: readonly number[],
-  pool: ColumnPool<OutlineColumn>,
-): SeriesOffsets<OutlineColumn> {
+  pool: TimeColumnCache<BlockSummaryColumn>,
+): SeriesOffsets<BlockSummaryColumn> {
   const cursor = new BlockByteCursor(data);
-  if (cursor.varint() !== VERSION) throw new DamagedBlock('an outline has an unknown version');
+  if (cursor.varint() !== VERSION) throw new DamagedSeriesBlockError('an outline has an unknown version');
   const columns = Array.from({ length: readBoundedCount(cursor, data.length) }, () => pool.read(cursor, readColumn));
   return findSeriesOffsets(cursor, { ids, columns, hasLosses: true });
 }
@@ -168,7 +169,10 @@ export function findInOutline(
  * Whether the outline has the first and the last sample of every query window, meaning that no omitted sample is next
  * to a window edge.
  */
-export function outlineCoversEdges({ times, counts, gapsMs }: OutlineColumn, edges: QueryWindowEdges): boolean {
+export function blockSummaryCoversWindowEdges(
+  { times, counts, gapsMs }: BlockSummaryColumn,
+  edges: QueryWindowEdges,
+): boolean {
   const { firstMs, stepMs, steps, rangeMs } = edges;
   for (const [offsetMs, isLeft] of [
     [rangeMs, true],

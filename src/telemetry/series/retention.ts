@@ -6,9 +6,14 @@ import type { Log } from '#src/base/ports/log.ts';
 import { expiryCutoffMs, type ClockReading } from '#src/base/stored-time.ts';
 import { decodeSeriesValues, type EncodedSeries, readSeriesBlock, type SeriesSampleRange } from './block.ts';
 import type { CatalogSeries, SeriesCatalog } from './catalog.ts';
-import type { BlockRow, SeriesDatabase } from './database.ts';
+import type { SeriesBlockRow, SeriesDatabase } from './database.ts';
 import { selectDownsampledIndices } from './downsample.ts';
-import { BLOCK_WINDOW_MS, blockWindowAt, firstWindowOfSpan, WINDOWS_PER_SPAN } from './window.ts';
+import {
+  firstWindowOfDownsampledBlock,
+  SERIES_BLOCK_WINDOW_MS,
+  seriesBlockWindowAt,
+  WINDOWS_PER_DOWNSAMPLED_BLOCK,
+} from './window.ts';
 
 export interface SeriesRetentionLimits {
   ageMsMax: number;
@@ -52,13 +57,13 @@ export class SeriesRetention {
   }
 
   #thin(database: SeriesDatabase, now: ClockReading): void {
-    const last = firstWindowOfSpan(blockWindowAt(expiryCutoffMs(FULL_MS, now))) - 1;
+    const last = firstWindowOfDownsampledBlock(seriesBlockWindowAt(expiryCutoffMs(FULL_MS, now))) - 1;
     let samples = 0;
     while (samples === 0 || samples < this.#catalog.size * THINNED_A_SERIES) {
       const [next] = database.rows<{ metric: number; window: number }>('unthinned', last);
       if (next === undefined) return;
-      const span = firstWindowOfSpan(next.window);
-      const rows = database.rows<BlockRow>('blocks', next.metric, span, span + WINDOWS_PER_SPAN - 1);
+      const span = firstWindowOfDownsampledBlock(next.window);
+      const rows = database.rows<SeriesBlockRow>('blocks', next.metric, span, span + WINDOWS_PER_DOWNSAMPLED_BLOCK - 1);
       const parts = downsampleBlocks(
         rows.flatMap(({ data }) => readSeriesBlock(data)),
         database.metricName(next.metric),
@@ -78,7 +83,7 @@ export class SeriesRetention {
     while (deleted < DELETED_A_CHECK) {
       const [oldest] = database.rows<{ level: number; window: number }>('oldest');
       if (oldest === undefined) break;
-      const endMs = (oldest.window + (oldest.level === 0 ? 1 : WINDOWS_PER_SPAN)) * BLOCK_WINDOW_MS;
+      const endMs = (oldest.window + (oldest.level === 0 ? 1 : WINDOWS_PER_DOWNSAMPLED_BLOCK)) * SERIES_BLOCK_WINDOW_MS;
       const isTooOld = endMs < expiredMs;
       const isTooMuch = database.bytes() > bytesMax;
       if (!isTooOld && !isTooMuch) break;
@@ -96,7 +101,7 @@ export class SeriesRetention {
   /** Forgets the series whose samples are all deleted. */
   #forgetSeries(database: SeriesDatabase, nowMs: number): void {
     const [oldest] = database.rows<{ window: number }>('oldest');
-    const first = oldest === undefined ? nowMs : oldest.window * BLOCK_WINDOW_MS;
+    const first = oldest === undefined ? nowMs : oldest.window * SERIES_BLOCK_WINDOW_MS;
     this.#forget(
       database,
       [...this.#catalog.all()].filter(({ open, untilMs }) => open === undefined && untilMs < first),

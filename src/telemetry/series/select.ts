@@ -1,7 +1,13 @@
 /** Finds the samples of a selector, in blocks and in memory. Values are decoded only when they are read. */
 import { SeriesBatch } from './batch.ts';
 import { SeriesBlockReader } from './block-reader.ts';
-import { type BlockTimeColumn, COLUMN, OFFSET_ENTRY_LENGTH, type SeriesOffsets, VALUES_AT } from './block.ts';
+import {
+  type BlockTimeColumn,
+  SERIES_OFFSET_FIELD_COUNT,
+  type SeriesOffsets,
+  TIME_COLUMN_FIELD,
+  VALUES_OFFSET_FIELD,
+} from './block.ts';
 import type { CatalogSeries, SeriesCatalog } from './catalog.ts';
 import type { SampleHistory } from './history.ts';
 import type { QueryWindowEdges, SeriesLabelMatcher, TimeSeries } from './series.ts';
@@ -75,9 +81,9 @@ function joining(
 function columnIn(block: SeriesOffsets | undefined, index: number): BlockTimeColumn | undefined {
   if (block === undefined || block.only !== undefined) return block?.only;
   const { entries, columns } = block;
-  return (entries[index * OFFSET_ENTRY_LENGTH + VALUES_AT] ?? -1) < 0
+  return (entries[index * SERIES_OFFSET_FIELD_COUNT + VALUES_OFFSET_FIELD] ?? -1) < 0
     ? undefined
-    : columns[entries[index * OFFSET_ENTRY_LENGTH + COLUMN] ?? 0];
+    : columns[entries[index * SERIES_OFFSET_FIELD_COUNT + TIME_COLUMN_FIELD] ?? 0];
 }
 
 function joinedTimes(

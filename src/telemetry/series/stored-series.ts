@@ -1,5 +1,12 @@
 /** A series whose values are still encoded. */
-import { COLUMN, LOSSES_AT, OFFSET_ENTRY_LENGTH, RISES, type SeriesOffsets, VALUES_AT } from './block.ts';
+import {
+  NON_DECREASING_FIELD,
+  RESET_LOSSES_OFFSET_FIELD,
+  SERIES_OFFSET_FIELD_COUNT,
+  type SeriesOffsets,
+  TIME_COLUMN_FIELD,
+  VALUES_OFFSET_FIELD,
+} from './block.ts';
 import type { CatalogSeries } from './catalog.ts';
 import { readNumberColumn } from './numbers.ts';
 import { ScratchBuffer, type SeriesLabels, STALE_MARKER, type SummableCounters, type TimeSeries } from './series.ts';
@@ -70,14 +77,14 @@ export class StoredSeries implements TimeSeries {
     // Each block records whether its own values rise, so only block boundaries and the samples in memory are checked.
     let rises = true;
     let at = 0;
-    const entry = this.place * OFFSET_ENTRY_LENGTH;
+    const entry = this.place * SERIES_OFFSET_FIELD_COUNT;
     for (const { data, entries, columns } of this.counters.blocks) {
-      const place = entries[entry + VALUES_AT] ?? -1;
+      const place = entries[entry + VALUES_OFFSET_FIELD] ?? -1;
       if (place < 0) continue;
       if (at >= end) return all;
-      const length = columns[entries[entry + COLUMN] ?? 0]?.times.length ?? 0;
+      const length = columns[entries[entry + TIME_COLUMN_FIELD] ?? 0]?.times.length ?? 0;
       readNumberColumn(data, place, length, all, at);
-      rises &&= entries[entry + RISES] !== 0 && (at === 0 || (all[at] ?? 0) >= (all[at - 1] ?? 0));
+      rises &&= entries[entry + NON_DECREASING_FIELD] !== 0 && (at === 0 || (all[at] ?? 0) >= (all[at - 1] ?? 0));
       at += length;
     }
     const { open, openCount } = this;
@@ -93,16 +100,17 @@ export class StoredSeries implements TimeSeries {
     const { skipped, whole } = this.joined;
     const all = whole.times.length;
     const losses = room.take(all).fill(0);
-    const entry = this.place * OFFSET_ENTRY_LENGTH;
+    const entry = this.place * SERIES_OFFSET_FIELD_COUNT;
     let at = 0;
     for (const { data, entries, columns, hasLosses } of this.counters.blocks) {
-      if ((entries[entry + VALUES_AT] ?? -1) < 0) continue;
-      const end = at + (columns[entries[entry + COLUMN] ?? 0]?.times.length ?? 0);
+      if ((entries[entry + VALUES_OFFSET_FIELD] ?? -1) < 0) continue;
+      const end = at + (columns[entries[entry + TIME_COLUMN_FIELD] ?? 0]?.times.length ?? 0);
       if (!hasLosses) addLosses(values, losses, { at, end, skipped });
       else {
         // A block outline stores the counter-reset losses within its block, but not a loss just before its first
         // sample.
-        if (entries[entry + RISES] === 0) readNumberColumn(data, entries[entry + LOSSES_AT] ?? 0, end - at, losses, at);
+        if (entries[entry + NON_DECREASING_FIELD] === 0)
+          readNumberColumn(data, entries[entry + RESET_LOSSES_OFFSET_FIELD] ?? 0, end - at, losses, at);
         let first = at;
         while (first < end && values[first - skipped] === STALE_MARKER) first++;
         addLosses(values, losses, { at: first, end: Math.min(first + 1, end), skipped });

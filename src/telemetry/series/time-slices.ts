@@ -7,7 +7,9 @@ const CLOCK = {
 };
 
 /** Creates a time slicer that uses the real clock. */
-export const realTimeSlices = (lengthMs = TIME_SLICE_MS): TimeSlicer => new TimeSlicer(CLOCK, Infinity, { lengthMs });
+export const createRealTimeSlicer = (lengthMs = TIME_SLICE_MS): TimeSlicer =>
+  new TimeSlicer(CLOCK, Infinity, { lengthMs });
 
 /** Runs all steps of an iterator, yielding to the event loop in between. */
-export const runWithYields = <T>(work: Iterator<unknown, T>): Promise<T> => runInTimeSlices(work, realTimeSlices());
+export const runWithYields = <T>(work: Iterator<unknown, T>): Promise<T> =>
+  runInTimeSlices(work, createRealTimeSlicer());

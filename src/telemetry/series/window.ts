@@ -1,15 +1,15 @@
 /** Divides time into windows and spans. A block holds one window, and downsampling merges the windows of a span. */
 
-export const BLOCK_WINDOW_MS = 1_800_000;
-export const WINDOWS_PER_SPAN = 4;
+export const SERIES_BLOCK_WINDOW_MS = 1_800_000;
+export const WINDOWS_PER_DOWNSAMPLED_BLOCK = 4;
 
-export function blockWindowAt(ms: number): number {
-  return Math.floor(ms / BLOCK_WINDOW_MS);
+export function seriesBlockWindowAt(ms: number): number {
+  return Math.floor(ms / SERIES_BLOCK_WINDOW_MS);
 }
 
 /** Returns the first window of the span that contains a window. */
-export function firstWindowOfSpan(window: number): number {
-  return Math.floor(window / WINDOWS_PER_SPAN) * WINDOWS_PER_SPAN;
+export function firstWindowOfDownsampledBlock(window: number): number {
+  return Math.floor(window / WINDOWS_PER_DOWNSAMPLED_BLOCK) * WINDOWS_PER_DOWNSAMPLED_BLOCK;
 }
 
 /** The index of the first time after `ms`, among the first `count` times. */

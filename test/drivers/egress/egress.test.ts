@@ -17,7 +17,7 @@ import { type EgressRoute, openEgressConnection, sendEgressRequest } from '#src/
 import { sendMail } from '#src/drivers/egress/mail.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { postLogBatch } from '#src/telemetry/logs/send/outcome.ts';
-import { postToReceiver } from '#src/telemetry/notify/post.ts';
+import { postToAlertReceiver } from '#src/telemetry/notify/post.ts';
 import { createScrapeRequester } from '#src/telemetry/scrape/request.ts';
 import { startForwardProxy } from '#test/support/forward-proxy.ts';
 import { mailServer } from '#test/telemetry/notify/smtp.ts';
@@ -85,7 +85,7 @@ const SENDERS: Record<string, (url: string) => Promise<unknown>> = {
   'a streamed request': async (url) =>
     await (await http.open({ ...LIMITS, method: 'GET', url, systemAuthorities: true })).read(),
   'an ACME renewal': (url) => createRenewalInfoReader(http, url, { systemAuthorities: true })(''),
-  'an alert': (url) => postToReceiver(url, { headers: {}, body: '{}', timeoutMs: LIMITS.timeoutMs }),
+  'an alert': (url) => postToAlertReceiver(url, { headers: {}, body: '{}', timeoutMs: LIMITS.timeoutMs }),
   'a batch of logs': (url) =>
     postLogBatch({ url, headers: {}, lookup: unresolved }, '', { type: 'text/plain', body: 'a' }),
   "a monitor's request": async (url) => {
@@ -161,7 +161,7 @@ test.serial(
 
 test.serial('each kind of connection through an unresponsive proxy fails at its deadline', async (t) => {
   await t.throwsAsync(get('https://silent.test/', 100), { code: 'HTTP_TIMEOUT' });
-  await t.throwsAsync(postToReceiver('https://silent.test/', { headers: {}, body: '', timeoutMs: 100 }), {
+  await t.throwsAsync(postToAlertReceiver('https://silent.test/', { headers: {}, body: '', timeoutMs: 100 }), {
     message: /through the proxy .* did not answer in time/,
   });
   await t.throwsAsync(openEgressConnection({ host: 'silent.test', port: 25 }, { timeoutMs: 100 }), {

@@ -6,7 +6,7 @@ import { resourceUsageQueries } from '#src/page/object/usage-queries.ts';
 import { emitCadvisorMetrics, type MetricSampleSink } from '#src/kubelet/stats/text.ts';
 import { emitHostMetrics } from '#src/telemetry/own/machine.ts';
 import { nodeExporterLabels } from '#src/telemetry/own/own.ts';
-import { evaluatePromql, QUERY_LIMITS } from '#src/telemetry/promql/promql.ts';
+import { evaluatePromql, PROMQL_QUERY_LIMITS } from '#src/telemetry/promql/promql.ts';
 import type { SeriesLabels, TimeSeries } from '#src/telemetry/series/series.ts';
 import { memorySource } from '#test/telemetry/promql-data.ts';
 
@@ -78,7 +78,7 @@ for (const [kind, name, cores, megabytes] of [
     const queries = resourceUsageQueries({ kind, metadata: { name, namespace: 'shop' } });
     const valueOf = async (query: string): Promise<number> => {
       const answer = await evaluatePromql(query, { timeMs: 120_000 }, source, {
-        ...QUERY_LIMITS,
+        ...PROMQL_QUERY_LIMITS,
         clock: createClock(),
       });
       return answer.resultType === 'vector' ? Number(answer.result[0]?.value[1]) : NaN;

@@ -6,8 +6,8 @@ import test, { type ExecutionContext } from 'ava';
 import { createSeriesRequestHandlers } from '#src/telemetry/api/peer-handlers.ts';
 import { packJson, packSeries, unpackSeries } from '#src/telemetry/api/pack.ts';
 import { createPrometheusApi } from '#src/telemetry/api/prometheus.ts';
-import { metadataOfTargets } from '#src/telemetry/api/status.ts';
-import type { RuleGroupView, RuleView, TargetsView } from '#src/telemetry/api/views.ts';
+import { metadataOfScrapeTargets } from '#src/telemetry/api/status.ts';
+import type { PrometheusRuleGroupView, PrometheusRuleView, ScrapeTargetsView } from '#src/telemetry/api/views.ts';
 import { STALE_MARKER, type TimeSeries } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import type { NodeTelemetryResponses } from '#src/telemetry/telemetry.ts';
@@ -27,7 +27,7 @@ const THEIR_METADATA = [
 const TARGETS = {
   activeTargets: [{ labels: { job: 'web', instance: 'a:80', namespace: 'shop' }, scrapePool: 'pods' }],
   droppedTargets: [],
-} as unknown as TargetsView;
+} as unknown as ScrapeTargetsView;
 
 function lab(t: ExecutionContext) {
   const hand = byHand();
@@ -49,11 +49,11 @@ function lab(t: ExecutionContext) {
     value: '1',
   } as const;
   const common = { labels: {}, health: 'ok', evaluationTime: 0, lastEvaluation: '' } as const;
-  const rules: RuleView[] = [
+  const rules: PrometheusRuleView[] = [
     { type: 'alerting', name: 'A', query: 'x', ...common, alerts: [alert] },
     { type: 'recording', name: 'r', query: 'y', ...common },
   ];
-  const group: RuleGroupView = {
+  const group: PrometheusRuleGroupView = {
     name: 'g',
     file: 'ops/rules',
     interval: 30,
@@ -74,7 +74,7 @@ function lab(t: ExecutionContext) {
     },
     metadata: () => METADATA,
     targets: () => TARGETS,
-    targetsMetadata: async () => [...metadataOfTargets(TARGETS, await own.seriesOf([], 0, Infinity), METADATA)],
+    targetsMetadata: async () => [...metadataOfScrapeTargets(TARGETS, await own.seriesOf([], 0, Infinity), METADATA)],
     status: {
       startedMs: 0,
       limits: { maxSizeMb: 512, maxAgeHours: 24 },

@@ -3,8 +3,8 @@ import test from 'ava';
 import { createRangeQueryCache } from '#src/telemetry/api/query-cache.ts';
 import {
   evaluatePromql,
-  QUERY_LIMITS,
-  QueryProblem,
+  PROMQL_QUERY_LIMITS,
+  PromqlQueryError,
   readExpression,
   type PromqlResult,
 } from '#src/telemetry/promql/promql.ts';
@@ -28,12 +28,15 @@ function lab(missing: string[] = []) {
     },
   };
   const memory = createRangeQueryCache(hand.clock);
-  const limits = { ...QUERY_LIMITS, clock: { ...hand.clock, soon: (fire: () => void) => void setImmediate(fire) } };
+  const limits = {
+    ...PROMQL_QUERY_LIMITS,
+    clock: { ...hand.clock, soon: (fire: () => void) => void setImmediate(fire) },
+  };
   const outcome = async (work: Promise<PromqlResult>): Promise<unknown> => {
     try {
       return await work;
     } catch (error) {
-      if (error instanceof QueryProblem) return error.message;
+      if (error instanceof PromqlQueryError) return error.message;
       throw error;
     }
   };
@@ -92,7 +95,7 @@ test('the range cache serves no steps from the future after the clock is set bac
   const hand = byHand();
   let wallMs = END_MS;
   const memory = createRangeQueryCache({ ...hand.clock, wallMs: () => wallMs });
-  const limits = { ...QUERY_LIMITS, clock: hand.clock };
+  const limits = { ...PROMQL_QUERY_LIMITS, clock: hand.clock };
   const time = { startMs: START_MS, endMs: END_MS, stepMs: STEP_MS };
   const ask = async (value: number): Promise<PromqlResult> => {
     const source = memorySource([

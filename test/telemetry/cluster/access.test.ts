@@ -2,9 +2,9 @@
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
 import type { Client } from '#src/client/client.ts';
-import { parseScrapeAccessRefs, type MonitorAccessFields } from '#src/telemetry/cluster/access-fields.ts';
+import { parseScrapeAccessRefs, type ScrapeAuthFields } from '#src/telemetry/cluster/access-fields.ts';
 import { resolveTargetCredentials } from '#src/telemetry/cluster/access.ts';
-import type { DiscoveredTargets } from '#src/telemetry/cluster/found-targets.ts';
+import type { DiscoveredScrapeTargets } from '#src/telemetry/cluster/found-targets.ts';
 import { createSecretOrConfigMapReader, type ReadSecretOrConfigMap } from '#src/telemetry/cluster/secret-texts.ts';
 
 const OBJECTS: Record<string, Record<string, string>> = {
@@ -13,9 +13,9 @@ const OBJECTS: Record<string, Record<string, string>> = {
   'ConfigMap/shop/ca': { 'ca.crt': 'CA' },
 };
 
-async function accessOf(endpoint: MonitorAccessFields) {
+async function accessOf(endpoint: ScrapeAuthFields) {
   const wants = parseScrapeAccessRefs(endpoint, 'shop');
-  const target = { pool: 'p', ...(wants && { wants }) } as DiscoveredTargets['targets'][number];
+  const target = { pool: 'p', ...(wants && { wants }) } as DiscoveredScrapeTargets['targets'][number];
   const read = ({ kind, namespace, name }: Parameters<ReadSecretOrConfigMap>[0]): ReturnType<ReadSecretOrConfigMap> => {
     const found = OBJECTS[`${kind}/${namespace}/${name}`];
     return Promise.resolve(found && new Map(Object.entries(found)));
@@ -125,7 +125,10 @@ for (const [endpoint, message] of [
 
 test('an undecryptable Secret drops only its own scrape target, while a temporary read error fails the lookup for a retry', async (t) => {
   const wants = parseScrapeAccessRefs({ bearerTokenSecret: user }, 'shop');
-  const targets = [{ pool: 'with', ...(wants && { wants }) }, { pool: 'without' }] as DiscoveredTargets['targets'];
+  const targets = [
+    { pool: 'with', ...(wants && { wants }) },
+    { pool: 'without' },
+  ] as DiscoveredScrapeTargets['targets'];
   const withError = (error: ApiError): ReturnType<typeof resolveTargetCredentials> =>
     resolveTargetCredentials(
       { targets, discoveries: [], dropped: [] },

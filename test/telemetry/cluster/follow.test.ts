@@ -10,7 +10,7 @@ import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { followClusterForTelemetry } from '#src/telemetry/cluster/follow.ts';
 import type { TelemetryClusterView } from '#src/telemetry/cluster/watch.ts';
-import type { ObjectChange } from '#src/telemetry/kube-state/kube-state.ts';
+import type { KubeStateObjectChange } from '#src/telemetry/kube-state/kube-state.ts';
 import { OBJECTS } from '#test/scripts/settings-kind.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
@@ -41,7 +41,7 @@ async function lab() {
       if (process.isBusy) return Promise.reject(new Fault('TELEMETRY_BUSY', 'too many questions wait', 'later'));
       if (question === 'metrics.use') views.push(body as TelemetryClusterView);
       else {
-        const { isFirst, changes } = body as { isFirst: boolean; changes: ObjectChange[] };
+        const { isFirst, changes } = body as { isFirst: boolean; changes: KubeStateObjectChange[] };
         if (isFirst) objects.clear();
         for (const { resource, key, object } of changes)
           if (object === undefined) objects.delete(`${resource}/${key}`);

@@ -1,8 +1,8 @@
 /** Tests of the scrape targets of ScrapeConfigs and Probes, written as charts write them. */
 import test from 'ava';
 import { parse } from 'yaml';
-import type { DiscoveredTargets } from '#src/telemetry/cluster/found-targets.ts';
-import { readTargetFiles } from '#src/telemetry/cluster/target-files.ts';
+import type { DiscoveredScrapeTargets } from '#src/telemetry/cluster/found-targets.ts';
+import { readScrapeTargetFiles } from '#src/telemetry/cluster/target-files.ts';
 import { discoverScrapeTargets, type TargetDiscoveryInputs } from '#src/telemetry/cluster/targets.ts';
 
 const pod = {
@@ -39,11 +39,11 @@ const files: Record<string, string> = {
   'b.json': '{}',
 };
 
-async function find(kind: 'scrapeConfigs' | 'probes', spec: string, isBeyond = true): Promise<DiscoveredTargets> {
+async function find(kind: 'scrapeConfigs' | 'probes', spec: string, isBeyond = true): Promise<DiscoveredScrapeTargets> {
   const object = { metadata: { name: 'x', namespace: 'shop' }, spec: parse(spec) as object };
   const read = ({ name }: { name: string }) =>
     Promise.resolve(name === 'list' ? new Map(Object.entries(files)) : undefined);
-  const readTargets = await readTargetFiles(
+  const readTargets = await readScrapeTargetFiles(
     kind === 'scrapeConfigs' ? [object] : [],
     read,
     (text) => parse(text) as unknown,
@@ -63,7 +63,7 @@ async function find(kind: 'scrapeConfigs' | 'probes', spec: string, isBeyond = t
   } as unknown as TargetDiscoveryInputs);
 }
 
-const urls = ({ targets }: DiscoveredTargets): string[] => targets.map(({ url }) => url);
+const urls = ({ targets }: DiscoveredScrapeTargets): string[] => targets.map(({ url }) => url);
 
 for (const [role, here, beyond] of [
   ['Pod', ['http://10.1.0.5:80/metrics', 'http://10.1.0.5/metrics'], []],

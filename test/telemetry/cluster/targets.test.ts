@@ -1,8 +1,8 @@
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import type { MonitorSpec, PrometheusMonitor } from '#src/telemetry/cluster/monitors.ts';
-import type { DiscoveredTargets } from '#src/telemetry/cluster/found-targets.ts';
+import type { PrometheusMonitor, PrometheusMonitorSpec } from '#src/telemetry/cluster/monitors.ts';
+import type { DiscoveredScrapeTargets } from '#src/telemetry/cluster/found-targets.ts';
 import { discoverScrapeTargets, type TargetDiscoveryInputs } from '#src/telemetry/cluster/targets.ts';
 
 const namespace = 'shop';
@@ -42,7 +42,7 @@ const slice = (names: string[]): EndpointSlice =>
     ],
   }) as unknown as EndpointSlice;
 
-const find = (changes: Partial<TargetDiscoveryInputs>): DiscoveredTargets =>
+const find = (changes: Partial<TargetDiscoveryInputs>): DiscoveredScrapeTargets =>
   discoverScrapeTargets({
     pods: [pod()],
     services: [],
@@ -56,7 +56,7 @@ const find = (changes: Partial<TargetDiscoveryInputs>): DiscoveredTargets =>
     readTargets: () => [],
     ...changes,
   });
-const monitor = (spec: MonitorSpec): PrometheusMonitor =>
+const monitor = (spec: PrometheusMonitorSpec): PrometheusMonitor =>
   ({ metadata: { name: 'm', namespace }, spec }) as unknown as PrometheusMonitor;
 
 test('prometheus.io annotations select port, path and scheme, and without a port every declared port is scraped', (t) => {
@@ -168,7 +168,7 @@ test('pending Pods, sidecars and containers without ports become targets as they
   const initContainers = [{ name: 'mesh', restartPolicy: 'Always', ports: [{ name: 'stats', containerPort: 15_020 }] }];
   const inPhase = (phase: string): Pod =>
     ({ ...pod(), spec: { containers, initContainers }, status: { phase, podIP: '10.1.0.5' } }) as unknown as Pod;
-  const urlsOf = (phase: string, spec: MonitorSpec): string[] =>
+  const urlsOf = (phase: string, spec: PrometheusMonitorSpec): string[] =>
     find({
       pods: [inPhase(phase)],
       services: [service],
@@ -198,7 +198,7 @@ test('pending Pods, sidecars and containers without ports become targets as they
 });
 
 test("relabelings may change a target's labels, path and address, and a dropped target is reported with the reason", (t) => {
-  const relabeled = (relabelings: object[]): DiscoveredTargets =>
+  const relabeled = (relabelings: object[]): DiscoveredScrapeTargets =>
     find({ podMonitors: [monitor({ selector: {}, podMetricsEndpoints: [{ port: 'http', relabelings }] })] });
   const kept = relabeled([
     { sourceLabels: ['__meta_kubernetes_pod_label_tier'], targetLabel: 'tier' },

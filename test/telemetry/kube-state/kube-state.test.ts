@@ -1,9 +1,9 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { KubeState } from '#src/telemetry/kube-state/kube-state.ts';
+import { KubeStateMetrics } from '#src/telemetry/kube-state/kube-state.ts';
 import { STALE_MARKER } from '#src/telemetry/series/series.ts';
 
-const told = (state: KubeState): Record<string, number | 'stale'> =>
+const told = (state: KubeStateMetrics): Record<string, number | 'stale'> =>
   Object.fromEntries(
     [...state.samples()].map(({ labels, value }) => {
       const { __name__: name, job: _job, ...others } = labels;
@@ -41,7 +41,7 @@ const pod = (phase: string, waiting?: string) =>
   }) as unknown as KubeObject;
 
 test("KubeState reports a Pod's node, owner, phase, requests and containers, and marks outdated series as stale", (t) => {
-  const state = new KubeState({ job: 'kube-state-metrics' });
+  const state = new KubeStateMetrics({ job: 'kube-state-metrics' });
   state.take({ resource: 'pods', key: 'shop/web-1', object: pod('Running') });
   const first = told(state);
   for (const [name, value] of Object.entries({
@@ -194,7 +194,7 @@ const rows: [string, object, Record<string, number>][] = [
 
 for (const [resource, object, want] of rows)
   test(`KubeState reports ${resource} under the metric names of kube-state-metrics`, (t) => {
-    const state = new KubeState({ job: 'kube-state-metrics' });
+    const state = new KubeStateMetrics({ job: 'kube-state-metrics' });
     state.take({ resource, key: 'x', object: object as KubeObject });
     const found = told(state);
     for (const [name, value] of Object.entries(want))
@@ -272,7 +272,7 @@ const FULL: Record<string, object> = {
 
 test('KubeState registers type and help for exactly the series that it can produce, before any object exists', (t) => {
   const explained = new Map<string, { type?: string; help?: string }>();
-  const state = new KubeState({ job: 'kube-state-metrics' }, (name, about) => explained.set(name, about));
+  const state = new KubeStateMetrics({ job: 'kube-state-metrics' }, (name, about) => explained.set(name, about));
   t.deepEqual(explained.get('kube_pod_info'), { type: 'gauge', help: 'Facts about a Pod, as labels' });
   t.is(explained.get('kube_pod_container_status_restarts_total')?.type, 'counter');
   for (const [resource, object] of Object.entries(FULL))
@@ -282,7 +282,7 @@ test('KubeState registers type and help for exactly the series that it can produ
 });
 
 test('above its series limit, KubeState keeps Nodes and failing Pods, reports what it omits, and recovers when there is space', (t) => {
-  const state = new KubeState({}, undefined, 100);
+  const state = new KubeStateMetrics({}, undefined, 100);
   const take = (name: string, object?: KubeObject): void =>
     state.take({ resource: 'pods', key: name, ...(object && { object: { ...object, metadata: { name } } }) });
   const healthy = { status: { phase: 'Running' } } as KubeObject;

@@ -1,11 +1,11 @@
 /** Tests that the help text of a metric is dropped once the metric no longer exists. */
 import test from 'ava';
-import { MetadataTable } from '#src/telemetry/process/metadata-table.ts';
+import { MetricMetadataTable } from '#src/telemetry/process/metadata-table.ts';
 
 const IDLE_MS = 1000;
 
 test("after 50,000 short-lived metrics, a new metric still gets its help text, and Kontiki's own and still reported metrics keep their texts", (t) => {
-  const table = new MetadataTable({ monotonicMs: () => 0 }, IDLE_MS);
+  const table = new MetricMetadataTable({ monotonicMs: () => 0 }, IDLE_MS);
   table.setOwn('own', { help: 'Ours' });
   table.setReported('steady', { help: 'Scraped' });
   for (let at = 0; at < 50_000; at += 1) {
@@ -22,7 +22,7 @@ test("after 50,000 short-lived metrics, a new metric still gets its help text, a
 
 test("a metric's help text that is no longer reported is evicted as other help texts arrive", (t) => {
   let nowMs = 0;
-  const table = new MetadataTable({ monotonicMs: () => nowMs }, IDLE_MS);
+  const table = new MetricMetadataTable({ monotonicMs: () => nowMs }, IDLE_MS);
   for (const name of ['a', 'b', 'c']) {
     table.setReported(name, { help: name });
     nowMs += IDLE_MS;

@@ -6,9 +6,9 @@ import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import {
   evaluatePromql,
-  formatQuery,
-  QUERY_LIMITS,
-  QueryProblem,
+  formatPromqlQuery,
+  PROMQL_QUERY_LIMITS,
+  PromqlQueryError,
   readExpression,
   type PromqlResult,
   type QueryTime,
@@ -16,7 +16,7 @@ import {
 import type { SeriesLabels, TimeSeries } from '#src/telemetry/series/series.ts';
 import { memorySource, seriesOf } from '#test/telemetry/promql-data.ts';
 
-const limits = { ...QUERY_LIMITS, clock: createClock() };
+const limits = { ...PROMQL_QUERY_LIMITS, clock: createClock() };
 
 function ask(series: readonly TimeSeries[], text: string, time: QueryTime = { timeMs: 60_000 }): Promise<PromqlResult> {
   return evaluatePromql(text, time, memorySource(series), limits);
@@ -205,7 +205,7 @@ for (const [text, message] of [
   [`x${' '.repeat(300_000)}`, /more than 200000/],
 ] as const)
   test(`the parse error for ${JSON.stringify(text.slice(0, 30))} gives its position and cause`, (t) => {
-    const error = t.throws(() => readExpression(text), { instanceOf: QueryProblem });
+    const error = t.throws(() => readExpression(text), { instanceOf: PromqlQueryError });
     t.is(error?.errorType, 'bad_data');
     if (typeof message === 'string') t.is(error?.message, message);
     else t.regex(error?.message ?? '', message);
@@ -218,7 +218,7 @@ test('a PromQL query fails when it exceeds the limits on samples, series, steps 
     const error = await t.throwsAsync(
       evaluatePromql('sum(x + 1) + sum(x + 1)', time, memorySource(many), { ...limits, ...changes }),
       {
-        instanceOf: QueryProblem,
+        instanceOf: PromqlQueryError,
       },
     );
     return `${error?.errorType}: ${error?.message}`;
@@ -246,6 +246,6 @@ for (const [text, want] of [
   ],
 ] as const)
   test(`formatted: ${want.slice(0, 40)}`, (t) => {
-    t.is(formatQuery(text), want);
-    t.is(formatQuery(want), want);
+    t.is(formatPromqlQuery(text), want);
+    t.is(formatPromqlQuery(want), want);
   });

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { evaluatePromql, QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
+import { evaluatePromql, PROMQL_QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
 import { STALE_MARKER, type MetricSample, type SeriesSource } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -85,7 +85,7 @@ test('summing counters while reading gives the same result as summing their indi
       return { series: series.map(({ labels, times, values }) => ({ labels, times, values })), missing };
     },
   };
-  const limits = { ...QUERY_LIMITS, clock: createClock() };
+  const limits = { ...PROMQL_QUERY_LIMITS, clock: createClock() };
   const lastMs = START_MS + MINUTES * MINUTE_MS - SCRAPE_MS;
   const times: QueryTime[] = [
     { startMs: START_MS, endMs: lastMs, stepMs: 5 * MINUTE_MS },

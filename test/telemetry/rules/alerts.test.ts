@@ -1,28 +1,28 @@
 import test from 'ava';
 import {
   type Alert,
-  nextAlerts,
+  alertsAfterEvaluation,
+  type PrometheusRuleSample,
   RESOLVED_ALERT_RESEND_MS,
-  type RuleResultElement,
 } from '#src/telemetry/rules/alerts.ts';
-import { parseRuleGroups } from '#src/telemetry/rules/groups.ts';
+import { parsePrometheusRuleGroups } from '#src/telemetry/rules/groups.ts';
 import type { PrometheusRuleSpec } from '#src/telemetry/settings-object.ts';
 
 const ruleOf = (rule: PrometheusRuleSpec) => {
-  const [group] = parseRuleGroups(
+  const [group] = parsePrometheusRuleGroups(
     { file: 'shop/rules', groups: [{ name: 'g', rules: [{ expr: 'x', ...rule }] }] },
     (query) => query,
   );
   return group!.rules[0]!;
 };
 const MINUTE = 60_000;
-const one: RuleResultElement = { labels: { __name__: 'x', pod: 'a' }, value: 2 };
+const one: PrometheusRuleSample = { labels: { __name__: 'x', pod: 'a' }, value: 2 };
 
 /** Returns the alert's state at each minute. `found` says whether the expression has a result in that minute. */
 function states(rule: PrometheusRuleSpec, found: readonly boolean[]): string[] {
   let alerts = new Map<string, Alert>();
   return found.map((isFound, minute) => {
-    alerts = nextAlerts(ruleOf(rule), alerts, { found: isFound ? [one] : [], nowMs: minute * MINUTE });
+    alerts = alertsAfterEvaluation(ruleOf(rule), alerts, { found: isFound ? [one] : [], nowMs: minute * MINUTE });
     return [...alerts.values()].map(({ state }) => state).join() || '-';
   });
 }
@@ -42,8 +42,8 @@ test('an alert is pending for its `for` duration, then fires, and resolves when 
 
 test('a resolved alert is remembered for a while, and counts as new if it fires again', (t) => {
   const rule = ruleOf({ alert: 'A' });
-  const step = (before: Map<string, Alert>, found: RuleResultElement[], nowMs: number) =>
-    nextAlerts(rule, before, { found, nowMs });
+  const step = (before: Map<string, Alert>, found: PrometheusRuleSample[], nowMs: number) =>
+    alertsAfterEvaluation(rule, before, { found, nowMs });
   const resolved = step(step(new Map(), [one], 0), [], MINUTE);
   t.is(step(resolved, [], RESOLVED_ALERT_RESEND_MS).size, 1);
   t.is(step(resolved, [], MINUTE + RESOLVED_ALERT_RESEND_MS).size, 0);
@@ -60,20 +60,23 @@ test('alert labels and annotations are templates, and a failing template does no
     labels: { severity: 'page', at: '{{ $labels.pod }}', pod: '' },
     annotations: { summary: '{{ $labels.pod }}: {{ $value }}', broken: '{{ parseDuration "x" }}' },
   });
-  const [alert] = nextAlerts(rule, new Map(), { found: [one], nowMs: 0 }).values();
+  const [alert] = alertsAfterEvaluation(rule, new Map(), { found: [one], nowMs: 0 }).values();
   t.deepEqual(alert?.labels, { alertname: 'A', severity: 'page', at: 'a' });
   t.is(alert?.annotations['summary'], 'a: 2');
   t.regex(alert?.annotations['broken'] ?? '', /error expanding template/);
   const two = [one, { labels: { pod: 'b' }, value: 1 }];
-  t.throws(() => nextAlerts(ruleOf({ alert: 'A', labels: { pod: 'x' } }), new Map(), { found: two, nowMs: 0 }), {
-    message: /the same labels/,
-  });
+  t.throws(
+    () => alertsAfterEvaluation(ruleOf({ alert: 'A', labels: { pod: 'x' } }), new Map(), { found: two, nowMs: 0 }),
+    {
+      message: /the same labels/,
+    },
+  );
 });
 
 test('an alert that was already firing on another node keeps its start time and state', (t) => {
   const rule = ruleOf({ alert: 'A', for: '10m' });
   const how = { found: [one], nowMs: 20 * MINUTE, earlier: () => ({ activeAtMs: 5 * MINUTE, wasFiring: true }) };
-  t.like([...nextAlerts(rule, new Map(), how).values()][0], {
+  t.like([...alertsAfterEvaluation(rule, new Map(), how).values()][0], {
     state: 'firing',
     activeAtMs: 5 * MINUTE,
     wasFiring: true,
@@ -100,7 +103,7 @@ test("an alert's source URL links to its rule's expression under the configured 
     annotations: { at: '{{ $externalURL }} {{ $externalLabels.site }}' },
   });
   const texts = { externalUrl: 'https://metrics.example', externalLabels: { site: 'eu' } };
-  const [alert] = nextAlerts(rule, new Map(), { found: [one], nowMs: 0, texts }).values();
+  const [alert] = alertsAfterEvaluation(rule, new Map(), { found: [one], nowMs: 0, texts }).values();
   t.is(alert?.sourceUrl, 'https://metrics.example/graph?g0.expr=x+%3E+1&g0.tab=1');
   t.is(alert?.annotations['at'], 'https://metrics.example eu');
 });
@@ -109,8 +112,8 @@ test('an alert that began or ended while the clock was ahead fires and resolves 
   const rule = ruleOf({ alert: 'A', for: '2m', keep_firing_for: '2m' });
   const aheadMs = 20 * 24 * 60 * MINUTE;
   let alerts = new Map<string, Alert>();
-  const stateAt = (nowMs: number, found: RuleResultElement[]): string | undefined => {
-    alerts = nextAlerts(rule, alerts, { found, nowMs });
+  const stateAt = (nowMs: number, found: PrometheusRuleSample[]): string | undefined => {
+    alerts = alertsAfterEvaluation(rule, alerts, { found, nowMs });
     return [...alerts.values()][0]?.state;
   };
   t.is(stateAt(aheadMs, [one]), 'pending');

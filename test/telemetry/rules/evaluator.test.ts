@@ -6,9 +6,9 @@ import test, { type ExecutionContext } from 'ava';
 import { createSeriesRequestHandlers } from '#src/telemetry/api/peer-handlers.ts';
 import { createClusterSeriesSource } from '#src/telemetry/api/all-nodes-source.ts';
 import { readExpression } from '#src/telemetry/promql/promql.ts';
-import { createRuleEvaluator, type RuleEvaluator } from '#src/telemetry/rules/evaluator.ts';
+import { createPrometheusRuleEvaluator, type PrometheusRuleEvaluator } from '#src/telemetry/rules/evaluator.ts';
 import { BUILTIN_METRIC_RULES } from '#src/telemetry/process/metrics.ts';
-import { parseRuleGroups } from '#src/telemetry/rules/groups.ts';
+import { parsePrometheusRuleGroups } from '#src/telemetry/rules/groups.ts';
 import { STALE_MARKER, type SeriesSource } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { byHand } from '#test/support/hand-clock.ts';
@@ -22,15 +22,15 @@ function lab(t: ExecutionContext) {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-rules-'));
   const store = openSeriesStore({ path: join(directory, 'series'), log: memoryLog() });
   let round = Promise.withResolvers<void>();
-  const evaluators: RuleEvaluator[] = [];
+  const evaluators: PrometheusRuleEvaluator[] = [];
   const silent = new Set<string>();
   const alone: SeriesSource = {
     select: async (...asked) => ({ ...(await store.select(...asked)), missing: [...silent] }),
   };
-  const start = (source = alone): RuleEvaluator => {
+  const start = (source = alone): PrometheusRuleEvaluator => {
     // Queries yield through `soon` now and then, so run it on the real event loop.
     const clock = { ...hand.clock, soon: (fire: () => void) => void setImmediate(fire) };
-    const evaluator = createRuleEvaluator({ clock, source, store, changed: () => round.resolve() });
+    const evaluator = createPrometheusRuleEvaluator({ clock, source, store, changed: () => round.resolve() });
     evaluators.push(evaluator);
     return evaluator;
   };
@@ -40,7 +40,7 @@ function lab(t: ExecutionContext) {
     rmSync(directory, { recursive: true, force: true });
   });
   const groups = (rules: PrometheusRuleSpec[]) =>
-    parseRuleGroups({ file: 'a/b', groups: [{ name: 'g', rules }] }, (query) => readExpression(query));
+    parsePrometheusRuleGroups({ file: 'a/b', groups: [{ name: 'g', rules }] }, (query) => readExpression(query));
   return {
     hand,
     store,
@@ -194,7 +194,7 @@ test('CertificateExpires fires when a renewal is overdue, not when a certificate
 });
 
 test('the built-in rules parse, and each alert has a summary, a description and a severity', (t) => {
-  for (const { rules } of parseRuleGroups({ file: 'own', groups: BUILTIN_METRIC_RULES }, (query) =>
+  for (const { rules } of parsePrometheusRuleGroups({ file: 'own', groups: BUILTIN_METRIC_RULES }, (query) =>
     readExpression(query),
   ))
     for (const { isAlert, annotations, labels } of rules)

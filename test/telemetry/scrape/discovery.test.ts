@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { decode, encode, type Answer } from 'dns-packet';
 import { createClusterNameResolver } from '#src/telemetry/scrape/cluster-names.ts';
-import { createTargetDiscoverer } from '#src/telemetry/scrape/discovery.ts';
+import { createScrapeTargetDiscoverer } from '#src/telemetry/scrape/discovery.ts';
 import { createMetricsPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
 import type { TargetDiscoveryConfig } from '#src/telemetry/scrape/resolve-names.ts';
@@ -46,7 +46,7 @@ async function lab(t: ExecutionContext, records: Record<string, Answer[]> = {}) 
   const fetcher = createMetricsPageFetcher({ isForbidden: () => false, lookup: names.lookup });
   const hand = byHand();
   let changes = Promise.withResolvers<void>();
-  const discoverer = createTargetDiscoverer({
+  const discoverer = createScrapeTargetDiscoverer({
     clock: hand.clock,
     log: memoryLog(),
     fetcher,

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createMetricsPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
-import { SCRAPE_LIMITS, type ScrapeAccess } from '#src/telemetry/scrape/target.ts';
+import { SCRAPE_LIMITS, type ScrapeCredentials } from '#src/telemetry/scrape/target.ts';
 
 test('a scrape sends credentials only to a server with a verified name, unless verification is off, and presents its client certificate', async (t) => {
   const crypto = createCrypto();
@@ -30,7 +30,7 @@ test('a scrape sends credentials only to a server with a verified name, unless v
     server.close();
   });
   const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}/metrics`;
-  const fetch = async (access?: ScrapeAccess, serverName = 'web.shop.svc'): Promise<string> => {
+  const fetch = async (access?: ScrapeCredentials, serverName = 'web.shop.svc'): Promise<string> => {
     const target = { url, serverName, timeoutMs: 5000, limits: SCRAPE_LIMITS, ...(access && { access }) };
     return (await fetcher.fetch(target)).text;
   };

@@ -5,7 +5,12 @@ import test, { type ExecutionContext } from 'ava';
 import { createMetricsPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
 import { isLocalAddress } from '#src/drivers/trust.ts';
 import { matchesNoProxyList } from '#src/drivers/egress/machine-proxy.ts';
-import { SCRAPE_LIMITS, type OAuth2Access, type ScrapeAccess, type ScrapeProxy } from '#src/telemetry/scrape/target.ts';
+import {
+  SCRAPE_LIMITS,
+  type OAuth2ClientCredentials,
+  type ScrapeCredentials,
+  type ScrapeProxy,
+} from '#src/telemetry/scrape/target.ts';
 
 async function listening(t: ExecutionContext, server: Server | ReturnType<typeof createSocketServer>): Promise<number> {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -38,7 +43,7 @@ async function shop(t: ExecutionContext, reads: 'header' | 'body' = 'header') {
     else answer.end(`up 1 # ${token}\n`);
   });
   const tokenUrl = `http://127.0.0.1:${await listening(t, tokens)}/token`;
-  const oauth2: OAuth2Access = {
+  const oauth2: OAuth2ClientCredentials = {
     tokenUrl,
     clientId: 'ann',
     clientSecret: 's+cret',
@@ -52,7 +57,7 @@ async function shop(t: ExecutionContext, reads: 'header' | 'body' = 'header') {
 const fetchWith = (
   fetcher: ReturnType<typeof createMetricsPageFetcher>,
   url: string,
-  access: Partial<ScrapeAccess>,
+  access: Partial<ScrapeCredentials>,
 ): Promise<string> =>
   fetcher
     .fetch({ url, timeoutMs: 5000, limits: SCRAPE_LIMITS, access: { isVerified: true, ...access } })

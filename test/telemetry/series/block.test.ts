@@ -6,7 +6,7 @@ import {
   decodeSeriesValues,
   type SeriesSampleRange,
 } from '#src/telemetry/series/block.ts';
-import { DamagedBlock } from '#src/telemetry/series/bytes.ts';
+import { DamagedSeriesBlockError } from '#src/telemetry/series/bytes.ts';
 import fc from '#test/support/fast-check.ts';
 
 const numbers = fc.oneof(
@@ -65,10 +65,10 @@ test('readBlock either rejects or decodes a damaged block, at no higher cost tha
         try {
           for (const stored of readSeriesBlock(damaged)) if (stored.times.length < 1e6) decodeSeriesValues(stored);
         } catch (error) {
-          if (!(error instanceof DamagedBlock)) throw error;
+          if (!(error instanceof DamagedSeriesBlockError)) throw error;
         }
       },
     ),
   );
-  t.throws(() => readSeriesBlock(new Uint8Array()), { instanceOf: DamagedBlock });
+  t.throws(() => readSeriesBlock(new Uint8Array()), { instanceOf: DamagedSeriesBlockError });
 });

@@ -11,7 +11,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createSeriesRequestHandlers } from '#src/telemetry/api/peer-handlers.ts';
 import { createClusterSeriesSource } from '#src/telemetry/api/all-nodes-source.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { evaluatePromql, QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
+import { evaluatePromql, PROMQL_QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
 import { STALE_MARKER, type MetricSample, type SeriesSource } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -118,7 +118,7 @@ test('queries that read only the edges of their time windows return the same res
       return found;
     },
   };
-  const limits = { ...QUERY_LIMITS, clock: createClock() };
+  const limits = { ...PROMQL_QUERY_LIMITS, clock: createClock() };
   // Sums that are added up in a different order differ in their last digits.
   const rounded = (answer: unknown): string =>
     JSON.stringify(answer, (_, value: unknown) =>

@@ -8,10 +8,10 @@ import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerOutputResponse, PodLogIdentity, TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
-import { realTimeSlices } from '#src/telemetry/series/time-slices.ts';
+import { createRealTimeSlicer } from '#src/telemetry/series/time-slices.ts';
 import type { ContainerRun } from '../line.ts';
 import type { LogHistory } from '../store/history.ts';
-import { createEngineLogFollower } from './engine-follower.ts';
+import { createRuntimeApiLogFollower } from './engine-follower.ts';
 import { createLogDirectoryWatch, type FollowedLog } from './folder.ts';
 import { allocateLogReadBuffer, createFileLogFollower, type LogReadResult } from './follower.ts';
 import { createLoggedPodCache, type LoggedPodCache } from './known-pods.ts';
@@ -77,7 +77,7 @@ export function createContainerLogReader(options: ContainerLogReaderOptions): Co
   /** Reads all logs round-robin, so that one busy log does not starve the others. Faults: SQLite errors. */
   async function readAll(): Promise<boolean> {
     const beganMs = performance.now();
-    const slices = realTimeSlices(SLICE_MS);
+    const slices = createRealTimeSlicer(SLICE_MS);
     let left = [...all];
     while (left.length > 0) {
       const more: typeof left = [];
@@ -204,7 +204,7 @@ class Reader {
     const { outputOf, nowMs } = this.#options;
     const ask = (since: string | undefined): Promise<ContainerOutputResponse> => outputOf(followed.id, since);
     followed.follower?.close();
-    followed.follower = createEngineLogFollower({ ask, known: followed.source?.position, nowMs });
+    followed.follower = createRuntimeApiLogFollower({ ask, known: followed.source?.position, nowMs });
     followed.isAsked = true;
   }
 

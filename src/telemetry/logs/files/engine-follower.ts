@@ -18,7 +18,7 @@ interface Position {
   count: number;
 }
 
-export function createEngineLogFollower(options: {
+export function createRuntimeApiLogFollower(options: {
   /** Requests the container's lines starting at the time `since`, or all lines if `since` is undefined. */
   ask: (since: string | undefined) => Promise<ContainerOutputResponse>;
   known: string | undefined;

@@ -13,13 +13,13 @@ const digestOf = (...parts: (string | Uint8Array)[]): string => {
 
 const bytesOf = (value: MsgpackValue | undefined): Buffer => (Buffer.isBuffer(value) ? value : Buffer.alloc(0));
 
-export const buildForwardHelo = (nonce: Uint8Array): Buffer =>
+export const buildFluentdHelo = (nonce: Uint8Array): Buffer =>
   encodeMsgpack(['HELO', { nonce, auth: '', keepalive: true }]);
 
 /**
  * Builds the client's PING in response to HELO. The salt is sent as a string, because some servers accept nothing else.
  */
-export function buildForwardPing(
+export function buildFluentdPing(
   hello: MsgpackValue[],
   { host, salt, key }: { host: string; salt: string; key: string },
 ): Buffer {
@@ -29,7 +29,7 @@ export function buildForwardPing(
 }
 
 /** Verifies a PING and builds the server's PONG. */
-export function buildForwardPong(
+export function buildFluentdPong(
   ping: MsgpackValue[],
   { host, nonce, key }: { host: string; nonce: Uint8Array; key: string },
 ): { isRight: boolean; answer: Buffer } {
@@ -44,7 +44,7 @@ export function buildForwardPong(
 }
 
 /** Returns the reason why the server's PONG is rejected, or undefined if it is valid. */
-export function checkForwardPong(
+export function checkFluentdPong(
   pong: MsgpackValue[],
   hello: MsgpackValue[],
   { salt, key }: { salt: string; key: string },

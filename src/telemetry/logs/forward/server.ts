@@ -10,7 +10,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ReceivedLogEvent } from '../line.ts';
-import { buildForwardHelo, buildForwardPong } from './handshake.ts';
+import { buildFluentdHelo, buildFluentdPong } from './handshake.ts';
 import { decodeMsgpack, encodeMsgpack, FluentdEventTime, msgpackToJsonValue, type MsgpackValue } from './msgpack.ts';
 
 const SENDER_REFUSED: ExpiringProblemKind = {
@@ -28,12 +28,12 @@ const IDLE_MS_MAX = 10 * 60_000;
  */
 const CHUNK_IDS_BYTES_MAX = 8 * MIB;
 
-export interface ForwardServer {
+export interface FluentdForwardServer {
   port: number;
   close: () => void;
 }
 
-export interface ForwardServerOptions {
+export interface FluentdForwardServerOptions {
   port: number;
   /** The address to listen at; by default, all addresses of the machine. */
   host?: string;
@@ -47,7 +47,7 @@ export interface ForwardServerOptions {
 }
 
 /** Starts listening on the port. Faults: the errors of `listen`. */
-export function createForwardServer(options: ForwardServerOptions): Promise<ForwardServer> {
+export function createFluentdForwardServer(options: FluentdForwardServerOptions): Promise<FluentdForwardServer> {
   const { port, host, log } = options;
   const chunks = new BoundedCache<string, true>({ bytesMax: CHUNK_IDS_BYTES_MAX });
   const sockets = new Set<Socket>();
@@ -81,7 +81,7 @@ export function createForwardServer(options: ForwardServerOptions): Promise<Forw
 async function serve(
   socket: Socket,
   address: string,
-  options: ForwardServerOptions,
+  options: FluentdForwardServerOptions,
   chunks: BoundedCache<string, true>,
 ): Promise<void> {
   const { sharedKey: key, nodeName, isKnown, take } = options;
@@ -89,19 +89,19 @@ async function serve(
     throw new Error('its address is that of no Pod; other senders need a shared key (receive.forward.sharedKey)');
   const nonce = randomBytes(16);
   let isGreeted = key === undefined;
-  if (!isGreeted) socket.write(buildForwardHelo(nonce));
+  if (!isGreeted) socket.write(buildFluentdHelo(nonce));
   for await (const value of valuesOf(socket)) {
     // A sender may send nil between messages to show that it is alive.
     if (value === null) continue;
     if (!Array.isArray(value)) throw new Error('it sends something else than the forward protocol');
     if (!isGreeted && key !== undefined) {
-      const { isRight, answer } = buildForwardPong(value, { host: nodeName, nonce, key });
+      const { isRight, answer } = buildFluentdPong(value, { host: nodeName, nonce, key });
       socket.write(answer);
       if (!isRight) throw new Error('it has another shared key');
       isGreeted = true;
       continue;
     }
-    const { events, chunk } = parseForwardMessage(value);
+    const { events, chunk } = parseFluentdForwardMessage(value);
     if (chunk === undefined || !chunks.get(chunk)) await take(events, address);
     if (chunk === undefined) continue;
     chunks.set(chunk, true);
@@ -133,7 +133,7 @@ async function* valuesOf(socket: Socket): AsyncGenerator<MsgpackValue> {
 }
 
 /** Parses a message in any of the protocol's four modes. @throws Error if it matches none of them. */
-export function parseForwardMessage(message: MsgpackValue[]): {
+export function parseFluentdForwardMessage(message: MsgpackValue[]): {
   events: ReceivedLogEvent[];
   chunk: string | undefined;
 } {

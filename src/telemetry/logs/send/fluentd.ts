@@ -7,7 +7,7 @@ import type { LookupFunction, Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { openEgressConnection } from '#src/drivers/egress/egress.ts';
-import { buildForwardPing, checkForwardPong } from '../forward/handshake.ts';
+import { buildFluentdPing, checkFluentdPong } from '../forward/handshake.ts';
 import {
   FluentdEventTime,
   encodeMsgpack,
@@ -55,7 +55,7 @@ export function createFluentdDestination(target: FluentdTarget): LogDestination 
       try {
         const { socket, next } = await opened();
         const chunk = randomUUID();
-        socket.write(encodeForwardMessage(target.tag, lines, chunk));
+        socket.write(encodeFluentdForwardMessage(target.tag, lines, chunk));
         const answer = await next(ACK_MS_MAX);
         const ack = answer instanceof Map ? answer.get('ack') : undefined;
         if (Buffer.isBuffer(ack) && ack.toString('utf8') === chunk) return { state: 'done' };
@@ -70,7 +70,7 @@ export function createFluentdDestination(target: FluentdTarget): LogDestination 
   };
 }
 
-export function encodeForwardMessage(tag: string, lines: readonly OutgoingLogLine[], chunk: string): Buffer {
+export function encodeFluentdForwardMessage(tag: string, lines: readonly OutgoingLogLine[], chunk: string): Buffer {
   const events = lines.map((line): MsgpackInput => {
     const time = new FluentdEventTime(Math.floor(line.atUs / 1e6), (line.atUs % 1e6) * 1000);
     return [time, toFluentRecord(line) as Record<string, MsgpackInput>];
@@ -82,9 +82,9 @@ async function greet({ socket, next }: Link, key: string): Promise<void> {
   const hello = await next(CONNECT_MS_MAX);
   if (!Array.isArray(hello)) throw new Error('it does not greet as a server with a shared key does');
   const salt = randomUUID();
-  socket.write(buildForwardPing(hello, { host: hostname(), salt, key }));
+  socket.write(buildFluentdPing(hello, { host: hostname(), salt, key }));
   const pong = await next(CONNECT_MS_MAX);
-  const wrong = Array.isArray(pong) ? checkForwardPong(pong, hello, { salt, key }) : 'it does not answer the greeting';
+  const wrong = Array.isArray(pong) ? checkFluentdPong(pong, hello, { salt, key }) : 'it does not answer the greeting';
   if (wrong !== undefined) throw new Error(wrong);
 }
 

@@ -8,9 +8,9 @@ import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
+import { telemetryReceiverName, type TelemetryReceiverState } from '#src/telemetry/receiver-state.ts';
 import type { LogHistory, Source } from '../store/history.ts';
-import { readRunLines } from '../store/ranges.ts';
+import { readContainerRunLogLines } from '../store/ranges.ts';
 import type { LogDestination } from './outcome.ts';
 import type { OutgoingLogLine } from './sent-line.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
@@ -39,7 +39,7 @@ export interface LogDestinationSender {
   stop(): void;
   /** Returns the number of lines that have not been sent yet. */
   waiting(): number;
-  state(): ReceiverState;
+  state(): TelemetryReceiverState;
 }
 
 export interface LogSenderOptions {
@@ -77,7 +77,7 @@ export function createLogDestinationSender(options: LogSenderOptions): LogDestin
         cursor.set(source.id, source.next);
         continue;
       }
-      const found = readRunLines(history, source, from, linesMax - lines.length);
+      const found = readContainerRunLogLines(history, source, from, linesMax - lines.length);
       const lost = (found[0]?.number ?? source.next) - from;
       if (lost > 0) {
         dropped += lost;
@@ -172,7 +172,7 @@ export function createLogDestinationSender(options: LogSenderOptions): LogDestin
     },
     waiting,
     state: () => {
-      const receiver = receiverName(name) || name;
+      const receiver = telemetryReceiverName(name) || name;
       return { what: 'logs', receiver, waiting: waiting(), sent, dropped, isFailing: failures > 0 };
     },
   };

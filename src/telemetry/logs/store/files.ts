@@ -113,7 +113,7 @@ export function finishLogFileReplacement(directory: string): void {
 }
 
 /** Renames a damaged file. It is kept until it reaches the age limit, in case a user can repair it. */
-export function setAsideDamagedLogFile(path: string, nowMs: number): void {
+export function quarantineDamagedLogFile(path: string, nowMs: number): void {
   for (const end of BESIDE) rmSync(path + end, { force: true });
   renameSync(path, `${path}.damaged`);
   utimesSync(`${path}.damaged`, nowMs / 1000, nowMs / 1000);

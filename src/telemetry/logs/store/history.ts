@@ -19,8 +19,8 @@ import {
   LOG_FILE_COUNT,
   logFilePath,
   type LogHistoryLimits,
+  quarantineDamagedLogFile,
   removeLogFile,
-  setAsideDamagedLogFile,
 } from './files.ts';
 import { createTrigramIndexer, type TrigramIndexer } from './trigrams.ts';
 import { classifySqliteError, type LogSegment, openLogSegment } from './segment.ts';
@@ -32,7 +32,7 @@ import {
   type LogSource,
   readLogSources,
 } from './sources.ts';
-import { isEnoughForBlock, writePendingLogLines } from './writing.ts';
+import { hasEnoughLinesForLogBlock, writePendingLogLines } from './writing.ts';
 
 const SET_ASIDE: ExpiringProblemKind = {
   part: 'log-history',
@@ -136,7 +136,7 @@ class StoredHistory implements LogHistory {
           { path },
           SET_ASIDE,
         );
-        setAsideDamagedLogFile(path, now().nowMs);
+        quarantineDamagedLogFile(path, now().nowMs);
       }
     }
     return openLogSegment(logFilePath(directory, (files.at(-1)?.number ?? 0) + 1), { isReadOnly: false });
@@ -232,7 +232,7 @@ class StoredHistory implements LogHistory {
       waiting.forEach((source) => writePendingLogLines(this.#segment, this.grams, source)),
     );
     for (const source of waiting) {
-      if (isEnoughForBlock(source.loose)) source.loose = { lines: 0, chars: 0 };
+      if (hasEnoughLinesForLogBlock(source.loose)) source.loose = { lines: 0, chars: 0 };
       source.pending = [];
     }
     this.#pendingChars = 0;
@@ -281,7 +281,7 @@ class StoredHistory implements LogHistory {
     this.#isClosed = true;
     const { path } = this.#segment;
     this.#segment.close();
-    setAsideDamagedLogFile(path, this.#options.now().nowMs);
+    quarantineDamagedLogFile(path, this.#options.now().nowMs);
   }
 
   current(): LogSegment {

@@ -11,7 +11,12 @@ import type { LogHistory, Source } from './history.ts';
  * Reads about `linesMax` lines, starting at line number `from`. Lines that are no longer stored are skipped, which
  * shows as a gap in the numbers.
  */
-export function readRunLines(history: LogHistory, source: Source, from: number, linesMax: number): StoredLogLine[] {
+export function readContainerRunLogLines(
+  history: LogHistory,
+  source: Source,
+  from: number,
+  linesMax: number,
+): StoredLogLine[] {
   if (from >= source.next) return [];
   if (from >= source.begun) return newestLines(history, source, from, linesMax);
   /** The lines from the oldest file that has any of the requested lines. */

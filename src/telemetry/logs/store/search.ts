@@ -1,11 +1,11 @@
 /** Searches all of this node's log files for the newest matching lines. Long searches yield to other work. */
-import { realTimeSlices } from '#src/telemetry/series/time-slices.ts';
+import { createRealTimeSlicer } from '#src/telemetry/series/time-slices.ts';
 import type { EpochMicros, StoredLogLine } from '../line.ts';
 import { logBlockLines, unpackLogBlock } from './block.ts';
 import type { LogHistory } from './history.ts';
 import { type CompiledLogSearch, compileLogSearch } from './line-match.ts';
 import type { LogSegment } from './segment.ts';
-import { type DescribedContainerRun, runStartFromRow } from './sources.ts';
+import { containerRunStartFromRow, type DescribedContainerRun } from './sources.ts';
 
 /** How long to search before yielding to other work. */
 const SLICE_MS = 15;
@@ -41,7 +41,7 @@ export async function searchLogHistory(history: LogHistory, sought: LogSearchCri
     // On a full disk the newest lines stay in memory. The other lines can still be searched.
   }
   const begunMs = performance.now();
-  const slices = realTimeSlices(SLICE_MS);
+  const slices = createRealTimeSlicer(SLICE_MS);
   const searchSegment = async (segment: LogSegment): Promise<void> => {
     for (const _ of finder.lookIn(segment)) {
       if (!slices.isOver(1)) continue;
@@ -140,7 +140,7 @@ class Finder {
         container: String(row['container']),
         attempt: Number(row['attempt']),
         labels: JSON.parse(String(row['labels'])) as Record<string, string>,
-        ...runStartFromRow(row),
+        ...containerRunStartFromRow(row),
       };
       if (!this.#sought.isSought(run)) continue;
       const key = `${run.podUid}/${run.container}/${run.attempt}`;

@@ -6,8 +6,8 @@ import { copyFileSync } from 'node:fs';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { LEAVE_OUT_ANNOTATION } from '#src/telemetry/pod-facts.ts';
-import { copyLines } from './copy-lines.ts';
+import { EXCLUDE_LOG_LINES_ANNOTATION } from '#src/telemetry/pod-facts.ts';
+import { copyStoredLogLines } from './copy-lines.ts';
 import {
   listLogFiles,
   LOG_FILE_COUNT,
@@ -19,17 +19,17 @@ import {
 import type { TrigramIndexer } from './trigrams.ts';
 import { classifySqliteError, type LogSegment, openLogSegment } from './segment.ts';
 import {
+  type ContainerRunLogUsage,
   findHeavyLogConsumers,
   type HeavyLogConsumer,
   logSegmentUsage,
-  runBelongsToConsumer,
-  type RunLogUsage,
+  logUsageBelongsToConsumer,
 } from './usage.ts';
 
 const FULL: ExpiringProblemKind = {
   part: 'log-history',
   effect: 'The largest users of the log history lose their lines early.',
-  remedy: `Log less, leave lines out with the Pod annotation ${LEAVE_OUT_ANNOTATION}, or raise the node setting telemetry.maxSizeMb.`,
+  remedy: `Log less, leave lines out with the Pod annotation ${EXCLUDE_LOG_LINES_ANNOTATION}, or raise the node setting telemetry.maxSizeMb.`,
   afterMs: 0,
   expiresMs: 15 * 60_000,
 };
@@ -52,7 +52,7 @@ interface ShrinkOptions {
  */
 export function* shrinkLogHistory(options: ShrinkOptions): Generator<void> {
   const { directory, limits, current, nowMs, log } = options;
-  const usage = new Map<string, RunLogUsage[]>();
+  const usage = new Map<string, ContainerRunLogUsage[]>();
   for (;;) {
     const files = listLogFiles(directory).filter(({ path }) => path !== current.path);
     if (files.reduce((sum, { bytes }) => sum + bytes, current.bytes()) <= limits.bytesMax) return;
@@ -62,18 +62,18 @@ export function* shrinkLogHistory(options: ShrinkOptions): Generator<void> {
       usage.set(file.path, usageOfFile(file));
       yield;
     }
-    const runsIn = ({ path }: { path: string }): RunLogUsage[] => usage.get(path) ?? [];
+    const runsIn = ({ path }: { path: string }): ContainerRunLogUsage[] => usage.get(path) ?? [];
     // The budget reserves space for one more file. Otherwise each new line would force a file to be rewritten.
     const users = findHeavyLogConsumers(
       [...files, current].flatMap(runsIn),
       limits.bytesMax * (1 - 1 / LOG_FILE_COUNT),
     );
-    const isLost = (run: RunLogUsage): boolean => users.some((user) => runBelongsToConsumer(run, user));
+    const isLost = (run: ContainerRunLogUsage): boolean => users.some((user) => logUsageBelongsToConsumer(run, user));
     const index = files.findIndex((file) => runsIn(file).length === 0 || runsIn(file).some(isLost));
     const file = files[index];
     // The excess lines are in the current file, which cannot be rotated while a log search is running.
     if (file === undefined) return;
-    const loser = users.find((user) => runsIn(file).some((run) => runBelongsToConsumer(run, user)));
+    const loser = users.find((user) => runsIn(file).some((run) => logUsageBelongsToConsumer(run, user)));
     if (loser !== undefined && nowMs - file.atMs < limits.ageMsMax * EARLY_PART)
       log.problems.failed(FULL, causeOf(loser, limits));
     const kept = runsIn(file).flatMap((run) => (isLost(run) ? [] : run.source));
@@ -84,7 +84,7 @@ export function* shrinkLogHistory(options: ShrinkOptions): Generator<void> {
 }
 
 /** Returns the space that each run uses in a file. An unreadable file counts as having no lines. */
-function usageOfFile({ path, isDamaged }: LogHistoryFile): RunLogUsage[] {
+function usageOfFile({ path, isDamaged }: LogHistoryFile): ContainerRunLogUsage[] {
   if (isDamaged) return [];
   let segment: LogSegment | undefined;
   try {
@@ -120,7 +120,7 @@ function* keepOnly(
     open.push(from);
     const to = openLogSegment(copy, { isReadOnly: false });
     open.push(to);
-    yield* copyLines({ from, to }, sources, grams);
+    yield* copyStoredLogLines({ from, to }, sources, grams);
     to.complete();
     for (const segment of open.splice(0)) segment.close();
     replaceLogFiles(copy, file, joined);

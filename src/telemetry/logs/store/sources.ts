@@ -55,7 +55,7 @@ export function readLogSources(segment: LogSegment): LogSource[] {
     pending: [],
     position: row['position'] === null ? undefined : String(row['position']),
     labels: JSON.parse(String(row['labels'])) as Record<string, string>,
-    ...runStartFromRow(row),
+    ...containerRunStartFromRow(row),
     loose: { lines: Number(row['lines']), chars: Number(row['chars']) },
   }));
 }
@@ -94,7 +94,9 @@ function insert(into: LogSegment, table: string, row: Record<string, unknown>): 
 }
 
 /** Reads from a row of `sources` the start time of a container run and the note on how the previous run ended. */
-export const runStartFromRow = (row: Record<string, unknown>): Pick<DescribedContainerRun, 'begunUs' | 'note'> => ({
+export const containerRunStartFromRow = (
+  row: Record<string, unknown>,
+): Pick<DescribedContainerRun, 'begunUs' | 'note'> => ({
   ...(row['began_us'] === null ? {} : { begunUs: Number(row['began_us']) }),
   ...(typeof row['note'] === 'string' ? { note: row['note'] } : {}),
 });

@@ -5,7 +5,7 @@ import { fairShare } from '#src/telemetry/fair-share.ts';
 import type { LogSegment } from './segment.ts';
 
 /** The disk space that one container run uses in one log history file. */
-export interface RunLogUsage {
+export interface ContainerRunLogUsage {
   source: number;
   namespace: string;
   pod: string;
@@ -23,7 +23,7 @@ export interface HeavyLogConsumer {
  * Returns the space used by each run in a file. The file's size, including indexes, is divided in proportion to the
  * bytes of their lines.
  */
-export function logSegmentUsage(segment: LogSegment): RunLogUsage[] {
+export function logSegmentUsage(segment: LogSegment): ContainerRunLogUsage[] {
   const rows = segment
     .sql(
       `SELECT source, namespace, name, sum(bytes) AS bytes
@@ -41,7 +41,7 @@ export function logSegmentUsage(segment: LogSegment): RunLogUsage[] {
 }
 
 /** Returns the consumers above their fair share of `budget`, largest first. */
-export function findHeavyLogConsumers(runs: readonly RunLogUsage[], budget: number): HeavyLogConsumer[] {
+export function findHeavyLogConsumers(runs: readonly ContainerRunLogUsage[], budget: number): HeavyLogConsumer[] {
   const namespaces = Map.groupBy(runs, ({ namespace }) => namespace);
   const share = fairShare(namespaces.values().map(bytesOf), budget);
   return [...namespaces]
@@ -58,7 +58,9 @@ export function findHeavyLogConsumers(runs: readonly RunLogUsage[], budget: numb
     .toSorted((a, b) => b.bytes - a.bytes);
 }
 
-export const runBelongsToConsumer = (run: RunLogUsage, { namespace, pod = run.pod }: HeavyLogConsumer): boolean =>
-  run.namespace === namespace && run.pod === pod;
+export const logUsageBelongsToConsumer = (
+  run: ContainerRunLogUsage,
+  { namespace, pod = run.pod }: HeavyLogConsumer,
+): boolean => run.namespace === namespace && run.pod === pod;
 
-const bytesOf = (runs: readonly RunLogUsage[]): number => runs.reduce((sum, { bytes }) => sum + bytes, 0);
+const bytesOf = (runs: readonly ContainerRunLogUsage[]): number => runs.reduce((sum, { bytes }) => sum + bytes, 0);

@@ -9,13 +9,13 @@ import type { LogSource } from './sources.ts';
 const BLOCK_LINES = 500;
 const BLOCK_CHARS = 48 * 1024;
 
-export const isEnoughForBlock = ({ lines, chars }: LogSource['loose']): boolean =>
+export const hasEnoughLinesForLogBlock = ({ lines, chars }: LogSource['loose']): boolean =>
   lines >= BLOCK_LINES || chars >= BLOCK_CHARS;
 
 /** Writes the pending lines of a run as rows or, if there are enough, as blocks together with the earlier rows. */
 export function writePendingLogLines(segment: LogSegment, grams: TrigramIndexer, source: LogSource): void {
   const { id, pending, loose } = source;
-  if (!isEnoughForBlock(loose)) {
+  if (!hasEnoughLinesForLogBlock(loose)) {
     const add = segment.sql('INSERT INTO recent VALUES (?, ?, ?, ?, ?)');
     const first = source.next - pending.length;
     for (const [at, { atUs, stream, text }] of pending.entries())

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { createEngineLogFollower } from '#src/telemetry/logs/files/engine-follower.ts';
+import { createRuntimeApiLogFollower } from '#src/telemetry/logs/files/engine-follower.ts';
 import { allocateLogReadBuffer } from '#src/telemetry/logs/files/follower.ts';
 import type { ContainerOutputResponse } from '#src/telemetry/pod-facts.ts';
 import { createPodTelemetryHandlers } from '#src/telemetry/pods.ts';
@@ -10,7 +10,7 @@ test('log lines that the engine returns twice are read once, even after a restar
   let nowMs = 0;
   const asked: (string | undefined)[] = [];
   const open = (known?: string) =>
-    createEngineLogFollower({
+    createRuntimeApiLogFollower({
       // An engine's `since` has at most millisecond precision, so it returns the last lines again.
       ask(since): Promise<ContainerOutputResponse> {
         asked.push(since);

@@ -27,7 +27,7 @@ import { compileLogLineFilter } from '#src/telemetry/logs/files/leave-out.ts';
 import { createLogTimeParser, parseRawLogLine } from '#src/telemetry/logs/files/raw-lines.ts';
 import { LOG_LINE_CHARS_MAX } from '#src/telemetry/logs/line.ts';
 import { openLogHistory } from '#src/telemetry/logs/store/history.ts';
-import { readRunLines } from '#src/telemetry/logs/store/ranges.ts';
+import { readContainerRunLogLines } from '#src/telemetry/logs/store/ranges.ts';
 import type { TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
@@ -182,7 +182,7 @@ function containerLab(t: ExecutionContext) {
     nowMs += 10_000;
     await containers.look();
     return [...history.sources.values()]
-      .flatMap((source) => readRunLines(history, source, 0, 1000))
+      .flatMap((source) => readContainerRunLogLines(history, source, 0, 1000))
       .map(({ text }) => text);
   };
   return { path, look, restarts, containers, log };

@@ -11,7 +11,7 @@ import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { decodeMsgpack, encodeMsgpack } from '#src/telemetry/logs/forward/msgpack.ts';
-import { createForwardServer } from '#src/telemetry/logs/forward/server.ts';
+import { createFluentdForwardServer } from '#src/telemetry/logs/forward/server.ts';
 import type { ReceivedLogEvent } from '#src/telemetry/logs/line.ts';
 import { createElasticsearchDestination } from '#src/telemetry/logs/send/elasticsearch.ts';
 import { createFluentdDestination } from '#src/telemetry/logs/send/fluentd.ts';
@@ -193,7 +193,7 @@ test('an OTLP log request has one resource per container run, and rejected lines
 test('the forward protocol delivers lines with and without a shared key, and rejects a wrong key', async (t) => {
   const taken: ReceivedLogEvent[] = [];
   const server = (sharedKey?: string) =>
-    createForwardServer({
+    createFluentdForwardServer({
       port: 0,
       host: '127.0.0.1',
       nodeName: 'n1',
