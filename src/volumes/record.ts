@@ -147,7 +147,7 @@ export const hostsVolume = ({ writer, copies }: VolumeRecord, node: string): boo
   writer === node || copies.some((copy) => copy.node === node);
 
 /** Whether `kontiki volume verify` waits for a writer to compare the copies. */
-export const awaitsVerification = ({
+export const isVolumeVerifyPending = ({
   verifyRequest = 0,
   verified,
 }: Pick<VolumeRecord, 'verifyRequest' | 'verified'>): boolean => verifyRequest > (verified?.request ?? 0);
@@ -156,7 +156,7 @@ export const awaitsVerification = ({
  * Returns the recorded mismatch between the volume's copies, adjusted to the current copies. A copy that was added
  * later is included, because it may have been filled from any of the differing copies.
  */
-export function currentCopyMismatch({
+export function currentVolumeCopyMismatch({
   mismatch,
   copies,
 }: Pick<VolumeRecord, 'mismatch' | 'copies'>): VolumeCopyMismatch | undefined {
@@ -170,12 +170,12 @@ export function currentCopyMismatch({
 export const isBackupSnapshot = (snapshot: string): boolean => snapshot.startsWith('backup-');
 
 /** Returns the name of the temporary snapshot from which a volume is cloned. It is deleted when the clone is filled. */
-export const cloneSnapshotName = (volume: string): string => `clone-${volume}`;
+export const cloneSourceSnapshotName = (volume: string): string => `clone-${volume}`;
 
 /** Returns the snapshots that every copy must have: users' snapshots, unless they are still being taken or are lost. */
-export const snapshotsToKeep = ({ snapshots }: VolumeRecord): VolumeSnapshotRecord[] =>
+export const volumeSnapshotsToKeep = ({ snapshots }: VolumeRecord): VolumeSnapshotRecord[] =>
   snapshots.filter(
-    ({ id, nodes = [] }) => nodes.length > 0 && !isBackupSnapshot(id) && !id.startsWith(cloneSnapshotName('')),
+    ({ id, nodes = [] }) => nodes.length > 0 && !isBackupSnapshot(id) && !id.startsWith(cloneSourceSnapshotName('')),
   );
 
 export interface VolumeView extends Pick<
@@ -194,7 +194,7 @@ export interface VolumeView extends Pick<
   /** True if the writer's node responds but does not serve the volume. */
   isUnmounted?: boolean;
   copies: VolumeCopyView[];
-  setAside?: SetAsideCopyView[];
+  setAside?: QuarantinedCopyView[];
   /** The nodes whose copy may be newer than the volume record, and has not been compared or set aside yet. */
   undecided?: string[];
   /** Snapshots that no copy has any more. */
@@ -229,7 +229,7 @@ export interface VolumeCopyView {
 }
 
 /** A copy with writes that the volume in use may not have. */
-export interface SetAsideCopyView {
+export interface QuarantinedCopyView {
   node: string;
   name: string;
   /** The time of the copy's last write, in ISO 8601. */

@@ -3,7 +3,7 @@
  * comparison pass on the same volume. This is the worst case, since the regions were just written and have no stored
  * checksums.
  */
-import { FIRST_VERIFICATION_DELAY_MS } from '#src/volumes/replication/verification.ts';
+import { FIRST_COPY_VERIFY_DELAY_MS } from '#src/volumes/replication/verification.ts';
 import { until, type VolumeWorld } from '../volumes/process-world.ts';
 import { startDatabase } from './database.ts';
 import { cpuSeconds, median, row, titles } from './load.ts';
@@ -41,7 +41,7 @@ export async function comparisonRows(world: VolumeWorld, rounds: number): Promis
 }
 
 /**
- * Measures one run. Each new writer starts a comparison pass after FIRST_VERIFICATION_DELAY_MS, unless it has just finished a
+ * Measures one run. Each new writer starts a comparison pass after FIRST_COPY_VERIFY_DELAY_MS, unless it has just finished a
  * requested one.
  */
 async function measureTurn(world: VolumeWorld, isComparing: boolean): Promise<Turn> {
@@ -55,7 +55,7 @@ async function measureTurn(world: VolumeWorld, isComparing: boolean): Promise<Tu
   }
   const database = await startDatabase(place, PORT);
   try {
-    await database.rate({ ...LOAD, seconds: FIRST_VERIFICATION_DELAY_MS / 1000 });
+    await database.rate({ ...LOAD, seconds: FIRST_COPY_VERIFY_DELAY_MS / 1000 });
     const used = (): number => world.nodes.reduce((sum, { pid }) => sum + cpuSeconds(pid), 0);
     const before = used();
     const rate = await database.rate(LOAD);

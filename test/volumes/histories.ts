@@ -10,8 +10,8 @@ import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { correctVolumeRecord } from '#src/volumes/records/audit.ts';
-import { continueFromSetAsideCopy } from '#src/volumes/records/lineage.ts';
-import { nodesYetToReport, buildVolumeView, type NodeStorageReports } from '#src/volumes/records/reports.ts';
+import { continueFromQuarantinedCopy } from '#src/volumes/records/lineage.ts';
+import { nodesYetToReportVolume, buildVolumeView, type NodeStorageReports } from '#src/volumes/records/reports.ts';
 import { inWorld } from './one-world.ts';
 import { until, type VolumeNode, type VolumeWorld } from './process-world.ts';
 
@@ -36,7 +36,7 @@ function store(world: VolumeWorld, to: VolumeRecord): void {
 /** Runs the audit of a volume record that the leader runs periodically. */
 async function audit(world: VolumeWorld, id: string): Promise<void> {
   const record = (): VolumeRecord => world.records.get(id)!;
-  await until('the reports', () => nodesYetToReport(record(), roomsOf(world)).length === 0);
+  await until('the reports', () => nodesYetToReportVolume(record(), roomsOf(world)).length === 0);
   store(world, correctVolumeRecord(record(), roomsOf(world), world.cluster)!);
 }
 
@@ -132,7 +132,7 @@ export const HISTORY_STORIES: Record<string, (t: ExecutionContext) => Promise<vo
       await n2!.start();
       const [aside] = await until('the copy that is set aside', () => n2!.state['two']?.setAside);
 
-      store(world, continueFromSetAsideCopy(record(), 'n2', { ...aside!.facts!, name: aside!.name }));
+      store(world, continueFromQuarantinedCopy(record(), 'n2', { ...aside!.facts!, name: aside!.name }));
       t.is(await exchange(n2!, 'two', ''), 'newer');
       t.is(record().bytes, 32 * MB);
       const [other] = await until('the other history', () => n1!.state['two']?.setAside);

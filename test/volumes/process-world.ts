@@ -22,7 +22,7 @@ import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createVolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
 import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
 import { SERVES, STORAGE_REPORT_TIMEOUT_MS } from '#src/volumes/records/controller.ts';
-import type { VolumesCluster } from '#src/volumes/records/messages.ts';
+import type { VolumeClusterClient } from '#src/volumes/records/messages.ts';
 import { memoryLog } from '../support/memory-log.ts';
 import { PREFIX } from '../support/reap.ts';
 
@@ -168,7 +168,7 @@ export class VolumeNode {
     // Uses the real node-side code, as a node with a newer program would.
     let running = pid;
     const volumeProcess = createVolumeProcess(this.directory, 'a newer release');
-    const cluster: VolumesCluster = {
+    const cluster: VolumeClusterClient = {
       mark: () => 'one',
       async ask(question) {
         if ('place' in question) return undefined;

@@ -27,22 +27,22 @@ import { promisify } from 'node:util';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp, trim } from '#src/volumes/process/device.ts';
-import { CopyFiles, releaseReadBuffer } from '#src/volumes/process/copy-files.ts';
+import { releaseReadBuffer, VolumeCopyFiles } from '#src/volumes/process/copy-files.ts';
 import { FuseRequestBuffers } from '#src/volumes/process/fuse.ts';
-import { RemovedCopies } from '#src/volumes/process/removed-copies.ts';
+import { RemovedVolumeCopies } from '#src/volumes/process/removed-copies.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
-import { createLinuxVolumeMachine } from '#src/volumes/process/linux.ts';
+import { createLinuxVolumeProcessPorts } from '#src/volumes/process/linux.ts';
 import { VolumeLinks, type VolumeLinkEvents } from '#src/volumes/process/links.ts';
 import { HISTORY_STORIES } from './histories.ts';
 import { inWorld, MAY_GROW, real } from './one-world.ts';
 import { certificatesOf, until, VolumeWorld, type VolumeNode } from './process-world.ts';
-import { encodeSharedFrame, SHARED_FRAME } from '#src/volumes/shared/protocol.ts';
+import { encodeSharedVolumeFrame, SHARED_VOLUME_FRAME } from '#src/volumes/shared/protocol.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 import { inFolders, MANY, sh, SHARED_STORIES } from './shared-mounts.ts';
 
-const machine = createLinuxVolumeMachine(createClock());
+const machine = createLinuxVolumeProcessPorts(createClock());
 const MB = 2 ** 20;
 /** Runs `sync` asynchronously, because the fake nodes run in this process and must answer requests in the meantime. */
 const sync = async (path: string): Promise<void> =>
@@ -107,7 +107,7 @@ real('an agent cannot open a volume on another node unless it has a copy of it o
   thief.addresses = world.peers;
   thief.wanted = new Set(['n1']);
   await until('the link', () => thief.isOpen('n1'));
-  thief.ask('n1', 'files', encodeSharedFrame(SHARED_FRAME.BEAT));
+  thief.ask('n1', 'files', encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.BEAT));
   thief.send('n1', 'idle', { type: 'hello', generation: 1, session: 1 });
   await until('the answer of the copy', () => heard.some((one) => one.startsWith('idle')));
   t.deepEqual(heard, ['idle refused']);
@@ -693,7 +693,7 @@ test('FuseRequestBuffers keeps the data of a write intact until it is freed, wha
 test('a read buffer stays intact until the kernel has received it, and buffers that belong to others are not reused', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-reads-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
-  const files = await CopyFiles.open(machine, folder, MB);
+  const files = await VolumeCopyFiles.open(machine, folder, MB);
   const content = Buffer.from(Uint8Array.from({ length: MB }, (_, at) => (at >> 9) % 251));
   await new Promise((resolve) => files.write(0, content, resolve));
   const read = async (at: number, length: number): Promise<Uint8Array> =>
@@ -722,9 +722,9 @@ test('a read buffer stays intact until the kernel has received it, and buffers t
 test('a volume copy that was removed from the volume record is kept for a day, and is reused when the record lists it again', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-removed-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
-  const removed = new RemovedCopies(machine.disk, folder);
+  const removed = new RemovedVolumeCopies(machine.disk, folder);
   const make = async (id: string, text: string, even = 5): Promise<void> => {
-    const files = await CopyFiles.open(machine, join(folder, 'copies', id), MB);
+    const files = await VolumeCopyFiles.open(machine, join(folder, 'copies', id), MB);
     await new Promise((resolve) => files.write(0, Buffer.from(text), resolve));
     await new Promise((resolve) => files.note({ generation: 4, even }, [], resolve));
     await files.close();

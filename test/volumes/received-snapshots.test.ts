@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
-import { ReceivedSnapshots } from '#src/volumes/process/received-snapshots.ts';
+import { ReceivedVolumeSnapshots } from '#src/volumes/process/received-snapshots.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 
 const MB = 1024 ** 2;
@@ -22,7 +22,7 @@ const recordWith = (revision: number, ...ids: string[]): VolumeRecord =>
 async function open(t: ExecutionContext) {
   const folder = mkdtempSync(join(tmpdir(), 'kt-received-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
-  const snapshots = await ReceivedSnapshots.open(volumeDisk, folder, (message) => t.fail(message));
+  const snapshots = await ReceivedVolumeSnapshots.open(volumeDisk, folder, (message) => t.fail(message));
   /** Receives a snapshot. The letters of its name are the content of its regions. */
   const receive = (name: string, mark: number, after?: () => void): Promise<void> =>
     snapshots.receive({ name, mark, bytes: 4 * MB, revision: 5 }, async function* (older = '....') {
@@ -64,14 +64,14 @@ test('a snapshot transfer that is interrupted or loses its base snapshot leaves 
   await t.throwsAsync(receive('abxy', 2, () => snapshots.learn(recordWith(6, 'abxy'))));
   await receive('wxyz', 3);
   t.deepEqual(
-    [readdirSync(join(folder, 'snapshots')), await ReceivedSnapshots.namesIn(volumeDisk, folder)],
+    [readdirSync(join(folder, 'snapshots')), await ReceivedVolumeSnapshots.namesIn(volumeDisk, folder)],
     [['3'], ['wxyz']],
   );
   writeFileSync(join(folder, 'snapshots/3/1'), 'other', { flag: 'r+' });
   await t.throwsAsync(applied('....', snapshots.read('wxyz')), { code: 'VOLUME_DAMAGED' });
   writeFileSync(join(folder, 'snapshots/3/head'), '?');
   t.deepEqual(
-    (await ReceivedSnapshots.open(volumeDisk, folder, () => undefined)).names,
+    (await ReceivedVolumeSnapshots.open(volumeDisk, folder, () => undefined)).names,
     [],
     'the copy opens all the same',
   );
@@ -81,6 +81,6 @@ test('received snapshots that were written by the first release with this featur
   const { folder } = await open(t);
   const fixture = fileURLToPath(new URL('../fixtures/received-snapshots-1.tgz', import.meta.url));
   execFileSync('tar', ['-xzf', fixture, '-C', folder]);
-  const snapshots = await ReceivedSnapshots.open(volumeDisk, folder, (message) => t.fail(message));
+  const snapshots = await ReceivedVolumeSnapshots.open(volumeDisk, folder, (message) => t.fail(message));
   for (const name of ['ab.c', 'a.dx']) t.is(await applied('....', snapshots.read(name)), name);
 });

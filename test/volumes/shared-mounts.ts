@@ -11,17 +11,17 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import { unmount } from '#src/volumes/process/device.ts';
-import { createSharesMachine } from '#src/volumes/shared/linux/machine.ts';
-import { SharedMount } from '#src/volumes/shared/mount.ts';
+import { createSharedVolumePorts } from '#src/volumes/shared/linux/machine.ts';
+import { SharedVolumeMount } from '#src/volumes/shared/mount.ts';
 import {
   encodeFuseResponse,
-  encodeSharedFrame,
+  encodeSharedVolumeFrame,
   FUSE_ATTR_BYTES,
   FUSE_ENTRY_BYTES,
   FUSE_OP,
   parseFuseRequest,
-  SHARED_ERRNO,
-  SHARED_FRAME,
+  SHARED_VOLUME_ERRNO,
+  SHARED_VOLUME_FRAME,
 } from '#src/volumes/shared/protocol.ts';
 import { inWorld, MAY_GROW } from './one-world.ts';
 import { until, type VolumeNode } from './process-world.ts';
@@ -53,10 +53,15 @@ export const inFolders = (
   });
 
 /** Mounts a shared volume without a file server. The test acts as the file server. */
-async function mountWithoutHome(folder: string): Promise<SharedMount> {
-  const machine = createSharesMachine();
+async function mountWithoutHome(folder: string): Promise<SharedVolumeMount> {
+  const machine = createSharedVolumePorts();
   const connection = await machine.mountFuse(folder, []);
-  const mount = new SharedMount({ connection, clock: machine.clock, random: machine.random, ended: () => undefined });
+  const mount = new SharedVolumeMount({
+    connection,
+    clock: machine.clock,
+    random: machine.random,
+    ended: () => undefined,
+  });
   await mount.serve();
   return mount;
 }
@@ -192,16 +197,16 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
     const mount = await mountWithoutHome(folder);
     try {
       const send = (bytes: Buffer): void => void asked.set(bytes[0]!, bytes.subarray(1));
-      const welcome = encodeSharedFrame(SHARED_FRAME.WELCOME, { mounted: '1', lost: [] });
+      const welcome = encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.WELCOME, { mounted: '1', lost: [] });
       const startMs = performance.now();
       mount.connect(send);
       mount.receive(welcome, startMs);
       const looking = promisify(execFile)('stat', ['-c', '%a', folder]);
-      const request = parseFuseRequest(await until('a request', () => asked.get(SHARED_FRAME.REQUEST)));
+      const request = parseFuseRequest(await until('a request', () => asked.get(SHARED_VOLUME_FRAME.REQUEST)));
       for (let minute = 1; minute <= 10; minute += 1) {
         // The link breaks halfway through.
         if (minute === 5) mount.disconnect(startMs + minute * 60_000);
-        mount.receive(encodeSharedFrame(SHARED_FRAME.WAIT), startMs + minute * 60_000);
+        mount.receive(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.WAIT), startMs + minute * 60_000);
         mount.tick(startMs + minute * 60_000 + 50_000);
       }
       mount.connect(send);
@@ -209,7 +214,7 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       const attributes = Buffer.alloc(16 + FUSE_ATTR_BYTES);
       attributes.writeUInt32LE(0o40751, 16 + 60);
       mount.receive(
-        Buffer.concat([Buffer.of(SHARED_FRAME.ANSWER), encodeFuseResponse(request.unique, 0, attributes)]),
+        Buffer.concat([Buffer.of(SHARED_VOLUME_FRAME.ANSWER), encodeFuseResponse(request.unique, 0, attributes)]),
         startMs,
       );
       t.is((await looking).stdout, '751\n');
@@ -226,7 +231,10 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
     const startMs = performance.now();
     const syncs: bigint[] = [];
     const answer = (unique: bigint, errno: number, body?: Buffer): void =>
-      mount.receive(Buffer.concat([Buffer.of(SHARED_FRAME.ANSWER), encodeFuseResponse(unique, errno, body)]), startMs);
+      mount.receive(
+        Buffer.concat([Buffer.of(SHARED_VOLUME_FRAME.ANSWER), encodeFuseResponse(unique, errno, body)]),
+        startMs,
+      );
     const aFolder = (at: number): Buffer => {
       const body = Buffer.alloc(at + FUSE_ATTR_BYTES);
       body.writeUInt32LE(0o40755, at + 60);
@@ -234,7 +242,7 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
     };
     try {
       mount.connect((bytes) => {
-        if (bytes[0] !== SHARED_FRAME.REQUEST) return;
+        if (bytes[0] !== SHARED_VOLUME_FRAME.REQUEST) return;
         const { operation, unique } = parseFuseRequest(bytes.subarray(1));
         if (operation === FUSE_OP.SYNCFS) syncs.push(unique);
         else if (operation === FUSE_OP.GETATTR) answer(unique, 0, aFolder(16));
@@ -242,9 +250,9 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
           const made = aFolder(FUSE_ENTRY_BYTES - FUSE_ATTR_BYTES);
           made.writeBigUInt64LE(2n, 0);
           answer(unique, 0, made);
-        } else answer(unique, SHARED_ERRNO.ENOENT);
+        } else answer(unique, SHARED_VOLUME_ERRNO.ENOENT);
       });
-      mount.receive(encodeSharedFrame(SHARED_FRAME.WELCOME, { mounted: '1', lost: [] }), startMs);
+      mount.receive(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.WELCOME, { mounted: '1', lost: [] }), startMs);
       mount.tick(startMs + 60_000);
       t.is(syncs.length, 0, 'nothing was changed');
       await promisify(execFile)('mkdir', [join(folder, 'made')]);

@@ -5,29 +5,33 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { ErrnoError } from '#src/base/ports/home-file-system.ts';
-import { HOME_SESSION_TIMEOUT_MS, LOCK_RECLAIM_GRACE_MS, SharedVolumeHome } from '#src/volumes/shared/home.ts';
-import { LOCK_END_OF_FILE, LockTable, type SharedFileLock } from '#src/volumes/shared/locks.ts';
+import {
+  FILE_SERVER_SESSION_TIMEOUT_MS,
+  LOCK_RECLAIM_GRACE_MS,
+  SharedVolumeFileServer,
+} from '#src/volumes/shared/home.ts';
+import { FileLockTable, LOCK_END_OF_FILE, type SharedFileLock } from '#src/volumes/shared/locks.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { SimFuseDevice } from '#src/lab/sim/volumes/shared/fuse-device.ts';
-import { SharedMount } from '#src/volumes/shared/mount.ts';
+import { SharedVolumeMount } from '#src/volumes/shared/mount.ts';
 import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from '#src/volumes/shared/limits.ts';
 import { FileLeaseTable } from '#src/volumes/shared/leases.ts';
 import { OpenFilesAndLocks } from '#src/volumes/shared/open-state.ts';
 import { SharedVolumeCache } from '#src/volumes/shared/cache.ts';
 import {
-  CACHE_LEASE_MS,
-  DELEGATION_FLAG_OFFSET,
   EARLY_ACK_FLAG_OFFSET,
-  encodeFileNumbers,
-  encodeSharedFrame,
+  encodeInodeNumbers,
+  encodeSharedVolumeFrame,
   FUSE_ATTR_BYTES,
   FUSE_IN_HEADER_BYTES,
   FUSE_LOCK_TYPE,
   FUSE_OP,
   FUSE_OUT_HEADER_BYTES,
-  SHARED_ERRNO,
-  SHARED_FRAME,
+  SHARED_VOLUME_CACHE_LEASE_MS,
+  SHARED_VOLUME_ERRNO,
+  SHARED_VOLUME_FRAME,
+  WRITE_DELEGATION_FLAG_OFFSET,
 } from '#src/volumes/shared/protocol.ts';
 import { UnsyncedFileTracker } from '#src/volumes/shared/unsynced.ts';
 
@@ -56,7 +60,7 @@ test('fcntl range locks behave like a model in which every byte has its own lock
         model
           .slice(start, Math.min(end, BYTES - 1) + 1)
           .every((byte) => [...byte].every(([who, isAlone]) => who === client + owner || !(isAlone || isExclusive)));
-      const locks = new LockTable((ticket) => {
+      const locks = new FileLockTable((ticket) => {
         const wish = waiting.get(ticket)!;
         if (!isFree(wish)) throw new Error(`${ticket} has got what somebody else has`);
         waiting.delete(ticket);
@@ -93,7 +97,7 @@ test('fcntl range locks behave like a model in which every byte has its own lock
 
 test('LockTable reports a deadlock to a circular waiter, and releases a flock before its holder waits for another', (t) => {
   const granted: string[] = [];
-  const locks = new LockTable((ticket) => granted.push(ticket));
+  const locks = new FileLockTable((ticket) => granted.push(ticket));
   const lock = (
     client: string,
     file: bigint,
@@ -129,7 +133,7 @@ function createHome(
   hasGrace = false,
   limits: SharedVolumeLimits = SHARED_VOLUME_LIMITS,
 ): {
-  home: SharedVolumeHome;
+  home: SharedVolumeFileServer;
   done: string[];
   ask: (client: string, unique: number, operation: number, body?: Buffer, nowMs?: number) => number[];
   hello: (client: string, session: string, more?: object) => object;
@@ -139,11 +143,11 @@ function createHome(
 } {
   const done: string[] = [];
   const answers: { client: string; frame: Buffer }[] = [];
-  const home = new SharedVolumeHome({
+  const home = new SharedVolumeFileServer({
     files: {
       answer({ operation, unique }) {
         done.push(`${operation} ${unique}`);
-        if (operation === FUSE_OP.STATFS) throw new ErrnoError(SHARED_ERRNO.EIO);
+        if (operation === FUSE_OP.STATFS) throw new ErrnoError(SHARED_VOLUME_ERRNO.EIO);
         return Buffer.alloc(200);
       },
       retain: (node, count) => done.push(`retain ${node} ${count}`),
@@ -170,14 +174,18 @@ function createHome(
       request.writeBigUInt64LE(BigInt(unique), 8);
       request.writeBigUInt64LE(5n, 16);
       answers.length = 0;
-      home.receive(client, encodeSharedFrame(SHARED_FRAME.REQUEST, Buffer.concat([request, body])), nowMs);
+      home.receive(client, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.REQUEST, Buffer.concat([request, body])), nowMs);
       return answers
-        .filter((one) => one.frame[0] === SHARED_FRAME.ANSWER || one.frame[0] === SHARED_FRAME.KNOWN)
+        .filter((one) => one.frame[0] === SHARED_VOLUME_FRAME.ANSWER || one.frame[0] === SHARED_VOLUME_FRAME.KNOWN)
         .map((one) => Math.abs(one.frame.readInt32LE(5)));
     },
     hello(client, session, more = {}) {
       answers.length = 0;
-      home.receive(client, encodeSharedFrame(SHARED_FRAME.HELLO, { session, open: [], locks: [], ...more }), 0);
+      home.receive(
+        client,
+        encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.HELLO, { session, open: [], locks: [], ...more }),
+        0,
+      );
       return JSON.parse(answers[0]!.frame.toString('utf8', 1)) as object;
     },
   };
@@ -203,11 +211,11 @@ test('file server: a request that is resent after a broken link is not run twice
   t.deepEqual(done, [`${FUSE_OP.MKDIR} 2`, `${FUSE_OP.OPEN} 4`, 'retain 5 1', 'release 5 1'], 'the file stays open');
   t.deepEqual(ask('n1', 6, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE)), [0]);
   hello('n2', 'other');
-  t.deepEqual(ask('n2', 2, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE)), [SHARED_ERRNO.EAGAIN]);
+  t.deepEqual(ask('n2', 2, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE)), [SHARED_VOLUME_ERRNO.EAGAIN]);
   home.closed('n1', 1000);
-  home.tick(1000 + HOME_SESSION_TIMEOUT_MS);
-  t.deepEqual(ask('n2', 4, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE)), [SHARED_ERRNO.EAGAIN]);
-  home.tick(1001 + HOME_SESSION_TIMEOUT_MS);
+  home.tick(1000 + FILE_SERVER_SESSION_TIMEOUT_MS);
+  t.deepEqual(ask('n2', 4, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE)), [SHARED_VOLUME_ERRNO.EAGAIN]);
+  home.tick(1001 + FILE_SERVER_SESSION_TIMEOUT_MS);
   t.is(done.at(-1), 'release 5 1');
   t.deepEqual(ask('n2', 6, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE)), [0]);
   const lock = { owner: '1', node: '5', kind: 'fcntl', isExclusive: true, start: 0, pid: 1 };
@@ -223,7 +231,7 @@ test('file server: a successor restores earlier locks, and grants new ones only 
   t.deepEqual(ask('n1', 2, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE), 20), [0], 'its own it may take again');
   home.tick(LOCK_RECLAIM_GRACE_MS);
   t.deepEqual(ask('n2', 2, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE), LOCK_RECLAIM_GRACE_MS), [
-    SHARED_ERRNO.EAGAIN,
+    SHARED_VOLUME_ERRNO.EAGAIN,
   ]);
   t.deepEqual(ask('n2', 4, FUSE_OP.SETLKW, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE), LOCK_RECLAIM_GRACE_MS), []);
   t.deepEqual(
@@ -236,24 +244,24 @@ test('file server: a successor restores earlier locks, and grants new ones only 
 test('file server: a change waits until other clients have released their cache leases, or those leases have expired', (t) => {
   const { home, ask, hello, heard } = createHome();
   const recalled = (client: string): void =>
-    home.receive(client, encodeSharedFrame(SHARED_FRAME.RECALLED, encodeFileNumbers([5n])), 0);
+    home.receive(client, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.RECALLED, encodeInodeNumbers([5n])), 0);
   for (const client of ['n1', 'n2']) hello(client, client, { remembers: true });
   t.deepEqual(ask('n1', 2, FUSE_OP.GETATTR), [0]);
-  t.deepEqual(heard('n1'), [SHARED_FRAME.KNOWN]);
+  t.deepEqual(heard('n1'), [SHARED_VOLUME_FRAME.KNOWN]);
   t.deepEqual(ask('n2', 2, FUSE_OP.SETATTR), []);
-  t.deepEqual(heard('n1'), [SHARED_FRAME.RECALL]);
+  t.deepEqual(heard('n1'), [SHARED_VOLUME_FRAME.RECALL]);
   t.deepEqual(ask('n1', 4, FUSE_OP.GETATTR), [0]);
-  t.deepEqual(heard('n1'), [SHARED_FRAME.ANSWER], 'what will change soon is not told for good');
+  t.deepEqual(heard('n1'), [SHARED_VOLUME_FRAME.ANSWER], 'what will change soon is not told for good');
   recalled('n1');
-  t.deepEqual(heard('n2'), [SHARED_FRAME.KNOWN]);
+  t.deepEqual(heard('n2'), [SHARED_VOLUME_FRAME.KNOWN]);
   t.deepEqual(ask('n2', 4, FUSE_OP.SETATTR), [0], 'nobody else knows it');
   // n1 disappears without closing its session.
   home.tick(1000);
   t.deepEqual(ask('n1', 6, FUSE_OP.GETATTR), [0]);
   t.deepEqual(ask('n2', 6, FUSE_OP.SETATTR), []);
-  home.tick(CACHE_LEASE_MS);
+  home.tick(SHARED_VOLUME_CACHE_LEASE_MS);
   t.deepEqual(heard('n2'), []);
-  home.tick(CACHE_LEASE_MS + 1001);
+  home.tick(SHARED_VOLUME_CACHE_LEASE_MS + 1001);
   t.deepEqual(heard('n2').length, 1);
 });
 
@@ -267,7 +275,7 @@ function earlyWrite(): Buffer {
 test('file server: a successor waits for writes to a file that was already closed before it lets other clients open the file', (t) => {
   const { home, done, ask, hello } = createHome(true);
   const trust = (client: string): void =>
-    home.receive(client, encodeSharedFrame(SHARED_FRAME.TRUST, Buffer.alloc(8)), 0);
+    home.receive(client, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.TRUST, Buffer.alloc(8)), 0);
   hello('n2', 'b', { remembers: true, others: ['n1'] });
   trust('n2');
   t.deepEqual(ask('n2', 2, FUSE_OP.OPEN), []);
@@ -285,7 +293,7 @@ test('file server: delayed writes of a client that was unresponsive do not overw
   home.tick(LOCK_RECLAIM_GRACE_MS);
   t.deepEqual(done, [`${FUSE_OP.WRITE} 2`], 'it does not wait for ever');
   hello('n1', 'a');
-  t.deepEqual(ask('n1', 2, FUSE_OP.WRITE, earlyWrite(), LOCK_RECLAIM_GRACE_MS), [SHARED_ERRNO.ESTALE]);
+  t.deepEqual(ask('n1', 2, FUSE_OP.WRITE, earlyWrite(), LOCK_RECLAIM_GRACE_MS), [SHARED_VOLUME_ERRNO.ESTALE]);
   t.deepEqual(ask('n1', 4, FUSE_OP.WRITE, undefined, LOCK_RECLAIM_GRACE_MS), [0]);
   t.deepEqual(ask('n1', 6, FUSE_OP.WRITE, earlyWrite(), LOCK_RECLAIM_GRACE_MS), [0]);
 });
@@ -297,7 +305,7 @@ test('file server: a disk error is reported only after a delay in which another 
   home.tick(2999);
   t.deepEqual(heard('n1'), []);
   home.tick(3000);
-  t.deepEqual(heard('n1'), [SHARED_FRAME.ANSWER]);
+  t.deepEqual(heard('n1'), [SHARED_VOLUME_FRAME.ANSWER]);
 });
 
 test("file server: the lease of a file's only writer is recalled before another client may read the file", (t) => {
@@ -306,13 +314,13 @@ test("file server: the lease of a file's only writer is recalled before another 
   const toWrite = Buffer.alloc(8);
   toWrite.writeUInt32LE(1, 0);
   ask('n1', 2, FUSE_OP.OPEN, toWrite);
-  const isAlone = (): boolean => last().readUInt32LE(1 + FUSE_OUT_HEADER_BYTES + DELEGATION_FLAG_OFFSET) === 1;
+  const isAlone = (): boolean => last().readUInt32LE(1 + FUSE_OUT_HEADER_BYTES + WRITE_DELEGATION_FLAG_OFFSET) === 1;
   t.true(isAlone());
   t.deepEqual(ask('n2', 2, FUSE_OP.READ), []);
-  t.deepEqual(heard('n1'), [SHARED_FRAME.RECALL]);
+  t.deepEqual(heard('n1'), [SHARED_VOLUME_FRAME.RECALL]);
   // The client's writes arrive on the link before its confirmation of the recall.
   t.deepEqual(ask('n1', 4, FUSE_OP.WRITE), [0]);
-  home.receive('n1', encodeSharedFrame(SHARED_FRAME.RECALLED, encodeFileNumbers([5n])), 0);
+  home.receive('n1', encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.RECALLED, encodeInodeNumbers([5n])), 0);
   t.is(heard('n2').length, 1);
   hello('n1', 'n1', { remembers: true });
   ask('n1', 2, FUSE_OP.OPEN, toWrite);
@@ -341,7 +349,7 @@ test('leases: two requests that wait for one file share a recall, so no late con
 test('file server: a successor also waits for the writes of a client that connected before any other client named it', (t) => {
   const { home, ask, hello } = createHome(true);
   const renew = (client: string): void =>
-    home.receive(client, encodeSharedFrame(SHARED_FRAME.TRUST, Buffer.alloc(8)), 0);
+    home.receive(client, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.TRUST, Buffer.alloc(8)), 0);
   hello('n1', 's', { remembers: true });
   hello('n2', 'other', { remembers: true, others: ['n1'] });
   renew('n2');
@@ -374,8 +382,13 @@ test("a shared volume's mount that has abandoned its link keeps looking for a fi
     refused: (message) => t.fail(message),
   });
   const random = createSimRandom(createPrng(1));
-  const mount = new SharedMount({ connection: device.connection(clock, 9), clock, random, ended: () => undefined });
-  const welcome = encodeSharedFrame(SHARED_FRAME.WELCOME, { mounted: 'm', lost: [] });
+  const mount = new SharedVolumeMount({
+    connection: device.connection(clock, 9),
+    clock,
+    random,
+    ended: () => undefined,
+  });
+  const welcome = encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.WELCOME, { mounted: 'm', lost: [] });
   mount.connect(() => undefined);
   mount.disconnect(0);
   mount.receive(welcome, 0);
@@ -389,7 +402,7 @@ test('file server: with too many leases, a recall follows the response that gran
   const { ask, hello, heard } = createHome(false, { ...SHARED_VOLUME_LIMITS, leases: 0 });
   hello('n1', 's', { remembers: true });
   ask('n1', 2, FUSE_OP.GETATTR);
-  t.deepEqual(heard('n1'), [SHARED_FRAME.KNOWN, SHARED_FRAME.RECALL]);
+  t.deepEqual(heard('n1'), [SHARED_VOLUME_FRAME.KNOWN, SHARED_VOLUME_FRAME.RECALL]);
 });
 
 test('many changed files are synced together, and a file changed during that sync reports EIO once when its file server is lost', (t) => {
@@ -405,7 +418,7 @@ test('many changed files are synced together, and a file changed during that syn
   unsynced.loseAll();
   t.deepEqual(
     [unsynced.takeLost(1n), unsynced.takeLost(1n), unsynced.takeLost(2n)],
-    [SHARED_ERRNO.EIO, undefined, undefined],
+    [SHARED_VOLUME_ERRNO.EIO, undefined, undefined],
   );
 });
 

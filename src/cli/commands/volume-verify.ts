@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
-import { awaitsVerification, type VolumeCopyMismatch, type VolumeView } from '#src/volumes/record.ts';
+import { isVolumeVerifyPending, type VolumeCopyMismatch, type VolumeView } from '#src/volumes/record.ts';
 import { withUserInvocation } from '../self.ts';
 
 type Ask = (body?: object) => Promise<VolumesView>;
@@ -79,7 +79,7 @@ function fillingOf({ copies }: VolumeView): string | undefined {
 }
 
 function comparingOf(volume: VolumeView): string | undefined {
-  if (!awaitsVerification(volume)) return undefined;
+  if (!isVolumeVerifyPending(volume)) return undefined;
   const { verifying } = volume;
   return verifying === undefined
     ? 'waiting for the comparison to begin'

@@ -17,11 +17,11 @@ import { readFlags } from '../usage.ts';
 export async function volumeProcessCommand(args: string[]): Promise<number> {
   // The volume process runs this command with `--home` to start the file server of a shared volume.
   if (args[0] === '--home')
-    return await (await import('#src/volumes/shared/linux/home-process.ts')).runHomeProcess(args.slice(1));
+    return await (await import('#src/volumes/shared/linux/home-process.ts')).runFileServerProcess(args.slice(1));
   const { VolumesProcess } = await import('#src/volumes/process/process.ts');
-  const { createLinuxVolumeMachine } = await import('#src/volumes/process/linux.ts');
+  const { createLinuxVolumeProcessPorts } = await import('#src/volumes/process/linux.ts');
   const { serveCsi } = await import('#src/volumes/process/csi.ts');
-  const { createContentRequestHandler } = await import('#src/volumes/process/content.ts');
+  const { createVolumeContentHandler } = await import('#src/volumes/process/content.ts');
   const { inheritVolumes } = await import('#src/volumes/process/handover.ts');
   const { positionals } = readFlags(args, {}, 1);
   const directory = resolve(positionals[0]!);
@@ -41,8 +41,8 @@ export async function volumeProcessCommand(args: string[]): Promise<number> {
     program: programReleaseId(),
     log,
     serveCsi: () => serveCsi(volumes, resolve(directory, 'kubelet')),
-    machine: createLinuxVolumeMachine(createClock()),
-    answerFor: (agent) => createContentRequestHandler(volumes, agent),
+    machine: createLinuxVolumeProcessPorts(createClock()),
+    answerFor: (agent) => createVolumeContentHandler(volumes, agent),
     gone: () => finished.resolve('gone'),
   });
   // Ignore write errors on stderr, which has no reader once the node has exited.

@@ -27,7 +27,7 @@ import { STORE_SIM_CASE_SCHEMA, storeSimWorld } from '#src/lab/sim/search/store/
 import { createVolumeSimWorld } from '#src/lab/sim/search/volume.ts';
 import { createWireSimWorld, WIRE_SIM_CASE_SCHEMA } from '#src/lab/sim/search/wire/world.ts';
 import type { SearchableSimWorld } from '#src/lab/sim/search/world.ts';
-import { VOLUME_MUTATIONS } from '#src/volumes/replication/safeguards.ts';
+import { VOLUME_PLANTED_BUGS } from '#src/volumes/replication/safeguards.ts';
 import { UsageError } from '../usage.ts';
 import { loadConsensusCore } from './cores.ts';
 import { createSimHost } from './event-loop.ts';
@@ -98,7 +98,7 @@ export const SIM_SEARCH_WORLDS: Readonly<Record<string, Known>> = {
     load: () => Promise.resolve(createWireSimWorld(createSimHost)),
   },
   volume: {
-    mutations: VOLUME_MUTATIONS,
+    mutations: VOLUME_PLANTED_BUGS,
     takes: [],
     kinds: ['replication', 'process', 'shared'],
     cases: combineSimCaseSchemas(VOLUME_SIM_CASE_SCHEMA, {
@@ -106,7 +106,7 @@ export const SIM_SEARCH_WORLDS: Readonly<Record<string, Known>> = {
       shared: SHARED_VOLUME_SIM_CASE_SCHEMA,
     }),
     load(code) {
-      const [mutation] = planted(VOLUME_MUTATIONS, code);
+      const [mutation] = planted(VOLUME_PLANTED_BUGS, code);
       const kinds = {
         process: { world: createVolumeProcessSimWorld(createSimHost), weight: 0.6 },
         shared: { world: createSharedVolumeSimWorld(createSimHost), weight: 4 },

@@ -12,7 +12,7 @@ import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
-import { describeLossWithNode } from '#src/volumes/records/reports.ts';
+import { describeVolumeLossIfNodeLeaves } from '#src/volumes/records/reports.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { fetchBackupStatusRecord } from '../local/backups.ts';
 import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
@@ -72,7 +72,7 @@ export async function assessUninstallRisks(
   const request = { method: 'GET', path: '/cluster/v1/volumes', body: undefined, timeoutMs: TIMEOUT_MS };
   const { volumes } = (await requestWithFailover(layout, readClusterTopology(layout), request)) as VolumesView;
   const copies = volumes
-    .flatMap((volume) => describeLossWithNode(name, volume))
+    .flatMap((volume) => describeVolumeLossIfNodeLeaves(name, volume))
     .map((lost) => `${name} has ${lost}; move it first with 'kontiki volume move'`);
   const quorum = uninstallQuorumRisk(leader.replica, member);
   const membership = { name, canLeave: quorum === undefined, isMember, hasOthers: members.length > 1 };

@@ -33,7 +33,7 @@ import type { NetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
 import type { ServiceProxy } from '#src/network/proxy.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { VolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
-import { VOLUME_REQUEST_METHOD } from '#src/volumes/records/messages.ts';
+import { VOLUME_REQUEST_RPC } from '#src/volumes/records/messages.ts';
 import type { AgentReport, ServerAddressList } from '../membership/agent-report.ts';
 import { removeJoinRecord } from '../membership/bootstrap.ts';
 import { apiAddressOf } from '../settings/config.ts';
@@ -332,7 +332,7 @@ function partsOf(
     cluster: {
       mark: () => servers.volumesMark(),
       ask: async (question) =>
-        await wire.request(servers.current() ?? '', VOLUME_REQUEST_METHOD, question, { timeoutMs: VOLUMES_MS }),
+        await wire.request(servers.current() ?? '', VOLUME_REQUEST_RPC, question, { timeoutMs: VOLUMES_MS }),
     },
   });
   return { network, dns, kubelet, memory, ingress, telemetry, proxy, volumes, health };

@@ -9,7 +9,7 @@ import { pause } from '#src/base/loop.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { parseYamlBody } from '#src/server/apiserver/body.ts';
 import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
-import { VOLUME_REQUEST_METHOD } from '#src/volumes/records/messages.ts';
+import { VOLUME_REQUEST_RPC } from '#src/volumes/records/messages.ts';
 import { backupChunks } from '#src/backups/backup.ts';
 import { backupKeyId } from '#src/backups/backup-key.ts';
 import type { ServerContext } from '../shared-parts.ts';
@@ -75,7 +75,7 @@ export function createServerBackups(ground: ServerContext, volumes: ServerVolume
     compression: host.compression,
     list: async () => (await volumes.view()).volumes,
     remove: async (volume) => {
-      await wire.request(wire.self, VOLUME_REQUEST_METHOD, { remove: volume }, { timeoutMs: CONFIRM_MS });
+      await wire.request(wire.self, VOLUME_REQUEST_RPC, { remove: volume }, { timeoutMs: CONFIRM_MS });
     },
     bucket: (s3, credentials) => createS3BackupTarget({ settings: s3, credentials, ...ports }),
     ownKey() {

@@ -3,7 +3,7 @@ import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { LOCAL_PATH_DRIVER, LOCAL_PATH_NODE_ATTRIBUTE, REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
-import { snapshotsToKeep, type VolumeRecord } from '#src/volumes/record.ts';
+import { type VolumeRecord, volumeSnapshotsToKeep } from '#src/volumes/record.ts';
 
 /** The maximum number of warnings, since clients limit the size of response headers. */
 const WARNINGS_MAX = 10;
@@ -23,7 +23,7 @@ export function cordonWarnings(
   const warnings = cluster.records.flatMap((record) => {
     const whole = record.copies.flatMap((copy) => (copy.state === 'whole' && copy.isEmpty !== true ? [copy.node] : []));
     const isLastCopy = record.isDeleted !== true && isLast(whole);
-    if (!isLastCopy && !snapshotsToKeep(record).some(({ nodes = [] }) => isLast(nodes))) return [];
+    if (!isLastCopy && !volumeSnapshotsToKeep(record).some(({ nodes = [] }) => isLast(nodes))) return [];
     const name = claims.get(record.id) ?? record.id;
     const what = isLastCopy ? `the last copy of ${name}` : `the last copy of a snapshot of ${name}`;
     return [`${node} has ${what}, and a drain moves no copies: run 'kontiki volume move ${name} ${node} NODE' first`];

@@ -11,7 +11,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import type { EventRecorder } from '#src/client/event-recorder.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
-import { describeLossWithNode } from '#src/volumes/records/reports.ts';
+import { describeVolumeLossIfNodeLeaves } from '#src/volumes/records/reports.ts';
 
 /** How often an Event is recorded again while its cause persists, because Events expire. */
 const AGAIN_MS = 600_000;
@@ -87,7 +87,8 @@ export function createVolumeEventReporter(options: {
         for (const { node, isEmpty } of view.copies) {
           if (isEmpty === true) onClaim('CopyLost', `the files of ${name} on ${node} are gone`);
           const cordoned = options.nodeOf(node);
-          const [lost] = cordoned?.spec?.unschedulable === true ? describeLossWithNode(node, view, 'unnamed') : [];
+          const [lost] =
+            cordoned?.spec?.unschedulable === true ? describeVolumeLossIfNodeLeaves(node, view, 'unnamed') : [];
           if (lost === undefined) continue;
           const message = `${node} is cordoned and has ${lost}; a drain moves no copies: 'kontiki volume move ${name} ${node} NODE' does`;
           onClaim('LastCopy', message);

@@ -35,18 +35,18 @@ import { createVolumeContent, type VolumeContent } from '#src/volumes/records/vo
 import { createVolumesController } from '#src/volumes/records/controller.ts';
 import { createVolumeRecords, type VolumesState } from '#src/volumes/records/records.ts';
 import {
-  VOLUME_REQUEST_METHOD,
-  STORAGE_REPORT_METHOD,
+  VOLUME_REQUEST_RPC,
+  STORAGE_REPORT_RPC,
   type VolumeClusterRequest,
-  type VolumesCluster,
-  NO_VOLUMES_MARK,
+  type VolumeClusterClient,
+  NO_VOLUMES_STATE_MARKER,
 } from '#src/volumes/records/messages.ts';
 import { describeNodeLossCost } from '#src/volumes/records/placement.ts';
 import { findVolumeByName } from '#src/volumes/names.ts';
-import { currentCopyMismatch, type VolumeRecord, type VolumeView } from '#src/volumes/record.ts';
+import { currentVolumeCopyMismatch, type VolumeRecord, type VolumeView } from '#src/volumes/record.ts';
 import {
-  nodesYetToReport,
-  describeLossWithNode,
+  nodesYetToReportVolume,
+  describeVolumeLossIfNodeLeaves,
   buildVolumeView,
   type NodeStorageReports,
 } from '#src/volumes/records/reports.ts';
@@ -124,7 +124,12 @@ export interface ServerVolumes {
 /** Creates the client of the volume process; undefined if this node has no such process. */
 export function createVolumeProcessClient(
   { ports, config }: Pick<NodeOptions, 'ports' | 'config'>,
-  { keys, incarnation, peers, cluster }: { keys: NodeKeys; incarnation: string; peers: Peers; cluster: VolumesCluster },
+  {
+    keys,
+    incarnation,
+    peers,
+    cluster,
+  }: { keys: NodeKeys; incarnation: string; peers: Peers; cluster: VolumeClusterClient },
 ): VolumeProcessSupervisor | undefined {
   const { volumeProcess: process, clock, log } = ports;
   if (process === undefined) return undefined;
@@ -141,7 +146,7 @@ export function createVolumeProcessClient(
     port: config.hostShare.count === 1 ? port + 1 : 0,
     certificates: () => ({ ca: keys.trust.peer, cert: keys.peer.certificatePem, key: keys.peer.privateKeyPem }),
   });
-  peers.onRequest(STORAGE_REPORT_METHOD, async () => await Promise.resolve(carrier.room()));
+  peers.onRequest(STORAGE_REPORT_RPC, async () => await Promise.resolve(carrier.room()));
   return carrier;
 }
 
@@ -212,16 +217,18 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
     return isAwaited;
   };
 
-  const cluster: VolumesCluster = {
+  const cluster: VolumeClusterClient = {
     mark() {
       const state = records.local();
       if (isWanted(state)) return state.mark;
-      return [...state.places.values()].some(({ address }) => address !== undefined) ? NO_VOLUMES_MARK : undefined;
+      return [...state.places.values()].some(({ address }) => address !== undefined)
+        ? NO_VOLUMES_STATE_MARKER
+        : undefined;
     },
     ask: async (question) => await keeper.answer(options.config.name, question),
   };
   peers.onRequest(
-    VOLUME_REQUEST_METHOD,
+    VOLUME_REQUEST_RPC,
     async (from, question) => (await keeper.answer(nodeNameOfMember(from), question as VolumeClusterRequest)) ?? null,
   );
   const carrier = createVolumeProcessClient(options, {
@@ -297,7 +304,7 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
     const state = records.local();
     if (isWanted(state)) warnUnprovisionableClaims();
     for (const record of state.records) {
-      const nodes = currentCopyMismatch(record)?.nodes.join(' and ');
+      const nodes = currentVolumeCopyMismatch(record)?.nodes.join(' and ');
       reportOrClearProblem(log.problems, COPIES_DIFFER, nodes && `its copies on ${nodes} differ`, record.id);
     }
     // After a restore, nodes may have volumes that have no volume record.
@@ -322,7 +329,7 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
   async function view(): Promise<VolumesView> {
     const { records: all, places } = await records.confirmed();
     let rooms: NodeStorageReports = all.length === 0 ? new Map() : await keeper.rooms();
-    if (all.some((record) => nodesYetToReport(record, rooms).length > 0)) {
+    if (all.some((record) => nodesYetToReportVolume(record, rooms).length > 0)) {
       await pause(clock, REPORT_MS);
       rooms = await keeper.rooms([...rooms.keys()]);
     }
@@ -414,7 +421,7 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
       const lost =
         records.local().records.length === 0
           ? []
-          : (await view()).volumes.flatMap((one) => describeLossWithNode(node, one));
+          : (await view()).volumes.flatMap((one) => describeVolumeLossIfNodeLeaves(node, one));
       if (lost.length > 0 && !isAccepted)
         throw new Fault(
           'VOLUME_LAST_COPY',

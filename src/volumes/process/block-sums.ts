@@ -13,11 +13,11 @@ import { hash } from 'node:crypto';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
-import { COMPARED_BLOCK_BYTES, REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { COMPARED_BLOCK_BYTES, VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 
 const BLOCK_BYTES = 4096;
 const SUMS_AT = 8;
-const OWN_SUM_AT = SUMS_AT + (REGION_BYTES / BLOCK_BYTES) * 4;
+const OWN_SUM_AT = SUMS_AT + (VOLUME_REGION_BYTES / BLOCK_BYTES) * 4;
 const ENTRY_BYTES = OWN_SUM_AT + 4;
 const HASH_BYTES = 16;
 
@@ -74,13 +74,13 @@ export class BlockChecksumFile {
       from + BLOCK_BYTES <= at + data.length;
       from += BLOCK_BYTES
     ) {
-      const next = Math.floor(from / REGION_BYTES);
+      const next = Math.floor(from / VOLUME_REGION_BYTES);
       if (next !== region) hasSums = this.has((region = next), marks[region] ?? 0);
       if (!hasSums) {
-        from = (region + 1) * REGION_BYTES - BLOCK_BYTES;
+        from = (region + 1) * VOLUME_REGION_BYTES - BLOCK_BYTES;
         continue;
       }
-      const place = SUMS_AT + ((from % REGION_BYTES) / BLOCK_BYTES) * 4;
+      const place = SUMS_AT + ((from % VOLUME_REGION_BYTES) / BLOCK_BYTES) * 4;
       if (crc32(data.subarray(from - at, from - at + BLOCK_BYTES)) !== this.#entry.readUInt32LE(place)) return false;
     }
     return true;

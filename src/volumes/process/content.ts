@@ -6,9 +6,14 @@
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { cloneSnapshotName, hostsVolume, type VolumeRecord, type VolumeSnapshotRecord } from '#src/volumes/record.ts';
-import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import type { NewSnapshotInfo } from './snapshot-files.ts';
+import {
+  cloneSourceSnapshotName,
+  hostsVolume,
+  type VolumeRecord,
+  type VolumeSnapshotRecord,
+} from '#src/volumes/record.ts';
+import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import type { NewVolumeSnapshotInfo } from './snapshot-files.ts';
 import type { VolumesProcess } from './process.ts';
 import type { ServedVolume } from './served-volume.ts';
 
@@ -31,12 +36,12 @@ export interface VolumeContentRequest {
 
 /** The maximum number of writes in flight while a volume is filled. */
 const WRITES_MAX = 8;
-const FLUSH_BYTES = 32 * REGION_BYTES;
+const FLUSH_BYTES = 32 * VOLUME_REGION_BYTES;
 const PAGE_BYTES = 4096;
 const SNAPSHOTS_MAX = 256;
 
 /** Returns the handler for content requests. `agent` is the name of the requesting node, if it is an agent. */
-export const createContentRequestHandler = (process: VolumesProcess, agent: string | undefined): VolumeContentHandler =>
+export const createVolumeContentHandler = (process: VolumesProcess, agent: string | undefined): VolumeContentHandler =>
   async function* (asked: VolumeContentRequest, given) {
     if (agent !== undefined) await refuseAgent(process, agent, asked);
     if (asked.look !== undefined) return await process.newest(asked.look.volume);
@@ -93,7 +98,7 @@ async function* make(
   return await process.lend(volume, (served) => takeLocally(process, served, name));
 }
 
-export const lostSnapshotFault = (volume: string, name: string): Fault =>
+export const lostVolumeSnapshotFault = (volume: string, name: string): Fault =>
   new Fault(
     'VOLUME_CUT_LOST',
     `the snapshot ${name} of ${volume} is lost: no copy of the volume has it any more`,
@@ -120,14 +125,14 @@ async function takeLocally(process: VolumesProcess, served: ServedVolume, name: 
   });
   const known = findIn(record, name);
   // The snapshot is lost, and taking it again would reuse its name for different content.
-  if (known?.nodes?.length === 0) throw lostSnapshotFault(id, name);
+  if (known?.nodes?.length === 0) throw lostVolumeSnapshotFault(id, name);
   if (known?.nodes !== undefined) return known;
   try {
     await process.syncFiles(id);
     // Flushes first, so that little is left to flush while writes wait for the snapshot.
     await served.flush();
     const at = new Date(process.clock.wallMs()).toISOString();
-    const about: NewSnapshotInfo = { name, revision: record.revision ?? 0 };
+    const about: NewVolumeSnapshotInfo = { name, revision: record.revision ?? 0 };
     const { nodes, mark } = await served.snapshot(Buffer.from(JSON.stringify(about)));
     if (nodes.length === 0) throw new Fault('VOLUME_CUT', `no copy of ${id} could keep the snapshot`, 'later');
     const made: VolumeSnapshotRecord = { id: name, at, bytes: record.bytes, nodes, mark };
@@ -159,7 +164,7 @@ async function* read(
     throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${name}`, 'never');
   if (since !== undefined && (older?.mark === undefined || older.mark > wanted.mark!))
     throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${since} that is older than ${name}`, 'never');
-  if (wanted.nodes.length === 0) throw lostSnapshotFault(volume, name);
+  if (wanted.nodes.length === 0) throw lostVolumeSnapshotFault(volume, name);
   const files = (await process.copyOf(volume))?.snapshots;
   if (files?.has(name) === true) {
     yield* files.read(name, older && { name: older.id, mark: older.mark! });
@@ -209,7 +214,7 @@ async function fill(process: VolumesProcess, volume: string, content: AsyncItera
     // Drop the temporary clone snapshot first. Once the new volume is filled, no volume record shows what the snapshot
     // was taken for.
     if (from?.volume !== undefined && from.snapshot === undefined)
-      await dropVolumeSnapshot(process, from.volume, cloneSnapshotName(volume));
+      await dropVolumeSnapshot(process, from.volume, cloneSourceSnapshotName(volume));
     await process.change(volume, ({ source: _filled, ...record }) => {
       if (record.generation !== served.generation)
         throw new Fault('VOLUME_IN_USE', `another attempt is filling the volume ${volume}`, 'later');
@@ -228,8 +233,8 @@ async function writeAll(served: ServedVolume, content: AsyncIterable<VolumeExten
   let failure: unknown;
   for await (const piece of content) {
     check(piece, served.id);
-    for (let at = 0; at < piece.bytes.length; at += REGION_BYTES) {
-      const part = piece.bytes.subarray(at, at + REGION_BYTES);
+    for (let at = 0; at < piece.bytes.length; at += VOLUME_REGION_BYTES) {
+      const part = piece.bytes.subarray(at, at + VOLUME_REGION_BYTES);
       const write = served.write(piece.offset + at, part).catch((error: unknown) => void (failure ??= error));
       writing.add(write);
       void write.then(() => writing.delete(write));
@@ -249,9 +254,9 @@ async function writeAll(served: ServedVolume, content: AsyncIterable<VolumeExten
 }
 
 async function clear(served: ServedVolume, bytes: number): Promise<void> {
-  const zeros = Buffer.alloc(REGION_BYTES);
-  for (let at = 0; at < bytes; at += REGION_BYTES) {
-    const content = await served.read(at, Math.min(REGION_BYTES, bytes - at));
+  const zeros = Buffer.alloc(VOLUME_REGION_BYTES);
+  for (let at = 0; at < bytes; at += VOLUME_REGION_BYTES) {
+    const content = await served.read(at, Math.min(VOLUME_REGION_BYTES, bytes - at));
     const nothing = zeros.subarray(0, content.length);
     if (!nothing.equals(content)) await served.write(at, nothing);
   }
@@ -270,7 +275,7 @@ export async function fillVolumeFromSource(process: VolumesProcess, volume: stri
   if (source.volume === undefined)
     throw new Fault('VOLUME_SOURCE', `only the creator of the volume ${volume} can fill it`, 'never');
   const from = source.volume;
-  const name = source.snapshot ?? cloneSnapshotName(volume);
+  const name = source.snapshot ?? cloneSourceSnapshotName(volume);
   if (source.snapshot === undefined) await takeVolumeSnapshot(process, { volume: from, name, into: volume });
   await fill(process, volume, read(process, { read: { volume: from, name }, into: volume }));
   return {};

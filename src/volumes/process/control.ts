@@ -12,7 +12,7 @@ import type { VolumeConnection, VolumeTlsCredentials } from '#src/base/ports/vol
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { AgentVolumePermission, VolumeCopyReport } from '#src/volumes/records/messages.ts';
 import type { VolumeProblemReport } from '#src/volumes/records/process-problems.ts';
-import type { VolumeProcessMachine } from './machine.ts';
+import type { VolumeProcessPorts } from './machine.ts';
 
 const LINE_CHARS_MAX = 16 * 1024 * 1024;
 /** The timeout for the node's response. */
@@ -68,12 +68,12 @@ const lineOf = (message: object): Buffer[] => [Buffer.from(`${JSON.stringify(mes
 
 export class VolumeControlSocket {
   readonly #take: (message: VolumeControlMessage) => void;
-  readonly #machine: Pick<VolumeProcessMachine, 'clock' | 'network'>;
+  readonly #machine: Pick<VolumeProcessPorts, 'clock' | 'network'>;
   #stopListening: (() => void) | undefined;
   #socket: VolumeConnection | undefined;
   readonly #pending: PendingCalls;
 
-  constructor(machine: Pick<VolumeProcessMachine, 'clock' | 'network'>, take: (message: VolumeControlMessage) => void) {
+  constructor(machine: Pick<VolumeProcessPorts, 'clock' | 'network'>, take: (message: VolumeControlMessage) => void) {
     this.#machine = machine;
     this.#take = take;
     this.#pending = new PendingCalls({

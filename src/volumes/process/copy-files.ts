@@ -10,12 +10,12 @@ import { crc32 } from 'node:zlib';
 import { assert, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { SystemError, VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
-import { type DiskError, REGION_BYTES, regionsOfByteRange } from '#src/volumes/replication/messages.ts';
-import { unlessMissing } from './folders.ts';
+import { type DiskError, regionsOfByteRange, VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { undefinedIfPathMissing } from './folders.ts';
 import type { VolumeStoragePorts } from './machine.ts';
 
 /** A new region is preallocated with zeros, so that later syncs need not wait for the host file system's metadata. */
-const ZEROS = Buffer.alloc(REGION_BYTES);
+const ZEROS = Buffer.alloc(VOLUME_REGION_BYTES);
 /**
  * Up to this size, a synchronous call to the page cache is faster than a round trip to another thread. This covers the
  * largest read that the kernel sends.
@@ -43,7 +43,7 @@ const MARK_BYTES = 8;
 
 /** Buffers of finished reads, for reuse. A new buffer for each read keeps V8's garbage collector busy. */
 const spare: ArrayBufferLike[] = [];
-const SPARE_BYTES_MAX = REGION_BYTES;
+const SPARE_BYTES_MAX = VOLUME_REGION_BYTES;
 let spareBytes = 0;
 /** The buffers that may be reused. Other responses are slices of data received on a link. */
 const readBuffers = new WeakSet<ArrayBufferLike>();
@@ -73,7 +73,7 @@ type Finished = (result: { data?: Uint8Array; error?: DiskError }) => void;
 const errorOf = (error: SystemError): DiskError =>
   ['ENOSPC', 'EDQUOT'].includes(error.code ?? '') ? 'full' : 'failed';
 
-export class CopyFiles<Head extends object = object> {
+export class VolumeCopyFiles<Head extends object = object> {
   readonly folder: string;
   readonly stored: { head: Head; marks: Float64Array } | undefined;
   readonly disk: VolumeDisk;
@@ -113,7 +113,7 @@ export class CopyFiles<Head extends object = object> {
     { disk, clock }: VolumeStoragePorts,
     folder: string,
     bytes: number,
-  ): Promise<CopyFiles<Head>> {
+  ): Promise<VolumeCopyFiles<Head>> {
     await disk.makeFolder(folder);
     const data = join(folder, 'data');
     const marks = join(folder, 'marks');
@@ -122,7 +122,7 @@ export class CopyFiles<Head extends object = object> {
       // The `marks` file is created last, so its presence shows that the volume copy is complete.
       await disk.writeFile(data, '');
       await disk.truncate(data, bytes);
-      await disk.writeFile(`${marks}.new`, Buffer.alloc(MARKS_AT + (bytes / REGION_BYTES) * MARK_BYTES), {
+      await disk.writeFile(`${marks}.new`, Buffer.alloc(MARKS_AT + (bytes / VOLUME_REGION_BYTES) * MARK_BYTES), {
         flush: true,
       });
       await disk.rename(`${marks}.new`, marks);
@@ -138,7 +138,7 @@ export class CopyFiles<Head extends object = object> {
       durable: await disk.open(data, 'durable'),
       marks: await disk.open(marks, 'existing'),
     };
-    return new CopyFiles({ disk, clock, folder }, files, stored);
+    return new VolumeCopyFiles({ disk, clock, folder }, files, stored);
   }
 
   /**
@@ -178,7 +178,7 @@ export class CopyFiles<Head extends object = object> {
     }
     this.#unsyncedBytes += data.length;
     // An all-zero region becomes a hole, so that a copy that is being filled takes no more space than its source.
-    if (data.length === REGION_BYTES && ZEROS.equals(data) && this.#data.punchHole(at, data.length)) {
+    if (data.length === VOLUME_REGION_BYTES && ZEROS.equals(data) && this.#data.punchHole(at, data.length)) {
       finished({});
       return;
     }
@@ -191,7 +191,7 @@ export class CopyFiles<Head extends object = object> {
       finished({});
       return;
     }
-    const part = Math.min(length, REGION_BYTES);
+    const part = Math.min(length, VOLUME_REGION_BYTES);
     this.write(at, ZEROS.subarray(0, part), (result) => {
       if (result.error !== undefined || part === length) finished(result);
       else this.zero(at + part, length - part, finished);
@@ -233,7 +233,7 @@ export class CopyFiles<Head extends object = object> {
     const [region] = this.#preparing.keys();
     if (region === undefined) return;
     // If preallocation fails, the next write reports the error.
-    this.#durable.write(ZEROS, region * REGION_BYTES, () => {
+    this.#durable.write(ZEROS, region * VOLUME_REGION_BYTES, () => {
       const waiting = this.#preparing.get(region)!;
       this.#preparing.delete(region);
       for (const go of waiting) go();
@@ -312,7 +312,7 @@ export class CopyFiles<Head extends object = object> {
   /** Returns the size of the data and its disk usage. `isGone` is true if the open file was deleted or replaced. */
   async measure(): Promise<{ bytes: number; usedBytes: number; isGone: boolean }> {
     const { bytes, usedBytes, identity } = await this.#data.stat();
-    const named = await unlessMissing(this.disk.stat(join(this.folder, 'data')));
+    const named = await undefinedIfPathMissing(this.disk.stat(join(this.folder, 'data')));
     return { bytes, usedBytes, isGone: named?.identity !== identity };
   }
 

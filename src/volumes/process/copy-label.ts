@@ -7,10 +7,10 @@ import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { VolumeLineage, VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeCopyMetadata } from '#src/volumes/records/lineage.ts';
 import type { VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
-import { CopyFiles } from './copy-files.ts';
+import { VolumeCopyFiles } from './copy-files.ts';
 import { listCopySnapshotNames } from './snapshot-files.ts';
 
-export interface CopyLabel {
+export interface VolumeCopyIdentity {
   volume: string;
   cluster: string;
   lineage?: VolumeLineage | undefined;
@@ -21,14 +21,17 @@ export interface CopyLabel {
  * Builds a volume copy's label from the volume record. Returns undefined if the record is from an earlier release and
  * names no cluster yet.
  */
-export function copyLabelForRecord({ id, cluster, lineage, shared }: VolumeRecord): CopyLabel | undefined {
+export function volumeCopyIdentityFor({ id, cluster, lineage, shared }: VolumeRecord): VolumeCopyIdentity | undefined {
   return cluster === undefined ? undefined : { volume: id, cluster, lineage, shared };
 }
 
 /** Reads a copy's label. Returns undefined if the copy is new or from an earlier release. */
-export async function readCopyLabel(disk: VolumeDisk, folder: string): Promise<CopyLabel | undefined> {
+export async function readVolumeCopyIdentity(
+  disk: VolumeDisk,
+  folder: string,
+): Promise<VolumeCopyIdentity | undefined> {
   try {
-    return JSON.parse((await disk.readFile(join(folder, 'label'))).toString()) as CopyLabel;
+    return JSON.parse((await disk.readFile(join(folder, 'label'))).toString()) as VolumeCopyIdentity;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
@@ -36,14 +39,18 @@ export async function readCopyLabel(disk: VolumeDisk, folder: string): Promise<C
 }
 
 /** Writes a copy's label atomically, and resolves when it is durable. */
-export async function writeCopyLabel(disk: VolumeDisk, folder: string, label: CopyLabel): Promise<void> {
+export async function writeVolumeCopyIdentity(
+  disk: VolumeDisk,
+  folder: string,
+  label: VolumeCopyIdentity,
+): Promise<void> {
   await disk.writeFile(join(folder, 'label.new'), JSON.stringify(label), { flush: true });
   await disk.rename(join(folder, 'label.new'), join(folder, 'label'));
   await disk.syncFolder(folder);
 }
 
-export function buildCopyMetadata(
-  label: CopyLabel | undefined,
+export function buildVolumeCopyMetadata(
+  label: VolumeCopyIdentity | undefined,
   found: { head: VolumeCopyHeader | undefined; isMoved?: boolean; bytes: number; cuts: string[] },
 ): VolumeCopyMetadata {
   const { generation = 0, even = 0, floor } = found.head ?? {};
@@ -53,10 +60,10 @@ export function buildCopyMetadata(
 }
 
 /** Reads the metadata of a copy that is not open. Faults: VOLUME_DAMAGED, and disk errors. */
-export async function readCopyMetadata(disk: VolumeDisk, folder: string): Promise<VolumeCopyMetadata> {
-  const head = await CopyFiles.headIn<VolumeCopyHeader>(disk, folder);
+export async function readVolumeCopyMetadata(disk: VolumeDisk, folder: string): Promise<VolumeCopyMetadata> {
+  const head = await VolumeCopyFiles.headIn<VolumeCopyHeader>(disk, folder);
   const bytes = head === undefined ? 0 : (await disk.stat(join(folder, 'data'))).bytes;
-  return buildCopyMetadata(await readCopyLabel(disk, folder), {
+  return buildVolumeCopyMetadata(await readVolumeCopyIdentity(disk, folder), {
     head,
     bytes,
     cuts: await listCopySnapshotNames(disk, folder),

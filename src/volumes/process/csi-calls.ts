@@ -6,14 +6,14 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import { VOLUME_FILE_SYSTEMS } from './device.ts';
 import { XFS_BYTES_MIN } from './formats.ts';
 import {
-  cloneSnapshotName,
+  cloneSourceSnapshotName,
   isBackupSnapshot,
   type VolumeRecord,
   type VolumeSnapshotRecord,
 } from '#src/volumes/record.ts';
-import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { SHARED_MOUNT_OPTIONS } from '#src/volumes/shared/shares.ts';
-import { dropVolumeSnapshot, fillVolumeFromSource, lostSnapshotFault, takeVolumeSnapshot } from './content.ts';
+import { dropVolumeSnapshot, fillVolumeFromSource, lostVolumeSnapshotFault, takeVolumeSnapshot } from './content.ts';
 import type { VolumesProcess } from './process.ts';
 
 export const REPLICATED_CSI_DRIVER_NAME = 'replicated.kontiki';
@@ -28,8 +28,8 @@ const COPIES = 'copies';
 const COPIES_DEFAULT = 2;
 const COPIES_MAX = 3;
 /** The minimum volume size, enough for a file system and its journal. */
-const BYTES_MIN = 16 * REGION_BYTES;
-const BYTES_DEFAULT = 1024 * REGION_BYTES;
+const BYTES_MIN = 16 * VOLUME_REGION_BYTES;
+const BYTES_DEFAULT = 1024 * VOLUME_REGION_BYTES;
 const PUBLISH_READONLY = 'ro';
 
 /** The values of csi.v1.VolumeCapability.AccessMode.Mode that allow use on several nodes at once. */
@@ -106,7 +106,7 @@ function bytesOf(range: CsiRequest['capacityRange'], least = 0): number {
   if (range?.requiredBytes && range.requiredBytes < least)
     refuse(`a volume of ${range.requiredBytes} bytes cannot begin with the content of one that has ${least}`);
   const wanted = Math.max(range?.requiredBytes || least || BYTES_DEFAULT, BYTES_MIN);
-  const bytes = Math.ceil(wanted / REGION_BYTES) * REGION_BYTES;
+  const bytes = Math.ceil(wanted / VOLUME_REGION_BYTES) * VOLUME_REGION_BYTES;
   const limit = range?.limitBytes ?? 0;
   if (limit > 0 && bytes > limit)
     refuse(`a volume of ${wanted} bytes takes ${bytes}, and at most ${limit} are allowed`);
@@ -151,7 +151,7 @@ async function sourceOf(
   const taken = record?.snapshots.find(({ id }) => id === name);
   if (record === undefined || (source.snapshot && taken === undefined))
     throw new Fault('VOLUME_UNKNOWN', `there is no ${source.snapshot?.snapshotId ?? `volume ${volume}`}`, 'never');
-  if (taken?.nodes?.length === 0) throw lostSnapshotFault(volume, name);
+  if (taken?.nodes?.length === 0) throw lostVolumeSnapshotFault(volume, name);
   return taken === undefined
     ? { from: { volume }, bytes: record.bytes }
     : { from: { volume, snapshot: name }, bytes: taken.bytes };
@@ -167,9 +167,9 @@ async function filled(volumes: VolumesProcess, filling: Filling, id: string): Pr
 }
 
 /** The CSI call handlers, keyed by service and method. */
-export type CsiCalls = Record<string, Record<string, (request: CsiRequest) => Promise<object>>>;
+export type CsiCallHandlers = Record<string, Record<string, (request: CsiRequest) => Promise<object>>>;
 
-export const csiCalls = (volumes: VolumesProcess, filling: Filling = new Map()): CsiCalls => ({
+export const createCsiCallHandlers = (volumes: VolumesProcess, filling: Filling = new Map()): CsiCallHandlers => ({
   'csi.v1.Identity': {
     GetPluginInfo: async () => ({ name: REPLICATED_CSI_DRIVER_NAME, vendorVersion: REPLICATED_CSI_VERSION }),
     GetPluginCapabilities: async () => ({
@@ -191,7 +191,7 @@ export const csiCalls = (volumes: VolumesProcess, filling: Filling = new Map()):
       const bytes = bytesOf(capacityRange, source?.bytes);
       if (bytes < XFS_BYTES_MIN && source === undefined && volumeCapabilities.some((one) => typeOf(one) === 'xfs'))
         refuse(
-          `the claim asks for ${bytes / REGION_BYTES}Mi; XFS needs at least ${XFS_BYTES_MIN / REGION_BYTES}Mi: ask for that, or use ext4`,
+          `the claim asks for ${bytes / VOLUME_REGION_BYTES}Mi; XFS needs at least ${XFS_BYTES_MIN / VOLUME_REGION_BYTES}Mi: ask for that, or use ext4`,
         );
       const wanted = { id: name, bytes, copies, ...(node && { node }), ...(shared && { shared }) };
       const made = await volumes.ask({ create: { ...wanted, ...(source && { source: source.from }) } });
@@ -206,7 +206,7 @@ export const csiCalls = (volumes: VolumesProcess, filling: Filling = new Map()):
       if (record === undefined) return {};
       // The volume is an unfinished clone, so its temporary snapshot on the source is no longer needed.
       if (record.source?.volume !== undefined)
-        await dropVolumeSnapshot(volumes, record.source.volume, cloneSnapshotName(volumeId));
+        await dropVolumeSnapshot(volumes, record.source.volume, cloneSourceSnapshotName(volumeId));
       // Users' snapshots stay until they are deleted. A backup's snapshot is needed only for the next backup.
       const kept = ({ snapshots }: VolumeRecord): VolumeSnapshotRecord[] =>
         snapshots.filter(({ id }) => !isBackupSnapshot(id));

@@ -7,7 +7,12 @@ import { createPluginGrpcServer } from '#src/drivers/plugins/grpc-server.ts';
 import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { shortenSocketPath } from '#src/drivers/plugins/socket-path.ts';
-import { csiCalls, REPLICATED_CSI_DRIVER_NAME, REPLICATED_CSI_VERSION, type CsiRequest } from './csi-calls.ts';
+import {
+  createCsiCallHandlers,
+  REPLICATED_CSI_DRIVER_NAME,
+  REPLICATED_CSI_VERSION,
+  type CsiRequest,
+} from './csi-calls.ts';
 import type { VolumesProcess } from './process.ts';
 
 const CODES: Record<string, status> = {
@@ -31,7 +36,7 @@ export async function serveCsi(volumes: VolumesProcess, directory: string): Prom
   const endpoint = join(directory, 'plugins', REPLICATED_CSI_DRIVER_NAME, 'csi.sock');
   const registration = join(directory, 'plugins_registry', `${REPLICATED_CSI_DRIVER_NAME}-reg.sock`);
   const answers: PluginMethodHandlers = {};
-  for (const [service, calls] of Object.entries(csiCalls(volumes)))
+  for (const [service, calls] of Object.entries(createCsiCallHandlers(volumes)))
     answers[service] = Object.fromEntries(
       Object.entries(calls).map(([name, call]) => [
         name,

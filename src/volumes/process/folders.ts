@@ -8,7 +8,7 @@ import { isFault } from '#src/base/fault.ts';
  * or overwrite what they consider missing, so treating an I/O error as a missing file would make a good copy count as
  * empty.
  */
-export async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
+export async function undefinedIfPathMissing<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
   } catch (error) {
@@ -19,7 +19,7 @@ export async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined>
 }
 
 /** Returns undefined if the files are damaged. A transient error is rethrown. */
-export async function unlessDamaged<T>(work: Promise<T>): Promise<T | undefined> {
+export async function undefinedIfFilesDamaged<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
   } catch (error) {
@@ -29,17 +29,17 @@ export async function unlessDamaged<T>(work: Promise<T>): Promise<T | undefined>
 }
 
 export const listFolderIfExists = async (disk: VolumeDisk, folder: string): Promise<string[]> =>
-  (await unlessMissing(disk.list(folder))) ?? [];
+  (await undefinedIfPathMissing(disk.list(folder))) ?? [];
 
 /**
  * Deletes a folder. `proof` is the file that marks the folder as complete. It is deleted first, so that an interrupted
  * deletion leaves nothing that looks complete.
  */
 export async function deleteFolder(disk: VolumeDisk, folder: string, proof: string): Promise<void> {
-  await unlessMissing(disk.remove(join(folder, proof)).then(() => disk.syncFolder(folder)));
+  await undefinedIfPathMissing(disk.remove(join(folder, proof)).then(() => disk.syncFolder(folder)));
   await disk.remove(folder);
 }
 
 /** Deletes the folder of a copy, starting with `marks`, which marks it as complete (copy-files.ts). */
-export const deleteCopyFolder = (disk: VolumeDisk, folder: string): Promise<void> =>
+export const deleteVolumeCopyFolder = (disk: VolumeDisk, folder: string): Promise<void> =>
   deleteFolder(disk, folder, 'marks');

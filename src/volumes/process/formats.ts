@@ -41,5 +41,5 @@ export const FILE_SYSTEM_FORMATTERS: Record<string, (device: string, run: Run) =
  * Detects an interrupted format from the first block. mke2fs writes that block last, so it is still blank. mkfs.xfs
  * writes it first, with a flag that it clears when it finishes.
  */
-export const isHalfFormatted = (first: Uint8Array, type: string): boolean =>
+export const isFormatInterrupted = (first: Uint8Array, type: string): boolean =>
   type === 'xfs' && Buffer.from(first.subarray(0, 4)).toString('latin1') === 'XFSB' && first[XFS_IN_PROGRESS_AT] === 1;

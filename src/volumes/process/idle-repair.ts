@@ -5,7 +5,7 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import { awaitsVerification, type VolumeRecord } from '#src/volumes/record.ts';
+import { isVolumeVerifyPending, type VolumeRecord } from '#src/volumes/record.ts';
 import type { ServedVolume } from './served-volume.ts';
 
 /** The polling interval while a volume needs a writer. Otherwise nothing is polled. */
@@ -81,7 +81,7 @@ export class IdleVolumeRepair {
   }
 
   #needsWriter(record: VolumeRecord): boolean {
-    return isUnused(record) && (lacksCopy(record) || awaitsVerification(record) || this.#due.has(record.id));
+    return isUnused(record) && (lacksCopy(record) || isVolumeVerifyPending(record) || this.#due.has(record.id));
   }
 
   /** Called when a volume record has changed. */
@@ -139,7 +139,8 @@ export class IdleVolumeRepair {
     let changedMs = clock.monotonicMs();
     while (!isWanted(volume.id) && !volume.hasEnded && clock.monotonicMs() - changedMs < STALL_MS) {
       const record = records.get(volume.id);
-      if (record !== undefined && !lacksCopy(record) && !awaitsVerification(record) && !volume.isComparing) return true;
+      if (record !== undefined && !lacksCopy(record) && !isVolumeVerifyPending(record) && !volume.isComparing)
+        return true;
       const now = JSON.stringify([volume.missing, volume.comparedRegions]);
       if (now !== progress) {
         progress = now;

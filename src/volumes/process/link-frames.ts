@@ -7,7 +7,7 @@
  * volume with this one.
  */
 import { Fault } from '#src/base/fault.ts';
-import type { DiskError, MessageFromCopy, MessageToCopy } from '#src/volumes/replication/messages.ts';
+import type { DiskError, MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
 
 /** The maximum frame size, enough for the marks of a volume of 8 TiB. */
 const FRAME_BYTES_MAX = 64 * 1024 * 1024;
@@ -117,14 +117,16 @@ function decode(kinds: readonly Kind[], frame: Buffer): { volume: string; messag
   return { volume: frame.toString('utf8', HEAD_BYTES - 4, numbersAt), message };
 }
 
-export const encodeToCopy = (volume: string, message: MessageToCopy | FilesMessage): Uint8Array[] =>
+export const encodeMessageToVolumeCopy = (volume: string, message: MessageToVolumeCopy | FilesMessage): Uint8Array[] =>
   encode(TO_COPY, volume, message);
-export const encodeFromCopy = (volume: string, message: MessageFromCopy | FilesMessage): Uint8Array[] =>
-  encode(FROM_COPY, volume, message);
-export const decodeToCopy = (frame: Buffer): { volume: string; message: MessageToCopy } =>
-  decode(TO_COPY, frame) as { volume: string; message: MessageToCopy };
-export const decodeFromCopy = (frame: Buffer): { volume: string; message: MessageFromCopy } =>
-  decode(FROM_COPY, frame) as { volume: string; message: MessageFromCopy };
+export const encodeMessageFromVolumeCopy = (
+  volume: string,
+  message: MessageFromVolumeCopy | FilesMessage,
+): Uint8Array[] => encode(FROM_COPY, volume, message);
+export const decodeMessageToVolumeCopy = (frame: Buffer): { volume: string; message: MessageToVolumeCopy } =>
+  decode(TO_COPY, frame) as { volume: string; message: MessageToVolumeCopy };
+export const decodeMessageFromVolumeCopy = (frame: Buffer): { volume: string; message: MessageFromVolumeCopy } =>
+  decode(FROM_COPY, frame) as { volume: string; message: MessageFromVolumeCopy };
 
 /** Splits a byte stream into frames, without their length prefix. Faults: VOLUME_FRAME. */
 export function createFrameSplitter(take: (frame: Buffer) => void): (chunk: Buffer) => void {

@@ -14,13 +14,13 @@ import type {
   VolumeTlsCredentials,
 } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
-import type { MessageFromCopy, MessageToCopy } from '#src/volumes/replication/messages.ts';
+import type { MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
 import {
   createFrameSplitter,
-  decodeFromCopy,
-  decodeToCopy,
-  encodeFromCopy,
-  encodeToCopy,
+  decodeMessageFromVolumeCopy,
+  decodeMessageToVolumeCopy,
+  encodeMessageFromVolumeCopy,
+  encodeMessageToVolumeCopy,
   isSharedFilesMessage,
   SHARED_FILES_MESSAGE_TYPE,
 } from './link-frames.ts';
@@ -32,12 +32,12 @@ export interface VolumeLinkEvents {
   received(
     from: string,
     volume: string,
-    message: MessageToCopy,
-    answer: (message: MessageFromCopy) => void,
+    message: MessageToVolumeCopy,
+    answer: (message: MessageFromVolumeCopy) => void,
     isAgent: boolean,
   ): void;
   /** Called with a response from a volume copy on another node. */
-  answered(node: string, volume: string, message: MessageFromCopy): void;
+  answered(node: string, volume: string, message: MessageFromVolumeCopy): void;
   opened(node: string): void;
   /**
    * Returns the handler for content requests from another process (content.ts). `agent` is the requesting node, if it
@@ -127,10 +127,10 @@ export class VolumeLinks {
   }
 
   /** Sends a message to a copy. It is dropped if the node has no open link, and `opened` later signals the new link. */
-  send(node: string, volume: string, message: MessageToCopy): void {
+  send(node: string, volume: string, message: MessageToVolumeCopy): void {
     const link = this.#outgoing.get(node);
     if (link?.isOpen === true)
-      link.send(encodeToCopy(volume, message), message.type === 'write' && message.mayWait === true);
+      link.send(encodeMessageToVolumeCopy(volume, message), message.type === 'write' && message.mayWait === true);
   }
 
   /** Sends one content request to another node. Faults: VOLUME_LINK, and those of the other process. */
@@ -144,7 +144,8 @@ export class VolumeLinks {
   /** Sends a request to the file server of a shared volume. */
   ask(node: string, volume: string, data: Uint8Array): void {
     const link = this.#outgoing.get(node);
-    if (link?.isOpen === true) link.send(encodeToCopy(volume, { type: SHARED_FILES_MESSAGE_TYPE, data }), false);
+    if (link?.isOpen === true)
+      link.send(encodeMessageToVolumeCopy(volume, { type: SHARED_FILES_MESSAGE_TYPE, data }), false);
   }
 
   close(): void {
@@ -163,13 +164,13 @@ export class VolumeLinks {
     socket.onClose(() => this.#events.left(from));
     const send = createSender(socket, this.#clock);
     this.#read(socket, from, (frame) => {
-      const { volume, message } = decodeToCopy(frame);
+      const { volume, message } = decodeMessageToVolumeCopy(frame);
       if (isSharedFilesMessage(message)) {
         this.#events.asked(
           from,
           volume,
           message.data,
-          (data) => send(encodeFromCopy(volume, { type: SHARED_FILES_MESSAGE_TYPE, data }), false),
+          (data) => send(encodeMessageFromVolumeCopy(volume, { type: SHARED_FILES_MESSAGE_TYPE, data }), false),
           isAgent,
         );
         return;
@@ -178,7 +179,8 @@ export class VolumeLinks {
         from,
         volume,
         message,
-        (answer) => send(encodeFromCopy(volume, answer), answer.type === 'done' && answer.mayWait === true),
+        (answer) =>
+          send(encodeMessageFromVolumeCopy(volume, answer), answer.type === 'done' && answer.mayWait === true),
         isAgent,
       );
     });
@@ -233,7 +235,7 @@ export class VolumeLinks {
       if (!this.#isClosed) this.#retry ??= this.#clock.after(RETRY_MS, () => this.#connectAll());
     });
     this.#read(socket, node, (frame) => {
-      const { volume, message } = decodeFromCopy(frame);
+      const { volume, message } = decodeMessageFromVolumeCopy(frame);
       if (isSharedFilesMessage(message)) this.#events.filesAnswered(node, volume, message.data);
       else this.#events.answered(node, volume, message);
     });

@@ -3,16 +3,16 @@ import { closeSync } from 'node:fs';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
-import { createSharesMachine } from '#src/volumes/shared/linux/machine.ts';
+import { createSharedVolumePorts } from '#src/volumes/shared/linux/machine.ts';
 import { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import * as device from './device.ts';
 import { FuseFile, openFuse } from './fuse.ts';
 import { handOverVolumes } from './handover.ts';
 import { VOLUME_LINK_PROTOCOL } from './links.ts';
-import type { VolumeProcessMachine } from './machine.ts';
+import type { VolumeProcessPorts } from './machine.ts';
 import { bind, isMounted, seal, takesWrites, unbind } from './mount-points.ts';
 
-export function createLinuxVolumeMachine(clock: Clock): VolumeProcessMachine {
+export function createLinuxVolumeProcessPorts(clock: Clock): VolumeProcessPorts {
   return {
     clock,
     disk: volumeDisk,
@@ -30,6 +30,6 @@ export function createLinuxVolumeMachine(clock: Clock): VolumeProcessMachine {
     },
     pid: process.pid,
     handOver: handOverVolumes,
-    createShares: (folder, host) => new SharedVolumeManager(folder, host, createSharesMachine()),
+    createShares: (folder, host) => new SharedVolumeManager(folder, host, createSharedVolumePorts()),
   };
 }

@@ -1,17 +1,25 @@
 /** A volume copy on this node. It performs on the copy's files the operations that replication/copy.ts decides on. */
 import { join } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { type CopyDiskOperation, CopyProtocol, type VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
-import { type MessageFromCopy, type MessageToCopy, REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import {
+  type VolumeCopyDiskOperation,
+  type VolumeCopyHeader,
+  VolumeCopyProtocol,
+} from '#src/volumes/replication/copy.ts';
+import {
+  type MessageFromVolumeCopy,
+  type MessageToVolumeCopy,
+  VOLUME_REGION_BYTES,
+} from '#src/volumes/replication/messages.ts';
 import { BlockChecksumFile, blockComparisonHashes, blockCrcs } from './block-sums.ts';
-import { CopyFiles, releaseReadBuffer } from './copy-files.ts';
+import { releaseReadBuffer, VolumeCopyFiles } from './copy-files.ts';
 import type { VolumeStoragePorts } from './machine.ts';
-import { ProgressFile } from './progress-file.ts';
-import { CopySnapshotFiles } from './snapshot-files.ts';
-import { markUnmarkedData } from './unmarked-data.ts';
+import { VolumeCopyProgressFile } from './progress-file.ts';
+import { VolumeCopySnapshotFiles } from './snapshot-files.ts';
+import { initializeMissingRegionMarks } from './unmarked-data.ts';
 
-type Answer = (message: MessageFromCopy) => void;
-type Result = Parameters<CopyProtocol['finished']>[1];
+type Answer = (message: MessageFromVolumeCopy) => void;
+type Result = Parameters<VolumeCopyProtocol['finished']>[1];
 
 /**
  * The maximum number of regions that one scrub step examines to find one to read. Of the regions with checksums, it
@@ -23,14 +31,14 @@ const CHECK_EVERY = 64;
 const originOf = (fileId: string, incarnation: string): string => `${incarnation} ${fileId}`;
 
 export class LocalVolumeCopy {
-  readonly files: CopyFiles<VolumeCopyHeader>;
-  readonly snapshots: CopySnapshotFiles;
+  readonly files: VolumeCopyFiles<VolumeCopyHeader>;
+  readonly snapshots: VolumeCopySnapshotFiles;
   readonly #clock: Clock;
-  readonly #copy: CopyProtocol;
+  readonly #copy: VolumeCopyProtocol;
   /** The newest link to each writer. */
   readonly #writerLinks = new Map<string, Answer>();
   readonly #sums: BlockChecksumFile;
-  readonly #progress: ProgressFile;
+  readonly #progress: VolumeCopyProgressFile;
   readonly #fileId: string;
   #nextCheck = 0;
   /** The number of the current scrub pass over all regions. */
@@ -40,8 +48,13 @@ export class LocalVolumeCopy {
   #idle: (() => void) | undefined;
 
   private constructor(
-    files: CopyFiles<VolumeCopyHeader>,
-    parts: { sums: BlockChecksumFile; snapshots: CopySnapshotFiles; progress: ProgressFile; clock: Clock },
+    files: VolumeCopyFiles<VolumeCopyHeader>,
+    parts: {
+      sums: BlockChecksumFile;
+      snapshots: VolumeCopySnapshotFiles;
+      progress: VolumeCopyProgressFile;
+      clock: Clock;
+    },
     { bytes, fileId, incarnation }: { bytes: number; fileId: string; incarnation: string },
   ) {
     const { sums, snapshots, progress, clock } = parts;
@@ -52,11 +65,11 @@ export class LocalVolumeCopy {
     this.#sums = sums;
     this.#clock = clock;
     const { stored } = files;
-    this.#copy = new CopyProtocol({
+    this.#copy = new VolumeCopyProtocol({
       ...(stored && { stored }),
       progress: progress.stored,
       origin: originOf(fileId, incarnation),
-      regions: Math.ceil(bytes / REGION_BYTES),
+      regions: Math.ceil(bytes / VOLUME_REGION_BYTES),
       life: files.disk.bootId(),
       nowMs: this.#clock.monotonicMs(),
     });
@@ -68,14 +81,14 @@ export class LocalVolumeCopy {
     { folder, bytes, incarnation }: { folder: string; bytes: number; incarnation: string },
     log: (message: string) => void,
   ): Promise<LocalVolumeCopy> {
-    const files = await CopyFiles.open<VolumeCopyHeader>(storage, folder, bytes);
+    const files = await VolumeCopyFiles.open<VolumeCopyHeader>(storage, folder, bytes);
     const { lastingIdentity: fileId } = await storage.disk.stat(join(folder, 'data'));
-    if (files.stored?.head.origin?.endsWith(originOf(fileId, '')) === false) await markUnmarkedData(files);
+    if (files.stored?.head.origin?.endsWith(originOf(fileId, '')) === false) await initializeMissingRegionMarks(files);
     const sums = await BlockChecksumFile.open(storage.disk, folder);
-    const regions = Math.ceil(bytes / REGION_BYTES);
+    const regions = Math.ceil(bytes / VOLUME_REGION_BYTES);
     const isRight = sums.isRight.bind(sums);
-    const snapshots = await CopySnapshotFiles.open({ files, isRight, regions, log });
-    const progress = await ProgressFile.open(storage.disk, folder);
+    const snapshots = await VolumeCopySnapshotFiles.open({ files, isRight, regions, log });
+    const progress = await VolumeCopyProgressFile.open(storage.disk, folder);
     return new LocalVolumeCopy(
       files,
       { sums, snapshots, progress, clock: storage.clock },
@@ -95,14 +108,14 @@ export class LocalVolumeCopy {
     this.#copy.origin = originOf(this.#fileId, incarnation);
   }
 
-  receive(from: string, message: MessageToCopy, answer: Answer): void {
+  receive(from: string, message: MessageToVolumeCopy, answer: Answer): void {
     this.#writerLinks.set(from, answer);
     this.#copy.receive(from, message, this.#clock.monotonicMs());
     this.#pump();
   }
 
   async grow(bytes: number): Promise<void> {
-    const regions = Math.ceil(bytes / REGION_BYTES);
+    const regions = Math.ceil(bytes / VOLUME_REGION_BYTES);
     this.#copy.grow(regions);
     this.snapshots.grow(regions);
     await this.files.grow(bytes);
@@ -126,15 +139,15 @@ export class LocalVolumeCopy {
   }
 
   #rewrite(at: number, finished: (result: Result) => void): void {
-    this.files.read(at, REGION_BYTES, ({ data }) => {
+    this.files.read(at, VOLUME_REGION_BYTES, ({ data }) => {
       if (data === undefined) finished({});
       else this.files.write(at, data, finished);
     });
   }
 
-  #checksums(work: Extract<CopyDiskOperation, { type: 'checksums' }>, finished: (result: Result) => void): void {
-    const region = work.at / REGION_BYTES;
-    const mayUseStored = work.isQuick && work.length === REGION_BYTES && this.#copy.isSettled(region);
+  #checksums(work: Extract<VolumeCopyDiskOperation, { type: 'checksums' }>, finished: (result: Result) => void): void {
+    const region = work.at / VOLUME_REGION_BYTES;
+    const mayUseStored = work.isQuick && work.length === VOLUME_REGION_BYTES && this.#copy.isSettled(region);
     const stored = mayUseStored ? this.#sums.get(region, this.#copy.marks[region]!) : undefined;
     if (stored !== undefined) {
       finished({ data: stored });
@@ -164,11 +177,11 @@ export class LocalVolumeCopy {
       // Each pass verifies a different subset of the regions, regardless of their number.
       if (isKnown && (region + this.#passes) % CHECK_EVERY !== 0) continue;
       this.#working += 1;
-      this.files.read(region * REGION_BYTES, REGION_BYTES, ({ data }) => {
+      this.files.read(region * VOLUME_REGION_BYTES, VOLUME_REGION_BYTES, ({ data }) => {
         this.#working -= 1;
         const isSame = marks === this.#copy.marks && marks[region] === mark;
         if (isSame && data !== undefined && !isKnown) this.#sums.set(region, mark, data);
-        else if (isSame && (data === undefined || !this.#sums.isRight(region * REGION_BYTES, data, marks)))
+        else if (isSame && (data === undefined || !this.#sums.isRight(region * VOLUME_REGION_BYTES, data, marks)))
           this.#copy.damaged(region);
         if (data !== undefined) releaseReadBuffer(data);
         this.#pump();
@@ -199,7 +212,7 @@ export class LocalVolumeCopy {
         else if (one.type === 'zero') this.files.zero(one.at, one.length, finished);
         else if (one.type === 'read') this.#read(one, finished);
         else if (one.type === 'checksums') this.#checksums(one, finished);
-        else if (one.type === 'rewrite') this.#rewrite(one.region * REGION_BYTES, finished);
+        else if (one.type === 'rewrite') this.#rewrite(one.region * VOLUME_REGION_BYTES, finished);
         else if (one.type === 'sync') this.files.sync(finished);
         else {
           this.files.prepare(one.fresh);

@@ -18,7 +18,7 @@ export interface VolumeStoragePorts {
   clock: Clock;
 }
 
-export interface VolumeProcessMachine extends VolumeStoragePorts {
+export interface VolumeProcessPorts extends VolumeStoragePorts {
   network: VolumeNetwork;
   kernel: VolumeKernel;
   pid: number;
@@ -30,7 +30,7 @@ export interface VolumeProcessMachine extends VolumeStoragePorts {
 export type SharedVolumes = Pick<SharedVolumeManager, keyof SharedVolumeManager>;
 
 /** The file through which the kernel reads and writes a volume. */
-export type KernelFile = Omit<Pick<FuseFile, keyof FuseFile>, 'ended'>;
+export type VolumeFuseFile = Omit<Pick<FuseFile, keyof FuseFile>, 'ended'>;
 
 type Devices = Pick<
   typeof device,
@@ -53,5 +53,5 @@ export interface VolumeKernel extends Devices, Pick<typeof mountPoints, keyof ty
   openFuse(): number;
   /** Closes a FUSE descriptor that was not passed to `fileOf`. */
   closeFuse(descriptor: number): void;
-  fileOf(descriptor: number, bytes: number, requests: FuseFileRequestHandler): KernelFile;
+  fileOf(descriptor: number, bytes: number, requests: FuseFileRequestHandler): VolumeFuseFile;
 }

@@ -6,7 +6,7 @@ import { lstat, mkdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { listMountPoints, runVolumeCommand, unmount } from './device.ts';
-import { unlessMissing } from './folders.ts';
+import { undefinedIfPathMissing } from './folders.ts';
 
 /**
  * Removing a path that is a mount point only in other mount namespaces detaches those mounts (Linux 3.18,
@@ -50,10 +50,10 @@ export async function seal(path: string, leftOver: string): Promise<string | und
     ]).catch(() => unmount(path, '-l'));
   if (isMounted(path)) throw new Fault('VOLUME_COMMAND', `${path} is still mounted`, 'later');
   // The path is already blocked.
-  if ((await unlessMissing(lstat(path)))?.isFile() === true) return undefined;
+  if ((await undefinedIfPathMissing(lstat(path)))?.isFile() === true) return undefined;
   const kept = await removeBelow(path, leftOver);
   // The Pod's folder may no longer exist.
-  await unlessMissing(writeFile(path, '', { mode: 0o000, flag: 'wx' }));
+  await undefinedIfPathMissing(writeFile(path, '', { mode: 0o000, flag: 'wx' }));
   return kept;
 }
 

@@ -5,7 +5,7 @@
 import { dirname } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
-import { unlessMissing } from './folders.ts';
+import { undefinedIfPathMissing } from './folders.ts';
 
 export interface StagedVolume {
   id: string;
@@ -29,7 +29,7 @@ export class StagedVolumeList {
   }
 
   static async open(file: string, disk = volumeDisk): Promise<StagedVolumeList> {
-    const text = (await unlessMissing(disk.readFile(file)))?.toString() ?? '[]';
+    const text = (await undefinedIfPathMissing(disk.readFile(file)))?.toString() ?? '[]';
     return new StagedVolumeList(disk, file, JSON.parse(text) as StagedVolume[]);
   }
 

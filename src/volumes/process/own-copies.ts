@@ -17,21 +17,21 @@ import type { VolumeRecord } from '#src/volumes/record.ts';
 import { isCopyWithinLineage, type VolumeCopyMetadata } from '#src/volumes/records/lineage.ts';
 import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { VolumeCopyReport } from '#src/volumes/records/messages.ts';
-import type { MessageFromCopy, MessageToCopy } from '#src/volumes/replication/messages.ts';
+import type { MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
 import { watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
 import {
-  buildCopyMetadata,
-  readCopyMetadata,
-  copyLabelForRecord,
-  readCopyLabel,
-  writeCopyLabel,
-  type CopyLabel,
+  buildVolumeCopyMetadata,
+  readVolumeCopyMetadata,
+  volumeCopyIdentityFor,
+  readVolumeCopyIdentity,
+  writeVolumeCopyIdentity,
+  type VolumeCopyIdentity,
 } from './copy-label.ts';
-import { listFolderIfExists, unlessDamaged } from './folders.ts';
+import { listFolderIfExists, undefinedIfFilesDamaged } from './folders.ts';
 import { LocalVolumeCopy } from './local-copy.ts';
 import type { VolumeStoragePorts } from './machine.ts';
-import { RemovedCopies } from './removed-copies.ts';
-import { SetAsideCopies } from './set-aside.ts';
+import { RemovedVolumeCopies } from './removed-copies.ts';
+import { QuarantinedVolumeCopies } from './set-aside.ts';
 
 /** A volume copy is removed when the volume records from the node have not listed it for this long. */
 const FORGOTTEN_MS = 60_000;
@@ -64,7 +64,7 @@ export interface NodeVolumeCopiesEvents {
 
 interface Held {
   copy: LocalVolumeCopy;
-  label: CopyLabel | undefined;
+  label: VolumeCopyIdentity | undefined;
   /** The epoch of the volume record that this copy was last found consistent with. */
   epoch?: string | undefined;
 }
@@ -84,8 +84,8 @@ export class NodeVolumeCopies {
   readonly #compared = new Map<string, { revision: number; trouble?: string }>();
   /** The cached metadata of volume copies that no volume record lists. Their files do not change. */
   readonly #unnamed = new Map<string, VolumeCopyMetadata>();
-  readonly #removed: RemovedCopies;
-  readonly #setAside: SetAsideCopies;
+  readonly #removed: RemovedVolumeCopies;
+  readonly #setAside: QuarantinedVolumeCopies;
   /** Serializes opening, closing and moving the files of each volume. */
   readonly #serialized = createPerKeyTaskQueue();
   /** Messages from the writer of a volume whose record has not arrived yet. */
@@ -104,8 +104,8 @@ export class NodeVolumeCopies {
     this.#readClock = watchClockJumps(storage.clock);
     this.#folder = join(folder, 'copies');
     this.#on = on;
-    this.#removed = new RemovedCopies(storage.disk, folder);
-    this.#setAside = new SetAsideCopies(storage, folder);
+    this.#removed = new RemovedVolumeCopies(storage.disk, folder);
+    this.#setAside = new QuarantinedVolumeCopies(storage, folder);
   }
 
   start(): void {
@@ -253,10 +253,10 @@ export class NodeVolumeCopies {
       held = await this.#openFiles(record);
     }
     held.copy.incarnation = this.#on.incarnation();
-    const label = copyLabelForRecord(record);
+    const label = volumeCopyIdentityFor(record);
     const isGone = (await held.copy.files.measure()).isGone;
     if (label !== undefined && !isGone && JSON.stringify(label) !== JSON.stringify(held.label)) {
-      await writeCopyLabel(this.#disk, held.copy.files.folder, label);
+      await writeVolumeCopyIdentity(this.#disk, held.copy.files.folder, label);
       held.label = label;
     }
     if (!isGone) await held.copy.grow(bytes);
@@ -287,11 +287,11 @@ export class NodeVolumeCopies {
     this.#unnamed.delete(id);
     if (await this.#removed.takeBack(record, this.#node)) this.#on.log(`the removed copy of ${id} is used again`);
     const isBehind = copies.some(({ node, state }) => node === this.#node && state === 'behind');
-    await readCopyMetadata(this.#disk, folder).catch(async (error: unknown) => {
+    await readVolumeCopyMetadata(this.#disk, folder).catch(async (error: unknown) => {
       if (!isBehind || !(isFault(error, 'VOLUME_DAMAGED') || error instanceof SyntaxError)) throw error;
       await this.#moveAside(id, errorMessageOf(error));
     });
-    const label = await readCopyLabel(this.#disk, folder);
+    const label = await readVolumeCopyIdentity(this.#disk, folder);
     const storage = { disk: this.#disk, clock: this.#clock };
     const held = {
       label,
@@ -317,7 +317,7 @@ export class NodeVolumeCopies {
     const folder = join(this.#folder, id);
     if (!this.#disk.exists(folder)) return;
     // Damaged files may still hold the data, so they are set aside too.
-    const facts = await readCopyMetadata(this.#disk, folder).catch(() => undefined);
+    const facts = await readVolumeCopyMetadata(this.#disk, folder).catch(() => undefined);
     if (facts?.even === 0) await this.#removed.add(id, this.#clock.wallMs());
     else this.#on.log(`the copy of ${id} is set aside in ${await this.#setAside.add(id, this.#on.cluster())}: ${why}`);
   }
@@ -334,7 +334,7 @@ export class NodeVolumeCopies {
       this.#unnamedMs.delete(id);
       if (record === undefined && cluster !== undefined) await this.#setAside.discardAll(id, cluster);
       if (!this.#disk.exists(join(this.#folder, id))) return;
-      const facts = await unlessDamaged(readCopyMetadata(this.#disk, join(this.#folder, id)));
+      const facts = await undefinedIfFilesDamaged(readVolumeCopyMetadata(this.#disk, join(this.#folder, id)));
       // A copy from another cluster is left in place. The restored cluster finds it through this node's report
       // (../records/audit.ts).
       const isOfOther = cluster !== undefined && (record?.cluster ?? facts?.cluster ?? cluster) !== cluster;
@@ -347,7 +347,7 @@ export class NodeVolumeCopies {
 
   async #factsOf({ copy, label }: Held): Promise<VolumeCopyMetadata> {
     const { bytes, isGone } = await copy.files.measure();
-    return buildCopyMetadata(
+    return buildVolumeCopyMetadata(
       label,
       isGone
         ? { head: undefined, bytes, cuts: [] }
@@ -371,7 +371,8 @@ export class NodeVolumeCopies {
     if (held === undefined && compared !== undefined) return compared;
     if (held === undefined) {
       const copy =
-        this.#unnamed.get(id) ?? (await readCopyMetadata(this.#disk, join(this.#folder, id)).catch(() => undefined));
+        this.#unnamed.get(id) ??
+        (await readVolumeCopyMetadata(this.#disk, join(this.#folder, id)).catch(() => undefined));
       if (copy !== undefined) this.#unnamed.set(id, copy);
       return { ...(copy && { copy }) };
     }
@@ -393,8 +394,8 @@ export class NodeVolumeCopies {
   received(
     from: string,
     id: string,
-    message: MessageToCopy,
-    answer: (message: MessageFromCopy) => void,
+    message: MessageToVolumeCopy,
+    answer: (message: MessageFromVolumeCopy) => void,
     mayAsk = true,
   ): void {
     const record = this.#on.recordOf(id);

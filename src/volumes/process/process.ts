@@ -18,7 +18,7 @@ import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { AgentVolumePermission } from '#src/volumes/records/messages.ts';
-import { isOfEarlierCluster } from '#src/volumes/records/lineage.ts';
+import { isVolumeFromBeforeRestore } from '#src/volumes/records/lineage.ts';
 import { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 import { AgentVolumeAccess } from './agent-access.ts';
 import {
@@ -32,12 +32,12 @@ import { VolumeLinks } from './links.ts';
 import type { StagedVolume } from './mounts.ts';
 import type { LocalVolumeCopy } from './local-copy.ts';
 import { NodeVolumeCopies } from './own-copies.ts';
-import { SnapshotRepair } from './snapshot-repair.ts';
+import { VolumeSnapshotRepair } from './snapshot-repair.ts';
 import type { ServedVolume } from './served-volume.ts';
 import { SharedVolumeGrower } from '#src/volumes/shared/growth.ts';
-import type { SharedVolumes, VolumeProcessMachine } from './machine.ts';
+import type { SharedVolumes, VolumeProcessPorts } from './machine.ts';
 import type { InheritedVolume } from './handover.ts';
-import { VOLUME_SERVE_TIMEOUT_MS, VolumeWriters, WRITER_CLOSE_TIMEOUT_MS } from './writers.ts';
+import { VOLUME_SERVE_TIMEOUT_MS, VOLUME_WRITER_CLOSE_TIMEOUT_MS, VolumeWriters } from './writers.ts';
 
 const STATE_MS = 100;
 /** The state reporting delay while volumes are being written, when their state changes constantly. */
@@ -47,7 +47,7 @@ export interface VolumesProcessOptions {
   directory: string;
   /** The identity of the running program (src/host/machine.ts). */
   program: string;
-  machine: VolumeProcessMachine;
+  machine: VolumeProcessPorts;
   log: (message: string) => void;
   /**
    * Starts the CSI driver and registers it, once the process has learned its node's name. Returns a function that stops
@@ -69,7 +69,7 @@ const GUESTS_MS = 2000;
 
 export class VolumesProcess {
   readonly clock: Clock;
-  readonly #machine: VolumeProcessMachine;
+  readonly #machine: VolumeProcessPorts;
   readonly #folder: string;
   readonly #control: VolumeControlSocket;
   readonly #links: VolumeLinks;
@@ -85,7 +85,7 @@ export class VolumesProcess {
   /** The number of calls for each volume, including the running one. */
   readonly #calls = new Map<string, number>();
   readonly #idleRepair: IdleVolumeRepair;
-  readonly #snapshotRepair: SnapshotRepair;
+  readonly #snapshotRepair: VolumeSnapshotRepair;
   readonly #problems = new VolumeProcessProblems();
   #isHandingOver = false;
   /** Set while a successor starts. Resolves if the handover fails and this process has to continue. */
@@ -176,7 +176,7 @@ export class VolumesProcess {
       lend: (id, work) => this.lend(id, work),
       log,
     });
-    this.#snapshotRepair = new SnapshotRepair({
+    this.#snapshotRepair = new VolumeSnapshotRepair({
       clock,
       records: this.#records,
       snapshotsOf: (id) => this.#copies.open.get(id)?.snapshots,
@@ -274,7 +274,7 @@ export class VolumesProcess {
     await Promise.race([ended, pause(this.clock, STOP_MS)]);
     // Writes that are still pending fail now, so that nothing waits forever for unreachable copies.
     await this.#machine.kernel.cleanUp(join(this.#folder, 'files'));
-    await Promise.race([ended, pause(this.clock, WRITER_CLOSE_TIMEOUT_MS)]);
+    await Promise.race([ended, pause(this.clock, VOLUME_WRITER_CLOSE_TIMEOUT_MS)]);
     // All nodes may stop at once, and others may still be writing their Pods' last data to the copies here.
     for (const endMs = this.clock.monotonicMs() + GUESTS_MS; this.#links.hasGuests && this.clock.monotonicMs() < endMs;)
       await pause(this.clock, 20);
@@ -577,7 +577,7 @@ export class VolumesProcess {
     this.#idleRepair.learn(record);
     if (known?.revision !== record.revision && record.snapshots.length + (known?.snapshots.length ?? 0) > 0)
       this.#snapshotRepair.wake();
-    if (isOfEarlierCluster(record, this.#cluster)) this.#writers.served.get(id)?.volume.abandon();
+    if (isVolumeFromBeforeRestore(record, this.#cluster)) this.#writers.served.get(id)?.volume.abandon();
     else this.#writers.served.get(id)?.volume.learn(record);
     this.#growth.check(id);
     this.#learning.resolve();

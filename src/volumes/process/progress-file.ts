@@ -1,5 +1,5 @@
 /**
- * The file `progress` next to a copy's data (`CopyProgress` in ../replication/copy.ts). It is written to the page cache
+ * The file `progress` next to a copy's data (`VolumeCopyProgress` in ../replication/copy.ts). It is written to the page cache
  * before each response, and never synced, because a second sync would double the time of a database's commit.
  *
  * The layout is a CRC-32 of the rest, the three numbers (f64), and the boot id padded with zeros. Little endian.
@@ -7,7 +7,7 @@
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
-import type { CopyProgress } from '#src/volumes/replication/copy.ts';
+import type { VolumeCopyProgress } from '#src/volumes/replication/copy.ts';
 
 const ACKNOWLEDGED_AT = 4;
 const FLUSH_GENERATION_AT = 12;
@@ -15,9 +15,9 @@ const FLUSH_ID_AT = 20;
 const LIFE_AT = 28;
 const FILE_BYTES = 96;
 
-export class ProgressFile {
+export class VolumeCopyProgressFile {
   /** The progress read from the file, or undefined if the file is new or torn. */
-  readonly stored: CopyProgress | undefined;
+  readonly stored: VolumeCopyProgress | undefined;
   readonly #file: VolumeFileHandle;
   readonly #bytes = Buffer.alloc(FILE_BYTES);
   readonly #checked = this.#bytes.subarray(ACKNOWLEDGED_AT);
@@ -35,11 +35,11 @@ export class ProgressFile {
     };
   }
 
-  static async open(disk: VolumeDisk, folder: string): Promise<ProgressFile> {
-    return new ProgressFile(await disk.open(join(folder, 'progress'), 'any'));
+  static async open(disk: VolumeDisk, folder: string): Promise<VolumeCopyProgressFile> {
+    return new VolumeCopyProgressFile(await disk.open(join(folder, 'progress'), 'any'));
   }
 
-  write({ acknowledged, flushGeneration, flushId, life }: CopyProgress): void {
+  write({ acknowledged, flushGeneration, flushId, life }: VolumeCopyProgress): void {
     const bytes = this.#bytes;
     if (life !== this.#life) bytes.fill(0, LIFE_AT).write(life, LIFE_AT);
     this.#life = life;

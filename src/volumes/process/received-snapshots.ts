@@ -14,15 +14,15 @@ import { crc32 } from 'node:zlib';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { deleteFolder, listFolderIfExists, unlessDamaged, unlessMissing } from './folders.ts';
-import { differingBlocks, syncFile, writePiecesToFile } from './regions.ts';
+import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { deleteFolder, listFolderIfExists, undefinedIfFilesDamaged, undefinedIfPathMissing } from './folders.ts';
+import { differingBlocks, syncFile, writeExtentsToFile } from './regions.ts';
 
 /** The disk space that a snapshot must leave free for the volumes in use, or a tenth of the disk if that is less. */
 const RESERVE_BYTES = 1024 ** 3;
-const ZEROS = Buffer.alloc(REGION_BYTES);
+const ZEROS = Buffer.alloc(VOLUME_REGION_BYTES);
 
-export interface SnapshotToReceive {
+export interface IncomingVolumeSnapshot {
   name: string;
   mark: number;
   bytes: number;
@@ -33,12 +33,12 @@ export interface SnapshotToReceive {
   revision: number;
 }
 
-interface Head extends SnapshotToReceive {
+interface Head extends IncomingVolumeSnapshot {
   /** The disk usage, excluding regions that were shared with the previous snapshot when it was received. */
   usedBytes: number;
 }
 
-export class ReceivedSnapshots {
+export class ReceivedVolumeSnapshots {
   readonly #disk: VolumeDisk;
   readonly #folder: string;
   readonly #heads: Map<string, Head>;
@@ -62,7 +62,7 @@ export class ReceivedSnapshots {
    * Opens the received snapshots in the copy's folder `copy`, and deletes the leftovers of interrupted transfers and
    * deletions.
    */
-  static async open(disk: VolumeDisk, copy: string, log: (message: string) => void): Promise<ReceivedSnapshots> {
+  static async open(disk: VolumeDisk, copy: string, log: (message: string) => void): Promise<ReceivedVolumeSnapshots> {
     const folder = join(copy, 'snapshots');
     const heads: Head[] = [];
     for (const mark of await listFolderIfExists(disk, folder)) {
@@ -72,7 +72,7 @@ export class ReceivedSnapshots {
       else if (!(await listFolderIfExists(disk, join(folder, mark))).includes('head'))
         await deleteFolder(disk, join(folder, mark), 'head');
     }
-    return new ReceivedSnapshots({ disk, folder }, heads, log);
+    return new ReceivedVolumeSnapshots({ disk, folder }, heads, log);
   }
 
   /** Lists the received snapshots of a copy that is not open. */
@@ -102,7 +102,7 @@ export class ReceivedSnapshots {
    * older snapshot. Calls must not overlap. Faults: VOLUME_ROOM, VOLUME_CUT, and those of `contentSince`.
    */
   async receive(
-    snapshot: SnapshotToReceive,
+    snapshot: IncomingVolumeSnapshot,
     contentSince: (older: string | undefined) => AsyncIterable<VolumeExtent>,
   ): Promise<void> {
     const folder = this.#folderOf(snapshot);
@@ -118,7 +118,7 @@ export class ReceivedSnapshots {
       for await (const { region, pieces } of byRegion(contentSince(base?.name))) {
         const before = base === undefined ? ZEROS : await this.#read(base, region);
         const content = Buffer.from(before);
-        for (const { offset, bytes } of pieces) content.set(bytes, offset % REGION_BYTES);
+        for (const { offset, bytes } of pieces) content.set(bytes, offset % VOLUME_REGION_BYTES);
         if (content.equals(before)) continue;
         unchanged.delete(region);
         usedBytes += await this.#change(() => writeRegion(this.#disk, folder, region, content));
@@ -152,14 +152,14 @@ export class ReceivedSnapshots {
     if (head === undefined) throw gone(name);
     const older = since === undefined ? undefined : this.#heads.get(since);
     if (since !== undefined && older === undefined) {
-      for (let at = 0; at < head.bytes; at += REGION_BYTES)
-        yield { offset: at, bytes: await this.#read(head, at / REGION_BYTES) };
+      for (let at = 0; at < head.bytes; at += VOLUME_REGION_BYTES)
+        yield { offset: at, bytes: await this.#read(head, at / VOLUME_REGION_BYTES) };
       return;
     }
     const regions = new Set([...(await this.#regionsOf(head)), ...(older ? await this.#regionsOf(older) : [])]);
     for (const region of [...regions].toSorted((a, b) => a - b)) {
       const before = older && (await this.#read(older, region));
-      yield* differingBlocks(await this.#read(head, region), before, region * REGION_BYTES);
+      yield* differingBlocks(await this.#read(head, region), before, region * VOLUME_REGION_BYTES);
     }
   }
 
@@ -178,7 +178,7 @@ export class ReceivedSnapshots {
     await this.#changing;
   }
 
-  #folderOf({ mark }: SnapshotToReceive): string {
+  #folderOf({ mark }: IncomingVolumeSnapshot): string {
     return join(this.#folder, String(mark));
   }
 
@@ -190,7 +190,7 @@ export class ReceivedSnapshots {
   }
 
   /** Deletes a snapshot's files in the background. Leftovers are deleted when the copy is next opened. */
-  #delete(snapshot: SnapshotToReceive): void {
+  #delete(snapshot: IncomingVolumeSnapshot): void {
     if (this.#isClosed) return;
     const folder = this.#folderOf(snapshot);
     this.#change(() => deleteFolder(this.#disk, folder, 'head')).catch((error: unknown) =>
@@ -215,13 +215,14 @@ export class ReceivedSnapshots {
 
   async #read(head: Head, region: number): Promise<Buffer> {
     const path = join(this.#folderOf(head), String(region));
-    const file = await unlessMissing(this.#disk.readFile(path));
+    const file = await undefinedIfPathMissing(this.#disk.readFile(path));
     // The entire folder may have been deleted.
     if (file === undefined && (await headIn(this.#disk, dirname(path))) === undefined) throw gone(head.name);
     this.#mustHave(head);
     if (file === undefined) return ZEROS;
-    const content = file.subarray(0, REGION_BYTES);
-    if (file.length === REGION_BYTES + 4 && file.readUInt32LE(REGION_BYTES) === crc32(content)) return content;
+    const content = file.subarray(0, VOLUME_REGION_BYTES);
+    if (file.length === VOLUME_REGION_BYTES + 4 && file.readUInt32LE(VOLUME_REGION_BYTES) === crc32(content))
+      return content;
     throw new Fault('VOLUME_DAMAGED', `${path}, a part of the snapshot ${head.name}, is damaged`, 'elsewhere');
   }
 }
@@ -230,7 +231,7 @@ const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no snaps
 
 async function headIn(disk: VolumeDisk, folder: string): Promise<Head | undefined> {
   const parsed = disk.readFile(join(folder, 'head')).then((text) => JSON.parse(text.toString()) as Head);
-  return await unlessDamaged(unlessMissing(parsed));
+  return await undefinedIfFilesDamaged(undefinedIfPathMissing(parsed));
 }
 
 /** Groups pieces by region. No piece of a snapshot crosses a region boundary. */
@@ -239,7 +240,7 @@ async function* byRegion(
 ): AsyncGenerator<{ region: number; pieces: VolumeExtent[] }> {
   let next: { region: number; pieces: VolumeExtent[] } | undefined;
   for await (const piece of content) {
-    const region = Math.floor(piece.offset / REGION_BYTES);
+    const region = Math.floor(piece.offset / VOLUME_REGION_BYTES);
     if (next !== undefined && region !== next.region) yield next;
     if (next?.region !== region) next = { region, pieces: [] };
     next.pieces.push(piece);
@@ -258,7 +259,7 @@ async function writeRegion(disk: VolumeDisk, folder: string, region: number, con
   sum.writeUInt32LE(crc32(content));
   const file = await disk.open(join(folder, String(region)), 'new');
   try {
-    await writePiecesToFile(file, [...parts, { offset: REGION_BYTES, bytes: sum }]);
+    await writeExtentsToFile(file, [...parts, { offset: VOLUME_REGION_BYTES, bytes: sum }]);
     await syncFile(file);
   } finally {
     await file.close();

@@ -4,7 +4,7 @@
  */
 import type { VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
-import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 
 /**
  * The unit of comparison. Blocks that are zero, or equal in both snapshots, are not sent, so a small change does not
@@ -13,18 +13,18 @@ import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 const BLOCK_BYTES = 64 * 1024;
 const ZEROS = Buffer.alloc(BLOCK_BYTES);
 
-export async function readRegion(file: VolumeFileHandle, region: number): Promise<Buffer> {
-  const buffer = Buffer.alloc(REGION_BYTES);
+export async function readVolumeRegion(file: VolumeFileHandle, region: number): Promise<Buffer> {
+  const buffer = Buffer.alloc(VOLUME_REGION_BYTES);
   // Anything past the end of the file reads as zeros.
-  for (let at = 0; at < REGION_BYTES;) {
-    const bytesRead = await counted((done) => file.read(buffer.subarray(at), region * REGION_BYTES + at, done));
+  for (let at = 0; at < VOLUME_REGION_BYTES;) {
+    const bytesRead = await counted((done) => file.read(buffer.subarray(at), region * VOLUME_REGION_BYTES + at, done));
     if (bytesRead === 0) break;
     at += bytesRead;
   }
   return buffer;
 }
 
-export async function writePiecesToFile(file: VolumeFileHandle, parts: Iterable<VolumeExtent>): Promise<void> {
+export async function writeExtentsToFile(file: VolumeFileHandle, parts: Iterable<VolumeExtent>): Promise<void> {
   for (const { offset, bytes } of parts)
     for (let at = 0; at < bytes.length;)
       at += await counted((done) => file.write(bytes.subarray(at), offset + at, done));

@@ -8,8 +8,13 @@ import { SCRATCH_VOLUME_PREFIX } from '#src/base/ports/volumes.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
 import { expiryCutoffMs, type ClockReading } from '#src/base/stored-time.ts';
-import { CopyFiles } from './copy-files.ts';
-import { deleteCopyFolder, listFolderIfExists, unlessDamaged, unlessMissing } from './folders.ts';
+import { VolumeCopyFiles } from './copy-files.ts';
+import {
+  deleteVolumeCopyFolder,
+  listFolderIfExists,
+  undefinedIfFilesDamaged,
+  undefinedIfPathMissing,
+} from './folders.ts';
 
 const KEPT_MS = 24 * 60 * 60 * 1000;
 /** If less than this fraction of the disk is free, the oldest removed copies are deleted early. */
@@ -17,7 +22,7 @@ const FREE_FRACTION_MIN = 0.1;
 /** The marker file that flags a removed copy as outdated, because the volume has continued without it. */
 const OUTDATED = 'outdated';
 
-export class RemovedCopies {
+export class RemovedVolumeCopies {
   readonly #disk: VolumeDisk;
   readonly #copies: string;
   readonly #removed: string;
@@ -35,11 +40,11 @@ export class RemovedCopies {
     const to = join(this.#removed, id);
     // A copy that was never complete is useless, and must not replace another removed copy.
     if (id.startsWith(SCRATCH_VOLUME_PREFIX) || (await isIncomplete(this.#disk, from))) {
-      await deleteCopyFolder(this.#disk, from);
+      await deleteVolumeCopyFolder(this.#disk, from);
       return;
     }
     await this.#disk.makeFolder(this.#removed);
-    await deleteCopyFolder(this.#disk, to);
+    await deleteVolumeCopyFolder(this.#disk, to);
     await this.#disk.rename(from, to);
     await this.#disk.setModified(to, nowMs);
   }
@@ -64,7 +69,7 @@ export class RemovedCopies {
       await this.#disk.setModified(from, modifiedMs);
       return false;
     }
-    await deleteCopyFolder(this.#disk, to);
+    await deleteVolumeCopyFolder(this.#disk, to);
     await this.#disk.makeFolder(this.#copies);
     await this.#disk.rename(from, to);
     return true;
@@ -93,13 +98,13 @@ export class RemovedCopies {
     const aside = await Promise.all(
       ids.map(async (id) => ({
         id,
-        atMs: (await unlessMissing(this.#disk.stat(join(this.#removed, id))))?.modifiedMs ?? now.nowMs,
+        atMs: (await undefinedIfPathMissing(this.#disk.stat(join(this.#removed, id))))?.modifiedMs ?? now.nowMs,
       })),
     );
     let hasDeleted = false;
     for (const { id, atMs } of aside.toSorted((a, b) => a.atMs - b.atMs)) {
       if (atMs > expiryCutoffMs(KEPT_MS, now) && (await freePart()) >= FREE_FRACTION_MIN) continue;
-      await deleteCopyFolder(this.#disk, join(this.#removed, id));
+      await deleteVolumeCopyFolder(this.#disk, join(this.#removed, id));
       hasDeleted = true;
     }
     return hasDeleted;
@@ -112,14 +117,14 @@ async function freeFractionOf(disk: VolumeDisk, folder: string): Promise<number>
 }
 
 const headOf = async (disk: VolumeDisk, folder: string): Promise<VolumeCopyHeader | undefined> =>
-  await unlessDamaged(CopyFiles.headIn<VolumeCopyHeader>(disk, folder));
+  await undefinedIfFilesDamaged(VolumeCopyFiles.headIn<VolumeCopyHeader>(disk, folder));
 
 /**
  * Whether a volume copy's files are missing or were never filled. Returns false for damaged files, because they may
  * still hold the data.
  */
 const isIncomplete = async (disk: VolumeDisk, folder: string): Promise<boolean> =>
-  await CopyFiles.headIn<VolumeCopyHeader>(disk, folder).then(
+  await VolumeCopyFiles.headIn<VolumeCopyHeader>(disk, folder).then(
     (head) => head === undefined || head.even === 0,
     () => false,
   );

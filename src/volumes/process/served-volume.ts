@@ -6,13 +6,17 @@ import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeRecord, VolumeVerifyProgress } from '#src/volumes/record.ts';
-import type { MessageFromCopy, MessageToCopy } from '#src/volumes/replication/messages.ts';
-import { VolumeWriter, type WriterResponse, type WriterSnapshotResult } from '#src/volumes/replication/writer.ts';
+import type { MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
+import {
+  VolumeWriter,
+  type VolumeWriterResponse,
+  type VolumeWriterSnapshotResult,
+} from '#src/volumes/replication/writer.ts';
 import { releaseReadBuffer } from './copy-files.ts';
 import { FUSE_FILE_ERRNO } from './fuse.ts';
-import type { KernelFile, VolumeKernel } from './machine.ts';
+import type { VolumeFuseFile, VolumeKernel } from './machine.ts';
 
-const ERRORS: Record<NonNullable<WriterResponse['error']>, number> = {
+const ERRORS: Record<NonNullable<VolumeWriterResponse['error']>, number> = {
   full: FUSE_FILE_ERRNO.ENOSPC,
   damaged: FUSE_FILE_ERRNO.EIO,
   failed: FUSE_FILE_ERRNO.EIO,
@@ -25,7 +29,7 @@ export interface ServedVolumeOptions {
   node: string;
   /** The committed volume record, with this node as the writer and a new generation. */
   record: VolumeRecord;
-  send(to: string, message: MessageToCopy): void;
+  send(to: string, message: MessageToVolumeCopy): void;
   /** Requests a change of the volume record. The outcome arrives through `learn`. */
   change(revision: number, to: VolumeRecord): void;
   /** Called when the writer has stopped. All requests fail from then on. */
@@ -37,7 +41,7 @@ const RELEASE_MS = 20_000;
 
 export class ServedVolume {
   readonly id: string;
-  readonly file: KernelFile;
+  readonly file: VolumeFuseFile;
   readonly #clock: Clock;
   readonly #writer: VolumeWriter<VolumeRecord>;
   readonly #options: ServedVolumeOptions;
@@ -47,7 +51,10 @@ export class ServedVolume {
   #isEndReported = false;
   #hasFailed = false;
   /** The pending requests of this process itself. They have odd numbers, and the kernel's requests have even ones. */
-  readonly #own = new Map<number, { resolve: (answer: WriterResponse) => void; reject: (error: Error) => void }>();
+  readonly #own = new Map<
+    number,
+    { resolve: (answer: VolumeWriterResponse) => void; reject: (error: Error) => void }
+  >();
   #nextOwn = 1;
 
   /** `descriptor` is a FUSE descriptor that is already mounted. */
@@ -132,7 +139,7 @@ export class ServedVolume {
     this.#pump();
   }
 
-  receive(from: string, message: MessageFromCopy): void {
+  receive(from: string, message: MessageFromVolumeCopy): void {
     this.#writer.receive(from, message, this.#clock.monotonicMs());
     this.#pump();
   }
@@ -156,11 +163,11 @@ export class ServedVolume {
   }
 
   /** Takes a snapshot, and returns the copies that keep it. */
-  async snapshot(about: Uint8Array): Promise<WriterSnapshotResult> {
+  async snapshot(about: Uint8Array): Promise<VolumeWriterSnapshotResult> {
     return (await this.#ask((request) => this.#writer.snapshot(request, about, this.#clock.monotonicMs()))).snapshot!;
   }
 
-  async #ask(begin: (request: number) => void): Promise<WriterResponse> {
+  async #ask(begin: (request: number) => void): Promise<VolumeWriterResponse> {
     return await new Promise((resolve, reject) => {
       const request = this.#nextOwn;
       this.#nextOwn += 2;
@@ -227,7 +234,7 @@ export class ServedVolume {
     this.#options.ended(this.state);
   }
 
-  #answer(answer: WriterResponse): void {
+  #answer(answer: VolumeWriterResponse): void {
     const { request, data, error } = answer;
     const own = this.#own.get(request);
     if (own !== undefined) {

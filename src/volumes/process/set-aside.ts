@@ -5,21 +5,21 @@
 import { dirname, join } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import type { SetAsideCopyReport } from '#src/volumes/records/messages.ts';
-import { readCopyLabel, readCopyMetadata } from './copy-label.ts';
-import { deleteCopyFolder, listFolderIfExists, unlessDamaged } from './folders.ts';
+import type { QuarantinedCopyReport } from '#src/volumes/records/messages.ts';
+import { readVolumeCopyIdentity, readVolumeCopyMetadata } from './copy-label.ts';
+import { deleteVolumeCopyFolder, listFolderIfExists, undefinedIfFilesDamaged } from './folders.ts';
 import type { VolumeStoragePorts } from './machine.ts';
 
 /** The separator between the time and the cluster id in the name of a set-aside copy. */
 const BY = '_';
 
-export class SetAsideCopies {
+export class QuarantinedVolumeCopies {
   readonly #disk: VolumeDisk;
   readonly #clock: Clock;
   readonly #copies: string;
   readonly #folder: string;
   /** The cached descriptions of set-aside copies, keyed by folder. Their files never change. */
-  #known = new Map<string, SetAsideCopyReport>();
+  #known = new Map<string, QuarantinedCopyReport>();
 
   /** `folder` is the `volumes` folder in the data directory. */
   constructor({ disk, clock }: VolumeStoragePorts, folder: string) {
@@ -49,7 +49,7 @@ export class SetAsideCopies {
 
   async discard(id: string, name: string): Promise<void> {
     if (!this.has(id, name)) return;
-    await deleteCopyFolder(this.#disk, join(this.#folder, id, name));
+    await deleteVolumeCopyFolder(this.#disk, join(this.#folder, id, name));
     // The deletion must be durable. The discard request is removed from the volume record once the copy is deleted, so
     // the copy must not reappear after a power cut.
     await this.#disk.syncFolder(join(this.#folder, id));
@@ -65,15 +65,15 @@ export class SetAsideCopies {
       if (!name.endsWith(BY + cluster)) continue;
       // Check the copy's label, because files that were put into the wrong folder belong to another volume, which may
       // still exist.
-      const label = await unlessDamaged(readCopyLabel(this.#disk, join(this.#folder, id, name)));
+      const label = await undefinedIfFilesDamaged(readVolumeCopyIdentity(this.#disk, join(this.#folder, id, name)));
       if ((label?.volume ?? id) === id) await this.discard(id, name);
     }
   }
 
   /** Lists the set-aside copies, keyed by volume. */
-  async list(): Promise<Map<string, SetAsideCopyReport[]>> {
-    const all = new Map<string, SetAsideCopyReport[]>();
-    const known = new Map<string, SetAsideCopyReport>();
+  async list(): Promise<Map<string, QuarantinedCopyReport[]>> {
+    const all = new Map<string, QuarantinedCopyReport[]>();
+    const known = new Map<string, QuarantinedCopyReport>();
     for (const id of await listFolderIfExists(this.#disk, this.#folder))
       for (const name of await listFolderIfExists(this.#disk, join(this.#folder, id))) {
         const folder = join(this.#folder, id, name);
@@ -86,9 +86,9 @@ export class SetAsideCopies {
   }
 }
 
-async function describe(disk: VolumeDisk, folder: string, name: string): Promise<SetAsideCopyReport> {
+async function describe(disk: VolumeDisk, folder: string, name: string): Promise<QuarantinedCopyReport> {
   const data = await disk.stat(join(folder, 'data')).catch(() => undefined);
-  const facts = await readCopyMetadata(disk, folder).catch(() => undefined);
+  const facts = await readVolumeCopyMetadata(disk, folder).catch(() => undefined);
   return { name, writtenAt: new Date(data?.modifiedMs ?? 0).toISOString(), usedBytes: data?.usedBytes ?? 0, facts };
 }
 

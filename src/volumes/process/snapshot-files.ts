@@ -11,20 +11,20 @@ import type { VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.t
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { NewSnapshot } from '#src/volumes/replication/copy.ts';
-import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { SnapshotChain, type ChainedSnapshot } from '#src/volumes/replication/snapshot-chain.ts';
-import type { CopyFiles } from './copy-files.ts';
-import { deleteFolder, listFolderIfExists, unlessMissing } from './folders.ts';
-import { ReceivedSnapshots } from './received-snapshots.ts';
-import { differingBlocks, readRegion, syncFile, writePiecesToFile } from './regions.ts';
+import type { VolumeSnapshotToTake } from '#src/volumes/replication/copy.ts';
+import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { VolumeSnapshotChain, type ChainedSnapshot } from '#src/volumes/replication/snapshot-chain.ts';
+import type { VolumeCopyFiles } from './copy-files.ts';
+import { deleteFolder, listFolderIfExists, undefinedIfPathMissing } from './folders.ts';
+import { ReceivedVolumeSnapshots } from './received-snapshots.ts';
+import { differingBlocks, readVolumeRegion, syncFile, writeExtentsToFile } from './regions.ts';
 
 const HEAD_BYTES = 4096;
 /** The maximum number of regions that are held in memory while they are copied. */
 const SAVED_AT_ONCE = 4;
 
 /** The metadata that a copy receives for a new snapshot. */
-export interface NewSnapshotInfo {
+export interface NewVolumeSnapshotInfo {
   name: string;
   /**
    * The revision of the first volume record that lists the snapshot. If an older record does not list the snapshot,
@@ -33,7 +33,7 @@ export interface NewSnapshotInfo {
   revision: number;
 }
 
-interface StoredSnapshot extends ChainedSnapshot, NewSnapshotInfo {
+interface StoredSnapshot extends ChainedSnapshot, NewVolumeSnapshotInfo {
   folder: string;
   data: VolumeFileHandle;
 }
@@ -42,7 +42,7 @@ type Marks = readonly (readonly [region: number, mark: number])[];
 
 interface SnapshotFilesOptions {
   /** The files of the volume copy, in the same folder. */
-  files: CopyFiles;
+  files: VolumeCopyFiles;
   /**
    * Verifies data against its checksums, so that damaged data is not saved as valid. `marks` holds the marks of all
    * regions.
@@ -51,22 +51,22 @@ interface SnapshotFilesOptions {
   log: (message: string) => void;
 }
 
-export class CopySnapshotFiles {
+export class VolumeCopySnapshotFiles {
   /** The snapshots taken before this copy was in sync. Reads and deletions through this class include them. */
-  readonly received: ReceivedSnapshots;
+  readonly received: ReceivedVolumeSnapshots;
   readonly #disk: VolumeDisk;
   readonly #folder: string;
-  readonly #files: CopyFiles;
+  readonly #files: VolumeCopyFiles;
   readonly #isIntact: SnapshotFilesOptions['isRight'];
-  readonly #chain: SnapshotChain<StoredSnapshot>;
+  readonly #chain: VolumeSnapshotChain<StoredSnapshot>;
   readonly #log: (message: string) => void;
   /** Snapshots are removed one at a time. */
   #removing: Promise<void> = Promise.resolve();
 
   private constructor(
     folder: string,
-    chain: SnapshotChain<StoredSnapshot>,
-    { files, isRight, log, received }: SnapshotFilesOptions & { received: ReceivedSnapshots },
+    chain: VolumeSnapshotChain<StoredSnapshot>,
+    { files, isRight, log, received }: SnapshotFilesOptions & { received: ReceivedVolumeSnapshots },
   ) {
     this.received = received;
     this.#folder = folder;
@@ -77,7 +77,7 @@ export class CopySnapshotFiles {
     this.#log = log;
   }
 
-  static async open(options: SnapshotFilesOptions & { regions: number }): Promise<CopySnapshotFiles> {
+  static async open(options: SnapshotFilesOptions & { regions: number }): Promise<VolumeCopySnapshotFiles> {
     const { files, regions } = options;
     const folder = join(files.folder, 'cuts');
     const stored: StoredSnapshot[] = [];
@@ -91,8 +91,11 @@ export class CopySnapshotFiles {
     }
     const marks = new Float64Array(Math.max(regions, files.stored?.marks.length ?? 0));
     if (files.stored !== undefined) marks.set(files.stored.marks);
-    const received = await ReceivedSnapshots.open(files.disk, files.folder, options.log);
-    const opened = new CopySnapshotFiles(folder, new SnapshotChain(marks, stored), { ...options, received });
+    const received = await ReceivedVolumeSnapshots.open(files.disk, files.folder, options.log);
+    const opened = new VolumeCopySnapshotFiles(folder, new VolumeSnapshotChain(marks, stored), {
+      ...options,
+      received,
+    });
     opened.#removeDropped();
     return opened;
   }
@@ -108,7 +111,7 @@ export class CopySnapshotFiles {
    * other order, a power cut could leave a snapshot without content that it needs. If a region cannot be saved, the
    * snapshots that depend on it are dropped and the write proceeds.
    */
-  before(note: { marks: Marks; snapshot?: NewSnapshot }, then: (data?: Uint8Array) => void): void {
+  before(note: { marks: Marks; snapshot?: VolumeSnapshotToTake }, then: (data?: Uint8Array) => void): void {
     if (note.snapshot === undefined && this.#chain.toKeep(note.marks).length === 0) {
       then();
       return;
@@ -124,7 +127,13 @@ export class CopySnapshotFiles {
     this.#chain.grow(regions);
   }
 
-  async #prepare({ marks, snapshot }: { marks: Marks; snapshot?: NewSnapshot }): Promise<Uint8Array | undefined> {
+  async #prepare({
+    marks,
+    snapshot,
+  }: {
+    marks: Marks;
+    snapshot?: VolumeSnapshotToTake;
+  }): Promise<Uint8Array | undefined> {
     let isMade = false;
     if (snapshot !== undefined)
       try {
@@ -149,11 +158,11 @@ export class CopySnapshotFiles {
     return isMade && snapshot !== undefined ? snapshot.about : undefined;
   }
 
-  async #make({ mark, about }: NewSnapshot): Promise<void> {
+  async #make({ mark, about }: VolumeSnapshotToTake): Promise<void> {
     if (this.#chain.all.some((snapshot) => snapshot.mark === mark)) return;
     const newest = this.#chain.all.at(-1)?.mark ?? 0;
     assert(mark > newest, 'invariant: the mark % of a new snapshot is above %', mark, newest);
-    const { name, revision } = JSON.parse(Buffer.from(about).toString()) as NewSnapshotInfo;
+    const { name, revision } = JSON.parse(Buffer.from(about).toString()) as NewVolumeSnapshotInfo;
     const folder = join(this.#folder, String(mark));
     await this.#disk.makeFolder(folder);
     const marks = this.#chain.marks.slice();
@@ -171,7 +180,10 @@ export class CopySnapshotFiles {
   }
 
   async #keep(region: number, snapshot: StoredSnapshot): Promise<void> {
-    await writePiecesToFile(snapshot.data, differingBlocks(await this.#now(region), undefined, region * REGION_BYTES));
+    await writeExtentsToFile(
+      snapshot.data,
+      differingBlocks(await this.#now(region), undefined, region * VOLUME_REGION_BYTES),
+    );
   }
 
   async #lose(region: number, why: string): Promise<void> {
@@ -186,8 +198,8 @@ export class CopySnapshotFiles {
 
   async #now(region: number): Promise<Buffer> {
     return await new Promise((resolve, reject) => {
-      const at = region * REGION_BYTES;
-      this.#files.read(at, REGION_BYTES, ({ data, error }) => {
+      const at = region * VOLUME_REGION_BYTES;
+      this.#files.read(at, VOLUME_REGION_BYTES, ({ data, error }) => {
         if (data !== undefined && this.#isIntact(at, data, this.#chain.marks))
           resolve(Buffer.from(data.buffer, data.byteOffset, data.byteLength));
         else reject(new Fault('VOLUME_DAMAGED', `a region of the copy is ${error ?? 'damaged'}`, 'elsewhere'));
@@ -217,7 +229,7 @@ export class CopySnapshotFiles {
     for (let region = 0; region < snapshot.marks.length; region += 1) {
       if (!(snapshot.marks[region]! > 0) || (since !== undefined && snapshot.marks[region]! < since.mark)) continue;
       const content = await this.#content(snapshot, region);
-      const at = region * REGION_BYTES;
+      const at = region * VOLUME_REGION_BYTES;
       if (since === undefined) yield* differingBlocks(content, undefined, at);
       else if (older === undefined) yield { offset: at, bytes: content };
       else yield* differingBlocks(content, await this.#content(older, region), at);
@@ -228,8 +240,8 @@ export class CopySnapshotFiles {
     for (;;) {
       if (snapshot.isDropped) throw gone(snapshot.name);
       const place = this.#chain.placeOf(snapshot, region);
-      if (place === undefined) return Buffer.alloc(REGION_BYTES);
-      const content = place === 'volume' ? await this.#now(region) : await readRegion(place.data, region);
+      if (place === undefined) return Buffer.alloc(VOLUME_REGION_BYTES);
+      const content = place === 'volume' ? await this.#now(region) : await readVolumeRegion(place.data, region);
       // The region may have been overwritten, or moved to another snapshot, while it was read.
       if (this.#chain.placeOf(snapshot, region) === place) return content;
     }
@@ -270,9 +282,9 @@ export class CopySnapshotFiles {
         for (let next = this.#chain.nextToGo(); next !== undefined; next = this.#chain.nextToGo()) {
           const { snapshot, into, regions } = next;
           for (const region of regions)
-            await writePiecesToFile(
+            await writeExtentsToFile(
               into!.data,
-              differingBlocks(await readRegion(snapshot.data, region), undefined, region * REGION_BYTES),
+              differingBlocks(await readVolumeRegion(snapshot.data, region), undefined, region * VOLUME_REGION_BYTES),
             );
           if (into !== undefined) await syncFile(into.data);
           this.#chain.delete(snapshot);
@@ -298,7 +310,7 @@ const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no snaps
 
 /** Lists the snapshots of a copy that is not open. */
 export async function listCopySnapshotNames(disk: VolumeDisk, copy: string): Promise<string[]> {
-  const names = await ReceivedSnapshots.namesIn(disk, copy);
+  const names = await ReceivedVolumeSnapshots.namesIn(disk, copy);
   for (const mark of await listFolderIfExists(disk, join(copy, 'cuts'))) {
     const snapshot = await openSnapshot(disk, join(copy, 'cuts', mark));
     await snapshot?.data.close();
@@ -308,11 +320,11 @@ export async function listCopySnapshotNames(disk: VolumeDisk, copy: string): Pro
 }
 
 async function openSnapshot(disk: VolumeDisk, folder: string): Promise<StoredSnapshot | undefined> {
-  const whole = await unlessMissing(disk.readFile(join(folder, 'head')));
-  const content = whole ?? (await unlessMissing(disk.readFile(join(folder, 'dropped'))));
+  const whole = await undefinedIfPathMissing(disk.readFile(join(folder, 'head')));
+  const content = whole ?? (await undefinedIfPathMissing(disk.readFile(join(folder, 'dropped'))));
   if (content === undefined) return undefined;
   const text = content.toString('utf8', 0, content.indexOf(0));
-  const { name, revision, mark } = JSON.parse(text) as NewSnapshotInfo & { mark: number };
+  const { name, revision, mark } = JSON.parse(text) as NewVolumeSnapshotInfo & { mark: number };
   const marks = new Float64Array(Uint8Array.from(content.subarray(HEAD_BYTES)).buffer);
   const data = await disk.open(join(folder, 'data'), 'existing');
   return { name, revision, mark, marks, isDropped: whole === undefined, folder, data };

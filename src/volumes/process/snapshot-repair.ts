@@ -7,33 +7,33 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
-import { snapshotsToKeep, type VolumeRecord } from '#src/volumes/record.ts';
+import { type VolumeRecord, volumeSnapshotsToKeep } from '#src/volumes/record.ts';
 import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
-import type { CopySnapshotFiles } from './snapshot-files.ts';
+import type { VolumeCopySnapshotFiles } from './snapshot-files.ts';
 
 /** The delays before a snapshot repair: after a volume record has changed, and after a failure. */
 const SOON_MS = 500;
 const RETRY_MS = 10_000;
 
-export interface SnapshotRepairOptions {
+export interface VolumeSnapshotRepairOptions {
   clock: Clock;
   records: ReadonlyMap<string, VolumeRecord>;
   /** Returns the snapshots of this node's copy, or undefined if it has no open copy. */
-  snapshotsOf: (id: string) => CopySnapshotFiles | undefined;
+  snapshotsOf: (id: string) => VolumeCopySnapshotFiles | undefined;
   read: (of: { volume: string; name: string; since?: string }) => AsyncIterable<VolumeExtent>;
   problems: VolumeProcessProblems;
   changed: () => void;
 }
 
-export class SnapshotRepair {
-  readonly #options: SnapshotRepairOptions;
+export class VolumeSnapshotRepair {
+  readonly #options: VolumeSnapshotRepairOptions;
   /** For each volume that lacks a snapshot, the MiB received since this process started. */
   readonly receivedMiB = new Map<string, number>();
   #timer: Timer | undefined;
   /** The state of the repair loop, which fetches one snapshot at a time. */
   #state: 'idle' | 'working' | 'working, and due again' | 'stopped' = 'idle';
 
-  constructor(options: SnapshotRepairOptions) {
+  constructor(options: VolumeSnapshotRepairOptions) {
     this.#options = options;
   }
 
@@ -71,7 +71,7 @@ export class SnapshotRepair {
     const record = records.get(volume);
     const here = snapshotsOf(volume);
     if (record === undefined || here === undefined) return;
-    const lacking = snapshotsToKeep(record).filter(({ id }) => !here.has(id));
+    const lacking = volumeSnapshotsToKeep(record).filter(({ id }) => !here.has(id));
     let failure: unknown;
     for (const { id: name, mark = 0, bytes } of lacking.toSorted((a, b) => a.mark! - b.mark!)) {
       try {

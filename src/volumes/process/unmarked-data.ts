@@ -5,21 +5,23 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
-import { type DiskError, REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { UNKNOWN_SINCE_MARK } from '#src/volumes/replication/proof.ts';
-import { type CopyFiles, releaseReadBuffer } from './copy-files.ts';
+import { type DiskError, VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { UNKNOWN_COPY_SYNC_MARK } from '#src/volumes/replication/proof.ts';
+import { releaseReadBuffer, type VolumeCopyFiles } from './copy-files.ts';
 
 type Result = { data?: Uint8Array; error?: DiskError };
 
 /** Gives the lowest mark to each region that has data and no mark. Faults: VOLUME_FAILED. */
-export async function markUnmarkedData(files: CopyFiles<VolumeCopyHeader>): Promise<void> {
+export async function initializeMissingRegionMarks(files: VolumeCopyFiles<VolumeCopyHeader>): Promise<void> {
   const { head, marks } = files.stored!;
-  const zeros = Buffer.alloc(REGION_BYTES);
+  const zeros = Buffer.alloc(VOLUME_REGION_BYTES);
   const found: [region: number, mark: number][] = [];
   for (const [region, mark] of marks.entries()) {
     if (mark > 0) continue;
-    const { data } = await new Promise<Result>((resolve) => files.read(region * REGION_BYTES, REGION_BYTES, resolve));
-    if (data === undefined || !zeros.equals(data)) found.push([region, UNKNOWN_SINCE_MARK]);
+    const { data } = await new Promise<Result>((resolve) =>
+      files.read(region * VOLUME_REGION_BYTES, VOLUME_REGION_BYTES, resolve),
+    );
+    if (data === undefined || !zeros.equals(data)) found.push([region, UNKNOWN_COPY_SYNC_MARK]);
     if (data !== undefined) releaseReadBuffer(data);
   }
   if (found.length === 0) return;

@@ -10,13 +10,13 @@ import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { VolumeControlRequest } from './control.ts';
-import { isHalfFormatted } from './formats.ts';
+import { isFormatInterrupted } from './formats.ts';
 import type { VolumeLinks } from './links.ts';
-import type { VolumeKernel, VolumeProcessMachine } from './machine.ts';
+import type { VolumeKernel, VolumeProcessPorts } from './machine.ts';
 import { type StagedVolume, StagedVolumeList } from './mounts.ts';
 import type { NodeVolumeCopies } from './own-copies.ts';
 import { ServedVolume } from './served-volume.ts';
-import { WRITER_TICK_MS } from '#src/volumes/replication/messages.ts';
+import { VOLUME_WRITER_TICK_MS } from '#src/volumes/replication/messages.ts';
 import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import type { InheritedVolume } from './handover.ts';
 
@@ -37,7 +37,7 @@ const UNUSED_MS = 30_000;
  * The timeout for a closing writer to notify the volume's copies. After that, the copies detect the writer's absence by
  * themselves.
  */
-export const WRITER_CLOSE_TIMEOUT_MS = 5000;
+export const VOLUME_WRITER_CLOSE_TIMEOUT_MS = 5000;
 /** A file system's superblock lies within these first bytes. */
 const FIRST_BYTES = 4096;
 /** A placeholder file system type for a volume that only this process reads and writes. */
@@ -98,7 +98,7 @@ export class VolumeWriters {
   readonly #folder: string;
   readonly #host: VolumeWritersHost;
   readonly #clock: Clock;
-  readonly #disk: VolumeProcessMachine['disk'];
+  readonly #disk: VolumeProcessPorts['disk'];
   readonly #kernel: VolumeKernel;
   readonly #ticking: PeriodicLoop;
   readonly #trimming: PeriodicLoop;
@@ -108,13 +108,13 @@ export class VolumeWriters {
   #unusedSinceMs = new Map<string, number>();
 
   /** `folder` is the `volumes` folder in the data directory. */
-  constructor({ clock, disk, kernel }: VolumeProcessMachine, folder: string, host: VolumeWritersHost) {
+  constructor({ clock, disk, kernel }: VolumeProcessPorts, folder: string, host: VolumeWritersHost) {
     this.#clock = clock;
     this.#disk = disk;
     this.#kernel = kernel;
     this.#folder = folder;
     this.#host = host;
-    this.#ticking = createLoop({ clock, pauseMs: WRITER_TICK_MS, look: () => this.#tick() });
+    this.#ticking = createLoop({ clock, pauseMs: VOLUME_WRITER_TICK_MS, look: () => this.#tick() });
     this.#trimming = createLoop({ clock, pauseMs: TRIM_MS, look: () => this.#trim() });
   }
 
@@ -348,7 +348,7 @@ export class VolumeWriters {
       if (type !== '') {
         const isBlank = first.every((byte) => byte === 0);
         if (isBlank && record.formatted === true) throw emptyFault(record);
-        if (isBlank || (record.formatted !== true && isHalfFormatted(first, type)))
+        if (isBlank || (record.formatted !== true && isFormatInterrupted(first, type)))
           await this.#kernel.format(loop, type);
         else await this.#kernel.growUnmounted(loop, type, Buffer.from(first), record.bytes);
       }
@@ -464,7 +464,7 @@ export class VolumeWriters {
     await this.#disk.removeEmptyFolder(folder).catch(() => undefined);
     if (served === undefined) return;
     served.volume.closeWriter();
-    const until = this.#clock.monotonicMs() + WRITER_CLOSE_TIMEOUT_MS;
+    const until = this.#clock.monotonicMs() + VOLUME_WRITER_CLOSE_TIMEOUT_MS;
     while (!served.volume.hasEnded && this.#clock.monotonicMs() < until) await pause(this.#clock, 10);
     served.volume.file.close();
     this.served.delete(id);

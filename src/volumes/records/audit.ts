@@ -5,20 +5,25 @@
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { cloneSnapshotName, type VolumeRecord } from '#src/volumes/record.ts';
+import { cloneSourceSnapshotName, type VolumeRecord } from '#src/volumes/record.ts';
 import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
 import {
   auditVolumeRecord,
-  isOfEarlierCluster,
-  isRecordOlderThanCopies,
-  reconcileRestoredRecord,
-  recordForFoundCopies,
-  continueFromSetAsideCopy,
+  isVolumeFromBeforeRestore,
+  isVolumeRecordStale,
+  reconcileRestoredVolumeRecord,
+  volumeRecordForOrphanCopies,
+  continueFromQuarantinedCopy,
   type VolumeCopyMetadata,
 } from './lineage.ts';
 import type { VolumeRecords } from './records.ts';
-import { COPY_REPLACE_DELAY_MS } from './placement.ts';
-import { reportedCopyMetadata, nodesYetToReport, listSetAsideCopies, type NodeStorageReports } from './reports.ts';
+import { VOLUME_COPY_REPLACE_DELAY_MS } from './placement.ts';
+import {
+  reportedCopyMetadata,
+  nodesYetToReportVolume,
+  listQuarantinedCopies,
+  type NodeStorageReports,
+} from './reports.ts';
 
 /** The placeholder that replaces the cluster id in a volume record that is older than the volume's copies. */
 const OUTDATED = 'outdated';
@@ -63,8 +68,10 @@ export function createVolumeRecordAudit(options: {
       if (cluster === undefined) return rooms;
       for (const record of all) {
         // No writer needs this volume yet, so wait for unreachable nodes, which may have the newest copy.
-        const isAwaited = record.copies.some(({ node }) => !rooms.has(node) && awayMs(node) < COPY_REPLACE_DELAY_MS);
-        if (isAwaited && isOfEarlierCluster(record, cluster)) continue;
+        const isAwaited = record.copies.some(
+          ({ node }) => !rooms.has(node) && awayMs(node) < VOLUME_COPY_REPLACE_DELAY_MS,
+        );
+        if (isAwaited && isVolumeFromBeforeRestore(record, cluster)) continue;
         await store(record, correctVolumeRecord(withoutUnusedClones(record, all), rooms, cluster)).catch(
           (error: unknown) =>
             log.debug('the record of a volume is not corrected yet', {
@@ -74,7 +81,7 @@ export function createVolumeRecordAudit(options: {
         );
       }
       for (const [id, facts] of unknownCopies(all, rooms, cluster)) {
-        await records.create(recordForFoundCopies(id, facts));
+        await records.create(volumeRecordForOrphanCopies(id, facts));
         log.warn('nodes have a volume that the restored cluster did not know', { volume: id });
       }
       return rooms;
@@ -88,7 +95,7 @@ export function createVolumeRecordAudit(options: {
       if (record === undefined || record.cluster === cluster || to.generation === record.generation) return;
       const rooms = await options.rooms();
       const isOld =
-        record.cluster !== undefined || isRecordOlderThanCopies(record, reportedCopyMetadata(record, rooms), cluster);
+        record.cluster !== undefined || isVolumeRecordStale(record, reportedCopyMetadata(record, rooms), cluster);
       if (!isOld) return;
       // The volume record has changed, so the volume process retries its request with the new record.
       if (await store(record, correctVolumeRecord(record, rooms, cluster))) return;
@@ -98,7 +105,7 @@ export function createVolumeRecordAudit(options: {
     async choose(record, order) {
       const rooms = await options.rooms();
       const node = 'use' in order ? order.use : order.discard;
-      const all = listSetAsideCopies(record, rooms);
+      const all = listQuarantinedCopies(record, rooms);
       const { name } = all.find((one) => one.node === node) ?? refuse(noneOn(node, all));
       if ('discard' in order) {
         await store(record, { ...record, discarded: [...(record.discarded ?? []), { node, name }] });
@@ -110,7 +117,7 @@ export function createVolumeRecordAudit(options: {
         return refuse('a node with a copy runs an earlier release, which would overwrite it: upgrade that node first');
       await store(
         record,
-        continueFromSetAsideCopy({ ...record, ...(cluster !== undefined && { cluster }) }, node, { ...facts, name }),
+        continueFromQuarantinedCopy({ ...record, ...(cluster !== undefined && { cluster }) }, node, { ...facts, name }),
       );
     },
   };
@@ -122,8 +129,8 @@ export function createVolumeRecordAudit(options: {
  */
 function withoutUnusedClones(record: VolumeRecord, all: readonly VolumeRecord[]): VolumeRecord {
   const isUnused = (name: string): boolean =>
-    name.startsWith(cloneSnapshotName('')) &&
-    !all.some(({ id, source }) => source !== undefined && cloneSnapshotName(id) === name);
+    name.startsWith(cloneSourceSnapshotName('')) &&
+    !all.some(({ id, source }) => source !== undefined && cloneSourceSnapshotName(id) === name);
   return { ...record, snapshots: record.snapshots.filter(({ id }) => !isUnused(id)) };
 }
 
@@ -148,13 +155,13 @@ export function correctVolumeRecord(
   safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
 ): VolumeRecord | undefined {
   const facts = reportedCopyMetadata(record, rooms);
-  const isLate = nodesYetToReport(record, rooms).length > 0;
+  const isLate = nodesYetToReportVolume(record, rooms).length > 0;
   // A node that runs an earlier release would not switch its volume copy to a new epoch.
   const isMixed = record.copies.some(({ node }) => isOfEarlierRelease(node, rooms));
-  if (isOfEarlierCluster(record, cluster) && !isMixed)
-    return isLate ? undefined : reconcileRestoredRecord(record, facts, cluster, safe);
+  if (isVolumeFromBeforeRestore(record, cluster) && !isMixed)
+    return isLate ? undefined : reconcileRestoredVolumeRecord(record, facts, cluster, safe);
   // All writers are stopped first, so that the copies no longer change.
-  if (!isMixed && isRecordOlderThanCopies(record, facts, cluster)) return { ...record, cluster: OUTDATED };
+  if (!isMixed && isVolumeRecordStale(record, facts, cluster)) return { ...record, cluster: OUTDATED };
   if (record.cluster === undefined && isLate) return undefined;
   const { discarded = [], ...rest } = auditVolumeRecord(record, facts, safe);
   const isLeft = ({ node, name }: (typeof discarded)[number]): boolean => {
@@ -174,7 +181,7 @@ const isSame = (a: object, b: object): boolean => {
 
 function whyUncompared(record: VolumeRecord, rooms: NodeStorageReports): string {
   const { id, copies } = record;
-  const late = nodesYetToReport(record, rooms);
+  const late = nodesYetToReportVolume(record, rooms);
   const away = copies.flatMap(({ node, state }) => (state === 'whole' && !rooms.has(node) ? [node] : []));
   const waited = late.length > 0 ? late : away;
   if (waited.length > 0)

@@ -3,28 +3,33 @@ import { fanOut } from '#src/base/fan-out.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { awaitsVerification, hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
+import { hostsVolume, isVolumeVerifyPending, type VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeRecords, VolumesState } from './records.ts';
-import { VOLUME_COPIES_MAX, auditVolumeRecord, isOfEarlierCluster } from './lineage.ts';
+import { VOLUME_COPIES_MAX, auditVolumeRecord, isVolumeFromBeforeRestore } from './lineage.ts';
 import {
-  STORAGE_REPORT_METHOD,
+  STORAGE_REPORT_RPC,
   type AgentVolumePermission,
   type NodeVolumeUpdate,
   type VolumeClusterRequest,
   type NodeStorageReport,
 } from './messages.ts';
 import {
-  chooseCopyNodes,
-  replaceLostCopies,
-  addOrRemoveCopy,
+  chooseNodesForVolumeCopies,
+  replaceLostVolumeCopies,
+  addOrRemoveVolumeCopy,
   type VolumeCopyCommand,
-  type CopyCandidateNode,
+  type VolumeCopyCandidateNode,
 } from './placement.ts';
 import { checkAgentVolumeChange } from './allowed-changes.ts';
 import { createVolumeRecordAudit, type VolumeRecordAudit } from './audit.ts';
-import { confirmedCopies, reportedCopyMetadata, RUNNING_WRITER_STATES, type NodeStorageReports } from './reports.ts';
+import {
+  confirmedVolumeCopies,
+  reportedCopyMetadata,
+  RUNNING_VOLUME_WRITER_STATES,
+  type NodeStorageReports,
+} from './reports.ts';
 
-export { RUNNING_WRITER_STATES as SERVES };
+export { RUNNING_VOLUME_WRITER_STATES as SERVES };
 
 export const STORAGE_REPORT_TIMEOUT_MS = 2000;
 const GIBIBYTE = 1024 ** 3;
@@ -69,12 +74,12 @@ export function createVolumesController(options: {
 
   async function rooms(nodes: readonly string[] = carriers()): Promise<Map<string, NodeStorageReport>> {
     const { answers } = await fanOut(nodes, (node) =>
-      peers.request(node, STORAGE_REPORT_METHOD, {}, { timeoutMs: STORAGE_REPORT_TIMEOUT_MS }),
+      peers.request(node, STORAGE_REPORT_RPC, {}, { timeoutMs: STORAGE_REPORT_TIMEOUT_MS }),
     );
     return new Map(answers.map(({ node, answer }) => [node, answer as NodeStorageReport]));
   }
 
-  const placesOf = (found: NodeStorageReports): CopyCandidateNode[] =>
+  const placesOf = (found: NodeStorageReports): VolumeCopyCandidateNode[] =>
     [...found].map(([node, { freeBytes }]) => ({ node, freeBytes, zone: zoneOf(node) }));
   const { beforeWriter, ...audit } = createVolumeRecordAudit({ records, cluster, rooms, log });
 
@@ -96,7 +101,7 @@ export function createVolumesController(options: {
     // record then gets no cluster id, so that it is compared with the copies.
     const isKnown = [...found.values()].some(({ states }) => (states[id]?.copy?.even ?? 0) > 0);
     const all = placesOf(found);
-    const chosen = chooseCopyNodes(all, { bytes, count: copies, first: node });
+    const chosen = chooseNodesForVolumeCopies(all, { bytes, count: copies, first: node });
     if (all.length === 0) {
       const lacks = [...records.local().places].flatMap(([name, { missing }]) =>
         missing ? `${name}: ${missing}` : [],
@@ -173,10 +178,10 @@ export function createVolumesController(options: {
     )
       return;
     const room = await peers
-      .request(home, STORAGE_REPORT_METHOD, {}, { timeoutMs: STORAGE_REPORT_TIMEOUT_MS })
+      .request(home, STORAGE_REPORT_RPC, {}, { timeoutMs: STORAGE_REPORT_TIMEOUT_MS })
       .catch(() => undefined);
     const state = (room as NodeStorageReport | undefined)?.states[id]?.state;
-    if (state !== undefined && RUNNING_WRITER_STATES.has(state))
+    if (state !== undefined && RUNNING_VOLUME_WRITER_STATES.has(state))
       throw new Fault('VOLUME_CHANGE', `the files of the volume ${id} are served by ${home}`, 'later');
   }
 
@@ -211,19 +216,19 @@ export function createVolumesController(options: {
       const { records: known } = await records.confirmed();
       const record = known.find((one) => one.id === id);
       if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
-      const to = applyCopyCommand(record, wanted, { rooms: found, places: placesOf(found), cluster });
+      const to = applyVolumeCopyCommand(record, wanted, { rooms: found, places: placesOf(found), cluster });
       return await records.change({ id, revision: record.revision ?? 0, to }, true);
     },
     async verify(record) {
       const { id, revision = 0, verifyRequest = 0 } = record;
-      const confirmed = confirmedCopies(record, await rooms());
+      const confirmed = confirmedVolumeCopies(record, await rooms());
       if (confirmed.length < 2)
         throw new Fault(
           'VOLUME_COPIES',
           `a comparison needs two in-sync copies on nodes that answer, and there ${confirmed.length === 0 ? 'is none' : `is only the one on ${confirmed[0]}`}: see 'kontiki volume'`,
           'never',
         );
-      if (!awaitsVerification(record))
+      if (!isVolumeVerifyPending(record))
         await records.change({ id, revision, to: { ...record, verifyRequest: verifyRequest + 1 } }, true);
     },
     async mend(awayMs) {
@@ -232,12 +237,12 @@ export function createVolumesController(options: {
         .records.filter(
           ({ copies, wanted }) => copies.length !== wanted || copies.some((copy) => awayMs(copy.node) > 0),
         )
-        .filter((record) => !isOfEarlierCluster(record, cluster));
+        .filter((record) => !isVolumeFromBeforeRestore(record, cluster));
       if (needy.length === 0) return;
       const found = await rooms();
       for (const stored of needy) {
         const record = auditVolumeRecord(stored, reportedCopyMetadata(stored, found));
-        const copies = replaceLostCopies(record, { awayMs, places: placesOf(found) });
+        const copies = replaceLostVolumeCopies(record, { awayMs, places: placesOf(found) });
         if (copies === undefined) continue;
         const { id, revision = 0 } = record;
         try {
@@ -255,20 +260,24 @@ export function createVolumesController(options: {
  * Applies an administrator's command to add or remove a volume copy. A copy is removed only if the node of another copy
  * has confirmed that copy. Faults: VOLUME_COPIES.
  */
-export function applyCopyCommand(
+export function applyVolumeCopyCommand(
   stored: VolumeRecord,
   order: VolumeCopyCommand,
-  { rooms, places, cluster }: { rooms: NodeStorageReports; places: CopyCandidateNode[]; cluster: string | undefined },
+  {
+    rooms,
+    places,
+    cluster,
+  }: { rooms: NodeStorageReports; places: VolumeCopyCandidateNode[]; cluster: string | undefined },
 ): VolumeRecord {
-  if (isOfEarlierCluster(stored, cluster))
+  if (isVolumeFromBeforeRestore(stored, cluster))
     throw new Fault(
       'VOLUME_COPIES',
       'its copies are not compared with the restored cluster yet: start their nodes',
       'later',
     );
   const record = auditVolumeRecord(stored, reportedCopyMetadata(stored, rooms));
-  const confirmed = confirmedCopies(record, rooms);
-  return addOrRemoveCopy(
+  const confirmed = confirmedVolumeCopies(record, rooms);
+  return addOrRemoveVolumeCopy(
     record,
     order,
     order.remove === undefined ? places : places.filter(({ node }) => confirmed.includes(node)),

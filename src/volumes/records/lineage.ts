@@ -11,8 +11,8 @@
  * another lacks has the higher mark.
  */
 import { isBackupSnapshot, type VolumeCopy, type VolumeLineage, type VolumeRecord } from '#src/volumes/record.ts';
-import { firstMarkOfGeneration } from '#src/volumes/replication/messages.ts';
-import { isCopyInStepWithSource, UNKNOWN_SINCE_MARK } from '#src/volumes/replication/proof.ts';
+import { firstSyncMarkOfGeneration } from '#src/volumes/replication/messages.ts';
+import { isCopyInStepWithSource, UNKNOWN_COPY_SYNC_MARK } from '#src/volumes/replication/proof.ts';
 import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
 
 export const VOLUME_COPIES_MAX = 3;
@@ -56,7 +56,7 @@ export type CopyMetadataByNode = ReadonlyMap<string, VolumeCopyMetadata>;
  * Whether a volume record predates a cluster recovery or restore, and has not been compared with the volume's copies
  * yet.
  */
-export const isOfEarlierCluster = (record: VolumeRecord, cluster: string | undefined): boolean =>
+export const isVolumeFromBeforeRestore = (record: VolumeRecord, cluster: string | undefined): boolean =>
   cluster !== undefined && (record.cluster ?? cluster) !== cluster;
 
 const epochsOf = ({ epoch, earlier }: VolumeLineage): VolumeLineage['earlier'] => [
@@ -98,7 +98,7 @@ export function isCopyWithinLineage(
 }
 
 /** Whether a volume's copies are newer than its record, although the record names the current cluster or no cluster. */
-export function isRecordOlderThanCopies(record: VolumeRecord, facts: CopyMetadataByNode, cluster: string): boolean {
+export function isVolumeRecordStale(record: VolumeRecord, facts: CopyMetadataByNode, cluster: string): boolean {
   return [...facts].some(([node, copy]) => {
     if (copy.even === 0) return false;
     if (record.cluster === undefined && (copy.cluster ?? cluster) !== cluster) return true;
@@ -116,7 +116,7 @@ export function isRecordOlderThanCopies(record: VolumeRecord, facts: CopyMetadat
  * back. Otherwise a new epoch begins with a generation above every reported one, which fences writers from before the
  * restore. Copies that do not respond are marked as behind, and check themselves against the lineage when they return.
  */
-export function reconcileRestoredRecord(
+export function reconcileRestoredVolumeRecord(
   record: VolumeRecord,
   facts: CopyMetadataByNode,
   cluster: string,
@@ -133,7 +133,9 @@ export function reconcileRestoredRecord(
   const [newest] = written.toSorted((a, b) => isInLine(b) - isInLine(a) || b[1].even - a[1].even);
   const isCurrent = ([node, { even }]: [string, VolumeCopyMetadata]): boolean => {
     const copy = record.copies.find((one) => one.node === node);
-    return copy?.state === 'whole' || (even >= firstMarkOfGeneration(record.generation) && even > (copy?.since ?? 0));
+    return (
+      copy?.state === 'whole' || (even >= firstSyncMarkOfGeneration(record.generation) && even > (copy?.since ?? 0))
+    );
   };
   if (record.formatted === true && !written.some(isCurrent)) return undefined;
   const basis = newest?.[1];
@@ -153,7 +155,7 @@ export function reconcileRestoredRecord(
  * Makes the volume continue from a copy that was set aside on this node. The copies in use then have writes outside the
  * lineage, and are set aside in turn.
  */
-export function continueFromSetAsideCopy(
+export function continueFromQuarantinedCopy(
   stored: VolumeRecord,
   node: string,
   aside: VolumeCopyMetadata & { name: string },
@@ -191,7 +193,7 @@ function copiesWith(record: VolumeRecord, whole: readonly string[]): VolumeCopy[
   const others = record.copies.filter(({ node }) => !whole.includes(node));
   return [
     ...whole.map((node): VolumeCopy => ({ node, state: 'whole' })),
-    ...others.map(({ node }): VolumeCopy => ({ node, state: 'behind', since: UNKNOWN_SINCE_MARK })),
+    ...others.map(({ node }): VolumeCopy => ({ node, state: 'behind', since: UNKNOWN_COPY_SYNC_MARK })),
   ].slice(0, Math.min(VOLUME_COPIES_MAX, Math.max(record.wanted, whole.length)));
 }
 
@@ -199,7 +201,7 @@ function copiesWith(record: VolumeRecord, whole: readonly string[]): VolumeCopy[
  * Builds a record for the copies of a volume that was created after the state from which the cluster was restored. The
  * record still has to be reconciled.
  */
-export function recordForFoundCopies(id: string, facts: CopyMetadataByNode): VolumeRecord {
+export function volumeRecordForOrphanCopies(id: string, facts: CopyMetadataByNode): VolumeRecord {
   const copies = [...facts.keys()].slice(0, VOLUME_COPIES_MAX).map((node): VolumeCopy => ({ node, state: 'whole' }));
   const { bytes, cluster = '', shared } = [...facts.values()][0]!;
   return {
@@ -242,7 +244,7 @@ export function auditVolumeRecord(
     if (copy.state !== 'whole' || own === undefined) return copy;
     const isProven = own === newest || own.even === 0 || safe.isProven(isCopyInStepWithSource(own, newest!));
     if (mayDemote && (isEmpty(copy) || !isProven))
-      return { node: copy.node, state: 'behind', since: UNKNOWN_SINCE_MARK };
+      return { node: copy.node, state: 'behind', since: UNKNOWN_COPY_SYNC_MARK };
     if (mayDemote && own.even > 0 && own.even < newest!.even)
       return { node: copy.node, state: 'behind', since: own.even };
     const { isEmpty: _before, ...rest } = copy;

@@ -5,9 +5,9 @@
 import type { VolumeRecord, VolumeVerifyProgress } from '#src/volumes/record.ts';
 import type { VolumeCopyMetadata } from './lineage.ts';
 
-export const VOLUME_REQUEST_METHOD = 'volumes.ask';
+export const VOLUME_REQUEST_RPC = 'volumes.ask';
 /** The method by which a server requests the storage report of each node that has a volume process. */
-export const STORAGE_REPORT_METHOD = 'volumes.room';
+export const STORAGE_REPORT_RPC = 'volumes.room';
 
 export type VolumeClusterRequest =
   | { change: { id: string; revision: number; to: VolumeRecord } }
@@ -60,7 +60,7 @@ export interface VolumeCopyReport {
   revision?: number;
   /** Why the copy cannot be opened. */
   trouble?: string;
-  setAside?: SetAsideCopyReport[];
+  setAside?: QuarantinedCopyReport[];
   /** The bytes used by a removed volume copy, which are freed when the space is needed. */
   removed?: number;
   /** Reported by the writer: the number of 1 MiB regions that each copy lacks. */
@@ -72,7 +72,7 @@ export interface VolumeCopyReport {
 }
 
 /** A copy with writes that the volume in use may not have. */
-export interface SetAsideCopyReport {
+export interface QuarantinedCopyReport {
   name: string;
   /** The time of the copy's last write, in ISO 8601. */
   writtenAt: string;
@@ -89,10 +89,10 @@ export interface NodeStorageReport {
 }
 
 /** The value of `mark` when the cluster's last volume has been deleted, but nodes still run volume processes. */
-export const NO_VOLUMES_MARK = 'unused';
+export const NO_VOLUMES_STATE_MARKER = 'unused';
 
 /** A node's interface to the cluster for volume requests. */
-export interface VolumesCluster {
+export interface VolumeClusterClient {
   /**
    * Returns a token that changes with every change to a record or a process address. Undefined if the cluster has no
    * replicated volumes, no claim for one and no volume processes.

@@ -3,14 +3,19 @@
  * Pure.
  */
 import { Fault } from '#src/base/fault.ts';
-import { isBackupSnapshot, currentCopyMismatch, type VolumeRecord, type VolumeCopy } from '#src/volumes/record.ts';
+import {
+  isBackupSnapshot,
+  currentVolumeCopyMismatch,
+  type VolumeRecord,
+  type VolumeCopy,
+} from '#src/volumes/record.ts';
 import { VOLUME_COPIES_MAX } from './lineage.ts';
 
 /** A copy whose node has been unreachable for this long is recreated on another node. */
-export const COPY_REPLACE_DELAY_MS = 600_000;
+export const VOLUME_COPY_REPLACE_DELAY_MS = 600_000;
 
 /** A node whose volume process can host copies. */
-export interface CopyCandidateNode {
+export interface VolumeCopyCandidateNode {
   node: string;
   /** The free space of its disk, minus what its other copies may still grow to. */
   freeBytes: number;
@@ -21,18 +26,18 @@ export interface CopyCandidateNode {
  * Chooses the best nodes for further copies: first the Pod's node, then one in each zone, then the emptiest disks.
  * Returns fewer than `count` if the other nodes have no space.
  */
-export function chooseCopyNodes(
-  places: readonly CopyCandidateNode[],
-  wanted: { bytes: number; count: number; first?: string | undefined; taken?: readonly CopyCandidateNode[] },
-): CopyCandidateNode[] {
+export function chooseNodesForVolumeCopies(
+  places: readonly VolumeCopyCandidateNode[],
+  wanted: { bytes: number; count: number; first?: string | undefined; taken?: readonly VolumeCopyCandidateNode[] },
+): VolumeCopyCandidateNode[] {
   const { bytes, count, first, taken = [] } = wanted;
-  const chosen: CopyCandidateNode[] = [];
+  const chosen: VolumeCopyCandidateNode[] = [];
   const left = places.filter(
     ({ node, freeBytes }) => freeBytes >= bytes && !taken.some((other) => other.node === node),
   );
   while (chosen.length < count && left.length > 0) {
     const zones = new Set([...taken, ...chosen].map(({ zone }) => zone));
-    const cost = ({ node, zone }: CopyCandidateNode): number =>
+    const cost = ({ node, zone }: VolumeCopyCandidateNode): number =>
       node === first ? 0 : zone !== undefined && zones.has(zone) ? 2 : 1;
     left.sort((a, b) => cost(a) - cost(b) || b.freeBytes - a.freeBytes || (a.node < b.node ? -1 : 1));
     chosen.push(left.shift()!);
@@ -44,12 +49,12 @@ export function chooseCopyNodes(
  * Returns a volume's copies after replacing those on lost nodes, or undefined if nothing changes. `awayMs` is 0 for a
  * live node, and Infinity for one that has left the cluster. A copy that may return is kept until it has a replacement.
  */
-export function replaceLostCopies(
+export function replaceLostVolumeCopies(
   record: VolumeRecord,
-  { awayMs, places }: { awayMs: (node: string) => number; places: readonly CopyCandidateNode[] },
+  { awayMs, places }: { awayMs: (node: string) => number; places: readonly VolumeCopyCandidateNode[] },
 ): VolumeCopy[] | undefined {
   const { copies, wanted, writer, bytes } = record;
-  const isLost = ({ node }: VolumeCopy): boolean => awayMs(node) >= COPY_REPLACE_DELAY_MS;
+  const isLost = ({ node }: VolumeCopy): boolean => awayMs(node) >= VOLUME_COPY_REPLACE_DELAY_MS;
   // If only copies on lost nodes have the data, nothing is replaced until one of those nodes returns.
   if (!copies.some((copy) => copy.state === 'whole' && copy.isEmpty !== true && !isLost(copy))) return undefined;
   // An in-sync copy is not removed while there is a writer, because the writer waits for it until the writer itself has
@@ -67,7 +72,7 @@ export function replaceLostCopies(
   const kept = copies.filter((copy) => mayGo(copy) && isNeeded(copy));
   const count = Math.min(wanted, VOLUME_COPIES_MAX - kept.length) - firm.length;
   const taken = copies.map(({ node }) => places.find((place) => place.node === node) ?? { node, freeBytes: 0 });
-  const added = chooseCopyNodes(places, { bytes, count, taken }).map(({ node }): VolumeCopy => ({
+  const added = chooseNodesForVolumeCopies(places, { bytes, count, taken }).map(({ node }): VolumeCopy => ({
     node,
     state: 'behind',
   }));
@@ -104,10 +109,10 @@ export function snapshotsOnlyOnNode(
  * Returns the record after adding or removing a copy. `places` lists the nodes that respond. Faults: VOLUME_COPIES with
  * the reason.
  */
-export function addOrRemoveCopy(
+export function addOrRemoveVolumeCopy(
   record: VolumeRecord,
   order: VolumeCopyCommand,
-  places: readonly CopyCandidateNode[],
+  places: readonly VolumeCopyCandidateNode[],
 ): VolumeRecord {
   const { copies, wanted, bytes, snapshots } = record;
   const refuse = (why: string): never => {
@@ -131,12 +136,12 @@ export function addOrRemoveCopy(
     }));
     const kept = without.filter(({ id, nodes }) => nodes?.length !== 0 || !isBackupSnapshot(id));
     const { mismatch: _before, ...rest } = record;
-    const mismatch = currentCopyMismatch({ ...record, copies: left });
+    const mismatch = currentVolumeCopyMismatch({ ...record, copies: left });
     // Request a new verification, because the remaining copies may be equal.
     const recheck = mismatch && { mismatch, verifyRequest: (record.verifyRequest ?? 0) + 1 };
     return { ...rest, ...recheck, copies: left, wanted: left.length, snapshots: kept };
   }
-  if (currentCopyMismatch(record) !== undefined)
+  if (currentVolumeCopyMismatch(record) !== undefined)
     refuse(
       "its copies differ, so a new one might be filled from the wrong one: remove that first, and run 'kontiki volume verify'",
     );
@@ -146,7 +151,7 @@ export function addOrRemoveCopy(
   if (here.includes(add)) refuse(`${add} has a copy of it already`);
   const possible = places.filter(({ node }) => add === '' || node === add);
   const taken = here.map((node) => places.find((place) => place.node === node) ?? { node, freeBytes: 0 });
-  const [place] = chooseCopyNodes(possible, { bytes, count: 1, taken });
+  const [place] = chooseNodesForVolumeCopies(possible, { bytes, count: 1, taken });
   if (place === undefined)
     return refuse(
       add === '' ? 'no further node has room for a copy' : `${add} does not answer, or has no room for a copy`,
@@ -163,7 +168,7 @@ export function describeNodeLossCost(record: VolumeRecord, isThere: (node: strin
     return `its data is gone from ${copies.flatMap(({ node, isEmpty }) => (isEmpty === true ? [node] : [])).join(' and ')}`;
   const there = whole.filter(({ node }) => isThere(node));
   if (there.length === 0) return `cannot be used until ${whole.map(({ node }) => node).join(' or ')} is back`;
-  if (currentCopyMismatch(record) !== undefined) return 'its copies differ, so a failover may damage the data';
+  if (currentVolumeCopyMismatch(record) !== undefined) return 'its copies differ, so a failover may damage the data';
   if (there.length === 1)
     return `the loss of ${there[0]!.node} loses the data${wanted === 1 ? ' (it has one copy)' : ''}`;
   return there.length === 2 ? 'any node may be lost' : `any ${there.length - 1} nodes may be lost`;

@@ -10,13 +10,13 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { VolumeProcess, VolumeProcessLink } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import {
-  NO_VOLUMES_MARK,
+  NO_VOLUMES_STATE_MARKER,
   type VolumeProcessEndpoint,
   type VolumeCopyReport,
   type NodeVolumeUpdate,
   type VolumeClusterRequest,
   type NodeStorageReport,
-  type VolumesCluster,
+  type VolumeClusterClient,
 } from './messages.ts';
 import { applyVolumeProblemReport, type VolumeProblemReport } from './process-problems.ts';
 import type { ProblemKind, ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -84,7 +84,7 @@ interface ProcessMessage {
 
 export function createVolumeProcessSupervisor(options: {
   process: VolumeProcess;
-  cluster: VolumesCluster;
+  cluster: VolumeClusterClient;
   clock: Clock;
   log: Log;
   nodeName: string;
@@ -256,7 +256,7 @@ export function createVolumeProcessSupervisor(options: {
     const mark = cluster.mark();
     const restMs = clock.shared?.(UNUSED_POLL_MS) ?? UNUSED_POLL_MS;
     if (mark === undefined) return restMs;
-    if (mark !== NO_VOLUMES_MARK) {
+    if (mark !== NO_VOLUMES_STATE_MARKER) {
       unusedSinceMs = undefined;
       isResting = false;
     } else if (await rest()) return restMs;

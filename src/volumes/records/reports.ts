@@ -4,9 +4,9 @@
  */
 import {
   isBackupSnapshot,
-  currentCopyMismatch,
-  snapshotsToKeep,
-  type SetAsideCopyView,
+  currentVolumeCopyMismatch,
+  volumeSnapshotsToKeep,
+  type QuarantinedCopyView,
   type VolumeCopy,
   type VolumeRecord,
   type VolumeView,
@@ -15,7 +15,7 @@ import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from '#src/volumes/replicati
 import {
   auditVolumeRecord,
   isCopyWithinLineage,
-  isOfEarlierCluster,
+  isVolumeFromBeforeRestore,
   type VolumeCopyMetadata,
   type CopyMetadataByNode,
 } from './lineage.ts';
@@ -26,7 +26,7 @@ import { describeNodeLossCost, snapshotsOnlyOnNode } from './placement.ts';
 export type NodeStorageReports = ReadonlyMap<string, NodeStorageReport>;
 
 /** The states of a running writer. */
-export const RUNNING_WRITER_STATES: ReadonlySet<string> = new Set(['greeting', 'evening', 'serving']);
+export const RUNNING_VOLUME_WRITER_STATES: ReadonlySet<string> = new Set(['greeting', 'evening', 'serving']);
 
 const isNamed = ({ copies }: VolumeRecord, node: string): boolean => copies.some((copy) => copy.node === node);
 
@@ -44,7 +44,7 @@ export function reportedCopyMetadata(record: VolumeRecord, rooms: NodeStorageRep
 }
 
 /** Returns the responding nodes that have a copy but have not yet reported on it under this revision. */
-export function nodesYetToReport(record: VolumeRecord, rooms: NodeStorageReports): string[] {
+export function nodesYetToReportVolume(record: VolumeRecord, rooms: NodeStorageReports): string[] {
   return record.copies.flatMap(({ node }) => {
     const room = rooms.get(node);
     return room?.reportsCopies === true && room.states[record.id]?.revision !== record.revision ? [node] : [];
@@ -55,7 +55,7 @@ export function nodesYetToReport(record: VolumeRecord, rooms: NodeStorageReports
  * Returns the in-sync copies that their nodes have confirmed. Nodes of earlier releases cannot confirm, so their copies
  * are included if the node responds.
  */
-export function confirmedCopies(record: VolumeRecord, rooms: NodeStorageReports): string[] {
+export function confirmedVolumeCopies(record: VolumeRecord, rooms: NodeStorageReports): string[] {
   return record.copies.flatMap(({ node, state, from, isEmpty }) => {
     const room = rooms.get(node);
     if (state !== 'whole' || isEmpty === true || room === undefined) return [];
@@ -73,16 +73,16 @@ export function buildVolumeView(
   cluster: string | undefined,
   safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
 ): VolumeView {
-  const isUncompared = isOfEarlierCluster(stored, cluster);
+  const isUncompared = isVolumeFromBeforeRestore(stored, cluster);
   const facts = reportedCopyMetadata(stored, rooms);
   const record = isUncompared ? withEmptyCopies(stored, facts) : auditVolumeRecord(stored, facts, safe);
   const { id, bytes, wanted, generation, writer, snapshots } = record;
-  const confirmed = isUncompared ? [] : safe.confirmed(confirmedCopies(record, rooms), record);
+  const confirmed = isUncompared ? [] : safe.confirmed(confirmedVolumeCopies(record, rooms), record);
   const written = rooms.get(writer ?? '')?.states[id];
   const lostSnapshots = snapshots.filter(({ id: name, nodes }) => nodes?.length === 0 && !isBackupSnapshot(name));
-  const setAside = listSetAsideCopies(record, rooms);
+  const setAside = listQuarantinedCopies(record, rooms);
   const { verifyRequest, verified } = record;
-  const mismatch = currentCopyMismatch(record);
+  const mismatch = currentVolumeCopyMismatch(record);
   const undecided = [...rooms].flatMap(([node, { states }]) => {
     const { copy } = states[id] ?? {};
     return copy !== undefined && copy.even > 0 && (isUncompared || !isCopyWithinLineage(copy, record, node))
@@ -97,7 +97,7 @@ export function buildVolumeView(
     ...(writer !== undefined && { writer }),
     ...(writer !== undefined &&
       rooms.has(writer) &&
-      !RUNNING_WRITER_STATES.has(written?.state ?? '') && { isUnmounted: true }),
+      !RUNNING_VOLUME_WRITER_STATES.has(written?.state ?? '') && { isUnmounted: true }),
     ...(snapshots.length > 0 && { snapshots: snapshots.length }),
     ...(lostSnapshots.length > 0 && { lostSnapshots: lostSnapshots.map((snapshot) => snapshot.id) }),
     ...(record.isDeleted && { isDeleted: true }),
@@ -114,7 +114,7 @@ export function buildVolumeView(
       const isUnconfirmed = state === 'whole' && isThere && isEmpty !== true && !confirmed.includes(node);
       const { trouble, receivedMiB } = rooms.get(node)?.states[id] ?? {};
       const lastSnapshots = snapshotsOnlyOnNode(record, node, (other) => rooms.has(other));
-      const missingSnapshots = snapshotsToKeep(record).filter(({ nodes = [] }) => !nodes.includes(node)).length;
+      const missingSnapshots = volumeSnapshotsToKeep(record).filter(({ nodes = [] }) => !nodes.includes(node)).length;
       return {
         node,
         state: isEmpty === true ? 'behind' : state,
@@ -144,10 +144,10 @@ function withEmptyCopies(record: VolumeRecord, facts: CopyMetadataByNode): Volum
 }
 
 /** Lists a volume's set-aside copies, newest first. */
-export function listSetAsideCopies(
+export function listQuarantinedCopies(
   { id, copies, discarded = [] }: VolumeRecord,
   rooms: NodeStorageReports,
-): SetAsideCopyView[] {
+): QuarantinedCopyView[] {
   const isTaken = (node: string, name: string): boolean =>
     copies.some((copy) => copy.node === node && copy.from === name) ||
     discarded.some((one) => one.node === node && one.name === name);
@@ -161,7 +161,7 @@ export function listSetAsideCopies(
 }
 
 /** Describes what would be lost if this node left, in phrases such as "the last whole copy of NAME". */
-export function describeLossWithNode(
+export function describeVolumeLossIfNodeLeaves(
   node: string,
   view: VolumeView,
   snapshots: 'named' | 'unnamed' = 'named',

@@ -10,7 +10,7 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import type { VolumeExtent, VolumeProcess } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord, VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import type { VolumeRecords } from './records.ts';
-import type { VolumeClusterRequest, VolumesCluster } from './messages.ts';
+import type { VolumeClusterClient, VolumeClusterRequest } from './messages.ts';
 
 /** How long to wait for the volume process, which starts when the first volume is recorded. */
 const READY_MS = 30_000;
@@ -43,7 +43,7 @@ export interface VolumeContent {
 
 export function createVolumeContent(options: {
   process: VolumeProcess;
-  cluster: VolumesCluster;
+  cluster: VolumeClusterClient;
   records: VolumeRecords;
   clock: Clock;
 }): VolumeContent {

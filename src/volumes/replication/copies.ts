@@ -3,34 +3,34 @@
  * record.
  */
 import type { VolumeCopy } from '#src/volumes/record.ts';
-import type { CopyPeer, WriterCore, WriterOperation } from './core.ts';
+import type { VolumeCopyPeer, VolumeWriterCore, VolumeWriterOperation } from './core.ts';
 import {
-  COPY_UNRESPONSIVE_MS,
-  type CopyWelcome,
   type DiskError,
-  REGION_BYTES,
   regionsOfByteRange,
+  VOLUME_COPY_UNRESPONSIVE_MS,
+  VOLUME_REGION_BYTES,
+  type VolumeCopyHandshake,
 } from './messages.ts';
 import {
-  answerOperation,
-  endWriter,
-  readFromOneCopy,
+  answerVolumeOperation,
+  readFromOneVolumeCopy,
   recordMissedWrite,
-  sendOperation,
-  settleOperation,
+  sendOperationToVolumeCopy,
+  settleVolumeOperation,
+  stopVolumeWriter,
   stopWaitingForCopy,
 } from './operations.ts';
 import {
-  copyEntryAfterReturn,
+  copyEntryAfterReconnect,
   copyEntryAfterTakeover,
   copySupportsComparison,
-  expectedStateFromWelcome,
-  isAheadOfVolume,
-  isAheadOfWriter,
+  expectedCopyStateFromHandshake,
+  isCopyAheadOfVolume,
+  isCopyAheadOfWriter,
   isCopyRolledBack,
-  newestCopy,
-  provenSince,
-  UNKNOWN_SINCE_MARK,
+  newestVolumeCopy,
+  provenInSyncSinceMark,
+  UNKNOWN_COPY_SYNC_MARK,
 } from './proof.ts';
 import { extendRegionMarks } from './snapshot-chain.ts';
 
@@ -47,10 +47,10 @@ const SET_ASIDE_MS = 2000;
 const HEARTBEAT_MS = 1000;
 const IDLE_HEARTBEAT_MS = 4000;
 
-export function createCopyPeer(core: WriterCore, node: string, nowMs: number): CopyPeer {
+export function createVolumeCopyPeer(core: VolumeWriterCore, node: string, nowMs: number): VolumeCopyPeer {
   const used = [...core.peers.values()].reduce((bits, { bit }) => bits | bit, 0);
   const bit = ~used & (used + 1);
-  const peer: CopyPeer = {
+  const peer: VolumeCopyPeer = {
     node,
     bit,
     session: 0,
@@ -68,7 +68,7 @@ export function createCopyPeer(core: WriterCore, node: string, nowMs: number): C
   return peer;
 }
 
-export function sendHelloToCopy(core: WriterCore, peer: CopyPeer, nowMs: number): void {
+export function sendHelloToCopy(core: VolumeWriterCore, peer: VolumeCopyPeer, nowMs: number): void {
   core.session += 1;
   peer.session = core.session;
   peer.link = 'greeted';
@@ -79,14 +79,14 @@ export function sendHelloToCopy(core: WriterCore, peer: CopyPeer, nowMs: number)
   if ((core.counting & peer.bit) === 0) stopWaitingForCopy(core, peer, nowMs);
 }
 
-export function sendCopyHeartbeat(core: WriterCore, peer: CopyPeer, nowMs: number): void {
+export function sendCopyHeartbeat(core: VolumeWriterCore, peer: VolumeCopyPeer, nowMs: number): void {
   peer.beatMs = nowMs;
   peer.silentSinceMs ??= nowMs;
   core.send(peer, { type: 'beat', sentMs: nowMs });
 }
 
 /** Continues without a copy that is behind. The writes it misses are tracked, and the handshake is retried. */
-export function continueWithoutCopy(core: WriterCore, peer: CopyPeer, nowMs: number): void {
+export function continueWithoutVolumeCopy(core: VolumeWriterCore, peer: VolumeCopyPeer, nowMs: number): void {
   const isGreeted = peer.link === 'greeted';
   if (!isGreeted) peer.link = 'none';
   peer.joining = undefined;
@@ -95,35 +95,40 @@ export function continueWithoutCopy(core: WriterCore, peer: CopyPeer, nowMs: num
   if (!isGreeted && core.state === 'serving' && peer.trouble === undefined) sendHelloToCopy(core, peer, nowMs);
 }
 
-function postpone(peer: CopyPeer, nowMs: number, delayMs = RETRY_MS): void {
+function postpone(peer: VolumeCopyPeer, nowMs: number, delayMs = RETRY_MS): void {
   peer.trouble = 'failed';
   peer.retryMs = nowMs + delayMs;
 }
 
 /** Handles the handshake of a copy that has reconnected while the volume is in use. */
-export function handleReturnedCopy(core: WriterCore, peer: CopyPeer, welcome: CopyWelcome, nowMs: number): void {
+export function handleReconnectedVolumeCopy(
+  core: VolumeWriterCore,
+  peer: VolumeCopyPeer,
+  welcome: VolumeCopyHandshake,
+  nowMs: number,
+): void {
   const isEmpty = core.safe.isEmpty(welcome.even);
   core.isDue = true;
   peer.hasReturned = true;
-  if (isAheadOfVolume(core.entryOf(peer), welcome)) {
+  if (isCopyAheadOfVolume(core.entryOf(peer), welcome)) {
     // The copy is newer than the volume, so it receives no writes until its node has set it aside.
     postpone(peer, nowMs, SET_ASIDE_MS);
     peer.todo = undefined;
-    continueWithoutCopy(core, peer, nowMs);
+    continueWithoutVolumeCopy(core, peer, nowMs);
     return;
   }
-  if (isAheadOfWriter(welcome, core, peer.isWhole ? peer.expected : undefined)) {
-    endWriter(core, 'replaced');
+  if (isCopyAheadOfWriter(welcome, core, peer.isWhole ? peer.expected : undefined)) {
+    stopVolumeWriter(core, 'replaced');
     return;
   }
   peer.isUnproven ||= !core.safe.isProven(!isCopyRolledBack(welcome, peer.expected));
-  peer.expected = expectedStateFromWelcome(welcome);
+  peer.expected = expectedCopyStateFromHandshake(welcome);
   if ((welcome.lost || isEmpty || peer.isUnproven) && (peer.isWhole || peer.joining === 'asked')) {
     // The copy lacks acknowledged writes, so it is first marked as behind in the record, and then resynced.
     peer.link = 'none';
     peer.trouble = 'lost';
     if ([...core.peers.values()].every(({ isWhole, trouble }) => !isWhole || trouble === 'lost'))
-      endWriter(core, 'lost');
+      stopVolumeWriter(core, 'lost');
     return;
   }
   const { todo } = peer;
@@ -143,17 +148,17 @@ export function handleReturnedCopy(core: WriterCore, peer: CopyPeer, welcome: Co
   if (hasLost && !peer.isWhole) stopWaitingForCopy(core, peer, nowMs);
   else
     for (const operation of core.operations.values())
-      if ((operation.waiting & peer.bit) !== 0) sendOperation(core, peer, operation);
+      if ((operation.waiting & peer.bit) !== 0) sendOperationToVolumeCopy(core, peer, operation);
 }
 
 /**
  * Lists the regions that a copy may lack: those written since the state that it has proven, or otherwise all that were
  * ever written.
  */
-function planResync(core: WriterCore, peer: CopyPeer, welcome: CopyWelcome): void {
+function planResync(core: VolumeWriterCore, peer: VolumeCopyPeer, welcome: VolumeCopyHandshake): void {
   const entry = core.entryOf(peer);
-  const proven = provenSince(entry, welcome, core.safe);
-  const since = core.safe.isEmpty(welcome.even) || peer.isUnproven === true ? UNKNOWN_SINCE_MARK : proven;
+  const proven = provenInSyncSinceMark(entry, welcome, core.safe);
+  const since = core.safe.isEmpty(welcome.even) || peer.isUnproven === true ? UNKNOWN_COPY_SYNC_MARK : proven;
   const own = core.safe.marksOfReturned(welcome.marks);
   peer.isUnproven = false;
   peer.todo = new Set();
@@ -162,18 +167,18 @@ function planResync(core: WriterCore, peer: CopyPeer, welcome: CopyWelcome): voi
   for (let region = 0; region < core.marks.length; region += 1) {
     const ownMark = own[region] ?? 0;
     if (core.marks[region]! >= since || ownMark >= since) peer.todo.add(region);
-    if (since === UNKNOWN_SINCE_MARK && ownMark > 0 && copySupportsComparison(welcome)) peer.toCompare.add(region);
+    if (since === UNKNOWN_COPY_SYNC_MARK && ownMark > 0 && copySupportsComparison(welcome)) peer.toCompare.add(region);
   }
 }
 
 /** Schedules a damaged region to be copied again, if another copy has it. */
-export function scheduleRegionRepair(core: WriterCore, peer: CopyPeer, region: number): void {
+export function scheduleRegionRepair(core: VolumeWriterCore, peer: VolumeCopyPeer, region: number): void {
   if (core.state !== 'serving' || peer.todo === undefined || !hasOtherCopy(core, peer, region)) return;
   peer.todo.add(region);
   core.isDue = true;
 }
 
-function hasOtherCopy(core: WriterCore, peer: CopyPeer, region: number): boolean {
+function hasOtherCopy(core: VolumeWriterCore, peer: VolumeCopyPeer, region: number): boolean {
   return [...core.peers.values()].some((other) => other !== peer && other.isWhole && other.todo?.has(region) === false);
 }
 
@@ -181,7 +186,7 @@ function hasOtherCopy(core: WriterCore, peer: CopyPeer, region: number): boolean
  * Abandons the repairs whose source copies are no longer in sync. The damaged region is then the best data that exists.
  * Waiting would fail reads of its intact blocks, and would block the resync of every other copy.
  */
-export function dropHopelessRepairs(core: WriterCore): void {
+export function dropRepairsWithoutSource(core: VolumeWriterCore): void {
   for (const peer of core.peers.values()) {
     if (!peer.isWhole || core.isGone(peer)) continue;
     for (const region of peer.todo ?? []) if (!hasOtherCopy(core, peer, region)) peer.todo!.delete(region);
@@ -189,13 +194,13 @@ export function dropHopelessRepairs(core: WriterCore): void {
 }
 
 export interface CopyDiskFailure {
-  peer: CopyPeer;
-  operation: WriterOperation;
+  peer: VolumeCopyPeer;
+  operation: VolumeWriterOperation;
   error: DiskError;
 }
 
 export function handleCopyDiskFailure(
-  core: WriterCore,
+  core: VolumeWriterCore,
   { peer, operation, error }: CopyDiskFailure,
   nowMs: number,
 ): void {
@@ -204,47 +209,47 @@ export function handleCopyDiskFailure(
   if (operation.comparison !== undefined) {
     operation.comparison.sides.find((side) => side.peer === peer)!.hasFailed = true;
     operation.waiting &= ~peer.bit;
-    settleOperation(core, operation, nowMs);
+    settleVolumeOperation(core, operation, nowMs);
     return;
   }
   if (isRead && core.state === 'serving') {
     // Read the block from another copy, and schedule this copy to be repaired from there.
     const [first, last] = regionsOfByteRange(operation.at, operation.length);
     peer.todo!.add(first).add(last);
-    readFromOneCopy(core, operation, nowMs);
+    readFromOneVolumeCopy(core, operation, nowMs);
     return;
   }
   const hasOther = [...core.peers.values()].some((one) => one !== peer && one.isWhole && one.trouble === undefined);
   if (!peer.isWhole || hasOther) {
     postpone(peer, nowMs);
-    if (!peer.isWhole && peer.joining !== 'asked') continueWithoutCopy(core, peer, nowMs);
+    if (!peer.isWhole && peer.joining !== 'asked') continueWithoutVolumeCopy(core, peer, nowMs);
     return;
   }
   // The last in-sync copy cannot be excluded, so the request fails. Other copies may already have the write, so they
   // are resynced with this copy's content of the region.
   operation.waiting &= ~peer.bit;
   const isReported = !operation.isAnswered;
-  if (isReported) answerOperation(core, operation, error);
+  if (isReported) answerVolumeOperation(core, operation, error);
   if (operation.type === 'write' && !core.safe.mustEnd(!isReported)) {
     for (const other of core.peers.values()) if (other !== peer) recordMissedWrite(other, operation);
-    settleOperation(core, operation, nowMs);
+    settleVolumeOperation(core, operation, nowMs);
   }
   // It is unknown what a failed sync dropped, and the application believes that the data is durable, so the writer
   // stops.
-  else endWriter(core, 'lost');
+  else stopVolumeWriter(core, 'lost');
 }
 
 /**
  * Detects unresponsive copies, retries handshakes, and renews the leases. `stoodStill` means that this process was
  * paused, so responses may still be unread.
  */
-export function tickCopies(core: WriterCore, stoodStill: boolean, nowMs: number): void {
+export function tickVolumeCopyPeers(core: VolumeWriterCore, stoodStill: boolean, nowMs: number): void {
   const stuck = stoodStill ? 0 : stuckCopies(core, nowMs);
   core.silent = 0;
   const beatMs = core.operations.size + core.held.length > 0 || core.isDirty ? HEARTBEAT_MS : IDLE_HEARTBEAT_MS;
   for (const peer of core.peers.values()) {
     if (stoodStill && peer.silentSinceMs !== undefined) peer.silentSinceMs = nowMs;
-    if (nowMs - (peer.silentSinceMs ?? nowMs) >= COPY_UNRESPONSIVE_MS || (stuck & peer.bit) !== 0)
+    if (nowMs - (peer.silentSinceMs ?? nowMs) >= VOLUME_COPY_UNRESPONSIVE_MS || (stuck & peer.bit) !== 0)
       core.silent |= peer.bit;
   }
   for (const peer of [...core.peers.values()]) {
@@ -252,7 +257,7 @@ export function tickCopies(core: WriterCore, stoodStill: boolean, nowMs: number)
     if (isSilent && !peer.isWhole && peer.joining !== 'asked') {
       // Delay the retry, because a slow disk would stall the Pods again at once.
       if ((stuck & peer.bit) !== 0) postpone(peer, nowMs);
-      continueWithoutCopy(core, peer, nowMs);
+      continueWithoutVolumeCopy(core, peer, nowMs);
     }
     if (peer.trouble === 'failed' && nowMs >= peer.retryMs) {
       peer.trouble = undefined;
@@ -265,10 +270,10 @@ export function tickCopies(core: WriterCore, stoodStill: boolean, nowMs: number)
 }
 
 /** Returns the copies whose disks have stalled, as a bit set. Copies that are behind get a shorter timeout. */
-function stuckCopies(core: WriterCore, nowMs: number): number {
+function stuckCopies(core: VolumeWriterCore, nowMs: number): number {
   let stuck = 0;
   for (const { sentMs, waiting } of core.operations.values()) {
-    if (nowMs - sentMs < COPY_UNRESPONSIVE_MS) break;
+    if (nowMs - sentMs < VOLUME_COPY_UNRESPONSIVE_MS) break;
     stuck |= nowMs - sentMs < STUCK_MS ? waiting & ~core.counting : waiting;
   }
   return stuck;
@@ -280,11 +285,11 @@ function stuckCopies(core: WriterCore, nowMs: number): number {
  * Whether the copy has responded to a recently sent heartbeat. The arrival time proves nothing, because a response may
  * have been delayed.
  */
-export const hasRecentHeartbeatAck = ({ confirmedMs }: CopyPeer, nowMs: number): boolean =>
-  nowMs - confirmedMs < COPY_UNRESPONSIVE_MS;
+export const hasRecentHeartbeatAck = ({ confirmedMs }: VolumeCopyPeer, nowMs: number): boolean =>
+  nowMs - confirmedMs < VOLUME_COPY_UNRESPONSIVE_MS;
 
 /** While a copy is waiting to be marked as behind, sends an immediate heartbeat to the copies that stay in sync. */
-export function confirmInSyncCopies(core: WriterCore, nowMs: number): void {
+export function confirmInSyncCopies(core: VolumeWriterCore, nowMs: number): void {
   const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
   if (core.state !== 'greeting' && !whole.some((peer) => core.isGone(peer))) return;
   for (const peer of whole) {
@@ -298,7 +303,7 @@ export function confirmInSyncCopies(core: WriterCore, nowMs: number): void {
  * Whether a copy's files are new although the volume is not. Until the writer serves requests, it can judge this only
  * from the copies' reports.
  */
-export function mayHaveLostAllData(core: WriterCore, { welcome }: CopyPeer): boolean {
+export function volumeCopyMayHaveLostData(core: VolumeWriterCore, { welcome }: VolumeCopyPeer): boolean {
   if (core.state === 'serving' || welcome === undefined || !core.safe.isEmpty(welcome.even)) return false;
   return core.record.formatted === true || [...core.peers.values()].some((peer) => (peer.welcome?.even ?? 0) > 0);
 }
@@ -307,10 +312,10 @@ export function mayHaveLostAllData(core: WriterCore, { welcome }: CopyPeer): boo
  * Returns the copies as the record should list them: failed copies are marked as behind, and resynced ones as in sync.
  * Returns undefined if nothing changes.
  */
-export function desiredCopies(
-  core: WriterCore,
+export function desiredVolumeCopies(
+  core: VolumeWriterCore,
   nowMs: number,
-): { copies: VolumeCopy[]; joined: CopyPeer[] } | undefined {
+): { copies: VolumeCopy[]; joined: VolumeCopyPeer[] } | undefined {
   const peers = [...core.peers.values()];
   // The last in-sync copy is never marked as behind, because the record would then name no copy that has the data. So a
   // copy is excluded only if another in-sync copy is connected, has its files, and has responded to a recently sent
@@ -322,12 +327,12 @@ export function desiredCopies(
       peer.link === 'here' &&
       hasRecentHeartbeatAck(peer, nowMs) &&
       !core.isGone(peer) &&
-      !mayHaveLostAllData(core, peer),
+      !volumeCopyMayHaveLostData(core, peer),
   );
   const staying = peers.filter((peer) => peer.isWhole && peer.link === 'here' && !core.isGone(peer));
-  const source = core.state === 'greeting' && isSafe ? newestCopy(staying, core.node).welcome : undefined;
+  const source = core.state === 'greeting' && isSafe ? newestVolumeCopy(staying, core.node).welcome : undefined;
   const hasHeardAll = peers.every((peer) => !peer.isWhole || staying.includes(peer));
-  const joined: CopyPeer[] = [];
+  const joined: VolumeCopyPeer[] = [];
   let isOther = false;
   const copies = core.record.copies.map((copy): VolumeCopy => {
     const { node } = copy;
@@ -341,7 +346,7 @@ export function desiredCopies(
       let corrected = copy;
       if (source !== undefined && hasHeardAll) corrected = copyEntryAfterTakeover(copy, source);
       else if (core.state === 'serving' && peer.hasReturned === true)
-        corrected = copyEntryAfterReturn(copy, peer.welcome!);
+        corrected = copyEntryAfterReconnect(copy, peer.welcome!);
       isOther ||= corrected !== copy;
       return corrected;
     }
@@ -357,17 +362,17 @@ export function desiredCopies(
 
 /** Returns the record entry for a copy that is no longer in sync. During a takeover, `source` is the newest copy. */
 function excludedEntry(
-  core: WriterCore,
-  { node, trouble, welcome, isUnproven }: CopyPeer,
-  source: CopyWelcome | undefined,
+  core: VolumeWriterCore,
+  { node, trouble, welcome, isUnproven }: VolumeCopyPeer,
+  source: VolumeCopyHandshake | undefined,
 ): VolumeCopy {
   const isKnownOlder = trouble === 'lost';
   if (isKnownOlder && (isUnproven === true || core.safe.isEmpty(welcome!.even)))
-    return { node, state: 'behind', since: UNKNOWN_SINCE_MARK };
-  if (source === undefined) return { node, state: 'behind', since: Math.max(UNKNOWN_SINCE_MARK, core.durableMark) };
+    return { node, state: 'behind', since: UNKNOWN_COPY_SYNC_MARK };
+  if (source === undefined) return { node, state: 'behind', since: Math.max(UNKNOWN_COPY_SYNC_MARK, core.durableMark) };
   // The copy may have missed the source's latest in-sync watermark (`even`), but not the preceding watermark.
   const since =
-    source.isMoved === true ? UNKNOWN_SINCE_MARK : Math.max(UNKNOWN_SINCE_MARK, source.floor ?? source.even);
+    source.isMoved === true ? UNKNOWN_COPY_SYNC_MARK : Math.max(UNKNOWN_COPY_SYNC_MARK, source.floor ?? source.even);
   return { node, state: 'behind', since, continuedFrom: source.even };
 }
 
@@ -375,18 +380,18 @@ function excludedEntry(
  * Reconciles the writer's peers (volume copies) with the volume record. Returns the peers that were removed, those no
  * longer in sync, and the new peers.
  */
-export function reconcilePeersWithRecord(
-  core: WriterCore,
+export function syncCopyPeersWithVolumeRecord(
+  core: VolumeWriterCore,
   nowMs: number,
-): { gone: CopyPeer[]; left: CopyPeer[]; added: CopyPeer[] } {
+): { gone: VolumeCopyPeer[]; left: VolumeCopyPeer[]; added: VolumeCopyPeer[] } {
   const { copies } = core.record;
   const gone = [...core.peers.values()].filter((peer) => !copies.some(({ node }) => node === peer.node));
   for (const { node } of gone) core.peers.delete(node);
-  const left: CopyPeer[] = [];
-  const added: CopyPeer[] = [];
+  const left: VolumeCopyPeer[] = [];
+  const added: VolumeCopyPeer[] = [];
   for (const { node, state } of copies) {
     let peer = core.peers.get(node);
-    if (peer === undefined) added.push((peer = createCopyPeer(core, node, nowMs)));
+    if (peer === undefined) added.push((peer = createVolumeCopyPeer(core, node, nowMs)));
     const { isWhole: wasWhole, joining } = peer;
     peer.isWhole = state === 'whole';
     if (peer.isWhole) peer.joining = undefined;
@@ -405,6 +410,6 @@ export function reconcilePeersWithRecord(
     }
   }
   core.count();
-  core.marks = extendRegionMarks(core.marks, Math.ceil(core.record.bytes / REGION_BYTES));
+  core.marks = extendRegionMarks(core.marks, Math.ceil(core.record.bytes / VOLUME_REGION_BYTES));
   return { gone, left, added };
 }

@@ -4,10 +4,10 @@
  */
 import {
   type DiskError,
-  type MessageFromCopy,
-  type MessageToCopy,
+  type MessageFromVolumeCopy,
+  type MessageToVolumeCopy,
   regionsOfByteRange,
-  WRITER_LEASE_MS,
+  VOLUME_WRITER_LEASE_MS,
 } from './messages.ts';
 import { extendRegionMarks } from './snapshot-chain.ts';
 import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from './safeguards.ts';
@@ -34,7 +34,7 @@ export interface VolumeCopyHeader {
  * A volume copy's progress since its in-sync watermark (`even`, see proof.ts). It is written before each response, and
  * never synced. It is therefore exact within one boot, but may be outdated after a power cut.
  */
-export interface CopyProgress {
+export interface VolumeCopyProgress {
   /** The boot id under which the progress was written, or SYNC_FAILED. */
   life: string;
   /** The number of writes and flushes that the copy has acknowledged. */
@@ -66,13 +66,13 @@ const SMALL_BYTES = 64 * 1024;
  * - `sync` makes all finished writes durable.
  * - `rewrite` reads a region and writes it back. A region that cannot be read is left alone.
  */
-export type CopyDiskOperation = { id: number } & (
+export type VolumeCopyDiskOperation = { id: number } & (
   | {
       type: 'note';
       head: VolumeCopyHeader;
       marks: [region: number, mark: number][];
       fresh: number[];
-      snapshot?: NewSnapshot;
+      snapshot?: VolumeSnapshotToTake;
     }
   | { type: 'write'; at: number; data: Uint8Array }
   | { type: 'zero'; at: number; length: number }
@@ -83,26 +83,26 @@ export type CopyDiskOperation = { id: number } & (
 );
 
 /** A snapshot to take. `about` is the metadata that the copy stores with it. */
-export interface NewSnapshot {
+export interface VolumeSnapshotToTake {
   mark: number;
   about: Uint8Array;
 }
 
-export interface CopyOutput {
-  messages: { to: string; message: MessageFromCopy }[];
-  work: CopyDiskOperation[];
+export interface VolumeCopyOutput {
+  messages: { to: string; message: MessageFromVolumeCopy }[];
+  work: VolumeCopyDiskOperation[];
   /** The new progress, which must be written before the messages are sent. */
-  progress?: CopyProgress;
+  progress?: VolumeCopyProgress;
 }
 
-type SessionMessage = Exclude<MessageToCopy, { type: 'hello' | 'beat' }>;
-type Noted = Extract<MessageToCopy, { type: 'hello' | 'write' | 'even' | 'bye' }>;
+type SessionMessage = Exclude<MessageToVolumeCopy, { type: 'hello' | 'beat' }>;
+type Noted = Extract<MessageToVolumeCopy, { type: 'hello' | 'write' | 'even' | 'bye' }>;
 
-export class CopyProtocol {
+export class VolumeCopyProtocol {
   readonly #bootId: string;
   #origin: string | undefined;
   readonly #safe: VolumeSafeguards;
-  readonly #progress: CopyProgress;
+  readonly #progress: VolumeCopyProgress;
   #head: VolumeCopyHeader;
   #marks: Float64Array;
   #lost: boolean;
@@ -130,7 +130,7 @@ export class CopyProtocol {
   /** The disk operations in flight, with the messages that each will respond to. */
   readonly #work = new Map<
     number,
-    { type: CopyDiskOperation['type']; for: MessageToCopy[]; marks?: [number, number][] }
+    { type: VolumeCopyDiskOperation['type']; for: MessageToVolumeCopy[]; marks?: [number, number][] }
   >();
   #writing = 0;
   /**
@@ -140,11 +140,11 @@ export class CopyProtocol {
   #unnoted: Noted[] = [];
   #unsynced: { message: SessionMessage; after: number }[] = [];
   /** Writes that are queued or in flight, numbered in order of arrival. */
-  readonly #unwritten = new Map<MessageToCopy, number>();
+  readonly #unwritten = new Map<MessageToVolumeCopy, number>();
   #lastWrite = 0;
   #isNoting = false;
   #isSyncing = false;
-  #out: CopyOutput = { messages: [], work: [] };
+  #out: VolumeCopyOutput = { messages: [], work: [] };
 
   /**
    * `stored` is undefined for a new, empty copy. `life` is the boot id: it changes whenever unsynced writes may be
@@ -153,7 +153,7 @@ export class CopyProtocol {
    */
   constructor(options: {
     stored?: { head: VolumeCopyHeader; marks: Float64Array };
-    progress?: CopyProgress | undefined;
+    progress?: VolumeCopyProgress | undefined;
     regions: number;
     life: string;
     origin?: string | undefined;
@@ -174,10 +174,10 @@ export class CopyProtocol {
     if (this.#progress.life === SYNC_FAILED) this.#toRewrite = this.#unsettledRegions();
     // Leases granted before the restart are forgotten, so assume that the last one was granted a moment ago.
     for (const node of this.#head.writers)
-      this.#leases.set(node, nowMs + this.#safe.leaseAfterStartMs(WRITER_LEASE_MS));
+      this.#leases.set(node, nowMs + this.#safe.leaseAfterStartMs(VOLUME_WRITER_LEASE_MS));
   }
 
-  receive(from: string, message: MessageToCopy, nowMs: number): void {
+  receive(from: string, message: MessageToVolumeCopy, nowMs: number): void {
     const { generation } = this.#head;
     if (this.#safe.isOld(message.generation, generation)) {
       this.#out.messages.push({ to: from, message: { type: 'refused', generation } });
@@ -192,7 +192,7 @@ export class CopyProtocol {
     }
     if (!this.#isCurrent(message)) return;
     if (message.type === 'beat') {
-      this.#leases.set(from, nowMs + WRITER_LEASE_MS);
+      this.#leases.set(from, nowMs + VOLUME_WRITER_LEASE_MS);
       this.#reply({ type: 'beat', session: message.session, sentMs: message.sentMs });
     } else if (message.type === 'read') {
       this.#start({ id: this.#nextId++, type: 'read', at: message.at, length: message.length }, [message]);
@@ -299,13 +299,13 @@ export class CopyProtocol {
     if (this.#session > 0) this.#reply({ type: 'damaged', session: this.#session, region });
   }
 
-  take(): CopyOutput {
+  take(): VolumeCopyOutput {
     const out = this.#out;
     this.#out = { messages: [], work: [] };
     return out;
   }
 
-  #isCurrent({ generation, session }: MessageToCopy): boolean {
+  #isCurrent({ generation, session }: MessageToVolumeCopy): boolean {
     return this.#safe.isCurrent(generation === this.#head.generation && session === this.#session);
   }
 
@@ -328,7 +328,7 @@ export class CopyProtocol {
     this.#note();
   }
 
-  #count(message: MessageToCopy): void {
+  #count(message: MessageToVolumeCopy): void {
     const progress = this.#progress;
     if (progress.life !== SYNC_FAILED) progress.life = this.#bootId;
     progress.acknowledged += 1;
@@ -339,16 +339,16 @@ export class CopyProtocol {
     this.#out.progress = progress;
   }
 
-  #reply(message: MessageFromCopy): void {
+  #reply(message: MessageFromVolumeCopy): void {
     this.#out.messages.push({ to: this.#writer, message });
   }
 
-  #start(work: CopyDiskOperation, messages: MessageToCopy[], marks?: [number, number][]): void {
+  #start(work: VolumeCopyDiskOperation, messages: MessageToVolumeCopy[], marks?: [number, number][]): void {
     this.#work.set(work.id, { type: work.type, for: messages, ...(marks && { marks }) });
     this.#out.work.push(work);
   }
 
-  #write(message: Extract<MessageToCopy, { type: 'write' }>): void {
+  #write(message: Extract<MessageToVolumeCopy, { type: 'write' }>): void {
     this.#writing += 1;
     const { at, length, data } = message;
     const id = this.#nextId++;
@@ -364,7 +364,7 @@ export class CopyProtocol {
    * therefore sent only after those writes have finished and the new generation is durable in the header, so that the
    * fence also survives a restart.
    */
-  #acceptWriter(from: string, message: Extract<MessageToCopy, { type: 'hello' }>, nowMs: number): void {
+  #acceptWriter(from: string, message: Extract<MessageToVolumeCopy, { type: 'hello' }>, nowMs: number): void {
     const { generation, session } = message;
     for (const [node, untilMs] of this.#leases) if (untilMs <= nowMs) this.#leases.delete(node);
     this.#head = { ...this.#head, generation, writers: [...new Set([...this.#leases.keys(), from])] };
@@ -376,7 +376,7 @@ export class CopyProtocol {
     this.#note();
   }
 
-  #welcome({ wantsProof }: Extract<MessageToCopy, { type: 'hello' }>, nowMs: number): void {
+  #welcome({ wantsProof }: Extract<MessageToVolumeCopy, { type: 'hello' }>, nowMs: number): void {
     const others = [...this.#leases].filter(([node]) => node !== this.#writer).map(([, untilMs]) => untilMs - nowMs);
     this.#isUnreliable = this.#toRewrite.length > 0;
     const { life, ...progress } = this.#progress;
@@ -398,7 +398,7 @@ export class CopyProtocol {
     });
   }
 
-  #isMarked({ at, length, mark }: Extract<MessageToCopy, { type: 'write' }>): boolean {
+  #isMarked({ at, length, mark }: Extract<MessageToVolumeCopy, { type: 'write' }>): boolean {
     const [first, last] = regionsOfByteRange(at, length);
     for (let region = first; region <= last; region += 1) if (!(this.#marks[region]! >= mark)) return false;
     return true;
@@ -429,7 +429,7 @@ export class CopyProtocol {
       if (message.type !== 'even' || !this.#isUnreliable) messages.push(message);
       else this.#reply({ type: 'done', session: message.session, id: message.id, error: 'failed' });
     const marks = new Map<number, number>();
-    let snapshot: NewSnapshot | undefined;
+    let snapshot: VolumeSnapshotToTake | undefined;
     const fresh = new Set<number>();
     for (const message of messages) {
       if (message.type === 'even') {
@@ -460,7 +460,7 @@ export class CopyProtocol {
     }
     this.#isNoting = true;
     const changed = [...marks];
-    const work: CopyDiskOperation = {
+    const work: VolumeCopyDiskOperation = {
       id: this.#nextId++,
       type: 'note',
       head: this.#head,
@@ -475,7 +475,7 @@ export class CopyProtocol {
    * Assigns the new mark in advance to recently written regions, so that further writes to them need not wait for the
    * mark to be written.
    */
-  #keepHot({ even, hot }: Extract<MessageToCopy, { type: 'even' }>, marks: Map<number, number>): void {
+  #keepHot({ even, hot }: Extract<MessageToVolumeCopy, { type: 'even' }>, marks: Map<number, number>): void {
     for (let region = 0; region < this.#marks.length && marks.size < hot; region += 1)
       if (this.#marks[region]! >= even - 1 && this.#marks[region]! < even) marks.set(region, even);
   }

@@ -11,17 +11,17 @@
  */
 import type { VolumeCopy, VolumeRecord } from '#src/volumes/record.ts';
 import {
-  type CopyWelcome,
   type DiskError,
-  firstMarkOfGeneration,
-  type MessageToCopy,
-  REGION_BYTES,
+  firstSyncMarkOfGeneration,
+  type MessageToVolumeCopy,
+  VOLUME_REGION_BYTES,
+  type VolumeCopyHandshake,
 } from './messages.ts';
 import type { ExpectedCopyState } from './proof.ts';
 import type { VolumeSafeguards } from './safeguards.ts';
 
 /** The part of the volume record (`src/volumes/record.ts`) that the replication protocol uses. */
-export interface WriterRecord extends Pick<VolumeRecord, 'verifyRequest' | 'verified' | 'mismatch'> {
+export interface WriterVolumeRecord extends Pick<VolumeRecord, 'verifyRequest' | 'verified' | 'mismatch'> {
   bytes: number;
   generation: number;
   writer?: string;
@@ -30,22 +30,22 @@ export interface WriterRecord extends Pick<VolumeRecord, 'verifyRequest' | 'veri
   revision?: number;
 }
 
-export interface WriterResponse {
+export interface VolumeWriterResponse {
   request: number;
   data?: Uint8Array;
   error?: DiskError | 'ended';
-  snapshot?: WriterSnapshotResult;
+  snapshot?: VolumeWriterSnapshotResult;
 }
 
 /** The nodes whose copies keep a snapshot, and the snapshot's mark. */
-export interface WriterSnapshotResult {
+export interface VolumeWriterSnapshotResult {
   nodes: string[];
   mark: number;
 }
 
-export interface WriterOutput<R extends WriterRecord> {
-  messages: { to: string; message: MessageToCopy }[];
-  answers: WriterResponse[];
+export interface VolumeWriterOutput<R extends WriterVolumeRecord> {
+  messages: { to: string; message: MessageToVolumeCopy }[];
+  answers: VolumeWriterResponse[];
   /** Writes whose buffers can be freed. */
   freed: number[];
   /**
@@ -59,11 +59,11 @@ export interface WriterOutput<R extends WriterRecord> {
  * The writer's state. `greeting` is the initial handshake, and `evening` means resyncing the copies. The values are
  * exchanged between releases, so they cannot be renamed.
  */
-export type WriterState = 'greeting' | 'evening' | 'serving' | 'ended';
+export type VolumeWriterState = 'greeting' | 'evening' | 'serving' | 'ended';
 /** The reason why a writer stopped. `empty` means that the files of all in-sync copies are missing. */
-export type WriterEndReason = 'closed' | 'replaced' | 'lost' | 'unreachable' | 'empty';
+export type VolumeWriterEndReason = 'closed' | 'replaced' | 'lost' | 'unreachable' | 'empty';
 
-export interface CopyPeer {
+export interface VolumeCopyPeer {
   readonly node: string;
   /** The copy's bit in bit sets of copies. */
   readonly bit: number;
@@ -90,7 +90,7 @@ export interface CopyPeer {
   confirmedMs: number;
   /** The end of the copy's lease, until which it guarantees that no other writer has started. */
   leaseMs: number;
-  welcome?: CopyWelcome;
+  welcome?: VolumeCopyHandshake;
   /** The state that the copy must prove at its next handshake. */
   expected?: ExpectedCopyState | undefined;
   /**
@@ -124,10 +124,15 @@ export interface RegionComparison {
   readonly region: number;
   readonly isQuick: boolean;
   /** The copies being compared. For a resync, the source comes first and then the target. */
-  readonly sides: { readonly peer: CopyPeer; readonly session: number; checksums?: Uint8Array; hasFailed?: boolean }[];
+  readonly sides: {
+    readonly peer: VolumeCopyPeer;
+    readonly session: number;
+    checksums?: Uint8Array;
+    hasFailed?: boolean;
+  }[];
 }
 
-export interface WriterIoRequest {
+export interface VolumeIoRequest {
   /**
    * The operation type. The last four are the writer's own: `fill` copies a region, `compare` collects its checksums,
    * and `even` and `bye` notify the copies.
@@ -139,10 +144,10 @@ export interface WriterIoRequest {
   readonly request?: number;
   readonly comparison?: RegionComparison;
   /** For a `fill` of less than a region, the copy that lacks only this range. */
-  readonly target?: CopyPeer;
+  readonly target?: VolumeCopyPeer;
 }
 
-export interface WriterOperation extends WriterIoRequest {
+export interface VolumeWriterOperation extends VolumeIoRequest {
   readonly id: number;
   /**
    * The times when the operation was requested and when it was sent. It may have waited for other operations in
@@ -160,16 +165,16 @@ export interface WriterOperation extends WriterIoRequest {
 
 type Without<T> = T extends unknown ? Omit<T, 'generation' | 'session'> : never;
 
-export class WriterCore {
+export class VolumeWriterCore {
   readonly node: string;
   readonly safe: VolumeSafeguards;
-  record: WriterRecord;
-  state: WriterState = 'greeting';
-  endReason: WriterEndReason | undefined;
+  record: WriterVolumeRecord;
+  state: VolumeWriterState = 'greeting';
+  endReason: VolumeWriterEndReason | undefined;
   /** Whether the writer has more work to do before it returns. */
   isDue = false;
 
-  readonly peers = new Map<string, CopyPeer>();
+  readonly peers = new Map<string, VolumeCopyPeer>();
   /**
    * Bit sets of copies: `counting` holds those that must have every write, and `silent` those that are unresponsive.
    */
@@ -182,16 +187,16 @@ export class WriterCore {
   session: number;
 
   /** The operations in flight, oldest first. */
-  readonly operations = new Map<number, WriterOperation>();
+  readonly operations = new Map<number, VolumeWriterOperation>();
   /** The operations that wait for the takeover or for overlapping operations, in order. */
-  held: WriterOperation[] = [];
+  held: VolumeWriterOperation[] = [];
   /** Finished reads whose responses are held back until the writer has a valid lease. */
-  unleased: WriterOperation[] = [];
+  unleased: VolumeWriterOperation[] = [];
   /**
    * Flushes that all disks have finished, but that wait for an earlier acknowledged write to reach a disk, or for
    * `durableMarkNeeded`.
    */
-  behindWrites: WriterOperation[] = [];
+  behindWrites: VolumeWriterOperation[] = [];
   /** The number of unanswered requests, and the bytes of write data that copies still need. */
   requests = 0;
   bytes = 0;
@@ -232,35 +237,35 @@ export class WriterCore {
   readonly unreadable = new Map<number, number>();
 
   closing: 'asked' | 'bye' | undefined;
-  out: WriterOutput<WriterRecord> = { messages: [], answers: [], freed: [] };
+  out: VolumeWriterOutput<WriterVolumeRecord> = { messages: [], answers: [], freed: [] };
 
-  constructor(options: { node: string; record: WriterRecord; nowMs: number; safeguards: VolumeSafeguards }) {
+  constructor(options: { node: string; record: WriterVolumeRecord; nowMs: number; safeguards: VolumeSafeguards }) {
     const { node, record, nowMs, safeguards } = options;
     this.node = node;
     this.safe = safeguards;
     this.record = record;
-    this.mark = this.session = firstMarkOfGeneration(record.generation);
-    this.marks = new Float64Array(Math.ceil(record.bytes / REGION_BYTES));
+    this.mark = this.session = firstSyncMarkOfGeneration(record.generation);
+    this.marks = new Float64Array(Math.ceil(record.bytes / VOLUME_REGION_BYTES));
     this.markedMs = nowMs;
   }
 
-  send(peer: CopyPeer, message: Without<MessageToCopy>): void {
+  send(peer: VolumeCopyPeer, message: Without<MessageToVolumeCopy>): void {
     const { generation } = this.record;
     this.out.messages.push({ to: peer.node, message: { ...message, generation, session: peer.session } });
   }
 
   /** Returns the byte range of a region. The last region may be shorter than the others. */
   rangeOf(region: number): ByteRange {
-    const at = region * REGION_BYTES;
-    return { at, length: Math.min(REGION_BYTES, this.record.bytes - at) };
+    const at = region * VOLUME_REGION_BYTES;
+    return { at, length: Math.min(VOLUME_REGION_BYTES, this.record.bytes - at) };
   }
 
   /** Returns a copy's entry in the volume record. */
-  entryOf({ node }: CopyPeer): VolumeCopy {
+  entryOf({ node }: VolumeCopyPeer): VolumeCopy {
     return this.record.copies.find((copy) => copy.node === node)!;
   }
 
-  isGone({ bit, trouble }: CopyPeer): boolean {
+  isGone({ bit, trouble }: VolumeCopyPeer): boolean {
     return trouble !== undefined || (this.silent & bit) !== 0;
   }
 

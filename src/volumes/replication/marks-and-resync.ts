@@ -3,14 +3,14 @@
  * resyncs the copies that are behind.
  */
 import { assert } from '#src/base/fault.ts';
-import type { CopyPeer, RegionComparison, WriterCore } from './core.ts';
+import type { RegionComparison, VolumeCopyPeer, VolumeWriterCore } from './core.ts';
 import { differingRanges } from './differences.ts';
 import {
-  beginComparison,
-  beginWriterOperation,
+  beginRegionComparison,
+  beginVolumeOperation,
   markRegionResynced,
-  releaseHeldOperations,
-  settleFlushes,
+  settleVolumeFlushes,
+  startUnblockedVolumeOperations,
 } from './operations.ts';
 import { copySupportsComparison } from './proof.ts';
 
@@ -22,13 +22,13 @@ const FILLS_IDLE = 4;
 
 /**
  * Starts a new mark. New writes get it at once. The writer then waits for all writes with an older mark, flushes all
- * counting copies, and only then sends them the new `even` mark (`stepMark`).
+ * counting copies, and only then sends them the new `even` mark (`advanceVolumeSyncMark`).
  *
  * This order upholds the invariant behind partial resyncs: every region with a mark below a copy's `even` mark is
  * durable there, and equal on all in-sync copies. Marks only rise, and a copy gets `even` only when it lacks no region.
  * If `even` were sent earlier, a later resync would skip a region that was in fact never written to that copy.
  */
-export function beginMark(core: WriterCore, nowMs: number): void {
+export function beginVolumeSyncMark(core: VolumeWriterCore, nowMs: number): void {
   if (core.markPhase !== undefined) return;
   core.mark += 1;
   core.markedMs = nowMs;
@@ -45,37 +45,38 @@ export function beginMark(core: WriterCore, nowMs: number): void {
  * entry in the volume record. Otherwise the new mark would make the next writer consider the copy newer than the
  * volume.
  */
-function mayJoin(core: WriterCore, peer: CopyPeer): boolean {
+function mayJoin(core: VolumeWriterCore, peer: VolumeCopyPeer): boolean {
   const { isWhole, link, joining, todo, trouble } = peer;
   const isFilled = !isWhole && link === 'here' && joining === undefined && todo?.size === 0 && trouble === undefined;
   return isFilled && core.entryOf(peer).continuedFrom === undefined;
 }
 
-export function tickMarks(core: WriterCore, nowMs: number): void {
+export function tickVolumeSyncMarks(core: VolumeWriterCore, nowMs: number): void {
   if (core.state !== 'serving') return;
   const isFilled = [...core.peers.values()].some((peer) => mayJoin(core, peer));
-  if (isFilled || (core.isDirty && nowMs - core.markedMs >= MARK_MS)) beginMark(core, nowMs);
+  if (isFilled || (core.isDirty && nowMs - core.markedMs >= MARK_MS)) beginVolumeSyncMark(core, nowMs);
 }
 
 /** Advances a new mark to its next phase, unless it still has to wait. */
-export function stepMark(core: WriterCore, nowMs: number): void {
+export function advanceVolumeSyncMark(core: VolumeWriterCore, nowMs: number): void {
   if (core.markPhase === 'writes' && isOlderDone(core)) {
     core.markPhase = 'flush';
-    beginWriterOperation(core, { type: 'flush', at: 0, length: 0 }, nowMs);
+    beginVolumeOperation(core, { type: 'flush', at: 0, length: 0 }, nowMs);
   } else if (core.markPhase === 'flushed') {
     assert(core.syncedMark < core.mark, `the mark ${core.mark} does not follow the synced mark ${core.syncedMark}`);
     core.syncedMark = core.mark;
     core.markPhase = 'even';
     const snapshot = core.pendingSnapshot?.hasBegun === true ? core.pendingSnapshot : undefined;
-    beginWriterOperation(core, { type: 'even', at: 0, length: 0, data: snapshot?.about }, nowMs);
+    beginVolumeOperation(core, { type: 'even', at: 0, length: 0, data: snapshot?.about }, nowMs);
   } else if (core.markPhase === 'evened') {
     core.markPhase = undefined;
     core.durableMark = core.syncedMark;
-    settleFlushes(core, nowMs);
+    settleVolumeFlushes(core, nowMs);
     for (const peer of core.peers.values()) if (peer.joining === 'marking') peer.joining = 'ready';
     if (core.pendingSnapshot?.hasBegun === true) endSnapshot(core, core.pendingSnapshot, nowMs);
     core.isDue = true;
-  } else if (core.markPhase === undefined && core.state === 'serving' && isMarkAwaited(core)) beginMark(core, nowMs);
+  } else if (core.markPhase === undefined && core.state === 'serving' && isMarkAwaited(core))
+    beginVolumeSyncMark(core, nowMs);
 }
 
 const isMarkAwaited = ({
@@ -83,14 +84,14 @@ const isMarkAwaited = ({
   behindWrites,
   durableMark: evened,
   durableMarkNeeded: evenNeeded,
-}: WriterCore): boolean => snapshot?.hasBegun === false || (behindWrites.length > 0 && evened < evenNeeded);
+}: VolumeWriterCore): boolean => snapshot?.hasBegun === false || (behindWrites.length > 0 && evened < evenNeeded);
 
 /**
  * Requests a snapshot of the volume at one point in time. Copies tell old and new writes apart by their marks
  * (snapshot-chain.ts).
  */
 export function requestWriterSnapshot(
-  core: WriterCore,
+  core: VolumeWriterCore,
   { request, about }: { request: number; about: Uint8Array },
 ): void {
   if (core.state === 'ended' || core.closing !== undefined) core.out.answers.push({ request, error: 'ended' });
@@ -102,8 +103,8 @@ export function requestWriterSnapshot(
 }
 
 function endSnapshot(
-  core: WriterCore,
-  { request, nodes }: NonNullable<WriterCore['pendingSnapshot']>,
+  core: VolumeWriterCore,
+  { request, nodes }: NonNullable<VolumeWriterCore['pendingSnapshot']>,
   nowMs: number,
 ): void {
   core.pendingSnapshot = undefined;
@@ -112,10 +113,10 @@ function endSnapshot(
   // them apart.
   core.mark += 1;
   core.out.answers.push({ request, snapshot: { nodes, mark: core.mark } });
-  releaseHeldOperations(core, nowMs);
+  startUnblockedVolumeOperations(core, nowMs);
 }
 
-function isOlderDone(core: WriterCore): boolean {
+function isOlderDone(core: VolumeWriterCore): boolean {
   for (const { type, mark } of core.operations.values())
     if (mark < core.mark && (type === 'write' || type === 'fill')) return false;
   // The in-sync watermark (`even`) is not advanced until all differing regions are resynced, because their marks must
@@ -126,7 +127,7 @@ function isOlderDone(core: WriterCore): boolean {
 }
 
 /** Copies regions to the copies that lack them, with less concurrency while the Pods are busy. */
-export function resyncRegions(core: WriterCore, nowMs: number): void {
+export function resyncRegions(core: VolumeWriterCore, nowMs: number): void {
   for (const comparison of core.compared.resync.splice(0)) narrow(core, comparison);
   if (core.state !== 'evening' && core.state !== 'serving') return;
   const peers = [...core.peers.values()];
@@ -149,9 +150,9 @@ export function resyncRegions(core: WriterCore, nowMs: number): void {
       const source = comparable.find(({ node }) => node === core.node) ?? comparable[0];
       const [range] = peer.differences.get(region) ?? [];
       if (peer.toCompare.has(region) && source !== undefined)
-        beginComparison(core, { purpose: 'resync', region, isQuick: false, peers: [source, peer] }, nowMs);
-      else if (range === undefined) beginWriterOperation(core, { type: 'fill', ...core.rangeOf(region) }, nowMs);
-      else beginWriterOperation(core, { type: 'fill', ...range, target: peer }, nowMs);
+        beginRegionComparison(core, { purpose: 'resync', region, isQuick: false, peers: [source, peer] }, nowMs);
+      else if (range === undefined) beginVolumeOperation(core, { type: 'fill', ...core.rangeOf(region) }, nowMs);
+      else beginVolumeOperation(core, { type: 'fill', ...range, target: peer }, nowMs);
     }
   }
 }
@@ -160,7 +161,7 @@ export function resyncRegions(core: WriterCore, nowMs: number): void {
  * Narrows the resync of a region to the blocks that differ. If the checksums of either side are missing, the entire
  * region is sent.
  */
-function narrow(core: WriterCore, { region, sides }: RegionComparison): void {
+function narrow(core: VolumeWriterCore, { region, sides }: RegionComparison): void {
   core.filling.delete(region);
   const isCurrent = sides.every(({ peer, session }) => peer.link === 'here' && peer.session === session);
   const [source, target] = sides;

@@ -14,25 +14,25 @@
  * A link delivers messages in order and without loss until it closes. A node has at most one writer of a volume.
  */
 
-export const REGION_BYTES = 2 ** 20;
+export const VOLUME_REGION_BYTES = 2 ** 20;
 /** The unit in which copies are compared, and in which differences are sent. */
 export const COMPARED_BLOCK_BYTES = 64 * 1024;
 /** How often `tick` is called. */
-export const WRITER_TICK_MS = 500;
+export const VOLUME_WRITER_TICK_MS = 500;
 /** A copy that has not responded for this long is marked as behind. */
-export const COPY_UNRESPONSIVE_MS = 3000;
+export const VOLUME_COPY_UNRESPONSIVE_MS = 3000;
 /** For this long after a heartbeat, a copy guarantees that no other writer has started. */
-export const WRITER_LEASE_MS = 10_000;
+export const VOLUME_WRITER_LEASE_MS = 10_000;
 /** Clocks may run at different rates, so the writer trusts a lease for less time. */
-export const WRITER_LEASE_MARGIN_MS = 500;
+export const VOLUME_WRITER_LEASE_MARGIN_MS = 500;
 
 /** Returns the first mark of a generation. Each generation has space for 2^32 marks, one every few seconds. */
-export const firstMarkOfGeneration = (generation: number): number => generation * 2 ** 32 + 1;
+export const firstSyncMarkOfGeneration = (generation: number): number => generation * 2 ** 32 + 1;
 
 /** The reason why a disk operation failed. `damaged` means that a block's checksum is wrong. */
 export type DiskError = 'full' | 'damaged' | 'failed';
 
-export type MessageToCopy = { generation: number; session: number } &
+export type MessageToVolumeCopy = { generation: number; session: number } &
   /**
    * In `hello`, `wantsProof` means that the writer understands a copy's proof of its state (proof.ts). Writers of
    * earlier releases do not.
@@ -62,7 +62,7 @@ export type MessageToCopy = { generation: number; session: number } &
     | { type: 'bye'; id: number }
   );
 
-export type MessageFromCopy =
+export type MessageFromVolumeCopy =
   | {
       type: 'welcome';
       session: number;
@@ -99,10 +99,10 @@ export type MessageFromCopy =
   | { type: 'damaged'; session: number; region: number }
   | { type: 'done'; session: number; id: number; data?: Uint8Array; error?: DiskError; mayWait?: boolean };
 
-export type CopyWelcome = Extract<MessageFromCopy, { type: 'welcome' }>;
+export type VolumeCopyHandshake = Extract<MessageFromVolumeCopy, { type: 'welcome' }>;
 
 /** Returns the first and the last region that a byte range touches. */
 export const regionsOfByteRange = (at: number, length: number): [first: number, last: number] => [
-  Math.floor(at / REGION_BYTES),
-  Math.floor((at + Math.max(1, length) - 1) / REGION_BYTES),
+  Math.floor(at / VOLUME_REGION_BYTES),
+  Math.floor((at + Math.max(1, length) - 1) / VOLUME_REGION_BYTES),
 ];

@@ -3,15 +3,15 @@
  * when they complete.
  */
 import type {
-  CopyPeer,
   RegionComparison,
-  WriterCore,
-  WriterEndReason,
-  WriterIoRequest,
-  WriterOperation,
-  WriterResponse,
+  VolumeCopyPeer,
+  VolumeIoRequest,
+  VolumeWriterCore,
+  VolumeWriterEndReason,
+  VolumeWriterOperation,
+  VolumeWriterResponse,
 } from './core.ts';
-import { type DiskError, REGION_BYTES, regionsOfByteRange } from './messages.ts';
+import { type DiskError, regionsOfByteRange, VOLUME_REGION_BYTES } from './messages.ts';
 import { copySupportsComparison } from './proof.ts';
 
 /**
@@ -25,9 +25,9 @@ const HOT_REGIONS = 256;
  */
 const UNREADABLE_RETRY_MS = 5000;
 
-export function submitWriterRequest(
-  core: WriterCore,
-  wanted: WriterIoRequest & { request: number },
+export function submitVolumeIoRequest(
+  core: VolumeWriterCore,
+  wanted: VolumeIoRequest & { request: number },
   nowMs: number,
 ): void {
   if (core.state === 'ended' || core.closing !== undefined) {
@@ -36,10 +36,10 @@ export function submitWriterRequest(
     return;
   }
   core.requests += 1;
-  beginWriterOperation(core, wanted, nowMs);
+  beginVolumeOperation(core, wanted, nowMs);
 }
 
-export function beginWriterOperation(core: WriterCore, wanted: WriterIoRequest, nowMs: number): void {
+export function beginVolumeOperation(core: VolumeWriterCore, wanted: VolumeIoRequest, nowMs: number): void {
   const operation = {
     ...wanted,
     id: core.nextId++,
@@ -56,20 +56,20 @@ export function beginWriterOperation(core: WriterCore, wanted: WriterIoRequest, 
 }
 
 /** Requests the checksums of a region from these copies. The result arrives in `core.compared`. */
-export function beginComparison(
-  core: WriterCore,
-  { peers, ...about }: Omit<RegionComparison, 'sides'> & { peers: readonly CopyPeer[] },
+export function beginRegionComparison(
+  core: VolumeWriterCore,
+  { peers, ...about }: Omit<RegionComparison, 'sides'> & { peers: readonly VolumeCopyPeer[] },
   nowMs: number,
 ): void {
   const comparison = { ...about, sides: peers.map((peer) => ({ peer, session: peer.session })) };
-  beginWriterOperation(core, { type: 'compare', ...core.rangeOf(about.region), comparison }, nowMs);
+  beginVolumeOperation(core, { type: 'compare', ...core.rangeOf(about.region), comparison }, nowMs);
 }
 
 /**
  * Queues an operation behind the operations that must precede it. Those may be acknowledged writes that are still
  * batched in the links (`mayWait`), so a heartbeat is sent to flush the batches in both directions.
  */
-function hold(core: WriterCore, operation: WriterOperation, nowMs: number): void {
+function hold(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: number): void {
   core.held.push(operation);
   let late = 0;
   for (const other of core.operations.values()) {
@@ -82,7 +82,7 @@ function hold(core: WriterCore, operation: WriterOperation, nowMs: number): void
       core.send(peer, { type: 'beat', sentMs: nowMs });
 }
 
-function mayStart(core: WriterCore, operation: WriterOperation): boolean {
+function mayStart(core: VolumeWriterCore, operation: VolumeWriterOperation): boolean {
   if (operation.request !== undefined && core.state !== 'serving') return false;
   if (operation.type === 'write' && core.pendingSnapshot !== undefined && core.safe.mustWaitForSnapshot()) return false;
   // A discard is answered before it starts, and a flush must cover everything that was answered.
@@ -92,13 +92,13 @@ function mayStart(core: WriterCore, operation: WriterOperation): boolean {
   return !core.held.some((other) => mustFollow(core, operation, other));
 }
 
-const isAnswered = (operation: WriterOperation): boolean => operation.isAnswered;
+const isAnswered = (operation: VolumeWriterOperation): boolean => operation.isAnswered;
 
 /**
  * Whether an operation must wait for an overlapping one. Reads wait too, because a write in flight may have reached one
  * copy but not the one that is read next.
  */
-function mustFollow(core: WriterCore, operation: WriterOperation, other: WriterOperation): boolean {
+function mustFollow(core: VolumeWriterCore, operation: VolumeWriterOperation, other: VolumeWriterOperation): boolean {
   if (other.type !== 'write' && other.type !== 'fill' && other.type !== 'compare') return false;
   if (operation.type === 'read' && other.type !== 'write') return false;
   const overlaps = operation.at < other.at + other.length && other.at < operation.at + operation.length;
@@ -106,7 +106,7 @@ function mustFollow(core: WriterCore, operation: WriterOperation, other: WriterO
 }
 
 /** Starts the queued operations whose preceding operations have finished. */
-export function releaseHeldOperations(core: WriterCore, nowMs: number): void {
+export function startUnblockedVolumeOperations(core: VolumeWriterCore, nowMs: number): void {
   const { held } = core;
   core.held = [];
   for (const operation of held)
@@ -114,22 +114,22 @@ export function releaseHeldOperations(core: WriterCore, nowMs: number): void {
     else hold(core, operation, nowMs);
 }
 
-function start(core: WriterCore, operation: WriterOperation, nowMs: number): void {
+function start(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: number): void {
   const { type, at, length } = operation;
   core.operations.set(operation.id, operation);
   operation.mark = core.mark;
   operation.sentMs = nowMs;
   if (type === 'read' || type === 'fill') {
-    readFromOneCopy(core, operation, nowMs);
+    readFromOneVolumeCopy(core, operation, nowMs);
     return;
   }
   if (operation.comparison !== undefined) {
     for (const { peer } of operation.comparison.sides) {
       if (peer.link !== 'here' || core.peers.get(peer.node) !== peer) continue;
       operation.waiting |= peer.bit;
-      sendOperation(core, peer, operation);
+      sendOperationToVolumeCopy(core, peer, operation);
     }
-    settleOperation(core, operation, nowMs);
+    settleVolumeOperation(core, operation, nowMs);
     return;
   }
   operation.waiting = core.counting;
@@ -140,21 +140,21 @@ function start(core: WriterCore, operation: WriterOperation, nowMs: number): voi
     core.marks.fill(core.mark, first, last + 1);
     // The write can be acknowledged before the copies have it, because flushes and overlapping reads and writes wait
     // for it.
-    if (mayAnswer && !operation.isAnswered) answerOperation(core, operation);
+    if (mayAnswer && !operation.isAnswered) answerVolumeOperation(core, operation);
   }
   for (const peer of core.peers.values()) {
     const isHere = peer.link === 'here';
     if (type === 'write' && isHere) operation.waiting |= peer.bit;
     if ((operation.waiting & peer.bit) === 0) {
       if (type === 'write') recordMissedWrite(peer, operation);
-    } else if (isHere) sendOperation(core, peer, operation);
+    } else if (isHere) sendOperationToVolumeCopy(core, peer, operation);
   }
 }
 
 /** Reads from the local copy, or from another that has this range in sync. */
-export function readFromOneCopy(core: WriterCore, operation: WriterOperation, nowMs: number): void {
+export function readFromOneVolumeCopy(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: number): void {
   const [first, last] = regionsOfByteRange(operation.at, operation.length);
-  let source: CopyPeer | undefined;
+  let source: VolumeCopyPeer | undefined;
   let isAnywhere = false;
   for (const peer of core.peers.values()) {
     if (!peer.isWhole || peer.todo?.has(first) === true || peer.todo?.has(last) === true) continue;
@@ -163,14 +163,14 @@ export function readFromOneCopy(core: WriterCore, operation: WriterOperation, no
     if (source === undefined || peer.node === core.node) source = peer;
   }
   operation.waiting = source?.bit ?? 0;
-  if (source !== undefined) sendOperation(core, source, operation);
+  if (source !== undefined) sendOperationToVolumeCopy(core, source, operation);
   else if (!isAnywhere) fail(core, operation, 'damaged', nowMs);
 }
 
-export function sendOperation(
-  core: WriterCore,
-  peer: CopyPeer,
-  { id, type, at, length, data, mark, isAnswered, comparison }: WriterOperation,
+export function sendOperationToVolumeCopy(
+  core: VolumeWriterCore,
+  peer: VolumeCopyPeer,
+  { id, type, at, length, data, mark, isAnswered, comparison }: VolumeWriterOperation,
 ): void {
   if (peer.expected !== undefined) peer.expected.acknowledgedAtMost += 1;
   if (type === 'write' || (type === 'fill' && data !== undefined))
@@ -194,9 +194,9 @@ export function sendOperation(
 }
 
 /** Records that a copy has completed its part of an operation. */
-export function completeOnCopy(
-  core: WriterCore,
-  { peer, operation, data }: { peer: CopyPeer; operation: WriterOperation; data?: Uint8Array | undefined },
+export function completeOperationOnCopy(
+  core: VolumeWriterCore,
+  { peer, operation, data }: { peer: VolumeCopyPeer; operation: VolumeWriterOperation; data?: Uint8Array | undefined },
   nowMs: number,
 ): void {
   operation.waiting &= ~peer.bit;
@@ -214,15 +214,15 @@ export function completeOnCopy(
         if (target.link !== 'here' || target.todo?.has(region) !== true) continue;
         if ((operation.target ?? target) !== target) continue;
         operation.waiting |= target.bit;
-        sendOperation(core, target, operation);
+        sendOperationToVolumeCopy(core, target, operation);
       }
     }
   }
-  settleOperation(core, operation, nowMs);
+  settleVolumeOperation(core, operation, nowMs);
 }
 
 /** Records an acknowledgement, which the copy must account for at its next handshake (proof.ts). */
-function noteAcknowledgement({ expected }: CopyPeer, { type, data, mark }: WriterOperation): void {
+function noteAcknowledgement({ expected }: VolumeCopyPeer, { type, data, mark }: VolumeWriterOperation): void {
   if (expected === undefined) return;
   const isWrite = type === 'write' || (type === 'fill' && data !== undefined);
   if (isWrite || type === 'flush') expected.acknowledged += 1;
@@ -230,7 +230,7 @@ function noteAcknowledgement({ expected }: CopyPeer, { type, data, mark }: Write
   if (type === 'even') expected.even = mark;
 }
 
-function filled(peer: CopyPeer, region: number, { at, target }: WriterOperation): void {
+function filled(peer: VolumeCopyPeer, region: number, { at, target }: VolumeWriterOperation): void {
   if (target !== undefined) {
     // If there is no entry, the copy has missed a write since the comparison, and needs the whole region.
     const left = peer.differences.get(region)?.filter((range) => range.at !== at);
@@ -242,7 +242,7 @@ function filled(peer: CopyPeer, region: number, { at, target }: WriterOperation)
 }
 
 /** Records that a copy has the current content of a region. */
-export function markRegionResynced({ todo, toCompare, differences }: CopyPeer, region: number): void {
+export function markRegionResynced({ todo, toCompare, differences }: VolumeCopyPeer, region: number): void {
   todo?.delete(region);
   toCompare.delete(region);
   differences.delete(region);
@@ -256,11 +256,11 @@ export function markRegionResynced({ todo, toCompare, differences }: CopyPeer, r
  * from a copy without those writes. A read is answered only while all in-sync copies have granted a lease. Otherwise
  * another writer may already have started, and this one would return old data.
  */
-export function settleOperation(core: WriterCore, operation: WriterOperation, nowMs: number): void {
+export function settleVolumeOperation(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: number): void {
   const { id, type, waiting, data, request } = operation;
   if (!core.operations.has(id)) return;
   if ((type === 'read' || type === 'fill') && data === undefined) {
-    if (waiting === 0) readFromOneCopy(core, operation, nowMs);
+    if (waiting === 0) readFromOneVolumeCopy(core, operation, nowMs);
     return;
   }
   if (!operation.isAnswered && core.safe.mustHave(waiting, core.silent) === 0) {
@@ -271,21 +271,21 @@ export function settleOperation(core: WriterCore, operation: WriterOperation, no
     ) {
       if (!core.behindWrites.includes(operation)) core.behindWrites.push(operation);
       return;
-    } else answerOperation(core, operation);
+    } else answerVolumeOperation(core, operation);
   }
   if (waiting !== 0) return;
   core.operations.delete(id);
   if (type === 'write') {
     core.bytes -= data?.length ?? 0;
     if (request !== undefined) core.out.freed.push(request);
-    settleFlushes(core, nowMs);
+    settleVolumeFlushes(core, nowMs);
   }
   if (type === 'write' || type === 'fill' || type === 'compare') {
-    if (core.held.length > 0) releaseHeldOperations(core, nowMs);
+    if (core.held.length > 0) startUnblockedVolumeOperations(core, nowMs);
     if (core.markPhase === 'writes') core.isDue = true;
   }
   if (type === 'fill') {
-    core.filling.delete(Math.floor(operation.at / REGION_BYTES));
+    core.filling.delete(Math.floor(operation.at / VOLUME_REGION_BYTES));
     core.isDue = true;
   } else if (operation.comparison !== undefined) {
     core.compared[operation.comparison.purpose].push(operation.comparison);
@@ -293,14 +293,14 @@ export function settleOperation(core: WriterCore, operation: WriterOperation, no
   } else if ((type === 'flush' && request === undefined) || type === 'even') {
     core.markPhase = type === 'even' ? 'evened' : 'flushed';
     core.isDue = true;
-  } else if (type === 'bye') endWriter(core, 'closed');
+  } else if (type === 'bye') stopVolumeWriter(core, 'closed');
   if (core.closing !== undefined) core.isDue = true;
 }
 
-export function settleFlushes(core: WriterCore, nowMs: number): void {
+export function settleVolumeFlushes(core: VolumeWriterCore, nowMs: number): void {
   const flushes = core.behindWrites;
   if (flushes.length > 0) core.behindWrites = [];
-  for (const flush of flushes) settleOperation(core, flush, nowMs);
+  for (const flush of flushes) settleVolumeOperation(core, flush, nowMs);
 }
 
 /**
@@ -308,7 +308,7 @@ export function settleFlushes(core: WriterCore, nowMs: number): void {
  * yet. Without that mark, nothing on the disks would show which copies have the flushed writes. marks-and-resync.ts
  * starts the mark.
  */
-function lacksMark(core: WriterCore, { request }: WriterOperation): boolean {
+function lacksMark(core: VolumeWriterCore, { request }: VolumeWriterOperation): boolean {
   if (request === undefined || core.safe.mustHaveDurableMark(core.durableMark >= core.durableMarkNeeded)) return false;
   core.isDue = true;
   return true;
@@ -318,7 +318,7 @@ function lacksMark(core: WriterCore, { request }: WriterOperation): boolean {
  * Whether a flush must wait for an earlier write. A copy that failed that write may still have completed the flush, and
  * the record still lists it as in sync.
  */
-function isBehindWrites(core: WriterCore, flush: WriterOperation): boolean {
+function isBehindWrites(core: VolumeWriterCore, flush: VolumeWriterOperation): boolean {
   for (const other of core.operations.values()) {
     if (other === flush) return false;
     if (other.type === 'write' && core.safe.mustHave(other.waiting, core.silent) !== 0) return true;
@@ -326,31 +326,35 @@ function isBehindWrites(core: WriterCore, flush: WriterOperation): boolean {
   return false;
 }
 
-export function settleAllOperations(core: WriterCore, nowMs: number): void {
+export function settleAllVolumeOperations(core: VolumeWriterCore, nowMs: number): void {
   for (const operation of [...core.operations.values()]) {
     const { type, data, waiting } = operation;
     // Stop waiting for unresponsive copies, because another copy may respond sooner.
     if ((type === 'read' || type === 'fill') && data === undefined) operation.waiting = waiting & ~core.silent;
-    settleOperation(core, operation, nowMs);
+    settleVolumeOperation(core, operation, nowMs);
   }
-  answerLeasedReads(core, nowMs);
+  answerVolumeReadsUnderLease(core, nowMs);
 }
 
-function isLeased(core: WriterCore, nowMs: number): boolean {
+function isLeased(core: VolumeWriterCore, nowMs: number): boolean {
   for (const { bit, leaseMs } of core.peers.values())
     if ((core.counting & bit) !== 0 && leaseMs <= nowMs) return !core.safe.mustBeLeased();
   return true;
 }
 
-export function answerLeasedReads(core: WriterCore, nowMs: number): void {
+export function answerVolumeReadsUnderLease(core: VolumeWriterCore, nowMs: number): void {
   if (core.unleased.length === 0 || !isLeased(core, nowMs)) return;
   const reads = core.unleased;
   core.unleased = [];
-  for (const read of reads) answerOperation(core, read);
+  for (const read of reads) answerVolumeOperation(core, read);
   core.isDue = true;
 }
 
-export function answerOperation(core: WriterCore, operation: WriterOperation, error?: WriterResponse['error']): void {
+export function answerVolumeOperation(
+  core: VolumeWriterCore,
+  operation: VolumeWriterOperation,
+  error?: VolumeWriterResponse['error'],
+): void {
   operation.isAnswered = true;
   const { request, type, data } = operation;
   if (request === undefined) return;
@@ -360,30 +364,30 @@ export function answerOperation(core: WriterCore, operation: WriterOperation, er
 }
 
 /** Fails a read of a range that no copy can read. That range cannot be repaired on any copy either. */
-function fail(core: WriterCore, operation: WriterOperation, error: DiskError, nowMs: number): void {
+function fail(core: VolumeWriterCore, operation: VolumeWriterOperation, error: DiskError, nowMs: number): void {
   const [first, last] = regionsOfByteRange(operation.at, operation.length);
   for (const { isWhole, todo } of core.peers.values())
     for (let region = first; isWhole && region <= last; region += 1) todo?.delete(region);
-  answerOperation(core, operation, error);
+  answerVolumeOperation(core, operation, error);
   core.operations.delete(operation.id);
   if (operation.type === 'fill') {
     core.filling.delete(first);
     core.unreadable.set(first, nowMs + UNREADABLE_RETRY_MS);
   }
-  if (core.held.length > 0) releaseHeldOperations(core, nowMs);
+  if (core.held.length > 0) startUnblockedVolumeOperations(core, nowMs);
 }
 
 /** Stops waiting for this copy, and tracks the writes it misses. */
-export function stopWaitingForCopy(core: WriterCore, peer: CopyPeer, nowMs: number): void {
+export function stopWaitingForCopy(core: VolumeWriterCore, peer: VolumeCopyPeer, nowMs: number): void {
   for (const operation of [...core.operations.values()]) {
     if ((operation.waiting & peer.bit) === 0) continue;
     operation.waiting &= ~peer.bit;
     if (operation.type === 'write') recordMissedWrite(peer, operation);
-    settleOperation(core, operation, nowMs);
+    settleVolumeOperation(core, operation, nowMs);
   }
 }
 
-export function recordMissedWrite({ todo, differences }: CopyPeer, { at, length }: WriterOperation): void {
+export function recordMissedWrite({ todo, differences }: VolumeCopyPeer, { at, length }: VolumeWriterOperation): void {
   if (todo === undefined) return;
   const [first, last] = regionsOfByteRange(at, length);
   for (let region = first; region <= last; region += 1) {
@@ -392,12 +396,12 @@ export function recordMissedWrite({ todo, differences }: CopyPeer, { at, length 
   }
 }
 
-export function endWriter(core: WriterCore, reason: WriterEndReason): void {
+export function stopVolumeWriter(core: VolumeWriterCore, reason: VolumeWriterEndReason): void {
   if (core.state === 'ended') return;
   core.state = 'ended';
   core.endReason = reason;
   for (const operation of [...core.operations.values(), ...core.held, ...core.unleased])
-    if (!operation.isAnswered) answerOperation(core, operation, 'ended');
+    if (!operation.isAnswered) answerVolumeOperation(core, operation, 'ended');
   if (core.pendingSnapshot !== undefined)
     core.out.answers.push({ request: core.pendingSnapshot.request, error: 'ended' });
   core.pendingSnapshot = undefined;

@@ -19,13 +19,13 @@
  * A copy that fails the proof is compared with the source in full.
  */
 import type { VolumeCopy } from '#src/volumes/record.ts';
-import type { CopyWelcome } from './messages.ts';
+import type { VolumeCopyHandshake } from './messages.ts';
 import type { VolumeSafeguards } from './safeguards.ts';
 
 /**
  * The `since` mark (from which a resync starts) of a volume copy whose state is unknown. It is below all real marks.
  */
-export const UNKNOWN_SINCE_MARK = 1;
+export const UNKNOWN_COPY_SYNC_MARK = 1;
 
 /** The state that a copy has shown to this writer, in its last handshake and in its responses since. */
 export interface ExpectedCopyState {
@@ -40,27 +40,30 @@ export interface ExpectedCopyState {
 }
 
 /** Whether a copy supports checksums and progress counts. A copy of an earlier release does not. */
-export const copySupportsComparison = ({ acknowledged }: CopyWelcome): boolean => acknowledged !== undefined;
+export const copySupportsComparison = ({ acknowledged }: VolumeCopyHandshake): boolean => acknowledged !== undefined;
 
-export function expectedStateFromWelcome(welcome: CopyWelcome): ExpectedCopyState {
+export function expectedCopyStateFromHandshake(welcome: VolumeCopyHandshake): ExpectedCopyState {
   const { even, acknowledged = 0 } = welcome;
   return { even, mark: 0, acknowledged, acknowledgedAtMost: acknowledged, isCounted: copySupportsComparison(welcome) };
 }
 
-const highestMark = ({ marks }: CopyWelcome): number => marks.reduce((highest, mark) => Math.max(highest, mark), 0);
+const highestMark = ({ marks }: VolumeCopyHandshake): number =>
+  marks.reduce((highest, mark) => Math.max(highest, mark), 0);
 
 /**
  * Returns the copy's count of acknowledged operations if it is comparable with the writer's count. After a power cut
  * the counts are not comparable, and `lost` indicates that writes may be missing.
  */
-const exactCount = ({ acknowledged, isRebooted }: CopyWelcome, { isCounted }: ExpectedCopyState): number | undefined =>
-  isCounted && isRebooted !== true ? acknowledged : undefined;
+const exactCount = (
+  { acknowledged, isRebooted }: VolumeCopyHandshake,
+  { isCounted }: ExpectedCopyState,
+): number | undefined => (isCounted && isRebooted !== true ? acknowledged : undefined);
 
 /**
  * Whether a returning volume copy was rolled back: it lacks a write that it acknowledged to this writer, and a power
  * cut cannot explain the loss.
  */
-export function isCopyRolledBack(welcome: CopyWelcome, expected: ExpectedCopyState | undefined): boolean {
+export function isCopyRolledBack(welcome: VolumeCopyHandshake, expected: ExpectedCopyState | undefined): boolean {
   if (welcome.isMoved === true) return true;
   if (expected === undefined) return false;
   if (welcome.even < expected.even || highestMark(welcome) < expected.mark) return true;
@@ -68,8 +71,8 @@ export function isCopyRolledBack(welcome: CopyWelcome, expected: ExpectedCopySta
 }
 
 /** Whether the copy has writes that this writer does not remember, because the writer's machine was rolled back with its memory. */
-export function isAheadOfWriter(
-  welcome: CopyWelcome,
+export function isCopyAheadOfWriter(
+  welcome: VolumeCopyHandshake,
   writer: { mark: number; syncedMark: number },
   expected: ExpectedCopyState | undefined,
 ): boolean {
@@ -78,9 +81,9 @@ export function isAheadOfWriter(
 }
 
 /** Returns the mark from which an out-of-sync copy must be resynced, based on the state that its files prove. */
-export function provenSince(entry: VolumeCopy, welcome: CopyWelcome, safe: VolumeSafeguards): number {
-  const { since = UNKNOWN_SINCE_MARK, continuedFrom = Infinity } = entry;
-  return safe.isProven(welcome.even >= since && welcome.even <= continuedFrom) ? since : UNKNOWN_SINCE_MARK;
+export function provenInSyncSinceMark(entry: VolumeCopy, welcome: VolumeCopyHandshake, safe: VolumeSafeguards): number {
+  const { since = UNKNOWN_COPY_SYNC_MARK, continuedFrom = Infinity } = entry;
+  return safe.isProven(welcome.even >= since && welcome.even <= continuedFrom) ? since : UNKNOWN_COPY_SYNC_MARK;
 }
 
 interface CopyMarks {
@@ -99,7 +102,10 @@ export function isCopyInStepWithSource(copy: CopyMarks, source: CopyMarks): bool
 }
 
 /** Chooses the copy from which a takeover resyncs the others. `node` is the writer's node. */
-export function newestCopy<C extends { node: string; welcome?: CopyWelcome }>(copies: readonly C[], node: string): C {
+export function newestVolumeCopy<C extends { node: string; welcome?: VolumeCopyHandshake }>(
+  copies: readonly C[],
+  node: string,
+): C {
   const hasCounts = copies.every(({ welcome }) => copySupportsComparison(welcome!));
   const rankOf = (copy: C): number[] => {
     const { even, isMoved, flushGeneration = 0, flushId = 0, lost } = copy.welcome!;
@@ -120,29 +126,33 @@ export function newestCopy<C extends { node: string; welcome?: CopyWelcome }>(co
  * it is already correct. If the copy fell behind at a later mark than the source has now, the source must have been
  * rolled back.
  */
-export function copyEntryAfterTakeover(entry: VolumeCopy, source: CopyWelcome): VolumeCopy {
-  const { state, since = UNKNOWN_SINCE_MARK, continuedFrom = UNKNOWN_SINCE_MARK } = entry;
+export function copyEntryAfterTakeover(entry: VolumeCopy, source: VolumeCopyHandshake): VolumeCopy {
+  const { state, since = UNKNOWN_COPY_SYNC_MARK, continuedFrom = UNKNOWN_COPY_SYNC_MARK } = entry;
   if (state === 'whole') return entry;
-  if (Math.max(since, continuedFrom) > Math.max(UNKNOWN_SINCE_MARK, source.even))
-    return { ...entry, since: UNKNOWN_SINCE_MARK, continuedFrom: source.even };
-  return source.isMoved === true && since !== UNKNOWN_SINCE_MARK ? { ...entry, since: UNKNOWN_SINCE_MARK } : entry;
+  if (Math.max(since, continuedFrom) > Math.max(UNKNOWN_COPY_SYNC_MARK, source.even))
+    return { ...entry, since: UNKNOWN_COPY_SYNC_MARK, continuedFrom: source.even };
+  return source.isMoved === true && since !== UNKNOWN_COPY_SYNC_MARK
+    ? { ...entry, since: UNKNOWN_COPY_SYNC_MARK }
+    : entry;
 }
 
 /**
  * Whether a copy is newer than the volume: it saw all in-sync copies reach a later mark than the mark from which the
  * volume continued.
  */
-export const isAheadOfVolume = ({ continuedFrom = Infinity }: VolumeCopy, { floor = 0 }: CopyWelcome): boolean =>
-  floor > continuedFrom;
+export const isCopyAheadOfVolume = (
+  { continuedFrom = Infinity }: VolumeCopy,
+  { floor = 0 }: VolumeCopyHandshake,
+): boolean => floor > continuedFrom;
 
 /**
  * Corrects the volume record's entry for a copy that was unreachable when the writer took over, using the copy's
  * handshake. Returns the same object if it is already correct.
  */
-export function copyEntryAfterReturn(entry: VolumeCopy, welcome: CopyWelcome): VolumeCopy {
+export function copyEntryAfterReconnect(entry: VolumeCopy, welcome: VolumeCopyHandshake): VolumeCopy {
   const { continuedFrom, setAsideAt, ...rest } = entry;
   if (continuedFrom === undefined) return entry;
-  if (isAheadOfVolume(entry, welcome))
+  if (isCopyAheadOfVolume(entry, welcome))
     return setAsideAt === welcome.even ? entry : { ...entry, setAsideAt: welcome.even };
-  return welcome.even > continuedFrom ? { ...rest, since: UNKNOWN_SINCE_MARK } : rest;
+  return welcome.even > continuedFrom ? { ...rest, since: UNKNOWN_COPY_SYNC_MARK } : rest;
 }

@@ -122,8 +122,8 @@ const MISTAKES = {
   'cut-overwritten': { toKeep: () => [] },
 } satisfies Record<string, Partial<VolumeSafeguards>>;
 
-export type VolumeMutation = keyof typeof MISTAKES;
-export const VOLUME_MUTATIONS = Object.keys(MISTAKES) as readonly VolumeMutation[];
+export type VolumePlantedBug = keyof typeof MISTAKES;
+export const VOLUME_PLANTED_BUGS = Object.keys(MISTAKES) as readonly VolumePlantedBug[];
 
 /** Planted bugs that only an operator's actions reveal. */
 const RECORD_MISTAKES = {
@@ -136,10 +136,10 @@ const RECORD_MISTAKES = {
   },
 } satisfies Record<string, Partial<VolumeSafeguards>>;
 
-export type VolumeRecordMutation = keyof typeof RECORD_MISTAKES;
-export const VOLUME_RECORD_MUTATIONS = Object.keys(RECORD_MISTAKES) as readonly VolumeRecordMutation[];
+export type VolumeRecordPlantedBug = keyof typeof RECORD_MISTAKES;
+export const VOLUME_RECORD_PLANTED_BUGS = Object.keys(RECORD_MISTAKES) as readonly VolumeRecordPlantedBug[];
 
-export const volumeSafeguardsWith = (mutation?: VolumeMutation | VolumeRecordMutation): VolumeSafeguards => ({
+export const volumeSafeguardsWithBug = (mutation?: VolumePlantedBug | VolumeRecordPlantedBug): VolumeSafeguards => ({
   ...VOLUME_SAFEGUARDS,
   ...(mutation && { ...MISTAKES, ...RECORD_MISTAKES }[mutation]),
 });

@@ -30,7 +30,7 @@ export function extendRegionMarks(marks: Float64Array, regions: number): Float64
   return longer;
 }
 
-export class SnapshotChain<C extends ChainedSnapshot = ChainedSnapshot> {
+export class VolumeSnapshotChain<C extends ChainedSnapshot = ChainedSnapshot> {
   /** The snapshots, oldest first. */
   #snapshots: C[] = [];
   /** The current mark of each region. */

@@ -7,24 +7,29 @@
  * mark is copied from the newest copy. Otherwise reads would depend on which copy responds. Second, every lease of an
  * earlier writer has expired. Otherwise that writer could still return old data while this one accepts new writes.
  */
-import type { CopyPeer, WriterCore } from './core.ts';
-import { type CopyWelcome, firstMarkOfGeneration } from './messages.ts';
-import { endWriter, releaseHeldOperations } from './operations.ts';
-import { beginMark } from './marks-and-resync.ts';
-import { sendHelloToCopy, sendCopyHeartbeat, mayHaveLostAllData } from './copies.ts';
-import { copyEntryAfterTakeover, expectedStateFromWelcome, isCopyInStepWithSource, newestCopy } from './proof.ts';
+import type { VolumeCopyPeer, VolumeWriterCore } from './core.ts';
+import { firstSyncMarkOfGeneration, type VolumeCopyHandshake } from './messages.ts';
+import { startUnblockedVolumeOperations, stopVolumeWriter } from './operations.ts';
+import { beginVolumeSyncMark } from './marks-and-resync.ts';
+import { sendHelloToCopy, sendCopyHeartbeat, volumeCopyMayHaveLostData } from './copies.ts';
+import {
+  copyEntryAfterTakeover,
+  expectedCopyStateFromHandshake,
+  isCopyInStepWithSource,
+  newestVolumeCopy,
+} from './proof.ts';
 
 /**
  * Whether a copy already has marks of this writer's generation. If so, the volume record is older than the copies, as
  * after a restore of the cluster.
  */
-const isNewer = (core: WriterCore, { welcome }: CopyPeer): boolean => {
-  const first = firstMarkOfGeneration(core.record.generation);
+const isNewer = (core: VolumeWriterCore, { welcome }: VolumeCopyPeer): boolean => {
+  const first = firstSyncMarkOfGeneration(core.record.generation);
   return welcome!.even >= first || welcome!.marks.some((mark) => mark >= first);
 };
 
-export class WriterTakeover {
-  readonly #core: WriterCore;
+export class VolumeWriterTakeover {
+  readonly #core: VolumeWriterCore;
   /**
    * The earliest time at which this writer may serve requests. Until then, an earlier writer may still believe that it
    * is the only writer.
@@ -33,13 +38,13 @@ export class WriterTakeover {
   /** Whether a resync has begun, so that copies may already have marks of this writer. */
   #hasResynced = false;
 
-  constructor(core: WriterCore) {
+  constructor(core: VolumeWriterCore) {
     this.#core = core;
   }
 
-  welcomed(peer: CopyPeer, welcome: CopyWelcome, nowMs: number): void {
+  welcomed(peer: VolumeCopyPeer, welcome: VolumeCopyHandshake, nowMs: number): void {
     const core = this.#core;
-    peer.expected = expectedStateFromWelcome(welcome);
+    peer.expected = expectedCopyStateFromHandshake(welcome);
     if (core.state === 'greeting') {
       this.#serveMs = Math.max(this.#serveMs, nowMs + core.safe.waitMs(welcome.busyMs));
       sendCopyHeartbeat(core, peer, nowMs);
@@ -75,9 +80,9 @@ export class WriterTakeover {
     const core = this.#core;
     const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
     if (whole.length === 0 || whole.some(({ link }) => link !== 'here')) return;
-    const empty = whole.filter((peer) => mayHaveLostAllData(core, peer));
+    const empty = whole.filter((peer) => volumeCopyMayHaveLostData(core, peer));
     if (empty.length === whole.length) {
-      endWriter(core, 'empty');
+      stopVolumeWriter(core, 'empty');
       return;
     }
     if (empty.length > 0) {
@@ -86,10 +91,10 @@ export class WriterTakeover {
       return;
     }
     if (!this.#hasResynced && whole.some((peer) => isNewer(core, peer))) {
-      endWriter(core, 'replaced');
+      stopVolumeWriter(core, 'replaced');
       return;
     }
-    const source = newestCopy(whole, core.node);
+    const source = newestVolumeCopy(whole, core.node);
     const unproven = whole.filter(
       (peer) => peer !== source && !core.safe.isProven(isCopyInStepWithSource(peer.welcome!, source.welcome!)),
     );
@@ -121,11 +126,11 @@ export class WriterTakeover {
     if (core.markPhase !== undefined) return;
     const peers = [...core.peers.values()];
     if (peers.some(({ isWhole, todo }) => isWhole && todo!.size > 0)) return;
-    if (core.syncedMark < firstMarkOfGeneration(core.record.generation)) beginMark(core, nowMs);
+    if (core.syncedMark < firstSyncMarkOfGeneration(core.record.generation)) beginVolumeSyncMark(core, nowMs);
     else if (nowMs >= this.#serveMs) {
       core.state = 'serving';
       for (const peer of peers) if (!peer.isWhole) sendHelloToCopy(core, peer, nowMs);
-      releaseHeldOperations(core, nowMs);
+      startUnblockedVolumeOperations(core, nowMs);
     }
   }
 }

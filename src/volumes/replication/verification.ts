@@ -8,15 +8,15 @@
  * the bad one. Only a region that a copy cannot read is fetched from another copy.
  */
 import {
-  awaitsVerification,
+  isVolumeVerifyPending,
   type VolumeCopyMismatch,
   type VolumeVerifyProgress,
   type VolumeVerifyResult,
 } from '#src/volumes/record.ts';
 import { scheduleRegionRepair } from './copies.ts';
-import type { CopyPeer, RegionComparison, WriterCore, WriterRecord } from './core.ts';
+import type { RegionComparison, VolumeCopyPeer, VolumeWriterCore, WriterVolumeRecord } from './core.ts';
 import { differingRanges } from './differences.ts';
-import { beginComparison } from './operations.ts';
+import { beginRegionComparison } from './operations.ts';
 import { copySupportsComparison } from './proof.ts';
 
 /** The pace of a background pass: 4 MiB of the volume per second, for which 1 KiB per MiB is read and sent. */
@@ -24,7 +24,7 @@ const REGIONS_PER_TICK = 2;
 /** The number of regions that an unthrottled pass compares concurrently. */
 const CONCURRENT_REGIONS = 2;
 /** The delay before the first pass, so that it does not compete with the starting Pod. */
-export const FIRST_VERIFICATION_DELAY_MS = 10_000;
+export const FIRST_COPY_VERIFY_DELAY_MS = 10_000;
 const PASS_INTERVAL_MS = 24 * 60 * 60 * 1000;
 /** The number of attempts before a region counts as unreadable. It may be repaired in between. */
 const ATTEMPTS_MAX = 3;
@@ -32,7 +32,7 @@ const ATTEMPTS_MAX = 3;
 interface Pass {
   /** The `kontiki volume verify` request that this pass serves, if any. */
   readonly request: number | undefined;
-  readonly peers: readonly CopyPeer[];
+  readonly peers: readonly VolumeCopyPeer[];
   /** The regions that this verification pass has not compared yet. They are taken from the end of the array. */
   readonly regions: number[];
   readonly total: number;
@@ -50,9 +50,9 @@ interface Pass {
   readonly odd: Set<string>;
 }
 
-export class CopyVerifier {
+export class VolumeCopyVerifier {
   comparedRegions = 0;
-  readonly #core: WriterCore;
+  readonly #core: VolumeWriterCore;
   #pass: Pass | undefined;
   #nextPassMs: number;
   #isHurried = false;
@@ -67,9 +67,9 @@ export class CopyVerifier {
    */
   #findings: { mismatch?: VolumeCopyMismatch | undefined; verified?: VolumeVerifyResult } | undefined;
 
-  constructor(core: WriterCore, nowMs: number) {
+  constructor(core: VolumeWriterCore, nowMs: number) {
     this.#core = core;
-    this.#nextPassMs = nowMs + FIRST_VERIFICATION_DELAY_MS;
+    this.#nextPassMs = nowMs + FIRST_COPY_VERIFY_DELAY_MS;
   }
 
   get requestedProgress(): VolumeVerifyProgress | undefined {
@@ -91,7 +91,7 @@ export class CopyVerifier {
   }
 
   /** Returns the volume record with the verification results added, or undefined if it already has them all. */
-  unrecorded(): WriterRecord | undefined {
+  unrecorded(): WriterVolumeRecord | undefined {
     if (this.#findings === undefined) return undefined;
     const { record } = this.#core;
     const { mismatch, ...rest } = { ...record, ...this.#findings };
@@ -122,19 +122,19 @@ export class CopyVerifier {
   /** The verify request that still has to be carried out. */
   get #request(): number | undefined {
     const record = { ...this.#core.record, ...this.#findings };
-    return awaitsVerification(record) ? record.verifyRequest : undefined;
+    return isVolumeVerifyPending(record) ? record.verifyRequest : undefined;
   }
 
   /**
    * Whether a verification pass may continue. It restarts if the set of in-sync copies has changed, and a `kontiki
    * volume verify` request preempts a background pass.
    */
-  #isValid(pass: Pass, peers: readonly CopyPeer[]): boolean {
+  #isValid(pass: Pass, peers: readonly VolumeCopyPeer[]): boolean {
     const hasSamePeers = peers.length === pass.peers.length && peers.every((peer) => pass.peers.includes(peer));
     return hasSamePeers && (pass.request !== undefined || this.#request === undefined);
   }
 
-  #nextPass(peers: readonly CopyPeer[], nowMs: number): Pass | undefined {
+  #nextPass(peers: readonly VolumeCopyPeer[], nowMs: number): Pass | undefined {
     const { marks, record } = this.#core;
     const request = this.#request;
     const isDue = peers.length > 1 && (this.#isHurried || nowMs >= this.#nextPassMs);
@@ -172,7 +172,7 @@ export class CopyVerifier {
       this.#allowance -= 1;
       this.#inFlight += 1;
       const isQuick = request === undefined && !suspects.has(region);
-      beginComparison(this.#core, { purpose: 'verification', region, isQuick, peers }, nowMs);
+      beginRegionComparison(this.#core, { purpose: 'verification', region, isQuick, peers }, nowMs);
     }
     if (regions.length === 0 && this.#inFlight === 0) this.#finish(pass, nowMs);
   }

@@ -11,64 +11,70 @@ import type { VolumeVerifyProgress } from '#src/volumes/record.ts';
 import {
   confirmInSyncCopies,
   sendHelloToCopy,
-  continueWithoutCopy,
-  reconcilePeersWithRecord,
+  continueWithoutVolumeCopy,
+  syncCopyPeersWithVolumeRecord,
   handleCopyDiskFailure,
   scheduleRegionRepair,
-  handleReturnedCopy,
-  tickCopies,
-  desiredCopies,
-  dropHopelessRepairs,
+  handleReconnectedVolumeCopy,
+  tickVolumeCopyPeers,
+  desiredVolumeCopies,
+  dropRepairsWithoutSource,
   hasRecentHeartbeatAck,
 } from './copies.ts';
 import {
-  COPY_UNRESPONSIVE_MS,
-  type MessageFromCopy,
-  REGION_BYTES,
+  type MessageFromVolumeCopy,
   regionsOfByteRange,
-  WRITER_LEASE_MARGIN_MS,
-  WRITER_LEASE_MS,
-  WRITER_TICK_MS,
+  VOLUME_COPY_UNRESPONSIVE_MS,
+  VOLUME_REGION_BYTES,
+  VOLUME_WRITER_LEASE_MARGIN_MS,
+  VOLUME_WRITER_LEASE_MS,
+  VOLUME_WRITER_TICK_MS,
 } from './messages.ts';
-import { WriterTakeover } from './takeover.ts';
+import { VolumeWriterTakeover } from './takeover.ts';
 import {
-  WriterCore,
-  type WriterEndReason,
-  type WriterOperation,
-  type WriterOutput,
-  type WriterRecord,
-  type WriterState,
+  VolumeWriterCore,
+  type VolumeWriterEndReason,
+  type VolumeWriterOperation,
+  type VolumeWriterOutput,
+  type VolumeWriterState,
+  type WriterVolumeRecord,
 } from './core.ts';
-import { beginMark, requestWriterSnapshot, resyncRegions, stepMark, tickMarks } from './marks-and-resync.ts';
 import {
-  answerLeasedReads,
-  beginWriterOperation,
-  completeOnCopy,
-  endWriter,
-  settleAllOperations,
+  advanceVolumeSyncMark,
+  beginVolumeSyncMark,
+  requestWriterSnapshot,
+  resyncRegions,
+  tickVolumeSyncMarks,
+} from './marks-and-resync.ts';
+import {
+  answerVolumeReadsUnderLease,
+  beginVolumeOperation,
+  completeOperationOnCopy,
+  settleAllVolumeOperations,
+  stopVolumeWriter,
   stopWaitingForCopy,
-  submitWriterRequest,
+  submitVolumeIoRequest,
 } from './operations.ts';
 import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from './safeguards.ts';
-import { CopyVerifier } from './verification.ts';
+import { VolumeCopyVerifier } from './verification.ts';
 
-export type { WriterRecord, WriterResponse, WriterSnapshotResult } from './core.ts';
+export type { VolumeWriterResponse, VolumeWriterSnapshotResult, WriterVolumeRecord } from './core.ts';
 
 /** The limits on requests and on bytes of writes in flight, at which `isFull` becomes true. */
-export const WRITER_REQUESTS_MAX = 256;
-export const WRITER_BYTES_MAX = 16 * REGION_BYTES;
+export const VOLUME_WRITER_REQUESTS_MAX = 256;
+export const VOLUME_WRITER_BYTES_MAX = 16 * VOLUME_REGION_BYTES;
 /**
  * The writer stops if a request waits this long for copies or the cluster. Shorter outages only delay requests, so that
  * no file system becomes read-only.
  */
-export const WRITER_REQUEST_TIMEOUT_MS = 60_000;
+export const VOLUME_WRITER_REQUEST_TIMEOUT_MS = 60_000;
 /** The retry delay for a change of the volume record that got no response. */
 const RETRY_MS = 2000;
 
-export class VolumeWriter<R extends WriterRecord = WriterRecord> {
-  readonly #core: WriterCore;
-  readonly #takeover: WriterTakeover;
-  readonly #verification: CopyVerifier;
+export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
+  readonly #core: VolumeWriterCore;
+  readonly #takeover: VolumeWriterTakeover;
+  readonly #verification: VolumeCopyVerifier;
   #tickedMs: number;
   #discards: { request: number; at: number; length: number }[] = [];
   #asked: { revision: number | undefined; text: string; atMs: number } | undefined;
@@ -80,14 +86,14 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
   constructor(options: { node: string; record: R; nowMs: number; safeguards?: VolumeSafeguards }) {
     const { node, record, nowMs, safeguards = VOLUME_SAFEGUARDS } = options;
     assert(record.writer === node, `the writer in the record is ${record.writer}, not ${node}`);
-    this.#core = new WriterCore({ node, record, nowMs, safeguards });
-    this.#takeover = new WriterTakeover(this.#core);
-    this.#verification = new CopyVerifier(this.#core, nowMs);
+    this.#core = new VolumeWriterCore({ node, record, nowMs, safeguards });
+    this.#takeover = new VolumeWriterTakeover(this.#core);
+    this.#verification = new VolumeCopyVerifier(this.#core, nowMs);
     this.#tickedMs = nowMs;
-    reconcilePeersWithRecord(this.#core, nowMs);
+    syncCopyPeersWithVolumeRecord(this.#core, nowMs);
   }
 
-  get state(): WriterState {
+  get state(): VolumeWriterState {
     return this.#core.state;
   }
   get generation(): number {
@@ -96,7 +102,7 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
   get bytes(): number {
     return this.#core.record.bytes;
   }
-  get endReason(): WriterEndReason | undefined {
+  get endReason(): VolumeWriterEndReason | undefined {
     return this.#core.endReason;
   }
   /** A counter that increases with every operation sent to the copies. */
@@ -106,7 +112,7 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
   /** Whether the caller should stop reading requests until some are answered. */
   get isFull(): boolean {
     const { operations, held, bytes } = this.#core;
-    return operations.size + held.length >= WRITER_REQUESTS_MAX || bytes >= WRITER_BYTES_MAX;
+    return operations.size + held.length >= VOLUME_WRITER_REQUESTS_MAX || bytes >= VOLUME_WRITER_BYTES_MAX;
   }
   /** The number of regions that each copy lacks, or undefined for a copy that has not responded yet. */
   get missing(): Record<string, number | undefined> {
@@ -133,7 +139,7 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
    * copied, and must not change until it is freed (`take`).
    */
   write(request: number, at: number, data: Uint8Array, nowMs: number): void {
-    submitWriterRequest(this.#core, { type: 'write', at, length: data.length, data, request }, nowMs);
+    submitVolumeIoRequest(this.#core, { type: 'write', at, length: data.length, data, request }, nowMs);
   }
 
   /** Zeroes a range, which then takes no disk space. */
@@ -143,7 +149,7 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
   }
 
   read(request: number, at: number, length: number, nowMs: number): void {
-    submitWriterRequest(this.#core, { type: 'read', at, length, request }, nowMs);
+    submitVolumeIoRequest(this.#core, { type: 'read', at, length, request }, nowMs);
   }
 
   /**
@@ -151,7 +157,7 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
    * copies.
    */
   flush(request: number, nowMs: number): void {
-    submitWriterRequest(this.#core, { type: 'flush', at: 0, length: 0, request }, nowMs);
+    submitVolumeIoRequest(this.#core, { type: 'flush', at: 0, length: 0, request }, nowMs);
   }
 
   /**
@@ -175,19 +181,19 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
    */
   close(nowMs: number): void {
     this.#core.closing ??= 'asked';
-    if (this.state !== 'serving') endWriter(this.#core, 'closed');
+    if (this.state !== 'serving') stopVolumeWriter(this.#core, 'closed');
     this.#advance(nowMs, true);
   }
 
   /** Stops the writer at once, because its volume record is no longer valid. */
   abandon(): void {
-    endWriter(this.#core, 'replaced');
+    stopVolumeWriter(this.#core, 'replaced');
   }
 
-  take(): WriterOutput<R> {
+  take(): VolumeWriterOutput<R> {
     const { out } = this.#core;
     this.#core.out = { messages: [], answers: [], freed: [] };
-    return out as WriterOutput<R>;
+    return out as VolumeWriterOutput<R>;
   }
 
   // ── news ────────────────────────────────────────────────────────────────────────────────────
@@ -206,15 +212,15 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
     const core = this.#core;
     if (core.state === 'ended' || (record.revision ?? 0) <= (core.record.revision ?? 0)) return;
     if (record.generation !== core.record.generation || record.writer !== core.node) {
-      endWriter(core, 'replaced');
+      stopVolumeWriter(core, 'replaced');
       return;
     }
     core.record = record;
-    const { gone, left, added } = reconcilePeersWithRecord(core, nowMs);
+    const { gone, left, added } = syncCopyPeersWithVolumeRecord(core, nowMs);
     if (core.state === 'serving') {
-      dropHopelessRepairs(core);
+      dropRepairsWithoutSource(core);
       for (const peer of gone) stopWaitingForCopy(core, peer, nowMs);
-      for (const peer of left) continueWithoutCopy(core, peer, nowMs);
+      for (const peer of left) continueWithoutVolumeCopy(core, peer, nowMs);
       // Greet new copies now, because a link to their node may already be open.
       for (const peer of added) sendHelloToCopy(core, peer, nowMs);
     } else {
@@ -222,17 +228,18 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
       // Restart the takeover, because the resync source may be among the copies that left.
       if (core.state === 'evening' && left.length + gone.length > 0) this.#takeover.restart(nowMs);
     }
-    settleAllOperations(core, nowMs);
+    settleAllVolumeOperations(core, nowMs);
     this.#advance(nowMs, true);
   }
 
-  receive(from: string, message: MessageFromCopy, nowMs: number): void {
+  receive(from: string, message: MessageFromVolumeCopy, nowMs: number): void {
     const core = this.#core;
     const peer = core.peers.get(from);
     if (peer === undefined || core.state === 'ended') return;
     if (message.type === 'refused') {
       // If the copy has seen this session before, this process was rolled back with its machine, or has a clone.
-      if (message.generation > core.record.generation || message.session === peer.session) endWriter(core, 'replaced');
+      if (message.generation > core.record.generation || message.session === peer.session)
+        stopVolumeWriter(core, 'replaced');
       return;
     }
     if (message.session !== peer.session) return;
@@ -240,39 +247,39 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
     if (message.type === 'welcome') {
       peer.welcome = message;
       peer.link = 'here';
-      if (core.state === 'serving') handleReturnedCopy(core, peer, message, nowMs);
+      if (core.state === 'serving') handleReconnectedVolumeCopy(core, peer, message, nowMs);
       else this.#takeover.welcomed(peer, message, nowMs);
     } else if (message.type === 'done') {
       const operation = core.operations.get(message.id);
       if (operation === undefined || (operation.waiting & peer.bit) === 0) return;
       const { data, error } = message;
-      if (error === undefined) completeOnCopy(core, { peer, operation, data }, nowMs);
+      if (error === undefined) completeOperationOnCopy(core, { peer, operation, data }, nowMs);
       else handleCopyDiskFailure(core, { peer, operation, error }, nowMs);
     } else if (message.type === 'damaged') scheduleRegionRepair(core, peer, message.region);
     else {
       // A change of the volume record may have been waiting for this heartbeat response.
       core.isDue ||= !hasRecentHeartbeatAck(peer, nowMs);
       peer.confirmedMs = message.sentMs;
-      peer.leaseMs = message.sentMs + WRITER_LEASE_MS - WRITER_LEASE_MARGIN_MS;
-      answerLeasedReads(core, nowMs);
+      peer.leaseMs = message.sentMs + VOLUME_WRITER_LEASE_MS - VOLUME_WRITER_LEASE_MARGIN_MS;
+      answerVolumeReadsUnderLease(core, nowMs);
     }
     this.#advance(nowMs);
   }
 
-  /** Runs the writer's timers. Call it every `WRITER_TICK_MS`. */
+  /** Runs the writer's timers. Call it every `VOLUME_WRITER_TICK_MS`. */
   tick(nowMs: number): void {
     const core = this.#core;
     if (core.state === 'ended') return;
     // If this process was paused, the copies' responses may be waiting to be read.
-    const stoodStill = nowMs - this.#tickedMs > 4 * WRITER_TICK_MS;
+    const stoodStill = nowMs - this.#tickedMs > 4 * VOLUME_WRITER_TICK_MS;
     this.#tickedMs = nowMs;
-    tickCopies(core, stoodStill, nowMs);
+    tickVolumeCopyPeers(core, stoodStill, nowMs);
     if (core.state === 'serving' && this.#hasTimedOut(nowMs)) {
-      endWriter(core, core.closing === 'bye' ? 'closed' : 'unreachable');
+      stopVolumeWriter(core, core.closing === 'bye' ? 'closed' : 'unreachable');
       return;
     }
-    settleAllOperations(core, nowMs);
-    tickMarks(core, nowMs);
+    settleAllVolumeOperations(core, nowMs);
+    tickVolumeSyncMarks(core, nowMs);
     this.#verification.tick();
     this.#advance(nowMs, true);
   }
@@ -283,7 +290,7 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
     core.isDue ||= isDue;
     while (core.isDue && core.state !== 'ended') {
       core.isDue = false;
-      stepMark(core, nowMs);
+      advanceVolumeSyncMark(core, nowMs);
       this.#takeover.step(nowMs);
       this.#verification.step(nowMs);
       this.#requestRecordChange(nowMs);
@@ -306,9 +313,9 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
       for (let from = first, to = first; core.state === 'serving' && from <= last; from = to) {
         const isWritten = core.marks[from]! > 0;
         while (to <= last && core.marks[to]! > 0 === isWritten) to += 1;
-        const start = Math.max(at, from * REGION_BYTES);
-        const end = Math.min(at + length, to * REGION_BYTES);
-        if (isWritten) beginWriterOperation(core, { type: 'write', at: start, length: end - start }, nowMs);
+        const start = Math.max(at, from * VOLUME_REGION_BYTES);
+        const end = Math.min(at + length, to * VOLUME_REGION_BYTES);
+        if (isWritten) beginVolumeOperation(core, { type: 'write', at: start, length: end - start }, nowMs);
       }
       core.out.answers.push(core.state === 'ended' ? { request, error: 'ended' } : { request });
     }
@@ -319,7 +326,7 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
     const core = this.#core;
     if (core.state === 'ended') return;
     confirmInSyncCopies(core, nowMs);
-    const wished = desiredCopies(core, nowMs);
+    const wished = desiredVolumeCopies(core, nowMs);
     const findings = this.#verification.unrecorded();
     if (wished === undefined && findings === undefined) return;
     const { revision, ...record } = findings ?? core.record;
@@ -334,9 +341,9 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
 
   #hasTimedOut(nowMs: number): boolean {
     const { closing, markedMs, operations, held, unleased } = this.#core;
-    if (closing === 'bye') return nowMs - markedMs >= COPY_UNRESPONSIVE_MS;
-    const isOld = ({ request, type, isAnswered, askedMs }: WriterOperation): boolean =>
-      request !== undefined && (!isAnswered || type === 'write') && nowMs - askedMs >= WRITER_REQUEST_TIMEOUT_MS;
+    if (closing === 'bye') return nowMs - markedMs >= VOLUME_COPY_UNRESPONSIVE_MS;
+    const isOld = ({ request, type, isAnswered, askedMs }: VolumeWriterOperation): boolean =>
+      request !== undefined && (!isAnswered || type === 'write') && nowMs - askedMs >= VOLUME_WRITER_REQUEST_TIMEOUT_MS;
     return [...operations.values()].some(isOld) || held.some(isOld) || unleased.some(isOld);
   }
 
@@ -344,11 +351,11 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
     const core = this.#core;
     if (core.closing !== 'asked' || core.state !== 'serving' || core.requests > 0 || core.markPhase !== undefined)
       return;
-    if (core.isDirty) beginMark(core, nowMs);
+    if (core.isDirty) beginVolumeSyncMark(core, nowMs);
     else {
       core.closing = 'bye';
       core.markedMs = nowMs;
-      beginWriterOperation(core, { type: 'bye', at: 0, length: 0 }, nowMs);
+      beginVolumeOperation(core, { type: 'bye', at: 0, length: 0 }, nowMs);
     }
   }
 }

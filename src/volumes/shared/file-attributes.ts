@@ -6,8 +6,8 @@ import type { SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts
 import {
   AT_EMPTY_PATH,
   AT_SYMLINK_NOFOLLOW,
-  EMPTY,
-  pathOf,
+  EMPTY_C_PATH,
+  procFdPathOf,
   S_IFDIR,
   S_IFMT,
   S_ISGID,
@@ -52,7 +52,7 @@ export class FileAttributes {
   }
 
   sizeOf(at: number): bigint {
-    this.#libc.statx(at, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
+    this.#libc.statx(at, EMPTY_C_PATH, AT_EMPTY_PATH, STATX_ALL, this.#status);
     return this.#status.readBigInt64LE(40);
   }
 
@@ -89,7 +89,7 @@ export class FileAttributes {
   }
 
   answer(at: number): Buffer {
-    this.#libc.statx(at, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
+    this.#libc.statx(at, EMPTY_C_PATH, AT_EMPTY_PATH, STATX_ALL, this.#status);
     const answer = Buffer.alloc(16 + FUSE_ATTR_BYTES);
     answer.writeBigUInt64LE(VALID_SECONDS, 0);
     this.#putAttributes(answer, 16);
@@ -99,7 +99,7 @@ export class FileAttributes {
   /** Sets the owner of a new file. In a folder with S_ISGID, the group is already set. */
   setOwner(uid: number, gid: number, folder: number, name: Buffer): void {
     const libc = this.#libc;
-    libc.statx(folder, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
+    libc.statx(folder, EMPTY_C_PATH, AT_EMPTY_PATH, STATX_ALL, this.#status);
     const keepsGroup = (this.#status.readUInt16LE(28) & S_ISGID) !== 0;
     if (uid === 0 && (gid === 0 || keepsGroup)) return;
     libc.statx(folder, name, AT_SYMLINK_NOFOLLOW, STATX_ALL, this.#status);
@@ -112,7 +112,7 @@ export class FileAttributes {
   set(at: number, body: Buffer): Buffer {
     const libc = this.#libc;
     const valid = body.readUInt32LE(0);
-    const path = pathOf(at);
+    const path = procFdPathOf(at);
     if ((valid & SET.SIZE) !== 0) {
       this.modify(at, () => libc.truncate(path, body.readBigInt64LE(16)));
       if ((valid & SET.KILL_MARKS) !== 0) this.clearSetId(at);
@@ -120,7 +120,7 @@ export class FileAttributes {
     if ((valid & (SET.UID | SET.GID)) !== 0) {
       const uid = (valid & SET.UID) === 0 ? UNCHANGED : body.readUInt32LE(76);
       const gid = (valid & SET.GID) === 0 ? UNCHANGED : body.readUInt32LE(80);
-      libc.fchownat(at, EMPTY, uid, gid, AT_EMPTY_PATH);
+      libc.fchownat(at, EMPTY_C_PATH, uid, gid, AT_EMPTY_PATH);
     }
     if ((valid & SET.MODE) !== 0) libc.fchmodat(-1, path, body.readUInt32LE(68) & 0o7777, 0);
     if ((valid & (SET.ATIME | SET.MTIME)) !== 0) {
@@ -131,7 +131,7 @@ export class FileAttributes {
         const part = (valid & flag) === 0 ? UTIME_OMIT : isNow ? UTIME_NOW : BigInt(body.readUInt32LE(56 + index * 4));
         times.writeBigUInt64LE(part, index * 16 + 8);
       });
-      libc.utimensat(at, EMPTY, times, AT_EMPTY_PATH);
+      libc.utimensat(at, EMPTY_C_PATH, times, AT_EMPTY_PATH);
     }
     return this.answer(at);
   }
@@ -152,19 +152,19 @@ export class FileAttributes {
     const aheadNs = beforeNs - this.#modifiedNs(at);
     if (aheadNs < 0n || aheadNs > AHEAD_NS_MAX) return result;
     const times = BigInt64Array.of(0n, UTIME_OMIT, (beforeNs + 1n) / SECOND_NS, (beforeNs + 1n) % SECOND_NS);
-    this.#libc.utimensat(at, EMPTY, Buffer.from(times.buffer), AT_EMPTY_PATH);
+    this.#libc.utimensat(at, EMPTY_C_PATH, Buffer.from(times.buffer), AT_EMPTY_PATH);
     return result;
   }
 
   #modifiedNs(at: number): bigint {
-    this.#libc.statx(at, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
+    this.#libc.statx(at, EMPTY_C_PATH, AT_EMPTY_PATH, STATX_ALL, this.#status);
     return this.#status.readBigInt64LE(112) * SECOND_NS + BigInt(this.#status.readUInt32LE(120));
   }
 
   clearSetId(at: number): void {
-    this.#libc.statx(at, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
+    this.#libc.statx(at, EMPTY_C_PATH, AT_EMPTY_PATH, STATX_ALL, this.#status);
     const mode = this.#status.readUInt16LE(28);
     const marks = (mode & S_ISUID) | ((mode & S_IXGRP) === 0 ? 0 : mode & S_ISGID);
-    if (marks !== 0) this.#libc.fchmodat(-1, pathOf(at), mode & 0o7777 & ~marks, 0);
+    if (marks !== 0) this.#libc.fchmodat(-1, procFdPathOf(at), mode & 0o7777 & ~marks, 0);
   }
 }

@@ -6,14 +6,14 @@
  */
 import { ErrnoError, type SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import { FileAttributes } from './file-attributes.ts';
-import { Inodes } from './inodes.ts';
-import { AT_EMPTY_PATH, AT_REMOVEDIR, EMPTY, pathOf, S_IFMT, S_IFREG } from './libc-values.ts';
+import { SharedVolumeInodeTable } from './inodes.ts';
+import { AT_EMPTY_PATH, AT_REMOVEDIR, EMPTY_C_PATH, procFdPathOf, S_IFMT, S_IFREG } from './libc-values.ts';
 import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from './limits.ts';
 import {
   FUSE_ENTRY_BYTES,
-  SHARED_ERRNO,
+  SHARED_VOLUME_ERRNO,
   NEW_FILE_FLAG_OFFSET,
-  decodeFileNumbers,
+  decodeInodeNumbers,
   OPEN_FLAG,
   FUSE_OP,
   FUSE_OPEN_IN_BYTES,
@@ -31,25 +31,25 @@ const OPEN_KILL_SUIDGID = 1;
 
 const textTo = (bytes: Buffer, from: number): [text: Buffer, next: number] => {
   const end = bytes.indexOf(0, from) + 1;
-  if (end === 0) throw new ErrnoError(SHARED_ERRNO.EINVAL);
+  if (end === 0) throw new ErrnoError(SHARED_VOLUME_ERRNO.EINVAL);
   return [bytes.subarray(from, end), end];
 };
 /** Rejects ACLs, because the client kernels that check permissions would not see them. */
 function refuseAcls(name: Buffer): void {
-  if (name.toString('latin1').startsWith('system.posix_acl')) throw new ErrnoError(SHARED_ERRNO.EOPNOTSUPP);
+  if (name.toString('latin1').startsWith('system.posix_acl')) throw new ErrnoError(SHARED_VOLUME_ERRNO.EOPNOTSUPP);
 }
 
-export class HomeFileOperations {
+export class FileServerOperations {
   readonly #libc: SharedVolumeFileSystem;
   readonly #limits: SharedVolumeLimits;
-  readonly #inodes: Inodes;
+  readonly #inodes: SharedVolumeInodeTable;
   readonly #attributes: FileAttributes;
   readonly #names = Buffer.allocUnsafeSlow(NAMES_BYTES);
 
   constructor(fileSystem: SharedVolumeFileSystem, limits: SharedVolumeLimits = SHARED_VOLUME_LIMITS) {
     this.#limits = limits;
     this.#libc = fileSystem;
-    this.#inodes = new Inodes(fileSystem, limits);
+    this.#inodes = new SharedVolumeInodeTable(fileSystem, limits);
     this.#attributes = new FileAttributes(fileSystem);
   }
 
@@ -96,7 +96,7 @@ export class HomeFileOperations {
       case FUSE_OP.READLINK:
         return this.#inodes.withNode(node, (at) => {
           const target = Buffer.allocUnsafe(4096);
-          return target.subarray(0, libc.readlinkat(at, EMPTY, target, 4096n));
+          return target.subarray(0, libc.readlinkat(at, EMPTY_C_PATH, target, 4096n));
         });
       case FUSE_OP.SYMLINK:
       case FUSE_OP.MKNOD:
@@ -106,7 +106,7 @@ export class HomeFileOperations {
       case FUSE_OP.UNLINK:
       case FUSE_OP.RMDIR:
         libc.unlinkat(this.#inodes.folder(node), textTo(body, 0)[0], operation === FUSE_OP.RMDIR ? AT_REMOVEDIR : 0);
-        return EMPTY.subarray(1);
+        return EMPTY_C_PATH.subarray(1);
       case FUSE_OP.RENAME:
       case FUSE_OP.RENAME2: {
         const [from, next] = textTo(body, operation === FUSE_OP.RENAME ? 8 : 16);
@@ -115,12 +115,12 @@ export class HomeFileOperations {
         // The second folder may evict the first from the cache of open folders.
         const target = this.#inodes.folder(body.readBigUInt64LE(0));
         libc.renameat2(this.#inodes.folder(node), from, target, to, flags);
-        return EMPTY.subarray(1);
+        return EMPTY_C_PATH.subarray(1);
       }
       case FUSE_OP.LINK:
         return this.#inodes.withNode(body.readBigUInt64LE(0), (at) => {
           const name = textTo(body, 8)[0];
-          libc.linkat(at, EMPTY, this.#inodes.folder(node), name, AT_EMPTY_PATH);
+          libc.linkat(at, EMPTY_C_PATH, this.#inodes.folder(node), name, AT_EMPTY_PATH);
           return this.#entry(this.#inodes.folder(node), name);
         });
       case FUSE_OP.OPEN:
@@ -142,7 +142,7 @@ export class HomeFileOperations {
       case FUSE_OP.READDIRPLUS:
         return this.#list(node, body, operation === FUSE_OP.READDIRPLUS);
       case FUSE_OP.BRING:
-        return this.#prefetch(decodeFileNumbers(body));
+        return this.#prefetch(decodeInodeNumbers(body));
       default:
         return this.#rare(request);
     }
@@ -155,10 +155,10 @@ export class HomeFileOperations {
         const [name, next] = textTo(body, 8);
         refuseAcls(name);
         const size = body.readUInt32LE(0);
-        const value = size === 0 ? EMPTY : body.subarray(next, next + size);
+        const value = size === 0 ? EMPTY_C_PATH : body.subarray(next, next + size);
         return this.#inodes.withNode(node, (at) => {
-          libc.setxattr(pathOf(at), name, value, BigInt(size), body.readInt32LE(4));
-          return EMPTY.subarray(1);
+          libc.setxattr(procFdPathOf(at), name, value, BigInt(size), body.readInt32LE(4));
+          return EMPTY_C_PATH.subarray(1);
         });
       }
       case FUSE_OP.GETXATTR:
@@ -169,23 +169,23 @@ export class HomeFileOperations {
           const value = Buffer.alloc(Math.max(8, size));
           const length =
             operation === FUSE_OP.GETXATTR
-              ? libc.getxattr(pathOf(at), textTo(body, 8)[0], value, BigInt(size))
-              : libc.listxattr(pathOf(at), value, BigInt(size));
+              ? libc.getxattr(procFdPathOf(at), textTo(body, 8)[0], value, BigInt(size))
+              : libc.listxattr(procFdPathOf(at), value, BigInt(size));
           if (size > 0) return value.subarray(0, length);
           value.writeUInt32LE(length, 0);
           return value;
         });
       case FUSE_OP.REMOVEXATTR:
         return this.#inodes.withNode(node, (at) => {
-          libc.removexattr(pathOf(at), textTo(body, 0)[0]);
-          return EMPTY.subarray(1);
+          libc.removexattr(procFdPathOf(at), textTo(body, 0)[0]);
+          return EMPTY_C_PATH.subarray(1);
         });
       case FUSE_OP.FALLOCATE:
         return this.#inodes.withData(node, (file) => {
           this.#attributes.modify(file, () =>
             libc.fallocate(file, body.readInt32LE(24), body.readBigInt64LE(8), body.readBigInt64LE(16)),
           );
-          return EMPTY.subarray(1);
+          return EMPTY_C_PATH.subarray(1);
         });
       case FUSE_OP.LSEEK:
         return this.#inodes.withData(node, (file) => {
@@ -208,7 +208,7 @@ export class HomeFileOperations {
           }),
         );
       default:
-        throw new ErrnoError(SHARED_ERRNO.ENOSYS);
+        throw new ErrnoError(SHARED_VOLUME_ERRNO.ENOSYS);
     }
   }
 
@@ -244,7 +244,11 @@ export class HomeFileOperations {
         libc.mknodat(folder, name, S_IFREG | (mode & 0o7777), 0n);
       } catch (error) {
         // Another machine created the file first.
-        if (!(error instanceof ErrnoError) || error.errno !== SHARED_ERRNO.EEXIST || (flags & OPEN_FLAG.EXCL) !== 0)
+        if (
+          !(error instanceof ErrnoError) ||
+          error.errno !== SHARED_VOLUME_ERRNO.EEXIST ||
+          (flags & OPEN_FLAG.EXCL) !== 0
+        )
           throw error;
         isNew = false;
       }
@@ -279,7 +283,7 @@ export class HomeFileOperations {
   #opened(node: bigint, flags: number, openFlags: number): Buffer {
     const descriptor = this.#inodes.descriptorOf(node);
     if ((flags & OPEN_FLAG.TRUNC) !== 0) {
-      this.#attributes.modify(descriptor, () => this.#libc.truncate(pathOf(descriptor), 0n));
+      this.#attributes.modify(descriptor, () => this.#libc.truncate(procFdPathOf(descriptor), 0n));
       if ((openFlags & OPEN_KILL_SUIDGID) !== 0) this.#attributes.clearSetId(descriptor);
     }
     return Buffer.concat([Buffer.alloc(16), this.#attributes.answer(descriptor).subarray(16)]);
@@ -368,7 +372,7 @@ export class HomeFileOperations {
 
   async #sync(node: bigint, body: Buffer): Promise<Buffer> {
     await this.#inodes.sync(node, (body.readUInt32LE(8) & 1) !== 0);
-    return EMPTY.subarray(1);
+    return EMPTY_C_PATH.subarray(1);
   }
 
   async #syncAll(): Promise<Buffer> {
@@ -376,9 +380,9 @@ export class HomeFileOperations {
       await this.#libc.syncAll();
     } catch {
       // The caller falls back to syncing each file, and so learns which one fails.
-      throw new ErrnoError(SHARED_ERRNO.ENOSYS);
+      throw new ErrnoError(SHARED_VOLUME_ERRNO.ENOSYS);
     }
-    return EMPTY.subarray(1);
+    return EMPTY_C_PATH.subarray(1);
   }
 
   #freeSpace(): Buffer {

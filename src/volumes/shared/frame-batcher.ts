@@ -3,7 +3,7 @@
  * delayed.
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import { batchSharedFrames } from './protocol.ts';
+import { batchSharedVolumeFrames } from './protocol.ts';
 
 /** Requests that nothing waits for are sent with the next one, or after this delay. */
 const DELAY_MS = 2;
@@ -42,6 +42,6 @@ export class FrameBatcher {
     const frames = this.#delayed;
     this.#delayed = [];
     this.#delayedBytes = 0;
-    if (frames.length > 0) this.#write(batchSharedFrames(frames));
+    if (frames.length > 0) this.#write(batchSharedVolumeFrames(frames));
   }
 }

@@ -1,19 +1,19 @@
 /** The pipe between the volume process and the process of a shared volume's file server. */
-import type { HomePipe } from './ports.ts';
+import type { FileServerPipe } from './ports.ts';
 
 /**
  * The kinds of control frames. The first two report that a machine's link has closed, and that the volume is unused.
  */
-export const HOME_FRAME_LINK_CLOSED = 100;
-export const HOME_FRAME_IDLE = 101;
-export const HOME_FRAME_READY = 102;
-export const HOME_FRAME_FINISH = 103;
-export const HOME_FRAME_FINISHED = 104;
+export const FILE_SERVER_FRAME_LINK_CLOSED = 100;
+export const FILE_SERVER_FRAME_IDLE = 101;
+export const FILE_SERVER_FRAME_READY = 102;
+export const FILE_SERVER_FRAME_FINISH = 103;
+export const FILE_SERVER_FRAME_FINISHED = 104;
 /**
  * Writes a frame to the pipe: the length of the rest (u32), the length of the machine's name (u16), the name, and the
  * frame.
  */
-export function writeHomePipeFrame(pipe: HomePipe, client: string, bytes: Uint8Array): void {
+export function writeFileServerPipeFrame(pipe: FileServerPipe, client: string, bytes: Uint8Array): void {
   const length = Buffer.byteLength(client);
   const head = Buffer.allocUnsafe(6 + length);
   head.writeUInt32LE(2 + length + bytes.length, 0);
@@ -22,7 +22,7 @@ export function writeHomePipeFrame(pipe: HomePipe, client: string, bytes: Uint8A
   pipe.write(head, bytes);
 }
 
-export function readHomePipeFrames(pipe: HomePipe, take: (client: string, frame: Buffer) => void): void {
+export function readFileServerPipeFrames(pipe: FileServerPipe, take: (client: string, frame: Buffer) => void): void {
   let chunks: Buffer[] = [];
   let have = 0;
   let wanted = 4;

@@ -4,30 +4,30 @@
  * had time to reclaim theirs. Pure.
  */
 import { evictOldestEntries } from './cache.ts';
-import { LOCK_END_OF_FILE, LockTable, wholeFileLockRange, type SharedFileLock } from './locks.ts';
+import { LOCK_END_OF_FILE, FileLockTable, wholeFileLockRange, type SharedFileLock } from './locks.ts';
 import {
-  SHARED_ERRNO,
-  isUnlock,
+  SHARED_VOLUME_ERRNO,
+  isFuseUnlockRequest,
   FUSE_LOCK_TYPE,
   parseLockRequest,
   FILE_OFFSET_MAX,
   FUSE_OP,
-  type HeldLock,
+  type HeldFileLock,
   type FuseRequest,
 } from './protocol.ts';
-import type { MountSession } from './session.ts';
+import type { SharedVolumeClientSession } from './session.ts';
 
 const LOCKS_MAX = 100_000;
 
 interface Asked {
-  session: MountSession;
+  session: SharedVolumeClientSession;
   request: FuseRequest;
 }
 
-const ticketOf = ({ client }: MountSession, unique: bigint): string => `${client} ${unique}`;
+const ticketOf = ({ client }: SharedVolumeClientSession, unique: bigint): string => `${client} ${unique}`;
 
-export class HomeLocks {
-  readonly #table = new LockTable((ticket) => this.#woken(ticket));
+export class FileServerLocks {
+  readonly #table = new FileLockTable((ticket) => this.#woken(ticket));
   /** Requests that wait for a lock, by ticket. */
   readonly #waiting = new Map<string, Asked>();
   /** The requests that wait for the end of the grace period, keyed by ticket. Undefined once it is over. */
@@ -38,33 +38,33 @@ export class HomeLocks {
   readonly #granted = new Map<bigint, { any: number; exclusive: number }>();
   /** The logical time at which each machine's locks were last dropped. */
   readonly #dropped = new Map<string, number>();
-  readonly #answer: (session: MountSession, request: FuseRequest, errno: number, body?: Buffer) => void;
+  readonly #answer: (session: SharedVolumeClientSession, request: FuseRequest, errno: number, body?: Buffer) => void;
 
   constructor(
     hasGrace: boolean,
-    answer: (session: MountSession, request: FuseRequest, errno: number, body?: Buffer) => void,
+    answer: (session: SharedVolumeClientSession, request: FuseRequest, errno: number, body?: Buffer) => void,
   ) {
     this.#delayed = hasGrace ? new Map() : undefined;
     this.#answer = answer;
   }
 
   /** Handles GETLK, SETLK or SETLKW. */
-  ask(session: MountSession, request: FuseRequest): void {
+  ask(session: SharedVolumeClientSession, request: FuseRequest): void {
     const { operation, node, body, unique } = request;
     const wish = parseLockRequest(session.client, node, body);
-    if (operation !== FUSE_OP.GETLK && isUnlock(body)) {
+    if (operation !== FUSE_OP.GETLK && isFuseUnlockRequest(body)) {
       this.#table.free(wish);
       this.#answer(session, request, 0);
     } else if (this.#delayed !== undefined && !this.#table.covers(wish)) this.#keep(this.#delayed, session, request);
     else if (operation === FUSE_OP.GETLK) this.#answer(session, request, 0, this.#holderFor(wish, body));
-    else if (this.#table.size >= LOCKS_MAX) this.#answer(session, request, SHARED_ERRNO.ENOLCK);
+    else if (this.#table.size >= LOCKS_MAX) this.#answer(session, request, SHARED_VOLUME_ERRNO.ENOLCK);
     else if (operation === FUSE_OP.SETLK && !this.#table.take(wish))
-      this.#answer(session, request, SHARED_ERRNO.EAGAIN);
+      this.#answer(session, request, SHARED_VOLUME_ERRNO.EAGAIN);
     else {
       const outcome = operation === FUSE_OP.SETLK ? 'taken' : this.#table.wait(ticketOf(session, unique), wish);
       if (outcome === 'taken') this.#grant({ session, request });
       else if (outcome === 'waits') this.#keep(this.#waiting, session, request);
-      else this.#answer(session, request, SHARED_ERRNO.EDEADLK);
+      else this.#answer(session, request, SHARED_VOLUME_ERRNO.EDEADLK);
     }
   }
 
@@ -78,17 +78,17 @@ export class HomeLocks {
    * Releases locks on close. FLUSH ends the fcntl locks of its process, and RELEASE ends the flock of its open file.
    * Both requests have the owner at the same offset.
    */
-  closed({ client }: MountSession, { node, body }: FuseRequest, kind: SharedFileLock['kind']): void {
+  closed({ client }: SharedVolumeClientSession, { node, body }: FuseRequest, kind: SharedFileLock['kind']): void {
     this.#table.free(wholeFileLockRange({ client, owner: String(body.readBigUInt64LE(16)), file: node, kind }));
   }
 
-  interrupt(session: MountSession, unique: bigint): void {
+  interrupt(session: SharedVolumeClientSession, unique: bigint): void {
     const asked = this.cancel(session, unique);
-    if (asked !== undefined) this.#answer(session, asked.request, SHARED_ERRNO.EINTR);
+    if (asked !== undefined) this.#answer(session, asked.request, SHARED_VOLUME_ERRNO.EINTR);
   }
 
   /** Cancels a waiting lock request. Returns it if it was waiting. */
-  cancel(session: MountSession, unique: bigint): Asked | undefined {
+  cancel(session: SharedVolumeClientSession, unique: bigint): Asked | undefined {
     const ticket = ticketOf(session, unique);
     const asked = this.#waiting.get(ticket) ?? this.#delayed?.get(ticket);
     this.#delayed?.delete(ticket);
@@ -105,8 +105,8 @@ export class HomeLocks {
    * of date.
    */
   reclaim(
-    session: MountSession,
-    held: readonly HeldLock[],
+    session: SharedVolumeClientSession,
+    held: readonly HeldFileLock[],
     { pending, isNew }: { pending: ReadonlySet<bigint>; isNew: boolean },
   ): void {
     const { client } = session;
@@ -126,13 +126,13 @@ export class HomeLocks {
   }
 
   /** Drops the locks and waiting requests of a machine whose session has ended. */
-  forget(session: MountSession): void {
+  forget(session: SharedVolumeClientSession): void {
     for (const unique of session.running) this.cancel(session, unique);
     this.#dropped.set(session.client, this.#grants);
     this.#table.forget(session.client);
   }
 
-  #keep(among: Map<string, Asked>, session: MountSession, request: FuseRequest): void {
+  #keep(among: Map<string, Asked>, session: SharedVolumeClientSession, request: FuseRequest): void {
     session.running.add(request.unique);
     among.set(ticketOf(session, request.unique), { session, request: { ...request, body: Buffer.from(request.body) } });
   }

@@ -10,17 +10,17 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import {
-  HOME_FRAME_LINK_CLOSED,
-  HOME_FRAME_IDLE,
-  HOME_FRAME_READY,
-  HOME_FRAME_FINISH,
-  HOME_FRAME_FINISHED,
-  writeHomePipeFrame,
-  readHomePipeFrames,
+  FILE_SERVER_FRAME_LINK_CLOSED,
+  FILE_SERVER_FRAME_IDLE,
+  FILE_SERVER_FRAME_READY,
+  FILE_SERVER_FRAME_FINISH,
+  FILE_SERVER_FRAME_FINISHED,
+  writeFileServerPipeFrame,
+  readFileServerPipeFrames,
 } from './home-channel.ts';
-import type { HomeServerProcess, SharedVolumesHost, SharedVolumesMachine } from './ports.ts';
-import { encodeSharedFrame, SHARED_FRAME } from './protocol.ts';
-import { within } from './within.ts';
+import type { FileServerProcess, SharedVolumePorts, SharedVolumesHost } from './ports.ts';
+import { encodeSharedVolumeFrame, SHARED_VOLUME_FRAME } from './protocol.ts';
+import { waitAtMostMs } from './within.ts';
 
 const START_MS = 20_000;
 const UNSTAGE_RETRY_MS = 5000;
@@ -39,7 +39,7 @@ interface OwnMounts {
 
 interface RunningHome {
   path: string;
-  child: HomeServerProcess;
+  child: FileServerProcess;
   mounted: string;
   /** The function that sends responses to each machine. */
   clients: Map<string, (frame: Buffer) => void>;
@@ -50,10 +50,10 @@ interface RunningHome {
   finished?: () => void;
 }
 
-export class HomeProcesses {
+export class FileServerProcesses {
   readonly #folder: string;
   readonly #host: SharedVolumesHost;
-  readonly #machine: SharedVolumesMachine;
+  readonly #machine: SharedVolumePorts;
   readonly #clock: Clock;
   readonly #mounts: OwnMounts;
   readonly #homes = new Map<string, Promise<RunningHome>>();
@@ -67,7 +67,7 @@ export class HomeProcesses {
    */
   readonly #mountedBefore = new Map<string, string>();
 
-  constructor(folder: string, host: SharedVolumesHost, machine: SharedVolumesMachine, mounts: OwnMounts) {
+  constructor(folder: string, host: SharedVolumesHost, machine: SharedVolumePorts, mounts: OwnMounts) {
     this.#folder = folder;
     this.#host = host;
     this.#machine = machine;
@@ -125,17 +125,17 @@ export class HomeProcesses {
     const waiting = this.#renewed.get(id);
     if (waiting !== undefined) {
       // Only a hello is kept during the remount. The machine retries all other requests afterwards.
-      if (bytes[0] === SHARED_FRAME.HELLO) waiting.set(from, answer);
-      else if (bytes[0] === SHARED_FRAME.BEAT) answer(bytes);
+      if (bytes[0] === SHARED_VOLUME_FRAME.HELLO) waiting.set(from, answer);
+      else if (bytes[0] === SHARED_VOLUME_FRAME.BEAT) answer(bytes);
       else return;
-      answer(encodeSharedFrame(SHARED_FRAME.WAIT));
+      answer(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.WAIT));
       return;
     }
     const home = this.#ending.has(id) ? undefined : this.#homes.get(id);
     if (home === undefined) {
-      answer(encodeSharedFrame(SHARED_FRAME.ELSEWHERE));
+      answer(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.ELSEWHERE));
       // If the shared volume's file server was killed but the volume record still names this node, restart the server.
-      if (bytes[0] === SHARED_FRAME.HELLO)
+      if (bytes[0] === SHARED_VOLUME_FRAME.HELLO)
         void this.#host
           .newest(id)
           .then((record) => (record.writer === this.#host.node ? this.start(id, record) : undefined))
@@ -146,15 +146,15 @@ export class HomeProcesses {
       ({ clients, child, finished }) => {
         // The shared volume's file server is stopping, so machines will repeat the request with its successor.
         if (finished !== undefined) return;
-        if (bytes[0] === SHARED_FRAME.HELLO) clients.set(from, answer);
-        if (bytes[0] === SHARED_FRAME.BEAT || !clients.has(from)) {
+        if (bytes[0] === SHARED_VOLUME_FRAME.HELLO) clients.set(from, answer);
+        if (bytes[0] === SHARED_VOLUME_FRAME.BEAT || !clients.has(from)) {
           // Without a hello on this link, the machine would wait for responses that are never delivered.
-          answer(clients.has(from) ? bytes : encodeSharedFrame(SHARED_FRAME.ELSEWHERE));
+          answer(clients.has(from) ? bytes : encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.ELSEWHERE));
           return;
         }
-        writeHomePipeFrame(child.pipe, from, bytes);
+        writeFileServerPipeFrame(child.pipe, from, bytes);
       },
-      () => answer(encodeSharedFrame(SHARED_FRAME.ELSEWHERE)),
+      () => answer(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.ELSEWHERE)),
     );
   }
 
@@ -164,7 +164,8 @@ export class HomeProcesses {
     for (const home of this.#homes.values())
       void home.then(
         ({ clients, child }) => {
-          if (clients.delete(from)) writeHomePipeFrame(child.pipe, from, Buffer.of(HOME_FRAME_LINK_CLOSED));
+          if (clients.delete(from))
+            writeFileServerPipeFrame(child.pipe, from, Buffer.of(FILE_SERVER_FRAME_LINK_CLOSED));
         },
         () => undefined,
       );
@@ -216,12 +217,12 @@ export class HomeProcesses {
       this.#mountedBefore.set(id, mounted);
       this.#homes.delete(id);
       if (!this.#host.isWriter(id)) this.diskEnded(id);
-      for (const answer of running.clients.values()) answer(encodeSharedFrame(SHARED_FRAME.ELSEWHERE));
+      for (const answer of running.clients.values()) answer(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.ELSEWHERE));
     });
-    readHomePipeFrames(child.pipe, (client, bytes) => {
-      if (bytes[0] === HOME_FRAME_READY) resolve();
-      else if (bytes[0] === HOME_FRAME_IDLE) void this.#leave(id);
-      else if (bytes[0] === HOME_FRAME_FINISHED) running.finished?.();
+    readFileServerPipeFrames(child.pipe, (client, bytes) => {
+      if (bytes[0] === FILE_SERVER_FRAME_READY) resolve();
+      else if (bytes[0] === FILE_SERVER_FRAME_IDLE) void this.#leave(id);
+      else if (bytes[0] === FILE_SERVER_FRAME_FINISHED) running.finished?.();
       else running.clients.get(client)?.(bytes);
     });
     try {
@@ -273,7 +274,7 @@ export class HomeProcesses {
       await this.start(id, await this.#host.newest(id));
     } finally {
       this.#renewed.delete(id);
-      for (const answer of waiting.values()) answer(encodeSharedFrame(SHARED_FRAME.ELSEWHERE));
+      for (const answer of waiting.values()) answer(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.ELSEWHERE));
     }
   }
 
@@ -284,7 +285,8 @@ export class HomeProcesses {
       const running = await home.catch(() => undefined);
       if (running === undefined) return;
       if (!isCutOff) await finish(this.#clock, running);
-      if (!isAnew) for (const answer of running.clients.values()) answer(encodeSharedFrame(SHARED_FRAME.ELSEWHERE));
+      if (!isAnew)
+        for (const answer of running.clients.values()) answer(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.ELSEWHERE));
       await endOf(this.#clock, running);
       if (isAnew) {
         // Sync explicitly, because an unmount writes nothing while a container still has the file system (device.ts).
@@ -328,13 +330,13 @@ async function finish(clock: Clock, running: RunningHome): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>();
   running.finished = resolve;
   if (child.hasExited) return;
-  writeHomePipeFrame(child.pipe, '', Buffer.of(HOME_FRAME_FINISH));
-  await within(clock, FINISH_MS, Promise.race([promise, child.exited]));
+  writeFileServerPipeFrame(child.pipe, '', Buffer.of(FILE_SERVER_FRAME_FINISH));
+  await waitAtMostMs(clock, FINISH_MS, Promise.race([promise, child.exited]));
 }
 
 async function endOf(clock: Clock, { child }: RunningHome): Promise<void> {
   if (child.hasExited) return;
   child.kill();
   // The killed process may be blocked in the kernel, waiting for the volume's data.
-  await within(clock, START_MS, child.exited);
+  await waitAtMostMs(clock, START_MS, child.exited);
 }

@@ -16,35 +16,35 @@
  * their leases.
  */
 import { assert, AssertionFailure } from '#src/base/fault.ts';
-import { HomeLocks } from './home-locks.ts';
+import { FileServerLocks } from './home-locks.ts';
 import {
-  DELEGATION_FLAG_OFFSET,
+  WRITE_DELEGATION_FLAG_OFFSET,
   encodeFuseResponse,
-  encodeFileNumbers,
+  encodeInodeNumbers,
   NAME_CHANGING_OPCODES,
   FUSE_ENTRY_BYTES,
-  SHARED_ERRNO,
-  SHARED_FRAME,
-  encodeSharedFrame,
+  SHARED_VOLUME_ERRNO,
+  SHARED_VOLUME_FRAME,
+  encodeSharedVolumeFrame,
   splitFrameBatch,
   isEarlyAckedWrite,
-  decodeFileNumbers,
+  decodeInodeNumbers,
   OPEN_FLAG,
   FUSE_OP,
   parseFuseRequest,
-  batchSharedFrames,
+  batchSharedVolumeFrames,
   type SharedMountHello,
   type OpenFileCount,
   type FuseRequest,
-  type HomeWelcome,
+  type FileServerWelcome,
 } from './protocol.ts';
 import type { SharedVolumeLimits } from './limits.ts';
 import { FileLeaseTable } from './leases.ts';
-import { mustExecuteOnce, responseForRetry, filesWrittenBy, filesFoundInResponse } from './operations.ts';
-import { MountSession, type RetainedFiles } from './session.ts';
+import { isNonIdempotentFuseOp, fuseResponseForRetry, filesWrittenBy, filesFoundInResponse } from './operations.ts';
+import { type RetainedFiles, SharedVolumeClientSession } from './session.ts';
 
 /** A machine without a link loses its locks after this time. */
-export const HOME_SESSION_TIMEOUT_MS = 30_000;
+export const FILE_SERVER_SESSION_TIMEOUT_MS = 30_000;
 /**
  * After the shared volume's file server has changed, machines have this long to reclaim their locks. They notice the
  * change within a few seconds.
@@ -56,7 +56,7 @@ export const LOCK_RECLAIM_GRACE_MS = 10_000;
  */
 const ERROR_DELAY_MS = 3000;
 
-export interface HomeFiles extends RetainedFiles {
+export interface FileServerFiles extends RetainedFiles {
   /**
    * Executes a request. `isDisputed` means that other machines have just read the file that it writes, so its
    * modification time must change.
@@ -68,8 +68,8 @@ export interface HomeFiles extends RetainedFiles {
   readonly freeBytes: number;
 }
 
-export interface SharedVolumeHomeOptions {
-  files: HomeFiles;
+export interface SharedVolumeFileServerOptions {
+  files: FileServerFiles;
   /** A token that changes whenever the file system is remounted. */
   mounted: string;
   /** True if there was an earlier file server, so that machines may hold locks. */
@@ -91,13 +91,13 @@ const EMPTY = Buffer.alloc(0);
  */
 function errnoOf(error: unknown): number {
   if (error instanceof AssertionFailure) throw error;
-  return (error as { errno?: number }).errno ?? SHARED_ERRNO.EIO;
+  return (error as { errno?: number }).errno ?? SHARED_VOLUME_ERRNO.EIO;
 }
 
-export class SharedVolumeHome {
-  readonly #options: SharedVolumeHomeOptions;
-  readonly #sessions = new Map<string, MountSession>();
-  readonly #locks: HomeLocks;
+export class SharedVolumeFileServer {
+  readonly #options: SharedVolumeFileServerOptions;
+  readonly #sessions = new Map<string, SharedVolumeClientSession>();
+  readonly #locks: FileServerLocks;
   readonly #leases: FileLeaseTable;
   /** The end of the grace period. Until then, only reclaimed locks are granted. */
   readonly #graceUntilMs: number;
@@ -113,14 +113,14 @@ export class SharedVolumeHome {
   #finished: (() => void) | undefined;
   #nowMs = 0;
 
-  constructor(options: SharedVolumeHomeOptions) {
+  constructor(options: SharedVolumeFileServerOptions) {
     this.#options = options;
     const recall = (client: string, nodes: bigint[]): void =>
-      this.#send(client, encodeSharedFrame(SHARED_FRAME.RECALL, encodeFileNumbers(nodes)));
+      this.#send(client, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.RECALL, encodeInodeNumbers(nodes)));
     this.#leases = new FileLeaseTable(recall, options.limits?.leases);
     this.#graceUntilMs = options.hasGrace ? options.nowMs + LOCK_RECLAIM_GRACE_MS : 0;
     if (options.hasGrace && options.isUsedHere === true) this.#awaited.add(options.node!);
-    this.#locks = new HomeLocks(options.hasGrace, (session, request, errno, body) =>
+    this.#locks = new FileServerLocks(options.hasGrace, (session, request, errno, body) =>
       this.#answer(session, request, errno, body),
     );
   }
@@ -142,40 +142,40 @@ export class SharedVolumeHome {
     this.#nowMs = nowMs;
     const content = bytes.subarray(1);
     switch (bytes[0]) {
-      case SHARED_FRAME.MANY: {
+      case SHARED_VOLUME_FRAME.MANY: {
         const frames: Buffer[] = [];
         this.#answers = { client, frames };
         for (const one of splitFrameBatch(content)) this.receive(client, one, nowMs);
         this.#answers = undefined;
-        if (frames.length > 0) this.#options.send(client, batchSharedFrames(frames));
+        if (frames.length > 0) this.#options.send(client, batchSharedVolumeFrames(frames));
         return;
       }
-      case SHARED_FRAME.HELLO:
+      case SHARED_VOLUME_FRAME.HELLO:
         this.#hello(client, JSON.parse(content.toString()) as SharedMountHello, nowMs);
         return;
-      case SHARED_FRAME.BEAT:
-        this.#send(client, encodeSharedFrame(SHARED_FRAME.BEAT));
+      case SHARED_VOLUME_FRAME.BEAT:
+        this.#send(client, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.BEAT));
         return;
-      case SHARED_FRAME.BYE:
+      case SHARED_VOLUME_FRAME.BYE:
         this.#forget(client);
         return;
-      case SHARED_FRAME.REQUEST: {
+      case SHARED_VOLUME_FRAME.REQUEST: {
         const session = this.#sessions.get(client);
         // A machine must send a hello first on each link.
         if (session !== undefined) this.#request(session, parseFuseRequest(content));
         return;
       }
-      case SHARED_FRAME.TRUST:
+      case SHARED_VOLUME_FRAME.TRUST:
         this.#renewLeases(client, content, nowMs);
         return;
-      case SHARED_FRAME.OPENED: {
+      case SHARED_VOLUME_FRAME.OPENED: {
         const session = this.#sessions.get(client);
         for (const { node, count } of JSON.parse(content.toString()) as OpenFileCount[])
           session?.retain(BigInt(node), count);
         return;
       }
-      case SHARED_FRAME.RECALLED:
-        this.#leases.confirmed(client, decodeFileNumbers(content));
+      case SHARED_VOLUME_FRAME.RECALLED:
+        this.#leases.confirmed(client, decodeInodeNumbers(content));
         return;
       default:
     }
@@ -196,7 +196,7 @@ export class SharedVolumeHome {
   tick(nowMs: number): void {
     this.#nowMs = nowMs;
     for (const [client, { silentSinceMs }] of this.#sessions)
-      if (silentSinceMs !== undefined && nowMs - silentSinceMs > HOME_SESSION_TIMEOUT_MS) this.#forget(client);
+      if (silentSinceMs !== undefined && nowMs - silentSinceMs > FILE_SERVER_SESSION_TIMEOUT_MS) this.#forget(client);
     this.#leases.tick(nowMs);
     while (this.#failed.length > 0 && nowMs - this.#failed[0]!.sinceMs >= ERROR_DELAY_MS)
       this.#failed.shift()!.answer();
@@ -211,7 +211,7 @@ export class SharedVolumeHome {
     const isNew = session?.id !== hello.session;
     if (session === undefined || isNew) {
       this.#forget(client);
-      session = new MountSession(client, hello, this.#options.files);
+      session = new SharedVolumeClientSession(client, hello, this.#options.files);
       this.#sessions.set(client, session);
       if (nowMs < this.#graceUntilMs)
         for (const other of [...(hello.others ?? []), ...(session.remembers ? [client] : [])])
@@ -226,8 +226,8 @@ export class SharedVolumeHome {
     session.silentSinceMs = undefined;
     session.reopen(hello, pending);
     this.#locks.reclaim(session, hello.locks, { pending, isNew });
-    const welcome: HomeWelcome = { mounted: this.#options.mounted, lost: [...session.lost].map(String) };
-    this.#send(client, encodeSharedFrame(SHARED_FRAME.WELCOME, welcome));
+    const welcome: FileServerWelcome = { mounted: this.#options.mounted, lost: [...session.lost].map(String) };
+    this.#send(client, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.WELCOME, welcome));
     if (session.remembers) this.#leases.begin(client, nowMs);
     // Resend the list of other machines, because the last one may have been lost with the link.
     this.#notifyOthers();
@@ -238,8 +238,8 @@ export class SharedVolumeHome {
     for (const client of this.#sessions.keys())
       this.#send(
         client,
-        encodeSharedFrame(
-          SHARED_FRAME.OTHERS,
+        encodeSharedVolumeFrame(
+          SHARED_VOLUME_FRAME.OTHERS,
           names.filter((name) => name !== client),
         ),
       );
@@ -263,7 +263,7 @@ export class SharedVolumeHome {
     const answer = Buffer.alloc(16);
     content.copy(answer, 0, 0, 8);
     answer.writeDoubleLE(this.#options.files.freeBytes / (2 * this.#sessions.size), 8);
-    this.#send(client, encodeSharedFrame(SHARED_FRAME.TRUST, answer));
+    this.#send(client, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.TRUST, answer));
   }
 
   #forget(client: string): void {
@@ -278,7 +278,7 @@ export class SharedVolumeHome {
 
   /** Sends a response. `isKnown` means that it may be cached until it is recalled. */
   #answer(
-    session: MountSession,
+    session: SharedVolumeClientSession,
     { operation, unique }: FuseRequest,
     errno: number,
     body?: Buffer,
@@ -291,17 +291,20 @@ export class SharedVolumeHome {
     );
     const answer = encodeFuseResponse(unique, errno, body);
     if (session.running.size > 0) session.running.delete(unique);
-    if (mustExecuteOnce(operation)) session.keepAnswer(unique, responseForRetry(operation, answer));
-    this.#send(session.client, encodeSharedFrame(isKnown ? SHARED_FRAME.KNOWN : SHARED_FRAME.ANSWER, answer));
+    if (isNonIdempotentFuseOp(operation)) session.keepAnswer(unique, fuseResponseForRetry(operation, answer));
+    this.#send(
+      session.client,
+      encodeSharedVolumeFrame(isKnown ? SHARED_VOLUME_FRAME.KNOWN : SHARED_VOLUME_FRAME.ANSWER, answer),
+    );
     if (isKnown) this.#leases.shrink();
   }
 
-  #request(session: MountSession, request: FuseRequest): void {
+  #request(session: SharedVolumeClientSession, request: FuseRequest): void {
     const { operation, unique } = request;
     if (session.running.size > 0 && session.running.has(unique)) return;
     const known = session.answerTo(unique);
     if (known !== undefined) {
-      this.#send(session.client, encodeSharedFrame(SHARED_FRAME.ANSWER, known));
+      this.#send(session.client, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.ANSWER, known));
       return;
     }
     switch (operation) {
@@ -327,7 +330,7 @@ export class SharedVolumeHome {
    * Postpones a request, and returns the function that restarts it. It restarts from the beginning, because names and
    * leases may change meanwhile.
    */
-  #postpone(session: MountSession, request: FuseRequest): () => void {
+  #postpone(session: SharedVolumeClientSession, request: FuseRequest): () => void {
     const writes = isEarlyAckedWrite(request) ? 1 : 0;
     session.running.add(request.unique);
     session.waitingWrites += writes;
@@ -345,7 +348,7 @@ export class SharedVolumeHome {
    * acknowledged locally is rejected with ESTALE if another machine has written the file since. Otherwise a machine
    * that was cut off would overwrite newer data when it returns.
    */
-  #start(session: MountSession, request: FuseRequest): void {
+  #start(session: SharedVolumeClientSession, request: FuseRequest): void {
     if (this.#finished !== undefined) return;
     const { client } = session;
     try {
@@ -355,7 +358,7 @@ export class SharedVolumeHome {
         // The machine must learn of the failed write first, or its program would consider the data durable.
         this.#failed.push({ sinceMs: this.#nowMs, answer: this.#postpone(session, request) });
       } else if (isEarlyAckedWrite(request) && this.#leases.isOvertaken(client, request.node)) {
-        this.#answer(session, request, SHARED_ERRNO.ESTALE);
+        this.#answer(session, request, SHARED_VOLUME_ERRNO.ESTALE);
       } else {
         const { changed, read } = this.#touched(request);
         // A sync or a read must not overtake a write that its machine has already acknowledged, so it waits for the
@@ -365,14 +368,15 @@ export class SharedVolumeHome {
       }
     } catch (error) {
       const errno = errnoOf(error);
-      const isNoName = session.remembers && request.operation === FUSE_OP.LOOKUP && errno === SHARED_ERRNO.ENOENT;
+      const isNoName =
+        session.remembers && request.operation === FUSE_OP.LOOKUP && errno === SHARED_VOLUME_ERRNO.ENOENT;
       if (isNoName) this.#answer(session, request, errno, undefined, this.#leases.grant(client, [request.node]));
       else this.#refuse(session, request, errno);
     }
   }
 
   /** Whether a request must wait for other machines to release their leases on these files. */
-  #waits(session: MountSession, request: FuseRequest, changed: bigint[], read: bigint[]): boolean {
+  #waits(session: SharedVolumeClientSession, request: FuseRequest, changed: bigint[], read: bigint[]): boolean {
     if (this.#sessions.size === 1) return false;
     let resume: () => void;
     const waits = this.#leases.waits(session.client, changed, read, () => resume());
@@ -380,7 +384,7 @@ export class SharedVolumeHome {
     return waits;
   }
 
-  #perform(session: MountSession, request: FuseRequest, changed: readonly bigint[]): void {
+  #perform(session: SharedVolumeClientSession, request: FuseRequest, changed: readonly bigint[]): void {
     const { client } = session;
     const { operation, unique, node } = request;
     const isShared = this.#sessions.size > 1;
@@ -411,7 +415,7 @@ export class SharedVolumeHome {
   }
 
   /** Responds to an asynchronous request: a sync, or a write that includes one. */
-  async #answerLater(session: MountSession, request: FuseRequest, answer: Promise<Buffer>): Promise<void> {
+  async #answerLater(session: SharedVolumeClientSession, request: FuseRequest, answer: Promise<Buffer>): Promise<void> {
     session.running.add(request.unique);
     this.#working += 1;
     try {
@@ -425,8 +429,8 @@ export class SharedVolumeHome {
     if (this.#working === 0) this.#finished?.();
   }
 
-  #refuse(session: MountSession, request: FuseRequest, errno: number): void {
-    if (errno !== SHARED_ERRNO.EIO && errno !== SHARED_ERRNO.EROFS) {
+  #refuse(session: SharedVolumeClientSession, request: FuseRequest, errno: number): void {
+    if (errno !== SHARED_VOLUME_ERRNO.EIO && errno !== SHARED_VOLUME_ERRNO.EROFS) {
       this.#answer(session, request, errno);
       return;
     }
@@ -444,7 +448,12 @@ export class SharedVolumeHome {
    * Responds to a machine that caches responses, and grants leases. Its kernel requests a folder's attributes after
    * each change there, so they are included.
    */
-  #answerAndLease(session: MountSession, request: FuseRequest, answer: Buffer, changed: readonly bigint[]): void {
+  #answerAndLease(
+    session: SharedVolumeClientSession,
+    request: FuseRequest,
+    answer: Buffer,
+    changed: readonly bigint[],
+  ): void {
     const { client } = session;
     const { operation, node, body } = request;
     const leases = this.#leases;
@@ -466,12 +475,12 @@ export class SharedVolumeHome {
         const isKnown = knowsFile && (operation === FUSE_OP.OPEN || leases.grant(client, [node]));
         const isWritten = (body.readUInt32LE(0) & OPEN_FLAG.ACCMODE) !== 0;
         if (knowsFile && isWritten && leases.leaveAlone(client, file))
-          answer.writeUInt32LE(1, (operation === FUSE_OP.OPEN ? 0 : FUSE_ENTRY_BYTES) + DELEGATION_FLAG_OFFSET);
+          answer.writeUInt32LE(1, (operation === FUSE_OP.OPEN ? 0 : FUSE_ENTRY_BYTES) + WRITE_DELEGATION_FLAG_OFFSET);
         this.#answer(session, request, 0, Buffer.concat([answer, folder]), isKnown);
         return;
       }
       case FUSE_OP.BRING:
-        this.#answer(session, request, 0, answer, leases.grant(client, decodeFileNumbers(body)));
+        this.#answer(session, request, 0, answer, leases.grant(client, decodeInodeNumbers(body)));
         return;
       case FUSE_OP.UNLINK:
       case FUSE_OP.RMDIR:
@@ -482,7 +491,7 @@ export class SharedVolumeHome {
           session,
           request,
           0,
-          Buffer.concat([folder, encodeFileNumbers(changed.slice(1))]),
+          Buffer.concat([folder, encodeInodeNumbers(changed.slice(1))]),
           leases.grant(client, [node]),
         );
         return;
@@ -538,7 +547,7 @@ export class SharedVolumeHome {
       case FUSE_OP.COPY_FILE_RANGE:
         return { changed: [body.readBigUInt64LE(16)], read: [node] };
       case FUSE_OP.BRING:
-        return { changed: [], read: decodeFileNumbers(body) };
+        return { changed: [], read: decodeInodeNumbers(body) };
       default:
         return { changed: [], read: [node] };
     }

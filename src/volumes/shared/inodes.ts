@@ -22,7 +22,7 @@ interface OpenNode {
   count: number;
 }
 
-export class Inodes {
+export class SharedVolumeInodeTable {
   readonly #libc: SharedVolumeFileSystem;
   readonly #limits: SharedVolumeLimits;
   readonly #root: number;

@@ -33,7 +33,7 @@ export function disableKernelCaching(operation: number, answer: Buffer): void {
     for (const { at } of readdirPlusEntries(answer.subarray(FUSE_OUT_HEADER_BYTES))) forget(FUSE_OUT_HEADER_BYTES + at);
 }
 
-export function fullWriteResponse({ body }: FuseRequest): Buffer {
+export function fuseWriteSuccessResponse({ body }: FuseRequest): Buffer {
   const answer = Buffer.alloc(8);
   body.copy(answer, 0, 16, 20);
   return answer;

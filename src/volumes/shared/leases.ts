@@ -14,7 +14,7 @@
 import { assert } from '#src/base/fault.ts';
 import { evictOldestEntries } from './cache.ts';
 import { SHARED_VOLUME_LIMITS } from './limits.ts';
-import { CACHE_LEASE_MS } from './protocol.ts';
+import { SHARED_VOLUME_CACHE_LEASE_MS } from './protocol.ts';
 
 const RECALLED_AT_ONCE = 1000;
 /** The maximum number of files whose last writer is remembered. */
@@ -23,7 +23,7 @@ const WRITERS_MAX = 100_000;
  * The time after which a machine's leases expire. It includes a margin, because the machines' clocks run at slightly
  * different rates.
  */
-const SILENT_MS = CACHE_LEASE_MS + 1000;
+const SILENT_MS = SHARED_VOLUME_CACHE_LEASE_MS + 1000;
 
 interface Waiting {
   nodes: readonly bigint[];

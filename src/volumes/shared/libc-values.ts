@@ -11,6 +11,6 @@ export const S_ISUID = 0o4000;
 export const S_ISGID = 0o2000;
 export const S_IXGRP = 0o10;
 /** The empty path, for AT_EMPTY_PATH. */
-export const EMPTY = Buffer.from('\0');
+export const EMPTY_C_PATH = Buffer.from('\0');
 
-export const pathOf = (descriptor: number): Buffer => Buffer.from(`/proc/self/fd/${descriptor}\0`);
+export const procFdPathOf = (descriptor: number): Buffer => Buffer.from(`/proc/self/fd/${descriptor}\0`);

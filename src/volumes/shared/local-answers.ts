@@ -8,10 +8,10 @@ import { evictOldestEntries, SharedVolumeCache } from './cache.ts';
 import {
   encodeFuseResponse,
   FUSE_ATTR_BYTES,
-  encodeFileNumbers,
+  encodeInodeNumbers,
   NAME_CHANGING_OPCODES,
   FUSE_ENTRY_BYTES,
-  SHARED_ERRNO,
+  SHARED_VOLUME_ERRNO,
   readFuseName,
   OPEN_FLAG,
   FUSE_OP,
@@ -73,7 +73,7 @@ export class LocalFuseResponder {
     switch (operation) {
       case FUSE_OP.LOOKUP: {
         const child = memory.child(node, readFuseName(body));
-        if (child === 0n) return encodeFuseResponse(unique, SHARED_ERRNO.ENOENT);
+        if (child === 0n) return encodeFuseResponse(unique, SHARED_VOLUME_ERRNO.ENOENT);
         const attributes = child === undefined ? undefined : memory.attributes(child);
         if (child === undefined || attributes === undefined) return undefined;
         const entry = Buffer.alloc(FUSE_ENTRY_BYTES);
@@ -127,7 +127,7 @@ export class LocalFuseResponder {
   /** A program that reads some files of a folder is likely to read the others. */
   #prefetch(node: bigint): void {
     const next = this.memory.opened(node, (other, about) => this.#versions.get(other) === fileContentVersion(about));
-    if (next !== undefined) this.#options.bring(next.parent, encodeFileNumbers(next.found));
+    if (next !== undefined) this.#options.bring(next.parent, encodeInodeNumbers(next.found));
   }
 
   #keeps(node: bigint, version: string): void {

@@ -42,7 +42,7 @@ const isSameOwner = (a: SharedFileLock, b: SharedFileLock): boolean => a.owner =
 const overlap = (a: SharedFileLock, b: SharedFileLock): boolean => a.start <= b.end && b.start <= a.end;
 const ownerKeyOf = ({ client, owner }: SharedFileLock): string => `${client} ${owner}`;
 
-export class LockTable {
+export class FileLockTable {
   /** The held locks, keyed by file. */
   readonly #held = new Map<bigint, SharedFileLock[]>();
   readonly #waiting = new Map<bigint, Waiting[]>();

@@ -17,42 +17,42 @@ import { SharedFuseKernel } from './kernel.ts';
 import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from './limits.ts';
 import { LocalFuseResponder } from './local-answers.ts';
 import {
-  DELEGATION_FLAG_OFFSET,
+  WRITE_DELEGATION_FLAG_OFFSET,
   FUSE_ATTR_BYTES,
-  encodeFileNumbers,
+  encodeInodeNumbers,
   NAME_CHANGING_OPCODES,
   EARLY_ACK_FLAG_OFFSET,
   FUSE_ENTRY_BYTES,
-  SHARED_ERRNO,
-  SHARED_FRAME,
-  encodeSharedFrame,
+  SHARED_VOLUME_ERRNO,
+  SHARED_VOLUME_FRAME,
+  encodeSharedVolumeFrame,
   splitFrameBatch,
   FUSE_IN_HEADER_BYTES,
   NEW_FILE_FLAG_OFFSET,
   isEarlyAckedWrite,
   readFuseName,
-  decodeFileNumbers,
+  decodeInodeNumbers,
   OPEN_FLAG,
   FUSE_OP,
   FUSE_OUT_HEADER_BYTES,
   parseFuseRequest,
   encodeUnlockRequest,
   FUSE_ROOT_ID,
-  CACHE_LEASE_MS,
+  SHARED_VOLUME_CACHE_LEASE_MS,
   type SharedMountHello,
   type FuseRequest,
-  type HomeWelcome,
+  type FileServerWelcome,
 } from './protocol.ts';
-import { type PendingRequest, PendingRequests } from './pending-requests.ts';
+import { type PendingFuseRequest, PendingFuseRequests } from './pending-requests.ts';
 import type { FuseConnection } from './ports.ts';
 import { UnsyncedFileTracker } from './unsynced.ts';
-import { filesChangedBy, filesWrittenBy, mayDeleteFile, SESSION_CHANGING_OPCODES } from './operations.ts';
+import { filesChangedBy, filesWrittenBy, fuseOpMayDeleteFile, SESSION_CHANGING_OPCODES } from './operations.ts';
 import {
   NAME_CREATING_OPCODES,
   assignFuseFileHandle,
   truncateFuseResponse,
   disableKernelCaching,
-  fullWriteResponse,
+  fuseWriteSuccessResponse,
 } from './kernel-answers.ts';
 
 const LOCK_WAITS_MAX = 10_000;
@@ -72,7 +72,7 @@ const OWN_FROM = 2n ** 62n;
 /** The operations that the shared volume's file server handles. The kernel stops sending the others after ENOSYS. */
 const FORWARDED: ReadonlySet<number> = new Set(Object.values(FUSE_OP));
 
-export interface SharedMountState {
+export interface SharedVolumeMountState {
   session: string;
   /** The unanswered requests, as the kernel wrote them. */
   pending: string[];
@@ -83,7 +83,7 @@ export interface SharedMountState {
   lost?: [string, number][];
 }
 
-export interface SharedMountOptions {
+export interface SharedVolumeMountOptions {
   connection: FuseConnection;
   clock: Clock;
   random: Random;
@@ -91,16 +91,16 @@ export interface SharedMountOptions {
   /** Called when the volume was unmounted. */
   ended: () => void;
   /** The state handed over by the previous process. */
-  before?: SharedMountState | undefined;
+  before?: SharedVolumeMountState | undefined;
 }
 
-export class SharedMount {
+export class SharedVolumeMount {
   readonly #clock: Clock;
   readonly #limits: SharedVolumeLimits;
   readonly #kernel: SharedFuseKernel;
   #isReleasing = false;
   readonly #session: string;
-  readonly #pending = new PendingRequests();
+  readonly #pending = new PendingFuseRequests();
   readonly #held: OpenFilesAndLocks;
   readonly #unsynced: UnsyncedFileTracker;
   readonly #known: LocalFuseResponder;
@@ -144,7 +144,7 @@ export class SharedMount {
   #mounted: string | undefined;
   #disconnectedSinceMs: number | undefined;
 
-  constructor({ connection, clock, random, limits = SHARED_VOLUME_LIMITS, ended, before }: SharedMountOptions) {
+  constructor({ connection, clock, random, limits = SHARED_VOLUME_LIMITS, ended, before }: SharedVolumeMountOptions) {
     this.#clock = clock;
     this.#limits = limits;
     this.#frames = new FrameBatcher(clock, (bytes) => this.#send?.(bytes));
@@ -201,7 +201,7 @@ export class SharedMount {
   }
 
   /** The state from which a successor process continues, together with the descriptor. */
-  get state(): SharedMountState {
+  get state(): SharedVolumeMountState {
     return {
       session: this.#session,
       // This process's own requests are left out. A successor makes its own, because a response to this process would
@@ -219,7 +219,7 @@ export class SharedMount {
   close(): void {
     // Sync now, because after the unmount nobody is left to request it.
     if (this.#isWelcome && this.#unsynced.all.length > 0) this.#syncAll();
-    this.#sendFrame(encodeSharedFrame(SHARED_FRAME.BYE));
+    this.#sendFrame(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.BYE));
     this.#kernel.close();
   }
 
@@ -232,7 +232,7 @@ export class SharedMount {
     this.#send = send;
     const hello = this.#hello();
     this.#held.takeQuiet();
-    send(encodeSharedFrame(SHARED_FRAME.HELLO, hello));
+    send(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.HELLO, hello));
   }
 
   disconnect(nowMs: number): void {
@@ -246,42 +246,42 @@ export class SharedMount {
     this.#isWelcome = false;
     // The kernel sends each interrupt once, and it may be lost with the link.
     for (const [unique, { isInterrupted }] of this.#pending.all)
-      if (isInterrupted) this.#fail(unique, SHARED_ERRNO.EINTR);
+      if (isInterrupted) this.#fail(unique, SHARED_VOLUME_ERRNO.EINTR);
   }
 
   receive(bytes: Buffer, nowMs: number): void {
     this.#unsynced.nowMs = nowMs;
     const content = bytes.subarray(1);
     switch (bytes[0]) {
-      case SHARED_FRAME.WELCOME:
+      case SHARED_VOLUME_FRAME.WELCOME:
         // The welcome frame may respond to a hello that was sent before the link was abandoned. It is then ignored,
         // because nothing could be sent to this file server.
-        if (this.#send !== undefined) this.#welcome(JSON.parse(content.toString()) as HomeWelcome);
+        if (this.#send !== undefined) this.#welcome(JSON.parse(content.toString()) as FileServerWelcome);
         return;
-      case SHARED_FRAME.MANY:
+      case SHARED_VOLUME_FRAME.MANY:
         for (const one of splitFrameBatch(content)) this.receive(one, nowMs);
         return;
-      case SHARED_FRAME.ANSWER:
-      case SHARED_FRAME.KNOWN:
+      case SHARED_VOLUME_FRAME.ANSWER:
+      case SHARED_VOLUME_FRAME.KNOWN:
         // A new mount may receive responses to requests of the previous mount, which used the same request numbers.
-        if (this.hadHome) this.#answered(content, bytes[0] === SHARED_FRAME.KNOWN && this.#isTrusting);
+        if (this.hadHome) this.#answered(content, bytes[0] === SHARED_VOLUME_FRAME.KNOWN && this.#isTrusting);
         return;
-      case SHARED_FRAME.RECALL:
-        this.#recalled(decodeFileNumbers(content));
+      case SHARED_VOLUME_FRAME.RECALL:
+        this.#recalled(decodeInodeNumbers(content));
         return;
-      case SHARED_FRAME.TRUST:
+      case SHARED_VOLUME_FRAME.TRUST:
         // This frame responds to a lease renewal from before the last hello. That hello has ended those leases, so the
         // frame is ignored.
         if (!this.#isWelcome) return;
         if (!this.#isTrusting) this.#dropLeases();
-        this.#trustedUntilMs = content.readDoubleLE(0) + CACHE_LEASE_MS;
+        this.#trustedUntilMs = content.readDoubleLE(0) + SHARED_VOLUME_CACHE_LEASE_MS;
         this.#writableBytes = content.readDoubleLE(8);
         if (this.#needsHello && this.#send !== undefined) this.connect(this.#send);
         return;
-      case SHARED_FRAME.OTHERS:
+      case SHARED_VOLUME_FRAME.OTHERS:
         this.#others = JSON.parse(content.toString()) as string[];
         return;
-      case SHARED_FRAME.WAIT:
+      case SHARED_VOLUME_FRAME.WAIT:
         if (this.#disconnectedSinceMs !== undefined) this.#disconnectedSinceMs = nowMs;
         for (const pending of this.#pending.all.values()) pending.sinceMs = nowMs;
         return;
@@ -305,15 +305,15 @@ export class SharedMount {
     if (this.#isWelcome && this.#unsynced.isDue) this.#syncAll();
     const isLate =
       this.#disconnectedSinceMs === undefined
-        ? ({ operation, sinceMs }: PendingRequest) => operation !== FUSE_OP.SETLKW && nowMs - sinceMs > ANSWER_MS
+        ? ({ operation, sinceMs }: PendingFuseRequest) => operation !== FUSE_OP.SETLKW && nowMs - sinceMs > ANSWER_MS
         : () => nowMs - this.#disconnectedSinceMs! > HOME_MS;
-    for (const [unique, pending] of this.#pending.all) if (isLate(pending)) this.#fail(unique, SHARED_ERRNO.EIO);
+    for (const [unique, pending] of this.#pending.all) if (isLate(pending)) this.#fail(unique, SHARED_VOLUME_ERRNO.EIO);
   }
 
   #renewLeases(): void {
     const content = Buffer.alloc(8);
     content.writeDoubleLE(this.#clock.monotonicMs(), 0);
-    this.#sendFrame(encodeSharedFrame(SHARED_FRAME.TRUST, content));
+    this.#sendFrame(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.TRUST, content));
   }
 
   get #isTrusting(): boolean {
@@ -335,7 +335,7 @@ export class SharedMount {
 
   #announceOpen(nodes?: readonly bigint[]): void {
     const open = this.#held.takeQuiet(nodes);
-    if (open.length > 0) this.#sendFrame(encodeSharedFrame(SHARED_FRAME.OPENED, open));
+    if (open.length > 0) this.#sendFrame(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.OPENED, open));
   }
 
   /**
@@ -356,7 +356,7 @@ export class SharedMount {
       this.#made.delete(node);
       this.#kernel.forget(node);
     }
-    this.#sendFrame(encodeSharedFrame(SHARED_FRAME.RECALLED, encodeFileNumbers(nodes)));
+    this.#sendFrame(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.RECALLED, encodeInodeNumbers(nodes)));
   }
 
   #hello(): SharedMountHello {
@@ -367,7 +367,7 @@ export class SharedMount {
     return { session: this.#session, remembers: true, others: this.#others, closing, pending, ...this.#held.all };
   }
 
-  #welcome({ mounted, lost }: HomeWelcome): void {
+  #welcome({ mounted, lost }: FileServerWelcome): void {
     if (this.#mounted !== undefined && this.#mounted !== mounted) {
       this.#unsynced.loseAll();
       this.#known.forgetVersions();
@@ -378,8 +378,8 @@ export class SharedMount {
     this.#disconnectedSinceMs = undefined;
     for (const node of lost) this.#held.lose(BigInt(node));
     for (const [unique, { bytes }] of this.#pending.all)
-      if (this.#isLockLost(parseFuseRequest(bytes))) this.#fail(unique, SHARED_ERRNO.EIO);
-      else this.#send?.(encodeSharedFrame(SHARED_FRAME.REQUEST, bytes));
+      if (this.#isLockLost(parseFuseRequest(bytes))) this.#fail(unique, SHARED_VOLUME_ERRNO.EIO);
+      else this.#send?.(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.REQUEST, bytes));
     // The renewal is sent after the repeated requests, so that the shared volume's file server knows that it has them
     // all.
     this.#renewLeases();
@@ -390,13 +390,13 @@ export class SharedMount {
   #take(request: FuseRequest, bytes: Buffer): void {
     const { operation, unique, node } = request;
     if (this.#isLockLost(request)) {
-      this.#kernel.answer(unique, SHARED_ERRNO.EIO);
+      this.#kernel.answer(unique, SHARED_VOLUME_ERRNO.EIO);
       return;
     }
     // The shared volume's file server must know of each open file before it deletes one, or the file vanishes under its
     // program.
     const isLocal = this.#isTrusting && (operation !== FUSE_OP.OPEN || this.#pending.removals === 0);
-    if (mayDeleteFile(operation) && this.#held.hasQuiet && this.#isWelcome) this.#announceOpen();
+    if (fuseOpMayDeleteFile(operation) && this.#held.hasQuiet && this.#isWelcome) this.#announceOpen();
     const known = isLocal ? this.#known.answer(request) : undefined;
     if (known !== undefined) {
       if (operation === FUSE_OP.OPEN) assignFuseFileHandle(known, FUSE_OUT_HEADER_BYTES);
@@ -407,7 +407,7 @@ export class SharedMount {
       case FUSE_OP.GETXATTR:
         // The kernel requests the capabilities before the first write to each file.
         if (isLocal && this.#made.has(node) && request.body.toString('latin1', 8) === CAPABILITIES) {
-          this.#kernel.answer(unique, SHARED_ERRNO.ENODATA);
+          this.#kernel.answer(unique, SHARED_VOLUME_ERRNO.ENODATA);
           return;
         }
         break;
@@ -433,7 +433,7 @@ export class SharedMount {
         break;
       default:
         if (!FORWARDED.has(operation)) {
-          this.#kernel.answer(unique, SHARED_ERRNO.ENOSYS);
+          this.#kernel.answer(unique, SHARED_VOLUME_ERRNO.ENOSYS);
           return;
         }
     }
@@ -441,11 +441,11 @@ export class SharedMount {
       this.#disconnectedSinceMs !== undefined && this.#clock.monotonicMs() - this.#disconnectedSinceMs > HOME_MS;
     if (isHomeless) {
       this.#needsHello ||= SESSION_CHANGING_OPCODES.has(operation);
-      this.#kernel.answer(unique, SHARED_ERRNO.EIO);
+      this.#kernel.answer(unique, SHARED_VOLUME_ERRNO.EIO);
       return;
     }
     if (operation === FUSE_OP.SETLKW && this.#pending.lockWaits >= LOCK_WAITS_MAX) {
-      this.#kernel.answer(unique, SHARED_ERRNO.ENOLCK);
+      this.#kernel.answer(unique, SHARED_VOLUME_ERRNO.ENOLCK);
       return;
     }
     // Append the cached version, so that the shared volume's file server need not send content that the kernel already
@@ -455,8 +455,9 @@ export class SharedMount {
     if (this.#mayWrite(request)) copy.writeUInt32LE(1, FUSE_IN_HEADER_BYTES + EARLY_ACK_FLAG_OFFSET);
     const pending = this.#keep(copy);
     if (pending.isAnswered)
-      this.#kernel.answer(unique, 0, operation === FUSE_OP.WRITE ? fullWriteResponse(request) : undefined);
-    if (this.#isWelcome) this.#sendFrame(encodeSharedFrame(SHARED_FRAME.REQUEST, copy), pending.isAnswered);
+      this.#kernel.answer(unique, 0, operation === FUSE_OP.WRITE ? fuseWriteSuccessResponse(request) : undefined);
+    if (this.#isWelcome)
+      this.#sendFrame(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.REQUEST, copy), pending.isAnswered);
   }
 
   /**
@@ -477,7 +478,7 @@ export class SharedMount {
     bytes.writeBigUInt64LE((this.#nextOwn += 2n), 8);
     bytes.writeBigUInt64LE(node, 16);
     this.#keep(bytes);
-    if (this.#isWelcome) this.#sendFrame(encodeSharedFrame(SHARED_FRAME.REQUEST, bytes));
+    if (this.#isWelcome) this.#sendFrame(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.REQUEST, bytes));
   }
 
   /** Syncs the whole file system. Programs that close a file without syncing it rely on this. */
@@ -485,7 +486,7 @@ export class SharedMount {
     this.#ask(FUSE_OP.SYNCFS, FUSE_ROOT_ID, Buffer.alloc(8));
   }
 
-  #keep(bytes: Buffer): PendingRequest {
+  #keep(bytes: Buffer): PendingFuseRequest {
     const request = parseFuseRequest(bytes);
     const { operation, unique, node } = request;
     const changes = filesChangedBy(request);
@@ -508,7 +509,7 @@ export class SharedMount {
     return pending;
   }
 
-  #settle(unique: bigint, errno: number): PendingRequest | undefined {
+  #settle(unique: bigint, errno: number): PendingFuseRequest | undefined {
     const pending = this.#pending.remove(unique);
     if (pending === undefined) return undefined;
     for (const changed of pending.changes) this.#known.memory.end(changed);
@@ -537,7 +538,7 @@ export class SharedMount {
    * Whether the kernel no longer waits for this response. A failed write that was already acknowledged is recorded as
    * lost.
    */
-  #isHeard({ isAnswered, operation, node }: PendingRequest, unique: bigint, errno: number): boolean {
+  #isHeard({ isAnswered, operation, node }: PendingFuseRequest, unique: bigint, errno: number): boolean {
     if (isAnswered && errno !== 0 && operation === FUSE_OP.WRITE) this.#loseWrite(node, errno);
     return isAnswered || unique >= OWN_FROM;
   }
@@ -561,8 +562,8 @@ export class SharedMount {
     const pending = this.#pending.all.get(unique);
     if (pending?.operation !== FUSE_OP.SETLKW) return;
     pending.isInterrupted = true;
-    if (this.#isWelcome) this.#sendFrame(encodeSharedFrame(SHARED_FRAME.REQUEST, Buffer.from(bytes)));
-    else this.#fail(unique, SHARED_ERRNO.EINTR);
+    if (this.#isWelcome) this.#sendFrame(encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.REQUEST, Buffer.from(bytes)));
+    else this.#fail(unique, SHARED_VOLUME_ERRNO.EINTR);
   }
 
   /**
@@ -632,7 +633,7 @@ export class SharedMount {
       );
     else if (NAME_CREATING_OPCODES.has(operation) || (errno !== 0 && NAME_CHANGING_OPCODES.has(operation)))
       memory.forgetFolder(node);
-    if (operation === FUSE_OP.SYNCFS) this.#syncsAll = errno !== SHARED_ERRNO.ENOSYS;
+    if (operation === FUSE_OP.SYNCFS) this.#syncsAll = errno !== SHARED_VOLUME_ERRNO.ENOSYS;
     const noted = errno === 0 ? this.#noted(pending, answer, isKnown) : answer;
     if (!isKnown && errno === 0) disableKernelCaching(operation, noted);
     // Earlier writes may have been acknowledged here, and then failed at the shared volume's file server.
@@ -643,7 +644,11 @@ export class SharedMount {
   }
 
   /** Records the effect of a request for the next file server. Returns the response for the kernel. */
-  #noted({ operation, node, bytes, changes, isAnswered }: PendingRequest, answer: Buffer, isKnown: boolean): Buffer {
+  #noted(
+    { operation, node, bytes, changes, isAnswered }: PendingFuseRequest,
+    answer: Buffer,
+    isKnown: boolean,
+  ): Buffer {
     // A new hard link counts only as a change of its folder.
     for (const changed of operation === FUSE_OP.LINK ? [node] : changes) this.#changed(changed);
     const body = bytes.subarray(FUSE_IN_HEADER_BYTES);
@@ -668,7 +673,7 @@ export class SharedMount {
       case FUSE_OP.WRITE:
         // The program was already told that all of the data was written.
         if (isAnswered && answer.readUInt32LE(FUSE_OUT_HEADER_BYTES) < body.readUInt32LE(16))
-          this.#loseWrite(node, SHARED_ERRNO.ENOSPC);
+          this.#loseWrite(node, SHARED_VOLUME_ERRNO.ENOSPC);
         return truncateFuseResponse(answer, FUSE_OUT_HEADER_BYTES + 8);
       case FUSE_OP.SETLK:
       case FUSE_OP.SETLKW:
@@ -685,7 +690,7 @@ export class SharedMount {
    * response, after the attributes of their folder.
    */
   #withoutNames(answer: Buffer): Buffer {
-    for (const node of decodeFileNumbers(answer.subarray(FUSE_OUT_HEADER_BYTES + FUSE_ATTR_BYTES)))
+    for (const node of decodeInodeNumbers(answer.subarray(FUSE_OUT_HEADER_BYTES + FUSE_ATTR_BYTES)))
       this.#known.memory.forgetFile(node);
     return truncateFuseResponse(answer, FUSE_OUT_HEADER_BYTES);
   }
@@ -715,8 +720,8 @@ export class SharedMount {
     this.#held.opened(node, false);
     // Invalidate the attributes, or the kernel would read only up to the size that it has cached.
     if (this.#clock.monotonicMs() < this.#unleasedUntilMs) this.#kernel.forget(node);
-    if (answer.readUInt32LE(at + DELEGATION_FLAG_OFFSET) === 1 && this.#isTrusting) this.#alone.add(node);
-    answer.writeUInt32LE(0, at + DELEGATION_FLAG_OFFSET);
+    if (answer.readUInt32LE(at + WRITE_DELEGATION_FLAG_OFFSET) === 1 && this.#isTrusting) this.#alone.add(node);
+    answer.writeUInt32LE(0, at + WRITE_DELEGATION_FLAG_OFFSET);
     this.#known.opened(node, flags, answer, at);
     assignFuseFileHandle(answer, at);
     return truncateFuseResponse(answer, at + 16);

@@ -3,9 +3,9 @@
  * handshake.
  * Pure; mount.ts reports the events.
  */
-import { LOCK_END_OF_FILE, LockTable, wholeFileLockRange, type SharedFileLock } from './locks.ts';
+import { LOCK_END_OF_FILE, FileLockTable, wholeFileLockRange, type SharedFileLock } from './locks.ts';
 import {
-  isUnlock,
+  isFuseUnlockRequest,
   parseLockRequest,
   OPEN_FLAG,
   type SharedMountHello,
@@ -21,7 +21,7 @@ export class OpenFilesAndLocks {
   readonly #open = new Map<bigint, number>();
   /** The open counts that have not been reported to the shared volume's file server. */
   readonly #unreported = new Map<bigint, number>();
-  readonly #locks = new LockTable(() => undefined);
+  readonly #locks = new FileLockTable(() => undefined);
   /** For each file and owner of fcntl locks, the handle of the open file through which the owner took its last lock. */
   readonly #lockers = new Map<bigint, Map<string, bigint>>();
   /** Files whose locks another machine has taken. They cannot be used until they are closed. */
@@ -107,7 +107,7 @@ export class OpenFilesAndLocks {
    */
   locking(node: bigint, body: Buffer): void {
     const lock = parseLockRequest('', node, body);
-    if (isUnlock(body)) this.#locks.free(lock);
+    if (isFuseUnlockRequest(body)) this.#locks.free(lock);
     else if (this.#locks.covers(lock)) this.#locks.take(lock);
     else if (lock.kind === 'flock') this.#locks.free(lock);
   }
@@ -116,7 +116,7 @@ export class OpenFilesAndLocks {
    * Records a SETLK or SETLKW that the shared volume's file server has answered. Returns whether a lock was acquired.
    */
   locked(node: bigint, body: Buffer): boolean {
-    if (isUnlock(body)) return false;
+    if (isFuseUnlockRequest(body)) return false;
     const lock = parseLockRequest('', node, body);
     // Another owner on this machine has released the conflicting range, but the response to that request has not
     // arrived yet.

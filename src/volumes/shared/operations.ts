@@ -1,6 +1,6 @@
 /** What each FUSE operation changes and looks up, and which are not idempotent. Pure. */
 import {
-  DELEGATION_FLAG_OFFSET,
+  WRITE_DELEGATION_FLAG_OFFSET,
   FUSE_ATTR_BYTES,
   NAME_CHANGING_OPCODES,
   FUSE_ENTRY_BYTES,
@@ -30,10 +30,10 @@ const ONCE: ReadonlySet<number> = new Set([
   FUSE_OP.SETLK,
   FUSE_OP.SETLKW,
 ]);
-export const mustExecuteOnce = (operation: number): boolean => ONCE.has(operation);
+export const isNonIdempotentFuseOp = (operation: number): boolean => ONCE.has(operation);
 
 /** Whether an operation may delete a file. */
-export const mayDeleteFile = (operation: number): boolean =>
+export const fuseOpMayDeleteFile = (operation: number): boolean =>
   operation === FUSE_OP.UNLINK || operation === FUSE_OP.RENAME || operation === FUSE_OP.RENAME2;
 
 /**
@@ -53,7 +53,7 @@ export const SESSION_CHANGING_OPCODES: ReadonlySet<number> = new Set([
  * Returns the form of a response that is kept for retries. It grants no write delegation and omits the content, which
  * the machine can reread.
  */
-export function responseForRetry(operation: number, answer: Buffer): Buffer {
+export function fuseResponseForRetry(operation: number, answer: Buffer): Buffer {
   const at =
     operation === FUSE_OP.OPEN
       ? FUSE_OUT_HEADER_BYTES
@@ -62,7 +62,7 @@ export function responseForRetry(operation: number, answer: Buffer): Buffer {
         : 0;
   if (at === 0 || answer.length === FUSE_OUT_HEADER_BYTES) return answer;
   const again = Buffer.from(answer.subarray(0, at + OPENED_BYTES));
-  again.writeUInt32LE(0, at + DELEGATION_FLAG_OFFSET);
+  again.writeUInt32LE(0, at + WRITE_DELEGATION_FLAG_OFFSET);
   again.writeUInt32LE(again.length, 0);
   return again;
 }

@@ -3,10 +3,10 @@
  * uses to limit them.
  */
 import { assert } from '#src/base/fault.ts';
-import { mayDeleteFile } from './operations.ts';
+import { fuseOpMayDeleteFile } from './operations.ts';
 import { FUSE_OP } from './protocol.ts';
 
-export interface PendingRequest {
+export interface PendingFuseRequest {
   bytes: Buffer;
   operation: number;
   node: bigint;
@@ -19,14 +19,14 @@ export interface PendingRequest {
   changes: readonly bigint[];
 }
 
-export class PendingRequests {
-  readonly #requests = new Map<bigint, PendingRequest>();
+export class PendingFuseRequests {
+  readonly #requests = new Map<bigint, PendingFuseRequest>();
   #bytes = 0;
   #lockWaits = 0;
   #removals = 0;
 
   /** All pending requests, keyed by request number, oldest first. */
-  get all(): ReadonlyMap<bigint, PendingRequest> {
+  get all(): ReadonlyMap<bigint, PendingFuseRequest> {
     return this.#requests;
   }
 
@@ -44,14 +44,14 @@ export class PendingRequests {
     return this.#removals;
   }
 
-  add(unique: bigint, request: PendingRequest): void {
+  add(unique: bigint, request: PendingFuseRequest): void {
     const count = this.#requests.size;
     this.#requests.set(unique, request);
     assert(this.#requests.size > count, 'two pending requests have one number');
     this.#count(request, 1);
   }
 
-  remove(unique: bigint): PendingRequest | undefined {
+  remove(unique: bigint): PendingFuseRequest | undefined {
     const request = this.#requests.get(unique);
     if (request === undefined) return undefined;
     this.#requests.delete(unique);
@@ -66,9 +66,9 @@ export class PendingRequests {
     return request;
   }
 
-  #count({ bytes, operation }: PendingRequest, sign: 1 | -1): void {
+  #count({ bytes, operation }: PendingFuseRequest, sign: 1 | -1): void {
     this.#bytes += sign * bytes.length;
     if (operation === FUSE_OP.SETLKW) this.#lockWaits += sign;
-    if (mayDeleteFile(operation)) this.#removals += sign;
+    if (fuseOpMayDeleteFile(operation)) this.#removals += sign;
   }
 }

@@ -50,7 +50,7 @@ export const FUSE_OP = {
   BRING: 4096,
 } as const;
 
-export const SHARED_ERRNO = {
+export const SHARED_VOLUME_ERRNO = {
   ENOENT: 2,
   EINTR: 4,
   EIO: 5,
@@ -86,7 +86,7 @@ export const FUSE_ATTR_BYTES = 88;
 export const FUSE_ENTRY_BYTES = 40 + FUSE_ATTR_BYTES;
 export const FUSE_ROOT_ID = 1n;
 /** The offset of a flag in the response to an open, which grants this machine a write delegation (leases.ts). */
-export const DELEGATION_FLAG_OFFSET = 12;
+export const WRITE_DELEGATION_FLAG_OFFSET = 12;
 /**
  * The offset of a flag that replaces the handle in the response to CREATE. It means that no other machine created the
  * file first.
@@ -168,13 +168,13 @@ export function encodeUnlockRequest({ owner, kind }: Pick<SharedFileLock, 'owner
   return body;
 }
 
-export const isUnlock = (body: Buffer): boolean => body.readUInt32LE(32) === FUSE_LOCK_TYPE.NONE;
+export const isFuseUnlockRequest = (body: Buffer): boolean => body.readUInt32LE(32) === FUSE_LOCK_TYPE.NONE;
 
 /**
  * The kinds of frames between a machine and the shared volume's file server. A frame is its kind (u8), followed by a
  * request, a response or JSON.
  */
-export const SHARED_FRAME = {
+export const SHARED_VOLUME_FRAME = {
   /**
    * A machine's `SharedMountHello`. It is the first frame on every link, and the first after the shared volume's file
    * server has changed.
@@ -196,7 +196,7 @@ export const SHARED_FRAME = {
   RECALLED: 7,
   /** A batch of frames, in either direction, each preceded by its length (u32). */
   MANY: 8,
-  /** The file server's `HomeWelcome`. */
+  /** The file server's `FileServerWelcome`. */
   WELCOME: 11,
   ANSWER: 12,
   /** The volume is not, or no longer, served by this node. The machine must look it up in the cluster. */
@@ -215,12 +215,12 @@ export const SHARED_FRAME = {
 } as const;
 
 /** A machine trusts its cache for this long after it last requested a renewal. */
-export const CACHE_LEASE_MS = 5000;
+export const SHARED_VOLUME_CACHE_LEASE_MS = 5000;
 
-export const decodeFileNumbers = (bytes: Buffer): bigint[] =>
+export const decodeInodeNumbers = (bytes: Buffer): bigint[] =>
   Array.from({ length: bytes.length >> 3 }, (_, index) => bytes.readBigUInt64LE(index * 8));
 
-export function encodeFileNumbers(nodes: readonly bigint[]): Buffer {
+export function encodeInodeNumbers(nodes: readonly bigint[]): Buffer {
   const bytes = Buffer.allocUnsafe(nodes.length * 8);
   nodes.forEach((node, index) => bytes.writeBigUInt64LE(node, index * 8));
   return bytes;
@@ -255,12 +255,12 @@ export function splitFrameBatch(content: Buffer): Buffer[] {
 }
 
 /** Combines several frames into one. */
-export function batchSharedFrames(frames: readonly Buffer[]): Buffer {
+export function batchSharedVolumeFrames(frames: readonly Buffer[]): Buffer {
   if (frames.length === 1) return frames[0]!;
   const lengths = Buffer.allocUnsafe(frames.length * 4);
   frames.forEach((one, index) => lengths.writeUInt32LE(one.length, index * 4));
   const parts = frames.flatMap((one, index) => [lengths.subarray(index * 4, index * 4 + 4), one]);
-  return Buffer.concat([Buffer.of(SHARED_FRAME.MANY), ...parts]);
+  return Buffer.concat([Buffer.of(SHARED_VOLUME_FRAME.MANY), ...parts]);
 }
 
 /** A file that programs have open on a machine. */
@@ -270,7 +270,7 @@ export interface OpenFileCount {
 }
 
 /** A held lock in JSON form. Numbers that may exceed 2^53 are strings, and a missing end means the end of the file. */
-export interface HeldLock {
+export interface HeldFileLock {
   owner: string;
   node: string;
   kind: 'flock' | 'fcntl';
@@ -301,7 +301,7 @@ export interface SharedMountHello {
   closing?: OpenFileCount[];
   /** The numbers of the unanswered requests. `open` and `locks` do not include what these have opened and locked. */
   pending?: string[];
-  locks: HeldLock[];
+  locks: HeldFileLock[];
   /** The files whose locks another machine has taken. This is for the machine's next process. */
   lost?: string[];
   /**
@@ -315,14 +315,14 @@ export interface SharedMountHello {
   others?: readonly string[];
 }
 
-export interface HomeWelcome {
+export interface FileServerWelcome {
   /** A token that changes when the file system was remounted, which means that unsynced data may be lost. */
   mounted: string;
   /** Files whose locks another machine has taken. */
   lost: string[];
 }
 
-export function encodeSharedFrame(kind: number, content?: Uint8Array | object): Buffer {
+export function encodeSharedVolumeFrame(kind: number, content?: Uint8Array | object): Buffer {
   const bytes =
     content === undefined
       ? Buffer.alloc(0)

@@ -16,7 +16,7 @@ export interface RetainedFiles {
   release(node: bigint, count?: number): void;
 }
 
-export class MountSession {
+export class SharedVolumeClientSession {
   readonly client: string;
   readonly id: string;
   /** Whether the machine responds to recalls. */

@@ -12,12 +12,12 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { StagedVolume } from '#src/volumes/process/mounts.ts';
-import { HomeProcesses } from './home-processes.ts';
+import { FileServerProcesses } from './home-processes.ts';
 import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from './limits.ts';
-import { SharedMount, type SharedMountState } from './mount.ts';
-import type { FuseConnection, SharedVolumesHost, SharedVolumesMachine, StoredMounts } from './ports.ts';
-import { encodeSharedFrame, SHARED_FRAME } from './protocol.ts';
-import { within } from './within.ts';
+import { SharedVolumeMount, type SharedVolumeMountState } from './mount.ts';
+import type { FuseConnection, SharedVolumePorts, SharedVolumesHost, StoredMounts } from './ports.ts';
+import { encodeSharedVolumeFrame, SHARED_VOLUME_FRAME } from './protocol.ts';
+import { waitAtMostMs } from './within.ts';
 
 const TICK_MS = 1000;
 /** A shared volume's file server that is unresponsive for this long is considered dead. */
@@ -53,7 +53,7 @@ export const SHARED_MOUNT_OPTIONS: readonly string[] = [
 
 interface Used {
   id: string;
-  mount: SharedMount;
+  mount: SharedVolumeMount;
   /** The node that is, or last was, the shared volume's file server. */
   home: string | undefined;
   /** The time since which the node `home` has been the shared volume's file server, as far as this node knows. */
@@ -66,7 +66,7 @@ interface Used {
 
 /** The state of a shared volume that a successor process needs. */
 export interface InheritedSharedVolume {
-  mount?: SharedMountState | undefined;
+  mount?: SharedVolumeMountState | undefined;
   /** The mount token, if this node is the shared volume's file server and its file system stays mounted. */
   mounted?: string | undefined;
 }
@@ -82,12 +82,12 @@ interface Held {
 export class SharedVolumeManager {
   readonly #folder: string;
   readonly #host: SharedVolumesHost;
-  readonly #machine: SharedVolumesMachine;
+  readonly #machine: SharedVolumePorts;
   readonly #clock: Clock;
   readonly #limits: SharedVolumeLimits;
   #mounts!: StoredMounts;
   readonly #used = new Map<string, Used>();
-  readonly #homes: HomeProcesses;
+  readonly #homes: FileServerProcesses;
   /** Volumes that were in use when the previous process ended, so that other machines may still hold locks. */
   #usedBefore = new Set<string>();
   #ticking: Timer | undefined;
@@ -96,7 +96,7 @@ export class SharedVolumeManager {
   constructor(
     folder: string,
     host: SharedVolumesHost,
-    machine: SharedVolumesMachine,
+    machine: SharedVolumePorts,
     limits: SharedVolumeLimits = SHARED_VOLUME_LIMITS,
   ) {
     this.#limits = limits;
@@ -104,7 +104,7 @@ export class SharedVolumeManager {
     this.#clock = machine.clock;
     this.#folder = folder;
     this.#host = host;
-    this.#homes = new HomeProcesses(folder, host, machine, {
+    this.#homes = new FileServerProcesses(folder, host, machine, {
       isStopped: () => this.#isStopped,
       isUsed: (id) => this.#used.has(id),
       hadHome: (id) => this.#used.get(id)?.mount.hadHome === true || this.#usedBefore.has(id),
@@ -270,7 +270,7 @@ export class SharedVolumeManager {
 
   // ── a machine that uses a volume ────────────────────────────────────────────────────────────
 
-  #begin(id: string, connection: FuseConnection, before?: SharedMountState): Used {
+  #begin(id: string, connection: FuseConnection, before?: SharedVolumeMountState): Used {
     const used: Used = {
       id,
       home: undefined,
@@ -278,7 +278,7 @@ export class SharedVolumeManager {
       heardMs: this.#clock.monotonicMs(),
       isSeeking: false,
       hasEnded: false,
-      mount: new SharedMount({
+      mount: new SharedVolumeMount({
         connection,
         clock: this.#clock,
         random: this.#machine.random,
@@ -300,7 +300,7 @@ export class SharedVolumeManager {
       used.mount.tick(nowMs);
       if (used.isSeeking && !used.mount.hasHome) continue;
       if (nowMs - used.heardMs > SILENT_MS) this.#lose(used);
-      else this.#sendHome(used, encodeSharedFrame(SHARED_FRAME.BEAT));
+      else this.#sendHome(used, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.BEAT));
     }
   }
 
@@ -319,8 +319,8 @@ export class SharedVolumeManager {
     const used = this.#used.get(id);
     if (used === undefined || used.home !== node) return;
     used.heardMs = this.#clock.monotonicMs();
-    if (bytes[0] === SHARED_FRAME.WAIT) used.homeSinceMs = used.heardMs;
-    if (bytes[0] === SHARED_FRAME.ELSEWHERE) this.#lose(used);
+    if (bytes[0] === SHARED_VOLUME_FRAME.WAIT) used.homeSinceMs = used.heardMs;
+    if (bytes[0] === SHARED_VOLUME_FRAME.ELSEWHERE) this.#lose(used);
     else used.mount.receive(bytes, used.heardMs);
   }
 
@@ -374,7 +374,7 @@ export class SharedVolumeManager {
     used.homeSinceMs = this.#clock.monotonicMs();
     // The cluster rejects this takeover while other nodes still reach the shared volume's current file server. This
     // node may itself be replaced before the volume is mounted.
-    await within(this.#clock, SILENT_MS, this.#homes.start(used.id, record));
+    await waitAtMostMs(this.#clock, SILENT_MS, this.#homes.start(used.id, record));
     if (!this.#homes.isRunning(used.id)) return;
     used.home = node;
     this.#greet(used);

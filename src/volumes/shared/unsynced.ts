@@ -8,7 +8,7 @@
  * Without this, a later `fsync` would succeed for data that no longer exists.
  */
 import { SHARED_VOLUME_LIMITS } from './limits.ts';
-import { SHARED_ERRNO } from './protocol.ts';
+import { SHARED_VOLUME_ERRNO } from './protocol.ts';
 
 /** Programs must wait for a running sync once the number of unsynced files reaches this multiple of the limit. */
 const WAITING_FACTOR = 4;
@@ -111,7 +111,7 @@ export class UnsyncedFileTracker {
    * remounted.
    */
   loseAll(): void {
-    for (const node of this.all) this.#lost.set(node, SHARED_ERRNO.EIO);
+    for (const node of this.all) this.#lost.set(node, SHARED_VOLUME_ERRNO.EIO);
     this.#files.clear();
     this.#syncing.clear();
   }

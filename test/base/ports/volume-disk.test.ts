@@ -3,7 +3,7 @@
  */
 import test, { type ExecutionContext } from 'ava';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import { syncFile, writePiecesToFile } from '#src/volumes/process/regions.ts';
+import { syncFile, writeExtentsToFile } from '#src/volumes/process/regions.ts';
 import { onRealDisk, onSimulatedDisk } from './volume-disks.ts';
 
 const MB = 1024 ** 2;
@@ -12,7 +12,7 @@ const textOf = async (disk: VolumeDisk, path: string): Promise<string> => (await
 const CONTRACT: Record<string, (t: ExecutionContext, disk: VolumeDisk, root: string) => Promise<void>> = {
   async 'a read returns what was written, zeros in a hole, and less at the end of the file'(t, disk, root) {
     const file = await disk.open(`${root}/a`, 'new');
-    await writePiecesToFile(file, [{ offset: 4094, bytes: Buffer.from('abcd') }]);
+    await writeExtentsToFile(file, [{ offset: 4094, bytes: Buffer.from('abcd') }]);
     t.is(file.writeSync(Buffer.from('X'), 4096), 1);
     await syncFile(file);
     file.syncSync();
@@ -27,7 +27,7 @@ const CONTRACT: Record<string, (t: ExecutionContext, disk: VolumeDisk, root: str
     await disk.truncate(`${root}/a`, 4 * MB);
     t.like(await disk.stat(`${root}/a`), { bytes: 4 * MB, usedBytes: 0 });
     const file = await disk.open(`${root}/a`, 'durable');
-    await writePiecesToFile(file, [{ offset: MB, bytes: Buffer.alloc(MB, 1) }]);
+    await writeExtentsToFile(file, [{ offset: MB, bytes: Buffer.alloc(MB, 1) }]);
     t.true((await file.stat()).usedBytes >= MB);
     if (file.punchHole(MB + 1, MB)) {
       const into = Buffer.alloc(2);

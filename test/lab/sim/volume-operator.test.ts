@@ -6,7 +6,7 @@ import {
   runVolumeOperatorSim,
   type VolumeOperatorAction,
 } from '#src/lab/sim/volumes/operator.ts';
-import { VOLUME_RECORD_MUTATIONS, type VolumeRecordMutation } from '#src/volumes/replication/safeguards.ts';
+import { VOLUME_RECORD_PLANTED_BUGS, type VolumeRecordPlantedBug } from '#src/volumes/replication/safeguards.ts';
 import { seedsOf } from './seeds.ts';
 
 const FAULTS_MS = 150_000;
@@ -25,7 +25,7 @@ test("under any operator actions, flushed data stays in use or is set aside, and
 });
 
 /** The operator actions that expose each planted bug. */
-const SHOWN_BY: Record<VolumeRecordMutation, VolumeOperatorAction[]> = {
+const SHOWN_BY: Record<VolumeRecordPlantedBug, VolumeOperatorAction[]> = {
   'flush-under-the-old-mark': ['recover'],
   'unknown-writes-overwritten': ['recover'],
   'recorded-size-believed': ['grow', 'restore'],
@@ -34,7 +34,7 @@ const SHOWN_BY: Record<VolumeRecordMutation, VolumeOperatorAction[]> = {
 };
 const SEEDS_MAX = 300;
 
-for (const mutation of VOLUME_RECORD_MUTATIONS)
+for (const mutation of VOLUME_RECORD_PLANTED_BUGS)
   test(`the volume operator simulation finds the planted bug ${mutation}`, async (t) => {
     const run = { faultsMs: FAULTS_MS, actions: SHOWN_BY[mutation] };
     for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {

@@ -2,7 +2,7 @@
 import test from 'ava';
 
 import { runVolumeSimulation, VOLUME_FAULTS, type VolumeFault } from '#src/lab/sim/volumes/run.ts';
-import { VOLUME_MUTATIONS, type VolumeMutation } from '#src/volumes/replication/safeguards.ts';
+import { VOLUME_PLANTED_BUGS, type VolumePlantedBug } from '#src/volumes/replication/safeguards.ts';
 import { seedsOf } from './seeds.ts';
 
 test('under random faults a replicated volume keeps flushed data, returns no stale read, and resyncs all copies', async (t) => {
@@ -26,7 +26,7 @@ test('under random faults a replicated volume keeps flushed data, returns no sta
 });
 
 /** For each planted bug, the first seed to try and the faults that expose it. */
-const SHOWN_BY: Record<VolumeMutation, [seed: number, ...faults: VolumeFault[]]> = {
+const SHOWN_BY: Record<VolumePlantedBug, [seed: number, ...faults: VolumeFault[]]> = {
   'old-writer-obeyed': [21, 'no-cluster', 'second-writer', 'link'],
   'late-messages-obeyed': [3, 'reset'],
   'data-before-mark': [1, 'power', 'power-all'],
@@ -51,7 +51,7 @@ const SHOWN_BY: Record<VolumeMutation, [seed: number, ...faults: VolumeFault[]]>
 };
 const SEEDS_MAX = 300;
 
-for (const mutation of VOLUME_MUTATIONS)
+for (const mutation of VOLUME_PLANTED_BUGS)
   test(`the volume simulation finds the planted bug ${mutation}`, async (t) => {
     const [from, ...faults] = SHOWN_BY[mutation];
     const run = { faultsMs: 60_000, mutation, faults, cuts: mutation.startsWith('cut-') };

@@ -8,7 +8,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { format, runVolumeCommand } from '#src/volumes/process/device.ts';
-import { EXT4_FEATURES, FILE_SYSTEM_FORMATTERS, isHalfFormatted, XFS_BYTES_MIN } from '#src/volumes/process/formats.ts';
+import {
+  EXT4_FEATURES,
+  FILE_SYSTEM_FORMATTERS,
+  isFormatInterrupted,
+  XFS_BYTES_MIN,
+} from '#src/volumes/process/formats.ts';
 import { needs } from '#test/support/needs.ts';
 
 const OLD = process.env['KONTIKI_OLD_E2FSPROGS'];
@@ -73,10 +78,10 @@ needs('xfsprogs', existsSync('/sbin/mkfs.xfs'))(
     const disk = diskOf(t, XFS_BYTES_MIN);
     const first = (): Buffer => execFileSync('head', ['-c', '4096', disk]);
     await format(disk, 'xfs');
-    t.false(isHalfFormatted(first(), 'xfs'));
+    t.false(isFormatInterrupted(first(), 'xfs'));
     await runVolumeCommand('xfs_db', ['-x', '-c', 'sb 0', '-c', 'write inprogress 1', disk]);
-    t.true(isHalfFormatted(first(), 'xfs'));
+    t.true(isFormatInterrupted(first(), 'xfs'));
     await format(disk, 'xfs');
-    t.false(isHalfFormatted(first(), 'xfs'));
+    t.false(isFormatInterrupted(first(), 'xfs'));
   },
 );

@@ -1,8 +1,13 @@
 /** Tests of the wire format between volume processes, which must stay readable by earlier releases. */
 import test from 'ava';
 
-import { decodeFromCopy, decodeToCopy, encodeFromCopy, encodeToCopy } from '#src/volumes/process/link-frames.ts';
-import type { MessageFromCopy, MessageToCopy } from '#src/volumes/replication/messages.ts';
+import {
+  decodeMessageFromVolumeCopy,
+  decodeMessageToVolumeCopy,
+  encodeMessageFromVolumeCopy,
+  encodeMessageToVolumeCopy,
+} from '#src/volumes/process/link-frames.ts';
+import type { MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
 
 /** Joins the parts of a frame and strips its length prefix. */
 const frameOf = (parts: Uint8Array[]): Buffer => Buffer.concat(parts).subarray(4);
@@ -10,7 +15,7 @@ const SESSION = { generation: 3, session: 7 };
 const WELCOME = { type: 'welcome', session: 7, even: 5, busyMs: 0, lost: true, marks: Float64Array.of(4, 0) } as const;
 const PROOF = { acknowledged: 9, flushGeneration: 3, flushId: 8, isMoved: true, isRebooted: false };
 
-const TO_COPY: [kind: number, MessageToCopy][] = [
+const TO_COPY: [kind: number, MessageToVolumeCopy][] = [
   [0, { type: 'hello', ...SESSION, wantsProof: true }],
   [5, { type: 'even', ...SESSION, id: 1, even: 5, hot: 0 }],
   [8, { type: 'even', ...SESSION, id: 1, even: 5, hot: 0, floor: 4 }],
@@ -18,12 +23,12 @@ const TO_COPY: [kind: number, MessageToCopy][] = [
 ];
 for (const [kind, message] of TO_COPY)
   test(`a volume writer's ${message.type} message is encoded as frame kind ${kind} and decoded again`, (t) => {
-    const frame = frameOf(encodeToCopy('pvc-1', message));
+    const frame = frameOf(encodeMessageToVolumeCopy('pvc-1', message));
     t.is(frame[0], kind);
-    t.like(decodeToCopy(frame), { volume: 'pvc-1', message });
+    t.like(decodeMessageToVolumeCopy(frame), { volume: 'pvc-1', message });
   });
 
-const FROM_COPY: [kind: number, MessageFromCopy][] = [
+const FROM_COPY: [kind: number, MessageFromVolumeCopy][] = [
   [0, WELCOME],
   [1, { type: 'refused', generation: 3 }],
   [6, { type: 'refused', ...SESSION }],
@@ -32,7 +37,7 @@ const FROM_COPY: [kind: number, MessageFromCopy][] = [
 ];
 for (const [kind, message] of FROM_COPY)
   test(`a volume copy's ${message.type} message is encoded as frame kind ${kind} and decoded again`, (t) => {
-    const frame = frameOf(encodeFromCopy('pvc-1', message));
+    const frame = frameOf(encodeMessageFromVolumeCopy('pvc-1', message));
     t.is(frame[0], kind);
-    t.like(decodeFromCopy(frame), { volume: 'pvc-1', message });
+    t.like(decodeMessageFromVolumeCopy(frame), { volume: 'pvc-1', message });
   });

@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
-import { SetAsideCopies } from '#src/volumes/process/set-aside.ts';
+import { QuarantinedVolumeCopies } from '#src/volumes/process/set-aside.ts';
 
 test('a set-aside volume copy whose label cannot be read is not deleted with the volume in whose folder it is stored', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-set-aside-'));
   t.teardown(() => rm(root, { recursive: true }));
-  const copies = new SetAsideCopies({ disk: volumeDisk, clock: createClock() }, root);
+  const copies = new QuarantinedVolumeCopies({ disk: volumeDisk, clock: createClock() }, root);
   // The label is made a folder, so reading it fails as it would on a bad disk.
   await mkdir(join(root, 'copies', 'v', 'label'), { recursive: true });
   const kept = await copies.add('v', 'c');

@@ -8,17 +8,21 @@ import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createVolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
 import { createVolumesController } from '#src/volumes/records/controller.ts';
 import { createVolumeRecords } from '#src/volumes/records/records.ts';
-import { NO_VOLUMES_MARK, type NodeVolumeUpdate, type NodeStorageReport } from '#src/volumes/records/messages.ts';
 import {
-  chooseCopyNodes,
+  NO_VOLUMES_STATE_MARKER,
+  type NodeVolumeUpdate,
+  type NodeStorageReport,
+} from '#src/volumes/records/messages.ts';
+import {
+  chooseNodesForVolumeCopies,
   describeNodeLossCost,
-  replaceLostCopies,
-  addOrRemoveCopy,
-  COPY_REPLACE_DELAY_MS,
+  replaceLostVolumeCopies,
+  addOrRemoveVolumeCopy,
+  VOLUME_COPY_REPLACE_DELAY_MS,
   type VolumeCopyCommand,
 } from '#src/volumes/records/placement.ts';
 import { checkVolumeRecordChange } from '#src/volumes/records/allowed-changes.ts';
-import { buildVolumeView, describeLossWithNode } from '#src/volumes/records/reports.ts';
+import { buildVolumeView, describeVolumeLossIfNodeLeaves } from '#src/volumes/records/reports.ts';
 import { Fault } from '#src/base/fault.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -43,7 +47,7 @@ const PLACES: [string, ReturnType<typeof place>[], number, string | undefined, s
 for (const [title, places, count, first, want] of PLACES)
   test(`places: ${title}`, (t) => {
     t.deepEqual(
-      chooseCopyNodes(places, { bytes: 2 * GB, count, first }).map(({ node }) => node),
+      chooseNodesForVolumeCopies(places, { bytes: 2 * GB, count, first }).map(({ node }) => node),
       want,
     );
   });
@@ -165,7 +169,7 @@ const ORDERS: [string, VolumeRecord, VolumeCopyCommand, string[], string[] | Reg
 for (const [title, record, order, there, want] of ORDERS)
   test(`orders: ${title}`, (t) => {
     const places = there.map((node) => place(node, 5));
-    const result = (): VolumeRecord => addOrRemoveCopy(record, order, places);
+    const result = (): VolumeRecord => addOrRemoveVolumeCopy(record, order, places);
     if (want instanceof RegExp) {
       t.throws(result, { message: want });
       return;
@@ -178,15 +182,15 @@ const behind = { ...RECORD, copies: [RECORD.copies[0]!, { node: 'b', state: 'beh
 const MENDS: [string, VolumeRecord, Record<string, number>, string[], string[] | undefined][] = [
   ['nobody is away', RECORD, {}, ['a', 'b', 'c'], undefined],
   ['a node that is away for a moment keeps its copy', behind, { b: 1000 }, ['a', 'c'], undefined],
-  ['one that is away for long is replaced', behind, { b: COPY_REPLACE_DELAY_MS }, ['a', 'c'], ['a', 'c']],
+  ['one that is away for long is replaced', behind, { b: VOLUME_COPY_REPLACE_DELAY_MS }, ['a', 'c'], ['a', 'c']],
   [
     '… and stays, too, if it alone has a snapshot',
     { ...behind, snapshots },
-    { b: COPY_REPLACE_DELAY_MS },
+    { b: VOLUME_COPY_REPLACE_DELAY_MS },
     ['a', 'c'],
     ['a', 'c', 'b'],
   ],
-  ['… not where there is no other node', behind, { b: COPY_REPLACE_DELAY_MS }, ['a'], undefined],
+  ['… not where there is no other node', behind, { b: VOLUME_COPY_REPLACE_DELAY_MS }, ['a'], undefined],
   ['a node that has left the cluster holds no copy', behind, { b: Infinity }, ['a'], ['a']],
   ['a whole copy stays until the writer has said that it is behind', RECORD, { b: Infinity }, ['a', 'c'], undefined],
   ['the last whole copy is waited for', behind, { a: Infinity }, ['b', 'c'], undefined],
@@ -195,7 +199,7 @@ const MENDS: [string, VolumeRecord, Record<string, number>, string[], string[] |
 for (const [title, record, away, there, want] of MENDS)
   test(`mending: ${title}`, (t) => {
     const places = there.map((node) => place(node, 5));
-    const copies = replaceLostCopies(record, { awayMs: (node) => away[node] ?? 0, places });
+    const copies = replaceLostVolumeCopies(record, { awayMs: (node) => away[node] ?? 0, places });
     t.deepEqual(
       copies?.map(({ node }) => node),
       want,
@@ -384,7 +388,7 @@ test('describeLossWithNode lists the volumes and snapshots of a leaving node tha
     states: { 'pvc-1': { revision: 1, copy: { ...FACTS, ...copy } } },
   });
   const lost = (node: string, a: object, b: object): string[] =>
-    describeLossWithNode(
+    describeVolumeLossIfNodeLeaves(
       node,
       buildVolumeView(
         record,
@@ -404,7 +408,7 @@ test("after a cluster restore, a new machine with the name of a lost machine is 
   const record = { ...FREE, formatted: true, revision: 1, cluster: 'before' };
   const lostWithMark = (even: number): string[] => {
     const states = { 'pvc-1': { revision: 1, copy: { ...FACTS, even } } };
-    return describeLossWithNode(
+    return describeVolumeLossIfNodeLeaves(
       'a',
       buildVolumeView(record, new Map([['a', { freeBytes: 0, reportsCopies: true, states }]]), 'now'),
     );
@@ -462,7 +466,7 @@ test("a node's volume process exits five minutes after the cluster's last volume
   carrier.start();
   await advance(1000);
   t.deepEqual([started, peers['a']], [1, '192.0.2.1:7444']);
-  mark = NO_VOLUMES_MARK;
+  mark = NO_VOLUMES_STATE_MARKER;
   await advance(4 * 60_000);
   t.false(told.some((said) => 'end' in said));
   await advance(2 * 60_000);

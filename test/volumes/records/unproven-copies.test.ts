@@ -3,7 +3,7 @@ import test from 'ava';
 
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { auditVolumeRecord, type VolumeCopyMetadata } from '#src/volumes/records/lineage.ts';
-import { addOrRemoveCopy, describeNodeLossCost } from '#src/volumes/records/placement.ts';
+import { addOrRemoveVolumeCopy, describeNodeLossCost } from '#src/volumes/records/placement.ts';
 
 const RECORD: VolumeRecord = {
   id: 'pvc-1',
@@ -44,14 +44,14 @@ test('a volume whose copies differ is not reported as safe to fail over, and rem
     describeNodeLossCost(record, () => true),
     /^its copies differ/,
   );
-  t.false('mismatch' in addOrRemoveCopy(record, { remove: 'b' }, [{ node: 'a', freeBytes: 0 }]));
+  t.false('mismatch' in addOrRemoveVolumeCopy(record, { remove: 'b' }, [{ node: 'a', freeBytes: 0 }]));
 });
 
 test('while two volume copies may still differ, removing a third requests a comparison, and adding a copy is rejected', (t) => {
   const copies = [...RECORD.copies, { node: 'c', state: 'whole' as const }];
   const record = { ...RECORD, copies, mismatch: { nodes: ['a', 'b', 'c'], regions: 1, odd: 'c' } };
   const places = ['a', 'b', 'c'].map((node) => ({ node, freeBytes: 2 ** 30 }));
-  const left = addOrRemoveCopy(record, { remove: 'b' }, places);
+  const left = addOrRemoveVolumeCopy(record, { remove: 'b' }, places);
   t.like(left, { mismatch: { nodes: ['a', 'c'], odd: undefined }, verifyRequest: 1 });
-  t.throws(() => addOrRemoveCopy(left, { add: 'b' }, places), { message: /^its copies differ/ });
+  t.throws(() => addOrRemoveVolumeCopy(left, { add: 'b' }, places), { message: /^its copies differ/ });
 });

@@ -1,7 +1,11 @@
 /** Tests that tell volume copies whose disks were rolled back from copies that were only unreachable. */
 import test from 'ava';
 
-import { COMPARED_BLOCK_BYTES, COPY_UNRESPONSIVE_MS, REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import {
+  COMPARED_BLOCK_BYTES,
+  VOLUME_COPY_UNRESPONSIVE_MS,
+  VOLUME_REGION_BYTES,
+} from '#src/volumes/replication/messages.ts';
 import { REGIONS, Volume } from './volume.ts';
 
 /** A time that is long enough for the writer to advance its mark twice. */
@@ -9,7 +13,7 @@ const SETTLED_MS = 12_000;
 
 /** Writes one byte into a region, flushes it, and lets the marks advance. */
 function commit(volume: Volume, region: number, byte: number): void {
-  volume.ask('write', region * REGION_BYTES + 7, [byte]);
+  volume.ask('write', region * VOLUME_REGION_BYTES + 7, [byte]);
   volume.ask('flush');
   volume.pass(SETTLED_MS);
 }
@@ -18,7 +22,7 @@ function commit(volume: Volume, region: number, byte: number): void {
 function filledVolume(): Volume {
   const volume = new Volume('a', 'b');
   volume.open('a');
-  for (let region = REGIONS - 1; region >= 0; region -= 1) volume.ask('write', region * REGION_BYTES + 7, [1]);
+  for (let region = REGIONS - 1; region >= 0; region -= 1) volume.ask('write', region * VOLUME_REGION_BYTES + 7, [1]);
   volume.pass(SETTLED_MS);
   return volume;
 }
@@ -33,10 +37,10 @@ test('a volume copy that returns after a reboot gets only the regions written me
   t.is(volume.states(), 'a whole, b behind');
   volume.restart('b', { life: '2' });
   volume.reconnect('b');
-  volume.pass(COPY_UNRESPONSIVE_MS);
+  volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
   t.true(volume.areEqual('a', 'b'));
-  t.is(volume.disks.get('b')!.writtenBytes, REGION_BYTES);
+  t.is(volume.disks.get('b')!.writtenBytes, VOLUME_REGION_BYTES);
   t.is(hashedRegions(volume, 'b'), 0);
 });
 
@@ -48,7 +52,7 @@ test('a volume copy that was rolled back while it was out of sync is compared in
   commit(volume, 5, 3);
   volume.restart('b', { files: monday, life: '2' });
   volume.reconnect('b');
-  volume.pass(COPY_UNRESPONSIVE_MS);
+  volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
   t.true(volume.areEqual('a', 'b'));
   t.is(hashedRegions(volume, 'b'), REGIONS);
@@ -62,7 +66,7 @@ test('a volume region whose content is equal again after two writes still gets a
   commit(volume, 2, 1);
   volume.restart('b', { files: monday, life: '2' });
   volume.reconnect('b');
-  volume.pass(COPY_UNRESPONSIVE_MS);
+  volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
   t.is(volume.disks.get('b')!.writtenBytes, 0);
   t.true(volume.disks.get('b')!.marks[2]! >= volume.disks.get('a')!.marks[2]!);
@@ -80,7 +84,7 @@ for (const [how, life] of [
     volume.restart('b', { files: before, life });
     volume.reconnect('b');
     t.is(volume.states(), 'a whole, b behind');
-    volume.pass(COPY_UNRESPONSIVE_MS);
+    volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
     t.is(volume.states(), 'a whole, b whole');
     t.true(volume.areEqual('a', 'b'));
   });
@@ -91,7 +95,7 @@ test('an in-sync volume copy whose process restarts with unflushed writes stays 
   const { changes } = volume;
   volume.restart('b', {});
   volume.reconnect('b');
-  volume.pass(COPY_UNRESPONSIVE_MS);
+  volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.changes, changes);
 });
 
@@ -101,8 +105,8 @@ test('a volume copy restored from a backup with current region marks but old dat
   commit(volume, 2, 2);
   volume.restart('b', { files: { ...volume.disks.get('b')!.image(), data }, origin: 'restored' });
   volume.open('b');
-  t.deepEqual([...volume.ask('read', 2 * REGION_BYTES + 7, 1)!.data!], [2]);
-  volume.pass(COPY_UNRESPONSIVE_MS);
+  t.deepEqual([...volume.ask('read', 2 * VOLUME_REGION_BYTES + 7, 1)!.data!], [2]);
+  volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
   t.true(volume.areEqual('a', 'b'));
 });
@@ -148,7 +152,7 @@ test('a volume copy that was only unreachable when a new writer took over is nei
   commit(volume, 3, 3);
   volume.restart('a', { life: '2' });
   volume.reconnect('a');
-  volume.pass(COPY_UNRESPONSIVE_MS);
+  volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
   t.true(volume.areEqual('a', 'b'));
   t.is(hashedRegions(volume, 'a'), 0);
@@ -182,14 +186,14 @@ test('a volume copy on an earlier release resyncs only the changed regions, but 
     volume.pass(SETTLED_MS);
     t.is(volume.states(), 'a whole, b whole');
     t.true(volume.areEqual('a', 'b'));
-    t.is(volume.disks.get('b')!.writtenBytes, regions * REGION_BYTES);
+    t.is(volume.disks.get('b')!.writtenBytes, regions * VOLUME_REGION_BYTES);
     t.false(volume.disks.get('b')!.work.some(({ type }) => type === 'checksums'));
   }
 });
 
 test('after a failed fsync a volume copy returns no data, and rewrites its recently written regions before the next handshake', (t) => {
   const volume = filledVolume();
-  volume.ask('write', 3 * REGION_BYTES, [6]);
+  volume.ask('write', 3 * VOLUME_REGION_BYTES, [6]);
   const copy = volume.copies.get('b')!;
   const disk = volume.disks.get('b')!;
   const exchange = (message: Parameters<typeof copy.receive>[1]): unknown[] => {

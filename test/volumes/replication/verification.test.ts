@@ -1,7 +1,7 @@
 /** Tests of the comparison between volume copies that are recorded as in sync. */
 import test from 'ava';
 
-import { REGION_BYTES, WRITER_TICK_MS } from '#src/volumes/replication/messages.ts';
+import { VOLUME_REGION_BYTES, VOLUME_WRITER_TICK_MS } from '#src/volumes/replication/messages.ts';
 import { REGIONS, Volume } from './volume.ts';
 
 const PASS_MS = 20_000;
@@ -10,8 +10,8 @@ const PASS_MS = 20_000;
 function damagedVolume(nodes = ['a', 'b']): Volume {
   const volume = new Volume(...nodes);
   volume.open('a');
-  for (let region = 0; region < REGIONS; region += 1) volume.ask('write', region * REGION_BYTES, [1]);
-  volume.disks.get('b')!.data[3 * REGION_BYTES + 100_000] = 9;
+  for (let region = 0; region < REGIONS; region += 1) volume.ask('write', region * VOLUME_REGION_BYTES, [1]);
+  volume.disks.get('b')!.data[3 * VOLUME_REGION_BYTES + 100_000] = 9;
   for (const disk of volume.disks.values()) disk.work = [];
   return volume;
 }
@@ -23,7 +23,7 @@ test('the background comparison of volume copies records a difference and change
   t.is(volume.states(), 'a whole, b whole');
   for (const disk of volume.disks.values()) t.is(disk.writtenBytes, 0);
   const hashed = volume.disks.get('b')!.work.filter((work) => work.type === 'checksums' && !work.isQuick);
-  t.like(hashed, [{ at: 3 * REGION_BYTES }], 'the data confirms what the stored checksums say');
+  t.like(hashed, [{ at: 3 * VOLUME_REGION_BYTES }], 'the data confirms what the stored checksums say');
   t.is(hashed.length, 1);
 });
 
@@ -32,7 +32,7 @@ test('the background comparison of volume copies checks two regions per tick, an
   volume.disks.get('b')!.data.set(volume.disks.get('a')!.data);
   const { changes } = volume;
   volume.pass(PASS_MS, () => volume.writer.comparedRegions > 0);
-  volume.pass(WRITER_TICK_MS);
+  volume.pass(VOLUME_WRITER_TICK_MS);
   t.is(volume.writer.comparedRegions, 4);
   volume.pass(10 * PASS_MS);
   t.is(volume.writer.comparedRegions, REGIONS);
@@ -65,7 +65,7 @@ test('a comparison of volume copies repairs a region that one copy knows to be d
   const volume = damagedVolume();
   const disk = volume.disks.get('b')!;
   disk.refuse = (work) =>
-    work.type === 'checksums' && work.at === 3 * REGION_BYTES && disk.writtenBytes === 0 ? 'damaged' : undefined;
+    work.type === 'checksums' && work.at === 3 * VOLUME_REGION_BYTES && disk.writtenBytes === 0 ? 'damaged' : undefined;
   volume.edit({ verifyRequest: 1 });
   t.like(volume.record, { verified: { regions: REGIONS, unreadable: 0, repaired: 1 }, mismatch: undefined });
   t.true(volume.areEqual('a', 'b'));
@@ -74,7 +74,7 @@ test('a comparison of volume copies repairs a region that one copy knows to be d
 test('a comparison of volume copies counts a region that no copy can read as unreadable, and still finishes', (t) => {
   const volume = damagedVolume();
   for (const disk of volume.disks.values())
-    disk.refuse = (work) => (work.type === 'checksums' && work.at === 3 * REGION_BYTES ? 'damaged' : undefined);
+    disk.refuse = (work) => (work.type === 'checksums' && work.at === 3 * VOLUME_REGION_BYTES ? 'damaged' : undefined);
   volume.edit({ verifyRequest: 1 });
   t.like(volume.record.verified, { regions: REGIONS - 1, unreadable: 1 });
 });
@@ -91,7 +91,7 @@ test('a volume with a mismatch is compared again as soon as a replacement for on
   volume.add('c');
   volume.edit({ copies: [volume.record.copies[0]!, { node: 'c', state: 'behind' }] });
   t.truthy(volume.record.mismatch);
-  volume.pass(4 * WRITER_TICK_MS);
+  volume.pass(4 * VOLUME_WRITER_TICK_MS);
   t.is(volume.states(), 'a whole, c whole');
   t.false('mismatch' in volume.record);
 });

@@ -1,19 +1,19 @@
 /** Test fixture: the writer of a volume and its copies, run step by step on fake disks that respond immediately. */
 import { blockComparisonHashes, blockCrcs } from '#src/volumes/process/block-sums.ts';
 import {
-  type CopyDiskOperation,
-  type CopyProgress,
-  CopyProtocol,
+  type VolumeCopyDiskOperation,
   type VolumeCopyHeader,
+  type VolumeCopyProgress,
+  VolumeCopyProtocol,
 } from '#src/volumes/replication/copy.ts';
 import {
   type DiskError,
-  type MessageToCopy,
-  REGION_BYTES,
-  WRITER_LEASE_MS,
-  WRITER_TICK_MS,
+  type MessageToVolumeCopy,
+  VOLUME_REGION_BYTES,
+  VOLUME_WRITER_LEASE_MS,
+  VOLUME_WRITER_TICK_MS,
 } from '#src/volumes/replication/messages.ts';
-import { VolumeWriter, type WriterResponse, type WriterRecord } from '#src/volumes/replication/writer.ts';
+import { VolumeWriter, type VolumeWriterResponse, type WriterVolumeRecord } from '#src/volumes/replication/writer.ts';
 
 export const REGIONS = 8;
 
@@ -22,22 +22,22 @@ export interface Files {
   data: Uint8Array;
   head?: VolumeCopyHeader;
   marks: Float64Array;
-  progress?: CopyProgress;
+  progress?: VolumeCopyProgress;
 }
 
 export class Disk implements Files {
-  data: Uint8Array = new Uint8Array(REGIONS * REGION_BYTES);
+  data: Uint8Array = new Uint8Array(REGIONS * VOLUME_REGION_BYTES);
   head?: VolumeCopyHeader;
   marks: Float64Array = new Float64Array(REGIONS);
-  progress?: CopyProgress;
+  progress?: VolumeCopyProgress;
   /**
    * `refuse` returns the error with which the disk fails an operation, if any. `work` lists the operations that were
    * requested.
    */
-  refuse: (work: CopyDiskOperation) => DiskError | undefined = () => undefined;
-  work: CopyDiskOperation[] = [];
+  refuse: (work: VolumeCopyDiskOperation) => DiskError | undefined = () => undefined;
+  work: VolumeCopyDiskOperation[] = [];
 
-  do(work: CopyDiskOperation): { data?: Uint8Array; error?: DiskError } {
+  do(work: VolumeCopyDiskOperation): { data?: Uint8Array; error?: DiskError } {
     this.work.push(work);
     const error = this.refuse(work);
     if (error !== undefined) return { error };
@@ -68,26 +68,26 @@ export class Disk implements Files {
 /** Drives the writer and its copies, and delivers their messages. Messages to nodes that are down are lost. */
 export class Volume {
   nowMs = 0;
-  record: WriterRecord;
+  record: WriterVolumeRecord;
   writer!: VolumeWriter;
   readonly disks = new Map<string, Disk>();
-  readonly copies = new Map<string, CopyProtocol>();
+  readonly copies = new Map<string, VolumeCopyProtocol>();
   readonly down = new Set<string>();
   /** Nodes that are never asked for a proof, as if they ran an earlier release. */
   readonly earlier = new Set<string>();
-  readonly answers = new Map<number, WriterResponse>();
+  readonly answers = new Map<number, VolumeWriterResponse>();
   changes = 0;
   #next = 1;
 
   constructor(...nodes: string[]) {
     const copies = nodes.map((node) => ({ node, state: 'whole' as const }));
-    this.record = { bytes: REGIONS * REGION_BYTES, generation: 0, copies, revision: 1 };
+    this.record = { bytes: REGIONS * VOLUME_REGION_BYTES, generation: 0, copies, revision: 1 };
     for (const node of nodes) this.add(node);
   }
 
   add(node: string): void {
     this.disks.set(node, new Disk());
-    this.copies.set(node, new CopyProtocol({ regions: REGIONS, life: '1', origin: 'first', nowMs: this.nowMs }));
+    this.copies.set(node, new VolumeCopyProtocol({ regions: REGIONS, life: '1', origin: 'first', nowMs: this.nowMs }));
   }
 
   /**
@@ -102,7 +102,10 @@ export class Volume {
     const { head, marks, progress } = disk;
     const stored = head && { stored: { head, marks } };
     this.disks.set(node, disk);
-    this.copies.set(node, new CopyProtocol({ ...stored, progress, regions: REGIONS, life, origin, nowMs: this.nowMs }));
+    this.copies.set(
+      node,
+      new VolumeCopyProtocol({ ...stored, progress, regions: REGIONS, life, origin, nowMs: this.nowMs }),
+    );
   }
 
   /** Makes the node reachable again, over a new link. */
@@ -120,12 +123,12 @@ export class Volume {
     for (const one of this.copies.keys()) this.writer.linked(one, this.nowMs);
     this.pump();
     const beganMs = this.nowMs;
-    this.pass(2 * WRITER_LEASE_MS, () => this.writer.state === 'serving');
+    this.pass(2 * VOLUME_WRITER_LEASE_MS, () => this.writer.state === 'serving');
     return this.nowMs - beganMs;
   }
 
   /** Changes the volume record, as the cluster would. */
-  edit(fields: Partial<WriterRecord>): void {
+  edit(fields: Partial<WriterVolumeRecord>): void {
     this.record = { ...this.record, ...fields, revision: this.record.revision! + 1 };
     this.writer.learn(this.record, this.nowMs);
     this.pump();
@@ -133,13 +136,13 @@ export class Volume {
 
   pass(ms: number, isEnough = (): boolean => false): void {
     for (const endMs = this.nowMs + ms; this.nowMs < endMs && !isEnough();) {
-      this.nowMs += WRITER_TICK_MS;
+      this.nowMs += VOLUME_WRITER_TICK_MS;
       this.writer.tick(this.nowMs);
       this.pump();
     }
   }
 
-  ask(type: 'write' | 'read' | 'flush', at = 0, bytes: number | number[] = []): WriterResponse | undefined {
+  ask(type: 'write' | 'read' | 'flush', at = 0, bytes: number | number[] = []): VolumeWriterResponse | undefined {
     const request = this.#next++;
     if (type === 'write') this.writer.write(request, at, Uint8Array.from(bytes as number[]), this.nowMs);
     else if (type === 'read') this.writer.read(request, at, bytes as number, this.nowMs);
@@ -170,7 +173,7 @@ export class Volume {
     }
   }
 
-  #deliver(to: string, message: MessageToCopy): void {
+  #deliver(to: string, message: MessageToVolumeCopy): void {
     const copy = this.copies.get(to)!;
     const disk = this.disks.get(to)!;
     const isPlain = message.type === 'hello' && this.earlier.has(to);

@@ -1,14 +1,14 @@
 /** Tests of the writer of a volume and its copies, run step by step on fake disks that respond immediately. */
 import test from 'ava';
 
-import { CopyProtocol } from '#src/volumes/replication/copy.ts';
+import { VolumeCopyProtocol } from '#src/volumes/replication/copy.ts';
 import {
-  COPY_UNRESPONSIVE_MS,
-  REGION_BYTES,
-  WRITER_LEASE_MS,
-  WRITER_TICK_MS,
+  VOLUME_COPY_UNRESPONSIVE_MS,
+  VOLUME_REGION_BYTES,
+  VOLUME_WRITER_LEASE_MS,
+  VOLUME_WRITER_TICK_MS,
 } from '#src/volumes/replication/messages.ts';
-import type { WriterRecord } from '#src/volumes/replication/writer.ts';
+import type { WriterVolumeRecord } from '#src/volumes/replication/writer.ts';
 import { REGIONS, Volume } from './volume.ts';
 
 test('a write reaches all volume copies, and its buffer is passed along without being duplicated', (t) => {
@@ -50,15 +50,15 @@ test('a write may be buffered on the link to a volume copy, but is sent as soon 
 test('flushes wait for an unresponsive volume copy until the volume record marks it as behind, and the copy later catches up', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
-  for (let region = 0; region < REGIONS; region += 1) volume.ask('write', region * REGION_BYTES, [1]);
+  for (let region = 0; region < REGIONS; region += 1) volume.ask('write', region * VOLUME_REGION_BYTES, [1]);
   volume.pass(20_000);
   volume.down.add('b');
   t.truthy(volume.ask('write', 5, [7]));
   t.is(volume.ask('flush'), undefined);
   t.is(volume.ask('read', 5, 1), undefined, 'nor is it read before all have it');
-  volume.pass(COPY_UNRESPONSIVE_MS - WRITER_TICK_MS);
+  volume.pass(VOLUME_COPY_UNRESPONSIVE_MS - VOLUME_WRITER_TICK_MS);
   t.is(volume.states(), 'a whole, b whole');
-  volume.pass(3 * WRITER_TICK_MS);
+  volume.pass(3 * VOLUME_WRITER_TICK_MS);
   t.is(volume.states(), 'a whole, b behind');
   t.truthy(volume.answers.get(REGIONS + 2));
   t.deepEqual([...volume.answers.get(REGIONS + 3)!.data!], [7]);
@@ -71,7 +71,7 @@ test('flushes wait for an unresponsive volume copy until the volume record marks
   t.is(volume.states(), 'a whole, b whole');
   t.deepEqual(
     disk.work.flatMap((work) => (work.type === 'write' ? [[work.at, work.data.length]] : [])),
-    [[0, REGION_BYTES]],
+    [[0, VOLUME_REGION_BYTES]],
   );
   t.is(Buffer.compare(disk.data, volume.disks.get('a')!.data), 0);
 });
@@ -85,7 +85,10 @@ test("a cleanly closed volume is taken over at once, and an open one only after 
   t.is(volume.writer.endReason, 'closed');
   t.is(volume.open('b'), 0);
   const ms = volume.open('a');
-  t.true(ms > WRITER_LEASE_MS - 2 * WRITER_TICK_MS && ms <= WRITER_LEASE_MS + WRITER_TICK_MS, `${ms} ms`);
+  t.true(
+    ms > VOLUME_WRITER_LEASE_MS - 2 * VOLUME_WRITER_TICK_MS && ms <= VOLUME_WRITER_LEASE_MS + VOLUME_WRITER_TICK_MS,
+    `${ms} ms`,
+  );
   t.is(volume.open('a'), 0, 'a node knows that its own writer is gone');
 });
 
@@ -101,7 +104,7 @@ test('a damaged block of a volume copy is read from another copy and is repaired
     return isDamaged && type === 'read' ? 'damaged' : undefined;
   };
   t.deepEqual([...volume.ask('read', 100, 3)!.data!], [4, 5, 6]);
-  volume.pass(WRITER_TICK_MS);
+  volume.pass(VOLUME_WRITER_TICK_MS);
   t.deepEqual([...disk.data.subarray(100, 103)], [4, 5, 6]);
   t.is(volume.states(), 'a whole, b whole');
 });
@@ -111,10 +114,10 @@ test('a read of a region that is damaged on all copies fails, and other regions 
   volume.open('a');
   volume.ask('write', 0, [1]);
   for (const disk of volume.disks.values())
-    disk.refuse = (work) => (work.type === 'read' && work.at < REGION_BYTES ? 'damaged' : undefined);
+    disk.refuse = (work) => (work.type === 'read' && work.at < VOLUME_REGION_BYTES ? 'damaged' : undefined);
   t.is(volume.ask('read', 0, 1)!.error, 'damaged');
-  t.is(volume.ask('read', REGION_BYTES, 1)!.error, undefined);
-  t.is(volume.ask('write', REGION_BYTES, [1])!.error, undefined);
+  t.is(volume.ask('read', VOLUME_REGION_BYTES, 1)!.error, undefined);
+  t.is(volume.ask('write', VOLUME_REGION_BYTES, [1])!.error, undefined);
 });
 
 test('a region that the last in-sync volume copy cannot read is retried slowly, and the other regions are resynced meanwhile', (t) => {
@@ -122,8 +125,8 @@ test('a region that the last in-sync volume copy cannot read is retried slowly, 
   volume.open('a');
   volume.down.add('b');
   volume.ask('write', 0, [1]);
-  volume.pass(2 * COPY_UNRESPONSIVE_MS);
-  for (let region = 1; region < REGIONS; region += 1) volume.ask('write', region * REGION_BYTES, [1]);
+  volume.pass(2 * VOLUME_COPY_UNRESPONSIVE_MS);
+  for (let region = 1; region < REGIONS; region += 1) volume.ask('write', region * VOLUME_REGION_BYTES, [1]);
   const disk = volume.disks.get('a')!;
   let attempts = 0;
   // The limit on attempts keeps the test from looping forever if the writer retries without a delay.
@@ -149,13 +152,13 @@ test('a volume copy with a full disk is marked as behind, and a write fails with
   t.is(volume.states(), 'a behind, b whole');
   t.deepEqual([...volume.ask('read', 0, 1)!.data!], [1]);
   b.refuse = a.refuse;
-  t.is(volume.ask('write', REGION_BYTES, [2])!.error, 'full');
+  t.is(volume.ask('write', VOLUME_REGION_BYTES, [2])!.error, 'full');
   b.refuse = () => undefined;
-  t.is(volume.ask('write', REGION_BYTES, [3])!.error, undefined);
+  t.is(volume.ask('write', VOLUME_REGION_BYTES, [3])!.error, undefined);
   a.refuse = () => undefined;
   volume.pass(20_000);
   t.is(volume.states(), 'a whole, b whole');
-  t.is(a.data[REGION_BYTES], 3);
+  t.is(a.data[VOLUME_REGION_BYTES], 3);
 });
 
 test('when a write that was acknowledged early fails on every disk, the writer stops, so that no read returns stale data', (t) => {
@@ -172,17 +175,17 @@ test('when a write that was acknowledged early fails on every disk, the writer s
 test('a discard zeroes the range on all copies, and does not touch regions that were never written', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
-  for (const region of [1, 2, 5]) volume.ask('write', region * REGION_BYTES + 10, [1, 2, 3]);
-  volume.writer.discard(1000, 11, 7 * REGION_BYTES, volume.nowMs);
+  for (const region of [1, 2, 5]) volume.ask('write', region * VOLUME_REGION_BYTES + 10, [1, 2, 3]);
+  volume.writer.discard(1000, 11, 7 * VOLUME_REGION_BYTES, volume.nowMs);
   volume.pump();
   t.deepEqual(volume.answers.get(1000), { request: 1000 });
   for (const { data, work } of volume.disks.values()) {
-    t.deepEqual([...data.subarray(REGION_BYTES + 10, REGION_BYTES + 13)], [0, 0, 0]);
+    t.deepEqual([...data.subarray(VOLUME_REGION_BYTES + 10, VOLUME_REGION_BYTES + 13)], [0, 0, 0]);
     t.deepEqual(
       work.flatMap((one) => (one.type === 'zero' ? [[one.at, one.length]] : [])),
       [
-        [REGION_BYTES, 2 * REGION_BYTES],
-        [5 * REGION_BYTES, REGION_BYTES],
+        [VOLUME_REGION_BYTES, 2 * VOLUME_REGION_BYTES],
+        [5 * VOLUME_REGION_BYTES, VOLUME_REGION_BYTES],
       ],
     );
   }
@@ -194,27 +197,27 @@ test('a volume grows while in use, and a new copy receives only the regions that
   volume.open('a');
   volume.ask('write', 0, [1]);
   volume.add('c');
-  for (const disk of volume.disks.values()) disk.data = new Uint8Array(2 * REGIONS * REGION_BYTES);
+  for (const disk of volume.disks.values()) disk.data = new Uint8Array(2 * REGIONS * VOLUME_REGION_BYTES);
   const copies = [...volume.record.copies, { node: 'c', state: 'behind' as const }];
   volume.record = { ...volume.record, bytes: 2 * volume.record.bytes, copies, revision: volume.record.revision! + 1 };
   volume.writer.learn(volume.record, volume.nowMs);
   volume.writer.linked('c', volume.nowMs);
-  volume.ask('write', (2 * REGIONS - 1) * REGION_BYTES, [9]);
+  volume.ask('write', (2 * REGIONS - 1) * VOLUME_REGION_BYTES, [9]);
   volume.pass(3000);
   t.is(volume.states(), 'a whole, c whole');
   const { data, work } = volume.disks.get('c')!;
-  t.is(data[(2 * REGIONS - 1) * REGION_BYTES], 9);
+  t.is(data[(2 * REGIONS - 1) * VOLUME_REGION_BYTES], 9);
   t.true(work.filter(({ type }) => type === 'write').length <= 3);
 });
 
 test('a volume copy that is notified of a new size allocates the marks for all new regions', (t) => {
-  const copy = new CopyProtocol({ regions: 1, life: '1', nowMs: 0 });
+  const copy = new VolumeCopyProtocol({ regions: 1, life: '1', nowMs: 0 });
   copy.grow(1000);
   const { marks } = copy;
   copy.receive('a', { type: 'hello', generation: 1, session: 1 }, 0);
   const write = { generation: 1, session: 1, mark: 5, length: 1, data: new Uint8Array(1) };
   for (const region of [300, 999]) {
-    copy.receive('a', { type: 'write', id: region, at: region * REGION_BYTES, ...write }, 0);
+    copy.receive('a', { type: 'write', id: region, at: region * VOLUME_REGION_BYTES, ...write }, 0);
     for (let { work } = copy.take(); work.length > 0; work = copy.take().work)
       for (const { id } of work) copy.finished(id, {}, 0);
   }
@@ -225,7 +228,7 @@ test('a volume copy that is notified of a new size allocates the marks for all n
 test('a volume copy that is removed from the volume record and added again is resynced at once, over the same link', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
-  const change = (copies: WriterRecord['copies']): void => {
+  const change = (copies: WriterVolumeRecord['copies']): void => {
     volume.record = { ...volume.record, copies, revision: volume.record.revision! + 1 };
     volume.writer.learn(volume.record, volume.nowMs);
     volume.pump();
@@ -265,7 +268,7 @@ test('a volume copy whose files are lost is resynced completely, and no read ret
   const volume = new Volume('a', 'b');
   const isEqual = (): boolean => Buffer.compare(volume.disks.get('a')!.data, volume.disks.get('b')!.data) === 0;
   volume.open('a');
-  for (let region = 0; region < 3; region += 1) volume.ask('write', region * REGION_BYTES, [7]);
+  for (let region = 0; region < 3; region += 1) volume.ask('write', region * VOLUME_REGION_BYTES, [7]);
   volume.pass(20_000);
 
   // The files vanish while the volume is in use: the record first has the copy as in sync, then as behind.
@@ -277,7 +280,7 @@ test('a volume copy whose files are lost is resynced completely, and no read ret
   t.is(volume.states(), 'a whole, b whole');
   t.true(isEqual());
   volume.down.add('b');
-  volume.pass(2 * COPY_UNRESPONSIVE_MS);
+  volume.pass(2 * VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b behind');
   volume.down.delete('b');
   volume.add('b');
@@ -291,7 +294,7 @@ test('a volume copy whose files are lost is resynced completely, and no read ret
   volume.pump();
   volume.add('b');
   volume.open('b');
-  t.deepEqual([...volume.ask('read', REGION_BYTES, 1)!.data!], [7]);
+  t.deepEqual([...volume.ask('read', VOLUME_REGION_BYTES, 1)!.data!], [7]);
   volume.pass(2000);
   t.is(volume.states(), 'a whole, b whole');
   t.true(isEqual());
@@ -309,7 +312,7 @@ test('a volume that has had data is not served when the only reachable copies ha
   t.is(volume.states(), 'a whole, b whole');
   volume.down.delete('a');
   volume.writer.linked('a', volume.nowMs);
-  volume.pass(2 * WRITER_LEASE_MS);
+  volume.pass(2 * VOLUME_WRITER_LEASE_MS);
   t.deepEqual([...volume.ask('read', 0, 1)!.data!], [7]);
 
   volume.add('a');

@@ -4,7 +4,7 @@
  * moments that a random time seldom hits: a takeover, a volume copy that is being filled, or a writer that was replaced
  * without knowing it.
  */
-import type { VolumeMutation } from '#src/volumes/replication/safeguards.ts';
+import type { VolumePlantedBug } from '#src/volumes/replication/safeguards.ts';
 import type { RecordedSimFault } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { VOLUME_LOAD_PATTERN_NAMES, type VolumeLoadPatternName } from '../volumes/pods.ts';
@@ -68,7 +68,7 @@ const RARE = [
 ];
 const markOf = (trait: string): string => `volume: a fault hits while a node ${trait}`;
 
-export function createVolumeSimWorld(mutation?: VolumeMutation): SearchableSimWorld<VolumeSimSetup, VolumeSimStep> {
+export function createVolumeSimWorld(mutation?: VolumePlantedBug): SearchableSimWorld<VolumeSimSetup, VolumeSimStep> {
   return {
     name: 'volume',
     marks: Object.keys(TRAITS).map(markOf),

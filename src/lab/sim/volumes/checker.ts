@@ -3,7 +3,7 @@
  * exception is that a new writer may drop unflushed writes if the previous writer was not closed cleanly; dropped
  * writes must never reappear.
  */
-import type { VolumeWriter, WriterResponse } from '#src/volumes/replication/writer.ts';
+import type { VolumeWriter, VolumeWriterResponse } from '#src/volumes/replication/writer.ts';
 import { RecurringAction } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import type { Prng } from '../random.ts';
@@ -218,7 +218,7 @@ export class VolumeSnapshotChecker {
     this.#sim.act(node, process, (writer, nowMs) => writer.snapshot(request, about, nowMs));
   }
 
-  answered(answer: WriterResponse): void {
+  answered(answer: VolumeWriterResponse): void {
     const { request, snapshot } = answer;
     const asked = this.#asked.get(request);
     this.#asked.delete(request);

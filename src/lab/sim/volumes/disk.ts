@@ -2,15 +2,20 @@
  * The disk of one volume copy in the simulator. It consists of 64 KiB cells, each holding the number of the write that
  * filled it. After a power cut, each cell may hold any of its values since the last sync.
  */
-import type { CopyDiskOperation, CopyProgress, NewSnapshot, VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
-import { type DiskError, REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { UNKNOWN_SINCE_MARK } from '#src/volumes/replication/proof.ts';
+import type {
+  VolumeCopyDiskOperation,
+  VolumeCopyHeader,
+  VolumeCopyProgress,
+  VolumeSnapshotToTake,
+} from '#src/volumes/replication/copy.ts';
+import { type DiskError, VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { UNKNOWN_COPY_SYNC_MARK } from '#src/volumes/replication/proof.ts';
 import type { VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
-import { type ChainedSnapshot, SnapshotChain } from '#src/volumes/replication/snapshot-chain.ts';
+import { type ChainedSnapshot, VolumeSnapshotChain } from '#src/volumes/replication/snapshot-chain.ts';
 import type { Prng } from '../random.ts';
 
 export const SIM_VOLUME_CELL_BYTES = 2 ** 16;
-const CELLS_PER_REGION = REGION_BYTES / SIM_VOLUME_CELL_BYTES;
+const CELLS_PER_REGION = VOLUME_REGION_BYTES / SIM_VOLUME_CELL_BYTES;
 
 /**
  * Simulated volume data, which the replication core passes on without inspecting it: the write numbers of some cells,
@@ -19,7 +24,7 @@ const CELLS_PER_REGION = REGION_BYTES / SIM_VOLUME_CELL_BYTES;
 export interface SimVolumeCellData extends Uint8Array {
   cells: number[];
 }
-const nothing = new ArrayBuffer(REGION_BYTES);
+const nothing = new ArrayBuffer(VOLUME_REGION_BYTES);
 export const simVolumeCellDataOf = (cells: number[]): SimVolumeCellData =>
   Object.assign(new Uint8Array(nothing, 0, cells.length * SIM_VOLUME_CELL_BYTES), { cells });
 
@@ -29,8 +34,8 @@ export interface VolumeCopyDiskImage {
   durable: number[];
   unsynced: { cell: number; value: number }[];
   stored: SimVolumeCopyDisk['stored'];
-  progress: CopyProgress | undefined;
-  durableProgress: CopyProgress | undefined;
+  progress: VolumeCopyProgress | undefined;
+  durableProgress: VolumeCopyProgress | undefined;
   life: number;
   origin: number;
   snapshots: SimSnapshot[];
@@ -50,7 +55,7 @@ export class SimVolumeCopyDisk {
   readonly #unsynced: { cell: number; value: number }[] = [];
   readonly #durable: number[];
   readonly #prng: Prng;
-  readonly #underWay = new Set<CopyDiskOperation>();
+  readonly #underWay = new Set<VolumeCopyDiskOperation>();
   stored: { head: VolumeCopyHeader; marks: Float64Array } | undefined;
   /** The id of the machine's current boot, which changes when it loses power. */
   life = 1;
@@ -58,8 +63,8 @@ export class SimVolumeCopyDisk {
   origin = 1;
   /** The counter for `life` and `origin`, so that no id repeats after a rollback. */
   #lastNumber = 1;
-  progress: CopyProgress | undefined;
-  #durableProgress: CopyProgress | undefined;
+  progress: VolumeCopyProgress | undefined;
+  #durableProgress: VolumeCopyProgress | undefined;
   /** True if the copy has older content than it once acknowledged, and has not been in sync since. */
   isRolledBack = false;
   isFull = false;
@@ -69,19 +74,22 @@ export class SimVolumeCopyDisk {
   readonly damaged = new Set<number>();
   /** An extra delay for each disk operation. */
   slowMs = 0;
-  #cuts: SnapshotChain<SimSnapshot>;
+  #cuts: VolumeSnapshotChain<SimSnapshot>;
   readonly #safeguards: VolumeSafeguards;
 
   constructor(regions: number, prng: Prng, safeguards: VolumeSafeguards) {
     this.#prng = prng;
     this.#safeguards = safeguards;
-    this.#cuts = new SnapshotChain(new Float64Array(regions), [], safeguards);
+    this.#cuts = new VolumeSnapshotChain(new Float64Array(regions), [], safeguards);
     this.cells = Array.from({ length: regions * CELLS_PER_REGION }, () => 0);
     this.#durable = [...this.cells];
   }
 
   /** Begins a disk operation. Call the returned `end` after `ms` to complete it. */
-  begin(work: CopyDiskOperation): { ms: number; end: () => { data?: Uint8Array; error?: DiskError } | undefined } {
+  begin(work: VolumeCopyDiskOperation): {
+    ms: number;
+    end: () => { data?: Uint8Array; error?: DiskError } | undefined;
+  } {
     this.#underWay.add(work);
     const finished = this.#unsynced.length;
     const syncs = work.type === 'sync' || work.type === 'note';
@@ -97,7 +105,7 @@ export class SimVolumeCopyDisk {
     }
     this.#underWay.clear();
     const marks = this.stored?.marks.slice() ?? new Float64Array(this.cells.length / CELLS_PER_REGION);
-    this.#cuts = new SnapshotChain(marks, this.#cuts.all, this.#safeguards);
+    this.#cuts = new VolumeSnapshotChain(marks, this.#cuts.all, this.#safeguards);
   }
 
   cutPower(): void {
@@ -147,7 +155,7 @@ export class SimVolumeCopyDisk {
     this.life = image.life;
     this.origin = image.origin;
     this.isRolledBack = true;
-    this.#cuts = new SnapshotChain(new Float64Array(0), image.snapshots, this.#safeguards);
+    this.#cuts = new VolumeSnapshotChain(new Float64Array(0), image.snapshots, this.#safeguards);
     this.stop();
   }
 
@@ -159,7 +167,7 @@ export class SimVolumeCopyDisk {
     // Regions that have data but are not marked as written get marked, as src/volumes/process/unmarked-data.ts does.
     const { marks } = this.stored!;
     for (const region of marks.keys())
-      if (this.#region(region).some((value) => value !== 0)) marks[region] ||= UNKNOWN_SINCE_MARK;
+      if (this.#region(region).some((value) => value !== 0)) marks[region] ||= UNKNOWN_COPY_SYNC_MARK;
     this.stop();
   }
 
@@ -173,14 +181,14 @@ export class SimVolumeCopyDisk {
     this.stored = undefined;
     this.progress = this.#durableProgress = undefined;
     this.origin = ++this.#lastNumber;
-    this.#cuts = new SnapshotChain(new Float64Array(this.cells.length / CELLS_PER_REGION), [], this.#safeguards);
+    this.#cuts = new VolumeSnapshotChain(new Float64Array(this.cells.length / CELLS_PER_REGION), [], this.#safeguards);
     this.damaged.clear();
     this.#unsynced.length = 0;
     this.cells.fill(0);
     this.#durable.fill(0);
   }
 
-  #end(work: CopyDiskOperation, finished: number): { data?: Uint8Array; error?: DiskError } {
+  #end(work: VolumeCopyDiskOperation, finished: number): { data?: Uint8Array; error?: DiskError } {
     if (work.type === 'read' || work.type === 'checksums') {
       const from = work.at / SIM_VOLUME_CELL_BYTES;
       for (let cell = from; cell < from + work.length / SIM_VOLUME_CELL_BYTES; cell += 1)
@@ -216,7 +224,7 @@ export class SimVolumeCopyDisk {
     return { error: 'failed' };
   }
 
-  #write({ at, data }: CopyDiskOperation & { type: 'write' }, isDone: () => boolean): void {
+  #write({ at, data }: VolumeCopyDiskOperation & { type: 'write' }, isDone: () => boolean): void {
     (data as SimVolumeCellData).cells.forEach((value, index) => {
       if (!isDone()) return;
       const cell = at / SIM_VOLUME_CELL_BYTES + index;
@@ -226,7 +234,7 @@ export class SimVolumeCopyDisk {
     });
   }
 
-  #note({ head, marks, snapshot }: CopyDiskOperation & { type: 'note' }, isDone: () => boolean): void {
+  #note({ head, marks, snapshot }: VolumeCopyDiskOperation & { type: 'note' }, isDone: () => boolean): void {
     if (!this.#keep(marks, snapshot, isDone)) return;
     const old = this.stored;
     const stored = {
@@ -240,7 +248,11 @@ export class SimVolumeCopyDisk {
 
   // ── cuts ────────────────────────────────────────────────────────────────────────────────────
 
-  #keep(marks: [region: number, mark: number][], snapshot: NewSnapshot | undefined, isDone: () => boolean): boolean {
+  #keep(
+    marks: [region: number, mark: number][],
+    snapshot: VolumeSnapshotToTake | undefined,
+    isDone: () => boolean,
+  ): boolean {
     if (snapshot !== undefined && !this.#cuts.all.some(({ mark }) => mark === snapshot.mark)) {
       if (!isDone()) return false;
       const name = new TextDecoder().decode(snapshot.about);

@@ -8,12 +8,12 @@ import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
 import { correctVolumeRecord } from '#src/volumes/records/audit.ts';
 import {
   auditVolumeRecord,
-  isOfEarlierCluster,
+  isVolumeFromBeforeRestore,
   isCopyWithinLineage,
   type VolumeCopyMetadata,
 } from '#src/volumes/records/lineage.ts';
 import type { NodeStorageReport } from '#src/volumes/records/messages.ts';
-import { replaceLostCopies, type CopyCandidateNode } from '#src/volumes/records/placement.ts';
+import { replaceLostVolumeCopies, type VolumeCopyCandidateNode } from '#src/volumes/records/placement.ts';
 import { reportedCopyMetadata, buildVolumeView, type NodeStorageReports } from '#src/volumes/records/reports.ts';
 import type { VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
 import type { Prng } from '../random.ts';
@@ -100,7 +100,7 @@ export class OperatorSimVolume extends SimVolume {
   }
 
   protected override isAbandoned(record: VolumeRecord): boolean {
-    return isOfEarlierCluster(record, this.cluster);
+    return isVolumeFromBeforeRestore(record, this.cluster);
   }
 
   #compare(name: string): void {
@@ -175,7 +175,7 @@ export class OperatorSimVolume extends SimVolume {
     return new Map(answering.map(({ name }) => [name, this.holders.get(name)!.room ?? unreported]));
   }
 
-  get places(): CopyCandidateNode[] {
+  get places(): VolumeCopyCandidateNode[] {
     return [...this.rooms.keys()].map((node) => ({ node, freeBytes: 2 ** 40 }));
   }
 
@@ -200,7 +200,7 @@ export class OperatorSimVolume extends SimVolume {
     if (this.isAbandoned(this.record)) return;
     const record = auditVolumeRecord(this.record, reportedCopyMetadata(this.record, rooms), this.#safe);
     const awayMs = (node: string): number => (this.gone.has(node) ? Infinity : rooms.has(node) ? 0 : 1);
-    const copies = replaceLostCopies(record, { awayMs, places: this.places });
+    const copies = replaceLostVolumeCopies(record, { awayMs, places: this.places });
     if (copies !== undefined) this.put({ ...record, copies });
   }
 

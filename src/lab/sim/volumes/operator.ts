@@ -6,12 +6,12 @@
  */
 import { isFault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { applyCopyCommand } from '#src/volumes/records/controller.ts';
-import { continueFromSetAsideCopy } from '#src/volumes/records/lineage.ts';
+import { applyVolumeCopyCommand } from '#src/volumes/records/controller.ts';
+import { continueFromQuarantinedCopy } from '#src/volumes/records/lineage.ts';
 import type { VolumeCopyCommand } from '#src/volumes/records/placement.ts';
-import { describeLossWithNode } from '#src/volumes/records/reports.ts';
-import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { volumeSafeguardsWith, type VolumeRecordMutation } from '#src/volumes/replication/safeguards.ts';
+import { describeVolumeLossIfNodeLeaves } from '#src/volumes/records/reports.ts';
+import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { volumeSafeguardsWithBug, type VolumeRecordPlantedBug } from '#src/volumes/replication/safeguards.ts';
 import { FaultScheduler, RecurringAction, type RecordedSimFault } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import { createPrng, type Prng } from '../random.ts';
@@ -58,7 +58,7 @@ export interface VolumeOperatorResult {
 export async function runVolumeOperatorSim(options: {
   seed: number;
   faultsMs: number;
-  mutation?: VolumeRecordMutation;
+  mutation?: VolumeRecordPlantedBug;
   actions?: readonly VolumeOperatorAction[];
   log?: (line: string) => void;
 }): Promise<VolumeOperatorResult> {
@@ -67,7 +67,7 @@ export async function runVolumeOperatorSim(options: {
   const copies = NODES.slice(0, 1 + prng.below(3)).map((node) => ({ node, state: 'whole' as const }));
   const about = {
     id: OPERATOR_SIM_VOLUME_ID,
-    bytes: REGION_BYTES,
+    bytes: VOLUME_REGION_BYTES,
     wanted: copies.length,
     generation: 0,
     snapshots: [],
@@ -76,7 +76,7 @@ export async function runVolumeOperatorSim(options: {
     prng: prng.fork('world'),
     nodes: NODES,
     regions: REGIONS,
-    safeguards: volumeSafeguardsWith(mutation),
+    safeguards: volumeSafeguardsWithBug(mutation),
     record: { ...about, copies, cluster: 'cluster-0', revision: 1 },
   });
   if (log !== undefined) sim.log = (line) => log(`${sim.world.nowMs().toFixed(1)} ${line}`);
@@ -184,7 +184,7 @@ class Operator {
       case 'restore':
         return this.#restore();
       case 'grow':
-        sim.put({ ...record, bytes: Math.min(record.bytes + REGION_BYTES, REGIONS * REGION_BYTES) });
+        sim.put({ ...record, bytes: Math.min(record.bytes + VOLUME_REGION_BYTES, REGIONS * VOLUME_REGION_BYTES) });
         return undefined;
       case 'move':
         this.#order({ add: other });
@@ -240,7 +240,7 @@ class Operator {
     const epoch = sim.record.lineage?.epoch;
     if (
       rooms.get(name)?.states[OPERATOR_SIM_VOLUME_ID] === undefined ||
-      describeLossWithNode(name, sim.view).length > 0
+      describeVolumeLossIfNodeLeaves(name, sim.view).length > 0
     )
       return undefined;
     sim.gone.add(name);
@@ -292,7 +292,7 @@ class Operator {
     const { record, rooms, places, cluster } = sim;
     const lostBefore = sim.view.lostSnapshots?.length ?? 0;
     try {
-      sim.put(applyCopyCommand(record, order, { rooms, places, cluster }));
+      sim.put(applyVolumeCopyCommand(record, order, { rooms, places, cluster }));
     } catch (error) {
       if (!isFault(error, 'VOLUME_COPIES')) throw error;
     }
@@ -310,7 +310,7 @@ class Operator {
       sim.rooms.get(chosen.node)!.states[OPERATOR_SIM_VOLUME_ID]!.setAside!.find(({ name }) => name === chosen.name)!;
     if (found === undefined) return;
     sim.put(
-      continueFromSetAsideCopy({ ...sim.record, cluster: sim.cluster }, chosen!.node, {
+      continueFromQuarantinedCopy({ ...sim.record, cluster: sim.cluster }, chosen!.node, {
         ...found.facts!,
         name: found.name,
       }),

@@ -1,6 +1,6 @@
 /** The Pods of a simulated volume, which write, read and flush. The checker sees every response. */
-import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import type { VolumeWriter, WriterResponse } from '#src/volumes/replication/writer.ts';
+import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import type { VolumeWriter, VolumeWriterResponse } from '#src/volumes/replication/writer.ts';
 import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { VolumeConsistencyChecker } from './checker.ts';
@@ -8,7 +8,7 @@ import { SIM_VOLUME_CELL_BYTES, type SimVolumeCellData, simVolumeCellDataOf } fr
 import type { SimVolume, SimVolumeCopyProcess, SimVolumeNode } from './world.ts';
 
 export const SIM_VOLUME_REGIONS = 4;
-export const SIM_VOLUME_CELLS = (SIM_VOLUME_REGIONS * REGION_BYTES) / SIM_VOLUME_CELL_BYTES;
+export const SIM_VOLUME_CELLS = (SIM_VOLUME_REGIONS * VOLUME_REGION_BYTES) / SIM_VOLUME_CELL_BYTES;
 const CELLS_PER_REGION = SIM_VOLUME_CELLS / SIM_VOLUME_REGIONS;
 const UNDER_WAY_MAX = 24;
 
@@ -58,7 +58,7 @@ interface Request {
 /** The simulated Pods. Each serving writer has its own Pod, including a writer that was replaced without knowing it. */
 export class SimVolumePods {
   readonly checker: VolumeConsistencyChecker;
-  answeredCut: (answer: WriterResponse) => void = () => undefined;
+  answeredCut: (answer: VolumeWriterResponse) => void = () => undefined;
   acknowledged = 0;
   flushes = 0;
   reads = 0;
@@ -174,7 +174,7 @@ export class SimVolumePods {
     });
   }
 
-  #answered(writer: VolumeWriter, answer: WriterResponse): void {
+  #answered(writer: VolumeWriter, answer: VolumeWriterResponse): void {
     const { request, data, error } = answer;
     if (request < 0) this.answeredCut(answer);
     const asked = this.#requests.get(writer)?.get(request);

@@ -3,8 +3,8 @@
  * while machines lose power, links are cut and the cluster moves the volume. At the end all copies must be in sync, be
  * equal, and hold everything that was flushed.
  */
-import { awaitsVerification } from '#src/volumes/record.ts';
-import { type VolumeMutation, volumeSafeguardsWith } from '#src/volumes/replication/safeguards.ts';
+import { isVolumeVerifyPending } from '#src/volumes/record.ts';
+import { type VolumePlantedBug, volumeSafeguardsWithBug } from '#src/volumes/replication/safeguards.ts';
 import { FaultScheduler, type RecordedSimFault } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import { createPrng, type Prng } from '../random.ts';
@@ -61,7 +61,7 @@ export interface VolumeSimResult {
 
 export interface VolumeSimOptions {
   seed: number;
-  mutation?: VolumeMutation;
+  mutation?: VolumePlantedBug;
   faults?: readonly VolumeFault[];
   load?: VolumeLoadPatternName;
   /** If false, no cuts (point-in-time snapshots) are taken. */
@@ -103,7 +103,7 @@ export function prepareVolumeSim(options: VolumeSimOptions): PreparedVolumeSim {
     record: { bytes: SIM_VOLUME_REGIONS * 2 ** 20, generation: 0, copies, revision: 1 },
     nodes: NODES,
     regions: SIM_VOLUME_REGIONS,
-    safeguards: volumeSafeguardsWith(mutation),
+    safeguards: volumeSafeguardsWithBug(mutation),
   });
   const { world } = sim;
   if (log !== undefined) sim.log = (line) => log(`${world.nowMs().toFixed(1)} ${line}`);
@@ -201,9 +201,9 @@ async function checkVerification(
   demand: (what: string, holds: () => boolean) => Promise<void>,
 ): Promise<void> {
   const verify = async (): Promise<number> => {
-    await demand('the copies are not compared', () => !awaitsVerification(sim.record));
+    await demand('the copies are not compared', () => !isVolumeVerifyPending(sim.record));
     sim.edit({ verifyRequest: (sim.record.verifyRequest ?? 0) + 1 });
-    await demand('the copies are not compared', () => !awaitsVerification(sim.record));
+    await demand('the copies are not compared', () => !isVolumeVerifyPending(sim.record));
     return sim.record.mismatch?.regions ?? 0;
   };
   const { disk } = sim.nodes.get(sim.record.copies[prng.below(sim.record.copies.length)]!.node)!;

@@ -3,7 +3,7 @@
  * cell after another, or, while no Pod uses the volume, the repair of its copies. This file also assigns the volume to
  * a node, as the kubelet and attacher do.
  */
-import type { VolumeWriter, WriterResponse } from '#src/volumes/replication/writer.ts';
+import type { VolumeWriter, VolumeWriterResponse } from '#src/volumes/replication/writer.ts';
 import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { SIM_VOLUME_CELL_BYTES, type SimVolumeCellData, simVolumeCellDataOf } from './disk.ts';
@@ -22,7 +22,7 @@ interface Pod {
   /** The size of the volume when it was mounted. */
   bytes: number;
   /** The handler for the response that the Pod is waiting for. */
-  next?: ((answer: WriterResponse) => void) | undefined;
+  next?: ((answer: VolumeWriterResponse) => void) | undefined;
 }
 
 export class OperatorSimVolumeWorkload {
@@ -117,7 +117,7 @@ export class OperatorSimVolumeWorkload {
 
   #read(node: SimVolumeNode, pod: Pod): void {
     const { generation } = node.process!.writer!;
-    const next = ({ data }: WriterResponse): void => {
+    const next = ({ data }: VolumeWriterResponse): void => {
       pod.cells.push(...(data as SimVolumeCellData).cells);
       if (pod.cells.length * SIM_VOLUME_CELL_BYTES === pod.bytes) this.#histories.read(pod.cells, generation);
     };
@@ -149,7 +149,7 @@ export class OperatorSimVolumeWorkload {
     const { generation } = node.process!.writer!;
     const { cluster } = sim;
     this.#isSnapshotWanted = false;
-    const next = ({ snapshot }: WriterResponse): void => {
+    const next = ({ snapshot }: VolumeWriterResponse): void => {
       const { record } = sim;
       if (record.generation !== generation || record.cluster !== cluster || sim.cluster !== cluster) return;
       sim.put({ ...record, snapshots: [...record.snapshots, { id, at: '', bytes: pod.bytes, ...snapshot! }] });

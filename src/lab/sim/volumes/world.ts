@@ -3,16 +3,16 @@
  * cluster that some nodes may not reach. The replication cores are the real ones. Messages on a link keep their order,
  * wait while the link is cut, and may arrive late after the link has closed.
  */
-import { CopyProtocol } from '#src/volumes/replication/copy.ts';
+import { VolumeCopyProtocol } from '#src/volumes/replication/copy.ts';
 import {
-  COPY_UNRESPONSIVE_MS,
-  type MessageFromCopy,
-  type MessageToCopy,
-  REGION_BYTES,
-  WRITER_TICK_MS,
+  type MessageFromVolumeCopy,
+  type MessageToVolumeCopy,
+  VOLUME_COPY_UNRESPONSIVE_MS,
+  VOLUME_REGION_BYTES,
+  VOLUME_WRITER_TICK_MS,
 } from '#src/volumes/replication/messages.ts';
 import type { VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
-import { VolumeWriter, type WriterRecord, type WriterResponse } from '#src/volumes/replication/writer.ts';
+import { VolumeWriter, type VolumeWriterResponse, type WriterVolumeRecord } from '#src/volumes/replication/writer.ts';
 import { createSimWorld, type SimNodeClock, type SimWorld } from '../clock.ts';
 import { SimRunner } from '../engine.ts';
 import type { Prng } from '../random.ts';
@@ -26,7 +26,7 @@ const LATE_MS = 8000;
 
 export interface SimVolumeCopyProcess {
   clock: SimNodeClock;
-  copy: CopyProtocol;
+  copy: VolumeCopyProtocol;
   writer: VolumeWriter | undefined;
   /** True if a sync has failed and no handshake has followed yet. */
   hasFailedSync?: boolean;
@@ -39,7 +39,7 @@ export interface SimVolumeNode {
   /** False while the node cannot reach the cluster: its requests are delayed and its information is stale. */
   hasCluster: boolean;
   /** The newest volume record that the node has received. */
-  record?: WriterRecord;
+  record?: WriterVolumeRecord;
   /** The time at which the node's process last exited. */
   endedMs: number;
 }
@@ -59,13 +59,13 @@ export class SimVolume extends SimRunner {
   readonly #links = new Set<Link>();
   /** Directions that are cut, as `from>to`. */
   readonly cuts = new Set<string>();
-  record: WriterRecord;
+  record: WriterVolumeRecord;
   /** The changes to the volume record that writers have requested and that have not reached the cluster yet. */
-  readonly #asked = new Set<WriterRecord>();
+  readonly #asked = new Set<WriterVolumeRecord>();
   /** True once a Pod has used the volume. The next change to the volume record stores this flag. */
   isUsed = false;
   log: (line: string) => void = () => undefined;
-  answered: (node: SimVolumeNode, writer: VolumeWriter, answer: WriterResponse) => void = () => undefined;
+  answered: (node: SimVolumeNode, writer: VolumeWriter, answer: VolumeWriterResponse) => void = () => undefined;
   /** Called when the data of a write is no longer needed. */
   freed: (writer: VolumeWriter, request: number) => void = () => undefined;
   closed: (writer: VolumeWriter) => void = () => undefined;
@@ -79,7 +79,7 @@ export class SimVolume extends SimRunner {
 
   constructor(options: {
     prng: Prng;
-    record: WriterRecord;
+    record: WriterVolumeRecord;
     nodes: string[];
     regions: number;
     safeguards: VolumeSafeguards;
@@ -117,7 +117,7 @@ export class SimVolume extends SimRunner {
   }
 
   /** Returns true if no writer may continue with this volume record. */
-  protected isAbandoned(_record: WriterRecord): boolean {
+  protected isAbandoned(_record: WriterVolumeRecord): boolean {
     return false;
   }
 
@@ -126,7 +126,7 @@ export class SimVolume extends SimRunner {
     if (node.process !== undefined) return;
     const clock = this.world.clock({ driftPpm: this.#prng.below(2000) - 1000 });
     const { stored, progress, life, origin } = node.disk;
-    const copy = new CopyProtocol({
+    const copy = new VolumeCopyProtocol({
       ...(stored && { stored: { head: stored.head, marks: stored.marks.slice() } }),
       progress,
       regions: this.#regions,
@@ -156,8 +156,9 @@ export class SimVolume extends SimRunner {
    */
   isSpare(name: string): boolean {
     const { process, endedMs } = this.nodes.get(name)!;
-    if (process !== undefined || this.world.nowMs() - endedMs < COPY_UNRESPONSIVE_MS + 2 * WRITER_TICK_MS) return false;
-    const hasOther = ({ copies }: WriterRecord): boolean =>
+    if (process !== undefined || this.world.nowMs() - endedMs < VOLUME_COPY_UNRESPONSIVE_MS + 2 * VOLUME_WRITER_TICK_MS)
+      return false;
+    const hasOther = ({ copies }: WriterVolumeRecord): boolean =>
       copies.some(
         ({ node, state }) =>
           node !== name && state === 'whole' && (this.nodes.get(node)!.disk.stored?.head.even ?? 0) > 0,
@@ -207,7 +208,7 @@ export class SimVolume extends SimRunner {
   #tick(node: SimVolumeNode, process: SimVolumeCopyProcess, writer: VolumeWriter): void {
     if (process.writer !== writer || writer.state === 'ended') return;
     this.act(node, process, (one, nowMs) => one.tick(nowMs));
-    process.clock.after(WRITER_TICK_MS, () => this.#tick(node, process, writer));
+    process.clock.after(VOLUME_WRITER_TICK_MS, () => this.#tick(node, process, writer));
   }
 
   /** Makes this node's copy report its damaged regions to the writer. */
@@ -215,18 +216,19 @@ export class SimVolume extends SimRunner {
     const { disk, process } = this.nodes.get(name)!;
     const link = [...this.#links].find((one) => one.to === process && one.isOpen);
     if (process === undefined || link === undefined) return;
-    for (const cell of disk.damaged) process.copy.damaged(Math.floor((cell * SIM_VOLUME_CELL_BYTES) / REGION_BYTES));
+    for (const cell of disk.damaged)
+      process.copy.damaged(Math.floor((cell * SIM_VOLUME_CELL_BYTES) / VOLUME_REGION_BYTES));
     this.#serve(link);
   }
 
   // ── the record ──────────────────────────────────────────────────────────────────────────────
 
   /** Changes the volume record on behalf of a party other than the writer. */
-  edit(fields: Partial<WriterRecord>): void {
+  edit(fields: Partial<WriterVolumeRecord>): void {
     this.change(this.record.revision!, { ...this.record, ...fields });
   }
 
-  protected change(revision: number, to: WriterRecord): boolean {
+  protected change(revision: number, to: WriterVolumeRecord): boolean {
     if (this.record.revision !== revision) return false;
     this.log(`record ${revision + 1}: writer ${to.generation} on ${to.writer}, ${JSON.stringify(to.copies)}`);
     this.record = { ...to, revision: revision + 1 };
@@ -273,7 +275,7 @@ export class SimVolume extends SimRunner {
     from.clock.run(() => this.act(this.nodes.get(writer)!, from, (one, nowMs) => one.linked(copy, nowMs)));
   }
 
-  #send(from: SimVolumeCopyProcess, copy: string, message: MessageToCopy): void {
+  #send(from: SimVolumeCopyProcess, copy: string, message: MessageToVolumeCopy): void {
     const link = [...this.#links].find((one) => one.from === from && one.names[1] === copy && one.isOpen);
     if (link === undefined) return;
     const { to, names } = link;
@@ -322,14 +324,14 @@ export class SimVolume extends SimRunner {
    * Checks that after a failed sync the copy returns no data until a handshake has reported the loss, because the error
    * may never reach the writer.
    */
-  #checkAfterFailedSync({ to, names }: Link, message: MessageFromCopy): void {
+  #checkAfterFailedSync({ to, names }: Link, message: MessageFromVolumeCopy): void {
     if (message.type === 'welcome') to.hasFailedSync = false;
     const isRead = message.type === 'done' && message.data !== undefined && 'cells' in message.data;
     if (isRead || (message.type === 'welcome' && !message.lost))
       this.report({ kind: 'lost', message: `${names[1]} answers as if its sync had not failed` });
   }
 
-  #reply(copy: SimVolumeCopyProcess, writer: string, message: MessageFromCopy): void {
+  #reply(copy: SimVolumeCopyProcess, writer: string, message: MessageFromVolumeCopy): void {
     const link = [...this.#links].find((one) => one.to === copy && one.names[0] === writer && one.isOpen);
     if (link === undefined) return;
     const { from, names } = link;

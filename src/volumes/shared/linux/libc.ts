@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { ErrnoError, type SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import { loadFfi, type ForeignFunction } from '#src/drivers/system/ffi.ts';
 import { runVolumeCommand } from '#src/volumes/process/device.ts';
-import { SHARED_ERRNO } from '#src/volumes/shared/protocol.ts';
+import { SHARED_VOLUME_ERRNO } from '#src/volumes/shared/protocol.ts';
 
 const FUNCTIONS = {
   open_by_handle_at: ['i32', 'buffer', 'i32'],
@@ -48,7 +48,7 @@ const LONG: ReadonlySet<string> = new Set([
 type Libc = Pick<SharedVolumeFileSystem, keyof typeof FUNCTIONS>;
 
 /** Opens the file system that is mounted at `folder`. */
-export function openHomeFileSystem(folder: string): SharedVolumeFileSystem {
+export function openSharedVolumeFileSystem(folder: string): SharedVolumeFileSystem {
   const root = openSync(folder, 'r');
   return {
     ...loadLibc(),
@@ -59,7 +59,7 @@ export function openHomeFileSystem(folder: string): SharedVolumeFileSystem {
       try {
         await promisify(isDataOnly ? fdatasync : fsync)(descriptor);
       } catch (error) {
-        throw new ErrnoError(-((error as NodeJS.ErrnoException).errno ?? -SHARED_ERRNO.EIO));
+        throw new ErrnoError(-((error as NodeJS.ErrnoException).errno ?? -SHARED_VOLUME_ERRNO.EIO));
       }
     },
     // Syncs through an external program. Neither Node nor a call from this thread can do it while other requests are
@@ -69,7 +69,7 @@ export function openHomeFileSystem(folder: string): SharedVolumeFileSystem {
         await runVolumeCommand('sync', ['-f', folder]);
       } catch {
         // The program does not report an errno.
-        throw new ErrnoError(SHARED_ERRNO.EIO);
+        throw new ErrnoError(SHARED_VOLUME_ERRNO.EIO);
       }
     },
   };

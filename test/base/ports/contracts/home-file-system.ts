@@ -24,7 +24,7 @@ import { createPrng } from '#src/lab/sim/random.ts';
 import { Ext4Volume } from '#src/lab/sim/volumes/shared/ext4.ts';
 import { SIM_ERRNO, SimSystemCalls } from '#src/lab/sim/volumes/shared/system-calls.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
-import { openHomeFileSystem } from '#src/volumes/shared/linux/libc.ts';
+import { openSharedVolumeFileSystem } from '#src/volumes/shared/linux/libc.ts';
 import { needs } from '#test/support/needs.ts';
 import { settle } from '#test/support/virtual.ts';
 
@@ -57,7 +57,7 @@ export function realHomeRig(t: ExecutionContext): HomeRig {
   };
   const mount = (file: string): SharedVolumeFileSystem => {
     execFileSync('mount', ['-o', 'loop', file, path]);
-    const fs = openHomeFileSystem(path);
+    const fs = openSharedVolumeFileSystem(path);
     descriptors.add(fs.root);
     return {
       ...fs,

@@ -1,13 +1,13 @@
 /** Provokes the failures of the port VolumeDisk. */
 import { VOLUME_DISK_FAILURES, type VolumeFileHandle, type VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { SimVolumeDisk } from '#src/lab/sim/volumes/process/disk.ts';
-import { readRegion, syncFile, writePiecesToFile } from '#src/volumes/process/regions.ts';
+import { readVolumeRegion, syncFile, writeExtentsToFile } from '#src/volumes/process/regions.ts';
 import type { PortFailures, Proof, Provoke } from '../contracts/failures.ts';
 import { onRealDisk, onSimulatedDisk, type DiskWork } from '../volume-disks.ts';
 
-const read = (file: VolumeFileHandle): Promise<unknown> => readRegion(file, 0);
+const read = (file: VolumeFileHandle): Promise<unknown> => readVolumeRegion(file, 0);
 const write = (file: VolumeFileHandle): Promise<unknown> =>
-  writePiecesToFile(file, [{ offset: 0, bytes: new Uint8Array(8) }]);
+  writeExtentsToFile(file, [{ offset: 0, bytes: new Uint8Array(8) }]);
 
 const opened =
   (act: (file: VolumeFileHandle) => Promise<unknown>) =>

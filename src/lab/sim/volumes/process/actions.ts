@@ -6,7 +6,7 @@ import { isFault } from '#src/base/fault.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { isBackupSnapshot } from '#src/volumes/record.ts';
 import { REPLICATED_TOPOLOGY_KEY, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
-import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { SimVolumeClaim, type VolumeProcessSim } from './claim.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';
 import { buildNumberedPages, type PossiblePageValues } from './ledger.ts';
@@ -20,13 +20,13 @@ const SNAPSHOTS_MAX = 4;
  * The smallest volume that CSI creates. Smaller volumes are cheaper to simulate, and are created and grown through the
  * requests behind the CSI calls.
  */
-const CSI_BYTES_MIN = 16 * REGION_BYTES;
+const CSI_BYTES_MIN = 16 * VOLUME_REGION_BYTES;
 
 const rangeOf = (requiredBytes: number): CsiRequest['capacityRange'] => ({ requiredBytes, limitBytes: 0 });
 
 /** Creates a volume, and starts its Pod. */
 export async function createSimClaim(sim: VolumeProcessSim): Promise<SimVolumeClaim> {
-  const bytes = sim.setup.regions * REGION_BYTES;
+  const bytes = sim.setup.regions * VOLUME_REGION_BYTES;
   const claim = new SimVolumeClaim(sim, { id: `pvc-${sim.next()}`, isBlock: sim.prng.chance(0.3), bytes });
   const { name: node } = sim.pick(sim.nodes);
   const { copies } = sim.setup;
@@ -147,7 +147,11 @@ async function clone(sim: VolumeProcessSim, from: SimVolumeClaim): Promise<void>
 /** Fills a new volume from a backup. An attempt may be interrupted, and the next attempt has different content. */
 async function fill(sim: VolumeProcessSim): Promise<void> {
   const regions = Math.min(sim.setup.regions, 4);
-  const claim = new SimVolumeClaim(sim, { id: `pvc-${sim.next()}`, isBlock: true, bytes: regions * REGION_BYTES });
+  const claim = new SimVolumeClaim(sim, {
+    id: `pvc-${sim.next()}`,
+    isBlock: true,
+    bytes: regions * VOLUME_REGION_BYTES,
+  });
   let breaks = sim.prng.chance(0.5);
   await sim.retry(async () => {
     const contents: PossiblePageValues = new Map();
@@ -180,7 +184,7 @@ async function fill(sim: VolumeProcessSim): Promise<void> {
 
 export async function growSimClaim(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   const { id } = claim;
-  const bytes = claim.bytes + REGION_BYTES;
+  const bytes = claim.bytes + VOLUME_REGION_BYTES;
   await sim.retry(async () => {
     const record = sim.record(id)!;
     if (bytes < CSI_BYTES_MIN)

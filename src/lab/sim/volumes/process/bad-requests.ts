@@ -7,7 +7,7 @@ import type { CsiRequest } from '#src/volumes/process/csi-calls.ts';
 import { VolumeLinks } from '#src/volumes/process/links.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeClusterRequest } from '#src/volumes/records/messages.ts';
-import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { requestSimVolumeCopyChange, takeSimClaimSnapshot } from './actions.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import { SimProcessIncarnation } from './network.ts';
@@ -52,10 +52,10 @@ async function badCalls(sim: VolumeProcessSim, { id: volumeId, capability }: Sim
     ['VOLUME_ARGUMENT', { parameters: { replicas: '2' } }],
     ['VOLUME_ARGUMENT', mount('vfat')],
     ['VOLUME_ARGUMENT', mount('xfs')],
-    ['VOLUME_ARGUMENT', { ...mount('xfs', 5), ...size(512 * REGION_BYTES) }],
+    ['VOLUME_ARGUMENT', { ...mount('xfs', 5), ...size(512 * VOLUME_REGION_BYTES) }],
     ['VOLUME_ARGUMENT', mount('ext4', 5, ['discard'])],
     ['VOLUME_ARGUMENT', { volumeCapabilities: [{ block: {}, mount: null, accessMode: { mode: 5 } }] }],
-    ['VOLUME_ARGUMENT', size(1, REGION_BYTES)],
+    ['VOLUME_ARGUMENT', size(1, VOLUME_REGION_BYTES)],
     ['VOLUME_ARGUMENT', { ...from(volumeId), ...size(1) }],
     ['VOLUME_UNKNOWN', from('missing')],
     ['VOLUME_UNKNOWN', from(volumeId, `${volumeId}@missing`)],
@@ -63,7 +63,9 @@ async function badCalls(sim: VolumeProcessSim, { id: volumeId, capability }: Sim
     ['VOLUME_REFUSED', { name: 'a/b' }],
   ];
   for (const [code, request] of creations) {
-    const call = sim.server().call('Controller/CreateVolume', { name: 'bad', ...size(REGION_BYTES), ...request });
+    const call = sim
+      .server()
+      .call('Controller/CreateVolume', { name: 'bad', ...size(VOLUME_REGION_BYTES), ...request });
     await expectRejection(sim, `CreateVolume ${JSON.stringify(request)}`, code, call);
   }
   const paths = { stagingTargetPath: '/staging/bad', targetPath: '/pods/bad', volumeCapability: capability };
@@ -123,7 +125,7 @@ async function badChanges(sim: VolumeProcessSim, { id }: SimVolumeClaim): Promis
   const stale = sim.controller.answer('n1', { change: { id, revision: to.revision! - 1, to } });
   await expectRejection(sim, 'a change of an older record', 'VOLUME_CHANGED', stale);
   for (const wrong of [{ bytes: 0 }, { bytes: 0.5 }, { copies: 0 }, { copies: 4 }, { copies: 1.5 }]) {
-    const create = { id: 'bad', bytes: REGION_BYTES, copies: 1, ...wrong };
+    const create = { id: 'bad', bytes: VOLUME_REGION_BYTES, copies: 1, ...wrong };
     await expectRejection(
       sim,
       `creating ${JSON.stringify(create)}`,
@@ -136,7 +138,7 @@ async function badChanges(sim: VolumeProcessSim, { id }: SimVolumeClaim): Promis
 async function exceedRights(sim: VolumeProcessSim, claim: SimVolumeClaim, agent: string): Promise<void> {
   const { id } = claim;
   const questions: (() => VolumeClusterRequest)[] = [
-    () => ({ create: { id: 'bad', bytes: REGION_BYTES, copies: 1 } }),
+    () => ({ create: { id: 'bad', bytes: VOLUME_REGION_BYTES, copies: 1 } }),
     () => ({ remove: id }),
     () => ({ remove: 'unclaimed' }),
     () => changeOf(sim, id, () => ({ isDeleted: true })),

@@ -1,7 +1,7 @@
 /** What must become true once the faults have ended, and what the disks must then hold. */
 import { Backoff } from '#src/base/backoff.ts';
-import { awaitsVerification, isBackupSnapshot, snapshotsToKeep } from '#src/volumes/record.ts';
-import { describeLossWithNode } from '#src/volumes/records/reports.ts';
+import { isBackupSnapshot, isVolumeVerifyPending, volumeSnapshotsToKeep } from '#src/volumes/record.ts';
+import { describeVolumeLossIfNodeLeaves } from '#src/volumes/records/reports.ts';
 import { deleteSimClaimSnapshot } from './actions.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import { writeIdOfPageBytes } from './ledger.ts';
@@ -82,7 +82,7 @@ function lackingOf(sim: VolumeProcessSim, claim: SimVolumeClaim): string | undef
   if (record.copies.some(({ state, isEmpty }) => state !== 'whole' || isEmpty)) return shown('has an outdated record');
   if (view.undecided !== undefined || view.isUnmounted !== undefined) return shown('is not in order');
   if (view.mismatch !== undefined) sim.fail('diverged', shown('has copies that differ'));
-  if (awaitsVerification(record)) return shown('is not verified');
+  if (isVolumeVerifyPending(record)) return shown('is not verified');
   if (record.discarded !== undefined) return shown('still has a discarded copy');
   const unknown = record.snapshots.find((one) => !claim.snapshots.has(one.id));
   if (unknown !== undefined) return `${id} has the snapshot ${unknown.id}, which nobody wants`;
@@ -147,8 +147,8 @@ function checkCopies(sim: VolumeProcessSim, claim: SimVolumeClaim): void {
   for (const { name } of sim.nodes) {
     const isOnly = files.length === 1 && files[0]!.node === name;
     const aside = view.setAside?.some(({ node }) => node === name) === true ? 1 : 0;
-    const losses = aside + (isOnly ? 1 + snapshotsToKeep(record).length : 0);
-    sim.expectEqual(`the number of losses without ${name}`, describeLossWithNode(name, view).length, losses);
+    const losses = aside + (isOnly ? 1 + volumeSnapshotsToKeep(record).length : 0);
+    sim.expectEqual(`the number of losses without ${name}`, describeVolumeLossIfNodeLeaves(name, view).length, losses);
   }
   if (sim.isCalm && pod !== undefined)
     sim.expectEqual(`the number of writes to ${id} that hold memory`, pod.device.file?.lent.size, 0);

@@ -9,8 +9,12 @@ import { createLoop, pause } from '#src/base/loop.ts';
 import type { LogFields } from '#src/base/ports/log.ts';
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
 import { createVolumesController, type VolumesController } from '#src/volumes/records/controller.ts';
-import { NO_VOLUMES_MARK, type NodeStorageReport, type VolumesCluster } from '#src/volumes/records/messages.ts';
-import { COPY_REPLACE_DELAY_MS } from '#src/volumes/records/placement.ts';
+import {
+  NO_VOLUMES_STATE_MARKER,
+  type NodeStorageReport,
+  type VolumeClusterClient,
+} from '#src/volumes/records/messages.ts';
+import { VOLUME_COPY_REPLACE_DELAY_MS } from '#src/volumes/records/placement.ts';
 import { createVolumeRecords, type VolumeRecords } from '#src/volumes/records/records.ts';
 import { buildVolumeView } from '#src/volumes/records/reports.ts';
 import { createSimWorld } from '../../clock.ts';
@@ -215,7 +219,7 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
   }
 
   /** Returns the cluster interface used by the node with this process. */
-  clusterFor(life: SimProcessIncarnation): VolumesCluster {
+  clusterFor(life: SimProcessIncarnation): VolumeClusterClient {
     const { node, clock } = life;
     let mark: string | undefined;
     const mustReach = async (): Promise<void> => {
@@ -240,7 +244,7 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
     if (this.#mark?.revision !== revision) {
       const { mark, records, places } = this.records.local();
       const hasProcesses = [...places.values()].some(({ address }) => address !== undefined);
-      const text = records.length + this.claims.size > 0 ? mark : hasProcesses ? NO_VOLUMES_MARK : undefined;
+      const text = records.length + this.claims.size > 0 ? mark : hasProcesses ? NO_VOLUMES_STATE_MARKER : undefined;
       this.#mark = { revision, text };
     }
     return this.#mark.text;
@@ -291,7 +295,7 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
       isClaimed: (id) => this.claims.has(id),
     }));
     const awayMs = (node: string): number =>
-      this.reaches(node) ? 0 : this.longAway.has(node) ? COPY_REPLACE_DELAY_MS : 1;
+      this.reaches(node) ? 0 : this.longAway.has(node) ? VOLUME_COPY_REPLACE_DELAY_MS : 1;
     const auditAndRepair = async (): Promise<void> => {
       if (this.#markNow() === undefined) return;
       await controller.audit(awayMs);

@@ -4,12 +4,12 @@ import { pause } from '#src/base/loop.ts';
 import type { LogFields } from '#src/base/ports/log.ts';
 import type { VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
 import type { VolumeProcess } from '#src/base/ports/volume-process.ts';
-import { createContentRequestHandler } from '#src/volumes/process/content.ts';
-import { csiCalls, type CsiCalls, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
+import { createVolumeContentHandler } from '#src/volumes/process/content.ts';
+import { createCsiCallHandlers, type CsiCallHandlers, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
 import type { InheritedVolume } from '#src/volumes/process/handover.ts';
-import type { SharedVolumes, VolumeProcessMachine } from '#src/volumes/process/machine.ts';
+import type { SharedVolumes, VolumeProcessPorts } from '#src/volumes/process/machine.ts';
 import { VolumesProcess } from '#src/volumes/process/process.ts';
-import type { VolumesCluster } from '#src/volumes/records/messages.ts';
+import type { VolumeClusterClient } from '#src/volumes/records/messages.ts';
 import { createVolumeProcessSupervisor, type VolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
 import type { VolumeRecords } from '#src/volumes/records/records.ts';
 import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
@@ -55,7 +55,7 @@ interface SimContext {
   readonly outside: SimProcessIncarnation;
   readonly records: VolumeRecords;
   readonly kernelEvents: SimVolumeKernelEvents;
-  clusterFor(life: SimProcessIncarnation): VolumesCluster;
+  clusterFor(life: SimProcessIncarnation): VolumeClusterClient;
   logged(node: string, message: string, fields?: LogFields): void;
 }
 
@@ -64,7 +64,7 @@ export interface RunningVolumeProcess {
   volumes: VolumesProcess;
   openFiles: Set<VolumeFileHandle>;
   /** The CSI handlers; set while the process serves CSI. */
-  csi?: CsiCalls | undefined;
+  csi?: CsiCallHandlers | undefined;
 }
 
 export interface RunningVolumeNode {
@@ -240,10 +240,10 @@ export class SimVolumeMachine {
       },
       log,
       serveCsi: () => {
-        running.csi = csiCalls(volumes);
+        running.csi = createCsiCallHandlers(volumes);
         return Promise.resolve(() => Promise.resolve((running.csi = undefined)));
       },
-      answerFor: (agent) => createContentRequestHandler(volumes, agent),
+      answerFor: (agent) => createVolumeContentHandler(volumes, agent),
       gone: () => life.end(),
     });
     const running: RunningVolumeProcess = { life, volumes, openFiles };
@@ -254,10 +254,7 @@ export class SimVolumeMachine {
     });
   }
 
-  async #handOver(
-    from: SimProcessIncarnation,
-    volumes: Parameters<VolumeProcessMachine['handOver']>[2],
-  ): Promise<void> {
+  async #handOver(from: SimProcessIncarnation, volumes: Parameters<VolumeProcessPorts['handOver']>[2]): Promise<void> {
     const held = volumes.held();
     const life = this.#spawn();
     const cancel = (): void => life.end();

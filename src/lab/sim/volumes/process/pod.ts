@@ -2,14 +2,14 @@
  * A simulated Pod that has a volume mounted. It reads, writes and flushes, and checks each response against the values
  * that each page may hold (ledger.ts).
  */
-import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import type { SimClaimState, VolumeProcessCluster } from './cluster.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';
 import type { SimVolumeDevice } from './kernel.ts';
 import { buildNumberedPages, type SimPageWrite, writeIdOfPageBytes } from './ledger.ts';
 import { SIM_VOLUMES_DIRECTORY } from './node.ts';
 
-export const PAGES_PER_REGION = REGION_BYTES / SIM_DISK_PAGE_BYTES;
+export const PAGES_PER_REGION = VOLUME_REGION_BYTES / SIM_DISK_PAGE_BYTES;
 /** The largest request that the kernel sends, in pages. */
 const PAGES_MAX = 64;
 /** The size of a burst: more requests than a writer accepts at once. */

@@ -3,7 +3,7 @@
  * starts from a healthy state, checks its own progress, and ends in a healthy state again.
  */
 import { isBackupSnapshot } from '#src/volumes/record.ts';
-import { describeLossWithNode } from '#src/volumes/records/reports.ts';
+import { describeVolumeLossIfNodeLeaves } from '#src/volumes/records/reports.ts';
 import type { CommittedLogEntry } from '../../search/federation/log.ts';
 import { createSimClaim, deleteSimClaim, growSimClaim, takeSimClaimSnapshot } from './actions.ts';
 import { checkBadVolumeRequests, expectRejection } from './bad-requests.ts';
@@ -309,7 +309,7 @@ async function fork(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void>
     [ahead.name],
   );
   sim.expect(
-    describeLossWithNode(ahead.name, view).length > 0,
+    describeVolumeLossIfNodeLeaves(ahead.name, view).length > 0,
     `${ahead.name} may leave with a copy that is set aside`,
   );
   if (sim.prng.chance(0.7)) {
