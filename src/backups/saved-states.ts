@@ -2,7 +2,7 @@
  * The states that in-place restores have replaced, kept for `kontiki restore --undo`. A state is stored in Secrets of
  * kube-system, so that it is encrypted and needs no backup destination:
  *
- *   restore-saved.NAMESPACE.NUMBER        a SavedState, written last
+ *   restore-saved.NAMESPACE.NUMBER        a PreRestoreState, written last
  *   restore-saved.NAMESPACE.NUMBER.PART   the JSON of the objects, in parts
  *
  * The content of its claims remains on their volumes (set-aside.ts). Only `--forget` removes either.

@@ -6,7 +6,7 @@
  *   kontiki-ID-volumes/VOLUME/CUT-…-N.pack  up to 8 MiB of content
  *   kontiki-ID-volumes/VOLUME/CUT.partial   an index of what a running or interrupted upload has written
  *
- * CUT is the name of a volume snapshot. An index is a line of JSON (VolumeIndexHeader), followed by the encrypted list of
+ * CUT is the name of a volume snapshot. An index is a line of JSON (VolumeBackupIndexHeader), followed by the encrypted list of
  * extents: four numbers each, in pages of 4096 bytes. It names all packs that it needs, so that no backup depends on an
  * older index.
  * Read next: volume-backups.ts (which node uploads the data).

@@ -1,5 +1,5 @@
 /**
- * Implements the LastingRelay port, whose listening ports stay open while the node restarts. A stopping node passes its
+ * Implements the RestartSafeRelay port, whose listening ports stay open while the node restarts. A stopping node passes its
  * listening sockets and connections to a small temporary process, the stand-in. The next node process takes the
  * listening sockets over from it, as one Ingress proxy does from another. So no extra process uses memory between
  * restarts.

@@ -94,7 +94,7 @@ export interface Kubelet {
   listActors(): PodWorkerView[];
   /**
    * Terminates the Pods because the machine is shutting down, so that traffic, Pods and volumes move to other nodes
-   * (shutdown.ts). Takes up to `SHUTDOWN_MS_MAX`.
+   * (shutdown.ts). Takes up to `POD_SHUTDOWN_TOTAL_MS_MAX`.
    */
   endPods(): Promise<void>;
   /**

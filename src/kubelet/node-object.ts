@@ -63,7 +63,7 @@ export interface NodeObjectUpdater {
    * that.
    */
   update(): Promise<void>;
-  /** Renews the node's Lease with the full grace period before this process stops (see `LeaseLoop.extend`). */
+  /** Renews the node's Lease with the full grace period before this process stops (see `NodeLeaseRenewalLoop.extend`). */
   extendLease(): Promise<void>;
   stop(): void;
 }

@@ -201,7 +201,7 @@ test("desiredClaimOwners follows the StatefulSet's retention policy, and leaves 
   t.is(owners(set('Delete', 'Delete'), true, { kind: 'Backup', uid: 'b', name: 'b' }), undefined);
 });
 
-test('planRevisions handles a new template, a known template, a rollback and a name collision', (t) => {
+test('planControllerRevisions handles a new template, a known template, a rollback and a name collision', (t) => {
   const owner = { ...setOf(), apiVersion: 'apps/v1', kind: 'StatefulSet' };
   const hashLabel = 'controller.kubernetes.io/hash';
   const plan = (image: string, revisions: ControllerRevision[], taken: string[] = [], collisionCount?: number) =>

@@ -2,7 +2,7 @@ import test from 'ava';
 import { isFault } from '#src/base/fault.ts';
 import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 
-test('LengthFrameReader returns complete messages however the stream is split into chunks', (t) => {
+test('LengthPrefixedFrameReader returns complete messages however the stream is split into chunks', (t) => {
   const messages = ['', 'a', 'two words', 'x'.repeat(300)];
   const bytes = Uint8Array.from(
     messages.flatMap((message) => [...encodeLengthPrefixedFrame(new TextEncoder().encode(message))]),
@@ -17,7 +17,7 @@ test('LengthFrameReader returns complete messages however the stream is split in
   }
 });
 
-test('LengthFrameReader throws FRAME_TOO_LARGE as soon as it reads an oversized length', (t) => {
+test('LengthPrefixedFrameReader throws FRAME_TOO_LARGE as soon as it reads an oversized length', (t) => {
   const error = t.throws(() => new LengthPrefixedFrameReader(10).push(new Uint8Array([0, 0, 0, 11])));
   t.true(isFault(error, 'FRAME_TOO_LARGE'));
 });

@@ -25,7 +25,7 @@ test('every state of every controller, of a Pod and of a container has a descrip
   );
 });
 
-test("transitionText uses the descriptions of the object's kind, and names the container for a container's transition", (t) => {
+test("describeLifecycleTransition uses the descriptions of the object's kind, and names the container for a container's transition", (t) => {
   const text = (kind: string, from: string, to: string, event = 'OBSERVED') =>
     describeLifecycleTransition(kind, { from, to, event });
   t.is(text('Deployment', 'annotating', 'waiting'), 'recording the revision → waiting for Pods');
@@ -39,7 +39,7 @@ test("transitionText uses the descriptions of the object's kind, and names the c
   t.is(text('Job', 'running', 'ofLaterRelease'), 'running → of later release');
 });
 
-test('whyLinkStateText replaces only the machine state name in an explanation with its description', (t) => {
+test('describeCauseChainLinkState replaces only the machine state name in an explanation with its description', (t) => {
   const state = 'settled; 1 Pod was evicted';
   t.is(describeCauseChainLinkState({ kind: 'ReplicaSet', state }), 'all Pods created; 1 Pod was evicted');
   t.is(
@@ -49,7 +49,7 @@ test('whyLinkStateText replaces only the machine state name in an explanation wi
   t.is(describeCauseChainLinkState({ kind: 'Job', state: 'waiting' }), 'waiting');
 });
 
-test("transitionText uses a transition's lifecycle state, and decisionText shows the guard and action names", (t) => {
+test("describeLifecycleTransition uses a transition's lifecycle state, and describeStateMachineDecision shows the guard and action names", (t) => {
   const transition = { event: 'OBSERVED', from: 'writing', to: 'settled', lifecycleTo: 'serving' };
   t.is(describeLifecycleTransition('Service', transition), 'updating endpoints → serving');
   t.is(

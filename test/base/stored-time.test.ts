@@ -21,7 +21,7 @@ const steps = fc.array(
 );
 const intervals = fc.integer({ min: 0, max: CLOCK_TRUSTED_AFTER_MS / MINUTE_MS }).map((minutes) => minutes * MINUTE_MS);
 
-test('expiredBeforeMs never expires a stored time before it is really that old, however the clock jumps', (t) => {
+test('expiryCutoffMs never expires a stored time before it is really that old, however the clock jumps', (t) => {
   let expiredCount = 0;
   fc.assert(
     fc.property(steps, intervals, (all, keptMs) => {
@@ -43,7 +43,7 @@ test('expiredBeforeMs never expires a stored time before it is really that old, 
   t.true(expiredCount > 100);
 });
 
-test('expiredBeforeMs trusts a long age only after the clock has been steady for six hours, also after startup', (t) => {
+test('expiryCutoffMs trusts a long age only after the clock has been steady for six hours, also after startup', (t) => {
   const { clock, move, jump } = byHand();
   const read = watchClockJumps(clock);
   const keptMs = 30 * 86_400_000;

@@ -102,7 +102,7 @@ test("a server's V8 flags keep Node's built-in code cache usable", (t) => {
   t.regex(told, new RegExp(`^tag: ${run('-p', tag).trim()}$`, 'm'));
 });
 
-test('hashSourceState returns the same hash while the sources are unchanged', (t) => {
+test('hashProgramSources returns the same hash while the sources are unchanged', (t) => {
   t.is(hashProgramSources(), hashProgramSources());
   t.regex(hashProgramSources(), /^[0-9a-f]{16}$/);
 });

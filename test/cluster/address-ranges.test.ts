@@ -15,16 +15,16 @@ for (const [title, routes, pods, hidden] of [
   ['a route to 10.0.0.0/8', ['10.0.0.0/8', '172.24.7.0/24'], '172.26.0.0/16', []],
   ['routes to all private addresses', ['10.0.0.0/8', '172.16.0.0/12', '10.64.0.0/12'], '10.80.0.0/16', ['10.0.0.0/8']],
 ] as const)
-  test(`with ${title}, chooseRanges gives Pods the range ${pods}`, (t) => {
+  test(`with ${title}, choosePodAndServiceRanges gives Pods the range ${pods}`, (t) => {
     const ranges = choosePodAndServiceRanges('routed', [...routes], 0);
     t.deepEqual([ranges.pods, hostRoutesShadowedBy(ranges, routes)], [pods, [...hidden]]);
   });
 
-test("chooseRanges finds loopback ranges despite OpenVPN's two /1 routes", (t) => {
+test("choosePodAndServiceRanges finds loopback ranges despite OpenVPN's two /1 routes", (t) => {
   t.is(choosePodAndServiceRanges('loopback', HALVES, 0).services, '127.65.0.0/16');
 });
 
-test("chooseRanges never overlaps the machine's own subnets, and its error names the range flags", (t) => {
+test("choosePodAndServiceRanges never overlaps the machine's own subnets, and its error names the range flags", (t) => {
   const subnets = ['10.1.2.3/8', '172.16.0.5/12'];
   t.throws(() => choosePodAndServiceRanges('routed', ['10.0.0.0/8', '172.16.0.0/12'], 0, subnets), {
     message: /--pod-range/,

@@ -103,7 +103,7 @@ test('leadership moves at once from a full disk to one with free space, and stay
   t.is(await leaderAfter(60, paces, [], { full: ['a', 'b', 'c'] }), 'a');
 });
 
-test('slowDisksOf returns a message for each member with a slow disk', (t) => {
+test('describeSlowMemberDisks returns a message for each member with a slow disk', (t) => {
   const members = [{ self: 'a.2', usualSyncMs: 203.4 }, { self: 'b', usualSyncMs: 3 }, { self: 'c' }];
   t.deepEqual(describeSlowMemberDisks(members), [
     "a has a slow disk: a write usually takes 203 ms there; 'kontiki doctor' says what helps",

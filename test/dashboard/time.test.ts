@@ -33,7 +33,7 @@ const row = (name: string, uid: string, version = '1'): PastTableRow => ({
   cells: [name],
 });
 
-test('compareRows lists changed objects first, and shows an object re-created under its name as both gone and new', (t) => {
+test('comparePastAndCurrentRows lists changed objects first, and shows an object re-created under its name as both gone and new', (t) => {
   const then = [row('same', 'a'), row('web', 'b'), row('db', 'c'), row('job', 'd')];
   const now = [row('same', 'a'), row('web', 'b', '2'), row('db', 'e')];
   t.deepEqual(

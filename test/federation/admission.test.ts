@@ -97,7 +97,7 @@ test('a cluster removed from a federation is recorded as removed, and rejoins un
   });
 });
 
-test('parseAdmitRequest and parseInvitation validate each field of input from other clusters', (t) => {
+test('parseFederationJoinRequest and parseFederationInvitation validate each field of input from other clusters', (t) => {
   const clock = createSimWorld().clock();
   const good = request('s', 'b', clock);
   t.deepEqual(parseFederationJoinRequest(JSON.parse(JSON.stringify(good))), good);

@@ -103,7 +103,7 @@ const ask = (from: InterClusterLinks, to: string): Promise<unknown> =>
     from.peers.request(to, 'echo', 'a word', { timeoutMs: 10_000 }).catch(() => undefined),
   );
 
-test('parseLinkName recovers the dialing member from a link name, and rejects other names', (t) => {
+test('parseFederationSniName recovers the dialing member from a link name, and rejects other names', (t) => {
   for (const name of [
     { member: 'a', federationId: FEDERATION },
     { member: 'b-1.2', federationId: FEDERATION, back: 7 },

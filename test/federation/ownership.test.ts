@@ -46,7 +46,7 @@ const REFUSED: [string, StoreOperation, RegExp][] = [
 for (const [title, operation] of ALLOWED) test(`allowed: ${title}`, (t) => t.is(refusal(operation), undefined));
 for (const [title, operation, why] of REFUSED) test(`refused: ${title}`, (t) => t.regex(refusal(operation) ?? '', why));
 
-test("ownershipViolation lets a change based on an outdated revision through, because the store's condition will reject it", (t) => {
+test("sharedStateWriteViolation lets a change based on an outdated revision through, because the store's condition will reject it", (t) => {
   const replica = memoryReplica();
   const write = (replicas: number): unknown =>
     replica.apply([{ conditions: [], operations: [putClusterRecord(WEB, { home: 'a', replicas })] }]);

@@ -99,7 +99,7 @@ test('the rules of several NetworkPolicies that select a Pod are combined', (t) 
   );
 });
 
-test('connectedPods assigns a reused address to the Pod that the node gave it to last', (t) => {
+test('podsWithIps assigns a reused address to the Pod that the node gave it to last', (t) => {
   const all = podsWithIps([pod('old', '10.1.0.9'), pod('new', '')], new Map([['new', '10.1.0.9']]));
   t.deepEqual(
     all.map(({ ip, pod: { metadata } }) => [ip, metadata.name]),

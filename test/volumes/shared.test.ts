@@ -95,7 +95,7 @@ test('fcntl range locks behave like a model in which every byte has its own lock
   t.pass();
 });
 
-test('LockTable reports a deadlock to a circular waiter, and releases a flock before its holder waits for another', (t) => {
+test('FileLockTable reports a deadlock to a circular waiter, and releases a flock before its holder waits for another', (t) => {
   const granted: string[] = [];
   const locks = new FileLockTable((ticket) => granted.push(ticket));
   const lock = (

@@ -102,7 +102,7 @@ export interface StoreView {
   get(key: StoreKey): StoredValue | undefined;
   range(options: StoreRangeOptions): StoreRangeResult;
   /**
-   * The total size of the current keys and values (see `keyValueStateBytes`), excluding history. Computing it reads no
+   * The total size of the current keys and values (see `storeEntrySizeBytes`), excluding history. Computing it reads no
    * values.
    */
   readonly storedBytes: number;

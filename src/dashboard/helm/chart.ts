@@ -35,7 +35,7 @@ const BYTES_MAX = 100 * 1024 * 1024;
 const DEPTH_MAX = 10;
 const BLOCK = 512;
 
-/** Reads a chart from its archive. @throws ChartProblem if the archive contains no chart. */
+/** Reads a chart from its archive. @throws HelmChartError if the archive contains no chart. */
 export async function readChart(archive: Uint8Array<ArrayBuffer>, depth = 0): Promise<HelmChart> {
   if (depth > DEPTH_MAX) throw new HelmChartError(`more than ${DEPTH_MAX} charts are inside each other`);
   const files = filesIn(await unpacked(archive)).map(({ name, data }) => ({
@@ -165,7 +165,7 @@ async function dependenciesIn(files: readonly ChartFile[], depth: number): Promi
   return charts;
 }
 
-/** Reads YAML as Helm does; the documents of one text are merged. @throws ChartProblem for a text that is not a map. */
+/** Reads YAML as Helm does; the documents of one text are merged. @throws HelmChartError for a text that is not a map. */
 export function parseChartYaml(text: string, name: string): HelmChartFields {
   let documents: unknown[];
   try {
@@ -191,7 +191,7 @@ function over(own: HelmChartFields, base: HelmChartFields, keepsNull = false): H
   return all;
 }
 
-/** Returns the chart without the subcharts that the values disable, and the values of all of its charts. @throws ChartProblem. */
+/** Returns the chart without the subcharts that the values disable, and the values of all of its charts. @throws HelmChartError. */
 export function applyChartValues(
   chart: HelmChart,
   own: HelmChartFields,

@@ -20,7 +20,7 @@ export interface InstalledHelmRelease {
 
 /**
  * Checks that this renderer reproduces the installed revision. Subcharts are taken from `next`, because Helm's records
- * omit them. @throws ChartProblem with the first line that differs.
+ * omit them. @throws HelmChartError with the first line that differs.
  */
 export async function checkReleaseReproducible(
   installed: InstalledHelmRelease,

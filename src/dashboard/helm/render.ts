@@ -77,7 +77,7 @@ class LookupNeeded extends Error {
   }
 }
 
-/** Renders a chart's templates. @throws ChartProblem that names the template and the reason. */
+/** Renders a chart's templates. @throws HelmChartError that names the template and the reason. */
 export async function renderChart(asked: RenderRequest): Promise<RenderedHelmRelease> {
   const known = new Map<string, TemplateValue>();
   for (;;) {

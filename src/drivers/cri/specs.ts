@@ -151,7 +151,7 @@ export function buildCriContainerConfig(
     linux: {
       resources: {
         ...toCriResources(spec.resources),
-        // With cgroup v1 the process limit is set after the start (`limitProcesses`).
+        // With cgroup v1 the process limit is set after the start (`setContainerPidsLimit`).
         ...(from.isUnified && spec.processesMax !== undefined
           ? { unified: { 'pids.max': String(spec.processesMax) } }
           : {}),

@@ -66,7 +66,7 @@ export async function describeFirewallBlocks(
     const owner = isUfw ? 'ufw' : 'the policy DROP of the chain INPUT';
     limits.push(`${owner} keeps Pods from the API of this node: ${command}`);
   }
-  // The iptables tables are skipped, because `openForwarding` handles them.
+  // The iptables tables are skipped, because `allowPodForwardingInFirewall` handles them.
   const own = [
     ...FAMILIES.map((family) => `${family} filter`),
     `ip ${clusterNftTableName(clusterId)}`,

@@ -123,7 +123,7 @@ export interface SimCluster extends SimRunner<Promise<boolean>> {
   clone(name: string, medium: SimDiskMedium | undefined): SimNode;
   crash(name: string, kind: 'power' | 'process'): void;
   /**
-   * Makes the servers' work take virtual time from now on: `stepMs` for each step (see `NodeClock.charge`). Pass 0 to
+   * Makes the servers' work take virtual time from now on: `stepMs` for each step (see `SimNodeClock.charge`). Pass 0 to
    * stop charging.
    */
   chargeWork(stepMs: number): void;

@@ -159,7 +159,7 @@ export interface RouteHandling {
   httpsOnly?: boolean;
   /** Only clients with a certificate may pass. */
   clients?: {
-    /** The id of the ClientTrust that the client must have been verified against. */
+    /** The id of the MutualTlsSettings that the client must have been verified against. */
     trust: string;
     /**
      * How strictly certificates are required. With `ask`, any certificate or none is accepted, and the Pod decides.

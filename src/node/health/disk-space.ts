@@ -7,7 +7,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 
-/** The free space needed for the next log segment (`segmentBytesDefault` in src/consensus/wal/wal.ts). */
+/** The free space needed for the next log segment (`walSegmentBytesDefault` in src/consensus/wal/wal.ts). */
 const NEEDED_BYTES = 16 * 1024 * 1024;
 const ROOM_LOOK_MS = 5000;
 const MB = 1_000_000;

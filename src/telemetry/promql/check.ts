@@ -39,7 +39,7 @@ export function promqlTypeOf(expression: PromqlExpression): PromqlValueType {
   }
 }
 
-/** Checks one node whose children have already been checked. @throws ExpressionProblem */
+/** Checks one node whose children have already been checked. @throws PromqlExpressionError */
 export function checkPromqlNode(node: PromqlExpression, text: string): void {
   const fail = (part: PromqlExpression, message: string): never => {
     throw new PromqlExpressionError(text, part.from, message);

@@ -13,7 +13,7 @@ import type { SeriesLabelMatcher } from '../series/series.ts';
 const WIDTH_MAX = 100;
 const INDENT = '  ';
 
-/** Formats a query. Its comments are lost. @throws ExpressionProblem */
+/** Formats a query. Its comments are lost. @throws PromqlExpressionError */
 export function formatPromqlQuery(query: string | PromqlExpression): string {
   return write(typeof query === 'string' ? parsePromql(query) : query, '');
 }

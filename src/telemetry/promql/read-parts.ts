@@ -23,14 +23,14 @@ const UNSUPPORTED: Record<string, string> = {
   DurationMaxOf: 'max_of()',
 };
 
-/** Refuses syntax that only Prometheus' feature flags allow. @throws ExpressionProblem */
+/** Refuses syntax that only Prometheus' feature flags allow. @throws PromqlExpressionError */
 export function rejectExperimentalSyntax(text: string, node: SyntaxNode): void {
   const name = UNSUPPORTED[node.name];
   if (name !== undefined)
     throw new PromqlExpressionError(text, node.from, `"${name}" is an experiment of Prometheus and not supported here`);
 }
 
-/** Reads a duration in milliseconds. @throws ExpressionProblem unless it is positive */
+/** Reads a duration in milliseconds. @throws PromqlExpressionError unless it is positive */
 export function parsePositiveDurationMs(text: string, node: SyntaxNode): number {
   const ms = Math.round(parseDurationNodeSeconds(text, node) * 1000);
   if (!(ms > 0)) throw new PromqlExpressionError(text, node.from, 'duration must be greater than 0');

@@ -34,7 +34,7 @@ const LENGTH_MAX = 200_000;
 /** The maximum nesting depth, because all later stages walk the tree recursively. */
 const DEPTH_MAX = 500;
 
-/** Reads and checks an expression. @throws ExpressionProblem, whose message begins with line and column */
+/** Reads and checks an expression. @throws PromqlExpressionError, whose message begins with line and column */
 export function parsePromql(text: string): PromqlExpression {
   if (text.length > LENGTH_MAX)
     throw new PromqlExpressionError(text, 0, `the expression has ${text.length} characters, more than ${LENGTH_MAX}`);

@@ -27,7 +27,7 @@ export type AlertTemplate = (data: AlertTemplateData) => string;
 const GIVEN = ['$labels', '$value', '$externalLabels', '$externalURL'];
 
 /**
- * Compiles a template. @throws TemplateProblem for a syntax error. The compiled template throws it for an execution
+ * Compiles a template. @throws GoTemplateError for a syntax error. The compiled template throws it for an execution
  * error.
  */
 export function compileAlertTemplate(text: string): AlertTemplate {

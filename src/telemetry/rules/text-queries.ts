@@ -20,7 +20,7 @@ export function toPrometheusRuleSamples(answer: PromqlResult): PrometheusRuleSam
 const QUERIES_MAX = 200;
 
 interface TextQueries {
-  /** Returns the cached result of a query. @throws TemplateProblem if the query is invalid or has not run yet. */
+  /** Returns the cached result of a query. @throws GoTemplateError if the query is invalid or has not run yet. */
   query: (text: string) => readonly GoTemplateQuerySample[];
   /** Runs the queries that templates requested during rendering. Returns false if there were none. */
   answer: () => Promise<boolean>;

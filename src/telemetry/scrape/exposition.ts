@@ -27,7 +27,7 @@ const TAB = 9;
 const QUOTE = 34;
 const BACKSLASH = 92;
 
-/** Calls `reader` for each sample, in order. @throws ExpositionProblem with the line's number. */
+/** Calls `reader` for each sample, in order. @throws ExpositionParseError with the line's number. */
 export function parseExposition(text: string, isOpenMetrics: boolean, reader: ExpositionVisitor): void {
   let line = 0;
   let type = '';
@@ -154,7 +154,7 @@ function numberText(value: number): string {
   return text.includes('.') ? text : `${text}.0`;
 }
 
-/** Reads the labels from the text of a series, its name as `__name__`. @throws ExpositionProblem. */
+/** Reads the labels from the text of a series, its name as `__name__`. @throws ExpositionParseError. */
 export function parseExpositionLabels(series: string): Record<string, string> {
   const brace = series.indexOf('{');
   const name = (brace === -1 ? series : series.slice(0, brace)).trim();

@@ -43,7 +43,7 @@ export class ScrapedSeriesCache {
     this.kept = 0;
   }
 
-  /** Returns the stored form of a sample, or undefined when it is dropped. @throws ExpositionProblem beyond a limit. */
+  /** Returns the stored form of a sample, or undefined when it is dropped. @throws ExpositionParseError beyond a limit. */
   take(series: string, value: number, hasOwnTime: boolean): MetricSample | undefined {
     let known = this.#known.get(series);
     if (known === undefined) {

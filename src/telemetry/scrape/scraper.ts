@@ -145,7 +145,7 @@ class Followed {
 
   /**
    * Parses a page. Stores the samples that have their own timestamps, and returns the others. @throws
-   * ExpositionProblem.
+   * ExpositionParseError.
    */
   #read({ text, isOpenMetrics }: { text: string; isOpenMetrics: boolean }, atMs: number): MetricSample[] {
     const { honorTimestamps } = this.state.target;

@@ -39,7 +39,7 @@ export class SeriesBlockReader {
     this.#edges = isWorth ? edges : undefined;
   }
 
-  /** Finds the series of one metric, oldest block first. @throws DamagedBlock */
+  /** Finds the series of one metric, oldest block first. @throws DamagedSeriesBlockError */
   read(database: SeriesDatabase, { metric, ids, first, last }: Asked): SeriesOffsets[] {
     // A downsampled block covers a span of several storage windows. Any other block that starts before the first
     // requested window is too old.

@@ -183,7 +183,7 @@ function isEqual(code: Uint8Array, data: Uint8Array, from: number, to: number): 
   return true;
 }
 
-/** Reads all series. @throws DamagedBlock */
+/** Reads all series. @throws DamagedSeriesBlockError */
 export function readSeriesBlock(
   data: Uint8Array,
   pool: TimeColumnCache<BlockTimeColumn> = new TimeColumnCache(),
@@ -207,7 +207,7 @@ export function readSeriesBlock(
   return found;
 }
 
-/** Finds the series with these ids, which must be in ascending order. @throws DamagedBlock */
+/** Finds the series with these ids, which must be in ascending order. @throws DamagedSeriesBlockError */
 export function findSeriesInBlock(
   data: Uint8Array,
   ids: readonly number[],
@@ -217,7 +217,7 @@ export function findSeriesInBlock(
   return findSeriesOffsets(cursor, { ids, columns: readColumns(cursor, pool), hasLosses: false });
 }
 
-/** Reads the list of series that follows the columns. @throws DamagedBlock */
+/** Reads the list of series that follows the columns. @throws DamagedSeriesBlockError */
 export function findSeriesOffsets<C extends BlockTimeColumn>(
   cursor: BlockByteCursor,
   { ids, columns, hasLosses }: { ids: readonly number[]; columns: readonly C[]; hasLosses: boolean },

@@ -104,7 +104,7 @@ export class SeriesCatalog {
     return this.#byKey.values();
   }
 
-  /** Yields the matching series, grouped by metric and sorted by id. @throws SelectorProblem */
+  /** Yields the matching series, grouped by metric and sorted by id. @throws SeriesSelectorError */
   *select(matchers: readonly SeriesLabelMatcher[], fromMs: number, toMs: number): Generator<[string, CatalogSeries[]]> {
     const names = matchers
       .filter(({ name }) => name === '__name__')

@@ -8,7 +8,7 @@ const REMEMBERED_MAX = 100_000;
 /** Thrown when a regular expression of a selector is invalid or takes too long. */
 export class SeriesSelectorError extends Error {}
 
-/** Returns a predicate for the value of one label, where '' means a missing label. @throws SelectorProblem */
+/** Returns a predicate for the value of one label, where '' means a missing label. @throws SeriesSelectorError */
 export function compileSeriesLabelMatcher({ name, type, value }: SeriesLabelMatcher): (text: string) => boolean {
   if (type === '=') return (text) => text === value;
   if (type === '!=') return (text) => text !== value;
@@ -16,7 +16,7 @@ export function compileSeriesLabelMatcher({ name, type, value }: SeriesLabelMatc
   return type === '=~' ? fits : (text) => !fits(text);
 }
 
-/** Returns a predicate that is true if labels satisfy all matchers. @throws SelectorProblem */
+/** Returns a predicate that is true if labels satisfy all matchers. @throws SeriesSelectorError */
 export function compileSeriesLabelMatchers(matchers: readonly SeriesLabelMatcher[]): (labels: SeriesLabels) => boolean {
   const tests = matchers.map((matcher) => ({ name: matcher.name, fits: compileSeriesLabelMatcher(matcher) }));
   return (labels) => {

@@ -153,7 +153,7 @@ function readColumn(cursor: BlockByteCursor): BlockSummaryColumn {
   return { times, counts, gapsMs };
 }
 
-/** Finds the series with these ids, which must be in ascending order. @throws DamagedBlock */
+/** Finds the series with these ids, which must be in ascending order. @throws DamagedSeriesBlockError */
 export function findSeriesInBlockSummary(
   data: Uint8Array,
   ids: readonly number[],

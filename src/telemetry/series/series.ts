@@ -128,7 +128,7 @@ export interface SeriesSource {
   /**
    * Selects the samples with `fromMs` ≤ time ≤ `toMs`. With `edges`, samples that the caller does not need may be
    * omitted (see `counts`).
-   * @throws SelectorProblem for an invalid regular expression
+   * @throws SeriesSelectorError for an invalid regular expression
    */
   select(
     matchers: readonly SeriesLabelMatcher[],

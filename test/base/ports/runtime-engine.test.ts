@@ -112,7 +112,7 @@ onDocker("docker: wget in kontiki/demo honors its timeout, also when started by 
 });
 
 onDocker(
-  'docker: runOnceWithEngineLock runs slow work only once, and a holder that died does not block the others',
+  'docker: runOnceWithDockerLock runs slow work only once, and a holder that died does not block the others',
   async (t) => {
     const name = `kontiki-test-once-${process.pid}`;
     const images = createDockerImages(engine, memoryLog());

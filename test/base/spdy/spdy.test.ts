@@ -79,7 +79,7 @@ for (const [level, strategy] of [
   [9, constants.Z_HUFFMAN_ONLY],
   [9, constants.Z_RLE],
 ] as const) {
-  test(`SPDY: HeaderReader decodes headers that zlib compressed with level ${level} and strategy ${strategy}`, async (t) => {
+  test(`SPDY: SpdyHeaderReader decodes headers that zlib compressed with level ${level} and strategy ${strategy}`, async (t) => {
     const sent = Array.from({ length: 12 }, (_, i) => ({
       streamtype: i % 2 === 0 ? 'error' : 'data',
       port: String(8000 + i),
@@ -93,7 +93,7 @@ for (const [level, strategy] of [
   });
 }
 
-test('SPDY: zlib decodes the headers that HeaderWriter writes', async (t) => {
+test('SPDY: zlib decodes the headers that SpdyHeaderWriter writes', async (t) => {
   const writer = new SpdyHeaderWriter();
   const inflate = createInflate({ dictionary: SPDY_DICTIONARY });
   const got: Buffer[] = [];

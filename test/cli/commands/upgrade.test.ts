@@ -78,7 +78,7 @@ for (const [title, content, message] of refused)
     await t.throwsAsync(readRelease(path), { code: 'CLI_NO_RELEASE', message });
   });
 
-test("requireReleaseCanReadLog rejects a release that cannot read the node's command version", (t) => {
+test("requireReleaseCanReadRaftLog rejects a release that cannot read the node's command version", (t) => {
   const release: ReleaseFile = { path: 'x', form: 'executable', version: '0.1.0', commandVersionMax: 1 };
   const node = (commandVersion: number) =>
     ({ replica: { commandVersion } }) as Parameters<typeof requireReleaseCanReadRaftLog>[1];

@@ -18,7 +18,7 @@ test("logTail returns the last lines of a node's log, however long it is", (t) =
   t.is(readNodeLogTail(layout, 'n1').split('\n').length, 5);
 });
 
-test('runningPid treats an empty or stale pid file as no process, and rejects a malformed one', (t) => {
+test('runningNodePid treats an empty or stale pid file as no process, and rejects a malformed one', (t) => {
   writeFileSync(layout.pid('n2'), '');
   t.is(runningNodePid(layout, 'n2'), undefined);
   writeFileSync(layout.pid('n2'), '{"pid": 1, "started": "of another process"}');
@@ -39,7 +39,7 @@ test("parseUnitFromCgroups finds a process's systemd unit from its cgroup", (t) 
     t.is(parseUnitFromCgroups(none), undefined, none);
 });
 
-test('journalLine prefixes a log line with the syslog priority of its level', (t) => {
+test('withJournalPriority prefixes a log line with the syslog priority of its level', (t) => {
   t.is(withJournalPriority('12:03:44.120 WARN  raft: INFO\n'), '<4>12:03:44.120 WARN  raft: INFO\n');
   t.is(withJournalPriority('12:03:44.120 ERROR a: b\n').slice(0, 3), '<3>');
   t.is(withJournalPriority('something else\n').slice(0, 3), '<6>');

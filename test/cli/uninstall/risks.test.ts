@@ -21,7 +21,7 @@ const cases: [voters: string, silent: string, risk: RegExp | undefined][] = [
   ['b', '', /b is the last voter/],
 ];
 for (const [voters, silent, risk] of cases)
-  test(`quorumRisk: b ${risk ? 'may not' : 'may'} leave the voters ${voters} while '${silent}' are unresponsive`, (t) => {
+  test(`uninstallQuorumRisk: b ${risk ? 'may not' : 'may'} leave the voters ${voters} while '${silent}' are unresponsive`, (t) => {
     const names = voters.split('');
     const progress = Object.fromEntries(
       names.map((name) => [name, { lastContactMs: silent.includes(name) ? 60_000 : 0 }]),

@@ -134,7 +134,7 @@ test('the remote client saves watch changes to its list on disk, so they survive
   );
 });
 
-test('decodeLinkResponseHead returns a response head only once all of its bytes have arrived', (t) => {
+test('decodeAgentApiResponseHead returns a response head only once all of its bytes have arrived', (t) => {
   const bytes = new Uint8Array([...encodeAgentApiResponseHead({ status: 200, headers: { a: 'b' } }), 1, 2]);
   t.is(decodeAgentApiResponseHead(bytes.subarray(0, 3)), undefined);
   t.is(decodeAgentApiResponseHead(bytes.subarray(0, 20)), undefined);

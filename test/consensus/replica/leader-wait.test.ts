@@ -45,7 +45,7 @@ test('calls on a node without a quorum fail long before their deadline, and thei
   t.is(lonely!.replica.reads.local().get('lost'), undefined);
 });
 
-test('LeaderWait waits the full leaderWaitMs for an election while a majority is reachable', (t) => {
+test('RaftLeaderWaiter waits the full leaderWaitMs for an election while a majority is reachable', (t) => {
   const { clock, move } = byHand();
   const voters = ['n1', 'n2', 'n3'];
   const isQuorum = (isThere: (id: string) => boolean) => voters.filter(isThere).length >= 2;
@@ -69,7 +69,7 @@ test('LeaderWait waits the full leaderWaitMs for an election while a majority is
   t.false(isOver());
 });
 
-test('with long election timeouts, LeaderWait concludes that there is no majority after two timeouts without messages', (t) => {
+test('with long election timeouts, RaftLeaderWaiter concludes that there is no majority after two timeouts without messages', (t) => {
   const { clock, move } = byHand();
   const isQuorum = (isThere: (id: string) => boolean) => ['n1', 'n2', 'n3'].filter(isThere).length >= 2;
   const leaderWait = new RaftLeaderWaiter({
@@ -90,7 +90,7 @@ test('with long election timeouts, LeaderWait concludes that there is no majorit
   t.true(isOver());
 });
 
-test('LeaderWait honors a leaderWaitMs that is shorter than its default wait', (t) => {
+test('RaftLeaderWaiter honors a leaderWaitMs that is shorter than its default wait', (t) => {
   const { clock, move } = byHand();
   const leaderWait = new RaftLeaderWaiter({
     clock,

@@ -39,7 +39,7 @@ test('a pending read and a later read both fail with REPLICA_STOPPED when the re
   await t.throwsAsync(reads.confirm({ type: 'linearizable' }, { deadlineMs: 1000 }), { code: 'REPLICA_STOPPED' });
 });
 
-test('at most READ_ROUNDS_MAX ReadIndex rounds are in flight, however many reads wait for an unresponsive leader', async (t) => {
+test('at most READ_INDEX_ROUNDS_MAX ReadIndex rounds are in flight, however many reads wait for an unresponsive leader', async (t) => {
   const { world, seen, reads } = silent();
   for (let at = 0; at < 20; at++) {
     reads.confirm({ type: 'linearizable' }, { deadlineMs: 60_000 }).catch(() => undefined);

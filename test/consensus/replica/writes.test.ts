@@ -157,7 +157,7 @@ for (const [what, count, most] of [
   });
 }
 
-test('a writer rejects calls beyond QUEUE_CALLS_MAX with REPLICA_OVERLOADED', async (t) => {
+test('a writer rejects calls beyond PROPOSAL_QUEUE_CALLS_MAX with REPLICA_OVERLOADED', async (t) => {
   const { proposals, call, applied } = await open();
   applied(1);
   await call;
@@ -179,7 +179,7 @@ test('a small write, such as a heartbeat, is accepted while large ones fill the 
   await t.throwsAsync(small, { code: 'REPLICA_STOPPED' });
 });
 
-test('the writes of one event-loop turn are sent as one batch, up to ITEM_TRANSACTIONS_MAX transactions', async (t) => {
+test('the writes of one event-loop turn are sent as one batch, up to BATCH_ITEM_TRANSACTIONS_MAX transactions', async (t) => {
   const { world, sent, proposals, call, applied } = await open();
   applied(1);
   await call;

@@ -374,7 +374,7 @@ test("reading a list page at a past revision examines only the page's keys and l
   t.true(looks.count < 100, `${looks.count} keys were looked at`);
 });
 
-test('adding and removing a thousand ranges in a WatchIndex is not quadratic', (t) => {
+test('adding and removing a thousand ranges in a WatchRangeIndex is not quadratic', (t) => {
   const RANGES = 1000;
   const looks = { count: 0 };
   const index = new WatchRangeIndex<{ from: string; to: string }>();
@@ -410,7 +410,7 @@ test('one event object serves all watches of overlapping ranges', async (t) => {
   t.true(got.every((events) => events === undefined || events[0] === got[0]![0]));
 });
 
-test('property: WatchIndex finds exactly the ranges that contain a key, as ranges are added and removed', (t) => {
+test('property: WatchRangeIndex finds exactly the ranges that contain a key, as ranges are added and removed', (t) => {
   const letter = fc.constantFrom('', 'a', 'b', 'c', 'd', 'e', 'f');
   const range = fc.record({ from: letter, to: letter, stays: fc.boolean() });
   fc.assert(

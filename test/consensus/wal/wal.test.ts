@@ -406,7 +406,7 @@ test('saveSnapshot rejects and discards data that does not match the offered che
   t.false((await lab.run(lab.disk.list('wal'))).some((name) => name.startsWith('partial-')));
 });
 
-test('mendSnapshotFile repairs a flipped bit in a block header of a snapshot file', async (t) => {
+test('repairSnapshotFile repairs a flipped bit in a block header of a snapshot file', async (t) => {
   const { disk, run } = createLab();
   const sizes = [256 * 1024, 256 * 1024, 1000];
   const blocks = sizes.map((size, n) => new Uint8Array(size).map((_, i) => i * 7 + n));

@@ -67,7 +67,7 @@ function elementsOf(table: ServiceNftTable): string[] {
 const unnumbered = (elements: Iterable<string>): string[] =>
   [...elements].map((element) => element.replace(/^(n?(?:ep|pick) .*)\. \d+: /, '$1: ')).toSorted();
 
-/** Builds the table with `ServiceTable.steps`, which yields so that other work can run in between. */
+/** Builds the table with `ServiceNftTable.steps`, which yields so that other work can run in between. */
 function sliced(t: ExecutionContext, services: DataplaneServicePort[]): ServiceNftTable {
   const work = ServiceNftTable.steps(services, isPod);
   for (let steps = 0; ; steps += 1) {

@@ -42,7 +42,7 @@ test('on a disk that is always slow, no fsync blocks the event loop', (t) => {
   t.is(ran(every(1, 2000)).share, 0);
 });
 
-test('thread pool delays on a busy machine do not make SyncPace treat a fast disk as slow', (t) => {
+test('thread pool delays on a busy machine do not make DiskSyncPacer treat a fast disk as slow', (t) => {
   const pace = new DiskSyncPacer();
   for (let i = 0; i < 40; i += 1) pace.pooled(i % 2 === 0 ? 2 : 9);
   t.true(pace.inPlace);

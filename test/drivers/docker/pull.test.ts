@@ -19,5 +19,5 @@ for (const [line, want] of [
   [{ error: '', errorDetail: null }, undefined],
   [null, undefined],
 ] as const)
-  test(`docker: progressLineError classifies ${JSON.stringify(line)} in a pull's progress stream`, (t) =>
+  test(`docker: imagePullProgressError classifies ${JSON.stringify(line)} in a pull's progress stream`, (t) =>
     t.is(imagePullProgressError(line), want));

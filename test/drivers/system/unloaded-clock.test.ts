@@ -21,7 +21,7 @@ function cpuMsOf(pid: string): number {
   return 10 * (Number(fields[13]) + Number(fields[14]));
 }
 
-test('UnloadedClock counts only the CPU time that a child process gets on a contended CPU', async (t) => {
+test('CpuWaitExcludingClock counts only the CPU time that a child process gets on a contended CPU', async (t) => {
   await shell(t, 'for i in 1 2 3; do (while :; do :; done) & done; echo; wait');
   const { pid, line: child } = await shell(t, '(while :; do :; done) & echo $!; wait');
   const clock = new CpuWaitExcludingClock(() => [pid], 100);
@@ -29,7 +29,7 @@ test('UnloadedClock counts only the CPU time that a child process gets on a cont
   t.true(clock.read() <= cpuMsOf(child) + cpuMsOf(String(pid)));
 });
 
-test('UnloadedClock advances while the process sleeps', async (t) => {
+test('CpuWaitExcludingClock advances while the process sleeps', async (t) => {
   const { pid } = await shell(t, 'echo; exec sleep 600');
   const clock = new CpuWaitExcludingClock(() => [pid], 100);
   while (clock.read() < 200) await sleep(20);

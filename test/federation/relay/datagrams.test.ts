@@ -9,7 +9,7 @@ import { type RelayConnection, RelayUdpListener } from '#src/federation/relay/da
 
 const HOST = '127.0.0.1';
 
-test('a DatagramOutlet that is closed while it dials another cluster destroys the late connection', async (t) => {
+test('a RelayUdpListener that is closed while it dials another cluster destroys the late connection', async (t) => {
   const asked = Promise.withResolvers<void>();
   const dialled = Promise.withResolvers<RelayConnection | undefined>();
   const outlet = new RelayUdpListener({

@@ -25,14 +25,14 @@ const exported = (second: number, more: Partial<ServiceExportRecord> = {}): Serv
 });
 const merged = (some: Record<string, ServiceExportRecord>) => mergeServiceExports(new Map(Object.entries(some)));
 
-test('mergeExports merges identical exports into one Service without conflicts', (t) => {
+test('mergeServiceExports merges identical exports into one Service without conflicts', (t) => {
   const all = merged({ b: exported(2), a: exported(1, { ready: 0 }) });
   t.deepEqual(all.clusters, ['a', 'b']);
   t.deepEqual(all.conflicts, []);
   t.deepEqual(all.behind.get('TCP/80'), ['b'], 'only where something answers');
 });
 
-test('mergeExports unites the ports, and on a PortConflict keeps the port of the oldest export', (t) => {
+test('mergeServiceExports unites the ports, and on a PortConflict keeps the port of the oldest export', (t) => {
   const young = exported(2, { ports: [port('http', 8080), port('admin', 90)] });
   const all = merged({ a: young, b: exported(1) });
   t.deepEqual(all.ports, [port('http', 80), port('admin', 90)]);
@@ -40,7 +40,7 @@ test('mergeExports unites the ports, and on a PortConflict keeps the port of the
   t.deepEqual(all.conflicts, ['PortConflict']);
 });
 
-test('mergeExports takes conflicting type, session affinity and labels from the oldest export and reports the conflicts', (t) => {
+test('mergeServiceExports takes conflicting type, session affinity and labels from the oldest export and reports the conflicts', (t) => {
   const all = merged({
     a: exported(2, { type: 'Headless', sessionAffinity: 'ClientIP', labels: { x: '1' } }),
     b: exported(1),
@@ -50,7 +50,7 @@ test('mergeExports takes conflicting type, session affinity and labels from the 
   t.deepEqual(all.conflicts, ['TypeConflict', 'SessionAffinityConflict', 'LabelsConflict']);
 });
 
-test('invalidExportReason rejects a missing or ExternalName Service, and exportOf omits target and node ports', (t) => {
+test('invalidServiceExportReason rejects a missing or ExternalName Service, and exportOf omits target and node ports', (t) => {
   const service = (spec: object): Service => ({ metadata: { name: 'web' }, spec }) as Service;
   t.is(invalidServiceExportReason(undefined), 'NoService');
   t.is(invalidServiceExportReason(service({ type: 'ExternalName' })), 'InvalidServiceType');

@@ -4,13 +4,13 @@ import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { appendPropagatedEdit } from '#src/federation/workloads/edit-log.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
-test('appendEdit collapses repeated edits of the same field into one edit', (t) => {
+test('appendPropagatedEdit collapses repeated edits of the same field into one edit', (t) => {
   let edits: object[] = [{ spec: { paused: true } }];
   for (let replicas = 1; replicas <= 100; replicas += 1) edits = appendPropagatedEdit(edits, { spec: { replicas } });
   t.deepEqual(edits, [{ spec: { paused: true } }, { spec: { replicas: 100 } }]);
 });
 
-test('the edits that appendEdit keeps give the same result as applying all edits', (t) => {
+test('the edits that appendPropagatedEdit keeps give the same result as applying all edits', (t) => {
   const random = createPrng(5);
   const value = (depth: number): unknown => {
     const draw = random.below(depth === 0 ? 2 : 5);

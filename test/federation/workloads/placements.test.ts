@@ -128,7 +128,7 @@ test('replicas that a user added in one cluster keep running there until their r
   t.deepEqual(plan(moving, { a: 2, b: 5 }).shares, { a: { replicas: 2 }, b: { replicas: 4 } });
 });
 
-test("keptReplicas exceeds a cluster's share only while some replicas are not placed yet, regardless of generations", (t) => {
+test("replicasKeptInCluster exceeds a cluster's share only while some replicas are not placed yet, regardless of generations", (t) => {
   const placement = { generation: 5, shares: { a: { replicas: 2 }, b: { replicas: 2 } }, reason: 'Success' } as const;
   t.is(replicasKeptInCluster({ ...deployment(4), generation: 6 }, placement, 'a', 3), 2);
   t.is(replicasKeptInCluster({ ...deployment(5), generation: 6 }, placement, 'a', 4), 3);

@@ -166,7 +166,7 @@ for (const [title, finding, level, says] of cases)
     t.regex(`${measured} ${effect} ${remedy}`, says);
   });
 
-test('poorLinksOf reports each node whose links lose packets once, and does not blame the links of a busy leader', (t) => {
+test('describeLossyPeerLinks reports each node whose links lose packets once, and does not blame the links of a busy leader', (t) => {
   const peer = (name: string, late: number) => ({ name, address: '', connected: true, answers: 60, late });
   const nodes = [
     { name: 'a', peers: [peer('b', 9), peer('c.2', 12)] },
@@ -209,7 +209,7 @@ test('the peer port check is ok for an open port even if this process was paused
   t.is((await looked).level, 'ok');
 });
 
-test('examineMachine reports a check that cannot be measured and still runs the other checks', async (t) => {
+test('diagnoseHost reports a check that cannot be measured and still runs the other checks', async (t) => {
   const config = { runtime: 'process', tunnel: 'auto', electionMs: 300 } as const;
   const findings = await diagnoseHost({ data: '/nowhere', config, limited: '' });
   t.regex(findings.find(({ check }) => check === 'disk-sync')?.measured ?? '', /could not be measured: ENOENT/);

@@ -84,7 +84,7 @@ test("on a stopped node's disk, all entries count as committed for a single vote
 /** Flips a bit in a log entry. Each entry is a batch in its own sector, after the header and the first hard state. */
 const damage = (lab: Lab, index: number): void => lab.disk.flipBit(SEGMENT, (index + 1) * 512 + 30);
 
-test('readStoppedNodeLog returns a damaged log up to the damage, even when the latest vote may be lost', async (t) => {
+test('readStoppedNodeRaftLog returns a damaged log up to the damage, even when the latest vote may be lost', async (t) => {
   for (const index of [5, 9]) {
     const lab = await written({ last: 9 });
     damage(lab, index);

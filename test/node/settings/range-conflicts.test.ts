@@ -4,7 +4,7 @@ import { addressRangeConflicts } from '#src/node/settings/range-conflicts.ts';
 
 const LAN = ['192.168.1.7/24', '10.9.0.3/8'];
 
-test('rangeConflicts accepts Pod and Service ranges that do not overlap', (t) => {
+test('addressRangeConflicts accepts Pod and Service ranges that do not overlap', (t) => {
   const apart = { pods: '172.20.0.0/16', services: '172.21.0.0/16' };
   t.deepEqual(addressRangeConflicts(apart, LAN), { wrong: [], doubtful: [] });
 });

@@ -30,7 +30,7 @@ for (const [link, want] of [
   ['mailto:a@example.com', 'mailto:a@example.com'],
   ['data:image/png;base64,AA==', 'data:image/png;base64,AA=='],
 ] as const) {
-  test(`rewriteLink turns ${link} into ${want}`, (t) => t.is(rewriteProxiedLink(link, ADDRESS), want));
+  test(`rewriteProxiedLink turns ${link} into ${want}`, (t) => t.is(rewriteProxiedLink(link, ADDRESS), want));
 }
 
 const PAGE = `<!DOCTYPE html><HTML manifest=/m><head><title><a href="/title"></title>
@@ -53,10 +53,10 @@ function through(page: Buffer, cuts: number[]): string {
   return Buffer.concat([...parts, links.end()]).toString();
 }
 
-test('LinkRewriter changes only the HTML attributes that hold links', (t) =>
+test('HtmlLinkRewriter changes only the HTML attributes that hold links', (t) =>
   t.is(through(Buffer.from(PAGE), []), REWRITTEN));
 
-test('LinkRewriter gives the same output however the page is split into chunks', (t) => {
+test('HtmlLinkRewriter gives the same output however the page is split into chunks', (t) => {
   const page = Buffer.from(PAGE);
   const cuts = fc.array(fc.nat(page.length), { maxLength: 40 });
   fc.assert(
@@ -66,7 +66,7 @@ test('LinkRewriter gives the same output however the page is split into chunks',
   t.pass();
 });
 
-test('LinkRewriter passes bytes that are not HTML through unchanged', (t) => {
+test('HtmlLinkRewriter passes bytes that are not HTML through unchanged', (t) => {
   const junk = fc
     .uint8Array({ maxLength: 300 })
     .map((bytes) => Buffer.from(bytes.map((byte) => (byte % 3 === 0 ? 0x3c : byte))));

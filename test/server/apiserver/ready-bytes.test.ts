@@ -174,7 +174,7 @@ for (const [name, example] of Object.entries(KIND_EXAMPLES)) {
   });
 }
 
-test('skimLabels finds the labels whatever other fields the metadata has', (t) => {
+test('scanStoredLabels finds the labels whatever other fields the metadata has', (t) => {
   fc.assert(
     fc.property(
       fc.dictionary(fc.string(), fc.jsonValue(), { maxKeys: 4 }),
@@ -206,7 +206,7 @@ test('skimLabels finds the labels whatever other fields the metadata has', (t) =
   );
 });
 
-test('skimLabels and skimMetadata give up on bytes that are not in the stored layout, so that they are decoded instead', (t) => {
+test('scanStoredLabels and scanMetadataBytes give up on bytes that are not in the stored layout, so that they are decoded instead', (t) => {
   const bytes = new TextEncoder().encode('{"metadata": {"labels": {"a": "b"}, "resourceVersion": "7"}}');
   const at = { bytes, revisionAt: 57, revisionLength: 1, modRevision: 7, createRevision: 7 };
   t.deepEqual(scanStoredLabels({ ...at, revisionAt: 20 }), { known: false });

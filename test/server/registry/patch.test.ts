@@ -113,7 +113,7 @@ const untyped: [unknown, string[]][] = [
   [{ metadata: { name: 'x', creationTimestamp: null }, spec: { template: { spec: {} } } }, []],
 ];
 for (const [value, problems] of untyped)
-  test(`applyConfigurationProblems checks an apply configuration against its schema: ${JSON.stringify(value)}`, (t) => {
+  test(`validateApplyConfiguration checks an apply configuration against its schema: ${JSON.stringify(value)}`, (t) => {
     t.deepEqual(validateApplyConfiguration(value, DEPLOYMENT), problems);
   });
 

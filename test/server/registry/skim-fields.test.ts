@@ -154,14 +154,14 @@ for (const [fieldSelector, labelSelector, want] of [
   });
 }
 
-test("createFieldSkimmer does not match a field's text inside a string or at a deeper level", (t) => {
+test("createRawBytesFieldMatcher does not match a field's text inside a string or at a deeper level", (t) => {
   const skim = createRawBytesFieldMatcher(parseFieldSelector(PODS, 'spec.nodeName=n1'));
   t.false(skim(stored(pod('n2'))));
   const deeper = { ...pod('n2'), status: { nodeName: 'n1', spec: { nodeName: 'n1' } } } as KubeObject;
   t.false(skim(stored(deeper)));
 });
 
-test('createFieldSkimmer gives up on bytes that are not in the stored layout, so that they are decoded instead', (t) => {
+test('createRawBytesFieldMatcher gives up on bytes that are not in the stored layout, so that they are decoded instead', (t) => {
   const bytes = new TextEncoder().encode('{"spec": {"nodeName": "n1"} , "status":{"nodeName":"n1"}}');
   const value: StoredValue = { bytes, revisionAt: 0, revisionLength: 1, modRevision: 7, createRevision: 7 };
   t.is(createRawBytesFieldMatcher(parseFieldSelector(PODS, 'spec.nodeName=n1'))(value), undefined);

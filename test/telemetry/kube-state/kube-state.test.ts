@@ -40,7 +40,7 @@ const pod = (phase: string, waiting?: string) =>
     },
   }) as unknown as KubeObject;
 
-test("KubeState reports a Pod's node, owner, phase, requests and containers, and marks outdated series as stale", (t) => {
+test("KubeStateMetrics reports a Pod's node, owner, phase, requests and containers, and marks outdated series as stale", (t) => {
   const state = new KubeStateMetrics({ job: 'kube-state-metrics' });
   state.take({ resource: 'pods', key: 'shop/web-1', object: pod('Running') });
   const first = told(state);
@@ -193,7 +193,7 @@ const rows: [string, object, Record<string, number>][] = [
 ];
 
 for (const [resource, object, want] of rows)
-  test(`KubeState reports ${resource} under the metric names of kube-state-metrics`, (t) => {
+  test(`KubeStateMetrics reports ${resource} under the metric names of kube-state-metrics`, (t) => {
     const state = new KubeStateMetrics({ job: 'kube-state-metrics' });
     state.take({ resource, key: 'x', object: object as KubeObject });
     const found = told(state);
@@ -270,7 +270,7 @@ const FULL: Record<string, object> = {
   storageclasses: { provisioner: 'p' },
 };
 
-test('KubeState registers type and help for exactly the series that it can produce, before any object exists', (t) => {
+test('KubeStateMetrics registers type and help for exactly the series that it can produce, before any object exists', (t) => {
   const explained = new Map<string, { type?: string; help?: string }>();
   const state = new KubeStateMetrics({ job: 'kube-state-metrics' }, (name, about) => explained.set(name, about));
   t.deepEqual(explained.get('kube_pod_info'), { type: 'gauge', help: 'Facts about a Pod, as labels' });
@@ -281,7 +281,7 @@ test('KubeState registers type and help for exactly the series that it can produ
   t.deepEqual([...explained.keys()].toSorted(), [...names].toSorted());
 });
 
-test('above its series limit, KubeState keeps Nodes and failing Pods, reports what it omits, and recovers when there is space', (t) => {
+test('above its series limit, KubeStateMetrics keeps Nodes and failing Pods, reports what it omits, and recovers when there is space', (t) => {
   const state = new KubeStateMetrics({}, undefined, 100);
   const take = (name: string, object?: KubeObject): void =>
     state.take({ resource: 'pods', key: name, ...(object && { object: { ...object, metadata: { name } } }) });

@@ -380,7 +380,7 @@ test('after a cluster restore, a volume without a record gets one from its copie
   t.like(records.local().records, [{ id: 'younger', isFound: true, bytes: GB, copies: [{ node: 'a' }] }, undefined]);
 });
 
-test('describeLossWithNode lists the volumes and snapshots of a leaving node that no confirmed copy on another node has', (t) => {
+test('describeVolumeLossIfNodeLeaves lists the volumes and snapshots of a leaving node that no confirmed copy on another node has', (t) => {
   const record = { ...FREE, snapshots, formatted: true, revision: 1 };
   const roomWith = (copy: typeof FACTS | object): NodeStorageReport => ({
     freeBytes: 0,

@@ -33,7 +33,7 @@ export interface ProxyResponseHead {
 }
 
 export interface ClientCertificateInfo {
-  /** The `id` of the ClientTrust under which the certificate was requested. */
+  /** The `id` of the MutualTlsSettings under which the certificate was requested. */
   trust: string;
   /** The verification result, as in nginx: `SUCCESS`, `NONE`, or `FAILED:` and the reason. */
   verdict: string;

@@ -39,7 +39,7 @@ for (const [said, want, isAway] of [
   ['write /var/lib/docker/tmp/x: no space left on device', /free disk space on node n1/, false],
   ['manifest for registry.example.com/team/app:1 not found: manifest unknown', /has no such name or tag/, false],
 ] as const)
-  test(`imageRemedy gives advice for the pull error: ${said.slice(0, 60)}`, (t) => {
+  test(`imagePullRemedy gives advice for the pull error: ${said.slice(0, 60)}`, (t) => {
     t.regex(
       imagePullRemedy(`Back-off pulling image "${image}": ErrImagePull: ${said}`, { image, node: 'n1' }) ?? '',
       want,
@@ -47,7 +47,7 @@ for (const [said, want, isAway] of [
     t.is(isRegistryUnavailable(said), isAway);
   });
 
-test('imageRemedy gives no advice for an unknown pull error, even if the image name contains a known error keyword', (t) => {
+test('imagePullRemedy gives no advice for an unknown pull error, even if the image name contains a known error keyword', (t) => {
   for (const said of ['', 'unexpected EOF', 'mkdir /var/lib/docker/tmp: permission denied'])
     t.is(imagePullRemedy(said, { image, node: 'n1' }), undefined, said);
   t.is(
@@ -74,7 +74,7 @@ for (const [reason, message, want] of [
   ['OOMKilled', '', /^it ran out of memory/],
   ['Error', 'executable file not found', /^`kubectl logs web --previous`/],
 ] as const)
-  test(`startRemedy gives advice for a container that does not start: ${reason} ${message}`, (t) => {
+  test(`containerStartRemedy gives advice for a container that does not start: ${reason} ${message}`, (t) => {
     const states = /^(Create|Run)/.test(reason)
       ? { state: { waiting: { reason, message } } }
       : {
