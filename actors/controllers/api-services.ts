@@ -82,7 +82,7 @@ export function createApiServiceController(context: ControllerContext): ControlL
   const judge = async (service: ApiServiceObject, term: number): Promise<void> => {
     const condition = checkServiceEndpoints(service) ?? (await answerOf(service));
     // The server may come up or go down without a change to any object.
-    loop.lookAfter(
+    loop.enqueueAfter(
       service.metadata?.name ?? '',
       condition.status === 'True' ? API_SERVICE_RECHECK_MS : API_SERVICE_RETRY_MS,
     );
@@ -137,10 +137,10 @@ export function createApiServiceController(context: ControllerContext): ControlL
   const behind = (place: string | undefined): void => {
     for (const service of services.list()) {
       const { namespace = '', name = '' } = service.spec?.service ?? {};
-      if (name !== '' && `${namespace}/${name}` === place) loop.look(nameOf(service));
+      if (name !== '' && `${namespace}/${name}` === place) loop.enqueue(nameOf(service));
     }
   };
-  services.onChange((_type, service) => loop.look(nameOf(service)));
+  services.onChange((_type, service) => loop.enqueue(nameOf(service)));
   informers.whole(CUSTOM_RESOURCE_DEFINITIONS).onChange(() => loop.refresh());
   informers.services.onChange((_type, service) => behind(objectCacheKey(service)));
   informers.endpointSlices.onChange((_type, slice) => behind(indexByService(slice)[0]));

@@ -82,7 +82,7 @@ export function createDisruptionController(context: ControllerContext): ControlL
     const disruptedPods = stillDisrupted(budget, pods, clock.wallMs());
     // Recheck the budget when the recorded eviction times out. A Pod that has not been deleted by then is assumed to
     // stay.
-    if (disruptedPods !== undefined) loop.lookAfter(key, DISRUPTED_POD_TIMEOUT_MS);
+    if (disruptedPods !== undefined) loop.enqueueAfter(key, DISRUPTED_POD_TIMEOUT_MS);
     const status = {
       ...statusOf(budget, counted, formatTime(clock.wallMs())),
       ...(disruptedPods && { disruptedPods }),
@@ -127,22 +127,22 @@ export function createDisruptionController(context: ControllerContext): ControlL
   };
 
   const loop = createKeyedLoop(context, { name: 'disruption', keys: () => budgets.list().map(objectCacheKey), handle });
-  const lookIn = (namespace: string | undefined): void => {
-    for (const budget of budgets.byIndex(BY_NAMESPACE_INDEX, namespace ?? '')) loop.look(objectCacheKey(budget));
+  const enqueueNamespace = (namespace: string | undefined): void => {
+    for (const budget of budgets.byIndex(BY_NAMESPACE_INDEX, namespace ?? '')) loop.enqueue(objectCacheKey(budget));
   };
-  budgets.onChange((_type, budget) => loop.look(objectCacheKey(budget)));
+  budgets.onChange((_type, budget) => loop.enqueue(objectCacheKey(budget)));
   informers.pods.onChange((type, pod, previous) => {
     if (type === 'MODIFIED' && previous !== undefined && countsTheSame(pod, previous)) return;
     for (const budget of budgets.byIndex(BY_NAMESPACE_INDEX, pod.metadata.namespace ?? '')) {
       const matcher = matcherOf(budget);
       if ([pod, previous].some((one) => one !== undefined && matcher.matches(one.metadata.labels)))
-        loop.look(objectCacheKey(budget));
+        loop.enqueue(objectCacheKey(budget));
     }
   });
   for (const owners of Object.values(OWNERS))
     informers.whole<Scaled>(owners).onChange((type, owner, previous) => {
       const isSame = type === 'MODIFIED' && previous !== undefined && sizeOf(owner) === sizeOf(previous);
-      if (!isSame) lookIn(owner.metadata?.namespace);
+      if (!isSame) enqueueNamespace(owner.metadata?.namespace);
     });
   return loop;
 }

@@ -29,12 +29,12 @@ export interface ControlLoop {
 
 export interface KeyedControlLoop extends ControlLoop {
   /** Enqueues a key for reconciling because something about it changed. On a follower it does nothing. */
-  look(key: string): void;
+  enqueue(key: string): void;
   /**
    * Enqueues a key after a delay, regardless of reconciles in between. A later call for the same key replaces the
    * timer.
    */
-  lookAfter(key: string, delayMs: number): void;
+  enqueueAfter(key: string, delayMs: number): void;
   refresh(): void;
 }
 
@@ -72,7 +72,7 @@ export function createKeyedLoop(context: ControllerContext, parts: KeyedControlL
       }
     },
   });
-  const look = (key: string): void => {
+  const enqueue = (key: string): void => {
     if (term > 0) queue.add(key);
   };
   const refresh = (): void => {
@@ -82,14 +82,14 @@ export function createKeyedLoop(context: ControllerContext, parts: KeyedControlL
     });
   };
   return {
-    look,
+    enqueue,
     refresh,
-    lookAfter(key, delayMs) {
+    enqueueAfter(key, delayMs) {
       if (term === 0) return;
       timers.get(key)?.cancel();
       const due = (): void => {
         timers.delete(key);
-        look(key);
+        enqueue(key);
       };
       timers.set(key, clock.after(delayMs, due));
     },
@@ -118,7 +118,7 @@ export function createSweepLoop(
   let office = 0;
   const loop = createLoop({
     clock,
-    look: () => sweep(office),
+    run: () => sweep(office),
     pauseMs: config.sweepMs,
     failed: (error) =>
       log.warn('a sweep failed; the next one tries again', { sweep: name, error: errorMessageOf(error) }),

@@ -118,7 +118,7 @@ function controllerOf<T extends KubeObject, Input, I extends ActorIntent>(
             return evaluate(definition.observe(object, informers, config), { ...readClock(), failure });
           },
           observed: (key, facts) => notes.record(key, find(key), facts?.notes),
-          perform: performerOf(definition, { context, find, lookAgain: (key) => host.changed(key) }),
+          perform: performerOf(definition, { context, find, requeue: (key) => host.changed(key) }),
         },
         clock,
         log,
@@ -145,9 +145,9 @@ function controllerOf<T extends KubeObject, Input, I extends ActorIntent>(
 
 function performerOf<T extends KubeObject, Input, I extends ActorIntent>(
   definition: Definition<T, Input, I>,
-  with_: { context: ControllerContext; find: (key: string) => T | undefined; lookAgain: (key: string) => void },
+  with_: { context: ControllerContext; find: (key: string) => T | undefined; requeue: (key: string) => void },
 ): ActorKind<I>['perform'] {
-  const { context, find, lookAgain } = with_;
+  const { context, find, requeue: lookAgain } = with_;
   const { resource } = definition;
   const performers = definition.perform as unknown as Record<
     string,
@@ -161,7 +161,7 @@ function performerOf<T extends KubeObject, Input, I extends ActorIntent>(
       context,
       object,
       reconcile,
-      lookAgain: () => lookAgain(key),
+      requeue: () => lookAgain(key),
     });
     if (intent.kind === 'writeStatus') {
       await act.write([buildStatusWrite(resource, object, (intent as WriteStatusIntent).status)]);

@@ -47,14 +47,14 @@ export function createCrdCleanupController(context: ControllerContext): ControlL
     const left = await empty(definition, term);
     if (left > 0) {
       await writeStatus(definition, left, term);
-      loop.lookAfter(name, CRD_CLEANUP_RECHECK_MS);
+      loop.enqueueAfter(name, CRD_CLEANUP_RECHECK_MS);
       return;
     }
     places.delete(name);
     // Once the kind is no longer served, the garbage collector cannot detect that an owner of that kind was deleted.
     const waitedMs = clock.monotonicMs() - emptySinceMs.getOrInsert(name, clock.monotonicMs());
     if (waitedMs < CRD_DEPENDENTS_WAIT_MS && hasDependents(kindsOf(definition))) {
-      loop.lookAfter(name, Math.max(DEPENDENTS_AGAIN_MS, waitedMs / 2));
+      loop.enqueueAfter(name, Math.max(DEPENDENTS_AGAIN_MS, waitedMs / 2));
       return;
     }
     const rest = finalizers.filter((finalizer) => finalizer !== CRD_CLEANUP_FINALIZER);
@@ -119,7 +119,7 @@ export function createCrdCleanupController(context: ControllerContext): ControlL
   });
   definitions.onChange((type, { metadata }) => {
     if (type === 'DELETED') emptySinceMs.delete(metadata?.name ?? '');
-    else if (metadata?.deletionTimestamp !== undefined) loop.look(metadata.name ?? '');
+    else if (metadata?.deletionTimestamp !== undefined) loop.enqueue(metadata.name ?? '');
   });
   return loop;
 }

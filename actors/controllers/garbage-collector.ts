@@ -32,13 +32,13 @@ export function collectGarbage(context: ControllerContext): ControlLoop {
   const graph = new OwnerGraph((object, previous, isGone) => {
     const { uid = '', ownerReferences = [] } = object.metadata ?? {};
     if (isGone) {
-      for (const dependent of graph.dependentsOf(uid)) loop.look(dependent);
+      for (const dependent of graph.dependentsOf(uid)) loop.enqueue(dependent);
       // An owner that is being deleted in the foreground may have been waiting for this object.
-      for (const owner of ownerReferences) loop.look(owner.uid);
+      for (const owner of ownerReferences) loop.enqueue(owner.uid);
     } else if (concerns(object, previous)) {
-      loop.look(uid);
+      loop.enqueue(uid);
       // An owner that is being deleted in the foreground may no longer be blocked by this object.
-      for (const owner of previous?.metadata?.ownerReferences ?? []) loop.look(owner.uid);
+      for (const owner of previous?.metadata?.ownerReferences ?? []) loop.enqueue(owner.uid);
     }
   });
   const onForeign = foreignOwners(context);
@@ -64,7 +64,7 @@ export function collectGarbage(context: ControllerContext): ControlLoop {
       const known = graph.get(uid);
       if (known === undefined) return;
       const isEnding = known.object.metadata?.deletionTimestamp !== undefined;
-      if (isEnding && mayMissDependents()) loop.lookAfter(uid, CUSTOM_AGAIN_MS);
+      if (isEnding && mayMissDependents()) loop.enqueueAfter(uid, CUSTOM_AGAIN_MS);
       else if (isEnding) {
         await seen();
         const ending = graph.get(uid);
@@ -74,7 +74,7 @@ export function collectGarbage(context: ControllerContext): ControlLoop {
     outdated: ['NotFound'],
   });
   const seen = allSeen(context);
-  const collector = new Collector({ context, graph, owners, seen, look: (uid) => loop.look(uid) });
+  const collector = new Collector({ context, graph, owners, seen, enqueue: (uid) => loop.enqueue(uid) });
   for (const { kind, informer } of informers.collected) graph.follow(kind, informer);
   informers.custom.follow((kind, informer) => graph.follow(kind, informer));
   return {
@@ -130,13 +130,13 @@ class Collector {
     graph: OwnerGraph;
     owners: OwnerStates;
     seen: () => Promise<void>;
-    look: (uid: string) => void;
+    enqueue: (uid: string) => void;
   }) {
     this.#context = from.context;
     this.#graph = from.graph;
     this.#owners = from.owners;
     this.#seen = from.seen;
-    this.#enqueue = from.look;
+    this.#enqueue = from.enqueue;
   }
 
   async handle(known: GraphEntry, term: number): Promise<void> {
@@ -187,17 +187,17 @@ class Collector {
   async #finishForeground(known: GraphEntry, term: number): Promise<void> {
     const { uid = '', finalizers = [] } = known.object.metadata ?? {};
     const dependents = [...this.#graph.dependentsOf(uid)].flatMap((dependent) => this.#graph.get(dependent) ?? []);
-    const look = ({ object }: GraphEntry): void => this.#enqueue(object.metadata?.uid ?? '');
+    const enqueue = ({ object }: GraphEntry): void => this.#enqueue(object.metadata?.uid ?? '');
     const blocks = ({ object }: GraphEntry): boolean =>
       object.metadata?.ownerReferences?.find((owner) => owner.uid === uid)?.blockOwnerDeletion === true;
-    if (dependents.some(blocks)) return dependents.forEach(look);
+    if (dependents.some(blocks)) return dependents.forEach(enqueue);
     // Remove the finalizer last: another finalizer may keep the owner alive, and a new leader would then not know that
     // its dependents must be deleted.
     const judge = (dependent: GraphEntry): Promise<void> =>
       this.#checkOwners(dependent, term).catch((error: unknown) => {
         if (!isApiError(error) || isWriteFencedError(error)) throw error;
         // Requeue the dependent, so that it does not keep blocking its owner's deletion after a rejected write.
-        look(dependent);
+        enqueue(dependent);
       });
     await Promise.all(dependents.filter(({ object }) => object.metadata?.deletionTimestamp === undefined).map(judge));
     await this.#patch(known, { finalizers: finalizers.filter((finalizer) => finalizer !== FOREGROUND) }, term);

@@ -43,7 +43,7 @@ export interface IntentContext<T> {
   /** Records an Event for the object. */
   note: (note: PlannedEvent) => void;
   /** Reconciles the object again at once. It is for steps that change nothing that would wake the actor. */
-  lookAgain: () => void;
+  requeue: () => void;
 }
 
 /** The kind that a controller manages, and the component name that Kubernetes uses as the source of its Events. */
@@ -61,12 +61,12 @@ export function createIntentContext<T extends KubeObject>(with_: {
   context: ControllerContext;
   object: T;
   reconcile: ReconcileContext;
-  lookAgain: () => void;
+  requeue: () => void;
 }): IntentContext<T> {
-  const { identity, context, object, reconcile, lookAgain } = with_;
+  const { identity, context, object, reconcile, requeue: lookAgain } = with_;
   return {
     context,
-    lookAgain,
+    requeue: lookAgain,
     object,
     failures: reconcile.failures,
     write: (writes) => writeAll(context, reconcile, writes),

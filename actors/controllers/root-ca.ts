@@ -35,10 +35,10 @@ export function publishRootCa(context: ControllerContext): ControlLoop {
     outdated: ['AlreadyExists', 'Conflict', 'NotFound', 'Forbidden'],
   });
   namespaces.onChange((type, namespace) => {
-    if (type !== 'DELETED') loop.look(objectCacheKey(namespace));
+    if (type !== 'DELETED') loop.enqueue(objectCacheKey(namespace));
   });
   configMaps.onChange((type, { metadata }) => {
-    if (type !== 'ADDED' && metadata.name === CA_MAP) loop.look(metadata.namespace ?? '');
+    if (type !== 'ADDED' && metadata.name === CA_MAP) loop.enqueue(metadata.namespace ?? '');
   });
   return loop;
 }

@@ -27,10 +27,10 @@ export function ensureDefaultServiceAccounts(context: ControllerContext): Contro
     outdated: ['AlreadyExists', 'NotFound', 'Forbidden'],
   });
   namespaces.onChange((type, namespace) => {
-    if (type !== 'DELETED') loop.look(objectCacheKey(namespace));
+    if (type !== 'DELETED') loop.enqueue(objectCacheKey(namespace));
   });
   serviceAccounts.onChange((type, { metadata }) => {
-    if (type === 'DELETED' && metadata.name === NAME) loop.look(metadata.namespace ?? '');
+    if (type === 'DELETED' && metadata.name === NAME) loop.enqueue(metadata.namespace ?? '');
   });
   return loop;
 }

@@ -40,7 +40,7 @@ export function resetStaleDisruptions(context: ControllerContext): ControlLoop {
       const leftMs = pod && staleInMs(pod);
       if (pod === undefined || leftMs === undefined) return;
       if (leftMs > 0) {
-        loop.lookAfter(key, leftMs);
+        loop.enqueueAfter(key, leftMs);
         return;
       }
       const condition: PodCondition = { type: 'DisruptionTarget', status: 'False' };
@@ -51,7 +51,7 @@ export function resetStaleDisruptions(context: ControllerContext): ControlLoop {
     },
   });
   informers.pods.onChange((type, pod) => {
-    if (type !== 'DELETED' && staleInMs(pod) !== undefined) loop.look(objectCacheKey(pod));
+    if (type !== 'DELETED' && staleInMs(pod) !== undefined) loop.enqueue(objectCacheKey(pod));
   });
   return loop;
 }

@@ -85,12 +85,12 @@ export function fillTokenSecrets(context: ControllerContext): ControlLoop {
     handle,
   });
   informers.tokenSecrets.onChange((type, secret) => {
-    if (type !== 'DELETED') loop.look(objectCacheKey(secret));
+    if (type !== 'DELETED') loop.enqueue(objectCacheKey(secret));
   });
   informers.serviceAccounts.onChange((type, account) => {
     if (type === 'MODIFIED') return;
     for (const secret of informers.tokenSecrets.byIndex(BY_SERVICE_ACCOUNT_INDEX, objectCacheKey(account)))
-      loop.look(objectCacheKey(secret));
+      loop.enqueue(objectCacheKey(secret));
   });
   return loop;
 }

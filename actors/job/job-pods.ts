@@ -81,7 +81,7 @@ export function releaseJobPods(context: ControllerContext): ControlLoop {
     outdated: ['NotFound'],
   });
   const enqueueIfAbandoned = (pod: Pod): void => {
-    if (isLeft(pod)) loop.look(objectCacheKey(pod));
+    if (isLeft(pod)) loop.enqueue(objectCacheKey(pod));
   };
   informers.pods.onChange((type, pod) => {
     if (type === 'DELETED' || !hasTrackingFinalizer(pod)) released.delete(pod.metadata.uid ?? '');

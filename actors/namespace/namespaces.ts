@@ -48,7 +48,7 @@ export const namespaceController: Controller = {
           const swept = await sweepNamespace(context, { name, uid, write: act.write });
           sweeps.set(name, { ...swept, uid, atMs: clock.monotonicMs() });
           // Reconcile again explicitly, because an empty namespace produces no further watch event.
-          act.lookAgain();
+          act.requeue();
         },
         async finalize(_, { object, write }) {
           const finalizers = (object.spec?.finalizers ?? []).filter((finalizer) => finalizer !== 'kubernetes');

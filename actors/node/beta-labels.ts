@@ -41,7 +41,7 @@ export function createNodeBetaLabelController(context: ControllerContext): Contr
     },
   });
   nodes.onChange((type, node) => {
-    if (type !== 'DELETED' && changeOf(node) !== undefined) loop.look(objectCacheKey(node));
+    if (type !== 'DELETED' && changeOf(node) !== undefined) loop.enqueue(objectCacheKey(node));
   });
   return loop;
 }

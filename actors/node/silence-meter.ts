@@ -91,7 +91,7 @@ export function createNodeHeartbeatMonitor(setup: {
 
   const loop = createLoop({
     clock,
-    look: runConfirmationRound,
+    run: runConfirmationRound,
     pauseMs: pauseMs(),
     log,
     failed: (error: unknown) =>

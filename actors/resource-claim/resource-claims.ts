@@ -190,7 +190,7 @@ export function createClaimTemplateController(context: ControllerContext): Contr
     handle,
   });
   informers.pods.onChange((type, pod) => {
-    if (type !== 'DELETED' && isIncomplete(pod)) loop.look(objectCacheKey(pod));
+    if (type !== 'DELETED' && isIncomplete(pod)) loop.enqueue(objectCacheKey(pod));
   });
   templates.onChange((type) => {
     if (type === 'ADDED') loop.refresh();

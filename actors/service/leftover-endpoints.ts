@@ -29,7 +29,7 @@ export function deleteLeftoverEndpoints(context: ControllerContext): ControlLoop
     const left = type === 'DELETED' ? endpoints.get(namespace, name)?.metadata : undefined;
     if (left === undefined || (left.ownerReferences ?? []).length > 0) return;
     // Endpoints that were written after the deletion are meant for the next Service of this name.
-    if (Number(left.resourceVersion) < Number(resourceVersion)) loop.look(`${namespace}/${name}/${left.uid}`);
+    if (Number(left.resourceVersion) < Number(resourceVersion)) loop.enqueue(`${namespace}/${name}/${left.uid}`);
   });
   return loop;
 }

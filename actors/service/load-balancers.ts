@@ -57,7 +57,7 @@ export function createLoadBalancerController(context: ControllerContext): Contro
   const isBalanced = (service: Service | undefined): boolean =>
     service?.spec?.type === 'LoadBalancer' || (service?.status?.loadBalancer?.ingress ?? []).length > 0;
   informers.services.onChange((_, service, previous) => {
-    if (config.balancerAddresses.length > 0 && (isBalanced(service) || isBalanced(previous))) loop.look(ALL);
+    if (config.balancerAddresses.length > 0 && (isBalanced(service) || isBalanced(previous))) loop.enqueue(ALL);
   });
   return loop;
 }

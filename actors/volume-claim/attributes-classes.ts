@@ -44,6 +44,6 @@ export function createAttributesClassProtector(context: ControllerContext): Cont
       });
     },
   });
-  for (const informer of [classes, ...users]) informer?.onChange(() => deleted().forEach((name) => loop.look(name)));
+  for (const informer of [classes, ...users]) informer?.onChange(() => deleted().forEach((name) => loop.enqueue(name)));
   return loop;
 }

@@ -62,13 +62,13 @@ export function createEphemeralVolumeController(context: ControllerContext): Con
     outdated: ['Conflict', 'NotFound', 'AlreadyExists'],
   });
   informers.pods.onChange((type, pod) => {
-    if (type !== 'DELETED' && lackingOf(pod).length > 0) loop.look(objectCacheKey(pod));
+    if (type !== 'DELETED' && lackingOf(pod).length > 0) loop.enqueue(objectCacheKey(pod));
   });
   claims.onChange((type, { metadata }) => {
     if (type !== 'DELETED') return;
     // The deleted claim may have been blocking the name that a Pod's claim needs.
     for (const pod of informers.pods.byIndex(BY_NAMESPACE_INDEX, metadata.namespace ?? ''))
-      if (lackingOf(pod).length > 0) loop.look(objectCacheKey(pod));
+      if (lackingOf(pod).length > 0) loop.enqueue(objectCacheKey(pod));
   });
   return loop;
 }

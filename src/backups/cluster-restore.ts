@@ -33,7 +33,7 @@ const READY_MS = 300_000;
  * operator's help.
  */
 const SETTLED_MS = 15_000;
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 const CONFLICTS_MAX = 20;
 
 export interface ClusterRestoreProgress {
@@ -154,7 +154,7 @@ async function removeTaint(client: Client, name: string): Promise<void> {
  */
 async function untilSettled({ client, clock }: ClusterRestoreOptions, without: ReadonlySet<string>): Promise<string[]> {
   const beganMs = clock.monotonicMs();
-  for (let busyMs = beganMs; ; await pause(clock, LOOK_MS)) {
+  for (let busyMs = beganMs; ; await pause(clock, POLL_MS)) {
     const pods = (await client.list<Pod>(PODS, { isLean: true })).items.filter(isAwaited);
     // Check the Pods first, because a workload's status is that of the backup until its controller has seen them.
     const unready = pods.length > 0 ? pods.map((pod) => describePod(pod, without)) : await unreadyWorkloads(client);

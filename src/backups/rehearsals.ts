@@ -34,7 +34,7 @@ import { RESTORE_REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 export const RESTORE_REHEARSAL_RPC = 'backups.rehearse';
 const READY_MS = 600_000;
 const GONE_MS = 300_000;
-const LOOK_MS = 2000;
+const POLL_MS = 2000;
 /** The size limit for volumes in a restore rehearsal. Larger volumes would take space from running workloads. */
 const VOLUME_BYTES_MAX = 20 * 1024 ** 3;
 const PRIORITY_CLASSES: ResourceRef = { group: 'scheduling.k8s.io', version: 'v1', resource: 'priorityclasses' };
@@ -103,7 +103,7 @@ export async function rehearseRestore(
       }
       if (clock.monotonicMs() > untilMs)
         throw new Fault('REHEARSAL_STUCK', `the namespace ${RESTORE_REHEARSAL_NAMESPACE} does not go away`, 'later');
-      await pause(clock, LOOK_MS);
+      await pause(clock, POLL_MS);
     }
   }
 
@@ -129,7 +129,7 @@ export async function rehearseRestore(
         const unready = await listUnreadyWorkloads(client, RESTORE_REHEARSAL_NAMESPACE);
         if (unready.length === 0) return resultOf(true);
         if (clock.monotonicMs() > untilMs) return resultOf(false, unready.join('; '));
-        await pause(clock, LOOK_MS);
+        await pause(clock, POLL_MS);
       }
     } finally {
       await remove();

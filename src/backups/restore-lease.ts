@@ -16,7 +16,7 @@ import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
 const LEASE_MS = 30_000;
 const RENEW_MS = 2000;
-const LOOK_MS = 500;
+const POLL_MS = 500;
 /** A wait that is long enough to observe one renewal of the restore Lease. */
 const QUIET_MS = 2 * RENEW_MS;
 /** The Lease annotation that means that the holder has done all its writes and waits for the Pods. */
@@ -62,7 +62,7 @@ export async function withRestoreLease<T>(request: Request, work: (client: Clien
     });
   }
   // Ignore renewal errors here; the next write reports a lasting failure.
-  const renewals = createLoop({ clock, pauseMs: RENEW_MS, look: () => renew().catch(() => undefined) });
+  const renewals = createLoop({ clock, pauseMs: RENEW_MS, run: () => renew().catch(() => undefined) });
   renewals.start();
   try {
     const result = await work({
@@ -119,7 +119,7 @@ async function awaitFree({ client, clock, namespace, isForget, say }: Request): 
       say(`waits ${LEASE_MS / 1000} s for the Lease of an interrupted restore to expire`);
       isReported = true;
     }
-    await pause(clock, LOOK_MS);
+    await pause(clock, POLL_MS);
   }
 }
 

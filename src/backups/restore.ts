@@ -151,7 +151,7 @@ function describeSaved({ number, atMs, undoes, continues }: PreRestoreState): st
 /** Plans the deletion of the namespace's saved states, and of the volumes that were set aside for them. */
 export async function planPreRestoreStateDeletion(options: Local): Promise<PreparedRestore> {
   const { client, clock, to } = options;
-  const look = async (): Promise<{ steps: RestoreStep[]; times: number[] }> => {
+  const planSteps = async (): Promise<{ steps: RestoreStep[]; times: number[] }> => {
     const states = await listPreRestoreStates(client, to);
     const saved = states.map(({ number }) => number);
     return {
@@ -159,14 +159,14 @@ export async function planPreRestoreStateDeletion(options: Local): Promise<Prepa
       times: states.map(({ atMs }) => atMs),
     };
   };
-  const { steps, times } = await look();
+  const { steps, times } = await planSteps();
   const about = { cluster: '', takenAt: new Date(clock.wallMs()).toISOString(), from: to, to };
   const save = (): Promise<void> => Promise.reject(new Error('nothing is saved while states are forgotten'));
   return {
     plan: { ...about, forgets: { saved: [], volumes: [] }, ...buildRestorePreview(steps) },
     run: async (say) =>
       await withRestoreLease({ client, clock, namespace: to, isForget: true, say }, async (holder) => {
-        const now = await look();
+        const now = await planSteps();
         // Compare the saved states' times rather than their numbers, because after another `--forget` the numbers start
         // again at 1.
         if (!deepEqual(now.times, times))
@@ -194,7 +194,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
   const names = new Map<string, string>();
   const newVolume = (claim: string): string => names.getOrInsertComputed(claim, () => `pvc-${options.uuid()}`);
 
-  async function look(): Promise<RestoreStep[]> {
+  async function planSteps(): Promise<RestoreStep[]> {
     const facts = await observe(options, { source, newVolume, isUndo: undo !== undefined });
     const steps = planRestoreSteps({ ...facts, immutable: await immutableIn(planRestoreSteps(facts), options) });
     const notes = (undo?.notes ?? []).map((text): RestoreStep => ({ type: 'note', text }));
@@ -231,13 +231,13 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
     await writePreRestoreState(holder, state, { namespace, live, volumes: await volumesOf(client) });
   }
 
-  const steps = await look();
+  const steps = await planSteps();
   const about = { cluster, takenAt: new Date(takenAtMs).toISOString(), from: backup.name, to };
   return {
     plan: { ...about, ...(undo && { undoes: undo.number }), ...buildRestorePreview(steps) },
     run: async (say, wait) =>
       await withRestoreLease({ client, clock, namespace: to, isForget: false, say, wait }, async (holder) =>
-        executeRestoreSteps(unchanged(steps, await look()), {
+        executeRestoreSteps(unchanged(steps, await planSteps()), {
           client: holder,
           clock,
           namespace: to,

@@ -58,7 +58,7 @@ const STEPS_MAX = 1000;
  * The time after which a restore stops waiting and reports the Pods that are still not ready, since some never will be.
  */
 const READY_MS = 300_000;
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
 
 export interface RestoreRequest {
@@ -309,7 +309,7 @@ export function createRestoreService(options: {
     for (;;) {
       const unready = await listUnreadyWorkloads(client, namespace);
       if (unready.length === 0 || clock.monotonicMs() > untilMs) return unready;
-      await pause(clock, LOOK_MS);
+      await pause(clock, POLL_MS);
     }
   }
 

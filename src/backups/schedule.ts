@@ -63,7 +63,7 @@ const DATED_AHEAD: ProblemKind = {
   afterMs: 0,
 };
 
-const LOOK_MS = 15_000;
+const POLL_MS = 15_000;
 const RETRY_MS = 10 * 60_000;
 /**
  * The timeout for writing a backup. A slow destination takes long, but a leader that waited forever would never retry.
@@ -334,8 +334,8 @@ export function createBackupSchedule(options: {
 
   const loop = createLoop({
     clock,
-    pauseMs: LOOK_MS,
-    async look() {
+    pauseMs: POLL_MS,
+    async run() {
       if (term !== undefined) await poll(term);
     },
   });

@@ -33,7 +33,7 @@ interface LoopTimes {
    * Runs one iteration of the loop. It may return the pause before the next iteration, to override the usual pause, or
    * stop the loop to be the last iteration.
    */
-  look: () => Promise<number | void> | number | void;
+  run: () => Promise<number | void> | number | void;
   /**
    * The usual pause between iterations, which the clock may adjust to coincide with other loops. With Infinity, an
    * iteration runs only when `soon` requests it.
@@ -69,8 +69,8 @@ interface Infallible {
 }
 
 export function createLoop(options: PeriodicLoopOptions): PeriodicLoop {
-  const { clock, look, pauseMs, retryMs = pauseMs, retryMsMax = retryMs, failed, log, problem } = options;
-  let state: 'stopped' | 'waiting' | 'looking' = 'stopped';
+  const { clock, run, pauseMs, retryMs = pauseMs, retryMsMax = retryMs, failed, log, problem } = options;
+  let state: 'stopped' | 'waiting' | 'running' = 'stopped';
   let timer: Timer | undefined;
   /** The time at which the next iteration begins, while the loop is waiting. */
   let dueMs = Infinity;
@@ -81,13 +81,13 @@ export function createLoop(options: PeriodicLoopOptions): PeriodicLoop {
    * A counter that each `stop` increments, so that an iteration from before the stop does not continue after the next
    * start.
    */
-  let run = 0;
+  let generation = 0;
 
   function wait(delayMs: number): void {
     state = 'waiting';
     timer?.cancel();
     dueMs = clock.monotonicMs() + delayMs;
-    timer = delayMs === Infinity ? undefined : clock.after(delayMs, () => void round(run));
+    timer = delayMs === Infinity ? undefined : clock.after(delayMs, () => void round(generation));
   }
 
   function endStreak(): void {
@@ -95,42 +95,42 @@ export function createLoop(options: PeriodicLoopOptions): PeriodicLoop {
     log?.problems.ended(problem);
   }
 
-  async function round(ofRun: number): Promise<void> {
-    state = 'looking';
+  async function round(ofGeneration: number): Promise<void> {
+    state = 'running';
     askedMs = Infinity;
     let restMs: number;
     try {
-      const outcome = look();
+      const outcome = run();
       // Avoid awaiting a synchronous result: on an idle node most iterations finish at once, and the await would cost
       // more than the iteration.
       restMs = (outcome instanceof Promise ? await outcome : outcome) ?? clock.shared?.(pauseMs) ?? pauseMs;
-      if (failures > 0 && ofRun === run) endStreak();
+      if (failures > 0 && ofGeneration === generation) endStreak();
     } catch (error) {
       if (problem === undefined && failed === undefined) throw error;
-      if (ofRun !== run) return;
+      if (ofGeneration !== generation) return;
       failures += 1;
       restMs = backoffMs({ firstMs: retryMs, maxMs: retryMsMax }, failures);
       log?.problems.failed(problem, errorMessageOf(error));
       if (failed !== undefined) failed(error, restMs);
       else if (failures === 1) log?.warn(`${problem.part} failed; retrying`, { error: errorMessageOf(error) });
     }
-    if (ofRun === run) wait(Math.min(restMs, askedMs));
+    if (ofGeneration === generation) wait(Math.min(restMs, askedMs));
   }
 
   return {
     start(firstMs = pauseMs) {
       if (state !== 'stopped') return;
-      if (firstMs === 0) void round(run);
+      if (firstMs === 0) void round(generation);
       else wait(firstMs);
     },
     stop() {
-      run += 1;
+      generation += 1;
       state = 'stopped';
       timer?.cancel();
       endStreak();
     },
     soon(delayMs = 0) {
-      if (state === 'looking') askedMs = Math.min(askedMs, delayMs);
+      if (state === 'running') askedMs = Math.min(askedMs, delayMs);
       else if (state === 'waiting' && clock.monotonicMs() + delayMs < dueMs) wait(delayMs);
     },
   };

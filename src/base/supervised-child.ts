@@ -113,7 +113,7 @@ export function superviseChild(options: {
     clock,
     log,
     problem,
-    look: run,
+    run,
     pauseMs: retryMs,
     retryMs,
     retryMsMax: options.retryMsMax,

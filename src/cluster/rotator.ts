@@ -194,7 +194,7 @@ export function createTrustRotator(options: {
     }
   }
 
-  const loop = createLoop({ clock, look: checkRotations, pauseMs: CHECK_MS });
+  const loop = createLoop({ clock, run: checkRotations, pauseMs: CHECK_MS });
   return {
     start: () => loop.start(),
     stop: () => loop.stop(),

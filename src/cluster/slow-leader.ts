@@ -161,7 +161,7 @@ export function createSlowLeaderMonitor(options: {
     }
   }
 
-  const loop = createLoop({ clock, look: checkLeaderSpeed, pauseMs: CHECK_MS });
+  const loop = createLoop({ clock, run: checkLeaderSpeed, pauseMs: CHECK_MS });
 
   function end(): void {
     loop.stop();

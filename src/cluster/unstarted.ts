@@ -73,7 +73,7 @@ export function createUnstartedMemberRemover(options: {
     }
   }
 
-  const loop = createLoop({ clock, look: removeUnstartedMembers, pauseMs: CHECK_MS });
+  const loop = createLoop({ clock, run: removeUnstartedMembers, pauseMs: CHECK_MS });
   return {
     start: () => loop.start(),
     stop: () => loop.stop(),

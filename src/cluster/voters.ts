@@ -307,7 +307,7 @@ export function createVoterManager(options: {
     if (!isAlone && (isWaited || decision.type !== 'none')) return CHECK_MS;
   }
 
-  const loop = createLoop({ clock, look: check, pauseMs: CALM_CHECK_MS });
+  const loop = createLoop({ clock, run: check, pauseMs: CALM_CHECK_MS });
   return {
     start: () => loop.start(CHECK_MS),
     stop: () => loop.stop(),

@@ -234,7 +234,7 @@ export interface DashboardOverviewSource {
    * Returns the objects that the user may list. `hidden` names the resources that may be incomplete in this namespace,
    * or in all namespaces if none is given.
    */
-  look(identity: Identity, namespace?: string): Promise<{ seen: OverviewObjects; hidden: string[] }>;
+  listVisible(identity: Identity, namespace?: string): Promise<{ seen: OverviewObjects; hidden: string[] }>;
   /**
    * Returns every object without a permission check. Use it only for responses that mention nothing but what the user
    * may see.
@@ -343,7 +343,7 @@ export function createOverviewSource(of: {
 
   return {
     overview,
-    look: listVisibleObjects,
+    listVisible: listVisibleObjects,
     all: async () =>
       Object.fromEntries(
         Object.entries(await opened()).map(([name, view]) => [name, view.list()]),

@@ -139,7 +139,7 @@ export function createBrowserPortForwards(of: {
     if (doors.size === 0) closing.stop();
   }
 
-  const closing = createLoop({ clock, look: closeUnused, pauseMs: UNUSED_MS / 10 });
+  const closing = createLoop({ clock, run: closeUnused, pauseMs: UNUSED_MS / 10 });
 
   function close(door: OpenForward): void {
     doors.delete(door.key);

@@ -41,7 +41,7 @@ const HOST_FOLDER = '/var/log';
 const PODS = 'pods';
 const CONTAINERS = 'containers';
 /** How often the node checks for rotated log files, in order to link the new file. */
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 
 export function createContainerLogs(options: {
   /** This node's log directory. */
@@ -83,7 +83,7 @@ export function createContainerLogs(options: {
     }
   };
 
-  const loop = createLoop({ clock: unrefClock, look: follow, pauseMs: LOOK_MS });
+  const loop = createLoop({ clock: unrefClock, run: follow, pauseMs: POLL_MS });
   loop.start();
 
   return {

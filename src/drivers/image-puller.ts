@@ -17,7 +17,7 @@ import type { ImageAccessControl } from './image-access.ts';
 
 export interface ImageSource<Found extends EnsuredImage> {
   /** Finds a locally present image; undefined if it is missing. */
-  look(image: string): Promise<Found | undefined>;
+  findLocal(image: string): Promise<Found | undefined>;
   /** Pulls an image with the given credentials, or anonymously if they are undefined. Faults: RUNTIME_IMAGE_PULL. */
   pull(image: string, login: RegistryCredentials | undefined): Promise<void>;
   list: Runtime['listImages'];
@@ -102,16 +102,17 @@ export function createImagePuller<Found extends EnsuredImage>(
       load: (renamed) => source.load(renamed),
       async choose(found) {
         const chosen = await choose(found);
-        for (const name of chosen.flatMap(({ names }) => names)) before.set(name, (await source.look(name))?.imageId);
+        for (const name of chosen.flatMap(({ names }) => names))
+          before.set(name, (await source.findLocal(name))?.imageId);
         return chosen;
       },
     });
-    for (const [name, imageId] of before) noteArrival(name, imageId, (await source.look(name))?.imageId);
+    for (const [name, imageId] of before) noteArrival(name, imageId, (await source.findLocal(name))?.imageId);
     return [...before.keys()];
   }
 
   const ensure: EnsureImage<Found> = async (image, policy, credentials = []) => {
-    const present = await source.look(image);
+    const present = await source.findLocal(image);
     pulled.use(image);
     const isLoaded = receipts.all.get(fullImageName(image))?.imageId === present?.imageId;
     if (present && policy !== 'Always' && access.mayUse({ imageId: present.imageId, image, isLoaded }, credentials))
@@ -130,7 +131,7 @@ export function createImagePuller<Found extends EnsuredImage>(
       );
     const { found } = await access.whilePulling(image, present?.imageId, async () => {
       const login = credentials[await pullOnce(image, credentials)];
-      const got = await source.look(image);
+      const got = await source.findLocal(image);
       if (!got) throw new Fault('RUNTIME_IMAGE_PULL', `image '${image}' was pulled and is not there`, 'later');
       return { found: got, imageId: got.imageId, login };
     });
@@ -145,16 +146,16 @@ export function createImagePuller<Found extends EnsuredImage>(
       if (granted === undefined) {
         const names = await loadArchive(archive, choose);
         for (const image of names) {
-          const found = await source.look(image);
+          const found = await source.findLocal(image);
           if (found) access.open({ imageId: found.imageId, image });
         }
         return names;
       }
       const { image, login } = granted;
-      const before = await source.look(image);
+      const before = await source.findLocal(image);
       const { names } = await access.whilePulling(image, before?.imageId, async () => {
         const loaded = await loadArchive(archive, choose);
-        const found = await source.look(image);
+        const found = await source.findLocal(image);
         if (!found)
           throw new Fault('RUNTIME_IMAGE_LOAD', `'${image}' was not in it, but ${loaded.join(', ')}`, 'never');
         return { names: loaded, imageId: found.imageId, login };

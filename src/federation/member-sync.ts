@@ -117,7 +117,7 @@ export function startFederationMemberSync(options: FederationMemberSyncOptions):
     }
   }
 
-  const loop = createLoop({ clock, look: syncOnce, pauseMs: POLL_MS });
+  const loop = createLoop({ clock, run: syncOnce, pauseMs: POLL_MS });
   loop.start();
   return () => {
     isStopped = true;

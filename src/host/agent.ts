@@ -61,7 +61,7 @@ function keepStatus(data: string, node: AgentNode, log: Log): void {
   createLoop({
     clock: unrefClock,
     pauseMs: STATUS_MS,
-    async look() {
+    async run() {
       const text = JSON.stringify({ ...node.status(), pid: process.pid });
       if (text !== written) await writeClusterFile(join(data, AGENT_STATUS_FILE), `${text}\n`);
       written = text;

@@ -85,7 +85,7 @@ export function startIdleGc(mayStandStill: () => boolean = () => true): void {
     used = process.cpuUsage();
     return allMs === -Infinity && nowMs < settledMs ? FIRST_CHECK_MS : undefined;
   };
-  createLoop({ clock: unrefClock, look: collectIfIdle, pauseMs: CHECK_MS }).start(FIRST_CHECK_MS);
+  createLoop({ clock: unrefClock, run: collectIfIdle, pauseMs: CHECK_MS }).start(FIRST_CHECK_MS);
 }
 
 let known: Collect | undefined;

@@ -57,7 +57,7 @@ export function keepKubeconfigUpdated(options: {
   };
   createLoop({
     clock: unrefClock,
-    look: updateKubeconfig,
+    run: updateKubeconfig,
     pauseMs: CHECK_MS,
     failed(error) {
       const why = errorMessageOf(error);

@@ -25,7 +25,7 @@ export function collectLargeHeapInSteps(): () => void {
   const loop = createLoop({
     clock: unrefClock,
     pauseMs: CHECK_MS,
-    look() {
+    run() {
       if (getHeapStatistics().used_heap_size < LARGE_HEAP_BYTES) return;
       setFlagsFromString(`--${FLAG}`);
       loop.stop();

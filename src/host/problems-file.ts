@@ -30,7 +30,7 @@ export function keepProblemsFileUpdated(data: string, log: Log): void {
       effect: 'The list of problems cannot be read while this node is down, and other writes may fail, too.',
       remedy: 'Check the free space and the permissions of the data directory.',
     },
-    async look() {
+    async run() {
       const text = `${JSON.stringify({ problems: log.problems.list() }, null, 2).padEnd(RESERVED_BYTES - 1)}\n`;
       if (text === written) return;
       await writeClusterFile(path, text).catch(async (error: unknown) => {

@@ -18,7 +18,7 @@ const SUCCESSOR_FILE = 'successor';
  * How often the proxy checks the data directory's lock. A node needs longer than this between acquiring the lock and
  * opening its ports.
  */
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /**
  * How long in-flight requests may continue when the proxy is stopped. It is short because the node's Pods are about to
  * be removed. An idle proxy exits at once.
@@ -67,6 +67,6 @@ export async function waitForNewDirectoryLockHolder(handoverPath: string, ownNod
     const holder = await dataDirectoryHolderPid(dirname(folder)).catch(() => undefined);
     const successor = Number(await readFile(join(folder, SUCCESSOR_FILE), 'utf8').catch(() => ''));
     if (holder !== undefined && holder !== ownNodePid && holder !== successor) return;
-    await sleep(LOOK_MS);
+    await sleep(POLL_MS);
   }
 }

@@ -22,7 +22,7 @@ import type { PodWorkers } from './workers.ts';
  * abandoned. This time ends before the node controller evicts Pods.
  */
 const ENGINE_SHARE = 0.5;
-const LOOK_MS = 500;
+const POLL_MS = 500;
 
 export interface PodAbandonment {
   engineChecked(isUp: boolean): void;
@@ -100,8 +100,8 @@ export function createPodAbandonment(parts: {
   const loop = createLoop({
     clock,
     log,
-    look: abandonDuePods,
-    pauseMs: LOOK_MS,
+    run: abandonDuePods,
+    pauseMs: POLL_MS,
     problem: {
       part: 'fencing',
       effect: 'Pods with replicated volumes do not move to other nodes.',

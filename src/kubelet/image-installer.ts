@@ -198,7 +198,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
   const loop = createLoop({
     clock,
     log,
-    look: installAll,
+    run: installAll,
     pauseMs: CHECK_MS,
     retryMs: RETRY_MS,
     retryMsMax: CHECK_MS,

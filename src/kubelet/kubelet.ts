@@ -230,7 +230,7 @@ class NodeKubelet implements Kubelet {
       nodeName: config.nodeName,
       files: config.staticPods,
       stored: () => this.#stored.list(),
-      changed: () => this.#sync.look(),
+      changed: () => this.#sync.reconcile(),
     });
   }
 
@@ -276,7 +276,7 @@ class NodeKubelet implements Kubelet {
     return {
       ...writer,
       write: (pod, isRestart) => {
-        this.#starts.look(pod);
+        this.#starts.observe(pod);
         const mirror = isStaticPod(pod) ? this.#staticPods.mirrorOf(pod) : pod;
         if (mirror) writer.write({ ...pod, metadata: mirror.metadata }, isRestart);
       },

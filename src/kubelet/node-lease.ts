@@ -55,7 +55,7 @@ export function createNodeLeaseRenewalLoop(options: {
     retryMs: RETRY_MS,
     log,
     retryMsMax: Math.max(RETRY_MS, leaseRenewMs * RETRY_SHARE_MAX),
-    async look() {
+    async run() {
       const seconds = !isExtended && options.hasReplicatedVolumes() ? shortSeconds : wholeSeconds;
       const intervalMs = Math.round((leaseRenewMs * seconds) / wholeSeconds);
       mayBeShort ||= seconds < wholeSeconds;

@@ -102,7 +102,7 @@ export function createNodeObjectUpdater(options: NodeObjectUpdaterOptions): Node
     clock,
     pauseMs: 2 * config.leaseRenewMs,
     retryMs: RETRY_MS,
-    async look() {
+    async run() {
       isWriting = true;
       const served = waiting.length;
       try {

@@ -79,9 +79,9 @@ export class PodSync {
       clock,
       pauseMs: RESYNC_MS,
       retryMs: RESYNC_RETRY_MS,
-      look: async () => {
+      run: async () => {
         this.#isLooking = true;
-        await this.#lookOnce().finally(() => (this.#isLooking = false));
+        await this.#reconcileOnce().finally(() => (this.#isLooking = false));
       },
       failed: (error) => log.warn('the runtime does not answer; looking again', { error: errorMessageOf(error) }),
       log,
@@ -142,7 +142,7 @@ export class PodSync {
     if (this.#stopped) return;
     staticPods.mirrorChanged();
     stored.onChange((type, pod) => this.#changed(type, pod));
-    this.look();
+    this.reconcile();
     void this.#prove();
   }
 
@@ -154,14 +154,14 @@ export class PodSync {
 
   /** Called when a Pod's worker has finished, since a replacement Pod may be waiting for it. */
   gone(worker: PodWorker): void {
-    if (isStaticPod(worker.pod) || this.#waiting.size > 0) this.look();
+    if (isStaticPod(worker.pod) || this.#waiting.size > 0) this.reconcile();
   }
 
   /**
    * Schedules a full reconciliation, which starts workers for new Pods, updates the others, and removes what belongs to
    * no Pod.
    */
-  look(): void {
+  reconcile(): void {
     this.#loop.soon(this.#isLooking ? HINT_MS : 0);
   }
 
@@ -182,10 +182,10 @@ export class PodSync {
     }
     const worker = workers.get(uid);
     if (worker && type !== 'DELETED') kubelet.metrics.pod('update', () => worker.update(pod));
-    else this.look();
+    else this.reconcile();
   }
 
-  async #lookOnce(): Promise<void> {
+  async #reconcileOnce(): Promise<void> {
     const { kubelet, workers, leftovers } = this.#parts;
     const seen = await kubelet.runtimeView();
     if (this.#stopped) return;
@@ -201,7 +201,7 @@ export class PodSync {
       worker.observe(runtimeViewOfPod(seen, worker.uid));
       if (this.#isProven && !worker.isGone) worker.end();
     }
-    if (this.#isProven) leftovers.sweep(seen, own, () => void (this.#waiting.size > 0 && this.look()));
+    if (this.#isProven) leftovers.sweep(seen, own, () => void (this.#waiting.size > 0 && this.reconcile()));
   }
 
   /** Reserves the addresses of all running sandboxes, adopted or not, before any new Pod is given one. */
@@ -273,6 +273,6 @@ export class PodSync {
         await pause(kubelet.clock, RESYNC_RETRY_MS);
       }
     }
-    if (!this.#stopped) this.look();
+    if (!this.#stopped) this.reconcile();
   }
 }

@@ -46,7 +46,7 @@ const ENDING = {
 interface ShutdownParts {
   kubelet: Pick<KubeletDependencies, 'clock' | 'log' | 'csi' | 'statusWriter'>;
   workers: ReadonlyMap<string, PodWorker>;
-  sync: { goDown(): void; look(): void };
+  sync: { goDown(): void; reconcile(): void };
   keeper: Pick<NodeObjectUpdater, 'update'>;
 }
 
@@ -109,7 +109,7 @@ class Shutdown {
       return running.length === 0;
     });
     // A reconciliation unmounts the volumes of Pods that had no sandbox yet.
-    sync.look();
+    sync.reconcile();
     const isReleased = ({ uid, pod }: PodWorker): boolean =>
       kubelet.csi?.mounts().some(({ podUid }) => podUid === uid) !== true &&
       // A StatefulSet waits until this kubelet has removed its deleted Pod from the API.

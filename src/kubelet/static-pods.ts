@@ -134,7 +134,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
 
   const loop = createLoop({
     clock,
-    look: () => files && reloadFiles(files),
+    run: () => files && reloadFiles(files),
     pauseMs: POLL_MS,
     failed: (error) => log.warn('static pods cannot be read', { error: errorMessageOf(error) }),
     log,

@@ -59,7 +59,7 @@ export function createDebouncedApplier(options: {
     pauseMs: repairMs,
     retryMs: RETRY_MS,
     retryMsMax: RETRY_MAX_MS,
-    async look() {
+    async run() {
       const mine = awaiting;
       awaiting = [];
       endedMs = undefined;

@@ -332,7 +332,7 @@ function createBalancers(
   const checking = createLoop({
     clock,
     pauseMs: CUT_OFF_CHECK_MS,
-    look() {
+    run() {
       if (isCutOff() !== wasCutOff) applier.changed();
     },
   });

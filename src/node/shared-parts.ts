@@ -131,7 +131,7 @@ export function createServerContext<B extends NodeBootContext>(beginning: B): B 
     records,
     otherNames: () => otherNames(config, own.identity, replica.store),
     followOwnKey: createClusterKeySync({ keys, reader: replica.reads, membership: replica.members, wire, log }),
-    onLook: () => access.look(),
+    onLook: () => access.enforce(),
   });
   certificates.onRenewal(({ peer, serving, trust }) => {
     wire.renew({ ...peer, authorityPem: trust.peer });

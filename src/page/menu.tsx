@@ -133,13 +133,13 @@ export function NavigationMenu(props: { find: () => void; toggle: () => void; is
   );
 }
 
-const LOOKS = ['auto', 'light', 'dark'] as const;
-type Look = (typeof LOOKS)[number];
+const POLLS = ['auto', 'light', 'dark'] as const;
+type Look = (typeof POLLS)[number];
 const KEPT = 'kontiki-look';
 
 function Account(): JSX.Element {
   const { user } = useStore(dashboardSession);
-  const [look, setLook] = useState<Look>(() => LOOKS.find((one) => one === localStorage.getItem(KEPT)) ?? 'auto');
+  const [look, setLook] = useState<Look>(() => POLLS.find((one) => one === localStorage.getItem(KEPT)) ?? 'auto');
   document.documentElement.dataset['look'] = look;
   const change = (next: Look): void => {
     localStorage.setItem(KEPT, next);

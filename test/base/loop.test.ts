@@ -6,9 +6,7 @@ import { drained } from '../support/virtual.ts';
 import { memoryLog } from '../support/memory-log.ts';
 
 /** Creates a polling loop that records the start time of each iteration. */
-function lab(
-  options: Partial<Pick<PeriodicLoopOptions, 'look' | 'pauseMs' | 'retryMs' | 'retryMsMax' | 'clock'>> = {},
-) {
+function lab(options: Partial<Pick<PeriodicLoopOptions, 'run' | 'pauseMs' | 'retryMs' | 'retryMsMax' | 'clock'>> = {}) {
   const { clock, move } = byHand();
   const rounds: number[] = [];
   const told: string[] = [];
@@ -20,9 +18,9 @@ function lab(
     pauseMs: 100,
     failed: (error: unknown) => told.push((error as Error).message),
     ...options,
-    look() {
+    run() {
       rounds.push(clock.monotonicMs());
-      return options.look?.();
+      return options.run?.();
     },
   });
   /** Advances the clock in small steps, so that a loop iteration can end before the next is due. */
@@ -52,7 +50,7 @@ test('a polling loop runs an iteration after each pause until it is stopped', as
 test('an iteration of a polling loop can return the next pause, and can stop the loop', async (t) => {
   const pauses = [30, 5, undefined];
   const { loop, rounds, run } = lab({
-    look: () => (pauses.length === 0 ? loop.stop() : pauses.shift()),
+    run: () => (pauses.length === 0 ? loop.stop() : pauses.shift()),
   });
   loop.start(10);
   await run(1000);
@@ -64,7 +62,7 @@ test('a loop doubles its pause after each failure up to the maximum, and resets 
   const { loop, rounds, told, run } = lab({
     retryMs: 10,
     retryMsMax: 40,
-    look() {
+    run() {
       failing -= 1;
       if (failing >= 0 || failing === -2) throw new Error(`failure ${failing}`);
     },
@@ -78,7 +76,7 @@ test('a loop doubles its pause after each failure up to the maximum, and resets 
 test('an iteration still running when its polling loop is stopped neither reschedules nor reports its failure after a restart', async (t) => {
   const ends: PromiseWithResolvers<void>[] = [];
   const { loop, rounds, told, run } = lab({
-    look() {
+    run() {
       const end = Promise.withResolvers<void>();
       ends.push(end);
       return end.promise;
@@ -99,7 +97,7 @@ test('an iteration still running when its polling loop is stopped neither resche
 
 test('loop.soon() brings the next iteration forward, and repeated calls do not postpone it', async (t) => {
   let busyMs = 0;
-  const { clock, loop, rounds, run } = lab({ look: () => (busyMs === 0 ? undefined : pause(clock, busyMs)) });
+  const { clock, loop, rounds, run } = lab({ run: () => (busyMs === 0 ? undefined : pause(clock, busyMs)) });
   loop.soon();
   await run(10);
   t.deepEqual(rounds, [], 'a stopped loop stays so');
@@ -127,7 +125,7 @@ test('polling loops with the same pause that start at different times align thei
     createLoop({
       clock: shared,
       pauseMs,
-      look: () => void rounds[name].push(clock.monotonicMs()),
+      run: () => void rounds[name].push(clock.monotonicMs()),
     }).start();
   const run = async (ms: number): Promise<void> => {
     for (let left = ms; left > 0; left -= 5) {
@@ -151,7 +149,7 @@ test("a polling loop reports repeated failures as a Problem with the first failu
   let isBroken = true;
   const { clock, loop, rounds, run, problems } = lab({
     pauseMs: 1000,
-    look() {
+    run() {
       if (isBroken) throw new Error(`round ${rounds.length}`);
     },
   });
@@ -167,7 +165,7 @@ test("a polling loop reports repeated failures as a Problem with the first failu
 });
 
 test('stopping a loop clears its Problem', async (t) => {
-  const { loop, run, problems } = lab({ pauseMs: 5000, look: () => Promise.reject(new Error('broken')) });
+  const { loop, run, problems } = lab({ pauseMs: 5000, run: () => Promise.reject(new Error('broken')) });
   loop.start(0);
   await run(5000);
   t.is(problems.list().length, 1);

@@ -83,7 +83,7 @@ function engine(registry: { image?: TinyImage }) {
   const { ensure, load } = createImagePuller<EnsuredImage>(
     {
       list,
-      async look(image) {
+      async findLocal(image) {
         const imageId = names.get(fullImageName(image));
         return imageId === undefined ? undefined : { imageId, pulled: false, bytes: 1, user: '' };
       },

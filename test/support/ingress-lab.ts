@@ -87,7 +87,7 @@ function playAuthority(crypto: Crypto, ask: (url: string, host: string) => strin
         );
         order.status = isProved ? 'ready' : 'invalid';
       },
-      async look(url: string) {
+      async poll(url: string) {
         const { status, names } = orderAt(url);
         const problems = status === 'invalid' ? names.map((host) => ({ host, message: 'no such name' })) : [];
         return { status, problems };

@@ -59,9 +59,9 @@ export function reportAttachedVolumes(context: ControllerContext): ControlLoop {
       for (const [key, volume] of attached) if (!before.includes(key)) wakeUsers(name, volume);
     },
   });
-  attachments.onChange((_type, { spec }) => loop.look(spec.nodeName));
+  attachments.onChange((_type, { spec }) => loop.enqueue(spec.nodeName));
   nodes.onChange((_type, { metadata, status }, previous) => {
-    if (!deepEqual(status?.volumesAttached, previous?.status?.volumesAttached)) loop.look(metadata.name ?? '');
+    if (!deepEqual(status?.volumesAttached, previous?.status?.volumesAttached)) loop.enqueue(metadata.name ?? '');
   });
   return loop;
 }

@@ -68,7 +68,7 @@ export function createAttachDetachController(context: ControllerContext): Contro
     if (leftMs === 0) {
       const options = { preconditions: { uid: metadata.uid ?? '' } };
       await write(term, { verb: 'delete', resource: VOLUME_ATTACHMENTS, name: metadata.name ?? '', options });
-    } else if (leftMs < Infinity) loop.lookAfter(keyOf(existing), leftMs);
+    } else if (leftMs < Infinity) loop.enqueueAfter(keyOf(existing), leftMs);
   };
 
   const handle = async (key: string, term: number): Promise<void> => {
@@ -96,7 +96,7 @@ export function createAttachDetachController(context: ControllerContext): Contro
     handle,
     outdated: ['Conflict', 'NotFound', 'AlreadyExists'],
   });
-  follow(copies, (key) => loop.look(key));
+  follow(copies, (key) => loop.enqueue(key));
   return loop;
 }
 
@@ -184,19 +184,19 @@ function handleOf({ metadata, spec }: VolumeAttachment, node: Node | undefined):
   return handles.find((handle) => volumeAttachmentName({ driver, handle, node: nodeName }) === metadata.name) ?? '';
 }
 
-/** Calls `look` with the key of each volume attachment that must be reconciled after a watch event. */
+/** Calls `enqueue` with the key of each volume attachment that must be reconciled after a watch event. */
 function follow(copies: AttachmentInformers, look: (key: string) => void): void {
   const { informers, attachments, volumes, claims, given } = copies;
-  const lookAt = (pod: Pod): void => {
+  const enqueuePod = (pod: Pod): void => {
     for (const key of pairsOf(copies, pod)) look(key);
   };
-  informers.pods.onChange((_type, pod) => lookAt(pod));
-  const lookAtUsers = ({ namespace = '', name = '' }: { namespace?: string; name?: string }): void => {
+  informers.pods.onChange((_type, pod) => enqueuePod(pod));
+  const enqueueUsers = ({ namespace = '', name = '' }: { namespace?: string; name?: string }): void => {
     for (const pod of informers.pods.byIndex(BY_NAMESPACE_INDEX, namespace))
-      if (volumeClaimNamesOf(pod).includes(name)) lookAt(pod);
+      if (volumeClaimNamesOf(pod).includes(name)) enqueuePod(pod);
   };
   claims.onChange((_type, { metadata, status }, previous) => {
-    if (status?.phase === 'Bound' && previous?.status?.phase !== 'Bound') lookAtUsers(metadata);
+    if (status?.phase === 'Bound' && previous?.status?.phase !== 'Bound') enqueueUsers(metadata);
   });
   informers.nodes.onChange((type, node, previous) => {
     const { metadata, status } = node;
@@ -218,7 +218,7 @@ function follow(copies: AttachmentInformers, look: (key: string) => void): void 
     if (type !== 'DELETED') return;
     look(keyOf(attachment));
     // Requeue the Pods that wait for this volume on another node.
-    lookAtUsers(volumes.get(undefined, volume)?.spec?.claimRef ?? {});
+    enqueueUsers(volumes.get(undefined, volume)?.spec?.claimRef ?? {});
   });
 }
 

@@ -71,9 +71,9 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
   const names = new Map<Subject, Informer<MetadataOnly>>();
   /** The key of each VolumeSnapshot, keyed by the name of its content. */
   const bound = new Map<string, string>();
-  const enqueue = (subject: Subject, key: string): void => loop.look(keyFor(subject, key));
+  const enqueue = (subject: Subject, key: string): void => loop.enqueue(keyFor(subject, key));
   const contents = createSnapshotContentReconciler(context, (name, delayMs) =>
-    loop.lookAfter(keyFor('content', name), delayMs),
+    loop.enqueueAfter(keyFor('content', name), delayMs),
   );
 
   const handle = async (key: string, term: number): Promise<void> => {
@@ -84,7 +84,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
     const otherMs = externalSnapshotterValidMs(informers, context.clock.wallMs());
     const isOurs = otherMs === 0;
     // Recheck later, to take over the work if the external snapshot-controller stops.
-    if (!isOurs) loop.lookAfter(key, otherMs);
+    if (!isOurs) loop.enqueueAfter(key, otherMs);
     if (subject === 'claim') {
       const claim = claims.get(namespace, name);
       if (isOurs && claim !== undefined) await releaseClaim(duty, claim);
@@ -98,7 +98,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
       // The map entry is removed when the VolumeSnapshotContent is deleted.
       if (content !== undefined) bound.set(of, objectCacheKey(snapshot));
       const trouble = await reconcileSnapshot(duty, snapshot, content);
-      if (trouble !== undefined) loop.lookAfter(key, retryAfterMs(context, trouble));
+      if (trouble !== undefined) loop.enqueueAfter(key, retryAfterMs(context, trouble));
       const source = snapshot.spec.source.persistentVolumeClaimName;
       if (source !== undefined) enqueue('claim', `${namespace}/${source}`);
     } else {

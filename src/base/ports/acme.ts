@@ -68,7 +68,7 @@ export interface AcmeAccount {
   renewal?(certificatePem: string): Promise<AcmeRenewal | undefined>;
   /** Notifies the authority that the challenges are being served and can be validated. Idempotent. */
   validate(url: string): Promise<void>;
-  look(url: string): Promise<AcmeProgress>;
+  poll(url: string): Promise<AcmeProgress>;
   finalize(url: string, certificate: { names: readonly string[]; keyPem: string }): Promise<void>;
   /** Downloads the certificate with its intermediate certificates, as PEM. */
   download(url: string): Promise<string>;

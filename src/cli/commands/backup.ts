@@ -10,7 +10,7 @@ import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag } from '..
 import { BACKUP_SCHEDULE_FLAGS, scheduleBackups } from './backup-schedule.ts';
 
 const ANSWER_MS = 60_000;
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 const SILENT_MS = 120_000;
 /**
  * How long to wait for a backup. The leader allows each backup six hours, and the requested backup may have to wait for
@@ -70,7 +70,7 @@ async function backUpNow(layout: ClusterFileLayout): Promise<ScheduledBackupStat
   const { isRecorded = false } = (await requestBackups(layout, 'POST')) as { isRecorded?: boolean };
   const beganMs = performance.now();
   for (let heardMs = beganMs; ;) {
-    await sleep(LOOK_MS);
+    await sleep(POLL_MS);
     const after = await known();
     if (after !== undefined) heardMs = performance.now();
     if (isRecorded && performance.now() - heardMs > SILENT_MS)

@@ -18,7 +18,7 @@ import {
 
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/certificates';
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 /** How long to wait for a rotation; running nodes need less. An unfinished rotation continues in the background. */
 const WAIT_MS = 90_000;
 
@@ -102,7 +102,7 @@ async function untilReplaced(
     const now = open.map(({ name, waitsFor }) => `${name} waits for ${waitsFor.join(', ') || 'the leader'}`).join('; ');
     if (isReported && now !== last) console.error(now);
     last = now;
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }
 

@@ -74,7 +74,7 @@ import {
 /** The marker file in a data directory that this command created. It contains the name of the backup. */
 const MARKER = 'restored-from';
 const ANSWER_MS = 30_000;
-const LOOK_MS = 500;
+const POLL_MS = 500;
 const PROGRESS_MS = 5000;
 const UNREADY_SHOWN_MAX = 20;
 
@@ -286,7 +286,7 @@ async function follow(layout: ClusterFileLayout, { place }: RestoreSource): Prom
       );
       printedMs = performance.now();
     }
-    await sleep(LOOK_MS);
+    await sleep(POLL_MS);
   }
 }
 

@@ -23,7 +23,7 @@ import { formatMebibytes, parseBackupSource, promptForConfirmation, readRestoreK
 /** The timeout for planning a restore, which reads the entire backup. */
 const PLAN_MS = 310_000;
 const ANSWER_MS = 30_000;
-const LOOK_MS = 500;
+const POLL_MS = 500;
 const NAMED_MAX = 8;
 
 export const RESTORE_NAMESPACE_FLAGS = {
@@ -211,7 +211,7 @@ async function follow(
     if (!isJson) for (const step of steps.slice(printedCount)) console.log(`  ${step}`);
     printedCount = steps.length;
     if (end !== undefined || error !== undefined) break;
-    await sleep(LOOK_MS);
+    await sleep(POLL_MS);
     ({ steps, end, error } = (await requestRestore(layout, shape, '/look', { id })) as RestoreProgress);
   }
   if (isJson) console.log(JSON.stringify({ backup, plan, ...end, error }, null, 2));

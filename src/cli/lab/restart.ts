@@ -8,13 +8,13 @@ import { restartUnlessStopped } from './restarts.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { spawnServer } from '../local/processes.ts';
 
-const LOOK_MS = 500;
+const POLL_MS = 500;
 
 const [directory = '', node = '', afterMs = ''] = process.argv.slice(2);
 const isOn = (): boolean => isExperimentDirectory(directory, process.env[EXPERIMENT_ENV_VARIABLE] ?? '');
 // The restart delay is measured from the start of this process.
 for (let leftMs = Infinity; leftMs > 0 && isOn();) {
   leftMs = Number(afterMs) - performance.now();
-  await sleep(Math.max(0, Math.min(leftMs, LOOK_MS)));
+  await sleep(Math.max(0, Math.min(leftMs, POLL_MS)));
 }
 await restartUnlessStopped(directory, { isOn, start: () => spawnServer(clusterFileLayoutOf(directory), node) });

@@ -109,7 +109,7 @@ async function ofHunt(path: string, played: ConsensusSimCase, flags: ParsedFlags
       recorder = new RunTraceRecorder(group, { window, zeroMs: 0 });
       return () => {
         nowMs = group.world.nowMs();
-        recorder?.look();
+        recorder?.sample();
       };
     });
     const [violation] = violations;
@@ -142,7 +142,7 @@ async function ofRun(title: string, run: ExperimentRun, flags: ParsedFlags): Pro
       faults.onFault = (text) => recorder?.fault(text);
       return () => {
         nowMs = group.world.nowMs() - world.warmupMs;
-        recorder?.look();
+        recorder?.sample();
       };
     });
     if (ending !== 'measured') recorder?.verdict(`${ending}: ${why.join('; ')}`);

@@ -24,7 +24,7 @@ const SILENCE_MS_MAX = 20_000;
  */
 const READINGS_MAX = 500;
 
-const LOOK_MS = 200;
+const POLL_MS = 200;
 /** The length of a tick in /proc (USER_HZ). */
 const CPU_TICK_MS = 10;
 
@@ -114,7 +114,7 @@ class Worker {
     const untilMs = cpuMsOf(this.#child.pid) + this.#silenceMs;
     const checkHeartbeat = (): void => {
       const leftMs = untilMs - cpuMsOf(this.#child.pid);
-      if (leftMs > 0) this.#timer = setTimeout(checkHeartbeat, Math.max(LOOK_MS, leftMs));
+      if (leftMs > 0) this.#timer = setTimeout(checkHeartbeat, Math.max(POLL_MS, leftMs));
       else {
         this.#isSilent = true;
         this.#child.kill('SIGKILL');

@@ -7,7 +7,7 @@ import type { ClusterFileLayout } from './layout.ts';
 
 /** The file that every `kontiki down` writes. It is hidden because it is not part of the cluster's data. */
 const NOTE = '.down';
-const LOOK_MS = 500;
+const POLL_MS = 500;
 
 export async function writeClusterStoppedMarker({ directory }: ClusterFileLayout): Promise<void> {
   try {
@@ -33,7 +33,7 @@ export async function waitForClusterDown(layout: ClusterFileLayout, signal: Abor
   while (!signal.aborted) {
     if (lifeOf(layout) !== life) return true;
     // An aborted sleep is not an error.
-    await sleep(LOOK_MS, undefined, { signal }).catch(() => undefined);
+    await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
   }
   return false;
 }

@@ -54,7 +54,7 @@ export function parseConsensusCoreChoice(given: string): ConsensusCoreChoice {
  */
 const ANSWER_MS = 10_000;
 /** The interval for checking a program's CPU time. Most responses arrive long before the first check. */
-const LOOK_MS = 50;
+const POLL_MS = 50;
 const LINE_BYTES_MAX = 64 * 1024 * 1024;
 const NAP_MS = 0.05;
 /**
@@ -195,8 +195,8 @@ class Line {
 
   ask(question: string): string {
     const wait = {
-      clock: new CpuWaitExcludingClock(() => this.#pids, LOOK_MS + SLOW_NAP_MS),
-      lookAtMs: performance.now() + LOOK_MS,
+      clock: new CpuWaitExcludingClock(() => this.#pids, POLL_MS + SLOW_NAP_MS),
+      lookAtMs: performance.now() + POLL_MS,
     };
     let waiting = Buffer.from(`${question}\n`);
     while (waiting.length > 0) waiting = waiting.subarray(this.#try(wait, () => writeSync(this.#to, waiting)));
@@ -235,7 +235,7 @@ class Line {
       }
       if (performance.now() > wait.lookAtMs) {
         if (wait.clock.read() > ANSWER_MS) this.#fail(`gave no answer in ${ANSWER_MS / 1000} s`);
-        wait.lookAtMs = performance.now() + LOOK_MS;
+        wait.lookAtMs = performance.now() + POLL_MS;
         napMsMax = SLOW_NAP_MS;
       }
       Atomics.wait(nap, 0, 0, napMs);

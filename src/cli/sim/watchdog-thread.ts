@@ -4,7 +4,7 @@ import { Session } from 'node:inspector';
 import { workerData } from 'node:worker_threads';
 import type { WatchdogThreadData } from './watchdog.ts';
 
-const LOOK_MS = 250;
+const POLL_MS = 250;
 const STDERR = 2;
 
 const { beats, seconds, message } = workerData as WatchdogThreadData;
@@ -24,4 +24,4 @@ const timer = setInterval(() => {
   session.connectToMainThread();
   session.post('Runtime.evaluate', { expression: 'process.exit(1)' });
   session.disconnect();
-}, LOOK_MS);
+}, POLL_MS);

@@ -133,10 +133,10 @@ export class LinkHeartbeat {
    */
   #wait(): void {
     const pauseMs = this.#clock.shared?.(PING_INTERVAL_MS) ?? PING_INTERVAL_MS;
-    this.#timer = this.#clock.after(pauseMs, () => this.#look());
+    this.#timer = this.#clock.after(pauseMs, () => this.#checkLiveness());
   }
 
-  #look(): void {
+  #checkLiveness(): void {
     const nowMs = this.#clock.monotonicMs();
     const silentMs = nowMs - this.#heardMs;
     if (silentMs > LINK_SILENCE_MAX_MS) {

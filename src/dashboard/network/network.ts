@@ -56,7 +56,7 @@ export function createNetworkInspector({
 }): NetworkInspector {
   return {
     async now(identity, { namespace, withTalks }) {
-      const { seen, hidden } = await objects.look(identity, namespace);
+      const { seen, hidden } = await objects.listVisible(identity, namespace);
       const own = createUserScopedLister(registry, identity, namespace);
       const [services, slices, ingresses, policies, namespaces, gateways, ...routes] = await Promise.all([
         own.read<Service>(SERVICES),

@@ -141,7 +141,7 @@ export function createHistoryRecorder({
 
   const loop = createLoop({
     clock,
-    look: async () => ((await again()) >= BUSY_CHANGES ? BUSY_EVERY_MS : EVERY_MS),
+    run: async () => ((await again()) >= BUSY_CHANGES ? BUSY_EVERY_MS : EVERY_MS),
     pauseMs: EVERY_MS,
     failed: (error) => log.debug('failed to record object changes; retrying', { why: errorMessageOf(error) }),
     log,

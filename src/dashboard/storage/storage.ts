@@ -34,7 +34,7 @@ export function createStorageSummarizer(options: {
     return { ...summarizeVolume(volume), ...(replicated && { replicated }) };
   };
   return async (identity, namespace) => {
-    const { seen, hidden } = await objects.look(identity, namespace);
+    const { seen, hidden } = await objects.listVisible(identity, namespace);
     const own = createUserScopedLister(registry, identity, namespace);
     const [claims, volumes, classes] = await Promise.all([
       own.read<PersistentVolumeClaim>(VOLUME_CLAIMS),

@@ -94,7 +94,7 @@ function accountWith(
             await client.completeChallenge(challenge);
         }
       }),
-    look: (url) =>
+    poll: (url) =>
       withFaults(way, async (): Promise<AcmeProgress> => {
         const order = await orderAt(url);
         const againMs = lastAcmeRetryAfterMs();

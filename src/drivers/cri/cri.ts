@@ -202,7 +202,7 @@ function sessionCalls(
 }
 
 /** The polling interval, used only while there are listeners. */
-const LOOK_MS = 500;
+const POLL_MS = 500;
 
 /** containerd 1.6 has no CRI events, so they are derived by comparing two polls of its lists. */
 function createEventPoller(
@@ -235,8 +235,8 @@ function createEventPoller(
 
   const loop = createLoop({
     clock: unrefClock,
-    look: round,
-    pauseMs: LOOK_MS,
+    run: round,
+    pauseMs: POLL_MS,
     failed: (error) => log.debug('the engine cannot be queried', { error: errorMessageOf(error) }),
     log,
     problem: {

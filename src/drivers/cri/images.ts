@@ -106,7 +106,7 @@ export function createCriImages(
   }
 
   const access = createImageAccessControl(directory, verification);
-  const source = { look: findImage, pull, list, load: importImages.bind(undefined, socketPath) };
+  const source = { findLocal: findImage, pull, list, load: importImages.bind(undefined, socketPath) };
   const { ensure, load } = createImagePuller<LocalCriImage>(source, { access, pulled, receipts, log });
 
   const ensureAny: EnsureImage<LocalCriImage> = async (image, policy, credentials) => {

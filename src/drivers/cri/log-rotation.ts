@@ -5,13 +5,13 @@ import type { CriEngine } from './client.ts';
 
 /** The size at which a log is rotated, as with Docker. One earlier file of the same size is kept. */
 export const CRI_LOG_BYTES_MAX = 10 * 1024 * 1024;
-const LOOK_MS = 10_000;
+const POLL_MS = 10_000;
 
 /** Checks a running container's log periodically. */
 export function createCriLogRotation(
   engine: CriEngine,
   bytesMax = CRI_LOG_BYTES_MAX,
-  lookMs = LOOK_MS,
+  lookMs = POLL_MS,
 ): (id: string, path: string) => Promise<void> {
   const lookedAtMs = new Map<string, number>();
   return async (id, path) => {

@@ -30,7 +30,7 @@ interface FirewallWatch {
   /** Opens the firewall for Pod traffic, unless that was done a moment ago. Never rejects. */
   pass(network: NodeNetwork): Promise<void>;
   /** Requests an early poll. Called when traffic has failed, because the cached firewall state may be out of date. */
-  lookSoon(): void;
+  pollSoon(): void;
   /** Describes the traffic that other firewalls of this host block, one sentence each. */
   limits(network: NodeNetwork | undefined): Promise<string[]>;
   /** Whether firewalld was found by the last call of `limits`. */
@@ -52,7 +52,7 @@ export function createFirewallWatch(nft: string, log: Log): FirewallWatch {
           log.info('let Pod traffic pass the firewall of this host');
       });
     },
-    lookSoon() {
+    pollSoon() {
       passedMs = -Infinity;
       listedMs = -Infinity;
     },

@@ -249,7 +249,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       hasPassed = results.services.result === 'passed';
       if (ended) closeTests();
       if (!hasFailed) return results;
-      firewalls.lookSoon();
+      firewalls.pollSoon();
       return owns() || !(await lacksSelfTest(tools.nft, known())) ? results : PENDING;
     },
     async cross(wanted) {

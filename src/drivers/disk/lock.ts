@@ -88,7 +88,7 @@ function watchLock({ path, holder }: Lock, lost: () => void): () => void {
     end();
     lost();
   };
-  const loop = createLoop({ clock: unrefClock, look: checkLock, pauseMs: lookMs });
+  const loop = createLoop({ clock: unrefClock, run: checkLock, pauseMs: lookMs });
   const end = (): void => {
     hasEnded = true;
     loop.stop();

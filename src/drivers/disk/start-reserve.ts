@@ -19,7 +19,7 @@ const GROWTH_BYTES_MIN = 64 * 1024;
 /**
  * The interval at which the reserve file for starting on a full disk is grown back to its full size, if there is space.
  */
-const LOOK_MS = 5000;
+const POLL_MS = 5000;
 
 const roomOf = (root: string): string => join(root, 'lock', 'room');
 
@@ -46,8 +46,8 @@ export async function maintainStartupDiskReserve(root: string): Promise<() => Pr
   await filling;
   const loop = createLoop({
     clock: unrefClock,
-    look: () => (filling = growStartupDiskReserve(root)),
-    pauseMs: LOOK_MS,
+    run: () => (filling = growStartupDiskReserve(root)),
+    pauseMs: POLL_MS,
   });
   loop.start();
   return () => {

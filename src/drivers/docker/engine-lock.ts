@@ -14,7 +14,7 @@ import {
   dockerErrorStatus,
 } from './engine.ts';
 
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** A lock holder whose process cannot be checked is considered dead after holding the lock for this long. */
 const HELD_MS_MAX = 60_000;
 /** The longest time that work under the lock may take. */
@@ -58,7 +58,7 @@ export async function runOnceWithDockerLock<T>(engine: DockerEngine, log: Log, o
     const limitMs = { lives: DOCKER_LOCK_HOLD_MS_MAX, unknown: HELD_MS_MAX, gone: 0 };
     // The container is removed by its id, since its name may belong to the next holder by now.
     if (holder && Date.now() - seen.sinceMs >= limitMs[holder.state]) await drop(engine, holder.id, { name, log });
-    else await new Promise((resolve) => void setTimeout(resolve, LOOK_MS));
+    else await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
     const result = await done();
     if (result !== undefined) return result;
   }

@@ -91,7 +91,7 @@ export function createDockerImages(
   const own = createBuiltInImages(engine, log, findImage);
   const { ensure, load } = createImagePuller<EnsuredImage>(
     {
-      look: findImage,
+      findLocal: findImage,
       list,
       load: (archive) => loadArchive(engine, archive),
       pull: async (image, login) => await pullImage(engine, image, login),

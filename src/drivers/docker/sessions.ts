@@ -14,10 +14,10 @@ const TAIL_LINES_MAX = 1_000_000;
 /**
  * The interval for polling an exec's exit code. The engine ends the stream a moment before the exit code is available.
  */
-const EXIT_LOOK_MS = 20;
-const EXIT_LOOKS_MAX = 250;
-const START_LOOK_MS = 250;
-const START_LOOKS_MAX = 240;
+const EXIT_POLL_MS = 20;
+const EXIT_POLLS_MAX = 250;
+const START_POLL_MS = 250;
+const START_POLLS_MAX = 240;
 const KILLED = 137;
 const CANNOT_RUN = 126;
 
@@ -83,11 +83,11 @@ const endMarked = (mark: string): string[] => [
  * process, which on a busy machine may take longer than a probe's timeout.
  */
 async function pidOf(exec: Exec): Promise<number | undefined> {
-  for (let looks = 0; looks < START_LOOKS_MAX; looks += 1) {
+  for (let looks = 0; looks < START_POLLS_MAX; looks += 1) {
     const { ExitCode, Pid, Running } = await exec.inspect();
     if (Running && Pid > 0) return Pid;
     if (!Running && ExitCode !== null) break;
-    await pause(START_LOOK_MS);
+    await pause(START_POLL_MS);
   }
   return undefined;
 }
@@ -161,13 +161,13 @@ export async function startDockerExec(
   const output = dockerOutputStream(socket, { raw: tty, onCancel: kill });
   async function exitCode(): ExecSession['exited'] {
     await ended.promise;
-    for (let looks = 0; looks < EXIT_LOOKS_MAX; looks += 1) {
+    for (let looks = 0; looks < EXIT_POLLS_MAX; looks += 1) {
       const { ExitCode, Running, Pid } = await callDockerEngine(engine, what, exec.inspect());
       // A command that ran has a PID, even if it exits with the code that Docker uses for a failure to start.
       if (!Running && ExitCode !== null)
         return { exitCode: ExitCode, ...(Pid === 0 && ExitCode === CANNOT_RUN && { isStartFailure: true }) };
       if (cancelled) return { exitCode: KILLED };
-      await pause(EXIT_LOOK_MS);
+      await pause(EXIT_POLL_MS);
     }
     throw new Fault('RUNTIME_UNAVAILABLE', `${what}: the engine reports no exit code`, 'later');
   }

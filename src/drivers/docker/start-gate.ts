@@ -38,12 +38,12 @@ const CODE = Buffer.from(
  */
 const WAITING = /^(kontiki-start|runc:.*)$/;
 const FAILED = /^start failed (\d\d)$/;
-const LOOK_MS = 1;
+const POLL_MS = 1;
 /**
  * The maximum number of polls. A program that loads from a slow disk may not have started by then, and is not waited
  * for any longer.
  */
-const LOOKS_MAX = 5000;
+const POLLS_MAX = 5000;
 
 /** Writes the start gate program to disk, and returns its path on this machine; undefined if it cannot run here. */
 export async function installContainerStartGate(directory: string): Promise<string | undefined> {
@@ -78,12 +78,12 @@ const nameOf = (pid: number): string => {
  * runs or has run, with an error message if it could not be started.
  */
 export async function openContainerStartGate(pid: number, program: string): Promise<string | undefined> {
-  for (let looks = 0; looks < LOOKS_MAX; looks += 1) {
+  for (let looks = 0; looks < POLLS_MAX; looks += 1) {
     const name = nameOf(pid);
     const failed = FAILED.exec(name)?.[1];
     if (failed !== undefined) return sentence(program, Number(failed));
     if (!WAITING.test(name)) return undefined;
-    await sleep(LOOK_MS);
+    await sleep(POLL_MS);
   }
   return undefined;
 }

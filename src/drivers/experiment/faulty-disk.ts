@@ -4,7 +4,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import type { InjectedFaultLeases } from './leases.ts';
 
-const DISK_LOOK_MS = 20;
+const DISK_POLL_MS = 20;
 
 export function withFaultyDisk(disk: Disk, leases: InjectedFaultLeases): Disk {
   const open: Disk['open'] = async (path, options) => faulty(await disk.open(path, options), leases);
@@ -34,7 +34,7 @@ function faulty(file: DiskFile, leases: InjectedFaultLeases): DiskFile {
       await file.write(offset, chunks);
     },
     async sync() {
-      while (leases.find('hung-disk') !== undefined) await sleep(DISK_LOOK_MS);
+      while (leases.find('hung-disk') !== undefined) await sleep(DISK_POLL_MS);
       const slow = leases.find('slow-disk');
       if (slow?.amount !== undefined) await sleep(slow.amount);
       await file.sync();

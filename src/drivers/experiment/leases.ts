@@ -9,7 +9,7 @@ import { join } from 'node:path';
 export const FAULT_LEASES_FILE = 'experiment-faults.json';
 /** The file in the data directory that lists the ids of the faults that actually affected the node, one per line. */
 export const TRIGGERED_FAULTS_FILE = 'experiment-felt';
-const LOOK_MS = 20;
+const POLL_MS = 20;
 /** The maximum duration of a fault lease. An experiment must renew a longer fault. */
 export const FAULT_LEASE_MS_MAX = 120_000;
 
@@ -34,7 +34,7 @@ export class InjectedFaultLeases {
 
   constructor(data: string) {
     this.#data = data;
-    setInterval(() => this.#look(), LOOK_MS).unref();
+    setInterval(() => this.#poll(), POLL_MS).unref();
   }
 
   /** Finds an active fault, and records that it affected this node. */
@@ -57,7 +57,7 @@ export class InjectedFaultLeases {
     }
   }
 
-  #look(): void {
+  #poll(): void {
     let text = '';
     try {
       text = readFileSync(join(this.#data, FAULT_LEASES_FILE), 'utf8');

@@ -9,7 +9,7 @@ import type { InjectedFaultLeases } from './leases.ts';
 
 /** The time after which TCP repeats a lost packet (RFC 6298: at least a second; Linux: 200 ms). */
 const RETRANSMIT_MS = 200;
-const LINKS_LOOK_MS = 10;
+const LINKS_POLL_MS = 10;
 /** A link that makes no progress for this long is closed, as by TCP's user timeout. */
 const CUT_MS_MAX = 5000;
 const HELD_BYTES_MAX = 64 * 1024 * 1024;
@@ -60,7 +60,7 @@ function faulty(link: TransportLink, leases: InjectedFaultLeases): TransportLink
       heldBytes -= frame.length;
       link.send(frame);
     }
-    if (held.length > 0) timer = setTimeout(release, LINKS_LOOK_MS);
+    if (held.length > 0) timer = setTimeout(release, LINKS_POLL_MS);
   };
   return {
     peer: link.peer,
@@ -71,7 +71,7 @@ function faulty(link: TransportLink, leases: InjectedFaultLeases): TransportLink
       held.push({ frame: new Uint8Array(frame), dueMs: lastDueMs });
       heldBytes += frame.length;
       if (heldBytes > HELD_BYTES_MAX) link.close('too much waits for the network');
-      timer ??= setTimeout(release, LINKS_LOOK_MS);
+      timer ??= setTimeout(release, LINKS_POLL_MS);
     },
     bufferedBytes: () => link.bufferedBytes() + heldBytes,
     onFrame: (handle) => link.onFrame(handle),

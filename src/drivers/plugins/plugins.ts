@@ -24,7 +24,7 @@ const NOT_REGISTERED: ExpiringProblemKind = {
 };
 
 /** How often the folder of sockets is polled. */
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 const REGISTER_MS = 10_000;
 /** A plug-in that was rejected or did not respond is retried after this time. */
 const RETRY_MS = 10_000;
@@ -131,8 +131,8 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
       };
       const loop = createLoop({
         clock: unrefClock,
-        look: pollSockets,
-        pauseMs: LOOK_MS,
+        run: pollSockets,
+        pauseMs: POLL_MS,
         failed: (error) => log.warn('failed to scan for plug-ins', { error: errorMessageOf(error) }),
         log,
         problem: {

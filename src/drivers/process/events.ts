@@ -28,7 +28,7 @@ const STATE_UNREADABLE: ExpiringProblemKind = {
 /**
  * The polling interval. A process whose shim was also killed leaves no exit file, so its exit is found only by polling.
  */
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 
 interface Events {
   subscribe: Runtime['onEvent'];
@@ -45,7 +45,7 @@ export function createProcessExitEvents(files: ProcessRuntimeFiles, log: Log): E
    */
   const running = new Map<string, { pid: number; started: string } | undefined>();
   let watcher: FSWatcher | undefined;
-  const loop = createLoop({ clock: unrefClock, look: () => quietly(poll), pauseMs: LOOK_MS });
+  const loop = createLoop({ clock: unrefClock, run: () => quietly(poll), pauseMs: POLL_MS });
 
   function report(id: string): void {
     if (reported.has(id)) return;

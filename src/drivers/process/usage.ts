@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import type { ContainerUsage } from '#src/base/ports/runtime.ts';
 
 /** How many processes are examined before yielding to the event loop; this takes about 5 ms. */
-const LOOK_PROCESSES = 256;
+const POLL_PROCESSES = 256;
 /** The length of a clock tick (USER_HZ), which is the same on every Linux that Node runs on. */
 const TICK_MICROS = 10_000;
 
@@ -46,7 +46,7 @@ async function readProcesses(): Promise<Map<number, ProcessStat>> {
     const stat = readStat(pid);
     if (stat !== undefined) all.set(pid, stat);
     looked += 1;
-    if (looked % LOOK_PROCESSES === 0) await new Promise((resolve) => setImmediate(resolve));
+    if (looked % POLL_PROCESSES === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   return all;
 }

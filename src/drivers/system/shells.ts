@@ -68,7 +68,7 @@ function startShell(): Shell {
   const end = new RegExp(`${mark}(\\d*);$`);
   let isAlive = true;
   let current:
-    | { stdout: string; stderr: string; pid: string; look: () => void; fail: (why: Error) => void }
+    | { stdout: string; stderr: string; pid: string; poll: () => void; fail: (why: Error) => void }
     | undefined;
 
   const hold = (isHeld: boolean): void => {
@@ -88,7 +88,7 @@ function startShell(): Shell {
     pipe.setEncoding('latin1').on('data', (text: string) => {
       if (!current) return;
       current[into] += text;
-      current.look();
+      current.poll();
     });
   };
   collect(output, 'stdout');
@@ -126,7 +126,7 @@ function startShell(): Shell {
           stdout: '',
           stderr: '',
           pid: '',
-          look() {
+          poll() {
             if (one.stdout.length + one.stderr.length > outputBytesMax) {
               kill(`more than ${outputBytesMax} bytes of output`);
               return;

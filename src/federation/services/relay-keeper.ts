@@ -72,7 +72,7 @@ export class RelaySupervisor {
     this.#announcing = createLoop({
       clock,
       pauseMs: RETRY_MS,
-      look: async () => {
+      run: async () => {
         await announce(this.#port);
         this.#announcing.stop();
       },

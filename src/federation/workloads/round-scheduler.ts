@@ -36,7 +36,7 @@ export class FederationSyncScheduler {
     const { clock, log, what } = options;
     this.#loop = createLoop({
       clock,
-      look: () => this.#poll(),
+      run: () => this.#poll(),
       pauseMs: ROUND_MS,
       retryMs: RETRY_ROUND_MS,
       failed: (error) => log.warn(`${what} wait`, { why: errorMessageOf(error) }),

@@ -39,7 +39,7 @@ export function createCsiDriverRegistry(options: {
     clock,
     pauseMs: Infinity,
     retryMs: RETRY_MS,
-    async look() {
+    async run() {
       await writeCsiNodeMetadata(client, nodeName, [...drivers.values()]);
       await writeCsiNode(client, nodeName, { drivers: [...drivers.values()], isComplete });
     },

@@ -160,7 +160,7 @@ export function createEvictor(options: {
 
   const loop = createLoop({
     clock,
-    look: () => room && checkPressure(room),
+    run: () => room && checkPressure(room),
     pauseMs: CHECK_MS,
     failed: (error) => log.debug('this machine cannot be measured', { error: errorMessageOf(error) }),
     log,

@@ -7,7 +7,7 @@ export interface PodStartTimer {
   /** Called when this node sees a Pod for the first time. */
   begin(podUid: string): void;
   /** Called with each status that is sent to the API. */
-  look(pod: Pod): void;
+  observe(pod: Pod): void;
   forget(podUid: string): void;
 }
 
@@ -15,7 +15,7 @@ export function createPodStartTimer(clock: Clock, metrics: Pick<KubeletMetrics, 
   const seenAtMs = new Map<string, number>();
   return {
     begin: (podUid) => void seenAtMs.set(podUid, clock.monotonicMs()),
-    look({ metadata, status }) {
+    observe({ metadata, status }) {
       const { uid = '', creationTimestamp = '' } = metadata;
       const fromMs = seenAtMs.get(uid);
       if (fromMs === undefined || status?.phase === 'Pending') return;

@@ -12,7 +12,7 @@ export const DEADLINE_EXCEEDED = {
 
 export interface PodDeadlineWatch {
   /** Checks the deadline again, since the Pod may have been given a new one. */
-  look(): void;
+  check(): void;
   stop(): void;
 }
 
@@ -27,7 +27,7 @@ export function watchPodDeadline(clock: Clock, pod: () => Pod, expire: () => boo
     timer = expire() ? undefined : clock.after(AGAIN_MS, fire);
   };
   return {
-    look() {
+    check() {
       const { spec, status } = pod();
       const seconds = spec?.activeDeadlineSeconds;
       const next =

@@ -48,7 +48,7 @@ export class PodVolumeMountWatch {
     const { csi } = this.#kubelet;
     if (csi !== undefined && this.#sandbox.lacksVolumes) {
       this.#unknown.add(tracked);
-      this.#lookLater();
+      this.#scheduleCheck();
     } else this.#unknown.delete(tracked);
     const noted = this.#volumesOf(tracked).map(([name, path]) => [name, csi?.notedAt(path)] as const);
     this.#watch(tracked, new Map(noted));
@@ -121,17 +121,17 @@ export class PodVolumeMountWatch {
   #watch(tracked: TrackedContainer, fileSystems: FileSystems): void {
     if (fileSystems.size === 0) return;
     this.#startedOn.set(tracked, fileSystems);
-    this.#lookLater();
+    this.#scheduleCheck();
   }
 
-  #lookLater(): void {
+  #scheduleCheck(): void {
     if (this.#timer !== undefined) return;
     this.#timer = this.#kubelet.clock.after(CHECK_MS, () => {
       this.#timer = undefined;
       if (this.#pod.closed || !['initializing', 'running'].includes(this.#pod.phase)) return;
       for (const tracked of [...this.#unknown]) this.adopt(tracked);
       for (const tracked of [...this.#startedOn.keys()]) this.check(tracked);
-      this.#lookLater();
+      this.#scheduleCheck();
     });
   }
 }

@@ -136,7 +136,7 @@ export class PodWorker implements PodWorkerContext {
     if (graceSeconds !== undefined) this.#parts.shorten(graceSeconds);
     this.#sandbox.refreshVolumes();
     this.report();
-    this.#deadline.look();
+    this.#deadline.check();
     this.#sizeLimits.start();
   }
 
@@ -149,7 +149,7 @@ export class PodWorker implements PodWorkerContext {
       if (tracked) this.#parts.takeSpec(tracked, spec);
     }
     this.#takeEphemeral();
-    this.#resize.look();
+    this.#resize.reconcile();
     const { deletionTimestamp, deletionGracePeriodSeconds: grace = Infinity } = pod.metadata;
     if (deletionTimestamp !== undefined && before === undefined) this.dispatch({ type: 'DELETE' });
     // A shorter grace period also applies to containers that were already stopping for another reason.
@@ -157,7 +157,7 @@ export class PodWorker implements PodWorkerContext {
       this.#parts.shorten(Math.max(grace, CONTAINER_GRACE_SECONDS_MIN));
     this.#heedPhase();
     this.report();
-    this.#deadline.look();
+    this.#deadline.check();
   }
 
   /** Terminates the Pod if another client has set a final phase, because the Pod may have been replaced since. */
@@ -183,7 +183,7 @@ export class PodWorker implements PodWorkerContext {
     if (this.#closed) return;
     this.#parts.observe(seen);
     this.#heedPhase();
-    this.#resize.look();
+    this.#resize.reconcile();
     if (this.#sandbox.isLeft && ['finished', 'expired'].includes(this.#state.value))
       this.tasks.run(() => this.#retire());
     const sandbox = seen.sandboxes.find((state) => state.id === this.#sandbox.state?.id);

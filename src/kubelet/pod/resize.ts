@@ -47,7 +47,7 @@ export class PodResize {
   }
 
   /** Re-evaluates the resize, since the Pod's desired resources may have changed, or an earlier request may fit now. */
-  look(): void {
+  reconcile(): void {
     const own = this.#pod.containers.filter(counts);
     const wants = own.filter(({ allocated, spec }) => !isSemanticallyEqual(RESOURCES, allocated, spec.resources ?? {}));
     this.#pending = undefined;

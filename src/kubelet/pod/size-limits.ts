@@ -92,7 +92,7 @@ export function watchStorageLimits(options: {
   const loop = createLoop({
     clock,
     pauseMs: CHECK_MS,
-    async look() {
+    async run() {
       const excess = await check();
       if (excess !== undefined && !stopped) options.evict(excess);
     },

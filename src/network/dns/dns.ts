@@ -25,7 +25,7 @@ import { createDnsView, dnsEndpointSliceIndices, type DnsInformers, dnsPodIndice
 const RETRY_MS = 5000;
 const COALESCE_MS = 20;
 /** The longest time that Pods wait for their resolver's address to be determined. */
-const LOOK_MS = 5000;
+const POLL_MS = 5000;
 
 export interface ClusterDns {
   start(): void;
@@ -107,11 +107,11 @@ export function createClusterDns(options: {
     return isWhole ? Infinity : RETRY_MS;
   }
 
-  const binding = createLoop({ clock, look: bind, pauseMs: Infinity });
+  const binding = createLoop({ clock, run: bind, pauseMs: Infinity });
 
   return {
     start() {
-      lookTimer = clock.after(LOOK_MS, looked.resolve);
+      lookTimer = clock.after(POLL_MS, looked.resolve);
       for (const informer of Object.values(informers)) informer.start();
       const synced = Object.values(informers).map((informer) => informer.synced());
       // Wait for the informers to sync, or existing names would be answered as missing.

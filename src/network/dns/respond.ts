@@ -58,7 +58,7 @@ export function createDnsResponder(options: {
     return pods.length === 1 && pods[0]?.metadata.namespace === namespace ? pods[0] : undefined;
   }
 
-  async function lookFurther(asked: DnsQuery, pod: PodNetworkView | undefined): Promise<DnsReply | undefined> {
+  async function resolveAsync(asked: DnsQuery, pod: PodNetworkView | undefined): Promise<DnsReply | undefined> {
     const { question, edns } = asked;
     const dnssec = edns?.dnssec === true;
     const found = resolveClusterName(question, view);
@@ -101,7 +101,7 @@ export function createDnsResponder(options: {
     if (!asked.question.name.toLowerCase().endsWith(`.pod.${view.zone}`)) replies.keep(client.way, fresh);
     const pod = clientPod(client.address, searchedBy);
     if (pod) {
-      void lookAndSend(asked, pod, send, () => reply);
+      void resolveAndSend(asked, pod, send, () => reply);
       return;
     }
     counts.cluster += 1;
@@ -110,14 +110,14 @@ export function createDnsResponder(options: {
 
   function passOn(asked: DnsQuery, send: (reply: Uint8Array) => void): void {
     if (asked.recursionDesired && !forwarder.isEcho(asked.question.name)) {
-      void lookAndSend(asked, undefined, send, () => encodeDnsReply(asked, emptyDnsReply(DNS_RCODE.SERVFAIL)));
+      void resolveAndSend(asked, undefined, send, () => encodeDnsReply(asked, emptyDnsReply(DNS_RCODE.SERVFAIL)));
       return;
     }
     counts.refused += 1;
     send(encodeDnsReply(asked, emptyDnsReply(asked.recursionDesired ? DNS_RCODE.SERVFAIL : DNS_RCODE.REFUSED)));
   }
 
-  async function lookAndSend(
+  async function resolveAndSend(
     asked: DnsQuery,
     pod: PodNetworkView | undefined,
     send: (reply: Uint8Array) => void,
@@ -125,7 +125,7 @@ export function createDnsResponder(options: {
   ): Promise<void> {
     let reply: Uint8Array | undefined;
     try {
-      const response = await lookFurther(asked, pod);
+      const response = await resolveAsync(asked, pod);
       reply = response && encodeDnsReply(asked, response);
     } catch (error) {
       log.warn('a question could not be answered', { name: asked.question.name, error: errorMessageOf(error) });

@@ -45,7 +45,7 @@ export interface IngressPortAnnouncer {
   /** Sets the annotation to `text`; undefined removes it. */
   say(text: string | undefined): void;
   /** Re-checks the Node's annotation. Call this when the Node has changed. */
-  look(): void;
+  reconcile(): void;
   stop(): void;
 }
 
@@ -93,7 +93,7 @@ export function createIngressPortAnnouncer(options: {
       hasSaid = true;
       applier.changed();
     },
-    look: () => applier.changed(),
+    reconcile: () => applier.changed(),
     stop: () => applier.stop(),
   };
 }

@@ -208,8 +208,8 @@ export function createIngressController(options: IngressControllerOptions): Ingr
       });
     stock.follow({ tableChanged: () => applier.changed(), statusChanged: (ingress) => keeper.saw(ingress) });
     leaveNodes = nodes.onChange((_, { metadata }) => {
-      keeper.look();
-      if (metadata.name === nodeName) announcer.look();
+      keeper.reconcile();
+      if (metadata.name === nodeName) announcer.reconcile();
     });
     gateways.start();
     applier.changed();

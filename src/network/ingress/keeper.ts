@@ -33,7 +33,7 @@ export interface IngressStatusWriter {
   /** Records the certificate problems that this node's proxy found, keyed by Secret. */
   noteCertificates(problems: Readonly<Record<string, string>>): void;
   /** Schedules a check of the addresses in the Ingresses' status. Call this when Nodes may have changed. */
-  look(): void;
+  reconcile(): void;
 }
 
 export function createIngressStatusWriter(options: {
@@ -172,7 +172,7 @@ export function createIngressStatusWriter(options: {
       certificates = problems;
       markAllDue();
     },
-    look() {
+    reconcile() {
       const next = ingressStatusAddresses(options.nodes());
       if (isSame(next, addresses)) return;
       addresses = next;

@@ -211,7 +211,7 @@ export function createAgentServerSelector(options: {
   const loop = createLoop({
     clock,
     pauseMs: REPORT_MS,
-    async look() {
+    async run() {
       await report();
       return lonelySinceMs === undefined ? REPORT_MS : SEARCH_MS;
     },

@@ -25,7 +25,7 @@ import { versionInfo } from '../version.ts';
 import type { AgentServerSelector } from './servers.ts';
 import type { LogSettingsResponse } from '#src/telemetry/settings.ts';
 
-const LOOK_MS = 10_000;
+const POLL_MS = 10_000;
 const ASK_MS_MAX = 5000;
 
 /** Creates the agent's telemetry, or returns undefined if this agent keeps no history. */
@@ -119,8 +119,8 @@ function followServers(options: {
 
   const loop = createLoop({
     clock,
-    look: syncConfig,
-    pauseMs: LOOK_MS,
+    run: syncConfig,
+    pauseMs: POLL_MS,
     failed: (error) =>
       log.debug('failed to send the scrape targets to the telemetry process', { error: errorMessageOf(error) }),
     log,

@@ -59,7 +59,7 @@ const QUESTIONS_MAX = 2;
  * reads should not wait for the deadline of earlier ones.
  */
 const QUESTION_PATIENCE_MS = 50;
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 const CONFIRM_MS = 10_000;
 /**
  * The session name for replicated commands. It belongs to no proposer, because the server has already decided their
@@ -171,8 +171,8 @@ export function createWorkerStateFeed(options: {
 
   const loop = createLoop({
     clock,
-    pauseMs: LOOK_MS,
-    look() {
+    pauseMs: POLL_MS,
+    run() {
       send({ type: 'contact', ageMs: reader.ageMs(), outage: options.outage() });
       if (store.compactedRevision <= compacted) return;
       compacted = store.compactedRevision;

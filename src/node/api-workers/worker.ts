@@ -61,7 +61,7 @@ export type FromApiWorker =
   | { type: 'used'; fingerprint: string; client: Pick<HttpClientIdentity, 'expiresMs'> & { name: string } };
 
 /** How often the worker reports its metrics and checks for revoked certificates. workers.ts relies on this interval. */
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 
 export interface ApiWorker {
   take(message: ToApiWorker, connection?: AcceptedConnection): void;
@@ -168,9 +168,9 @@ async function serve(
   const server = await apiServer.start({ listen: [], ...certificates() });
   const loop = createLoop({
     clock,
-    pauseMs: LOOK_MS,
-    look() {
-      access.look();
+    pauseMs: POLL_MS,
+    run() {
+      access.enforce();
       send({ type: 'counted', counted: metrics.counted() });
     },
   });

@@ -36,13 +36,13 @@ const RETRY_MS = 1000;
 const RETRY_MS_MAX = 60_000;
 /** How long a stopping worker may take to finish its requests. */
 const END_MS = 5000;
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 /**
  * The number of checks without a message after which an API worker gets no new connections, and is later replaced. A
  * healthy worker reports once between two checks.
  */
-const QUIET_LOOKS = 3;
-const LOST_LOOKS = 30;
+const QUIET_POLLS = 3;
+const LOST_POLLS = 30;
 /** The minimum number of cores for using workers. The server and its clients already keep one or two cores busy. */
 const CORES_MIN = 3;
 const CORES_PER_WORKER = 4;
@@ -139,8 +139,8 @@ export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog
   function checkWorker(worker: Worker): void {
     if (!worker.isReady) return;
     worker.quietLooks += 1;
-    if (worker.quietLooks < LOST_LOOKS) return;
-    log.warn('an API worker hangs and is being replaced', { quietMs: worker.quietLooks * LOOK_MS }, WORKER_HANGS);
+    if (worker.quietLooks < LOST_POLLS) return;
+    log.warn('an API worker hangs and is being replaced', { quietMs: worker.quietLooks * POLL_MS }, WORKER_HANGS);
     worker.kept.stop();
     forget(worker);
     worker.kept.start(RETRY_MS);
@@ -195,8 +195,8 @@ export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog
 
   const loop = createLoop({
     clock,
-    pauseMs: LOOK_MS,
-    look() {
+    pauseMs: POLL_MS,
+    run() {
       const keys = keysNow();
       const text = JSON.stringify(keys);
       if (text !== sentKeys && sentKeys !== '') for (const { kept } of workers) kept.send({ type: 'keys', keys });
@@ -211,7 +211,7 @@ export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog
         for (let tries = 0; tries < count; tries += 1) {
           turn = (turn + 1) % count;
           const { kept, isReady, quietLooks } = workers[turn]!;
-          if (!isReady || quietLooks > QUIET_LOOKS) continue;
+          if (!isReady || quietLooks > QUIET_POLLS) continue;
           kept.send({ type: 'serve' }, connection);
           return true;
         }

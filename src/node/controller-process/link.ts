@@ -127,7 +127,7 @@ export function createControllerProcessLink(
       changed();
     },
   });
-  const checks = createLoop({ clock, pauseMs: CONTROLLER_REPORT_INTERVAL_MS, look: check });
+  const checks = createLoop({ clock, pauseMs: CONTROLLER_REPORT_INTERVAL_MS, run: check });
   const methods: ControllerServerMethods = { ...options.services, propose };
 
   function open(): ToControllerProcess {

@@ -24,7 +24,7 @@ export const LARGE_CLUSTER_SIZE = { pods: 500, nodes: 100 };
 export const CONTROLLER_PROCESS_STOP_DELAY_MS = 10 * 60_000;
 /** The minimum memory for a controller process. It is below 4 GB because the kernel reserves a part. */
 const MEMORY_BYTES_MIN = 3.5e9;
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 /**
  * How long a move waits for writes in progress. Slower writes are waiting for a webhook, and the move is then retried
  * later.
@@ -114,8 +114,8 @@ export function createMovableControllerManager(options: MovableControllerManager
   const loop = createLoop({
     clock,
     log,
-    pauseMs: LOOK_MS,
-    look: () => office && reconcilePlacement(office),
+    pauseMs: POLL_MS,
+    run: () => office && reconcilePlacement(office),
     problem: {
       part: 'controllers',
       effect: 'No controller runs, and no Pod is scheduled.',

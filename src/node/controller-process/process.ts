@@ -59,7 +59,7 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
   const reports = createLoop({
     clock,
     pauseMs: CONTROLLER_REPORT_INTERVAL_MS,
-    look() {
+    run() {
       metrics.collect();
       send({ type: 'counted', counted: metrics.counted() });
     },

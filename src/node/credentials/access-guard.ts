@@ -39,7 +39,7 @@ export interface RevokedCertificateGuard {
    * Closes the connections of certificates revoked since the last call, and stops whatever still runs for ended
    * sessions.
    */
-  look(): void;
+  enforce(): void;
 }
 
 /** Creates the guard that rejects revoked client certificates and closes their connections. */
@@ -116,13 +116,13 @@ export function createRevokedCertificateGuard(options: {
       identity = next;
       for (const server of servers) server.renew(next);
     },
-    look() {
+    enforce() {
       for (const fingerprint of access.withdrawn()) {
         if (cut.has(fingerprint)) continue;
         cut.add(fingerprint);
         for (const server of servers) server.cut(fingerprint);
       }
-      sessions.look();
+      sessions.closeEnded();
     },
   };
 }

@@ -35,7 +35,7 @@ import {
 } from './own-certificates.ts';
 import type { SyncClusterKey } from './own-key.ts';
 
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 /** The delay before a failed renewal is retried. */
 const RETRY_MS = 10_000;
 /**
@@ -43,7 +43,7 @@ const RETRY_MS = 10_000;
  * committed.
  */
 const STORE_PATIENCE_MS = 15_000;
-const STORE_LOOK_MS = 50;
+const STORE_POLL_MS = 50;
 /** The pause after a renewal attempt that achieved nothing. */
 const QUIET_MS = 60_000;
 
@@ -193,8 +193,8 @@ export function createNodeCertificates(
 
   const loop = createLoop({
     clock,
-    look: reconcileCertificates,
-    pauseMs: LOOK_MS,
+    run: reconcileCertificates,
+    pauseMs: POLL_MS,
     retryMs: RETRY_MS,
     failed(error) {
       if (isAnyDue()) failures += 1;
@@ -227,7 +227,7 @@ export function createNodeCertificates(
           log.warn('the certificate of this node lacks an address until there is a leader');
           break;
         }
-        await pause(clock, STORE_LOOK_MS);
+        await pause(clock, STORE_POLL_MS);
       }
       return keys.serving;
     },

@@ -11,7 +11,7 @@ import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
 
-const LOOK_MS = 2000;
+const POLL_MS = 2000;
 /**
  * The file with the log index up to which this disk has been purged, so that a node that was down or interrupted
  * catches up later.
@@ -47,8 +47,8 @@ export function createEncryptionAtRestWorker(options: {
 
   const loop = createLoop({
     clock,
-    look: purgeOldVersions,
-    pauseMs: LOOK_MS,
+    run: purgeOldVersions,
+    pauseMs: POLL_MS,
     failed: (error) => log.warn('older logs are not removed yet', { why: errorMessageOf(error) }),
     log,
     problem: {

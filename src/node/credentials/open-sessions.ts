@@ -17,7 +17,7 @@ interface OpenSessions {
   /** Wraps a connection upgrade so that its connection is tracked. */
   followed(upgrade: HttpUpgrade): HttpUpgrade;
   /** Closes every request whose session has ended. */
-  look(): void;
+  closeEnded(): void;
 }
 
 interface Running {
@@ -62,7 +62,7 @@ export function createOpenSessionTracker({ isOver }: { isOver: (person: Dashboar
         refuse: (status, headers, body) => upgrade.refuse(status, headers, body),
       };
     },
-    look() {
+    closeEnded() {
       for (const one of [...running]) {
         if (!isOver(one.person)) continue;
         running.delete(one);

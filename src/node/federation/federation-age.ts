@@ -13,7 +13,7 @@ import type { Client } from '#src/client/client.ts';
 import { createEventRecorder, type EventRecorder, type EventRecorderSetup } from '#src/client/event-recorder.ts';
 import type { Federation, FederationComponent } from '#src/federation/federation.ts';
 
-const LOOK_MS = 5_000;
+const POLL_MS = 5_000;
 /**
  * The age from which the state counts as stale. It is longer than an election in a federation that spans continents.
  */
@@ -59,8 +59,8 @@ class Age {
     this.#beganMs = options.clock.monotonicMs();
     this.#loop = createLoop({
       clock: options.clock,
-      look: () => this.#look(),
-      pauseMs: LOOK_MS,
+      run: () => this.#reconcile(),
+      pauseMs: POLL_MS,
       failed: (error) =>
         options.log.debug('failed to mark the status of other clusters as stale', { why: errorMessageOf(error) }),
       log: options.log,
@@ -78,7 +78,7 @@ class Age {
     this.#recorder.stop();
   }
 
-  async #look(): Promise<void> {
+  async #reconcile(): Promise<void> {
     const { clock } = this.#options;
     const ageMs = this.#federation.reader.ageMs() ?? clock.monotonicMs() - this.#beganMs;
     if (ageMs > OLD_MS) await this.#report(clock.wallMs() - ageMs);

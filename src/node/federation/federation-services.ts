@@ -19,7 +19,7 @@ import type { StoreOperation } from '#src/base/store/command.ts';
 import type { ServerContext } from '../shared-parts.ts';
 
 const TABLE_KEY = '/kontiki/federation/relay';
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 const DEADLINE_MS = 10_000;
 /** The offset between a node's peer port and the port of its relay. */
 const PORT_STEP = 1_000;
@@ -51,7 +51,7 @@ export class NodeFederatedServices {
     this.#ground = ground;
     const { options, own, addresses, replica, clientOf } = ground;
     const { ports, config } = options;
-    this.#loop = createLoop({ clock: ports.clock, look: () => this.#look(), pauseMs: LOOK_MS });
+    this.#loop = createLoop({ clock: ports.clock, run: () => this.#reconcile(), pauseMs: POLL_MS });
     if (ports.companions === undefined) return;
     const advertised = config.peer.advertise.slice(0, config.peer.advertise.lastIndexOf(':'));
     this.#keeper = new RelaySupervisor({
@@ -142,7 +142,7 @@ export class NodeFederatedServices {
     }
   }
 
-  #look(): void {
+  #reconcile(): void {
     const view = this.#ground.replica.reads.local();
     const self = this.#membershipIn(view);
     const membership = self === undefined ? '' : membershipText(self);

@@ -34,7 +34,7 @@ import type { WhyCommandService, WhyCommandTarget } from '../routes/why.ts';
 const ROUTE = '/cluster/v1/federation';
 const CALL = 'federation.call';
 /** How often a node checks whether its cluster has joined a federation. */
-const MEMBER_LOOK_MS = 10_000;
+const MEMBER_POLL_MS = 10_000;
 const WHY = 'why';
 const REACH = 'reach';
 const WHY_TIMEOUT_MS = 3000;
@@ -119,8 +119,8 @@ export class NodeFederation {
     const { wire, replica, options } = ground;
     const looking = createLoop({
       clock: options.ports.clock,
-      pauseMs: MEMBER_LOOK_MS,
-      look: () => {
+      pauseMs: MEMBER_POLL_MS,
+      run: () => {
         if (replica.store.get(FEDERATION_SELF_KEY) === undefined) return;
         looking.stop();
         void this.#openServices();

@@ -5,7 +5,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { clockSkewAlarm, medianClockOffsetMs } from '#src/cluster/clocks.ts';
 
-const CLOCK_LOOK_MS = 10_000;
+const CLOCK_POLL_MS = 10_000;
 
 /**
  * Returns how far this node's clock is ahead of the majority's, as measured over its peer links; undefined if it
@@ -35,7 +35,7 @@ export function createClockSkewMonitor(options: {
     isReported = alarm !== undefined;
   }
 
-  const loop = createLoop({ clock, look: checkClock, pauseMs: CLOCK_LOOK_MS });
+  const loop = createLoop({ clock, run: checkClock, pauseMs: CLOCK_POLL_MS });
   return {
     start: () => loop.start(),
     stop: () => loop.stop(),

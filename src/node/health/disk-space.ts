@@ -9,7 +9,7 @@ import type { Disk } from '#src/base/ports/disk.ts';
 
 /** The free space needed for the next log segment (`walSegmentBytesDefault` in src/consensus/wal/wal.ts). */
 const NEEDED_BYTES = 16 * 1024 * 1024;
-const ROOM_LOOK_MS = 5000;
+const ROOM_POLL_MS = 5000;
 const MB = 1_000_000;
 
 export interface DiskSpaceMonitor {
@@ -37,7 +37,7 @@ export function createDiskSpaceMonitor(options: {
     alarm = now;
   }
 
-  const loop = createLoop({ clock, look: checkFreeSpace, pauseMs: ROOM_LOOK_MS });
+  const loop = createLoop({ clock, run: checkFreeSpace, pauseMs: ROOM_POLL_MS });
   return {
     start: () => loop.start(0),
     stop: () => loop.stop(),

@@ -11,7 +11,7 @@ import type { Problem, ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import { createSelfTests, type SelfTest, type SelfTestProbe, type SelfTests } from './self-tests.ts';
 
-const LOOK_MS = 2000;
+const POLL_MS = 2000;
 
 const CUT_OFF: ProblemKind = {
   part: 'leader',
@@ -76,7 +76,7 @@ export function createNodeHealthMonitor(options: {
     if (begun.length + over.length > 0) options.onChange();
   }
 
-  const loop = createLoop({ clock, look: checkHealth, pauseMs: LOOK_MS });
+  const loop = createLoop({ clock, run: checkHealth, pauseMs: POLL_MS });
   return {
     ...selfTests,
     report,

@@ -22,7 +22,7 @@ import {
   type ResourceStoreUsage,
 } from '#src/server/registry/store-usage.ts';
 
-const LOOK_MS = 2000;
+const POLL_MS = 2000;
 /** The fraction of its quota at which the store counts as full, since the next large object would be rejected. */
 const FULL_PART = 0.95;
 /** How long the largest consumer of the store is cached while the store's size stays within one `STEP_PERCENT`. */
@@ -139,8 +139,8 @@ export function createControlPlanePressureMonitor(options: {
 
   const loop = createLoop({
     clock,
-    look: checkPressure,
-    pauseMs: LOOK_MS,
+    run: checkPressure,
+    pauseMs: POLL_MS,
     log,
     problem: { part: 'store', effect: "A removed server's quota may still limit the store.", needsLeader: true },
   });

@@ -161,7 +161,7 @@ function createRunner(probe: SelfTestProbe, { clock, log, results, onResult }: R
   const loop = createLoop({
     clock,
     log,
-    look: runProbe,
+    run: runProbe,
     pauseMs: EVERY_MS,
     retryMs: retry.maxMs,
     problem: { part: 'self-test', effect },

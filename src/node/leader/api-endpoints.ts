@@ -173,7 +173,7 @@ export function createApiEndpointsReconciler(options: {
   const loop = createLoop({
     clock,
     pauseMs: WATCH_OVER_MS,
-    async look() {
+    async run() {
       const term = options.term();
       if (term !== undefined) await reconcileEndpoints(term);
     },

@@ -116,7 +116,7 @@ export function createDefaultObjectsWriter(
   const giving = createLoop({
     clock,
     pauseMs: RETRY_MS,
-    async look() {
+    async run() {
       const term = leading();
       if (term !== undefined) await ensureDefaultObjects(term);
       if (leading() !== undefined) omitted.start();

@@ -54,7 +54,7 @@ export function watchOmittedBuiltInCrds(options: {
   const loop = createLoop({
     clock,
     log,
-    look: reconcile,
+    run: reconcile,
     pauseMs: Infinity,
     retryMs: RETRY_MS,
     retryMsMax: RETRY_MS_MAX,

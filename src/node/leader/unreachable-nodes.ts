@@ -20,7 +20,7 @@ import { NODE_UNREACHABLE_CONDITION } from '#src/network/node-facts.ts';
 import { reachablePeers } from '../membership/peer-liveness.ts';
 
 const METHOD = 'cluster.hears';
-const LOOK_MS = 250;
+const POLL_MS = 250;
 const ANSWER_MS = 400;
 /**
  * How long after its start a server waits for agents that it has never heard from. The wait avoids needless changes of
@@ -118,8 +118,8 @@ export function createUnreachableNodeMonitor(options: {
 
   const loop = createLoop({
     clock,
-    look: reconcileMarks,
-    pauseMs: LOOK_MS,
+    run: reconcileMarks,
+    pauseMs: POLL_MS,
     // The member may have no Node object yet, or this node may no longer be the leader.
     failed: (error) => log.debug('failed to check which nodes answer; retrying', { error: errorMessageOf(error) }),
     log,

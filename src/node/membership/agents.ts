@@ -41,7 +41,7 @@ const AWAITED =
  */
 const REPORT_GOOD_MS = 10_000;
 /** How often a server lists the agents. */
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 
 /** An agent as `kontiki status` shows it. */
 export interface AgentView {
@@ -185,8 +185,8 @@ export function createAgentReportServer(options: {
 
   const loop = createLoop({
     clock,
-    look: reconcileAgents,
-    pauseMs: LOOK_MS,
+    run: reconcileAgents,
+    pauseMs: POLL_MS,
     failed: (error) => log.warn('failed to list the agents', { error: errorMessageOf(error) }),
     log,
     problem: {

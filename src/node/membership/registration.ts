@@ -117,7 +117,7 @@ export function createNodeRegistration(options: RegistrationOptions): NodeRegist
   const loop = createLoop({
     clock,
     pauseMs: RETRY_MS,
-    async look() {
+    async run() {
       if (await register()) loop.stop();
     },
     failed(error) {

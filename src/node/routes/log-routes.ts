@@ -197,7 +197,7 @@ function kindOfPods(): ApiKind {
   return kind;
 }
 
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 const ANSWER_MS_MAX = 10_000;
 
 type Away = { node: string; why: string };
@@ -245,6 +245,6 @@ async function followLogs(options: {
     await write(rows.toSorted((a, b) => a.atUs - b.atUs).map(({ atUs: _, ...row }) => row));
     await reportAway(away);
     const hasMore = answers.some(({ answer }) => (answer as LogResponse).isCut);
-    if (!hasMore) await pause(clock, LOOK_MS);
+    if (!hasMore) await pause(clock, POLL_MS);
   }
 }

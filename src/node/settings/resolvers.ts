@@ -16,7 +16,7 @@ export interface DnsSettings {
 
 const PORT = 53;
 /** How often the host's resolvers are read again, since they change when a machine moves to another network. */
-const LOOK_AGAIN_MS = 5000;
+const POLL_AGAIN_MS = 5000;
 
 /** Whether the text is an IPv6 resolver address. A link-local address may include its interface: `fe80::1%eth0`. */
 const isServer6 = (text: string): boolean => isIpv6(text.replace(/^(fe[89ab][\da-f]:.*)%[\w.-]{1,15}$/i, '$1'));
@@ -48,7 +48,7 @@ export function createUpstreamResolvers(options: {
   let known: HostDnsConfig | undefined;
   let lookedAtMs = 0;
   return () => {
-    if (known !== undefined && clock.monotonicMs() - lookedAtMs < LOOK_AGAIN_MS) return known;
+    if (known !== undefined && clock.monotonicMs() - lookedAtMs < POLL_AGAIN_MS) return known;
     lookedAtMs = clock.monotonicMs();
     const host = resolvers?.() ?? { nameservers: [], searches: [] };
     known = { servers: serversOf(settings.upstream ?? host.nameservers), stubDomains, searches: host.searches };

@@ -361,7 +361,7 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
   const { volumeProcess } = options.ports;
   const loop = createLoop({
     clock,
-    look: mend,
+    run: mend,
     pauseMs: MEND_MS,
     failed: (error) => log.debug('failed to repair the copies of volumes', { error: errorMessageOf(error) }),
     log,

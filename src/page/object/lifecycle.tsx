@@ -149,7 +149,7 @@ function Chart({ kind, graph, current }: { kind: string; graph: Graph; current: 
               isChoice={graph.states.some(({ name, isChoice: is }) => is && name === box.name)}
               isCurrent={box.name === current}
               isNext={leaving.some(({ to }) => to === box.name) && group === undefined}
-              look={setLooked}
+              onInspect={setLooked}
             />
           ))}
         </svg>
@@ -185,9 +185,9 @@ function StateBox(props: {
   isChoice: boolean;
   isCurrent: boolean;
   isNext: boolean;
-  look: (name: string | undefined) => void;
+  onInspect: (name: string | undefined) => void;
 }): JSX.Element {
-  const { box, text, isChoice, isCurrent, isNext, look } = props;
+  const { box, text, isChoice, isCurrent, isNext, onInspect: look } = props;
   const { name, x, y, width, height } = box;
   const middle = x + width / 2;
   return (

@@ -20,7 +20,7 @@ import { openTerminalSession } from './terminal.tsx';
 const NAMESPACE = 'kube-system';
 const IMAGE = 'busybox:stable';
 const CONTAINER = 'shell';
-const LOOK_MS = 500;
+const POLL_MS = 500;
 /** The start timeout, which allows for the node pulling the image. */
 const START_MS_MAX = 120_000;
 const DEADLINE_SECONDS = 300;
@@ -209,7 +209,7 @@ async function startedOn(
     if (hasPodEnded || (pod === undefined && (await hasEnded(path, signal))))
       throw new Error(`The shell failed to start: ${await failureOf(job, last)}`);
     onState(pod === undefined ? 'Waiting for the Pod …' : (waitingIn(pod) ?? 'Starting …'));
-    await waitOrReconnect(LOOK_MS, signal);
+    await waitOrReconnect(POLL_MS, signal);
   }
   throw new Error(`The shell did not start within ${START_MS_MAX / 60_000} minutes.`);
 }

@@ -85,7 +85,7 @@ function useClusterSummaries(
 }
 
 function columnsOf(looks: ReadonlyMap<string, ClusterSummary | string>): DataTableColumn<Shown>[] {
-  const lookOf = (cluster: Shown): ClusterSummary | undefined => {
+  const summaryOfCluster = (cluster: Shown): ClusterSummary | undefined => {
     const look = looks.get(keyOf(cluster));
     return typeof look === 'object' ? look : undefined;
   };
@@ -106,10 +106,10 @@ function columnsOf(looks: ReadonlyMap<string, ClusterSummary | string>): DataTab
     },
     {
       title: 'Nodes',
-      value: (cluster) => lookOf(cluster)?.nodes,
+      value: (cluster) => summaryOfCluster(cluster)?.nodes,
       span: (cluster) => (problem(cluster) === undefined ? 1 : 3),
       cell(cluster) {
-        const known = lookOf(cluster);
+        const known = summaryOfCluster(cluster);
         if (known !== undefined) return <StatusBadge state={`${known.ready}/${known.nodes}`} />;
         const why = problem(cluster);
         return (
@@ -121,12 +121,12 @@ function columnsOf(looks: ReadonlyMap<string, ClusterSummary | string>): DataTab
         );
       },
     },
-    { title: 'Pods', value: (cluster) => lookOf(cluster)?.pods },
+    { title: 'Pods', value: (cluster) => summaryOfCluster(cluster)?.pods },
     {
       title: 'Problems',
-      value: (cluster) => lookOf(cluster)?.troubles,
+      value: (cluster) => summaryOfCluster(cluster)?.troubles,
       cell(cluster) {
-        const troubles = lookOf(cluster)?.troubles;
+        const troubles = summaryOfCluster(cluster)?.troubles;
         if (troubles === undefined) return null;
         return troubles === 0 ? (
           <StatusBadge state="nothing" tone="good" />

@@ -74,7 +74,7 @@ export function createQuotaStatusReconciler(core: RegistryCore): QuotaStatusReco
 
   const loop = createLoop({
     clock: core.clock,
-    look: () => round(office),
+    run: () => round(office),
     pauseMs: QUOTA_STATUS_SYNC_MS,
     failed: (error) => core.log.warn('quotas are not counted; trying again', { error: errorMessageOf(error) }),
     log: core.log,

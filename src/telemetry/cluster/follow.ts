@@ -223,7 +223,7 @@ function createMirror(options: {
     clock,
     pauseMs: Infinity,
     retryMs: GATHER_MS,
-    async look() {
+    async run() {
       while (unsent !== undefined && isLeft(unsent)) await sendSome(unsent);
     },
     failed: (error) =>

@@ -29,7 +29,7 @@ const STALE_TARGETS: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-const LOOK_MS = 10_000;
+const POLL_MS = 10_000;
 const TELL_MS_MAX = 30_000;
 
 export interface TelemetryClusterView extends NodeTelemetryView {
@@ -103,7 +103,7 @@ export function createTelemetryClusterWatch(options: {
     }
   }
 
-  const loop = createLoop({ clock, look: poll, pauseMs: LOOK_MS });
+  const loop = createLoop({ clock, run: poll, pauseMs: POLL_MS });
   return {
     start: () => loop.start(),
     stop: () => loop.stop(),

@@ -11,7 +11,7 @@ import type { ContainerLogGap, ContainerLogReader } from './files/containers.ts'
 import type { LogHistory } from './store/history.ts';
 import { classifySqliteError } from './store/segment.ts';
 
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 /** How long new lines are buffered in memory. After a crash they are read again. */
 const WRITE_MS = 5000;
 const TIDY_MS = 60_000;
@@ -49,9 +49,9 @@ export class LogCollector {
     this.#writtenMs = options.clock.monotonicMs();
     this.#loop = createLoop({
       clock: options.clock,
-      pauseMs: LOOK_MS,
+      pauseMs: POLL_MS,
       retryMs: PAUSE_MS,
-      look: () => this.#look(),
+      run: () => this.#runRound(),
       failed: (error) => this.#failed(error),
       log: options.log,
       problem: {
@@ -82,7 +82,7 @@ export class LogCollector {
     return this.#open !== undefined;
   }
 
-  async #look(): Promise<number | void> {
+  async #runRound(): Promise<number | void> {
     const hasMore = await this.#work();
     if (this.#hasReported) this.#options.log.info('the output of containers is kept again');
     this.#hasReported = false;
@@ -112,7 +112,7 @@ export class LogCollector {
       throw new Error('the disk is nearly full');
     }
     if (!isReady()) return false;
-    const hasMore = await containers.look();
+    const hasMore = await containers.readNewLines();
     if (now - this.#writtenMs < WRITE_MS) return hasMore;
     history.flush();
     this.#writtenMs = now;

@@ -8,7 +8,7 @@ import type { LogSettingsResponse } from '#src/telemetry/settings.ts';
 import type { TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
 import { type LogSecretValues, parseLogSettings, type TelemetryLogSettings } from './settings.ts';
 
-const LOOK_MS = 15_000;
+const POLL_MS = 15_000;
 /** The pause after a failure, such as those while the node starts. */
 const FAILED_MS = 2000;
 export const TELEMETRY_NODE_REQUEST_MS_MAX = 5000;
@@ -53,8 +53,8 @@ export function watchLogSettings(options: {
 
   const loop = createLoop({
     clock,
-    look: poll,
-    pauseMs: LOOK_MS,
+    run: poll,
+    pauseMs: POLL_MS,
     retryMs: FAILED_MS,
     failed(error) {
       const why = errorMessageOf(error);

@@ -52,7 +52,7 @@ const ALERTS_A_REQUEST = 256;
 export interface AlertNotifier {
   use(receivers: readonly AlertReceiverSettings[], externalLabels: SeriesLabels): void;
   /** Accepts all firing and resolved alerts, and notifies the receivers of changes. */
-  look(alerts: readonly Alert[]): void;
+  update(alerts: readonly Alert[]): void;
   /** Returns the state of each receiver. A receiver counts as failing only while there is something to send to it. */
   states(): TelemetryReceiverState[];
   stop(): void;
@@ -196,7 +196,7 @@ export function createAlertNotifier(options: {
       for (const [key, post] of posts) if (!next.has(key)) post.timer?.cancel();
       posts = next;
     },
-    look(now) {
+    update(now) {
       alerts = now;
       for (const post of posts.values()) {
         const { receiver, notified } = post;

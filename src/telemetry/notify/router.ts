@@ -45,7 +45,7 @@ const GROUPS_MAX = 5000;
 export interface AlertRouter {
   use(routings: readonly AlertRouting[], about: { external: SeriesLabels; externalUrl: string }): void;
   /** Accepts all firing and resolved alerts, and notifies the receivers of changes. */
-  look(alerts: readonly Alert[]): void;
+  update(alerts: readonly Alert[]): void;
   states(): TelemetryReceiverState[];
   stop(): void;
 }
@@ -172,7 +172,7 @@ export function createAlertRouter(options: {
       routings = next;
       about = given;
     },
-    look(alerts) {
+    update(alerts) {
       const next = new Map<string, Group>();
       for (const routing of routings)
         for (const [key, found] of find(routing, alerts)) {

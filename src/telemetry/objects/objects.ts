@@ -69,7 +69,7 @@ export function createObjectHistorySubsystem({
   });
   const tidying = createLoop({
     clock,
-    look: () => history.tidy(),
+    run: () => history.tidy(),
     pauseMs: TIDY_MS,
     failed: (error) => log.warn('old changes of objects are not removed', { why: errorMessageOf(error) }),
     log,

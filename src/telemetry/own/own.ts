@@ -132,7 +132,7 @@ export function collectBuiltinMetrics(options: {
   const loop = createLoop({
     clock,
     pauseMs: BUILTIN_METRICS_INTERVAL_MS,
-    async look() {
+    async run() {
       await collect();
       return BUILTIN_METRICS_INTERVAL_MS - (clock.wallMs() % BUILTIN_METRICS_INTERVAL_MS);
     },

@@ -132,7 +132,7 @@ export function startMetricsCollector(
   });
   let dropped: TelemetryClusterView['dropped'] = [];
   const readClock = watchClockJumps(clock);
-  const checking = createLoop({ clock, look: () => store.check(readClock()), pauseMs: CHECK_MS });
+  const checking = createLoop({ clock, run: () => store.check(readClock()), pauseMs: CHECK_MS });
   checking.start();
   const targets = (): ScrapeTargetsView =>
     targetsView({

@@ -80,8 +80,8 @@ export function createMetricsSubsystem(options: TelemetrySubsystemOptions): Tele
       },
       changed() {
         const now = evaluator?.alerts() ?? [];
-        notifier.look(now);
-        router.look(now);
+        notifier.update(now);
+        router.update(now);
       },
     });
     const { groups, problems } = readRules([...ownRules(next), ...next.rules]);

@@ -8,7 +8,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
 const FILE = 'pid';
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** The time that the previous telemetry process gets to write its data before it is killed. */
 const WAIT_MS_MAX = 15_000;
 
@@ -18,7 +18,7 @@ export async function acquireTelemetryDirectory(directory: string, clock: Clock)
   const endMs = clock.monotonicMs() + WAIT_MS_MAX;
   for (let before = runningIn(directory, file); before !== undefined; before = runningIn(directory, file)) {
     if (clock.monotonicMs() > endMs) killUnlessGone(before);
-    await pause(clock, LOOK_MS);
+    await pause(clock, POLL_MS);
   }
   writeFileSync(file, String(process.pid));
 }

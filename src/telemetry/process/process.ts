@@ -39,7 +39,7 @@ const PART_CLOSED: ProblemKind = {
  * memory.
  */
 const MEMORY_BYTES_MAX = 700 * 1024 * 1024;
-const MEMORY_LOOK_MS = 5000;
+const MEMORY_POLL_MS = 5000;
 const SELF_TEST_BYTES = 8192;
 /** The margin added to a request's own timeout, so that each node can still report why it has no result. */
 const OTHERS_MARGIN_MS = 1000;
@@ -115,7 +115,7 @@ export function createTelemetryProcess(options: {
     if (isOver) return;
     const bytes = process.memoryUsage.rss();
     if (bytes > MEMORY_BYTES_MAX) throw new Error(`it took ${bytes >> 20} MB of memory`);
-    clock.after(MEMORY_LOOK_MS, checkMemory);
+    clock.after(MEMORY_POLL_MS, checkMemory);
   }
 
   async function end(): Promise<void> {

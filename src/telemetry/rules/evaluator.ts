@@ -126,7 +126,7 @@ class GroupLoop {
       } as const;
       return { ...fresh, ...known.get(ruleText(rule)), rule };
     });
-    this.#loop = createLoop({ clock, look: () => this.#round(), pauseMs: group.intervalMs });
+    this.#loop = createLoop({ clock, run: () => this.#round(), pauseMs: group.intervalMs });
     this.#loop.start(this.#waitMs());
   }
 

@@ -70,7 +70,7 @@ export function createScrapeTargetDiscoverer(options: {
   }
 
   function begin(discovery: TargetDiscoveryConfig): Source {
-    const loop = createLoop({ clock, look: () => refreshSource(source), pauseMs: discovery.refreshMs });
+    const loop = createLoop({ clock, run: () => refreshSource(source), pauseMs: discovery.refreshMs });
     const source: Source = { discovery, loop, targets: [], dropped: [], problem: '' };
     return source;
   }

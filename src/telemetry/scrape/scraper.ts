@@ -91,7 +91,7 @@ class Followed {
     this.#loop = createLoop({
       clock: options.clock,
       pauseMs: target.intervalMs,
-      look: async () => {
+      run: async () => {
         await this.#scrape();
         return this.#waitMs();
       },

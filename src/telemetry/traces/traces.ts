@@ -70,7 +70,7 @@ export function createTraceSubsystem(options: TelemetrySubsystemOptions): Teleme
   });
   const tidying = createLoop({
     clock,
-    look: () => spans.tidy(),
+    run: () => spans.tidy(),
     pauseMs: TIDY_MS,
     failed: (error) => log.warn('old spans are not removed', { why: errorMessageOf(error) }),
     log,

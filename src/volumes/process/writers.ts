@@ -114,8 +114,8 @@ export class VolumeWriters {
     this.#kernel = kernel;
     this.#folder = folder;
     this.#host = host;
-    this.#ticking = createLoop({ clock, pauseMs: VOLUME_WRITER_TICK_MS, look: () => this.#tick() });
-    this.#trimming = createLoop({ clock, pauseMs: TRIM_MS, look: () => this.#trim() });
+    this.#ticking = createLoop({ clock, pauseMs: VOLUME_WRITER_TICK_MS, run: () => this.#tick() });
+    this.#trimming = createLoop({ clock, pauseMs: TRIM_MS, run: () => this.#trim() });
   }
 
   async open(): Promise<void> {

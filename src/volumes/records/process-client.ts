@@ -276,7 +276,7 @@ export function createVolumeProcessSupervisor(options: {
 
   const loop = createLoop({
     clock,
-    look: syncProcess,
+    run: syncProcess,
     pauseMs: POLL_MS,
     failed: (error) => log.debug('failed to list the volumes', { error: errorMessageOf(error) }),
     log,

@@ -46,7 +46,7 @@ async function lab() {
 
 const until = (account: AcmeAccount, url: string, wanted: AcmeProgress['status']): Promise<AcmeProgress> =>
   eventually(`the order is ${wanted}`, 10_000, async () => {
-    const progress = await account.look(url);
+    const progress = await account.poll(url);
     return progress.status === wanted && progress;
   });
 

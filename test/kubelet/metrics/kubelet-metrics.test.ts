@@ -107,11 +107,11 @@ test("a Pod's start duration is recorded once, from when the node first saw the 
   const world = createSimWorld();
   const seen: object[] = [];
   const starts = createPodStartTimer(world.clock(), { podStarted: (seconds) => void seen.push(seconds) });
-  starts.look({ ...pod, status: { phase: 'Running' } });
+  starts.observe({ ...pod, status: { phase: 'Running' } });
   t.deepEqual(seen, [], 'one that ran before');
   starts.begin('u1');
-  starts.look({ ...pod, status: { phase: 'Pending' } });
-  for (let i = 0; i < 2; i += 1) starts.look({ ...pod, status: { phase: 'Running' } });
+  starts.observe({ ...pod, status: { phase: 'Pending' } });
+  for (let i = 0; i < 2; i += 1) starts.observe({ ...pod, status: { phase: 'Running' } });
   t.is(seen.length, 1);
   t.like(seen[0], { sinceSeen: 0 });
 });

@@ -40,10 +40,10 @@ test("a dashboard session's watches and shells are closed when its kubeconfig is
   } as unknown as HttpUpgrade;
   await sessions.followed(upgrade).acceptWebSocket('v5.channel.k8s.io');
 
-  sessions.look();
+  sessions.closeEnded();
   t.deepEqual(cut, []);
   withdrawn.add('lost');
-  sessions.look();
-  sessions.look();
+  sessions.closeEnded();
+  sessions.closeEnded();
   t.deepEqual(cut, ['her watch', 'her shell']);
 });

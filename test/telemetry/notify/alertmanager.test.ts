@@ -114,14 +114,14 @@ needs(PROGRAM, isThere)('a real Alertmanager forwards firing and resolved alerts
   t.teardown(() => notifier.stop());
   notifier.use([{ alertmanager: url }], { cluster: 'shop' });
   const alert = firing(clock.wallMs());
-  notifier.look([alert]);
+  notifier.update([alert]);
   const first = await webhook.next();
   t.is(first.status, 'firing');
   t.like(first.alerts[0], {
     labels: { alertname: 'DiskIsNearlyFull', cluster: 'shop', node: 'n1' },
     annotations: { summary: '5 % are free' },
   });
-  notifier.look([{ ...alert, state: 'resolved', resolvedAtMs: clock.wallMs() }]);
+  notifier.update([{ ...alert, state: 'resolved', resolvedAtMs: clock.wallMs() }]);
   t.is((await webhook.next()).status, 'resolved');
   t.deepEqual(log.lines, []);
 });
@@ -155,7 +155,7 @@ needs(PROGRAM, isThere)(
       {},
     );
     const alert = firing(clock.wallMs());
-    notifier.look([alert]);
+    notifier.update([alert]);
     t.is((await webhook.next()).status, 'firing');
     const untilMs = clock.monotonicMs() + LONG_MS;
     while (clock.monotonicMs() < untilMs) {
@@ -166,7 +166,7 @@ needs(PROGRAM, isThere)(
       await sleep(RESEND_MS);
     }
     t.deepEqual([...new Set(webhook.told.map(({ status }) => status))], ['firing']);
-    notifier.look([{ ...alert, state: 'resolved', resolvedAtMs: clock.wallMs() }]);
+    notifier.update([{ ...alert, state: 'resolved', resolvedAtMs: clock.wallMs() }]);
     let last = await webhook.next();
     while (last.status === 'firing') last = await webhook.next();
     t.is(last.status, 'resolved');

@@ -77,11 +77,11 @@ const settled = (log: ReturnType<typeof memoryLog>, count: number) =>
 test('a webhook is notified once when an alert fires, again after a failed delivery, and when the alert resolves', async (t) => {
   const server = await webServer(t);
   const { hand, log, notifier } = lab(t, [{ webhook: `${server.url}/hook`, match: { severity: 'page' } }]);
-  notifier.look([alert('firing', { labels: { alertname: 'Other', severity: 'low' } })]);
+  notifier.update([alert('firing', { labels: { alertname: 'Other', severity: 'low' } })]);
   hand.move(MINUTE);
   t.is(server.count(), 0, 'only alerts that match');
   server.fail(1);
-  notifier.look([alert('firing')]);
+  notifier.update([alert('firing')]);
   hand.move(10_000);
   await server.next();
   await settled(log, 1);
@@ -90,10 +90,10 @@ test('a webhook is notified once when an alert fires, again after a failed deliv
   await settled(log, 2);
   t.is(path, '/hook');
   t.like(body, { version: '4', status: 'firing', commonLabels: { alertname: 'DiskFull', cluster: 'shop' } });
-  notifier.look([alert('firing')]);
+  notifier.update([alert('firing')]);
   hand.move(MINUTE);
   t.is(server.count(), 2, 'no news');
-  notifier.look([alert('resolved', { resolvedAtMs: 5 * MINUTE })]);
+  notifier.update([alert('resolved', { resolvedAtMs: 5 * MINUTE })]);
   hand.move(10_000);
   t.like((await server.next()).body, { status: 'resolved' });
 });
@@ -109,14 +109,14 @@ test('a slow alert receiver gets no second notification while the first is in fl
   const notifier = createAlertNotifier({ clock: hand.clock, log, sendMail });
   t.teardown(() => notifier.stop());
   notifier.use([{ mail: ['ops@example.org'], from: 'kontiki@example.org', server: 'smtp://127.0.0.1' }], {});
-  notifier.look([alert('firing')]);
+  notifier.update([alert('firing')]);
   hand.move(10_000);
-  notifier.look([alert('firing')]);
+  notifier.update([alert('firing')]);
   hand.move(MINUTE);
   t.is(answers.length, 1);
   answers[0]?.reject(new Error('no answer'));
   await settled(log, 1);
-  notifier.look([alert('firing')]);
+  notifier.update([alert('firing')]);
   hand.move(MINUTE);
   t.is(answers.length, 2, 'one repetition');
 });
@@ -124,10 +124,10 @@ test('a slow alert receiver gets no second notification while the first is in fl
 test('an alert that an earlier evaluator has already notified is not notified again', async (t) => {
   const server = await webServer(t);
   const { hand, notifier, log } = lab(t, [{ webhook: server.url }]);
-  notifier.look([alert('firing', { wasFiring: true })]);
+  notifier.update([alert('firing', { wasFiring: true })]);
   hand.move(MINUTE);
   t.deepEqual(log.lines, []);
-  notifier.look([alert('firing', { wasFiring: true }), alert('firing', { labels: { alertname: 'New' } })]);
+  notifier.update([alert('firing', { wasFiring: true }), alert('firing', { labels: { alertname: 'New' } })]);
   hand.move(10_000);
   await server.next();
   t.is(server.count(), 1);
@@ -137,11 +137,11 @@ test('the resolution of an alert that an earlier evaluator notified is sent once
   const server = await webServer(t);
   const { hand, notifier } = lab(t, [{ webhook: server.url }]);
   const ended = [alert('resolved', { wasFiring: true })];
-  notifier.look(ended);
+  notifier.update(ended);
   hand.move(10_000);
   t.like((await server.next()).body, { status: 'resolved' });
   for (let minute = 0; minute < 3; minute++) {
-    notifier.look(ended);
+    notifier.update(ended);
     hand.move(MINUTE);
   }
   t.is(server.count(), 1);
@@ -155,7 +155,7 @@ test('alerts are sent to an Alertmanager every minute, even between evaluations,
     hand.move(0);
   };
   hand.move(2 * MINUTE);
-  notifier.look([alert('firing')]);
+  notifier.update([alert('firing')]);
   const { path, body } = await server.next();
   t.is(path, '/am/api/v2/alerts');
   t.deepEqual(body, [
@@ -167,12 +167,12 @@ test('alerts are sent to an Alertmanager every minute, even between evaluations,
     },
   ]);
   await answered(1);
-  notifier.look([alert('firing')]);
+  notifier.update([alert('firing')]);
   t.is(server.count(), 1);
   hand.move(MINUTE);
   t.like(((await server.next()).body as object[])[0], { endsAt: '1970-01-01T00:07:00.000Z' });
   await answered(2);
-  notifier.look([alert('resolved', { resolvedAtMs: MINUTE })]);
+  notifier.update([alert('resolved', { resolvedAtMs: MINUTE })]);
   t.like(((await server.next()).body as object[])[0], { endsAt: '1970-01-01T00:01:00.000Z' });
   await answered(3);
   t.is(server.count(), 3);
@@ -181,9 +181,9 @@ test('alerts are sent to an Alertmanager every minute, even between evaluations,
   await server.next();
   while (!notifier.states()[0]?.isFailing) await new Promise((resolve) => setImmediate(resolve));
   t.like(notifier.states()[0], { what: 'alerts', waiting: 1, sent: 3, isFailing: true });
-  notifier.look([]);
+  notifier.update([]);
   t.like(notifier.states()[0], { waiting: 0, isFailing: false }, 'there is nothing to tell');
-  notifier.look([alert('resolved', { resolvedAtMs: MINUTE })]);
+  notifier.update([alert('resolved', { resolvedAtMs: MINUTE })]);
   hand.move(15_000);
   await server.next();
   await answered(4);
@@ -194,7 +194,7 @@ test('an alert is mailed to all recipients, and its labels cannot inject mail he
   const { port, mail } = await mailServer(t);
   const to = ['ops@example.org', 'night@example.org'];
   const { hand, notifier } = lab(t, [{ mail: to, from: 'kontiki@example.org', server: `smtp://127.0.0.1:${port}` }]);
-  notifier.look([alert('firing', { labels: { alertname: 'Disk\r\nBcc: x@example.org' } })]);
+  notifier.update([alert('firing', { labels: { alertname: 'Disk\r\nBcc: x@example.org' } })]);
   hand.move(10_000);
   const text = await mail;
   t.regex(text, /RCPT TO:<ops@example.org>/);

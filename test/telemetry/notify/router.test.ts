@@ -110,7 +110,7 @@ receivers:
   - { name: page, webhookConfigs: [{ url: HOOK/page }] }
 `,
   );
-  c.router.look([alert('A'), alert('A', 'firing', { pod: 'x' }), alert('Other', 'firing', { namespace: 'else' })]);
+  c.router.update([alert('A'), alert('A', 'firing', { pod: 'x' }), alert('Other', 'firing', { namespace: 'else' })]);
   const [first, ...others] = await c.after(10_000);
   t.deepEqual(others, []);
   t.like(first, {
@@ -122,9 +122,9 @@ receivers:
   });
   t.is((first as unknown as { alerts: unknown[] }).alerts.length, 2);
   t.is(c.got[0]?.login, `Basic ${Buffer.from(':geheim').toString('base64')}`);
-  c.router.look([alert('A'), alert('B', 'firing', { severity: 'critical' })]);
+  c.router.update([alert('A'), alert('B', 'firing', { severity: 'critical' })]);
   t.like((await c.after(10_000))[0], { path: '/page', groupLabels: { alertname: 'B' } });
-  c.router.look([alert('A', 'resolved')]);
+  c.router.update([alert('A', 'resolved')]);
   t.like((await c.after(MINUTE))[0], { path: '/all', status: 'resolved' });
 });
 
@@ -139,11 +139,11 @@ muteTimeIntervals: [{ name: night, timeIntervals: [{ times: [{ startTime: '00:00
 `,
   );
   const all = [alert('NodeDown', 'firing', { node: 'a' }), alert('PodDown', 'firing', { node: 'a' })];
-  c.router.look(all);
+  c.router.update(all);
   c.hand.move(MINUTE);
   t.deepEqual(c.got, [], 'it is night');
   c.hand.move(6 * 60 * MINUTE);
-  c.router.look(all);
+  c.router.update(all);
   const told = await c.after(0);
   t.deepEqual(
     told.map((one) => (one as unknown as { groupLabels: object }).groupLabels),
@@ -165,7 +165,7 @@ receivers:
         text: "{{ range .Alerts }}{{ .Annotations.summary }}{{ range .Labels.SortedPairs }} {{ .Name }}={{ .Value }}{{ end }}{{ end }}"
 `,
   );
-  c.router.look([alert('A')]);
+  c.router.update([alert('A')]);
   t.like((await c.after(1000))[0], { path: '/slack', channel: '#ops' });
   const attachments = c.got[0]?.body['attachments'] as object[] | undefined;
   t.like(attachments?.[0], {
@@ -178,7 +178,7 @@ route: { receiver: all, groupWait: 1s }
 receivers: [{ name: all, pagerdutyConfigs: [{ url: HOOK/v2, routingKey: { name: s, key: key }, severity: '{{ .CommonLabels.level }}' }] }]
 `;
   const d = await lab(t, spec);
-  d.router.look([alert('A', 'firing', { level: 'warning' })]);
+  d.router.update([alert('A', 'firing', { level: 'warning' })]);
   const [event] = await d.after(1000);
   t.like(event, { path: '/v2', routing_key: 'geheim', event_action: 'trigger' });
   t.like(d.got[0]?.body['payload'], { severity: 'warning', summary: '[1 firing] A' });
@@ -196,7 +196,7 @@ receivers:
       - { to: 'a@example.org, b@example.org', from: k@example.org, smarthost: '127.0.0.1:${port}', requireTLS: false, headers: [{ key: X-Team, value: '{{ .Status }}' }] }
 `,
   );
-  router.look([alert('A')]);
+  router.update([alert('A')]);
   hand.move(1000);
   const text = await mail;
   for (const part of [/RCPT TO:<b@example.org>/, /^Subject: \[1 firing\] A$/m, /^X-Team: firing$/m, /summary: A!/])
@@ -220,7 +220,7 @@ test('an AlertmanagerConfig receiver that points to the node itself is rejected'
       isGuarded: true,
     },
   );
-  c.router.look([alert('A')]);
+  c.router.update([alert('A')]);
   t.deepEqual(await c.after(1000), []);
   t.regex(JSON.stringify(c.log.lines), /one of the node itself/);
 });
@@ -283,9 +283,9 @@ receivers: [{ name: all, webhookConfigs: [{ url: HOOK/all }] }]
   const aheadMs = 20 * 24 * 60 * MINUTE;
   t.timeout(20_000);
   c.hand.jump(aheadMs);
-  c.router.look([alert('A')]);
+  c.router.update([alert('A')]);
   t.is((await c.after(10_000)).length, 1);
   c.hand.jump(-aheadMs);
-  c.router.look([alert('A')]);
+  c.router.update([alert('A')]);
   t.like((await c.after(MINUTE))[0], { status: 'firing' });
 });

@@ -58,7 +58,7 @@ export class RaftLogWriter {
 
   /** How long the oldest write has waited for the disk. */
   waitedMs(): number {
-    const now = this.#time.look();
+    const now = this.#time.sample();
     return now.pollingMs - (this.#writes[0] ?? now).pollingMs;
   }
 
@@ -77,7 +77,7 @@ export class RaftLogWriter {
   persist(ready: RaftReady): void {
     const { hardState, messagesAfterPersist } = ready;
     if (hardState !== undefined) {
-      this.#writes.push(this.#time.look());
+      this.#writes.push(this.#time.sample());
       this.#lastWrite = this.#write(ready, this.#lastWrite);
     } else if (messagesAfterPersist.length === 0) {
       return;
@@ -114,7 +114,7 @@ export class RaftLogWriter {
       waits = true;
       await pause(this.#parts.clock, DISK_FULL_PAUSE_MS);
     }
-    const tookMs = this.#time.look().runningMs - (this.#writes.shift()?.runningMs ?? Infinity);
+    const tookMs = this.#time.sample().runningMs - (this.#writes.shift()?.runningMs ?? Infinity);
     if (this.#stopped) return false;
     this.#parts.consensus.durable(id, tookMs);
     return true;

@@ -36,7 +36,7 @@ export class ProcessRunningTime {
   }
 
   /** Samples the elapsed times. They are exact as long as samples and wake-ups are frequent. */
-  look(): ProcessRunningTimeSample {
+  sample(): ProcessRunningTimeSample {
     const nowMs = this.#clock.monotonicMs();
     this.#runningMs += Math.min(nowMs - this.#lookedMs, RUNNING_MS_MAX);
     this.#lookedMs = nowMs;
@@ -46,7 +46,7 @@ export class ProcessRunningTime {
 
   /** Must be called when the replica's timer fires, which happens at most once per event-loop turn. */
   woke(): void {
-    this.#pollingMs = this.look().pollingMs;
+    this.#pollingMs = this.sample().pollingMs;
     this.#wokeMs = this.#lookedMs;
   }
 }

@@ -9,12 +9,12 @@ import { RAFT_APPLY_TIME_SLICE_MS } from '../settings.ts';
 import type { DivergenceCheckDependencies } from './checks.ts';
 
 /** The number of entries after which the clock is checked. */
-const ENTRIES_PER_LOOK = 8;
+const ENTRIES_PER_POLL = 8;
 /**
  * The number of bytes after which the clock is checked. Both limits are needed: under load one entry holds hundreds of
  * transactions, and a short entry may delete large values.
  */
-const BYTES_PER_LOOK = 64 * 1024;
+const BYTES_PER_POLL = 64 * 1024;
 /**
  * The maximum number of entries per slice, regardless of the clock, which does not advance during a turn in virtual
  * time.
@@ -101,7 +101,7 @@ export class CommittedEntryApplier {
         this.#at++;
         unlooked++;
         bytes += Math.max(entry.data.length, this.#parts.store.writtenBytes - writtenBefore);
-        if (unlooked < ENTRIES_PER_LOOK && bytes < BYTES_PER_LOOK) continue;
+        if (unlooked < ENTRIES_PER_POLL && bytes < BYTES_PER_POLL) continue;
         if (this.#parts.clock.monotonicMs() - started >= RAFT_APPLY_TIME_SLICE_MS) break;
         [unlooked, bytes] = [0, 0];
       }

@@ -108,7 +108,7 @@ export class StateSnapshotter {
     const part = 1 - this.#earlier;
     const bytesBound = Math.min(Math.max(snapshotBytes, this.#lastBytes), RAFT_LOG_BYTES_MAX);
     if (this.#entriesSince < snapshotEntries * part && this.#bytesSince < bytesBound * part) {
-      if (this.#bytesSince >= this.#spaceLookAt) this.#lookForSpace();
+      if (this.#bytesSince >= this.#spaceLookAt) this.#checkFreeSpace();
       return;
     }
     if (this.#parts.state.isSaving || this.#isStopped) return;
@@ -136,7 +136,7 @@ export class StateSnapshotter {
    * Checks the free disk space. The log may grow to its limits only while there is still space for the snapshot that
    * shortens it.
    */
-  #lookForSpace(): void {
+  #checkFreeSpace(): void {
     this.#spaceLookAt += this.#spaceStep();
     if (this.#parts.state.isSaving || this.#isStopped) return;
     this.#parts.wal.spaceBytes().then(

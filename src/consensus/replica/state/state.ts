@@ -21,7 +21,7 @@ import { PROPOSER_SEQUENCE_MAX } from '#src/consensus/store/sessions.ts';
 import type { LeaseId, Proposer, Transaction, TransactionBatchItem } from '#src/base/store/command.ts';
 import { LEASE_EXPIRY_CHECK_MS, LEASE_REVOKE_DEADLINE_MS, LEASE_REVOKES_MAX } from '../settings.ts';
 
-const PURGE_LOOK_MS = 100;
+const PURGE_POLL_MS = 100;
 
 /**
  * The other replica components that the state machine notifies. It also proposes some of its own work like any caller's
@@ -184,7 +184,7 @@ export class ReplicaStateMachine {
     // The write-ahead log accepts only a snapshot that is newer than its current snapshot.
     const isDue = (): boolean =>
       !this.isSaving && this.applier.appliedIndex >= lastIndex && this.applier.appliedIndex > wal.snapshotIndex;
-    while (this.#parts.isRunning && !isDue()) await pause(clock, PURGE_LOOK_MS);
+    while (this.#parts.isRunning && !isDue()) await pause(clock, PURGE_POLL_MS);
     if (!this.#parts.isRunning || this.alarm !== undefined) return false;
     await this.snapshots.take();
     return wal.snapshotIndex >= lastIndex && !this.snapshots.foundNoRoom;
@@ -270,7 +270,7 @@ export class ReplicaStateMachine {
 }
 
 /** The number of times that the leader checks the sessions within `sessionIdleMs`. */
-const LOOKS = 4;
+const POLLS = 4;
 
 /**
  * Discards the stored outcomes of abandoned proposer sessions. Each process that has exited leaves a session with up to
@@ -298,7 +298,7 @@ class SessionSweep {
   tick(): void {
     const { clock, consensus, mark, settings, store } = this.#parts;
     const now = clock.monotonicMs();
-    if (!this.#leads || now - this.#lookedAt < settings.sessionIdleMs / LOOKS) return;
+    if (!this.#leads || now - this.#lookedAt < settings.sessionIdleMs / POLLS) return;
     this.#lookedAt = now;
     const unused = new Map<string, { usedAt: number; sinceMs: number }>();
     const items: TransactionBatchItem[] = [];

@@ -61,7 +61,7 @@ export class RaftGuaranteeChecks {
   constructor(group: RaftGroupState, committed: () => number) {
     this.#group = group;
     this.#committed = committed;
-    group.world.after(hangLookMs, () => this.#lookForHangs());
+    group.world.after(hangLookMs, () => this.#checkHungLeader());
   }
 
   /** Intercepts the calls of this core. */
@@ -229,7 +229,7 @@ export class RaftGuaranteeChecks {
   }
 
   /** Checks that a leader whose disk hangs gives up leadership within the time in the settings. */
-  #lookForHangs(): void {
+  #checkHungLeader(): void {
     const { world, knobs } = this.#group;
     for (const { id, process } of this.#group.running()) {
       const { raft } = process.replica;
@@ -257,7 +257,7 @@ export class RaftGuaranteeChecks {
           `${id} leads term ${raft.currentTerm}, and its disk has taken nothing for ${before.forMs.toFixed(0)} ms`,
         );
     }
-    world.after(hangLookMs, () => this.#lookForHangs());
+    world.after(hangLookMs, () => this.#checkHungLeader());
   }
 
   #report(message: string): void {

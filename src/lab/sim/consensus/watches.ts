@@ -171,12 +171,12 @@ export class CommittedEventHistory {
   }
 
   start(): void {
-    this.#look();
+    this.#poll();
   }
 
-  #look(): void {
+  #poll(): void {
     this.collect();
-    this.#group.world.after(collectEveryMs, () => this.#look());
+    this.#group.world.after(collectEveryMs, () => this.#poll());
   }
 
   /** Reads new events from the most advanced node. The other nodes can only be behind it. */

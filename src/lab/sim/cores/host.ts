@@ -139,7 +139,7 @@ class CoreHost {
 
   start(): void {
     this.#do(() => undefined);
-    this.#look();
+    this.#poll();
   }
 
   async stop(): Promise<void> {
@@ -316,7 +316,7 @@ class CoreHost {
   }
 
   /** Periodically checks for a hung disk and for unanswered requests. */
-  #look(): void {
+  #poll(): void {
     if (this.#isStopped) return;
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#journal.sinceMs > HUNG_MS)
@@ -329,7 +329,7 @@ class CoreHost {
         failed(new Fault(code, 'no core has decided it in time', 'later'));
       }
     if (this.#proposals.size + this.#readings.size > 0) this.#do(() => this.#askAgain());
-    this.#options.clock.after(POLL_MS, () => this.#look());
+    this.#options.clock.after(POLL_MS, () => this.#poll());
   }
 }
 

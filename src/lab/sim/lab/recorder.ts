@@ -55,7 +55,7 @@ export class RunTraceRecorder {
   }
 
   /** Called after each event. */
-  look(): void {
+  sample(): void {
     for (const { id, process } of this.#group.nodes.values()) {
       const raft = process?.replica?.raft;
       const state: TracedMemberState | undefined =

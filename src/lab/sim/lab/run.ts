@@ -70,7 +70,7 @@ export async function runConsensusExperiment(
   const endMs = world.warmupMs + world.durationMs;
   const before = { term: 0, messages: 0, bytes: 0, steps: 0 };
   group.world.after(world.warmupMs, () => {
-    leaders.look();
+    leaders.sample();
     Object.assign(before, { term: leaders.termMax, messages: traffic.messages, bytes: traffic.bytes });
     faults.start(planned);
     load.start(world, seed);
@@ -85,7 +85,7 @@ export async function runConsensusExperiment(
   });
   group.afterEvent = () => {
     after?.();
-    if (!isOver) leaders.look();
+    if (!isOver) leaders.sample();
   };
   const isBroken = (): boolean => group.violations.length > 0 || group.steps > stepsMax;
   const isDone = (): boolean => isOver && (load.isIdle() || group.world.nowMs() > endMs + settleMs);
@@ -248,7 +248,7 @@ class LeaderGaps {
   }
 
   /** Called after each event. */
-  look(): void {
+  sample(): void {
     const holder = this.#holder;
     const { network } = this.#group;
     if (holder !== undefined) {

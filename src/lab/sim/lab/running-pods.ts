@@ -68,16 +68,16 @@ export class RunningPodMeter {
     this.#beganMs = this.#hosts.world.nowMs();
     this.#lastMs = this.#beganMs;
     this.#free = this.#countFree();
-    this.#hosts.checks.push(() => this.#look());
+    this.#hosts.checks.push(() => this.#sample());
   }
 
   end(): void {
-    this.#look();
+    this.#sample();
     this.#isOn = false;
     if (this.#sinceMs !== undefined) this.#close();
   }
 
-  #look(): void {
+  #sample(): void {
     if (!this.#isOn) return;
     const nowMs = this.#hosts.world.nowMs();
     this.missingMs += this.#missing * (nowMs - this.#lastMs);

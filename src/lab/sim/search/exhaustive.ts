@@ -10,7 +10,7 @@ import type { CopyableSimState, GuaranteeViolation } from './world.ts';
  * The maximum number of states that fit into memory. Beyond it, the exhaustive search reports that it is incomplete.
  */
 const STATES_MAX = 3_000_000;
-const STATES_PER_LOOK = 256;
+const STATES_PER_POLL = 256;
 
 interface Reached<Step> {
   state: CopyableSimState<Step>;
@@ -57,7 +57,7 @@ export function exploreStatesExhaustively<Step>(
     kept.open = undefined;
     count += 1;
     coverage.states += 1;
-    if (count > STATES_MAX || (count % STATES_PER_LOOK === 0 && isOver())) return { isComplete: false };
+    if (count > STATES_MAX || (count % STATES_PER_POLL === 0 && isOver())) return { isComplete: false };
     for (const next of successors(open)) {
       const { broken } = next.state;
       if (broken !== undefined) return { isComplete: false, found: { steps: simStepChainToArray(next.path), broken } };

@@ -18,7 +18,7 @@ const PATHS_MAX = 4;
 const TOURNAMENT = 30;
 
 /** How often the processor time is checked per setup. Reading it costs as much as several steps of a fast world. */
-const LOOKS_PER_SETUP = 100;
+const POLLS_PER_SETUP = 100;
 
 interface Cell<Step> {
   readonly paths: SimStepChain<Step>[];
@@ -48,7 +48,7 @@ export async function runCoverageGuidedSearch<Setup, Step>(
   for (let spent = 0; spent < stepsMax;) {
     if (spent >= lookAt) {
       if (isOver()) break;
-      lookAt = spent + world.stepsPerSetup / LOOKS_PER_SETUP;
+      lookAt = spent + world.stepsPerSetup / POLLS_PER_SETUP;
     }
     let path = archive.next();
     const run = await world.begin(setup, coverage.mark);

@@ -48,7 +48,7 @@ export class FederationInvariantChecks {
 
   /** Starts checking. Call this once the federation is formed. */
   begin(): void {
-    this.#sites.watch(() => this.#look());
+    this.#sites.watch(() => this.#checkAll());
   }
 
   /** Records that every workload has run once in the clusters where it was placed. */
@@ -112,8 +112,8 @@ export class FederationInvariantChecks {
     );
   }
 
-  #look(): void {
-    this.running.look();
+  #checkAll(): void {
+    this.running.poll();
     this.#checkIdentities();
     this.#checkPlacements();
     if (this.#isFounded) for (const workload of SITE_WORKLOAD_NAMES) this.#checkNumber(workload);
@@ -227,7 +227,7 @@ class Running {
   /**
    * Polls all engines. The other methods return the result of the last poll, because they are called after every event.
    */
-  look(): void {
+  poll(): void {
     this.#pods = new Map(this.#sites.all.map((site) => [site, this.#podsIn(site)]));
   }
 

@@ -67,7 +67,7 @@ export async function stepAcmeOrder(order: StoredAcmeOrder, keyPem: string, grou
       return { is: 'open', order: { ...order, state: { ...state, is: 'checked' } }, againMs: POLL_MS };
     }
     const account = await ground.account();
-    const progress = await account.look(state.url);
+    const progress = await account.poll(state.url);
     if (progress.status === 'valid') return { is: 'done', certificatePem: await account.download(state.url) };
     if (progress.status === 'invalid') return failed(order, clock, reasonOf(progress));
     if (progress.status === 'ready') {

@@ -215,14 +215,14 @@ export function createGatewayController(options: {
           if (readSecrets.forget(`${metadata?.namespace}/${metadata?.name}`)) changed();
         }),
         nodes.onChange((_, { metadata }, before) => {
-          keeper.look();
+          keeper.reconcile();
           // If no node has a port open, its listeners' status gives the reason.
           if (
             metadata.annotations?.[GATEWAY_PORTS_ANNOTATION] !==
             before?.metadata.annotations?.[GATEWAY_PORTS_ANNOTATION]
           )
             changed();
-          if (metadata.name === nodeName) openPorts.look();
+          if (metadata.name === nodeName) openPorts.reconcile();
         }),
       ];
     },
@@ -308,7 +308,7 @@ interface OpenPorts {
   /** Returns the reason why no node could open a port. */
   problemOf(port: number): string | undefined;
   /** Re-checks the Node's annotation of open ports. Call this when the Node has changed. */
-  look(): void;
+  reconcile(): void;
   stop(): void;
 }
 
@@ -345,8 +345,8 @@ function createOpenPorts(options: {
       announce();
     },
     problemOf: (port) => (nodes.list().some((node) => openGatewayPortsOf(node).has(port)) ? undefined : problems[port]),
-    look() {
-      if (opened !== undefined) announcer.look();
+    reconcile() {
+      if (opened !== undefined) announcer.reconcile();
     },
     stop: () => announcer.stop(),
   };

@@ -26,7 +26,7 @@ export interface GatewayReconciler {
    * Schedules a check of the Gateways' status and Services. Call this when Nodes, Services or GatewayClasses may have
    * changed.
    */
-  look(): void;
+  reconcile(): void;
 }
 
 /**
@@ -104,7 +104,7 @@ export function createGatewayReconciler(
       for (const route of routes) due.set(routeDisplayName(route), route);
       if (term !== undefined) applier.changed();
     },
-    look() {
+    reconcile() {
       if (term !== undefined && made !== undefined) applier.changed();
     },
   };

@@ -71,7 +71,7 @@ export function pollFlowControlObjects(from: {
   };
   const loop = createLoop({
     clock,
-    look: applyStoredObjects,
+    run: applyStoredObjects,
     pauseMs: FLOW_CONTROL_POLL_MS,
     failed: (error) => log.debug('the flow objects could not be read', { error: errorMessageOf(error) }),
     log,

@@ -98,7 +98,7 @@ export function createEncryptionReconciler(options: EncryptionReconcilerOptions)
   let isBeginning = options.isNew;
   const loop = createLoop({
     clock,
-    look: () => office?.round(),
+    run: () => office?.round(),
     pauseMs: CHECK_MS,
     failed: (error) => log.warn('the encryption of stored objects has to wait', { why: errorMessageOf(error) }),
     log,

@@ -39,11 +39,11 @@ const SLICE_MS = 15;
  * The maximum duration of one poll, even if there is more to read, so that the history's limits can be enforced in
  * between.
  */
-const LOOK_MS_MAX = 5000;
+const POLL_MS_MAX = 5000;
 
 export interface ContainerLogReader {
   /** Reads new lines, and returns whether there are more. Faults: errors of SQLite. */
-  look(): Promise<boolean>;
+  readNewLines(): Promise<boolean>;
   /** Returns the containers whose output was rotated away before it was read, with the number of such gaps. */
   gaps(): readonly ContainerLogGap[];
   close(): void;
@@ -90,13 +90,13 @@ export function createContainerLogReader(options: ContainerLogReaderOptions): Co
         if (slices.isOver(1)) await slices.next();
       }
       left = more;
-      if (performance.now() - beganMs > LOOK_MS_MAX) break;
+      if (performance.now() - beganMs > POLL_MS_MAX) break;
     }
     return left.length > 0;
   }
 
   return {
-    async look() {
+    async readNewLines() {
       discover();
       await pods.learn(all.values());
       return await readAll();

@@ -27,7 +27,7 @@ const LINES_DROPPED: ExpiringProblemKind = {
   expiresMs: 600_000,
 };
 
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 const LINES_MAX = 2000;
 const CHARS_MAX = 1024 * 1024;
 const RETRY_MS = 500;
@@ -141,13 +141,13 @@ export function createLogDestinationSender(options: LogSenderOptions): LogDestin
     for (const [source, number] of next) cursor.set(source, number);
     const isFull = lines.length >= linesMax;
     linesMax = Math.min(LINES_MAX, linesMax * 2);
-    return isFull ? 0 : LOOK_MS;
+    return isFull ? 0 : POLL_MS;
   }
 
   const loop = createLoop({
     clock,
-    look: work,
-    pauseMs: LOOK_MS,
+    run: work,
+    pauseMs: POLL_MS,
     retryMs: RETRY_MS_MAX,
     // The log history itself reports a full disk or a damaged file, so the sender logs the failure only at debug level.
     failed: (error) => log.debug('sending waits', { to: name, why: errorMessageOf(error) }),

@@ -43,7 +43,7 @@ export async function searchLogHistory(history: LogHistory, sought: LogSearchCri
   const begunMs = performance.now();
   const slices = createRealTimeSlicer(SLICE_MS);
   const searchSegment = async (segment: LogSegment): Promise<void> => {
-    for (const _ of finder.lookIn(segment)) {
+    for (const _ of finder.searchSegment(segment)) {
       if (!slices.isOver(1)) continue;
       await slices.next();
       if (performance.now() - begunMs < SEARCH_MS_MAX) continue;
@@ -79,10 +79,10 @@ class Finder {
     this.#floorUs = sought.sinceUs;
   }
 
-  *lookIn(segment: LogSegment): Generator<void> {
+  *searchSegment(segment: LogSegment): Generator<void> {
     const runs = this.#runsOf(segment);
     if (runs.size === 0) return;
-    yield* this.#lookAtRecent(segment, runs);
+    yield* this.#searchRecent(segment, runs);
     const { query } = this.#match;
     const only = query === undefined ? '' : 'AND id IN (SELECT rowid FROM grams WHERE grams MATCH ?)';
     const blocks = segment
@@ -111,7 +111,7 @@ class Finder {
     }
   }
 
-  *#lookAtRecent(segment: LogSegment, runs: ReadonlyMap<number, DescribedContainerRun>): Generator<void> {
+  *#searchRecent(segment: LogSegment, runs: ReadonlyMap<number, DescribedContainerRun>): Generator<void> {
     const { sinceUs, untilUs } = this.#sought;
     for (const [source, run] of runs) {
       const rows = segment

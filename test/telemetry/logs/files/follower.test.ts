@@ -180,7 +180,7 @@ function containerLab(t: ExecutionContext) {
   });
   const look = async (): Promise<string[]> => {
     nowMs += 10_000;
-    await containers.look();
+    await containers.readNewLines();
     return [...history.sources.values()]
       .flatMap((source) => readContainerRunLogLines(history, source, 0, 1000))
       .map(({ text }) => text);

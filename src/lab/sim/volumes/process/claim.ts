@@ -65,7 +65,7 @@ export class SimVolumeClaim {
     this.isBlock = isBlock;
     this.bytes = bytes;
     for (const node of sim.nodes) this.#kubelets.set(node, { wants: false, mayBeStaged: false, isBusy: false });
-    this.#loop = createLoop({ clock: sim.outside.clock, pauseMs: POLL_MS, look: () => this.#look() });
+    this.#loop = createLoop({ clock: sim.outside.clock, pauseMs: POLL_MS, run: () => this.#reconcile() });
     this.#loop.start();
     sim.claims.set(id, this);
   }
@@ -98,7 +98,7 @@ export class SimVolumeClaim {
     return { block: this.isBlock ? {} : null, mount, accessMode: { mode: 1 } };
   }
 
-  #look(): void {
+  #reconcile(): void {
     if (!this.isReady || this.isKubeletAway) return;
     if (!this.#isAttaching) this.#attach();
     for (const [node, kubelet] of this.#kubelets) {

@@ -302,7 +302,7 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
       await controller.mend(awayMs);
     };
     const problem = { part: 'volume-repair', effect: 'Replicated volumes do not get lost copies back.' } as const;
-    createLoop({ clock, look: auditAndRepair, pauseMs: MEND_MS, log, problem }).start();
+    createLoop({ clock, run: auditAndRepair, pauseMs: MEND_MS, log, problem }).start();
   }
 
   /** The first two nodes share a zone. */
