@@ -12,7 +12,7 @@
  *   /kontiki/held/NAME          a member that the operator keeps as a standby
  *   /kontiki/decisions          the latest membership changes, with their reasons
  *   /kontiki/podcidr/INDEX      allocated Pod ranges, by number
- *   /kontiki/spent-tokens/…     user logins and sessions that ended early (registry/tokens/person.ts)
+ *   /kontiki/spent-tokens/…     user logins and sessions that ended early (registry/tokens/dashboard-tokens.ts)
  *   /kontiki/signed-out/USER    when a user ended all sessions
  */
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';

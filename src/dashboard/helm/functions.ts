@@ -96,7 +96,7 @@ export function createSprigRandomFunctions(numbers: (count: number) => Uint32Arr
   };
 }
 
-/** The Go type name of a value. Integers are unsupported, because Go's `intArg` and `int64` are one type here. */
+/** The Go type name of a value. Integers are unsupported, because Go's `int` and `int64` are one type here. */
 function typeOf(value: TemplateValue): string {
   if (value === undefined) return '<nil>';
   if (typeof value === 'bigint' || value instanceof GoStruct)

@@ -68,60 +68,61 @@ const FOREIGN =
 const PROTECTING =
   /^(?:auth-tls-.*|enable-(?:modsecurity|owasp.*|global-auth)|modsecurity-.*|auth-snippet|proxy-ssl-(?:verify.*|secret))$/;
 
-const READERS: Readonly<Record<string, (value: string, asked: IngressAnnotationContext) => RouteHandling | undefined>> =
-  {
-    'proxy-body-size': (value, { ignore }) => {
-      const bodyBytesMax = parseAnnotationBytes(value);
-      return bodyBytesMax === undefined ? ignore('proxy-body-size', 'a size such as 8m') : { bodyBytesMax };
-    },
-    'proxy-connect-timeout': timeout('connectTimeoutMs'),
-    'proxy-read-timeout': timeout('readTimeoutMs'),
-    'proxy-send-timeout': timeout('sendTimeoutMs'),
-    'whitelist-source-range': ranges('allow'),
-    'allowlist-source-range': ranges('allow'),
-    'denylist-source-range': ranges('deny'),
-    'auth-type': basicLogin,
-    'auth-url': externalAuth,
-    'auth-tls-secret': clientCertificates,
-    satisfy: (value) => ({ isAnyEnough: value === 'any' }),
-    'enable-cors': (value, asked) => (isAnnotationTrue(value) ? { cors: corsOf(asked) } : {}),
-    affinity: (value, { get, ignore }) => {
-      if (value !== 'cookie') return ignore('affinity', 'cookie');
-      const maxAge = parseAnnotationNumber(get('session-cookie-max-age') ?? get('session-cookie-expires'));
-      const sameSite = get('session-cookie-samesite');
-      const path = validHeaderValue(get('session-cookie-path'));
-      return {
-        affinity: {
-          cookie: validHeaderToken(get('session-cookie-name')) ?? 'INGRESSCOOKIE',
-          ...(path === undefined ? {} : { path }),
-          ...(maxAge === undefined ? {} : { maxAgeSeconds: maxAge }),
-          ...(/^(?:None|Lax|Strict)$/.test(sameSite ?? '') ? { sameSite: sameSite as string } : {}),
-          ...(isAnnotationTrue(get('session-cookie-secure')) ? { isSecure: true } : {}),
-        },
-      };
-    },
-    'limit-rps': limits,
-    'limit-rpm': limits,
-    'limit-connections': limits,
-    'proxy-next-upstream': parseProxyNextUpstream,
-    'proxy-next-upstream-tries': parseProxyNextUpstream,
-    'proxy-next-upstream-timeout': parseProxyNextUpstream,
-    'permanent-redirect': (value, { get, close }) =>
-      redirectHandlingOf(value, parseAnnotationNumber(get('permanent-redirect-code')) ?? 301) ??
-      close('permanent-redirect', 'a URL'),
-    'temporal-redirect': (value, { get, close }) =>
-      redirectHandlingOf(value, parseAnnotationNumber(get('temporal-redirect-code')) ?? 302) ??
-      close('temporal-redirect', 'a URL'),
-    'app-root': (value, { ignore }) =>
-      validHeaderValue(value)?.startsWith('/') ? { appRoot: value } : ignore('app-root', 'a path'),
-    'upstream-vhost': (value, { ignore }) =>
-      /^[\w.:-]+$/.test(value) ? { upstreamHost: value } : ignore('upstream-vhost', 'a name of a host'),
-    'x-forwarded-prefix': (value, { ignore }) =>
-      validHeaderValue(value) === undefined ? ignore('x-forwarded-prefix', 'a path') : { forwardedPrefix: value },
-    'proxy-request-buffering': (value) => (value === 'off' ? { isBodyStreamed: true } : {}),
-    'enable-underscores-in-headers': (value) => (isAnnotationTrue(value) ? { keepsUnderscores: true } : {}),
-    'enable-access-log': (value) => (parseAnnotationBool(value) === false ? { isUnlogged: true } : {}),
-  };
+type AnnotationReader = (value: string, context: IngressAnnotationContext) => RouteHandling | undefined;
+
+const READERS: Readonly<Record<string, AnnotationReader>> = {
+  'proxy-body-size': (value, { ignore }) => {
+    const bodyBytesMax = parseAnnotationBytes(value);
+    return bodyBytesMax === undefined ? ignore('proxy-body-size', 'a size such as 8m') : { bodyBytesMax };
+  },
+  'proxy-connect-timeout': timeout('connectTimeoutMs'),
+  'proxy-read-timeout': timeout('readTimeoutMs'),
+  'proxy-send-timeout': timeout('sendTimeoutMs'),
+  'whitelist-source-range': ranges('allow'),
+  'allowlist-source-range': ranges('allow'),
+  'denylist-source-range': ranges('deny'),
+  'auth-type': basicLogin,
+  'auth-url': externalAuth,
+  'auth-tls-secret': clientCertificates,
+  satisfy: (value) => ({ isAnyEnough: value === 'any' }),
+  'enable-cors': (value, asked) => (isAnnotationTrue(value) ? { cors: corsOf(asked) } : {}),
+  affinity: (value, { get, ignore }) => {
+    if (value !== 'cookie') return ignore('affinity', 'cookie');
+    const maxAge = parseAnnotationNumber(get('session-cookie-max-age') ?? get('session-cookie-expires'));
+    const sameSite = get('session-cookie-samesite');
+    const path = validHeaderValue(get('session-cookie-path'));
+    return {
+      affinity: {
+        cookie: validHeaderToken(get('session-cookie-name')) ?? 'INGRESSCOOKIE',
+        ...(path === undefined ? {} : { path }),
+        ...(maxAge === undefined ? {} : { maxAgeSeconds: maxAge }),
+        ...(/^(?:None|Lax|Strict)$/.test(sameSite ?? '') ? { sameSite: sameSite as string } : {}),
+        ...(isAnnotationTrue(get('session-cookie-secure')) ? { isSecure: true } : {}),
+      },
+    };
+  },
+  'limit-rps': limits,
+  'limit-rpm': limits,
+  'limit-connections': limits,
+  'proxy-next-upstream': parseProxyNextUpstream,
+  'proxy-next-upstream-tries': parseProxyNextUpstream,
+  'proxy-next-upstream-timeout': parseProxyNextUpstream,
+  'permanent-redirect': (value, { get, close }) =>
+    redirectHandlingOf(value, parseAnnotationNumber(get('permanent-redirect-code')) ?? 301) ??
+    close('permanent-redirect', 'a URL'),
+  'temporal-redirect': (value, { get, close }) =>
+    redirectHandlingOf(value, parseAnnotationNumber(get('temporal-redirect-code')) ?? 302) ??
+    close('temporal-redirect', 'a URL'),
+  'app-root': (value, { ignore }) =>
+    validHeaderValue(value)?.startsWith('/') ? { appRoot: value } : ignore('app-root', 'a path'),
+  'upstream-vhost': (value, { ignore }) =>
+    /^[\w.:-]+$/.test(value) ? { upstreamHost: value } : ignore('upstream-vhost', 'a name of a host'),
+  'x-forwarded-prefix': (value, { ignore }) =>
+    validHeaderValue(value) === undefined ? ignore('x-forwarded-prefix', 'a path') : { forwardedPrefix: value },
+  'proxy-request-buffering': (value) => (value === 'off' ? { isBodyStreamed: true } : {}),
+  'enable-underscores-in-headers': (value) => (isAnnotationTrue(value) ? { keepsUnderscores: true } : {}),
+  'enable-access-log': (value) => (parseAnnotationBool(value) === false ? { isUnlogged: true } : {}),
+};
 
 export function routeHandlingFromAnnotations(
   { metadata }: Ingress,
