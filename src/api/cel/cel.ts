@@ -25,7 +25,7 @@ import { type CelValue, LazyCelMap } from './values.ts';
 
 export { celFromJson, celToJson } from './json.ts';
 export { type CelObjectType, type CelType, formatCelType } from './types.ts';
-export { CelMap, CelEntryMap, CelOptional, CelTimestamp, CelDuration, type CelValue } from './values.ts';
+export { CelMap, CelEntryMap, CelOptional, type CelValue } from './values.ts';
 export { celAuthorizerValue } from './functions/authorizer.ts';
 
 /** Cost units that one expression may use, as in Kubernetes. */

@@ -317,7 +317,7 @@ class MemoryStore implements KeyValueStore {
   }
 
   range(options: StoreRangeOptions): StoreRangeResult {
-    const { from, to, limit, bytesMax = Infinity, atRevision, uncounted = false } = options;
+    const { from, to, limit, bytesMax, atRevision, uncounted = false } = options;
     if (atRevision !== undefined) this.#checkRevision('read', atRevision);
     const revision = atRevision ?? this.#state.revision;
     const past = revision !== this.#state.revision;
