@@ -16,12 +16,14 @@ import {
   LOCAL_PATH_EXISTED_MARKER,
   LOCAL_PATH_NODE_ATTRIBUTE,
   REPLICATED_VOLUME_DRIVER,
+  volumeClaimNamesOf,
 } from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
 import { FIRST_KEY_RANGE_READ, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { listNodeRecords } from '#src/cluster/record-data.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectKeyRange, objectStoreKey } from '#src/server/registry/keys.ts';
@@ -33,6 +35,7 @@ import {
   clusterRestoreRecordData,
   CLUSTER_RESTORE_CONFIG_MAP,
   CLUSTER_RESTORE_TAINT,
+  isDeletedWithClaim,
   type UnrestorableVolume,
   type VolumeDataRestore,
 } from './cluster-restore-record.ts';
@@ -66,6 +69,8 @@ export type VolumeRestoreOutcome = { volume: string; claim: string } & (
   | { fate: 'empty'; why: string }
   /** The volume's data is not in the backup. The volume is left unchanged, so that no Pod starts without the data. */
   | { fate: 'lost'; why: string }
+  /** The volume was being deleted together with its claim. The restore completes that deletion. */
+  | { fate: 'deleted'; why: string }
   /** The volume is not managed by backups, and is left unchanged. */
   | { fate: 'untouched'; why: string }
 );
@@ -81,7 +86,8 @@ export interface ClusterRestorePlan extends BackupVolumePresence {
 
 export async function planClusterRestore(facts: ClusterRestoreInput): Promise<ClusterRestorePlan> {
   const { store, backup, node } = facts;
-  const volumes = await planVolumes(facts);
+  const claims = planClaims(facts);
+  const volumes = await planVolumes(facts, claims.staying);
   const nodes = planNodes(facts);
   const pods = planPods(facts);
   const lost = volumes.fates.flatMap((one): UnrestorableVolume[] =>
@@ -99,8 +105,9 @@ export async function planClusterRestore(facts: ClusterRestoreInput): Promise<Cl
     volumes: volumes.fates,
     has: volumes.fates.flatMap(({ fate, volume }) => (fate === 'filled' ? [volume] : [])),
     lacks: lost.map(({ volume }) => volume),
-    notes: [...nodes.notes, ...pods.notes, ...volumes.notes],
+    notes: [...nodes.notes, ...pods.notes, ...claims.notes, ...volumes.notes],
     operations: [
+      ...claims.operations,
       ...volumes.operations,
       ...nodes.operations,
       ...pods.operations,
@@ -118,10 +125,36 @@ interface Part {
   notes: string[];
 }
 
+/**
+ * Finds the claims that stay in the restored cluster, keyed by NAMESPACE/NAME. The deletion of a claim that a Pod still
+ * used is cancelled: that Pod is scheduled again, so it would no longer keep the claim and its data from being deleted.
+ */
+function planClaims(facts: ClusterRestoreInput): Part & { staying: Map<string, PersistentVolumeClaim> } {
+  const ending = new Set(listed(facts, 'Namespace').filter(isTerminating).map(nameOf));
+  const used = new Set(
+    listed<Pod>(facts, 'Pod')
+      .filter((pod) => pod.spec?.nodeName !== undefined && !isPodTerminal(pod) && !isTerminating(pod))
+      .flatMap((pod) => volumeClaimNamesOf(pod).map((name) => `${pod.metadata.namespace}/${name}`)),
+  );
+  const staying = listed<PersistentVolumeClaim>(facts, 'PersistentVolumeClaim').filter(
+    (claim) => !ending.has(claim.metadata.namespace ?? '') && (!isTerminating(claim) || used.has(keyOf(claim))),
+  );
+  const rescued = staying.filter(isTerminating);
+  const note = `these claims were being deleted while a Pod still used them, and are kept: ${rescued.map(keyOf).join(', ')}`;
+  return {
+    staying: new Map(staying.map((claim) => [keyOf(claim), claim])),
+    operations: rescued.map((claim) => {
+      const { deletionTimestamp: _at, deletionGracePeriodSeconds: _grace, ...metadata } = claim.metadata;
+      return put('PersistentVolumeClaim', { ...claim, metadata });
+    }),
+    notes: rescued.length === 0 ? [] : [note],
+  };
+}
+
 async function planVolumes(
   facts: ClusterRestoreInput,
+  claims: ReadonlyMap<string, PersistentVolumeClaim>,
 ): Promise<Part & { fates: VolumeRestoreOutcome[]; fills: VolumeDataRestore[] }> {
-  const claims = new Map(listed<PersistentVolumeClaim>(facts, 'PersistentVolumeClaim').map((one) => [keyOf(one), one]));
   const records = new Map(listVolumeRecords(facts.store).map((record) => [record.id, record]));
   const fates: VolumeRestoreOutcome[] = [];
   const fills: VolumeDataRestore[] = [];
@@ -135,12 +168,19 @@ async function planVolumes(
   const obsolete = new Set([...deleted, ...unused].map(({ id }) => id));
   for (const volume of volumes) {
     const { claimRef, csi } = volume.spec ?? {};
-    if (claimRef === undefined || volume.metadata.deletionTimestamp !== undefined) continue;
+    if (claimRef === undefined) continue;
     const from = csi?.volumeHandle ?? '';
     const record = csi?.driver === REPLICATED_VOLUME_DRIVER ? records.get(from) : undefined;
-    const claim = claims.get(keyOf({ metadata: claimRef }));
+    const named = claims.get(keyOf({ metadata: claimRef }));
+    // A claim with another uid was created after the deletion of this volume's claim.
+    const claim = claimRef.uid === undefined || claimRef.uid === named?.metadata.uid ? named : undefined;
     const fate = await fateOf(volume, { claim, record, find: facts.find });
     fates.push(fate);
+    if (fate.fate === 'deleted') {
+      operations.push(remove('PersistentVolume', volume));
+      if (record !== undefined) obsolete.add(from);
+      continue;
+    }
     if (fate.fate === 'lost' || fate.fate === 'untouched') continue;
     const content = fate.fate === 'filled' ? fate.content : undefined;
     const next = structuredClone(volume);
@@ -200,6 +240,8 @@ async function fateOf(
       return { ...about, fate: 'lost', why: 'it was a directory of a lost machine, which backups do not copy' };
     return { ...about, fate: 'untouched', why: 'its data is outside the cluster' };
   }
+  if (claim === undefined && isDeletedWithClaim(volume))
+    return { ...about, fate: 'deleted', why: 'its claim was being deleted' };
   try {
     const content = await find(csi.volumeHandle);
     if (content !== undefined) return { ...about, fate: 'filled', content };
@@ -248,6 +290,17 @@ function planNodes(facts: ClusterRestoreInput): Part {
     const marks = [...labels.map((pair) => pair.join('=')), ...userTaints(one)];
     return marks.length === 0 ? nameOf(one) : `${nameOf(one)} (${marks.join(', ')})`;
   });
+  // Agents remain members, so that those that still run can reconnect (node/recovery/rebuild.ts).
+  const agents = [...listNodeRecords(facts.store)].flatMap(([name, { role, left }]) =>
+    role === 'agent' && left !== true && name !== facts.node ? [name] : [],
+  );
+  const notes: string[] = [];
+  if (lost.length > 0)
+    notes.push(`these Node objects are removed, with their labels and taints: ${labelled.join(', ')}`);
+  if (agents.length > 0)
+    notes.push(
+      `these agents remain members, and are not ready until they reconnect: ${agents.join(', ')}; remove a lost one with 'kontiki member remove NAME'`,
+    );
   return {
     operations: [
       ...lost.flatMap(({ metadata: { name = '' } }) => [
@@ -257,7 +310,7 @@ function planNodes(facts: ClusterRestoreInput): Part {
       ]),
       put('Node', node),
     ],
-    notes: lost.length === 0 ? [] : [`these nodes are removed, with their labels and taints: ${labelled.join(', ')}`],
+    notes,
   };
 }
 
@@ -297,6 +350,7 @@ const hasChosenNode = ({ metadata }: Pod): boolean =>
 
 const kindOf = (name: string): ApiKind => BUILT_IN_KINDS.find(({ kind }) => kind === name)!;
 const nameOf = ({ metadata }: KubeObject): string => metadata?.name ?? '';
+const isTerminating = ({ metadata }: KubeObject): boolean => metadata?.deletionTimestamp !== undefined;
 const keyOf = ({ metadata }: KubeObject): string => `${metadata?.namespace}/${metadata?.name}`;
 
 const newMetadata = (name: string, { uuid, nowMs }: ClusterRestoreInput): NonNullable<KubeObject['metadata']> => ({

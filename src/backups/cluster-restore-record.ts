@@ -4,6 +4,7 @@
  * is written or pruned.
  */
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { Fault } from '#src/base/fault.ts';
 import { found, type Client } from '#src/client/client.ts';
@@ -44,6 +45,12 @@ export interface ClusterRestoreRecord {
   /** Volumes whose data the backup does not have. */
   lost: UnrestorableVolume[];
 }
+
+/** Returns true if the cluster deletes this PersistentVolume as soon as its claim is gone. */
+export const isDeletedWithClaim = ({ metadata, spec }: PersistentVolume): boolean =>
+  metadata.deletionTimestamp !== undefined ||
+  // Without a uid, the volume is only reserved for a claim that has yet to be created.
+  (spec?.persistentVolumeReclaimPolicy === 'Delete' && spec.claimRef?.uid !== undefined);
 
 export const clusterRestoreRecordData = (restore: ClusterRestoreRecord): Record<string, string> => ({
   state: 'running',

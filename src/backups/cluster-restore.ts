@@ -9,9 +9,9 @@ import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
-import { NAMESPACES, NODES, PERSISTENT_VOLUMES, PODS } from '#src/api/resources.ts';
+import { NAMESPACES, NODES, PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { AWAITS_RESTORE_ANNOTATION, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -21,6 +21,7 @@ import type { VolumeView } from '#src/volumes/record.ts';
 import {
   finishClusterRestore,
   CLUSTER_RESTORE_TAINT,
+  isDeletedWithClaim,
   type ClusterRestoreRecord,
   type VolumeDataRestore,
 } from './cluster-restore-record.ts';
@@ -63,7 +64,7 @@ export interface ClusterRestoreOptions {
   clock: Clock;
   restore: ClusterRestoreRecord;
   /** Opens the volume contents of the backup. It is not called if all volumes already have their data. */
-  contents: () => Promise<Pick<BackupVolumeReader, 'fill'>>;
+  contents: () => Promise<Pick<BackupVolumeReader, 'fill' | 'drop'>>;
   createEmpty: (to: VolumeDataRestore['to']) => Promise<void>;
   replicated: () => Promise<VolumeView[]>;
   progress: ClusterRestoreProgress;
@@ -83,10 +84,11 @@ export async function runClusterRestore(options: ClusterRestoreOptions): Promise
   const filled = restore.fills.filter(({ volume, claim }) => volumes.has(volume) && !errors.has(claim));
   const views = new Map((await options.replicated()).map((view) => [view.id, view]));
   const exposed: string[] = [];
-  for (const { claim, to } of filled.filter((one) => one.to.node === undefined)) {
+  for (const { volume, claim, to } of filled.filter((one) => one.to.node === undefined)) {
     const copies = views.get(to.id)?.copies.filter((one) => one.state === 'whole' && one.isThere && !one.isEmpty) ?? [];
-    if (copies.length === 0) errors.set(claim, "no node reports a copy of it; see 'kontiki volume'");
-    else if (copies.length < to.copies) exposed.push(claim);
+    if (copies.length > 0 && copies.length < to.copies) exposed.push(claim);
+    if (copies.length === 0 && !(await wasDeleted(client, { volume, claim })))
+      errors.set(claim, "no node reports a copy of it; see 'kontiki volume'");
   }
   return {
     restored: filled.filter(({ from, claim }) => from !== undefined && !errors.has(claim)).length,
@@ -128,12 +130,30 @@ async function fillVolumes(options: ClusterRestoreOptions): Promise<Map<string, 
       await client.patch(PERSISTENT_VOLUMES, volume, { type: 'merge', body });
       progress.steps.push(`volume ${count}: ${claim} is ${from === undefined ? 'created empty' : 'filled'}`);
     } catch (error) {
+      if (await wasDeleted(client, { volume, claim })) {
+        // The driver may have handled the deletion before this volume existed, and then nothing else removes it.
+        const outcome = await (to.node === undefined ? contents.drop(to.id) : Promise.resolve()).then(
+          () => '',
+          (left: unknown) => `; 'kontiki volume' may still list ${to.id}: ${errorMessageOf(left)}`,
+        );
+        progress.steps.push(`volume ${count}: ${claim} was deleted meanwhile${outcome}`);
+        continue;
+      }
       errors.set(claim, errorMessageOf(error));
       progress.steps.push(`volume ${count}: ${claim} FAILED`);
     }
   }
   progress.filling = undefined;
   return errors;
+}
+
+/** Returns true if the claim was deleted in the restored cluster, and its volume is gone or about to go. */
+async function wasDeleted(client: Client, fill: Pick<VolumeDataRestore, 'volume' | 'claim'>): Promise<boolean> {
+  const [namespace = '', name = ''] = fill.claim.split('/');
+  const claim = await found(client.get<PersistentVolumeClaim>(VOLUME_CLAIMS, name, { namespace }));
+  if (claim?.spec?.volumeName === fill.volume && claim.metadata.deletionTimestamp === undefined) return false;
+  const volume = await found(client.get<PersistentVolume>(PERSISTENT_VOLUMES, fill.volume));
+  return volume === undefined || isDeletedWithClaim(volume);
 }
 
 async function removeTaint(client: Client, name: string): Promise<void> {

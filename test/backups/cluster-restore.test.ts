@@ -5,12 +5,14 @@
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { AWAITS_RESTORE_ANNOTATION, LOCAL_PATH_EXISTED_MARKER } from '#src/api/volume-binding.ts';
 import { planClusterRestore, type ClusterRestorePlan } from '#src/backups/cluster-restore-plan.ts';
 import { CLUSTER_RESTORE_TAINT, isRestoreRunning, readClusterRestore } from '#src/backups/cluster-restore-record.ts';
 import { runClusterRestore, type ClusterRestoreResult } from '#src/backups/cluster-restore.ts';
 import { Fault } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
@@ -24,7 +26,9 @@ const propose = async ({ plane }: RestoreWorld, operations: StoreOperation[]): P
   await plane.run(plane.replica.proposer.propose([{ conditions: [], operations }], { deadlineMs: 1000 }));
 
 /** Simulates a lost cluster whose backup has the content of `data` and `files`, and a damaged index for `broken`. */
-async function lostCluster(): Promise<{ world: RestoreWorld; plan: ClusterRestorePlan }> {
+async function lostCluster(
+  beforeBackup?: (world: RestoreWorld) => Promise<void>,
+): Promise<{ world: RestoreWorld; plan: ClusterRestorePlan }> {
   const world = await RestoreWorld.create();
   await world.apply(
     [
@@ -48,6 +52,7 @@ async function lostCluster(): Promise<{ world: RestoreWorld; plan: ClusterRestor
   }
   const found = { id: 'pvc-found', bytes: 2 ** 30, wanted: 1, generation: 1, copies: [], snapshots: [], isFound: true };
   await propose(world, [putClusterRecord('/kontiki/volumes/pvc-found', found)]);
+  await beforeBackup?.(world);
   const plan = await planClusterRestore({
     store: world.plane.replica.store,
     open: (_key, value) => value,
@@ -119,7 +124,7 @@ test('a cluster restore with a failed volume stays unfinished, and the next run 
         clock,
         restore,
         progress: { steps: [] },
-        contents: () => Promise.resolve({ fill }),
+        contents: () => Promise.resolve({ fill, drop: () => Promise.reject(new Error('no volume is deleted')) }),
         createEmpty: () => Promise.reject(new Error('no volume of this plan is created empty')),
         replicated: () => Promise.resolve([view]),
       }),
@@ -141,4 +146,90 @@ test('a cluster restore with a failed volume stays unfinished, and the next run 
   t.deepEqual(outcome.failed, []);
   t.is(outcome.lost.length, 3);
   t.false(await run(isRestoreRunning(client)));
+});
+
+const fateOf = ({ volumes }: ClusterRestorePlan, claim: string): string | undefined =>
+  volumes.find((one) => one.claim === `shop/${claim}`)?.fate;
+
+/** Deletes claims so that they are still terminating, and their volumes still exist, when the backup is taken. */
+async function beginDeleting(world: RestoreWorld, claims: string[]): Promise<void> {
+  await world.delete('Pod', 'alone');
+  for (const claim of claims) {
+    await world.patch('PersistentVolumeClaim', claim, { metadata: { finalizers: ['example.com/slow'] } });
+    await world.delete('PersistentVolumeClaim', claim);
+  }
+}
+
+test('a cluster restore plan removes a volume whose claim was being deleted, unless its policy is Retain', async (t) => {
+  const { world, plan } = await lostCluster(async (lost) => {
+    const retain = { spec: { persistentVolumeReclaimPolicy: 'Retain' } };
+    await lost.patch('PersistentVolume', await lost.volumeOf('files'), retain);
+    await beginDeleting(lost, ['data', 'unsaved', 'files']);
+  });
+  t.deepEqual(
+    ['data', 'unsaved', 'files', 'broken'].map((claim) => fateOf(plan, claim)),
+    ['deleted', 'deleted', 'filled', 'lost'],
+  );
+  await propose(world, plan.operations);
+  t.is(await world.get('PersistentVolume', await world.volumeOf('data')), undefined);
+  t.deepEqual(
+    listVolumeRecords(world.plane.replica.store).map(({ id }) => id),
+    [await world.volumeOf('broken')],
+  );
+});
+
+test('a cluster restore plan keeps the data of a terminating claim or volume that a Pod still used', async (t) => {
+  const { world, plan } = await lostCluster(async (lost) => {
+    await lost.delete('PersistentVolumeClaim', 'data');
+    await lost.delete('PersistentVolume', await lost.volumeOf('files'));
+  });
+  t.deepEqual([fateOf(plan, 'data'), fateOf(plan, 'files')], ['filled', 'filled']);
+  t.regex(plan.notes.join('\n'), /while a Pod still used them, and are kept: shop\/data$/m);
+  // The controllers of the lost cluster never see the restored state.
+  world.plane.controllers.stop();
+  await propose(world, plan.operations);
+  t.like(await world.get<PersistentVolumeClaim>('PersistentVolumeClaim', 'data'), {
+    metadata: { name: 'data', deletionTimestamp: undefined },
+  });
+});
+
+test('a cluster restore drops a volume whose claim is deleted while it is filled, and finishes', async (t) => {
+  const { world, plan } = await lostCluster();
+  await propose(world, plan.operations);
+  await world.delete('Pod', 'pinned');
+  await world.delete('Pod', 'alone');
+  const { admin: client, clock, run } = world.plane;
+  const restore = await run(readClusterRestore(client));
+  const { to: replicated } = restore.fills.find(({ claim }) => claim === 'shop/data')!;
+  const dropped: string[] = [];
+  async function fill(_id: string, to: { id: string }): Promise<void> {
+    if (to.id !== replicated.id) return;
+    await client.delete(VOLUME_CLAIMS, 'data', { namespace: 'shop' });
+    await pause(clock, 10_000);
+  }
+  const outcome = await run(
+    runClusterRestore({
+      client,
+      clock,
+      restore,
+      progress: { steps: [] },
+      contents: () => Promise.resolve({ fill, drop: (id) => Promise.resolve(void dropped.push(id)) }),
+      createEmpty: () => Promise.reject(new Error('no volume of this plan is created empty')),
+      replicated: () => Promise.resolve([]),
+    }),
+  );
+  t.deepEqual(outcome.failed, []);
+  t.deepEqual(dropped, [replicated.id]);
+  t.false(await run(isRestoreRunning(client)));
+});
+
+test('a cluster restore plan says that agents remain members, and how to remove a lost one', async (t) => {
+  const { plan } = await lostCluster(async (lost) => {
+    await propose(lost, [
+      putClusterRecord('/kontiki/nodes/n1', { role: 'agent' }),
+      putClusterRecord('/kontiki/nodes/removed', { role: 'agent', left: true }),
+      putClusterRecord('/kontiki/nodes/server', {}),
+    ]);
+  });
+  t.regex(plan.notes.join('\n'), /agents remain members, .*: n1; remove a lost one with 'kontiki member remove NAME'/);
 });

@@ -231,14 +231,17 @@ function describePlan(plan: Loaded, node: RestoredNode & { directory: string }):
     `${objectCount} objects in the namespaces ${namespaces.join(', ')}`,
     `it starts with one node, ${node.name} at ${node.host}:${node.port}, in ${node.directory}`,
     ...(rows.length === 0 ? [] : ['', formatTextTable([['VOLUME', 'CONTENT', ''], ...rows]), '']),
-    ...notes.map((note) => `note: ${note}`),
+    ...notes.map((note) => withUserInvocation(`note: ${note}`)),
   ];
 }
 
 function describeFate(one: VolumeRestoreOutcome): [string, string] {
   if (one.fate === 'filled')
     return [formatMebibytes(one.content.usedBytes), `as it was at ${one.content.cutAt.slice(0, 19)}Z`];
-  return [{ empty: 'empty', lost: 'NOT IN THE BACKUP', untouched: 'stays as it is' }[one.fate], one.why];
+  return [
+    { empty: 'empty', deleted: 'deleted', lost: 'NOT IN THE BACKUP', untouched: 'stays as it is' }[one.fate],
+    one.why,
+  ];
 }
 
 async function prepare(directory: string, loaded: Loaded, node: RestoredNode): Promise<void> {

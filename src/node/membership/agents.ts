@@ -34,7 +34,8 @@ import { reachablePeers } from './peer-liveness.ts';
 /** The status message for an agent that belonged to the cluster before a recovery or restore. */
 const AWAITED =
   'it has not reconnected since this cluster was restored; it does so within a minute if a server has a former address. ' +
-  "If it does not, run on its machine: kontiki join TOKEN@HOST:PORT --anew ('kontiki token create' prints the token here)";
+  "If it does not, run on its machine: kontiki join TOKEN@HOST:PORT --anew ('kontiki token create' prints the token here). " +
+  "If its machine is lost: 'kontiki member remove NAME'";
 /**
  * How long an agent's report stays valid. Agents report every two seconds, so one that has been silent for longer now
  * reports to another server.
