@@ -34,7 +34,7 @@ export async function actorsCommand(args: string[]): Promise<number> {
     console.log(JSON.stringify({ actors: rows }, null, 2));
     return isSilent ? 1 : 0;
   }
-  if (isSilent) throw noNodeRespondsFault(shape);
+  if (isSilent) throw noNodeRespondsFault(layout, shape);
   for (const row of rows) {
     console.log(
       `${row.node}  ${row.kind} ${row.namespace ? `${row.namespace}/` : ''}${row.name}  ${describeLifecycleState(row.kind, row.lifecycleState ?? row.state)}${row.waitsFor ? `  waits for ${row.waitsFor}` : ''}`,

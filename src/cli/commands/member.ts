@@ -68,7 +68,7 @@ export async function clusterVersionCommand(args: string[]): Promise<number> {
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
   const shape = readClusterTopology(layout);
   const { answers, troubles } = await fetchClusterStatusView(layout, shape);
-  if (answers.size === 0) throw noNodeRespondsFault(shape, whyOf(troubles));
+  if (answers.size === 0) throw noNodeRespondsFault(layout, shape, whyOf(troubles));
   const rows = [...answers].map(([name, { replica }]) => ({
     name,
     commandVersion: replica.commandVersion,
@@ -131,7 +131,7 @@ async function list(args: string[]): Promise<number> {
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
   const shape = readClusterTopology(layout);
   const view = await fetchClusterStatusView(layout, shape);
-  const rows = membersOf(shape, view);
+  const rows = membersOf(layout, shape, view);
   if (flags.values['json']) console.log(JSON.stringify(rows, null, 2));
   else {
     const text = (value: number | null, unit: string): string => (value === null ? '-' : `${value}${unit}`);
@@ -161,10 +161,11 @@ async function list(args: string[]): Promise<number> {
  * was queried.
  */
 function membersOf(
+  layout: ClusterFileLayout,
   shape: ClusterTopology,
   { leader, voice, answers, silent, older, troubles }: ClusterStatusView,
 ): MemberRow[] {
-  if (voice === undefined) throw noNodeRespondsFault(shape, whyOf(troubles));
+  if (voice === undefined) throw noNodeRespondsFault(layout, shape, whyOf(troubles));
   const { voters, learners, addresses, progress, commitIndex } = voice.replica;
   return [...voters, ...learners].map((name) => {
     const its = progress[name];

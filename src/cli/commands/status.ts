@@ -109,7 +109,7 @@ export async function clusterStatus(layout: ClusterFileLayout, shape: ClusterTop
   return {
     leader: name,
     term: Math.max(0, ...[...answers.values()].map(({ replica }) => replica.term)),
-    outage: name === null ? (voice?.leaderless ?? outageOf(shape, view)) : null,
+    outage: name === null ? (voice?.leaderless ?? outageOf(layout, shape, view)) : null,
     survival: view.survival ?? (name === null ? null : survivalFrom(view, name)),
     waiting: leader?.waiting ?? null,
     // Older releases do not report `absent`.
@@ -157,9 +157,10 @@ function survivalFrom({ voice, silent, older }: ClusterStatusView, leader: strin
   return `${leader} leads with an older release, which does not report fault tolerance; ${seen}`;
 }
 
-function outageOf(shape: ClusterTopology, { answers, troubles }: ClusterStatusView): string {
+function outageOf(layout: ClusterFileLayout, shape: ClusterTopology, { answers, troubles }: ClusterStatusView): string {
   if (answers.size > 0) return 'no leader is known at the moment; ask again in a few seconds';
   return noNodeRespondsFault(
+    layout,
     shape,
     [...troubles].map(([name, why]) => `${name}: ${why}`),
   ).message;

@@ -6,6 +6,7 @@ import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { fetchHttpBuffered, fetchHttpStreamed } from '#src/drivers/http/client.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { CLUSTER_START_INVOCATION } from '../self.ts';
+import { dataFlagSuffix } from '../usage.ts';
 import {
   type ClusterFileLayout,
   type ClusterTopology,
@@ -31,7 +32,11 @@ const decode = (base64: string): string => Buffer.from(base64, 'base64').toStrin
 export function readAdminCredentials(layout: ClusterFileLayout): Credentials {
   if (!existsSync(layout.kubeconfig)) {
     requireServerDataDirectory(layout);
-    throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} is missing; 'kontiki up' writes it again`, 'never');
+    throw new Fault(
+      'CLI_NO_KUBECONFIG',
+      `${layout.kubeconfig} is missing; 'kontiki up${dataFlagSuffix(layout.directory)}' writes it again`,
+      'never',
+    );
   }
   const { certificate, key, authority } = dataOf(layout.kubeconfig);
   if (certificate === undefined || key === undefined || authority === undefined) {
@@ -207,12 +212,16 @@ function causeOf(why: string, { kubeconfig }: ClusterFileLayout): string {
 }
 
 /** Creates the fault for when no node responds, with advice. `why` lists the error seen at each node, if known. */
-export function noNodeRespondsFault(shape: ClusterTopology, why: readonly string[] = []): Fault {
+export function noNodeRespondsFault(
+  { directory }: ClusterFileLayout,
+  shape: ClusterTopology,
+  why: readonly string[] = [],
+): Fault {
   const names = shape.nodes.map(({ name }) => name).join(', ');
   const seen = why.length === 0 ? '' : ` (${why.join('; ')})`;
   const isOne = shape.nodes.length === 1;
   const remedy = shape.partial
-    ? `start ${isOne ? 'it' : 'one of them'} again ('kontiki up' on its machine), or name another in the kubeconfig`
+    ? `start ${isOne ? 'it' : 'one of them'} again ('kontiki up${dataFlagSuffix(directory)}' on this machine), or name another in the kubeconfig`
     : `'kontiki start ${isOne ? names : 'NAME'}' starts ${isOne ? 'it' : `one, '${CLUSTER_START_INVOCATION}' all of them`}`;
   const who = isOne ? `${names} does not answer` : `none of ${names} answers`;
   return new Fault('CLI_NO_ANSWER', `${who}${seen}; ${remedy}`, 'later');
@@ -321,7 +330,7 @@ export async function requestWithFailover(
     const outage = await explainMissingLeader(layout, shape);
     throw new Fault('CLI_NO_ANSWER', outage ?? [refusal, ...failures].join('; '), 'later');
   }
-  throw noNodeRespondsFault(shape, failures);
+  throw noNodeRespondsFault(layout, shape, failures);
 }
 
 /** Opens a streaming response from the first node that provides one. Faults: CLI_NO_ANSWER. */
@@ -348,7 +357,7 @@ export async function openStreamWithFailover(
       failures.push(`${node.name}: ${requestFailureReason(error)}`);
     }
   }
-  throw noNodeRespondsFault(shape, failures);
+  throw noNodeRespondsFault(layout, shape, failures);
 }
 
 /**

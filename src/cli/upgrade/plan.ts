@@ -46,6 +46,7 @@ export async function showUpgradePlan(
   const view = await fetchClusterStatusView(layout, shape);
   if (view.voice === undefined)
     throw noNodeRespondsFault(
+      layout,
       shape,
       [...view.troubles].map(([name, why]) => `${name}: ${why}`),
     );
