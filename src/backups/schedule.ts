@@ -153,7 +153,7 @@ export function createBackupSchedule(options: {
   ): Promise<WrittenBackup & { node: string }> {
     const { self } = membership.status();
     const member = settings.node === undefined ? self : findCurrentMember(membership.status(), settings.node);
-    if (member === undefined) throw new Error(`'node' is '${settings.node}', which is not a member of this cluster`);
+    if (member === undefined) throw new Error(`'node' is '${settings.node}', which is not a server of this cluster`);
     const request: BackupWriteRequest = { settings, credentials: await readS3Credentials(client, settings), ...known };
     try {
       const kept = (await wire.request(member, BACKUP_WRITE_RPC, request, { timeoutMs: WRITE_MS })) as WrittenBackup;

@@ -83,7 +83,7 @@ test('invalid backup settings are rejected or reported and keep the good backups
       "schedule: '@daily'\ndirectory: backups\n",
       /'directory' is "backups"; it must be a directory as an absolute path/,
     ],
-    ["schedule: '@daily'\ndirectory: /backups\nnode: n7\n", /'node' is 'n7', which is not a member/],
+    ["schedule: '@daily'\ndirectory: /backups\nnode: n7\n", /'node' is 'n7', which is not a server/],
     ["schedule: '@daily'\ndirectory: /backups\nkeeps: 3\n", /'keeps' is not known/],
     ["schedule: '@daily'\n", /one of 'directory' and 's3' is needed/],
     [

@@ -10,14 +10,17 @@ import {
   CLUSTER_SETTINGS_NAMESPACE,
   CLUSTER_SETTINGS_RESOURCE,
 } from '#src/client/cluster-settings.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 import { type AdminApiClient, openAdminApiClient } from '../check/api.ts';
 import type { ScheduledBackupStatus } from '../local/backups.ts';
+import { abortOnInterrupt } from '../local/interruption.ts';
 import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
+import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
 import { DATA_FLAG, integerFlag, type ParsedFlags, textFlag, UsageError } from '../usage.ts';
-import { parseS3BackupSource } from './restore-source.ts';
+import { isBucketUrl, parseS3BackupSource, resolveBackupPath } from './restore-source.ts';
 import { fetchBackupKey } from './secrets.ts';
 
 const SECRET = 'backups-s3';
@@ -39,7 +42,7 @@ export const BACKUP_SCHEDULE_FLAGS = {
   node: {
     type: 'string',
     value: 'NAME',
-    meaning: 'the node that writes (default: this one, or for a bucket the leader)',
+    meaning: 'the server that writes (default: this one, or for a bucket the leader)',
   },
   data: DATA_FLAG,
 } as const;
@@ -47,18 +50,18 @@ export const BACKUP_SCHEDULE_FLAGS = {
 /**
  * Saves the backup key and stores the backup schedule. Backup settings that the flags do not name are left unchanged.
  * The schedule is verified by running its first backup, whose outcome is returned. Faults: BACKUP_FAILED, after the
- * earlier settings have been restored.
+ * earlier settings have been restored; Ctrl-C and SIGTERM restore them too.
  */
 export async function scheduleBackups(
   layout: ClusterFileLayout,
   flags: ParsedFlags,
-  backUpNow: () => Promise<ScheduledBackupStatus>,
+  backUpNow: (interrupted: AbortSignal) => Promise<ScheduledBackupStatus>,
 ): Promise<ScheduledBackupStatus> {
   const [place = ''] = flags.positionals;
   const keyFile = textFlag(flags, 'key', '');
   if (keyFile === '') throw new UsageError('--key FILE is required: without the key no backup can be restored');
-  const bucket = /^https?:\/\//.test(place) ? parseS3BackupSource(place, 'the place') : undefined;
-  const directory = resolve(place);
+  const bucket = isBucketUrl(place) ? parseS3BackupSource(place, 'the place') : undefined;
+  const directory = bucket === undefined ? resolveBackupPath(place, 'the place') : '';
   if (bucket === undefined && resolve(keyFile).startsWith(directory + sep))
     throw new UsageError(
       `--key is ${keyFile}, beside the backups, where every reader could decrypt them; name another folder`,
@@ -83,7 +86,7 @@ export async function scheduleBackups(
   } catch (error) {
     throw new UsageError(errorMessageOf(error).replace(/^'?schedule'?/, '--at'));
   }
-  if (node !== '') await requireNode(api, node);
+  if (node !== '') requireBackupServer(node, await fetchClusterStatusView(layout, shape));
   if (
     bucket === undefined &&
     node === shape.nodes[0]?.name &&
@@ -95,27 +98,38 @@ export async function scheduleBackups(
     );
 
   await saveKey(keyFile, key);
-  const undoSteps: Undo[] = [];
-  let first: ScheduledBackupStatus;
-  try {
+  const first = await withScheduleRollback(place, async (undoSteps, interrupted) => {
     if (bucket !== undefined) undoSteps.push(await storeCredentials(api, bucket.place));
     undoSteps.push(() => api.text('PATCH', path, inversePatch({ spec: { backups } }, { spec: { backups: present } })));
     await api.text('PATCH', path, { spec: { backups } });
-    first = await backUpNow();
-    if (first.error !== undefined) throw new Error(first.error);
-  } catch (error) {
-    const outcome = await undo(undoSteps);
-    throw new Fault(
-      'BACKUP_FAILED',
-      `no backup was written to ${place}: ${errorMessageOf(error)}; ${outcome}`,
-      'later',
-      error,
-    );
-  }
+    const outcome = await backUpNow(interrupted);
+    if (outcome.error !== undefined) throw new Error(outcome.error);
+    return outcome;
+  });
   const writer = node === '' ? 'the leader' : node;
   console.log(`${writer} writes a backup to ${bucket === undefined ? directory : place} at '${backups.schedule}'`);
   console.log(`${keyFile} decrypts every backup of this cluster; copy it off these machines`);
   return first;
+}
+
+/**
+ * Runs `change`, and then the undo steps that it has added if it fails. Ctrl-C and SIGTERM do not end the process but
+ * abort `interrupted`, so that a write in progress finishes before it is undone. Faults: BACKUP_FAILED.
+ */
+export async function withScheduleRollback<T>(
+  place: string,
+  change: (undoSteps: Undo[], interrupted: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const interrupted = abortOnInterrupt();
+  const undoSteps: Undo[] = [];
+  try {
+    return await change(undoSteps, interrupted);
+  } catch (error) {
+    const why = interrupted.aborted
+      ? `interrupted before the first backup to ${place} had finished`
+      : `no backup was written to ${place}: ${errorMessageOf(error)}`;
+    throw new Fault('BACKUP_FAILED', `${why}; ${await undo(undoSteps)}`, 'later', error);
+  }
 }
 
 /** Runs the steps that restore the earlier backup schedule, and returns a message that says whether that worked. */
@@ -134,9 +148,14 @@ function inversePatch(patch: unknown, before: unknown): unknown {
   return Object.fromEntries(Object.entries(patch).map(([name, value]) => [name, inversePatch(value, before[name])]));
 }
 
-async function requireNode(api: AdminApiClient, node: string): Promise<void> {
-  const names = (await api.list<{ metadata: { name: string } }>('/api/v1/nodes')).map(({ metadata }) => metadata.name);
-  if (!names.includes(node)) throw new UsageError(`--node is '${node}'; it must be one of ${names.join(', ')}`);
+/** Checks that `node` is a server, since an agent has no copy of the state to back up. @throws UsageError. */
+export function requireBackupServer(node: string, { voice }: Pick<ClusterStatusView, 'voice'>): void {
+  // If no node reports the members, the first backup shows whether the name is right.
+  if (voice === undefined) return;
+  const servers = [...voice.replica.voters, ...voice.replica.learners].map(nodeNameOfMember).toSorted();
+  if (servers.includes(node)) return;
+  const what = voice.agents?.some(({ name }) => name === node) === true ? ', an agent, which cannot write backups' : '';
+  throw new UsageError(`--node is '${node}'${what}; it must be one of the servers: ${servers.join(', ')}`);
 }
 
 /**

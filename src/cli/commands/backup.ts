@@ -29,7 +29,9 @@ export async function backupCommand(args: string[]): Promise<number> {
   const isJson = flags.values['json'] === true;
   if (task === 'list') return await list(layout, isJson);
   return printOutcome(
-    await (task === 'schedule' ? scheduleBackups(layout, flags, () => backUpNow(layout)) : backUpNow(layout)),
+    await (task === 'schedule'
+      ? scheduleBackups(layout, flags, (signal) => backUpNow(layout, signal))
+      : backUpNow(layout)),
     isJson,
   );
 }
@@ -58,19 +60,20 @@ async function list(layout: ClusterFileLayout, isJson: boolean): Promise<number>
 }
 
 /** Requests a backup and waits for it. With volumes this may take long; Ctrl-C stops the waiting but not the backup. */
-async function backUpNow(layout: ClusterFileLayout): Promise<ScheduledBackupStatus> {
+async function backUpNow(layout: ClusterFileLayout, signal?: AbortSignal): Promise<ScheduledBackupStatus> {
   const shape = readClusterTopology(layout);
   const known = async (): Promise<ScheduledBackupStatus | undefined> =>
     await fetchBackupStatus(layout, shape, (await nodesByReachability(layout, shape))[0]?.name ?? '').catch(
       () => undefined,
     );
   const before = (await known())?.triedAt;
+  signal?.throwIfAborted();
   // The request is stored in the cluster, so that a new leader still carries it out. Earlier releases keep it only in
   // memory.
   const { isRecorded = false } = (await requestBackups(layout, 'POST')) as { isRecorded?: boolean };
   const beganMs = performance.now();
   for (let heardMs = beganMs; ;) {
-    await sleep(POLL_MS);
+    await sleep(POLL_MS, undefined, { signal });
     const after = await known();
     if (after !== undefined) heardMs = performance.now();
     if (isRecorded && performance.now() - heardMs > SILENT_MS)

@@ -20,16 +20,31 @@ export interface RestoreSource {
   backup?: string;
 }
 
+export const isBucketUrl = (place: string): boolean => /^https?:\/\//i.test(place);
+
+/** Matches `s3://bucket`, `s3:bucket`, `sftp:/path` and `s3:https://host`, but no file name with a time of day. */
+const URL_SCHEME = /^(s3:|([a-z][a-z\d+.-]+:)+\/)/i;
+const FOLDER_OR_BUCKET = 'a local path, or an S3 bucket as https://HOST/BUCKET/PREFIX/';
+
+/**
+ * Resolves the local path of a backup or of a folder of backups. `name` is what the error calls the argument, and
+ * `wanted` is what it may be. @throws UsageError for a URL, which would otherwise pass for a relative path.
+ */
+export function resolveBackupPath(place: string, name: string, wanted = FOLDER_OR_BUCKET): string {
+  if (URL_SCHEME.test(place)) throw new UsageError(`${name} is '${place}'; it must be ${wanted}`);
+  return resolve(place);
+}
+
 /** Parses --from and --backup into a backup source. Faults: CLI_NO_FILE, UsageError. */
 export function parseBackupSource(from: string, backup: string): RestoreSource {
-  const source = /^https?:\/\//.test(from) ? parseS3BackupSource(from) : pathOf(from);
+  const source = isBucketUrl(from) ? parseS3BackupSource(from) : pathOf(from);
   if (backup === '') return source;
   if (source.backup !== undefined) throw new UsageError('--from already names a file; leave out --backup');
   return { ...source, backup };
 }
 
 function pathOf(from: string): RestoreSource {
-  const path = resolve(from);
+  const path = resolveBackupPath(from, '--from');
   const facts = pathExistsOrThrow(path) ? statSync(path) : undefined;
   if (facts === undefined) throw new Fault('CLI_NO_FILE', `${path} does not exist`, 'never');
   return facts.isDirectory()
@@ -67,7 +82,7 @@ export function parseS3BackupSource(
 export function readRestoreKeys(given: string, from: string): { keys?: string[] } {
   const beside = `${from}.key`;
   const path = given === '' ? beside : resolve(given);
-  if (given === '' && (from === '' || /^https?:/.test(from) || !pathExistsOrThrow(beside))) return {};
+  if (given === '' && (from === '' || isBucketUrl(from) || !pathExistsOrThrow(beside))) return {};
   if (!pathExistsOrThrow(path)) throw new Fault('BACKUP_KEY', `${path} does not exist`, 'never');
   const text = new TextDecoder().decode(readDecryptedKeyFile(path, createCrypto()));
   const first = readBackupKey(text, path);

@@ -36,6 +36,7 @@ import {
   DATA_FLAG,
   hostFlag,
   JSON_FLAG,
+  type ParsedFlags,
   portFlags,
   quoteShellWord,
   readFlags,
@@ -44,6 +45,7 @@ import {
   UsageError,
 } from '../usage.ts';
 import { keyForBackup, saveBackupKey } from './backup-keys.ts';
+import { resolveBackupPath } from './restore-source.ts';
 import { fetchBackupKey } from './secrets.ts';
 
 const SAVE_TIMEOUT_MS = 10_000;
@@ -78,9 +80,12 @@ export async function snapshotCommand(args: string[]): Promise<number> {
   );
 }
 
+const backupFileOf = ({ positionals: [file = ''] }: ParsedFlags): string =>
+  resolveBackupPath(file, 'the file', "a local path; 'kontiki backup' and 'kontiki restore' work with buckets");
+
 async function save(args: string[]): Promise<number> {
   const flags = readFlags(args, SNAPSHOT_SAVE_FLAGS, 1);
-  const file = resolve(flags.positionals[0] ?? '');
+  const file = backupFileOf(flags);
   // Refuse to overwrite only regular files; a pipe or a device has no content to lose.
   if (statSync(file, { throwIfNoEntry: false })?.isFile() === true)
     throw new Fault('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
@@ -271,7 +276,7 @@ async function printSummary(file: string, isJson: boolean, name = file): Promise
 
 async function verify(args: string[]): Promise<number> {
   const flags = readFlags(args, SNAPSHOT_VERIFY_FLAGS, 1);
-  await printSummary(resolve(flags.positionals[0] ?? ''), flags.values['json'] === true);
+  await printSummary(backupFileOf(flags), flags.values['json'] === true);
   return 0;
 }
 
@@ -280,7 +285,7 @@ async function rehearse(args: string[]): Promise<number> {
   // Import lazily, because only this subcommand needs the simulator.
   const { rehearseBackup } = await import('./rehearse.ts');
   const isJson = flags.values['json'] === true;
-  const file = resolve(flags.positionals[0] ?? '');
+  const file = backupFileOf(flags);
   return await opening(file, (backup, bytes) => {
     const clusterKey = backup.header.clusterKey ?? keyForBackup(file, backup.header, textFlag(flags, 'key', ''));
     return rehearseBackup({ ...backup, header: { ...backup.header, clusterKey } }, bytes, isJson);
@@ -289,7 +294,7 @@ async function rehearse(args: string[]): Promise<number> {
 
 async function restore(args: string[]): Promise<number> {
   const flags = readFlags(args, SNAPSHOT_RESTORE_FLAGS, 1);
-  const file = resolve(flags.positionals[0] ?? '');
+  const file = backupFileOf(flags);
   const to = textFlag(flags, 'to', '');
   const name = textFlag(flags, 'name', '');
   if (to === '' || name === '') throw new UsageError('--to DIR and --name NODE are required');
