@@ -99,6 +99,7 @@ export const POD_FIELD_RULES: FieldRuleTable = {
     },
   },
   'core.v1.ContainerRestartRuleOnExitCodes': {
+    // The limit of `values` counts items, but is reported as "Too long", as Kubernetes first did.
     fields: { operator: [CHECK_EVEN_IF_EMPTY, mustBeOneOf('In', 'NotIn')], values: [mustHaveAtMostBytes(255)] },
   },
   'core.v1.ResourceRequirements': { fields: { claims: [mustHaveUniqueItems('name', 'request')] } },
