@@ -65,8 +65,9 @@ async function measure(stage: Stage) {
   const files = await settle(world, Promise.all(all.map(({ process }) => filesOn(process!.disk))));
   let series = 0;
   for (const { name } of nodes) series += (await stage.text(name, '/metrics')).split('\n').length;
-  // Clear the logs first. The simulator retains the last lines of each log, and removed containers, for its own checks.
+  // The simulator retains the last lines of each log, and every committed entry, for its own checks.
   for (const { process } of all) process!.log.lines.length = 0;
+  stage.cluster.forgetCheckedEntries();
   return {
     keys: items.map(({ key }) => key),
     counts: {

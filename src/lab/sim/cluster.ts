@@ -127,6 +127,8 @@ export interface SimCluster extends SimRunner<Promise<boolean>> {
    * stop charging.
    */
   chargeWork(stepMs: number): void;
+  /** Drops the checkers' copy of every committed entry, so that a test can measure the memory of the nodes alone. */
+  forgetCheckedEntries(): void;
   /** A client outside of the cluster, with the administrator's certificate. */
   client(name: string): SimAdminClient;
 }
@@ -170,7 +172,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
   readonly checks: (() => void)[] = [];
   readonly #ground: SimInfrastructure;
   readonly #options: SimClusterOptions;
-  readonly #stateChecks = new ClusterStateChecks(this);
+  #stateChecks = new ClusterStateChecks(this);
   #admin: AdminFile | undefined;
   #events = 0;
   #stepMs = 0;
@@ -367,6 +369,10 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
     this.network.crash(name, kind);
     node.engine.listeners.clear();
     if (kind === 'power') for (const id of node.engine.sandboxes.keys()) loseSimSandbox(node.engine, id);
+  }
+
+  forgetCheckedEntries(): void {
+    this.#stateChecks = new ClusterStateChecks(this);
   }
 
   chargeWork(stepMs: number): void {
