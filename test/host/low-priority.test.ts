@@ -11,10 +11,10 @@ const SESSION = '/proc/self/autogroup';
 const PROGRAM = `
   import { existsSync, readFileSync } from 'node:fs';
   import { getPriority } from 'node:os';
-  import { giveWay } from ${JSON.stringify(new URL('../../src/host/low-priority.ts', import.meta.url).href)};
+  import { lowerPriorityForShutdown } from ${JSON.stringify(new URL('../../src/host/low-priority.ts', import.meta.url).href)};
   const session = () => existsSync('${SESSION}') && readFileSync('${SESSION}', 'utf8');
   const before = session();
-  giveWay(() => process.argv[1]);
+  lowerPriorityForShutdown(() => process.argv[1]);
   console.log(JSON.stringify({ nice: getPriority(), sessionToo: session() !== before }));
 `;
 

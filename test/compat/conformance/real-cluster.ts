@@ -6,6 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { Agent, request } from 'node:https';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
+import type { KubeObject } from '#src/api/object.ts';
 import { parse } from 'yaml';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { background, eventually, type Lab } from '#test/support/lab.ts';
@@ -168,6 +169,11 @@ export async function sweep(t: ExecutionContext, { call, until }: RealCluster): 
     const pods = (await call('GET', `${here}/pods`)).object['items'] as unknown[];
     const crds = (await call('GET', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions')).object['items'];
     const other = await call('GET', '/api/v1/namespaces/other');
-    return pods.length === 0 && (crds as unknown[]).length === 0 && other.status === 404;
+    const left = ([...pods, ...(crds as unknown[]), ...(other.status === 404 ? [] : [other.object])] as KubeObject[])
+      .map(({ metadata }) => metadata?.name)
+      // The leader restores this definition, because Kontiki needs it.
+      .filter((name) => name !== 'settings.kontiki.io');
+    if (left.length > 0) throw new Error(`still there: ${left.join(', ')}`);
+    return true;
   });
 }

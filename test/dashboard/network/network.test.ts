@@ -152,7 +152,7 @@ test('the Network page shows only objects that the user may list, and checks rea
   const f = await apiFixture();
   const none = { pods: [], nodes: [], deployments: [], statefulSets: [], daemonSets: [], jobs: [], replicaSets: [] };
   const objects = {
-    look: () => Promise.resolve({ seen: none, hidden: ['pods'] }),
+    listVisible: () => Promise.resolve({ seen: none, hidden: ['pods'] }),
     all: () => Promise.resolve(none),
   } as unknown as DashboardOverviewSource;
   const network = createNetworkInspector({ registry: f.registry, objects });

@@ -63,14 +63,14 @@ test("a user who may not list PersistentVolumes sees their namespace's claims, a
   const subjects = [{ kind: 'User', apiGroup: 'rbac.authorization.k8s.io', name: 'ann' }];
   await create('rolebindings', { metadata: { name: 'ann' }, roleRef, subjects }, 'default');
   const objects = {
-    look: () => Promise.resolve({ seen: { pods: [] }, hidden: [] }),
+    listVisible: () => Promise.resolve({ seen: { pods: [] }, hidden: [] }),
   } as unknown as DashboardOverviewSource;
   const storage = createStorageSummarizer({ registry: f.registry, objects });
   const ann = { user: 'ann', groups: ['system:authenticated'] };
   const here = await f.run(storage(ann, 'default'));
   t.deepEqual([here.claims.map(({ name }) => name), here.hidden], [['goods'], ['persistentvolumes', 'storageclasses']]);
   const blind = {
-    look: () => Promise.resolve({ seen: { pods: [] }, hidden: ['pods'] }),
+    listVisible: () => Promise.resolve({ seen: { pods: [] }, hidden: ['pods'] }),
   } as unknown as DashboardOverviewSource;
   const unsure = await f.run(createStorageSummarizer({ registry: f.registry, objects: blind })(ann, 'default'));
   t.true(unsure.hidden.includes('pods'), 'a claim may have users that she does not see');

@@ -44,6 +44,8 @@ export function failuresContract<Failure extends string>(declared: PortFailures<
 
   if (sources !== 'the system')
     test(`${port}: the declared fault codes are those in the driver's sources`, (t) => {
+      const unmatched = sources.filter((pattern) => globSync(pattern, { cwd: ROOT }).length === 0);
+      t.deepEqual(unmatched, [], 'each source pattern matches a file');
       const quoted = globSync([...sources], { cwd: ROOT }).flatMap(
         (path) => read(path).match(/(?<=')[A-Z]+(?:_[A-Z]+)+(?=')/g) ?? [],
       );

@@ -131,7 +131,7 @@ const onAny = (on: On) => ({
 export const peerFailures: PortFailures<(typeof PEER_FAILURES)[number]> = {
   port: 'peers',
   failures: PEER_FAILURES,
-  sources: ['wire', 'links', 'peer-link', 'calls', 'answers', 'bulk-link', 'byte-stream'].map(
+  sources: ['wire', 'links', 'peer-link', 'request-server', 'bulk-link', 'byte-stream'].map(
     (name) => `src/consensus/wire/${name}.ts`,
   ),
   // WIRE_FRAME and WIRE_CLOSED are excluded because they close a link, and callers see them as WIRE_LOST.
