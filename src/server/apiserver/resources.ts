@@ -20,6 +20,7 @@ import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import type { RawWatch } from '#src/server/registry/watch.ts';
 import type { ApiExchange } from './exchange.ts';
+import { warnHelmOfBuiltInCrd } from './helm-warning.ts';
 import type { BindingRequestBody, EvictionRequestBody } from './intake.ts';
 import { joinBytePieces, sendListResponse } from './list-response.ts';
 import { sendPodLogs } from './pod-logs.ts';
@@ -144,6 +145,7 @@ async function handleNamed(call: Call): Promise<void> {
       const raw = await verbs.get(kind, { ...place, resourceVersion });
       markStaleResponse(exchange, verbs);
       if (storedValueByteLength(raw.value) >= LARGE_OBJECT_BYTES) await waitForSharedTimeSlice(call.clock);
+      warnHelmOfBuiltInCrd(exchange, kind, raw);
       sendOne(call, presenter, raw);
       return;
     }

@@ -146,6 +146,12 @@ const omittedGroups = async (client: Client): Promise<string[]> =>
 const isDefinitionIn = (groups: readonly string[], object: KubeObject): boolean =>
   object.kind === 'CustomResourceDefinition' && groups.includes((object as CustomResourceDefinition).spec.group);
 
+/** Whether a release provided the CRD, no chart has taken it over, and it is not being deleted. */
+export const isBuiltInCrd = ({
+  metadata: { annotations = {}, deletionTimestamp },
+}: CustomResourceDefinition): boolean =>
+  GIVEN_ANNOTATION in annotations && !(HELM_RELEASE in annotations) && deletionTimestamp === undefined;
+
 /**
  * Removes the built-in CRDs of a group, and removes them and their classes from the record of created objects.
  * `applyDefaultManifests` then creates the class again once a chart has installed its kind, and the CRDs once the group is no
@@ -159,10 +165,7 @@ export async function removeBuiltInCrds(
 ): Promise<boolean> {
   const { items } = await client.list<CustomResourceDefinition>(DEFINITIONS);
   const ofGroup = items.filter(({ spec }) => spec.group === group);
-  const builtIn = ofGroup.filter(
-    ({ metadata: { annotations = {}, deletionTimestamp } }) =>
-      GIVEN_ANNOTATION in annotations && !(HELM_RELEASE in annotations) && deletionTimestamp === undefined,
-  );
+  const builtIn = ofGroup.filter(isBuiltInCrd);
   if (builtIn.length === 0 && ofGroup.length > 0)
     return ofGroup.every(({ metadata }) => metadata.deletionTimestamp === undefined);
   const own = (await manifests.read()).filter(

@@ -73,6 +73,14 @@ await runChecks([
     },
   ],
   [
+    'helm: the refusal of a chart with a built-in definition names the setting',
+    async () => {
+      const refusal = await helm('install', 'add-on', ADD_ON).catch(String);
+      if (!/snapshot\.storage\.k8s\.io to spec\.omitDefinitions.*cannot be imported/s.test(refusal))
+        throw new Error(`Helm printed: ${refusal}`);
+    },
+  ],
+  [
     'helm: a chart with a built-in definition and the APIService of metrics-server installs after one setting',
     async () => {
       await omit('snapshot.storage.k8s.io');
