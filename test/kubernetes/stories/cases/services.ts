@@ -170,12 +170,28 @@ export const services: Stories = {
       await s.create(
         deployment('web', { replicas: 7 }),
         budget('web', { maxUnavailable: '30%' }),
-        budget('half', { selector: app('web'), minAvailable: '50%' }),
+        deployment('api', { replicas: 7 }),
+        budget('api', { minAvailable: '50%' }),
       );
       await s.look('seven');
+      for (const replicas of [1, 0]) {
+        await s.scale('Deployment/web', replicas);
+        await s.scale('Deployment/api', replicas);
+        await s.look(`scaled to ${replicas}`);
+      }
+    },
+  },
+  'budget-two-for-one-pod': {
+    async play(s) {
+      // When a Pod changes, Kubernetes updates only one of its budgets, chosen at random. So the Pod is ready first.
+      await s.create(deployment('web', { replicas: 1 }));
+      await s.settle();
+      await s.create(
+        budget('web', { minAvailable: '50%' }),
+        budget('twin', { selector: app('web'), minAvailable: '50%' }),
+      );
+      await s.look('both count the Pod');
       await s.evict(onePod());
-      await s.scale('Deployment/web', 1);
-      await s.look('one');
       await s.scale('Deployment/web', 0);
       await s.look('none');
     },
