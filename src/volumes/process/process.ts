@@ -553,6 +553,7 @@ export class VolumesProcess {
     this.#cluster = cluster ?? this.#cluster;
     const ids = new Set(records.map(({ id }) => id));
     for (const id of this.#records.keys()) {
+      // The record of a served volume is dropped later: the node repeats the list until that has happened.
       if (ids.has(id) || this.#writers.served.has(id)) continue;
       this.#records.delete(id);
       void this.#copies.removeIfDeleted(id);

@@ -66,6 +66,8 @@ const RETRY_MS_MAX = 900_000;
 const PORT_MS = 3000;
 /** The process exits when the cluster has had no volumes for this long, and no removed copy is kept here. */
 const UNUSED_MS = 5 * 60_000;
+/** The interval at which the records are sent again while the process uses a volume that is not among them. */
+const RESEND_MS = 10_000;
 
 export interface VolumeProcessSupervisor {
   start(): void;
@@ -116,6 +118,8 @@ export function createVolumeProcessSupervisor(options: {
   let records: readonly VolumeRecord[] = [];
   /** The last reported state of each volume, or undefined until the process has reported. */
   let states: Record<string, VolumeCopyReport> | undefined;
+  let resendCheckMs = 0;
+  let hadUnlistedVolume = false;
   let unusedSinceMs: number | undefined;
   let isResting = false;
   let pingTimer: Timer | undefined;
@@ -252,6 +256,23 @@ export function createVolumeProcessSupervisor(options: {
     return true;
   }
 
+  /**
+   * Whether the process needs the records again although they have not changed. It drops a cached record only when it
+   * gets a list without it, and keeps the record of a volume that it is serving. A late response can also bring a record
+   * back. Without another list, the copy of a deleted volume would stay until some other volume changes.
+   */
+  function isResendDue(): boolean {
+    if (clock.monotonicMs() < resendCheckMs) return false;
+    resendCheckMs = clock.monotonicMs() + RESEND_MS;
+    const listed = new Set(records.map(({ id }) => id));
+    const hadBefore = hadUnlistedVolume;
+    hadUnlistedVolume = Object.entries(states ?? {}).some(
+      ([id, { revision, state }]) => !listed.has(id) && (revision !== undefined || state !== undefined),
+    );
+    // One more list follows, because a writer without a copy reports nothing once it has ended.
+    return hadUnlistedVolume || hadBefore;
+  }
+
   async function syncProcess(): Promise<number | void> {
     const mark = cluster.mark();
     const restMs = clock.shared?.(UNUSED_POLL_MS) ?? UNUSED_POLL_MS;
@@ -263,7 +284,7 @@ export function createVolumeProcessSupervisor(options: {
     if (link === undefined) await connect();
     if (link === undefined) return;
     if (lastSent.certificate !== options.certificates().cert) hello(options.port);
-    if (lastSent.mark === mark) return;
+    if (lastSent.mark === mark && !isResendDue()) return;
     const asking = link;
     const news = (await cluster.ask({ look: true })) as NodeVolumeUpdate;
     // The process has exited meanwhile.

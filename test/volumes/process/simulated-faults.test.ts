@@ -241,6 +241,20 @@ story('a volume that was deleted just before a recovery of the cluster does not 
   sim.expectEqual('the record of the deleted volume', sim.record(claim.id), undefined);
 });
 
+story('the copies of a volume that is deleted while it is still served are removed', async ({ sim, claim }) => {
+  // Another volume remains, so that nothing changes in the cluster after the deletion.
+  await createSimClaim(sim);
+  await settleAndCheckVolumes(sim);
+  sim.isCalm = false;
+  // The file server of a shared volume also outlives its last Pod, and may outlive the volume.
+  await sim.server().call('Controller/DeleteVolume', { volumeId: claim.id });
+  await sim.sleep(15_000);
+  await deleteSimClaim(sim, claim);
+  await sim.sleep(30_000);
+  const holders = sim.nodes.filter(({ disk }) => disk.fileAt(`${simCopyFolderPath(claim.id)}/data`) !== undefined);
+  sim.expectEqual('the nodes that still have a copy', holders.map(({ name }) => name).join(), '');
+});
+
 story('a copy that was discarded does not come back after a power cut', async ({ sim, claim }) => {
   await damageVolumeCopyHead(sim, claim);
   await discardQuarantinedVolumeCopies(sim, claim);
