@@ -13,6 +13,7 @@ import { createDataplaneLock } from './ownership.ts';
 import { networkPolicyNftTableName } from './network-policy-nftables.ts';
 import { removeClusterRoutes } from './routes.ts';
 import { clusterNftTableName } from './service-nftables.ts';
+import { selfTestPodUids } from './test-namespace.ts';
 
 interface Programs {
   ip: string;
@@ -79,7 +80,10 @@ export async function removeNodeNetwork(
 ): Promise<void> {
   const { podUids, podCidrs } = left;
   const links = await linksOf(programs.ip, clusterId);
-  for (const name of podUids.map((uid) => podDeviceName(clusterId, uid)))
+  // A self-test namespace can outlive its node: a test program may still run in it, and the kernel deletes namespaces
+  // in the background. Its link would then be mistaken below for the Pod of another node.
+  const uids = [...podUids, ...podCidrs.flatMap(selfTestPodUids)];
+  for (const name of uids.map((uid) => podDeviceName(clusterId, uid)))
     if (links.includes(name)) await removeLink(programs.ip, name);
   // A node that rejoins under the same name gets the same range again, possibly on another machine, and these rules
   // must not apply to its Pods.

@@ -49,6 +49,12 @@ export function lastAddressOfCidr(range: string): string {
   return [...parts.slice(0, 3), Number(parts[3]) + 2 ** (32 - Number(range.split('/')[1])) - 1].join('.');
 }
 
+const podUidAt = (ip: string): string => `self-test ${ip}`;
+
+/** The Pod uids under which the self-test namespaces of the node with this Pod CIDR are connected. */
+export const selfTestPodUids = (podCidr: string): string[] =>
+  [firstAddressOfCidr(podCidr), lastAddressOfCidr(podCidr)].map(podUidAt);
+
 export function createSelfTestNetns(options: {
   nsenter: string;
   ip: () => string;
@@ -69,7 +75,7 @@ export function createSelfTestNetns(options: {
     const child = await startHolder();
     const ip = options.ip();
     try {
-      await options.attach({ podUid: `self-test ${ip}`, ip, netnsPath: netnsPathOf(child) });
+      await options.attach({ podUid: podUidAt(ip), ip, netnsPath: netnsPathOf(child) });
       return child;
     } catch (error) {
       child.kill('SIGKILL');
