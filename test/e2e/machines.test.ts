@@ -239,12 +239,17 @@ async function randomFaults(t: ExecutionContext, world: World, seconds: number):
  * run.
  */
 async function leavesNothing(t: ExecutionContext, { machines }: World): Promise<void> {
-  const left = `docker ps -aq; ip -o link | grep -oE ' k[tvw][0-9a-f]+'; nft list tables | grep kontiki; ip route show proto 75
+  const left = `docker ps -a --format '{{.Names}} ({{.Status}})'; ip -o link | grep -oE ' k[tvw][0-9a-f]+'; nft list tables | grep kontiki; ip route show proto 75
     grep -o "$HOME/[^ ]*/runtime/[^ ]*" /proc/mounts; true`;
   await machines.all[1]?.killNode();
-  await Promise.all(machines.all.map((machine) => machine.down()));
-  for (const machine of machines.all)
-    t.is((await machine.exec('sh', '-c', left)).stdout.trim(), '', `${machine.name} has something left`);
+  const outputs = await Promise.all(machines.all.map((machine) => machine.down()));
+  for (const [index, machine] of machines.all.entries()) {
+    const found = (await machine.exec('sh', '-c', left)).stdout.trim();
+    const { code, stdout, stderr } = outputs[index]!;
+    // The message is one line, because a summary of the test run prints no more.
+    const message = `${machine.name} has left: ${found}; 'down' exited with ${code}: ${stderr} ${stdout}`;
+    t.is(found, '', message.replaceAll(/\s+/g, ' '));
+  }
 }
 
 const missing = whyNoMachines();

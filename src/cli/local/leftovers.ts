@@ -22,6 +22,7 @@ import { cleanUp } from '#src/volumes/process/device.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { acquireDirectoryLock } from './directory-lock.ts';
 import type { ClusterTopology } from './layout.ts';
+import { removeAllPods } from './remove-pods.ts';
 
 export interface StoppedNode {
   /** The node's data directory, from which its name is read. */
@@ -153,19 +154,14 @@ async function removeContainers({ directory, runtime }: StoppedNode, name: strin
 }
 
 async function removeOf(wanted: Used, node: string, directory: string): Promise<string[]> {
+  const clock = createClock();
   const runtime = await chooseRuntime({
     wanted,
     node,
     directory,
     routed: process.getuid?.() === 0 && findNetworkTools().tools !== undefined,
-    clock: createClock(),
+    clock,
     log: createLog({ level: 'error' }, node),
   });
-  for (const { id } of await runtime.listContainers()) await runtime.removeContainer(id);
-  const sandboxes = await runtime.listSandboxes();
-  for (const { id, podUid } of sandboxes) {
-    await runtime.removeSandbox(id);
-    await runtime.volumes.remove(podUid);
-  }
-  return sandboxes.map(({ podUid }) => podUid);
+  return await removeAllPods(runtime, clock);
 }

@@ -1,0 +1,42 @@
+/** Removes the containers, sandboxes and Pod volumes of a stopped node from one runtime. */
+import { Fault } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
+
+const POLL_MS = 100;
+/** How long the runtime may still list something after everything was removed once. */
+const GONE_MS = 30_000;
+
+/**
+ * Removes until the runtime lists nothing, because an engine still carries out the requests of a node that was killed.
+ * It may be creating a container, or removing one. Returns the uids of the Pods. Faults: CLI_TIMEOUT, and those of the
+ * runtime.
+ */
+export async function removeAllPods(
+  runtime: Pick<ContainerEngine, 'listContainers' | 'removeContainer' | 'listSandboxes' | 'removeSandbox' | 'volumes'>,
+  clock: Clock,
+): Promise<string[]> {
+  const podUids = new Set<string>();
+  let endMs: number | undefined;
+  for (;;) {
+    const containers = await runtime.listContainers();
+    for (const { id } of containers) await runtime.removeContainer(id);
+    const sandboxes = await runtime.listSandboxes();
+    for (const { id, podUid } of sandboxes) {
+      await runtime.removeSandbox(id);
+      await runtime.volumes.remove(podUid);
+      podUids.add(podUid);
+    }
+    const ids = [...containers, ...sandboxes].map(({ id }) => id);
+    if (ids.length === 0) return [...podUids];
+    endMs ??= clock.monotonicMs() + GONE_MS;
+    if (clock.monotonicMs() > endMs)
+      throw new Fault(
+        'CLI_TIMEOUT',
+        `the runtime did not remove ${ids.join(', ')} within ${GONE_MS / 1000} s`,
+        'later',
+      );
+    await pause(clock, POLL_MS);
+  }
+}
