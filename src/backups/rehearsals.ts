@@ -51,18 +51,21 @@ export interface RestoreRehearsalResult {
 
 /**
  * Returns the namespace for the next restore rehearsal: the next by name after the last rehearsed namespace. Returns
- * undefined if no namespace has anything to rehearse.
+ * undefined if no namespace has anything to rehearse. Workloads that were created after the backup do not count, since
+ * the backup may lack their namespace.
  */
 export async function nextRehearsalNamespace(
   client: Client,
   wanted: readonly string[] | true,
   last = '',
+  isNewerThanBackup: (createdMs: number) => boolean = () => false,
 ): Promise<string | undefined> {
   const isWanted = (name: string): boolean => (wanted === true ? !OWN.test(name) : wanted.includes(name));
   const found = new Set<string>();
   for (const resource of [DEPLOYMENTS, STATEFUL_SETS])
     for (const { metadata } of (await client.list(resource, { isLean: true })).items)
-      if (isWanted(metadata?.namespace ?? '')) found.add(metadata?.namespace ?? '');
+      if (isWanted(metadata?.namespace ?? '') && !isNewerThanBackup(Date.parse(metadata?.creationTimestamp ?? '')))
+        found.add(metadata?.namespace ?? '');
   const names = [...found].toSorted();
   return names.find((name) => name > last) ?? names[0];
 }

@@ -12,7 +12,7 @@ import type { Client } from '#src/client/client.ts';
 import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
 import { createRepeatedReadClient } from '#src/client/rereading.ts';
 import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
-import { createLoop } from '#src/base/loop.ts';
+import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
@@ -69,6 +69,11 @@ const RETRY_MS = 10 * 60_000;
  * The timeout for writing a backup. A slow destination takes long, but a leader that waited forever would never retry.
  */
 const WRITE_MS = 6 * 3_600_000;
+/**
+ * How long a backup waits for the link to its node. Links are down for a few seconds after a node restarts or a machine
+ * wakes from sleep, which is also when an overdue backup starts.
+ */
+const LINK_WAIT_SECONDS = 20;
 const ERROR_LENGTH_MAX = 1000;
 const UNCOVERED_NAMES_MAX = 20;
 /** The interval between rehearsals. It is a little less than a day, so that they stay near the same time of day. */
@@ -147,6 +152,19 @@ export function createBackupSchedule(options: {
     return found && { text: found.text, sinceMs: setMs(found.object) };
   }
 
+  async function requestWhenLinked(member: string, request: BackupWriteRequest): Promise<WrittenBackup> {
+    const leadingTerm = term;
+    for (let seconds = 0; ; seconds += 1) {
+      try {
+        return (await wire.request(member, BACKUP_WRITE_RPC, request, { timeoutMs: WRITE_MS })) as WrittenBackup;
+      } catch (error) {
+        if (!isFault(error, 'WIRE_UNREACHABLE') || seconds === LINK_WAIT_SECONDS) throw error;
+        await pause(clock, 1000);
+        if (term !== leadingTerm) throw error;
+      }
+    }
+  }
+
   async function write(
     settings: BackupSettings,
     known: Pick<BackupWriteRequest, 'wasApart' | 'unfinishedMs'>,
@@ -156,8 +174,7 @@ export function createBackupSchedule(options: {
     if (member === undefined) throw new Error(`'node' is '${settings.node}', which is not a server of this cluster`);
     const request: BackupWriteRequest = { settings, credentials: await readS3Credentials(client, settings), ...known };
     try {
-      const kept = (await wire.request(member, BACKUP_WRITE_RPC, request, { timeoutMs: WRITE_MS })) as WrittenBackup;
-      return { ...kept, node: nodeNameOfMember(member) };
+      return { ...(await requestWhenLinked(member, request)), node: nodeNameOfMember(member) };
     } catch (error) {
       if (!isFault(error, 'WIRE_NO_METHOD')) throw error;
       throw new Error(`${member} runs an older release, or has no copy of the state: name another node`, {
@@ -227,8 +244,13 @@ export function createBackupSchedule(options: {
     let found: BackupStatusRecord;
     try {
       const { rehearse = true } = checkBackupSettings(parse(text) ?? {});
+      const backupMs = Date.parse(known.goodAt ?? '');
+      // A creation time in the future comes from a wrong clock, and must not exclude a workload until then.
+      const isNewerThanBackup = (createdMs: number): boolean => createdMs >= backupMs && createdMs <= clock.wallMs();
       const namespace =
-        rehearse === false ? undefined : await nextRehearsalNamespace(client, rehearse, known.rehearsed);
+        rehearse === false
+          ? undefined
+          : await nextRehearsalNamespace(client, rehearse, known.rehearsed, isNewerThanBackup);
       const member = findCurrentMember(membership.status(), known.node ?? '');
       found = namespace === undefined || member === undefined ? {} : await tried(namespace, member);
     } catch (error) {

@@ -200,3 +200,52 @@ test('no backup is written during a cluster restore, and one is written as soon 
   await stage.pass(16_000);
   t.is((await operator.files('n1', '/backups')).length, 1);
 });
+
+test('a backup that is due while the link to its node is down for a few seconds is written when the link is back', async (t) => {
+  const stage = new Stage({ seed: 48, nodes: 3 });
+  await stage.cluster.up();
+  const operator = new Operator(stage);
+  const writer = stage.followers[0]!;
+  await operator.send('POST', MAPS, settingsOf(`schedule: '0 3 1 1 *'\nnode: ${writer}\ndirectory: /backups\n`));
+  await stage.pass(20_000);
+  stage.cluster.crash(writer, 'power');
+  await stage.pass(10_000);
+  await operator.send('POST', '/cluster/v1/backups', {});
+  await stage.pass(3000);
+  stage.cluster.start(writer);
+  await stage.pass(15_000);
+  t.is((await operator.record())['error'], undefined);
+  t.is((await operator.files(writer, '/backups')).length, 2);
+
+  stage.cluster.crash(writer, 'power');
+  await stage.pass(10_000);
+  await operator.send('POST', '/cluster/v1/backups', {});
+  await stage.pass(40_000);
+  t.regex((await operator.record())['error'] ?? '', /has no link to/, 'a node that stays away is reported');
+});
+
+test('a namespace whose workloads are newer than the last backup is not rehearsed until a backup has them', async (t) => {
+  const stage = new Stage({ seed: 49, nodes: 1 });
+  await stage.cluster.up();
+  const operator = new Operator(stage);
+  const { clock } = stage.cluster.node('n1').process!;
+  await operator.send('POST', MAPS, settingsOf("schedule: '0 3 1 6 *'\ndirectory: /backups\n"));
+  await stage.pass(20_000);
+  const labels = { app: 'web' };
+  const template = { metadata: { labels }, spec: { containers: [{ name: 'web', image: 'web' }] } };
+  await operator.send('POST', '/api/v1/namespaces', { metadata: { name: 'shop' } });
+  await operator.send('POST', '/apis/apps/v1/namespaces/shop/deployments', {
+    metadata: { name: 'web' },
+    spec: { selector: { matchLabels: labels }, template },
+  });
+  const nextDay = async (): Promise<Record<string, string>> => {
+    clock.jumpWall(DAY_MS);
+    await stage.pass(60_000);
+    return await operator.record();
+  };
+  t.like(await nextDay(), { rehearsed: undefined, rehearsalError: undefined });
+
+  await operator.send('POST', '/cluster/v1/backups', {});
+  await stage.pass(5000);
+  t.like(await nextDay(), { rehearsed: 'shop', rehearsalError: undefined });
+});
