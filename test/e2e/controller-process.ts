@@ -33,7 +33,9 @@ export async function controllerProcess(t: ExecutionContext, lab: Lab): Promise<
     return stdout;
   };
   const logged = (line: string): Promise<boolean> =>
-    eventually(`the log has '${line}'`, 120_000, () => Promise.resolve(server.output().includes(line)));
+    eventually(`the log has '${line}'`, 120_000, () =>
+      server.output().includes(line) ? Promise.resolve(true) : Promise.reject(new Error(server.output())),
+    );
   const get = async <T>(path: string): Promise<T> => JSON.parse(await kubectl('get', '--raw', path)) as T;
   try {
     await logged('the controllers move to a process of their own');

@@ -40,6 +40,11 @@ export const CONTROLLER_PROCESS_RETRY_MS = 10 * 60_000;
 const RETRY_MS_MAX = 60 * 60_000;
 /** A process that misses this many reports in a row is considered hung. */
 export const CONTROLLER_MISSED_REPORTS_MAX = 20;
+/**
+ * The same limit for a process that is not ready yet. On a busy machine its low priority makes the start slow, and
+ * waiting costs nothing because the controllers still run in the server's thread.
+ */
+const STARTING_MISSED_REPORTS_MAX = 300;
 const VIEW_TIMEOUT_MS = 10_000;
 /** The process gets no time to shut down: it has nothing to save, and a hung process must not outlive the server. */
 const END_MS = 0;
@@ -172,10 +177,9 @@ export function createControllerProcessLink(
   function check(): void {
     if (session === undefined) return;
     session.missedReports += 1;
-    if (session.missedReports > CONTROLLER_MISSED_REPORTS_MAX)
-      return giveUp(
-        `it has not answered for ${(CONTROLLER_MISSED_REPORTS_MAX * CONTROLLER_REPORT_INTERVAL_MS) / 1000} s`,
-      );
+    const missedMax = session.state === 'none' ? STARTING_MISSED_REPORTS_MAX : CONTROLLER_MISSED_REPORTS_MAX;
+    if (session.missedReports > missedMax)
+      return giveUp(`it has not answered for ${(missedMax * CONTROLLER_REPORT_INTERVAL_MS) / 1000} s`);
     const keys = options.keys();
     const text = JSON.stringify(keys);
     if (text !== session.keys) send({ type: 'keys', keys });

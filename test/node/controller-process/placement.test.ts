@@ -25,8 +25,8 @@ class Cluster {
   readonly stage: Stage;
   readonly processes: SimulatedProcess[];
 
-  constructor(nodes: number, process: ControllerProcessMode, seed = 1) {
-    const { started, companionsOf } = simulatedProcesses(() => this.stage.cluster.world);
+  constructor(nodes: number, process: ControllerProcessMode, seed = 1, processStartMs = 0) {
+    const { started, companionsOf } = simulatedProcesses(() => this.stage.cluster.world, processStartMs);
     this.stage = new Stage({ seed, nodes, companionsOf });
     this.processes = started;
     for (const { config } of this.stage.cluster.nodes) {
@@ -231,6 +231,18 @@ test('a controller process that dies with writes in flight causes no duplicate P
   await cluster.untilIn('process', CONTROLLER_PROCESS_RETRY_MS);
   await stage.pass(30_000);
   t.deepEqual([cluster.pods, cluster.problems, stage.cluster.violations], [0, [], []]);
+});
+
+test('a controller process that needs a minute to start on a busy machine takes over the controllers', async (t) => {
+  const cluster = await new Cluster(1, 'always', 1, 60_000).up();
+  await cluster.stage.pass(65_000);
+  t.deepEqual([cluster.moves, cluster.problems, cluster.processes.length], [['process'], [], 1]);
+});
+
+test('a controller process that does not start within five minutes is abandoned and reported', async (t) => {
+  const cluster = await new Cluster(1, 'always', 1, 3_600_000).up();
+  await cluster.stage.pass(305_000);
+  t.deepEqual([cluster.moves, cluster.problems, cluster.processes[0]?.isEnded], [[], ['controller-process'], true]);
 });
 
 test('a hung controller process is abandoned, and its writes are rejected when it resumes', async (t) => {

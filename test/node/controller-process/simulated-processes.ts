@@ -18,7 +18,11 @@ export interface SimulatedProcess {
   kill(): void;
 }
 
-export function simulatedProcesses(world: () => SimWorld): {
+/** `startMs` is how long a process takes until it handles its first message. */
+export function simulatedProcesses(
+  world: () => SimWorld,
+  startMs = 0,
+): {
   started: SimulatedProcess[];
   companionsOf: NonNullable<SimClusterOptions['companionsOf']>;
 } {
@@ -44,6 +48,10 @@ export function simulatedProcesses(world: () => SimWorld): {
         failed: (error) => end(String(error)),
       });
       started.push(process);
+      if (startMs > 0) {
+        clock.pause();
+        world().after(startMs, () => clock.resume());
+      }
       return {
         send(message) {
           const copy = structuredClone(message) as ToControllerProcess;
