@@ -20,13 +20,14 @@ interface World {
   open(): LogHistory;
 }
 
-function createWorld(limits = { bytesMax: 1 << 30, ageMsMax: 24 * HOUR_MS }): World {
+function createWorld(t: ExecutionContext, limits = { bytesMax: 1 << 30, ageMsMax: 24 * HOUR_MS }): World {
   const world: World = {
     directory: mkdtempSync(join(tmpdir(), 'kontiki-logs-')),
     nowMs: Date.now(),
     open: () =>
       openLogHistory({ directory: world.directory, limits, now: () => steadyAt(world.nowMs), log: memoryLog() }),
   };
+  t.teardown(() => rmSync(world.directory, { recursive: true }));
   return world;
 }
 
@@ -55,7 +56,7 @@ async function textsOf(history: LogHistory, more: Partial<LogSearchCriteria>): P
 }
 
 test('log search finds a substring in any case, both in lines that are stored in a block and in those that are not yet', async (t) => {
-  const history = createWorld().open();
+  const history = createWorld(t).open();
   const source = sourceIn(history);
   history.append(
     source,
@@ -82,7 +83,7 @@ test('log search finds a substring in any case, both in lines that are stored in
 });
 
 test('log search honours its time range and line limit, and returns the newest lines', async (t) => {
-  const history = createWorld().open();
+  const history = createWorld(t).open();
   history.append(
     sourceIn(history, 'a'),
     lines(2000, (at) => `a${at}`),
@@ -104,7 +105,7 @@ test('log search honours its time range and line limit, and returns the newest l
 });
 
 test('a regular expression finds the same log lines with the index as without', async (t) => {
-  const history = createWorld().open();
+  const history = createWorld(t).open();
   history.append(
     sourceIn(history),
     lines(1000, (at) => `GET /items/${at} took=${at % 131}ms (aB+c)`),
@@ -130,7 +131,7 @@ test('a regular expression finds the same log lines with the index as without', 
 });
 
 test('log search rejects a regular expression that is invalid or takes too long', async (t) => {
-  const history = createWorld().open();
+  const history = createWorld(t).open();
   history.append(
     sourceIn(history),
     lines(1, () => `${'a'.repeat(40)}b`),
@@ -144,7 +145,7 @@ test('log search rejects a regular expression that is invalid or takes too long'
 });
 
 test('after a restart, the log history resumes at its stored position and line number, and drops unflushed lines', async (t) => {
-  const world = createWorld();
+  const world = createWorld(t);
   const first = world.open();
   const source = sourceIn(first);
   first.append(
@@ -176,7 +177,7 @@ test('after a restart, the log history resumes at its stored position and line n
 });
 
 test('the oldest log file is deleted by size or age, and all remaining lines are found in order', async (t) => {
-  const world = createWorld({ bytesMax: 1 << 30, ageMsMax: 8 * HOUR_MS });
+  const world = createWorld(t, { bytesMax: 1 << 30, ageMsMax: 8 * HOUR_MS });
   const history = world.open();
   const source = sourceIn(history);
   for (let hour = 0; hour < 12; hour += 1) {
@@ -203,7 +204,7 @@ test('the oldest log file is deleted by size or age, and all remaining lines are
 });
 
 test("a container's log lines are read in order across log history files, even past files that have none of its lines", async (t) => {
-  const world = createWorld({ bytesMax: 1 << 30, ageMsMax: 80 * HOUR_MS });
+  const world = createWorld(t, { bytesMax: 1 << 30, ageMsMax: 80 * HOUR_MS });
   const history = world.open();
   const source = sourceIn(history, 'a');
   const other = sourceIn(history, 'b');
@@ -232,7 +233,7 @@ test("a container's log lines are read in order across log history files, even p
 });
 
 test('a damaged log file loses only its own lines, and reading resumes after the earlier files', async (t) => {
-  const world = createWorld({ bytesMax: 1 << 30, ageMsMax: 8 * HOUR_MS });
+  const world = createWorld(t, { bytesMax: 1 << 30, ageMsMax: 8 * HOUR_MS });
   const history = world.open();
   const source = sourceIn(history);
   history.append(
@@ -262,7 +263,7 @@ test('a damaged log file loses only its own lines, and reading resumes after the
 });
 
 test('a log file in format 1 is read completely', async (t) => {
-  const world = createWorld();
+  const world = createWorld(t);
   const packed = readFileSync(new URL('../fixtures/logs/format-1.db.gz', import.meta.url));
   writeFileSync(join(world.directory, 'lines-000001.db'), gunzipSync(packed));
   const history = world.open();
