@@ -42,9 +42,14 @@ const PROCESS_MARGINS: ProcessUse = {
   heapKb: isLong ? 4096 : 3072,
   buffersKb: isLong ? 16_384 : 4096,
   descriptors: 2,
-  timers: 8,
+  timers: isLong ? 32 : 8,
   children: 0,
 };
+/**
+ * The margin for the timers of all processes together. When the agent's watches expire they may reopen on another
+ * server, and take three timers each with them, so a single server's margin is wider.
+ */
+const TOTAL_TIMERS_MARGIN = 8;
 const CLUSTER_MARGINS: ClusterUse['counts'] = {
   files: 3,
   folders: 0,
@@ -96,6 +101,10 @@ function assertNoGrowth(t: ExecutionContext, first: ClusterUse, second: ClusterU
   t.deepEqual(restarted, [], 'the same processes have served both lives');
   for (const [name, after] of Object.entries(second.processes))
     compare(name, [first.processes[name] ?? after, after], PROCESS_MARGINS);
+  const total = ({ processes }: ClusterUse): { timers: number } => ({
+    timers: Object.values(processes).reduce((sum, { timers }) => sum + timers, 0),
+  });
+  if (isLong) compare('all processes', [total(first), total(second)], { timers: TOTAL_TIMERS_MARGIN });
   compare('cluster', [first.counts, second.counts], CLUSTER_MARGINS);
   const opened = new Set(second.pathsAndDescriptors).difference(new Set(first.pathsAndDescriptors));
   t.deepEqual(grown, [], `new after the second life:\n${[...opened].join('\n')}`);
