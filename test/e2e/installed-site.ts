@@ -7,7 +7,10 @@ import type { ExecutionContext } from 'ava';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { eventually, PROJECT } from '#test/support/lab.ts';
 import { createSystemdMachines, type SystemdMachine, type SystemdMachines } from '#test/support/systemd-machines.ts';
+import type { Manual } from './manual-lines.ts';
 
+export const WEEK = 'first-week.md';
+export const REPAIR = 'repair.md';
 export const DATA = '/var/lib/kontiki';
 export const EXECUTABLE = `/mnt/release/kontiki-linux-${process.arch}`;
 export const PACKAGE = '/mnt/release/kontiki_*.deb';
@@ -29,6 +32,13 @@ spec:
   volumeClaimTemplates:
     - { metadata: { name: data }, spec: { storageClassName: replicated, accessModes: [ReadWriteOnce], resources: { requests: { storage: 32Mi } } } }
 `;
+
+export interface Step {
+  title: string;
+  /** If set, the cluster is not expected to be complete after this step. */
+  isPartial?: true;
+  run(site: Site, manual: Manual): Promise<void>;
+}
 
 export class Site {
   readonly t: ExecutionContext;
@@ -70,6 +80,14 @@ export class Site {
       c: `ln -s ${PROJECT} /opt/kontiki-NEW; ln -s /opt/kontiki-NEW /opt/kontiki; printf '${command}' | install /dev/stdin /usr/local/sbin/kontiki`,
     };
     await this.type(machine, lines[machine.name as keyof typeof lines]);
+  }
+
+  /** Replaces a machine by a new one that has only the program. */
+  async replaceMachine(machine: SystemdMachine): Promise<void> {
+    await machine.cutPower();
+    machine.replaceDisk();
+    await machine.boot();
+    await this.copyProgram(machine);
   }
 
   /** Puts the sources of a commit on `c`, as /opt/kontiki-OLD. */

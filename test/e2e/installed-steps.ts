@@ -3,11 +3,9 @@
  * runs them.
  */
 import type { SystemdMachine } from '#test/support/systemd-machines.ts';
-import { DATA, EXECUTABLE, PACKAGE, type Site } from './installed-site.ts';
-import type { Manual } from './manual-lines.ts';
+import { DATA, EXECUTABLE, PACKAGE, REPAIR, type Site, type Step, WEEK } from './installed-site.ts';
+import { BUCKET_RESTORE, FULL_DISK, FULL_STORE, LAST_COPY } from './installed-storage-steps.ts';
 
-export const WEEK = 'first-week.md';
-export const REPAIR = 'repair.md';
 /** The last release before nodes were installed by `up` and `join`. */
 const EARLIER = '98305fa8';
 /**
@@ -22,13 +20,6 @@ const TRACES = `
     pgrep -l 'node|MainThread' || true; systemctl list-units --all --no-legend 'kontiki*'
   } | sort`;
 
-export interface Step {
-  title: string;
-  /** If set, the cluster is not expected to be complete after this step. */
-  isPartial?: true;
-  run(site: Site, manual: Manual): Promise<void>;
-}
-
 const tracesBefore = new Map<string, string>();
 const containersOf = (site: Site, machine: SystemdMachine): Promise<string> =>
   site.type(machine, 'docker ps -q | sort');
@@ -40,13 +31,6 @@ async function loseDataDisk(site: Site, machine: SystemdMachine): Promise<void> 
   await site.until(machine, "! pgrep -f '[s]rc/main\\.[jt]s'");
   await site.type(machine, `rm -r ${DATA}; mkdir ${DATA}`);
   await machine.reboot();
-}
-
-async function replaceMachine(site: Site, machine: SystemdMachine): Promise<void> {
-  await machine.cutPower();
-  machine.replaceDisk();
-  await machine.boot();
-  await site.copyProgram(machine);
 }
 
 export const STEPS: Step[] = [
@@ -186,6 +170,9 @@ export const STEPS: Step[] = [
       await site.joinBy(b, anew, token);
     },
   },
+  LAST_COPY,
+  FULL_DISK,
+  FULL_STORE,
   {
     title: 'A damaged disk',
     async run(site, manual) {
@@ -266,6 +253,20 @@ export const STEPS: Step[] = [
     },
   },
   {
+    title: 'A lost quorum: two directories are compared, and refused because they form a quorum',
+    async run(site, manual) {
+      const { t, a, b } = site;
+      const compare = manual.inText(REPAIR, 'A lost quorum', 'kontiki recover DIR1');
+      for (const machine of site.machines.all) await site.type(machine, 'kontiki down');
+      await site.type(b, `tar -C ${DATA} -cSf /mnt/b.tar .`);
+      await site.type(a, 'mkdir b; tar -C b -xf /mnt/b.tar');
+      const typed = compare.replace('DIR1', DATA).replace('DIR2', 'b');
+      t.regex(await site.refused(a, `${typed} --yes`), /these directories form a quorum: start the nodes instead/);
+      await site.type(a, 'rm -r b /mnt/b.tar');
+      await Promise.all(site.machines.all.map((machine) => site.type(machine, 'kontiki up')));
+    },
+  },
+  {
     title: 'A lost quorum',
     async run(site, manual) {
       const { t, a, b, c } = site;
@@ -284,7 +285,7 @@ export const STEPS: Step[] = [
       await site.type(a, up);
       await returning.boot();
       await site.joinBy(returning, anew, token);
-      await replaceMachine(site, lost);
+      await site.replaceMachine(lost);
       // The operator forgets that this machine is to join, and starts a cluster there.
       await site.type(lost, `${manual.inText(REPAIR, 'A lost disk', 'kontiki up --host')} ${lost.address}`);
       await site.joinBy(lost, anew, token);
@@ -299,7 +300,7 @@ export const STEPS: Step[] = [
       site.t.notRegex(await site.type(a, 'kontiki volume'), /scratch/);
       await site.type(a, 'kontiki backup now');
       for (const machine of [a, b, c]) await machine.cutPower();
-      for (const machine of [a, b, c]) await replaceMachine(site, machine);
+      for (const machine of [a, b, c]) await site.replaceMachine(machine);
       await site.type(a, `cp /mnt/cluster.key .; ${restore} --dry-run; ! test -e ${DATA}/identity.json`);
       // The command prompts for confirmation on a terminal.
       await site.type(a, `echo y | script --quiet --return --command '${restore}' /dev/null`);
@@ -309,6 +310,7 @@ export const STEPS: Step[] = [
       for (const machine of [b, c]) await site.joinBy(machine, join, token);
     },
   },
+  BUCKET_RESTORE,
   {
     title: 'uninstall keeps the quorum and the last copy of a volume, and leaves nothing',
     isPartial: true,

@@ -5,8 +5,8 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import { needs } from '#test/support/needs.ts';
 import { whyNoSystemdMachines } from '#test/support/systemd-machines.ts';
-import { Site } from './installed-site.ts';
-import { REPAIR, STEPS, WEEK } from './installed-steps.ts';
+import { REPAIR, Site, WEEK } from './installed-site.ts';
+import { STEPS } from './installed-steps.ts';
 import { Manual } from './manual-lines.ts';
 
 const missing = whyNoSystemdMachines();
