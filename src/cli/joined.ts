@@ -107,6 +107,9 @@ function folderWith(file: string): string | undefined {
     // Reject an incomplete manifest, since a power failure can leave a new file empty.
     if (!text.endsWith(']')) return false;
     const known = JSON.parse(text) as ReturnType<typeof fileFingerprint>[];
+    // A copied checkout has the original's bundles, whose manifests name the original's files.
+    const ownSources = join(PROGRAM_ROOT, 'src/');
+    if (!known.some(([path]) => path.startsWith(ownSources))) return false;
     return known.every((one) => fileFingerprint(one[0]).join() === one.join());
   };
   const folder = readdirSync(BUNDLE_CACHE_DIRECTORY).find(isOfNow);

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
@@ -10,6 +10,7 @@ import {
   commandBundleFile,
   COMMANDS_BY_BUNDLE,
   currentBundleFolder,
+  fileFingerprint,
   hashProgramSources,
   preferAgentCommand,
   PROGRAM_ROOT,
@@ -100,6 +101,22 @@ test("a server's V8 flags keep Node's built-in code cache usable", (t) => {
   const tag = "process.getBuiltinModule('node:v8').cachedDataVersionTag()";
   const told = run(...SERVER_V8_FLAGS, '-e', `import(${main}).then(() => console.log('tag:', ${tag}))`, 'main', 'help');
   t.regex(told, new RegExp(`^tag: ${run('-p', tag).trim()}$`, 'm'));
+});
+
+test('a copy of a checkout does not run the bundles that were built from the original', async (t) => {
+  const copy = realpathSync(mkdtempSync(join(tmpdir(), 'kontiki-copy-')));
+  t.teardown(() => rmSync(copy, { recursive: true }));
+  const module = 'src/cli/joined.ts';
+  for (const path of [module, 'package.json']) cpSync(join(PROGRAM_ROOT, path), join(copy, path));
+  const bundles = join(copy, '.cache/joined/0123');
+  mkdirSync(bundles, { recursive: true });
+  const inCopy = (await import(join(copy, module))) as { currentBundleFolder: typeof currentBundleFolder };
+  const chosenIfBuiltIn = (root: string): string | undefined => {
+    writeFileSync(join(bundles, 'whole.json'), JSON.stringify([fileFingerprint(join(root, module))]));
+    return inCopy.currentBundleFolder();
+  };
+  t.is(chosenIfBuiltIn(PROGRAM_ROOT), undefined);
+  t.is(chosenIfBuiltIn(copy), bundles);
 });
 
 test('hashProgramSources returns the same hash while the sources are unchanged', (t) => {
