@@ -239,7 +239,7 @@ function report({ images, deliveries, warnings = [] }: Outcome, done: string, fl
   if (flags.values['json']) console.log(JSON.stringify({ images, deliveries }, null, 2));
   else {
     console.log(`${images.join(', ')}: ${done}`);
-    for (const { node, result, why } of deliveries)
+    for (const { node, result, why } of deliveries.toSorted((a, b) => (a.node < b.node ? -1 : 1)))
       console.log(`  ${node}: ${RESULTS[result]}${why === undefined ? '' : `: ${why}`}`);
   }
   return deliveries.some(({ result }) => result === 'failed') ? 1 : 0;
