@@ -9,7 +9,7 @@ const MISTAKES = [
   { what: 'stays Running', condition: 'pod.metadata.deletionTimestamp !== undefined && initialized', phase: 'Running' },
   { what: 'stays Pending in an init container', condition: '!initialized', phase: 'Pending' },
 ];
-const STILL_RUNS = '!OVER_STATES.includes(machine)';
+const STILL_RUNS = '!STOPPED_POD_STATES.includes(machine)';
 
 for (const { what, condition, phase } of MISTAKES)
   test.serial(`the simulator finds a deleted Pod that ${what}`, async (t) => {
