@@ -176,7 +176,8 @@ function choose(candidates: Candidate[]): ServiceEndpoint[] {
 }
 
 /**
- * Returns the endpoints that get no new clients but keep their existing clients, as they would with TCP connections.
+ * Returns the endpoints that were not chosen. They get no new clients but keep their existing ones, as with established
+ * TCP connections.
  */
 function keptBy(candidates: readonly Candidate[], chosen: readonly ServiceEndpoint[]): ServiceEndpoint[] {
   const others = new Set(chosen);

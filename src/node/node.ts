@@ -236,8 +236,8 @@ function sequenceOf(
   return [
     { stop: () => step('close the links', () => parts.wire.close()) },
     { stop: () => step('close the audit log', async () => await parts.auditLog?.close()) },
-    // The listeners open late (below) but close only after the log, so that clients get responses for as long as
-    // possible.
+    // The listeners are opened by a later step, but closed only after the Raft log, so that clients get responses for
+    // as long as possible.
     {
       async stop() {
         apiWorkers.stop();
@@ -368,8 +368,8 @@ async function startServing(options: {
       // Programs that an earlier release configured with this address still use it.
       ...(isEverywhere ? [] : [{ host: podSide, port }]),
       ...(sharedPort === 0 ? [] : [{ host, port: sharedPort, shared: true }]),
-      // The port is shared, because nodes in the container engine's network have one address in common; otherwise the
-      // address is this node's alone.
+      // The port is opened as a shared port, because nodes that use the container engine's network all have the same
+      // address. In any other network the address belongs to this node alone.
       ...(isEverywhere || isIn([`${podSide}:${port}`, `${host}:${port}`, `${host}:${sharedPort}`], addresses.api)
         ? []
         : [{ host: addresses.api.ip, port: addresses.api.port, shared: true }]),

@@ -377,7 +377,7 @@ function registrationOf({ options, own, wire, replica, records, begun, onFatal }
   });
 }
 
-/** How long the result is cached, since computing it reads all Pods. */
+/** How long the result of `createPodsBefore` is cached, since computing it reads all Pods. */
 const KEEP_MS = 2 * 60_000;
 /** The maximum number of Pods listed by name; the rest are only counted. */
 const NAMED_MAX = 5;

@@ -178,7 +178,9 @@ export function createServerRegistry({
   keys: NodeKeys;
   records: Pick<ClusterRecords, 'sealedTrust' | 'access'>;
   sealing: Pick<EncryptionAtRest, 'proposer' | 'reader'>;
-  /** The server's links. Undefined only in a process that forwards the requests which need them to its server. */
+  /**
+   * The server's links. Undefined only in a helper process that forwards to its server every request that needs them.
+   */
   links: RegistryServerDependencies | undefined;
 }): Registry {
   const { clock, random, log, crypto, http, webKeys } = ports;

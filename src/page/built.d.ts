@@ -1,7 +1,7 @@
 /** Modules that the build adds to the page (.build/page.ts). */
 declare module '*.css';
 
-/** The machines and tables of states as data (actors/chart.ts). */
+/** The state machines and state tables, as graph data (actors/chart.ts). */
 declare module 'virtual:lives' {
   interface Graph {
     initial: string;

@@ -4,7 +4,10 @@
  * Read next: table.ts (how a table is built), parts.ts (how it changes), match.ts (which route a request takes).
  */
 
-/** Certificate authorities request paths below this one to check that a host name leads here (RFC 8555 §8.3). */
+/**
+ * The path prefix of ACME HTTP-01 challenges, with which a certificate authority checks that a host name points to this
+ * cluster (RFC 8555 §8.3).
+ */
 export const ACME_CHALLENGE_PATH = '/.well-known/acme-challenge/';
 /** The proxy answers requests for this host itself, and does not log them. */
 export const SELF_TEST_HOST = 'self-test.kontiki.invalid';
@@ -88,7 +91,10 @@ export interface HeaderChange {
 export interface PathMatch {
   /** `prefix` compares whole path elements: `/foo` does not cover `/foobar`. `regex` matches from the start and ignores case. */
   type: 'exact' | 'prefix' | 'regex';
-  /** The path in the form that `readPath` returns, or a regex. A prefix has no slash at its end: '' covers all paths. */
+  /**
+   * The path in the form that `normalizeIngressRulePath` returns, or a regex. A prefix has no slash at its end: ''
+   * covers all paths.
+   */
   value: string;
 }
 

@@ -22,7 +22,7 @@ import { ACME_CHALLENGE_PATH, type IngressRoute } from './route.ts';
 export interface IngressProblemReport {
   ingress: Ingress;
   problems: IngressAnnotationProblem[];
-  /** Set if the Ingress belongs to no controller, including this one. */
+  /** Set if no controller serves the Ingress, because the IngressClass that it names does not exist. */
   isStray?: true;
 }
 

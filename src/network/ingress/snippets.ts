@@ -18,8 +18,8 @@ export const isSnippetAnnotation = (annotation: string): boolean =>
   /^(?:configuration|server)-snippet$/.test(annotation);
 
 /**
- * Returns what a snippet blocks: the annotation's name as `closed` if it protects more than individual locations,
- * otherwise patterns of the paths that it protects.
+ * Returns what a snippet blocks. If the snippet protects only individual locations, `closedPaths` has their path
+ * patterns. Otherwise the whole route is blocked, and `closed` has the annotation's name.
  */
 export function pathsBlockedBySnippet(
   annotation: string,

@@ -169,7 +169,10 @@ export function createAgentServerSelector(options: {
 
   /** Reports this node's state to a server; the response lists the servers. */
   async function report(): Promise<void> {
-    /** Selects the first server that responded without a leader. It is used if no server has one. */
+    /**
+     * A callback that selects the first server that responded but knows no leader. It is called if no server knows a
+     * leader.
+     */
     let unled: (() => void) | undefined;
     const heard = reachablePeers(wire);
     for (const name of [...candidates(), ...[...relatives.keys()].filter((one) => heard.has(one))]) {

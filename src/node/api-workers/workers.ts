@@ -38,8 +38,8 @@ const RETRY_MS_MAX = 60_000;
 const END_MS = 5000;
 const POLL_MS = 1000;
 /**
- * The number of checks without a message after which an API worker gets no new connections, and is later replaced. A
- * healthy worker reports once between two checks.
+ * The number of consecutive checks without a message after which an API worker gets no new connections. After
+ * `LOST_POLLS` such checks it is replaced. A healthy worker reports once between two checks.
  */
 const QUIET_POLLS = 3;
 const LOST_POLLS = 30;

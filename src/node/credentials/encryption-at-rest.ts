@@ -1,6 +1,6 @@
 /**
- * A node's work for encryption at rest, which src/server/registry/encryption/encryption.ts implements: the leader re-encrypts objects,
- * and each node removes logs and snapshots with older versions.
+ * A node's part in encryption at rest (src/server/registry/encryption/encryption.ts): the leader re-encrypts objects,
+ * and each node removes the logs and snapshots that contain older versions of them.
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';

@@ -1,7 +1,7 @@
 /**
  * Connects a node to its cluster's federation. src/federation is loaded lazily, when the cluster belongs to a
- * federation or a request needs it. Until then only the names below are in use, and one store key that is checked when
- * this node becomes the leader.
+ * federation or a request needs it. Until then this file uses only the names that it imports below, and reads one store
+ * key when this node becomes the leader.
  */
 import { NODES, PODS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';

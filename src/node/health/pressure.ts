@@ -81,7 +81,10 @@ export function createControlPlanePressureMonitor(options: {
   const busyCause = createEventLoopLoadMeter(clock);
   let known: { level: string; untilMs: number; cause: string } | undefined;
   let seenMembers = '';
-  /** False while this leader's store stays too small for any quota, so that an idle cluster reads no node records. */
+  /**
+   * Whether a server's store reserve may start above its quota and need a reset. It is false while this node leads and
+   * the store is too small to approach any quota, so that an idle cluster reads no node records for this check.
+   */
   let mayHaveRaisedReserve = true;
 
   async function checkPressure(): Promise<void> {
@@ -107,7 +110,10 @@ export function createControlPlanePressureMonitor(options: {
     mayHaveRaisedReserve = !leads || limit !== undefined;
   }
 
-  /** A reserve that stayed above the size of an earlier, larger state would let the store outgrow its servers again. */
+  /**
+   * Resets a server's reserve that starts above its quota, once the state fits the quota again. Otherwise the store
+   * could grow back to its earlier size, which is too large for that server.
+   */
   async function resetRaisedReserves(): Promise<void> {
     for (const [name, { store: note }] of listNodeRecords(store))
       if (note !== undefined && note.foundBytes > note.quotaBytes && store.storedBytes <= note.quotaBytes)

@@ -1,6 +1,7 @@
 /**
- * The controllers and the scheduler as one unit, with one limit for their writes. It runs in the leader's thread or in a
- * process of its own (../controller-process/placement.ts), and reaches the cluster only through what its setup gives it.
+ * The controllers and the scheduler as one unit, with a shared limit on their writes. The unit runs in the leader's
+ * thread or in a separate process (../controller-process/placement.ts), and accesses the cluster only through the
+ * dependencies that it is given.
  */
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import {
@@ -49,7 +50,7 @@ export interface ControllerManagerSetup
   rootCa: string;
 }
 
-/** Queries that only the running controllers can answer. Followers have no actors. */
+/** Queries that only the running controllers can answer. Followers run no controllers, and so have no actors. */
 export interface ControllerQueries {
   listActors(): Promise<ActorView[]>;
   viewActor(of: { kind: string; namespace: string; name: string }): Promise<ActorView | undefined>;

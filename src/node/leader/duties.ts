@@ -12,8 +12,8 @@ import { createDefaultObjectsWriter, type LeaderDutiesOptions } from './leader-o
 /** The delay before a new leader starts its duties, so that the urgent writes that waited for a leader go first. */
 const DUTIES_LATER_MS = 50;
 /**
- * The delay before a former leader stops its duties. The new leader is waiting for this node's vote and disk, which
- * come first, and writes from the old term are rejected anyway.
+ * The delay before a former leader stops its duties. Its vote and its disk writes take priority, because the new leader
+ * is waiting for them. The delay is safe, since writes from the old term are rejected anyway.
  */
 const DUTIES_END_MS = 20;
 

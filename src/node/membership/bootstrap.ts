@@ -159,8 +159,8 @@ async function bootstrap({
 }
 
 /**
- * Encodes a new cluster for JSON. The values in the store's first transaction are our own JSON, so they can be written
- * as text.
+ * Converts a new cluster's initial data to a JSON value. The values in the store's first transaction are themselves
+ * JSON, so their bytes can be written as text.
  */
 function encodeNewCluster(newCluster: NewCluster): unknown {
   const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);

@@ -21,8 +21,8 @@ const RETRY_MS = 500;
 /** The number of registration attempts without a leader after which this node dials all peers itself. */
 const LONELY_TURNS = 6;
 /**
- * The number of registration attempts after which the node asks for an operator's help. They take longer than all
- * machines need to start.
+ * The number of registration attempts after which the node asks for an operator's help. That many attempts take longer
+ * than it takes all machines to start.
  */
 const LOST_TURNS = 20;
 const ADDRESS_TIMEOUT_MS = 5000;
@@ -63,8 +63,8 @@ export function createNodeRegistration(options: RegistrationOptions): NodeRegist
   let lonelyTurns = 0;
 
   /**
-   * Sends the new address through any connected member. If the leader has moved too, neither node finds the other, but
-   * a third may have a link to both.
+   * Sends this node's new address to the leader through any connected member. If the leader's address has changed too,
+   * the two cannot dial each other, but a third member may have a link to both.
    */
   async function askAnyMember(): Promise<void> {
     for (const peer of wire.states()) {

@@ -56,8 +56,8 @@ export function createMetricsRoutes({
   let asked = 0;
 
   /**
-   * Returns the limits for a namespace query. Permission in one namespace does not extend to the samples of an earlier
-   * namespace with the same name.
+   * Returns the namespace and the earliest time that a namespace query may read. A user without cluster-wide permission
+   * must not see the samples of an earlier namespace with the same name.
    */
   async function confinedTo(identity: Identity, namespace: string): Promise<{ namespace: string; sinceMs?: number }> {
     const question = { identity, verb: 'get', resource: POD_METRICS, namespace: undefined, name: undefined };

@@ -10,7 +10,7 @@ import type { LoggedContainerRun, LogResponse } from '#src/telemetry/log-request
 import type { StoredTraceSpan } from '#src/telemetry/traces/span.ts';
 
 export interface NamespaceHistoryFilter {
-  /** The time before which no data belongs to any of the current namespaces. */
+  /** All data of the current namespaces is from this time or later. */
   readonly sinceUs: number;
   lines(answer: LogResponse): Promise<LogResponse>;
   has(span: StoredTraceSpan): boolean;

@@ -1,7 +1,7 @@
 /**
  * /cluster/v1/secrets, for administrators: the encryption status of stored Secrets, and commands to change it.
- * - GET secrets: a `EncryptionReport`
- * - POST secrets: a `EncryptionCommand`; a resource is named as for kubectl
+ * - GET secrets: an `EncryptionReport`
+ * - POST secrets: an `EncryptionCommand`; a resource is named as for kubectl
  * - GET secrets/key: the key that decrypts backups
  */
 import { Fault } from '#src/base/fault.ts';

@@ -72,7 +72,7 @@ const ORDER = {
   discard: optionalCheck(NAME),
   verify: optionalCheck(NAME),
 };
-/** The time within which a node reports on a changed volume record. */
+/** How long to wait for nodes to report on a changed volume record before they are queried again. */
 const REPORT_MS = 750;
 
 interface Order {

@@ -46,7 +46,7 @@ export function EditTab({ kind, live }: { kind: DiscoveredKind; live: PageObject
     editor.current = opened;
     return () => opened.close();
   }, [mayWrite]);
-  // The text follows the object until the user changes it; after that it is not replaced.
+  // The editor shows each new version of the object until the user edits the text; after that the text is not replaced.
   useEffect(() => {
     if (isChanged || live.metadata.resourceVersion === base.current.metadata.resourceVersion) return;
     base.current = live;
@@ -80,7 +80,8 @@ export function EditTab({ kind, live }: { kind: DiscoveredKind; live: PageObject
   function refused({ causes, message, reason }: ApiRejectionError): void {
     const { document } = parseEditorYaml(editor.current?.text() ?? '');
     const marks = causes.map(({ field = '', message: why = message }) => ({
-      // Where Kubernetes has another name for a field, the message ends with its path in the object.
+      // If the error names the field differently than the object does, the message ends with the field's path in the
+      // object.
       ...findFieldRange(document, / \(at (\S+)\)$/.exec(why)?.[1] ?? field),
       message: why,
     }));

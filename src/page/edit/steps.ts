@@ -87,8 +87,8 @@ export interface ApiWriteRunOptions {
 }
 
 /**
- * Runs the steps. Applied objects are written in order, since they may depend on earlier ones; all other steps run
- * concurrently.
+ * Runs the steps. They run one at a time, in order, if `isWhole` is set or any step applies or creates an object, since
+ * an object may depend on earlier ones. Otherwise they run concurrently.
  */
 export async function runApiWriteSteps(
   steps: readonly ApiWriteStep[],

@@ -1,4 +1,7 @@
-/** Converts objects to YAML and back. This file is loaded with the editor and with the first change. */
+/**
+ * Converts objects to YAML and back. This file is loaded on demand, with the editor or when the user first makes a
+ * change.
+ */
 import { LineCounter, parseDocument, type Document, type Node } from 'yaml';
 import {
   readYamlDocument,

@@ -40,7 +40,7 @@ const AT_ONCE = 4;
 export const statusToneOfHelmRelease = (status: string): StatusTone =>
   status === 'deployed' ? 'good' : status === 'failed' ? 'bad' : status.startsWith('pending') ? 'wait' : 'calm';
 
-/** A hook that returns the releases of these revisions that have been loaded so far, by `key`. */
+/** A hook that loads the release record of each revision, and returns the records loaded so far, by `key`. */
 export function useHelmReleaseRecords(revisions: readonly HelmRevision[]): ReadonlyMap<string, HelmRelease> {
   const [read, setRead] = useState<ReadonlyMap<string, HelmRelease>>(new Map());
   const keys = revisions.map(({ key }) => key);

@@ -22,7 +22,10 @@ const LIST_BYTES_MAX = 4 * 1024 * 1024;
 const SHOWN_MAX = 2_000;
 /** The shell command that prints each file's mode, size, time and name. Symbolic links are followed. */
 const LIST = 'cd -- "$1" && for f in .[!.]* *; do stat -L -c "%f %s %Y %n" -- "$f" 2>/dev/null; done; true';
-/** The shell command for uploads. It is given the number of bytes, because it never sees the end of its input. */
+/**
+ * The shell command for uploads. It is given the number of bytes to read, because it never receives end-of-file on its
+ * input.
+ */
 const BRING = 'head -c "$2" >"$1"';
 const FOLDER_BITS = 0x4000;
 const TYPE_BITS = 0xf000;

@@ -264,8 +264,8 @@ function layoutOf(graph: Graph, textOf: (state: string) => string): Layout {
     const rows = Math.ceil(inner / columns);
     return { width: columns * (INNER.width + MARGIN) + MARGIN, height: rows * (INNER.height + MARGIN) + MARGIN };
   };
-  // A state machine starts with an OBSERVED event, so that any-state transition is drawn from the initial state. One
-  // line represents all transitions between two states.
+  // A state machine starts with an OBSERVED event, so an OBSERVED transition from any state is drawn from the initial
+  // state. One line represents all transitions between two states.
   const drawn = graph.arrows.map(({ from, to, event }) => ({
     from: from === ANY_STATE && event === 'OBSERVED' ? graph.initial : from,
     to,

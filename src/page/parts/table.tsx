@@ -10,7 +10,7 @@ import { makeKeyboardScrollable } from './keyboard-scroll.ts';
 
 export interface DataTableColumn<T> {
   title: string;
-  /** The column's header, in place of its title. */
+  /** The content of the header cell, shown instead of the column's title. */
   head?: ComponentChildren;
   hint?: string;
   /** Returns the value by which rows are sorted. Without `cell`, this value is also displayed. */

@@ -1,6 +1,6 @@
 /**
- * The objects of a kind as they were at a past time, and what has happened to each since. The store has the last few
- * minutes; older versions are kept outside it.
+ * The objects of a kind as they were at a past time, and what has happened to each since. The store retains the
+ * versions of the last few minutes; older versions come from the object history.
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';

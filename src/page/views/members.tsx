@@ -195,7 +195,7 @@ function electionText(nodes: readonly MemberStatus[], without: string): string {
 const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 
 const WIDTH = 460;
-/** The picture's height. With two other members, all three are drawn in one line. */
+/** The diagram's height for each layout. A leader with two other members is drawn as a line. */
 const HEIGHT = { line: 96, ring: 260 };
 const RADIUS = { x: 165, y: 92 };
 

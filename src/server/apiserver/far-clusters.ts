@@ -30,7 +30,8 @@ const KEPT_BACK =
 
 /**
  * The response headers from another cluster that are passed to the client. A browser treats the response as coming from
- * this cluster, so it must not set cookies, and a foreign page must not act here on behalf of its viewer.
+ * this cluster, so the other cluster must not be able to set cookies, or to serve a page that acts here as the
+ * signed-in user.
  */
 const ANSWERED =
   /^(?:content-(?:type|encoding|disposition)|cache-control|etag|last-modified|retry-after|vary|warning|x-kubernetes-pf-.*|x-stream-protocol-version|sec-websocket-.*)$/iu;

@@ -1,6 +1,7 @@
 /**
- * Tells a user of Helm about the setting `omitDefinitions`. Helm refuses a chart whose CRD exists already with an error
- * of its own, which a server cannot change, but it reads the CRD first and prints the warnings of that response.
+ * Tells a user of Helm about the setting `omitDefinitions`. Helm rejects a chart whose CRD already exists, with a
+ * client-side error that the server cannot change. But Helm reads the CRD first, and prints the warnings in that
+ * response.
  */
 import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { ApiKind } from '#src/api/kinds.ts';

@@ -24,8 +24,8 @@ export const LIST_CHUNK_BYTES = 256 * 1024;
 export const STALLED_CLIENT_TIMEOUT_MS = 30_000;
 
 /**
- * The number of leading objects in a list that are checked for being large. It is more than a list sends before it
- * first yields.
+ * The number of objects at the start of a list whose size is checked. It exceeds the number of objects that a list
+ * response sends before it first yields.
  */
 const FIRST_OBJECTS = 1000;
 
@@ -54,8 +54,8 @@ export async function sendListResponse(
   list: RawList,
 ): Promise<void> {
   const { presentation, kind, clock } = presenter;
-  // A list with large objects yields first. All lists confirmed by one quorum read start in the same event-loop turn,
-  // and none can pause while it decrypts an object.
+  // A list with large objects yields to the event loop before it starts. All lists confirmed by one quorum read start
+  // in the same event-loop turn, and a list cannot yield while it decrypts an object.
   if (list.items.slice(0, FIRST_OBJECTS).some(({ value }) => storedValueByteLength(value) >= LARGE_OBJECT_BYTES))
     await waitForSharedTimeSlice(clock);
   if (await sendProtobufList(exchange, presenter, list, metaOf(list))) return;

@@ -66,7 +66,8 @@ interface CachedDocument {
 }
 
 export function createNonResourceHandler(settings: NonResourcePathSettings): NonResourcePathHandler {
-  // Documents depend only on the served kinds and their texts. The documents of a path are kept until its kinds change.
+  // The OpenAPI documents, keyed by path. They depend only on the served kinds and their descriptions, so each is
+  // cached until its kinds change.
   const documents = new Map<string, { kinds: readonly ApiKind[]; made: Promise<CachedDocument> }>();
   let served: readonly ApiKind[] = [];
   const documentOf: DocumentOf = async (path) => {

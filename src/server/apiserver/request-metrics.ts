@@ -10,7 +10,7 @@ import type { RequestInfo } from './request-info.ts';
 const LATENCY_SECONDS = [
   0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60,
 ];
-/** The buckets of k8s.io/apiserver, which latency objectives use. */
+/** The histogram buckets that k8s.io/apiserver uses for its latency objectives (SLOs). */
 const PROMISED_SECONDS = LATENCY_SECONDS.filter((seconds) => seconds >= 0.05);
 const HOUR = 3600;
 const DAY = 24 * HOUR;

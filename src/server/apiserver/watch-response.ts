@@ -48,8 +48,8 @@ interface Made {
 
 /**
  * A cache of recent frames, keyed by the stored version that they show, so that an event is encoded once for all
- * watches of a form. Each version has one event of a type: ADDED or MODIFIED with the version itself, and DELETED with
- * its tombstone or, for an object that left the selection, with its old state.
+ * watches of a form. A version appears in at most one event of each type. ADDED and MODIFIED show the version itself;
+ * DELETED shows its tombstone or, for an object that no longer matches the selector, its old state.
  */
 export class WatchFrameCache {
   readonly #frames = new BoundedCache<RawObject['value'], Made[]>({ bytesMax: FRAMES_BYTES_MAX });

@@ -105,7 +105,7 @@ function checkSpec(causes: ValidationCauses, name: string, spec: NonNullable<Sto
 const kindOf = (): ApiKind =>
   findKindByResource({ group: 'apiregistration.k8s.io', version: 'v1', resource: 'apiservices' }) as ApiKind;
 
-/** The APIService of another server for this group and version, in the local state. */
+/** Returns the APIService for this group and version from the local state, if an aggregated API server serves it. */
 export function remoteApiService(core: RegistryCore, group: string, version: string): StoredApiService | undefined {
   const value = core.reader.local().get(objectStoreKey(kindOf(), undefined, `${version}.${group}`));
   const service = value === undefined ? undefined : (decodeStoredObject(value) as unknown as StoredApiService);

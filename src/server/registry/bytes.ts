@@ -51,7 +51,7 @@ function headOf(apiVersion: string | undefined, kind: string | undefined): Uint8
 
 /**
  * Decodes a stored value into a new object that the caller may modify. `isLean` leaves out managedFields, which make up
- * half of it.
+ * half of an object's size.
  */
 export function decodeStoredObject(value: StoredValue, isLean = false): KubeObject & { metadata: ObjectMeta } {
   const cut = isLean ? scanManagedFieldsRange(value) : undefined;

@@ -54,8 +54,8 @@ export function fillClusterIps(
   const { spec } = service;
   if (spec === undefined) return;
   const { clusterIP = '', clusterIPs = [] } = spec;
-  // If a client changes only one of `clusterIP` and `clusterIPs`, it changes the older `clusterIP`; validation decides
-  // whether that is allowed.
+  // `clusterIP` overrides the first entry of `clusterIPs`, because a client that changes only one of the two changes
+  // the older field, `clusterIP`. Validation decides whether the change is allowed.
   const given = clusterIP === '' ? clusterIPs : [clusterIP, ...clusterIPs.slice(1)];
   if (given[0] === 'None') {
     spec.clusterIP = 'None';

@@ -195,8 +195,8 @@ async function propose(core: RegistryCore, transactions: Transaction[]): Promise
 type Planned = { plan: ApiWritePlan } | { committed: CommitWriteResult };
 
 /**
- * Most writes wait for nothing and are not refused. Planning them synchronously saves a promise for each, which is noticeable
- * in a large batch.
+ * Plans a write, synchronously if it waits for nothing and is not rejected, which is true of most writes. That saves
+ * one promise per write, which is noticeable in a large batch.
  */
 function planAtOnce(core: RegistryCore, planner: ApiWritePlanner, options: WriteOptions): Planned | Promise<Planned> {
   /** The first result, from the local state, is reused below, so that no webhook is called twice. */

@@ -1,7 +1,7 @@
 /**
- * ComponentStatus: the state of the control plane, computed for each request and never stored. The scheduler and the
- * controllers run on the leader. A state that a quorum has just confirmed proves that there is a leader, which also
- * stands in for etcd.
+ * ComponentStatus: the state of the control plane, computed for each request and never stored. A successful quorum read
+ * proves that there is a leader. That one result is reported for the scheduler and the controllers, which run on the
+ * leader, and for etcd.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';

@@ -28,8 +28,8 @@ const RECORD = { namespace: 'kube-system', name: 'kontiki-first-objects' };
 const RELEASE = 'manifests';
 
 /**
- * The default StorageClass. Releases without the tracking ConfigMap created it only in new clusters, but created the
- * role below in all clusters, so that role's age reveals the cluster's age.
+ * The default StorageClass. Releases without the tracking ConfigMap created it only in new clusters, but created
+ * `OLD_ROLE` in all clusters. So a cluster received this class if that role is as old as the cluster.
  */
 const OLD_CLASS = 'StorageClass.local-path';
 const OLD_ROLE = 'system:certificates.k8s.io:kube-apiserver-client-approver';
@@ -118,7 +118,8 @@ export async function applyDefaultManifests(
     missing.filter((object) => !isCustom(object)),
     checked,
   );
-  // Custom resources come second. Their CRDs have just been created, unless the user omits them or has others.
+  // Custom resources are created last. Their CRDs have just been created, unless the user omits them or has installed
+  // other CRDs for the group.
   const custom = missing.filter((object) => isCustom(object) && kindServed(client, object) !== undefined);
   const created = fixed + (await createMissingObjects(client, custom, checked));
   if ((isKnown && custom.length === 0) || objects.length === 0) return created;
@@ -247,7 +248,7 @@ async function isReplaced(client: Client, object: KubeObject): Promise<boolean> 
   return items.some((one) => one.metadata.name !== object.metadata?.name && isDefaultStorageClass(one));
 }
 
-/** Adds this release's fields to a CRD. No field is removed, because a leader of an earlier release may follow. */
+/** Adds this release's fields to a CRD. No field is removed, because the next leader may run an earlier release. */
 async function completeDefinition(
   client: Client,
   wanted: CustomResourceDefinition,

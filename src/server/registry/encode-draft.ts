@@ -61,8 +61,8 @@ function planNew(draft: ApiWriteDraft<RegistryCoreSubset<'config' | 'random'>>):
 }
 
 /**
- * Returns the object as a reader will see it. A custom resource is stored without a status, where a reader finds the
- * defaults of its schema.
+ * Returns the object as a reader will see it. A custom resource is stored without a status, but reading it fills in the
+ * defaults from its schema.
  */
 function asRead(kind: ApiKind, object: NamedObject): NamedObject {
   if (kind.custom === undefined) return object;

@@ -83,8 +83,8 @@ function objectWatch<T extends KubeObject>(
       if (waiting.length === 0) waiting.push(...((await raw.next()) ?? []));
       const event = waiting.shift();
       if (event === undefined) return undefined;
-      // The watch yields directly instead of queueing with the lists: behind a hundred lists, the node's cache would
-      // fall out of the retained history.
+      // The watch yields to the event loop directly, without joining the queue that lists use. Waiting behind a hundred
+      // lists would make the node's cache fall behind the retained history.
       if (event.type !== 'BOOKMARK' && storedValueByteLength(event.object.value) >= LARGE_OBJECT_BYTES)
         await new Promise<void>((resolve) => core.clock.soon(resolve));
       return objectEvent<T>(event, isLean);

@@ -57,5 +57,5 @@ export function quotaCounterKey(namespace: string, uid: string, resource: string
   return `${QUOTA_COUNTERS_PREFIX}${namespace}/${uid}/${resource}`;
 }
 
-/** A pseudo resource name for the counter that holds the requests for a recount. */
+/** The pseudo resource name of the counter that records requests to recount a quota. */
 export const QUOTA_RECOUNT_COUNTER_NAME = 'recount';

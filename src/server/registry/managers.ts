@@ -32,7 +32,8 @@ export function managedFieldsWriterOf(
   identity: Identity,
   { fieldManager, subresource = '' }: { fieldManager?: string | undefined; subresource?: string },
 ): FieldManagerIdentity {
-  // A Scale is a view of the object, and a binding or resize writes into the object: the entry names the subresource.
+  // A write to the scale, binding or resize subresource changes the object itself, so its managedFields entry names the
+  // subresource.
   return { manager: fieldManagerNameOf(identity, fieldManager), subresource, time: formatTime(core.clock.wallMs()) };
 }
 

@@ -32,7 +32,7 @@ export function metadataAfterSubresourceWrite(
   sent: Metadata,
   current: Metadata,
 ): Metadata {
-  // A status that is sent without finalizers must not remove them.
+  // A status update that omits finalizers must not remove the stored ones.
   const parts = writableMetadataParts(kind, subresource).filter(
     (part) => part !== 'finalizers' || sent.finalizers !== undefined,
   );

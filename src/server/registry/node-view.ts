@@ -52,8 +52,8 @@ export function withReducedNodeView(core: RegistryCore, verbs: RegistryVerbs, no
       unlessRefused(
         () => confirmed(() => verbs.get(kind, place)),
         async (refusal) => {
-          // A missing attachment is reported as NotFound, because a kubelet waiting for it must distinguish that from a
-          // denial.
+          // A missing VolumeAttachment is reported as NotFound, because a kubelet that is waiting for one must
+          // distinguish that from a denial.
           if (!mayReduced(kind, 'get')) throw refusal;
           await readObject(core, kind, place);
           // The object exists, and may have been created since the denial, so the read is tried again.

@@ -38,8 +38,8 @@ export interface ObjectUpdateSpec {
    */
   isPut?: boolean;
   /**
-   * The version that the caller read before it waited. The plan is based on it, so that a change in between restarts
-   * the write instead of causing a conflict.
+   * The stored version that the caller read before it waited, for example for a webhook. The plan is based on this
+   * version, so that a change in between makes the write be replanned instead of failing with a conflict.
    */
   from?: StoredValue;
 }

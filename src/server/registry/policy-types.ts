@@ -15,8 +15,8 @@ import type { ServedKinds } from './served-kinds.ts';
 const KINDS_MAX = 10;
 
 /**
- * The scalars that have a single type in CEL. Others have a different type there, or several, so only evaluation can
- * check them.
+ * The scalar types that map to exactly one CEL type. Other scalars have a different type in CEL, or several, so they
+ * can be checked only at evaluation.
  */
 const SCALARS: Record<string, CelType> = {
   string: 'string',
@@ -106,7 +106,8 @@ function typeOfStruct(name: string, known: Map<string, CelType>): CelType {
   const fields = new Map<string, { type: CelType; property: string }>();
   for (const field of requireTypeSchema(name).fields) {
     const entry = { type: typeOfField(field, known), property: field.name };
-    // At evaluation the object has no declared type, and a reserved word such as `namespace` needs no escaping.
+    // Both the escaped and the plain field name are accepted. At evaluation the object has no declared type, so a
+    // reserved word such as `namespace` needs no escaping.
     for (const called of [celFieldName(field.name), field.name]) if (called !== undefined) fields.set(called, entry);
   }
   const type = { typeName: name, fields };

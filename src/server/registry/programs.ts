@@ -19,7 +19,10 @@ const VARIABLES: Record<string, CelType> = Object.fromEntries(
   ]),
 );
 
-/** `Object`, `patches` and `part` are results of mutating policies, whose expressions may build objects and patches. */
+/**
+ * The result type that an expression must have. Mutating policies, whose expressions may build objects and patches, use
+ * `Object` for an apply configuration, `patches` for a JSON patch and `part` for a variable.
+ */
 export type AdmissionCelResultType = 'bool' | 'string' | 'dyn' | 'Object' | 'patches' | 'part';
 
 const RESULTS: Record<AdmissionCelResultType, CelType> = {

@@ -29,8 +29,8 @@ const STATUS_TEXT = '{"phase":"Pending","qosClass":"';
 const STATUS = utf8(`},"status":${STATUS_TEXT}`);
 const QUOTE = 0x22;
 /**
- * Keys that force the normal path. Each of them can forbid the binding or change its result, including a field manager
- * that owns a node name which the Pod does not have.
+ * Keys that force the normal path, because each can forbid the binding or change its result. `nodeName":` also matches
+ * a managedFields entry that owns the node name although the Pod has none.
  */
 const LEFT_TO_OTHERS = ['"deletionTimestamp":', 'nodeName":', '"schedulingGates":', '"f:status":'].map(utf8);
 /** The maximum length of a managedFields entry before its fields. Clients may choose long manager names. */

@@ -49,7 +49,8 @@ export function causesAfterRatcheting(
   // A custom resource's schema has its own ratcheting, as in Kubernetes (check-value.ts, rules.ts).
   const faults = faultsOf(attributes, old, rules).filter((cause) => kind.custom === undefined || isOfMetadata(cause));
   const stored = faults.map((cause) => findingOf(cause, old));
-  // Some rules already tolerate a stored error themselves, so that error must not be used to tolerate a second error.
+  // Some rules tolerate a stored error themselves. The matching entries of `stored` are used up first, so that they
+  // cannot excuse a second error.
   const excused = rules(deepCopy(object), undefined).filter((cause) => !isAmong(causes, cause));
   unexcused(excused, object, stored);
   return unexcused(causes, object, stored);
@@ -60,7 +61,10 @@ const isAmong = (causes: readonly StatusCause[], cause: StatusCause): boolean =>
 
 const isOfMetadata = (cause: StatusCause | undefined): boolean => cause?.field?.startsWith('metadata.') === true;
 
-/** Returns the errors in the object itself: as a new object, or in an update that changes nothing. */
+/**
+ * Returns the errors that the object has regardless of any change: those found by validating it as a new object, and as
+ * an update that changes nothing.
+ */
 function faultsOf({ old }: AdmissionAttributes<unknown>, object: NamedObject, rules: ObjectValidator): StatusCause[] {
   const asNew = rules(deepCopy(object), undefined);
   const unchanged = old === undefined ? [] : rules(deepCopy(object), object);

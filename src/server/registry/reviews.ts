@@ -251,7 +251,8 @@ function rulesIn(question: Question): NonNullable<SelfSubjectRulesReview['status
   for (const kind of BUILT_IN_KINDS) {
     for (const subresource of [undefined, ...kind.subresources]) {
       const verbs = (subresource?.verbs ?? kind.verbs).filter((verb) =>
-        // Rules of roles are added below in their own form, since they also name custom resources and single objects.
+        // Roles are not consulted here. Their rules are added unchanged below, since they may also name custom
+        // resources and individual objects.
         isRequestAuthorized({
           identity,
           verb,

@@ -255,8 +255,8 @@ class PulledWatch implements RawWatch {
 
   #answerSoon(): void {
     this.#core.clock.soon(() => {
-      // Unless a read is waiting on the store, the store may have more events. The next read that has to wait calls
-      // this method again.
+      // The bookmark is sent only while a read is waiting on the store; otherwise the store may have more events to
+      // deliver first. The next read that has to wait calls this method again.
       if (!this.#bookmarkAsked || !this.#reading) return;
       this.#bookmarkAsked = false;
       this.#bookmark();

@@ -2,7 +2,9 @@
  * The webhook authorizer. It sends a SubjectAccessReview to an external server for requests that neither roles nor
  * fixed rules allow. It runs last, so it can allow but never deny. Permissions are checked synchronously, so a rejected
  * request waits for the webhook's response and is then checked again against the cached response
- * (apiserver/exchange.ts). Source: Kubernetes 1.36 apiserver/plugin/pkg/authorizer/webhook.
+ * (apiserver/webhook-authorization.ts).
+ *
+ * Source: Kubernetes 1.36 apiserver/plugin/pkg/authorizer/webhook.
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';

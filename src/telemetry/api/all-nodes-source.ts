@@ -1,6 +1,6 @@
 /**
  * Presents the series of all nodes as one source. Most series are on a single node. Series that moved between nodes,
- * such as all series of the leader's node, are merged by timestamp.
+ * such as those that only the current leader's node stores, are merged by timestamp.
  */
 import type { NodeTelemetryResponses } from '#src/telemetry/telemetry.ts';
 import { counterResetLosses } from '../series/losses.ts';

@@ -19,14 +19,14 @@ export class PrometheusParams {
     return this.#all.flatMap(([own, value]) => (own === name ? value : []));
   }
 
-  /** Returns the value of a required parameter. @throws QueryProblem bad_data. */
+  /** Returns the value of a required parameter. @throws PromqlQueryError bad_data. */
   needed(name: string): string {
     const value = this.get(name);
     if (value === undefined || value === '') throw invalidParameterError(name, `it is missing`);
     return value;
   }
 
-  /** Reads a time: seconds with decimals, or RFC 3339. @throws QueryProblem bad_data. */
+  /** Reads a time: seconds with decimals, or RFC 3339. @throws PromqlQueryError bad_data. */
   timeMs(name: string, otherwise: number): number {
     const text = this.get(name);
     if (text === undefined || text === '') return otherwise;
@@ -41,7 +41,7 @@ export class PrometheusParams {
     return ms;
   }
 
-  /** Reads a duration: `15s`, or seconds with decimals. @throws QueryProblem bad_data. */
+  /** Reads a duration: `15s`, or seconds with decimals. @throws PromqlQueryError bad_data. */
   durationMs(name: string): number | undefined {
     const text = this.get(name);
     if (text === undefined || text === '') return undefined;
@@ -51,14 +51,14 @@ export class PrometheusParams {
     return ms;
   }
 
-  /** Reads a limit, where 0 means none. @throws QueryProblem bad_data. */
+  /** Reads a limit, where 0 means none. @throws PromqlQueryError bad_data. */
   limit(name = 'limit'): number {
     const text = this.get(name) ?? '0';
     if (!/^\d{1,9}$/.test(text)) throw invalidParameterError(name, 'limit must be a whole number that is not negative');
     return Number(text);
   }
 
-  /** The selectors of `match[]`, each a list of matchers. @throws QueryProblem bad_data. */
+  /** The selectors of `match[]`, each a list of matchers. @throws PromqlQueryError bad_data. */
   selectors(): SeriesLabelMatcher[][] {
     return this.all('match[]').map((text) => parseSeriesSelector(text));
   }
@@ -69,7 +69,7 @@ const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
 export const invalidParameterError = (name: string, why: string): PromqlQueryError =>
   new PromqlQueryError('bad_data', `invalid parameter "${name}": ${why}`);
 
-/** Reads the matchers of one selector. @throws QueryProblem bad_data. */
+/** Reads the matchers of one selector. @throws PromqlQueryError bad_data. */
 export function parseSeriesSelector(text: string): SeriesLabelMatcher[] {
   const found = readExpression(text);
   if (found.type !== 'selector' || found.rangeMs !== undefined)

@@ -16,8 +16,8 @@ export const UNRESPONSIVE_NODE_MS_MAX = 10 * 60_000;
 
 export interface PartialResultGuard {
   /**
-   * Checks the outcome of one selector. `found` has the series count of each node that responded. @throws QueryProblem
-   * timeout.
+   * Checks the outcome of one selector. `found` has the series count of each node that responded. @throws
+   * PromqlQueryError timeout.
    */
   check(
     matchers: readonly SeriesLabelMatcher[],

@@ -11,8 +11,8 @@ export interface SeriesSelectRequest {
   fromMs: number;
   toMs: number;
   /**
-   * Allows samples between the edges of query windows to be omitted. Nodes of earlier releases neither send nor read
-   * this field, and return all samples.
+   * Allows the node to return only the first and the last sample of each query window. Nodes of earlier releases
+   * neither send nor read this field, and return all samples.
    */
   edges?: QueryWindowEdges | undefined;
   /** The label whose values are requested. */

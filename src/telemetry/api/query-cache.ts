@@ -42,7 +42,7 @@ interface Remembered {
 export interface RangeQueryCache {
   /**
    * Evaluates a range query. `scope` identifies everything that affects the result other than the query and its time
-   * range. @throws QueryProblem
+   * range. @throws PromqlQueryError
    */
   evaluate(asked: {
     expression: Expression;

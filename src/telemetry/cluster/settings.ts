@@ -94,8 +94,9 @@ function withAddresses(
     return url.toString();
   };
   /**
-   * Every Alertmanager replica must receive each alert repeatedly. If their Service balanced the notifications between
-   * them, all of them would consider the alert resolved.
+   * Expands an Alertmanager Service URL into one URL per replica, because every replica must receive each alert
+   * repeatedly. If the Service balanced the notifications between the replicas, all of them would consider the alert
+   * resolved.
    */
   const each = (text: string): string[] => {
     const url = new URL(text);

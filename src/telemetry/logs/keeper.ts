@@ -18,8 +18,8 @@ const TIDY_MS = 60_000;
 /** The pause after a failure, as when the disk is full. */
 const PAUSE_MS = 15_000;
 /**
- * The minimum free fraction of the disk. The node evicts Pods below a tenth (kubelet/eviction); the history shrinks before
- * that.
+ * The minimum free fraction of the disk. The node evicts Pods when less than a tenth is free (kubelet/eviction), so the
+ * history shrinks before that.
  */
 const FREE_PART_MIN = 0.12;
 

@@ -40,8 +40,8 @@ export function storeReceivedLogs(
     const place = { namespace: pod.namespace, pod: pod.name, podUid: pod.uid };
     const run = { ...place, container: `${protocol}:${tag}`, attempt: 0 };
     const lines = own.map(({ atMs, record, isError = false }): ContainerLogLine => ({
-      // A missing timestamp, or one in the wrong unit, is replaced by the current time. The history could not even read
-      // some such values back.
+      // A missing timestamp, or one in the wrong unit, is replaced by the current time. Some such values could not even
+      // be read back from the history.
       atUs: Math.round((atMs > 0 && atMs <= nowMs + AHEAD_MS_MAX ? atMs : nowMs) * 1000),
       stream: isError ? 'stderr' : 'stdout',
       text: textOf(record),

@@ -13,7 +13,7 @@ const CONNECTIONS_MAX = 1000;
 
 /**
  * Parses a request body, and returns a function that stores its content. That function throws if the content cannot be
- * stored now, and may return `Rejected` for data that was dropped. @throws Error if the body is invalid.
+ * stored now, and may return `RejectedDataPoints` for data that was dropped. @throws Error if the body is invalid.
  */
 export type OtlpSignalHandler = (body: Buffer, isJson: boolean) => (pod: TelemetryPodInfo) => unknown;
 

@@ -52,7 +52,7 @@ export class PromqlQueryBudget {
     this.#beganMs = limits.clock.monotonicMs();
   }
 
-  /** Adds to the number of values that the query holds. @throws QueryProblem if there are too many */
+  /** Adds to the number of values that the query holds. @throws PromqlQueryError if there are too many */
   hold(numbers: number): void {
     this.#numbers += numbers;
     if (this.#numbers > this.#limits.samplesMax)
@@ -77,7 +77,7 @@ export class PromqlQueryBudget {
     return this.#slices.next();
   }
 
-  /** Checks that the query may continue. @throws QueryProblem if it was canceled or has timed out */
+  /** Checks that the query may continue. @throws PromqlQueryError if it was canceled or has timed out */
   check(): void {
     const { clock, signal, timeoutMs } = this.#limits;
     if (signal?.aborted) throw new PromqlQueryError('canceled', 'query was canceled in expression evaluation');

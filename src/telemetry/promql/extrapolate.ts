@@ -19,7 +19,10 @@ export class ExtrapolationFactors {
   readonly whole: Float64Array;
   /** The largest number of samples in a window. */
   longest = 0;
-  /** The largest fraction of its increase by which a counter is extrapolated back to the start of a window. */
+  /**
+   * The largest amount by which a counter is extrapolated back to the start of a window, as a fraction of its increase
+   * in that window.
+   */
   ratio = 0;
   /**
    * The seconds of each window that its samples cover. The next two fields hold the extrapolated gaps to its

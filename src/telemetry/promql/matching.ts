@@ -76,7 +76,7 @@ export interface VectorOperation {
   readonly steps: number;
 }
 
-/** Combines the matching elements of two vectors. @throws QueryProblem if an element has several matches */
+/** Combines the matching elements of two vectors. @throws PromqlQueryError if an element has several matches */
 export function applyPromqlVectorOperator(
   operation: VectorOperation,
   left: readonly PromqlRow[],

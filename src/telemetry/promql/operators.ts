@@ -26,7 +26,10 @@ export const COMPARISON_FUNCTIONS: Record<ComparisonOperator, (left: number, rig
   '<=': (left, right) => left <= right,
 };
 
-/** Returns the function that combines two values. A comparison without `bool` gives the left value, or ABSENT where it is false. */
+/**
+ * Returns the function that combines two values. A comparison without `bool` gives the left value, or
+ * `ABSENT_SAMPLE_VALUE` where it is false.
+ */
 export function binaryOperatorFunction(operator: ArithmeticOperator | ComparisonOperator, bool: boolean): Compute {
   if (!isOperatorIn(COMPARISON_OPERATORS, operator)) return ARITHMETIC_FUNCTIONS[operator];
   const holds = COMPARISON_FUNCTIONS[operator];

@@ -33,8 +33,8 @@ export type PromqlResult = QueryResult & {
 };
 
 /**
- * Evaluates a query, given as text or, as for rules, already parsed.
- * @throws QueryProblem with the error type of Prometheus' HTTP API
+ * Evaluates a query, given as text or, as for rules, already parsed. @throws PromqlQueryError with the error type of
+ * Prometheus' HTTP API
  */
 export async function evaluatePromql(
   query: string | PromqlExpression,

@@ -72,7 +72,7 @@ const NAME_ONLY: ReadonlySet<string> = new Set([METRIC_NAME_LABEL]);
 /**
  * Removes the metric name, as most functions do.
  * @param apart if true, two series that become identical are an error even if they never have a value at the same step
- * @throws QueryProblem if two series become identical
+ * @throws PromqlQueryError if two series become identical
  */
 export function dropMetricName(rows: readonly PromqlRow[], apart = false): PromqlRow[] {
   const name = rows[0]?.labels[METRIC_NAME_LABEL];
@@ -85,7 +85,7 @@ export function dropMetricName(rows: readonly PromqlRow[], apart = false): Promq
 }
 
 /**
- * Checks that series stay distinct without their metric name, which the result drops. @throws QueryProblem if two
+ * Checks that series stay distinct without their metric name, which the result drops. @throws PromqlQueryError if two
  * differ only by name
  */
 export function requireDistinctWithoutMetricName(
@@ -102,7 +102,7 @@ export function requireDistinctWithoutMetricName(
   if (keys.size < all.length) throw duplicateLabelsetError();
 }
 
-/** Merges rows with equal labels. @throws QueryProblem if two of them have a value at the same step */
+/** Merges rows with equal labels. @throws PromqlQueryError if two of them have a value at the same step */
 export function mergeRowsByLabels(rows: readonly PromqlRow[]): PromqlRow[] {
   const byKey = new Map<string, PromqlRow>();
   for (const row of rows) {

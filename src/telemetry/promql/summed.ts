@@ -189,8 +189,8 @@ class Sums {
   }
 
   /**
-   * Call it after adding the increases of a series. In windows that begin before `low`, the counter may be near zero
-   * and need a correction.
+   * Counts a series as a member; call it after adding the series' increases. In windows that begin before the sample
+   * index `low`, the counter may be near zero and need a correction.
    */
   added(series: TimeSeries, low: number, room: ScratchBuffer): void {
     this.members++;

@@ -22,7 +22,8 @@ export class QueryStepTotals {
       const value = values[step] ?? ABSENT_SAMPLE_VALUE;
       if (value === ABSENT_SAMPLE_VALUE) continue;
       counts[step] = (counts[step] ?? 0) + members;
-      // Most counters are constant most of the time.
+      // A zero is skipped unless it is the first value. Zeros are frequent, because most counters are constant most of
+      // the time.
       if (value === 0 && (counts[step] ?? 0) > members) continue;
       const total = totals[step] ?? 0;
       const next = total + value;

@@ -44,7 +44,10 @@ export class SeriesBatch implements SummableCounters {
 class Addition {
   readonly #batch: SeriesBatch;
   readonly #asked: CounterSumRequest;
-  /** The result for each series, or -1 for a series that is not added. */
+  /**
+   * For each series, the sample index before which it may be near zero (see `#nearZeroUntil`), or -1 if it is not
+   * added.
+   */
   readonly #until: Int32Array;
   /** The last value of each series so far. */
   readonly #last: Float64Array;
@@ -89,7 +92,7 @@ class Addition {
     const last = this.#last;
     const at = this.#at;
     const any = (members[0] ?? 0) * SERIES_OFFSET_FIELD_COUNT;
-    // The series have the same timestamps, and therefore the same time columns.
+    // Checking one series is enough: all have the same timestamps, and therefore the same time columns.
     if ((entries[any + VALUES_OFFSET_FIELD] ?? -1) < 0) return;
     const length = columns[entries[any + TIME_COLUMN_FIELD] ?? 0]?.times.length ?? 0;
     const row = this.#starts.length * members.length;

@@ -174,7 +174,10 @@ export const [VALUES_OFFSET_FIELD, TIME_COLUMN_FIELD, NON_DECREASING_FIELD, RESE
  */
 export const NON_DECREASING_DECIMALS = 2;
 
-/** The number of distinct lengths that can be combined with a millisecond timestamp in one safe integer. */
+/**
+ * The multiplier in the time column cache's key, which combines a millisecond timestamp and a column length in one safe
+ * integer.
+ */
 const COUNTS = 4096;
 
 function isEqual(code: Uint8Array, data: Uint8Array, from: number, to: number): boolean {

@@ -169,8 +169,8 @@ const halves = new Uint32Array(doubles.buffer);
 export function readRawDoubles(data: Uint8Array, at: number, count: number, target: Float64Array, to: number): void {
   const left = data[at] ?? 0;
   let position = at + 1;
-  // Many doubles are assembled before the first is read, because reading a double right after writing its halves would
-  // stall.
+  // A batch of doubles is assembled before the first is read, because reading a double right after writing its two
+  // halves would stall the CPU.
   for (let done = 0; done < count; done += doubles.length) {
     const length = Math.min(doubles.length, count - done);
     for (let half = 0; half < length * 2; half += 2) {

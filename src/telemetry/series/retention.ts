@@ -30,8 +30,8 @@ const FULL_MS = 2 * 3_600_000;
  */
 const THINNED_MS = 30_000;
 /**
- * The number of samples per series that one maintenance pass downsamples, which is more than arrive between two passes.
- * A pass always processes at least one metric.
+ * The average number of samples per series that one maintenance pass downsamples. It exceeds the number that arrive
+ * between two passes. A pass always processes at least one metric.
  */
 const THINNED_A_SERIES = 3;
 /** The number of storage windows that one maintenance pass deletes. */

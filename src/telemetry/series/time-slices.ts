@@ -1,4 +1,4 @@
-/** Splits long work into time slices, because an agent keeps its metrics history in the process that runs its Pods. */
+/** Splits long work into time slices, so that it does not block the telemetry process's event loop. */
 import { runInTimeSlices, TIME_SLICE_MS, TimeSlicer } from '#src/base/slices.ts';
 
 const CLOCK = {

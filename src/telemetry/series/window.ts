@@ -1,4 +1,7 @@
-/** Divides time into windows and spans. A block holds one window, and downsampling merges the windows of a span. */
+/**
+ * Divides time into storage windows of half an hour. A block holds one window, and downsampling merges a span of four
+ * windows into one block.
+ */
 
 export const SERIES_BLOCK_WINDOW_MS = 1_800_000;
 export const WINDOWS_PER_DOWNSAMPLED_BLOCK = 4;

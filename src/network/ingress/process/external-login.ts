@@ -21,8 +21,9 @@ const CONNECT_MS_MAX = 5000;
 const TRIES_MAX = 3;
 const SOCKETS_MAX = 64;
 /**
- * Matches a URL on the request's own host. A fixed host name is treated differently, because a client could send that
- * name as its host.
+ * Matches an `auth-url` whose host is the variable `$host` or `$http_host`, that is, the request's own host. The
+ * configured text is tested instead of the expanded URL, because a client could send a fixed authentication host name
+ * as its own host.
  */
 const HERE = /^https?:\/\/\$(?:http_)?host(?:\/|$)/;
 
@@ -53,7 +54,8 @@ export function createExternalAuthCheck({
       const refusal = (): Error => new Error(`${url.hostname} is a local address of the node, which is not asked`);
       return { route: { guard: { refusal } } };
     }
-    // The authentication request would itself need authentication, in an endless loop.
+    // The authentication URL is the requested URL itself, so the authentication request would need authentication too,
+    // in an endless loop.
     if (request.target.split('?')[0] === url.pathname) return 'its own path needs a login, too';
     // The client chooses this host name, so the request goes to this proxy's own ports instead of wherever DNS points.
     // The node might not be able to resolve the name either.

@@ -35,8 +35,8 @@ const IDEMPOTENT = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE', 'TRACE'])
 /** Up to this size, the body is retained until the Pod responds, so that it can be sent again. */
 const REPEATED_BYTES_MAX = 65_536;
 /**
- * Up to this size, a body without a length is buffered until it ends, so that the Pod gets a length: WSGI, CGI and FastCGI
- * programs need one. It equals the default body limit, so most sites have no larger ones.
+ * Up to this size, a body without a length is buffered until it ends, so that the Pod gets a Content-Length: WSGI, CGI
+ * and FastCGI programs need one. The size equals the default body limit, so most sites accept no larger bodies.
  */
 const HELD_BYTES_MAX = BODY_BYTES_DEFAULT;
 /** The most bytes that are buffered for all requests together. Beyond it, bodies are streamed to their Pods. */
@@ -141,7 +141,8 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
       const leftMs = Math.max(0, order.beganMs + requestTimeoutMs - performance.now());
       this.#requestTimer = setTimeout(() => this.#refuse(504, 'the request took too long'), leftMs);
     }
-    // HTTP/2 frames the end of a body itself, and may carry responses while the body is still being sent.
+    // A body for an HTTP/2 Pod is not buffered: HTTP/2 marks the end of a body without a length, and the Pod may
+    // respond while the body is still being sent.
     if (order.request.length === 'chunked' && isBodyStreamed !== true && !ground.balancer.speaksHttp2(order.route))
       this.#state = 'holding';
     else this.#begin();

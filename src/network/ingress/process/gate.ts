@@ -95,7 +95,7 @@ export function createIngressRequestGate(options: {
   ): LocalProxyReply | undefined {
     if (handling.answer !== undefined) return handling.answer;
     if (handling.closed !== undefined || isClosedPath(handling, request)) return { status: 503 };
-    // A certificate authority that checks a host without a certificate must not be redirected to TLS.
+    // ACME challenge requests are not redirected to HTTPS, because the host may have no certificate yet.
     if (handling.httpsOnly === true && !origin.isSecure && !request.target.startsWith(ACME_CHALLENGE_PATH))
       return redirectToHttps(request, origin, securePort());
     return undefined;

@@ -35,9 +35,9 @@ const STREAMS_MAX = 128;
  */
 const RUSHED_MAX = 500;
 /**
- * A value that disables Node's own limits. Node would end the session, with all its other requests, regardless of what
- * the reset streams had received. It also briefly counts reset streams as open, and so refuses new streams from clients
- * that respect `STREAMS_MAX`.
+ * A value that disables Node's own limits on reset and rejected streams. At such a limit Node would end the session,
+ * with all its other requests, even if the reset streams had already received a response. Node also briefly counts
+ * reset streams as open, and so refuses new streams from clients that respect `STREAMS_MAX`.
  */
 const NO_LIMIT = 2 ** 31;
 const HEAD_BYTES_MAX = 32_768;

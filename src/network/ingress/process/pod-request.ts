@@ -68,10 +68,7 @@ export function applyRequestHeaderChange(request: UpstreamPodRequest, change: He
   return { ...request, id: undefined, host: named ?? host, fields: new OutgoingHeaderFields(kept) };
 }
 
-/**
- * The memo key for all routes that do not change header fields, so that requests for different such routes share one
- * memo.
- */
+/** The memo key for all routes that do not change header fields, so that these routes share one memo entry. */
 const UNCHANGED: RouteHandling = {};
 
 const changesFields = ({ upstreamHost, external, basic, forwardedPrefix }: RouteHandling): boolean =>

@@ -64,7 +64,7 @@ interface Helper {
   /** The number of changes that were sent to the worker and that it has not yet applied. */
   changesDue: number;
   metrics: string;
-  /** The clients of the worker's in-progress requests that count toward a concurrency limit. */
+  /** The client of each request that is in progress in this worker and counts toward a concurrency limit. */
   entered: string[];
 }
 

@@ -10,7 +10,7 @@ import type {
   SchedulingExplanation,
 } from './read-objects.ts';
 
-/** The report of an object's actor: a controller's on the leader, or a kubelet's. */
+/** The state of an object's actor, as reported by its controller on the leader or by its kubelet. */
 export interface ActorReport {
   state: string;
   /** The state's name in the state machine, for cases where `state` has the name used by an earlier release. */

@@ -232,7 +232,10 @@ function hasTarget({ spec }: Pod, { targetPort, protocol = 'TCP' }: ServicePort)
   return ports.some((port) => port.name === targetPort && (port.protocol ?? 'TCP') === protocol);
 }
 
-/** Returns an actor's state if it still has work to do. The copy of the object may be newer than the report. */
+/**
+ * Returns an actor's state if the actor still has work to do. The object that was read may be newer than the actor's
+ * report.
+ */
 function restless(said: ActorReport | undefined): string | undefined {
   return said === undefined || AT_REST.has(said.state) ? undefined : said.state;
 }

@@ -158,7 +158,10 @@ class Trail implements RequestAuditRecord {
     this.#emit(panic ? 'Panic' : 'ResponseComplete');
   }
 
-  /** A JSON body becomes an object in the record; other bodies (protobuf, YAML) are only named. */
+  /**
+   * Returns a JSON body as an object for the audit record. Other bodies (protobuf, YAML) are left out, and an
+   * annotation notes that.
+   */
   #objectOf(bytes: Uint8Array, which: string): unknown {
     const note = `kontiki.audit/${which}-body`;
     if (this.#setup.isConfidential) {

@@ -298,8 +298,8 @@ class Admission implements PriorityAndFairness {
       total += other.executing;
       if (other === level) continue;
       borrowed += Math.max(0, other.executing - other.nominal);
-      // Seats that a level needs for its own queued requests are not treated as idle, because it could not get them
-      // back from a flooded level.
+      // Seats that another priority level needs for its queued requests do not count as idle, because that level could
+      // not get them back from a flooded borrower.
       const wanted = other.executing + (other.queues?.waitingSeats ?? 0);
       idle += Math.max(0, Math.min(other.lendable, other.nominal - wanted));
     }

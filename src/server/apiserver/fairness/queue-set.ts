@@ -147,7 +147,7 @@ export class QueueSet {
     return best;
   }
 
-  /** Virtual time advances by the seats in use for each active queue. */
+  /** Advances virtual time by the elapsed seconds times the seats in use, divided by the number of active queues. */
   #advance(nowMs: number): void {
     const seconds = Math.max(0, nowMs - this.#lastMs) / 1000;
     this.#lastMs = Math.max(this.#lastMs, nowMs);
@@ -166,7 +166,7 @@ export function shuffleShardQueues(flow: string, deck: number, size: number): nu
   const cards: number[] = [];
   for (let i = 0; i < size; i += 1) {
     let card = hash32(flow, i + 1) % (deck - i);
-    // The index counts only queues that were not selected yet.
+    // `card` is an index among the queues that were not selected yet, so it is shifted past the selected ones.
     for (const dealt of cards.toSorted((a, b) => a - b)) if (card >= dealt) card += 1;
     cards.push(card);
   }

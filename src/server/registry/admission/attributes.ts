@@ -22,7 +22,7 @@ export interface SubresourceBodyKind {
 }
 
 export interface AdmissionAttributes<Core = AdmissionContext> {
-  /** The parts of the registry that the function uses; `unknown` if it uses none. */
+  /** The parts of the registry core that the function receiving these attributes uses; `unknown` if it uses none. */
   core: Core;
   /** The caller's original request. It stays the same object when the write is replanned. */
   request: object;

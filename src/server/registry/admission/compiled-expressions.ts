@@ -32,7 +32,8 @@ export const compiledExpressionsPlugin: AdmissionPlugin = {
       errorsOf(core.programs.compiled(expression, result)),
     );
     if (causes.length === 0 && isExternalWrite(attributes)) {
-      // Earlier releases stored expressions with these errors, so only new errors are rejected.
+      // Earlier releases accepted expressions that fail the strict check, so only errors that the stored object does
+      // not have are rejected.
       const before = new Set(
         (old === undefined ? [] : problemsOf(old, strictJudge(old))).map(({ message }) => message),
       );

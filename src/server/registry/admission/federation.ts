@@ -1,8 +1,8 @@
 /**
  * The admission plugin for federated objects. A new workload that a propagation policy selects runs nothing until it is
- * placed: the cluster's leader then gives it its share, or lets it run here alone if no majority of the clusters
- * responds. While its policy suspends it, the part that runs here stays unchanged, whatever is written. Users' changes
- * to a propagated copy are recorded on that copy.
+ * placed: the cluster's leader then assigns this cluster's share, or lets the workload run only here if no majority of
+ * the clusters responds. While a policy suspends propagation, writes do not change the share that runs here. Users'
+ * changes to a propagated copy are recorded on that copy.
  */
 import {
   findGoverningPropagationPolicy,

@@ -78,7 +78,10 @@ function validateMap({ core, view, name, object, old, warnings }: AdmissionAttri
       warnings.push(...describeSettingsPrecedence(section, { own, map }));
 }
 
-/** The errors in changed data, by key; without a key, the data is validated as a whole. */
+/**
+ * Returns the validation errors in the changed data, each with its key. An error has no key if the validator checks the
+ * data as a whole.
+ */
 function mistakesIn(
   checks: SettingsValidators[string] | undefined,
   data: Readonly<Record<string, string>> = {},

@@ -85,7 +85,7 @@ export function isDeletionOverdue(
 }
 
 function addPod(usage: QuotaUsage, pod: Pod, nowMs: number): void {
-  // A finished Pod uses only the quota for the number of stored objects.
+  // A finished Pod counts only toward the object count quota.
   if (isPodTerminal(pod) || pod.spec === undefined) return;
   if (isDeletionOverdue(pod, nowMs)) return;
   usage.set('pods', 1);

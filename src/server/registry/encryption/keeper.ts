@@ -53,8 +53,8 @@ const CHECK_MS = 1000;
 /** The check interval in a new cluster, short so that the first key exists before the first Secret. */
 const FIRST_CHECK_MS = 20;
 /**
- * The delay before any other leader's first check. That check takes several ms, so the writes that waited for the
- * leader go first.
+ * The delay before a leader's first check in an existing cluster. The check takes several ms, so the writes that waited
+ * for the leader go first.
  */
 const LATER_MS = 50;
 /**

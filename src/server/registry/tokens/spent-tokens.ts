@@ -1,7 +1,7 @@
 /**
  * Records used login tokens and ended sessions for the whole cluster. Every node has the key that verifies tokens, so
- * only a record in the store can revoke a token before it expires. A record holds the id and the expiry time of a
- * token, and neither helps anybody to sign in.
+ * only a record in the store can revoke a token before it expires. A record holds only the token's id and expiry time,
+ * which cannot be used to sign in.
  */
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { FIRST_KEY_RANGE_READ, type StoreView } from '#src/base/store/view.ts';

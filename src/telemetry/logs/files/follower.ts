@@ -174,8 +174,8 @@ export function createFileLogFollower(path: string, known: string | undefined): 
 const ROTATION_MS = 5;
 
 /**
- * Whether a file directly follows one that has been unlinked. This cannot be determined if the container paused its
- * output.
+ * Whether the file at `path` directly follows the unlinked file `before`, judging by their creation and modification
+ * times. This cannot be determined if the container paused its output.
  */
 function isSuccessor(path: string, before: number): boolean {
   const { birthtimeMs = Infinity } = statSync(path, { throwIfNoEntry: false }) ?? {};

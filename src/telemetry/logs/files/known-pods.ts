@@ -51,7 +51,7 @@ export function createLoggedPodCache(options: {
 
   function take(now: TelemetryPodInfo): void {
     const known = pods.get(now.uid);
-    // A container may have exited more than once between two polls.
+    // Earlier restarts are kept, because a container may have exited more than once between two polls.
     const restarts = [...now.restarts, ...(known?.facts.restarts ?? [])].slice(0, RESTARTS_MAX);
     const facts = { ...now, restarts };
     const patterns = `${usedForAll}\n${facts.leaveOut ?? ''}`;

@@ -32,7 +32,7 @@ const LINES_MAX = 2000;
 const CHARS_MAX = 1024 * 1024;
 const RETRY_MS = 500;
 const RETRY_MS_MAX = 60_000;
-/** The pseudo run id of a row that marks a log destination as not new. */
+/** The pseudo run id of a marker row, which records that a log destination has been used before. */
 const KNOWN = 0;
 
 export interface LogDestinationSender {

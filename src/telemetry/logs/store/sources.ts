@@ -81,7 +81,7 @@ export function copyLogSources(from: LogSegment, to: LogSegment, ids: ReadonlySe
     for (const row of from.sql('SELECT * FROM pods').all()) if (pods.has(row['id'] ?? null)) insert(to, 'pods', row);
     for (const row of sources) insert(to, 'sources', row);
     for (const row of from.sql('SELECT * FROM sent').all())
-      // The row with source 0 is always copied, because it marks the log destination as not new.
+      // The row with source 0 is always copied, because it records that the log destination has been used before.
       if (row['source'] === 0 || ids.has(Number(row['source']))) insert(to, 'sent', row);
   });
 }
