@@ -31,8 +31,8 @@ export function federationReplicaSettings({
     tickMs: 50,
     heartbeatMs: federationHeartbeatMs,
     electionMs: federationElectionMs,
-    // How long to wait for log entries that may have been lost. It can be short: a sync of this disk is one atomic
-    // proposal, so a torn write was never acknowledged.
+    // How long to wait for log entries that a torn write may have lost. The wait can be short: the federation's log is
+    // synced by one atomic proposal to the cluster's store, so a torn write was never acknowledged.
     doubtMs: 1000,
     leaderWaitMs: 4 * federationElectionMs,
     retainBytes: 1024 * 1024,

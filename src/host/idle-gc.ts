@@ -16,8 +16,8 @@ const FIRST_CHECK_MS = 2500;
  */
 const SETTLED_MS = 60_000;
 /**
- * The interval between young-generation garbage collections, which take about 2 ms. V8 retains any memory that young
- * objects have filled, and at this interval they fill little.
+ * The interval between young-generation garbage collections, which take about 2 ms. V8 keeps all memory that the young
+ * generation has ever used, and collecting this often keeps that amount small.
  */
 const CHECK_MS = 10_000;
 /** The interval between full collections. */

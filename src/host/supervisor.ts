@@ -38,7 +38,8 @@ export function parseUnitFromCgroups(cgroups: string): SystemdUnit | undefined {
 }
 
 /**
- * The pid of the launcher `kontiki.js`, which remains the node's parent if the machine has an older version of Node.
+ * Returns the pid of the node's parent if that is the launcher `kontiki.js`. The launcher stays running as the parent
+ * if the machine has an older version of Node.
  */
 function launcherOf(pid: number): number | undefined {
   const parent = Number(/^PPid:\s+(\d+)$/m.exec(procFile(pid, 'status'))?.[1]);

@@ -49,7 +49,8 @@ export async function stopWaitingProxy(data: string): Promise<void> {
     while (processStartTime(pid) === started && performance.now() < endMs) await sleep(EXIT_POLL_MS);
     return processStartTime(pid) !== started;
   };
-  // The proxy is sent SIGTERM, because it treats the dismissal as a handover and would keep idle connections open.
+  // SIGTERM is needed as well, because the proxy treats the request to exit as a handover and would keep idle
+  // connections open.
   signalUnlessGone(pid, 'SIGTERM');
   if (await exitsWithin(EXIT_MS)) return;
   signalUnlessGone(pid, 'SIGKILL');

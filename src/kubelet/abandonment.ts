@@ -18,8 +18,8 @@ import { isStaticPod } from './static-pods.ts';
 import type { PodWorkers } from './workers.ts';
 
 /**
- * The fraction of the grace period for which the container engine may be down, as during a restart, before Pods are
- * abandoned. This time ends before the node controller evicts Pods.
+ * How long the container engine may be down (for example during a restart) before Pods are abandoned, as a fraction of
+ * the node's short grace period (src/api/node-grace.ts). This time ends before the node controller evicts Pods.
  */
 const ENGINE_SHARE = 0.5;
 const POLL_MS = 500;
@@ -88,7 +88,7 @@ export function createPodAbandonment(parts: {
     const due = deleted.filter((pod) =>
       progress.has(uidOf(pod)) ? progress.get(uidOf(pod)) === 'begun' : canBeFenced(pod),
     );
-    // These Pods were bound to this node before it reported that its engine is down.
+    // Deleted Pods that never started. They were bound to this node before it reported that its engine is down.
     const unstarted = stored.filter(
       (pod) =>
         isPodBeingDeleted(pod) && parts.hasListed() && !workers.has(uidOf(pod)) && pod.status?.startTime === undefined,

@@ -16,8 +16,8 @@ export interface KnownMetricSeriesCounts {
 
 export interface KubeletMetricsReport {
   /**
-   * The values of /metrics: `own` holds the counters since startup, and `present` the current gauges, whose positions
-   * change.
+   * The values of /metrics. `own` holds the counters since startup. `present` holds the current gauges, whose positions
+   * in the list change between reports.
    */
   own: MetricSampleSnapshot;
   present: MetricSampleSnapshot;

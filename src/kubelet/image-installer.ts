@@ -102,7 +102,10 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     }
   });
 
-  /** Only the end of a load holds the mutex, because the engine changes no name until the manifest arrives. */
+  /**
+   * Loads an archive into the engine and then calls `finish`. The mutex is acquired only near the end of the load,
+   * because the engine changes no image name until the archive's manifest arrives.
+   */
   async function loadInTurn<T>(
     archive: AsyncIterable<Uint8Array>,
     choose: ArchivedImageChooser,

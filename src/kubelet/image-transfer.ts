@@ -21,8 +21,8 @@ export interface ImageTransferRequest {
   /** The id that the image must have on the sending node; used for images that are not in the list of loaded images. */
   id?: string;
   /**
-   * The credential holder whose Pods get the image, or 'all' for any Pod. If absent, the administrator has named the
-   * image, and no permission is checked.
+   * The Secret or ServiceAccount whose Pods will use the image, or 'all' for any Pod. If absent, the administrator has
+   * requested the image by name, and no permission is checked.
    */
   for?: ImageRequester;
 }
@@ -175,8 +175,8 @@ async function mayRead(
 }
 
 /**
- * Returns true if the requesting node's Pod may have the image. Only the holder of the credentials is sent, never the
- * credentials themselves.
+ * Returns true if the requesting node's Pod may use the image. The request names only the Secret or ServiceAccount that
+ * holds the pull credentials, and never contains the credentials themselves.
  */
 async function mayHave(runtime: Runtime, image: string, asking: ImageRequester | undefined): Promise<boolean> {
   if (asking === undefined) return true;

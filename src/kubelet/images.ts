@@ -183,8 +183,8 @@ export function createClusterImageDistributor(options: {
   }
 
   /**
-   * Installs images on all nodes. Each node gets one result, with a failure outranking a transfer, and a transfer
-   * outranking "already there".
+   * Installs images on all nodes, and returns one result per node. With several images, that is the first of these that
+   * applies to any image: failed, postponed, transferred, already there.
    */
   async function deliver(images: readonly LoadedImage[]): Promise<NodeImageDeliveryResult[]> {
     const rank = ({ result }: NodeImageDeliveryResult): number => ['there', 'given', 'later', 'failed'].indexOf(result);

@@ -131,8 +131,8 @@ export function createKubelet(options: KubeletOptions): Kubelet {
 }
 
 /**
- * The kubelet's implementation. The constructor creates each component once, in order; a component may be created after
- * its caller if it is only called later.
+ * The kubelet's implementation. The constructor creates each component once, in order. A component may refer to one
+ * that is created later, provided that it does not call it during construction.
  */
 class NodeKubelet implements Kubelet {
   readonly #options: KubeletOptions & { cache: NodeCache };

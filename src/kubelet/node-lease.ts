@@ -38,7 +38,10 @@ export function createNodeLeaseRenewalLoop(options: {
   clock: Clock;
   log: Log;
   config: KubeletConfig;
-  /** While this returns true, the node commits to the short grace period and renews more often. */
+  /**
+   * While this returns true, the Lease is written with the short duration (the short node grace period) and is renewed
+   * more often.
+   */
   hasReplicatedVolumes: () => boolean;
   renewed: () => void;
 }): NodeLeaseRenewalLoop {
@@ -59,8 +62,8 @@ export function createNodeLeaseRenewalLoop(options: {
       const seconds = !isExtended && options.hasReplicatedVolumes() ? shortSeconds : wholeSeconds;
       const intervalMs = Math.round((leaseRenewMs * seconds) / wholeSeconds);
       mayBeShort ||= seconds < wholeSeconds;
-      // A request may hang at a server for longer than the grace period. It keeps running, but the next renewal does
-      // not wait for it.
+      // A renewal request may hang at a server for longer than the grace period. Such a request is not cancelled, but
+      // the next renewal does not wait for it.
       const late = Promise.withResolvers<never>();
       const timer = clock.after(intervalMs, () =>
         late.reject(new Fault('KUBELET_LEASE_LATE', `the Lease was not renewed within ${intervalMs} ms`, 'later')),

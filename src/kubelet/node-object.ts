@@ -187,7 +187,10 @@ function createReport(options: NodeObjectUpdaterOptions): () => Promise<boolean>
   };
 }
 
-/** The engine's last response. A hung engine gets no further requests, since the status would wait for them. */
+/**
+ * The container engine's last response. It is reused while the engine hangs, because further requests would delay the
+ * Node's status.
+ */
 interface EngineFacts {
   info?: RuntimeInfo;
   images: ObservedNodeState['images'];

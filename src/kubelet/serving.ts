@@ -327,8 +327,8 @@ export function serveContainerStreams(options: {
 }
 
 /**
- * Runs the work for a stream and ends it. A failure in the middle is reported to the stream's reader, which has either
- * disconnected or will see the end.
+ * Runs the work for a stream and ends the stream. If the work fails, the stream is cancelled with the error message,
+ * which the reader sees unless it has disconnected.
  */
 async function pump(stream: ByteStream, work: () => Promise<void>): Promise<void> {
   try {

@@ -26,9 +26,9 @@ const CRITICAL_MS = 20_000;
  * nothing can be written, and the Pods must still have time to terminate.
  */
 const WITHDRAW_MS_MAX = 4000;
-/** The time that endpoints and the rules of all nodes need to follow a Pod's status. */
+/** The time that a Pod's status change needs to reach the EndpointSlices and the Service rules of all nodes. */
 const ROUTES_MS = 1000;
-/** The time within which the exit of a container that is killed at the end of its grace period is observed. */
+/** How long to wait for a container's exit after it is killed at the end of its grace period. */
 const KILLED_MS = 3000;
 /** The minimum and maximum time allowed for the last status report. */
 const REPORT_MS_MIN = 4000;

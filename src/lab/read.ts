@@ -384,7 +384,7 @@ function expectationOf(field: YamlField, variants: readonly LabVariant[]): Exper
   };
 }
 
-// ── what is tried ───────────────────────────────────────────────────────────────────────────────
+// ── variants ────────────────────────────────────────────────────────────────────────────────────
 
 /** A variant together with the simulated conditions that it overrides. */
 type Draft = LabVariant & { varied: (readonly [path: string, value: YamlField])[] };
@@ -410,7 +410,7 @@ function variantsOf(
   const known = axes.filter(({ name }) => varies(name));
   let variants: Draft[] = [{ name: '', mutations: [], factors: {}, varied: [], ...base }];
   for (const { name, field } of known) {
-    // A map gives each value a name of its own.
+    // If the values are given as a map, each key is the short name of its value.
     const values = field.isMap
       ? [...field.entries()].map(([short, value]) => ({ short, value }))
       : field.items().map((value) => ({ short: undefined, value }));

@@ -157,8 +157,8 @@ export function pairedDifference(
 }
 
 /**
- * The minimum number of equal values that is meaningful. With fewer, chance explains them with a probability above 5 %
- * (a sign test).
+ * The minimum number of runs for a result in which all values are equal to be meaningful. With fewer, the probability
+ * that they are equal by chance is above 5 % (a sign test).
  */
 const EQUAL_MIN = 6;
 

@@ -11,7 +11,7 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 /** Changes within this time are coalesced into one apply. */
 const COALESCE_MS = 5;
 /**
- * A throttling factor: after an apply, further changes wait this many times as long as the thread was busy, up to
+ * A throttling factor: after an apply, further changes wait for the thread's busy time multiplied by this factor, up to
  * `restMsMax`.
  */
 const BUSY_RESTS = 8;
@@ -38,7 +38,7 @@ export function createDebouncedApplier(options: {
   /** The time without a change after which the state is applied again. */
   repairMs: number;
   /**
-   * The longest time for which a busy thread may postpone changes. It is meant for state that a rollout changes
+   * The longest time for which changes are throttled while the thread is busy. Set it for state that a rollout changes
    * constantly.
    */
   restMsMax?: number;

@@ -23,7 +23,10 @@ export interface CandidateCluster {
   room: number;
   /** True if the object already runs in the cluster. */
   isHolder: boolean;
-  /** The overflow tier that the cluster belongs to; 0 means none. */
+  /**
+   * The cluster's position in the policy's `overflowAffinities`, counted from 1; 0 for a cluster that the primary
+   * affinity selects.
+   */
   tier: number;
 }
 
@@ -85,7 +88,7 @@ interface Groups {
 function groupsOf(constraints: ClusterSpreadConstraint[] | undefined, field: ClusterSpreadField): Groups | undefined {
   const found = constraints?.find(({ spreadByField = 'cluster' }) => spreadByField === field);
   if (found === undefined) return undefined;
-  // Karmada selects nothing if maxGroups is omitted; users who omit it mean "no limit".
+  // An omitted `maxGroups` means "no limit" here, which is what users intend. Karmada selects no cluster in that case.
   return {
     min: found.minGroups ?? 1,
     max: found.maxGroups === undefined || found.maxGroups === 0 ? Infinity : found.maxGroups,

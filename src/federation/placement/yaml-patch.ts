@@ -12,7 +12,7 @@ const VERBATIM = '\0verbatim\0';
 
 export function patchYaml(text: string, patches: readonly { op: string; path: string; value: unknown }[]): string {
   const { value, plainKeys } = readVerbatim(text);
-  // The failsafe schema adds no quotes of its own to a text that looks like a number.
+  // YAML's failsafe schema is used because it does not add quotes to a string that looks like a number.
   const changed = new Document(applyJsonPatch(value, patches), { schema: 'failsafe' });
   visit(changed, {
     Scalar(place, scalar) {

@@ -45,7 +45,10 @@ export class RelayDialer {
     this.#options = options;
   }
 
-  /** Connects to a relay for the outlet's Service. Returns undefined if no cluster accepts the connection. */
+  /**
+   * Connects to a relay of a cluster that exports the given imported Service. Returns undefined if no cluster accepts
+   * the connection.
+   */
   async reach(
     outlet: ImportedServiceRelayPort,
     peers: RelayRoutingTable['peers'],

@@ -112,7 +112,10 @@ export class FederationRelay {
     else this.#sendToNode({ type: 'log', message: `no port of ${host} is free for connections of other clusters` });
   }
 
-  /** Retries the same port: an earlier relay of this node may still be releasing it, and firewalls are opened for it. */
+  /**
+   * Listens on a port, with retries. No other port is tried, because an earlier relay of this node may still be
+   * releasing this port, and firewall rules allow this port.
+   */
   async #listenAt(server: Server, port: number, host: string): Promise<boolean> {
     for (let attempt = 1; attempt < LISTEN_ATTEMPTS; attempt += 1) {
       if (await listening(server, port, host)) return true;

@@ -84,7 +84,8 @@ const portOf = ({ name, protocol = 'TCP', port, appProtocol }: ServicePort): Imp
 });
 
 /**
- * The properties that the oldest export decides, each with the condition reason to report if exports conflict in it.
+ * The Service properties that are taken from the oldest export, each with the condition reason to report if the exports
+ * disagree on it.
  */
 const DECIDED = [
   ['type', 'TypeConflict'],

@@ -23,7 +23,7 @@ const HINTS_MAX = 8;
 const RELAYED = new Set(['TCP', 'UDP']);
 const OUTLET_PORTS = { first: 21_000, count: 2_000 };
 
-/** An address at which Pods reach a relay, with the nodes that have it. */
+/** An address at which Pods reach a relay, with the nodes that share this address. */
 export interface RelayEndpoint {
   address: string;
   nodes: string[];

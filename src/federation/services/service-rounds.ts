@@ -102,7 +102,7 @@ class ServiceRounds {
   #table: string | undefined;
   /** Whether an earlier leader has imported any Service; undefined until checked. */
   #hasImports: boolean | undefined;
-  /** The outlets, which are the node ports that lead to other clusters, each with the Service that uses it. */
+  /** The assigned relay ports (outlets), each with the imported Service that it leads to. */
   readonly #outlets = new Map<number, ServiceKey>();
   /** The endpoints of headless Services in other clusters, computed for the current reconciliation round. */
   readonly #remoteEndpoints = new Map<ServiceKey, RemoteEndpoint[]>();
@@ -199,8 +199,8 @@ class ServiceRounds {
   }
 
   /**
-   * Returns a lookup of the namespaces in which another cluster runs this cluster's objects. Such a namespace is
-   * treated as identical to the local namespace of the same name.
+   * Returns a function that lists the namespaces in which another cluster runs copies of this cluster's objects. Such a
+   * namespace is treated as identical to the local namespace of the same name.
    */
   #namespacesOfOurs(view: StoreView): (cluster: ClusterName) => ReadonlySet<string> {
     const known = new Map<ClusterName, Set<string>>();

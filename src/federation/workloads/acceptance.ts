@@ -208,8 +208,8 @@ export class PropagatedCopyAuthorizer {
     );
     if ((await this.#missing(needs, anybody)) === undefined) {
       if (record.edits === undefined) return undefined;
-      // The edits are authorized as if any cluster had made them, including a cluster whose namespace of this name is
-      // unrelated.
+      // The edits may come from any cluster, so they are authorized with only the permissions that all clusters have.
+      // That includes a cluster whose namespace of the same name is unrelated to this one.
       return (await this.#missing(newlyNamed(base, copy), this.#anybody(isNew))) === undefined ? undefined : late;
     }
     const own = { ...anybody, user: clusterUserName(home, this.#federation.certificateOf?.(home)) };
@@ -246,7 +246,7 @@ export class PropagatedCopyAuthorizer {
     const { name = '', namespace = '' } = before.metadata ?? {};
     if (kind === undefined) return undefined;
     const rights = this.#present();
-    // A ServiceAccount that was copied here may also have been granted permissions.
+    // Copied ServiceAccounts are not exempt from this check, because they may also have been granted permissions here.
     const here = this.#surroundings(rights, undefined, this.#federation.self);
     const known = new Set(extraPermissionsOf(before, namespace, here).map(({ why }) => why));
     const update: RequiredPermission = {
@@ -271,8 +271,9 @@ export class PropagatedCopyAuthorizer {
   }
 
   /**
-   * The sender identity that any cluster of the federation has. `home` is the object's owner cluster, as the shared
-   * state claims. It lacks `system:authenticated`, which contains only this cluster's own users.
+   * Returns the user and groups that are common to all clusters of the federation. `home` is the object's owner cluster
+   * according to the shared state. The groups omit `system:authenticated`, which contains only this cluster's own
+   * users.
    */
   #anybody(isNew: boolean, home?: ClusterName): FederatedSender {
     const { name } = this.#federation;

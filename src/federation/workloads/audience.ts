@@ -128,8 +128,8 @@ function keyHoldersOf(
       (placement !== undefined && isPlacedInCluster(placement, name)) ||
       (hasCopy(name) && before?.keys?.readers.includes(author) === true);
     const helpers = others.map((one) => one.name).filter((one) => one !== name && !known.isEarlier(one));
-    // A cluster without helpers gets the Secret's key directly: with the owner cluster down, the other clusters would
-    // still have a majority, but none could release the key.
+    // A cluster without helpers gets the Secret's key directly. If the owner cluster went down, the other clusters
+    // would still have a majority and could fail over to it, but no cluster could give it the key.
     const isUnaided = helpers.length === 0 && (hasWitness || others.length > 1);
     if (runsIt || isUnaided || known.isEarlier(name)) readers.push(name);
     else standby[author] = authorsOf(helpers).slice(0, HELPERS_MAX);

@@ -43,8 +43,8 @@ export interface ClusterObjectLabels {
 }
 
 /**
- * Computes the labels of a Cluster object. `wanted` is a user's change, which must be written to the shared state
- * first.
+ * Computes the labels of a Cluster object. The result's `wanted` is set if a user has changed the labels; that change
+ * must be written to the shared state first.
  */
 export function reconcileClusterLabels(
   object: KubeObject | undefined,

@@ -48,7 +48,10 @@ export function readSharedClusterTaints(view: StoreView): Map<ClusterName, Clust
   return new Map(all.flatMap(([cluster, record]) => (isTaints(record) ? [[cluster, record.taints]] : [])));
 }
 
-/** The taints that a Cluster object should show. `wanted` is a user's change, which must be written to the shared state first. */
+/**
+ * Computes the taints that a Cluster object should show. The result's `wanted` is set if a user has changed the taints;
+ * that change must be written to the shared state first.
+ */
 export function reconcileClusterTaints(
   object: KubeObject | undefined,
   shared: ClusterTaint[],

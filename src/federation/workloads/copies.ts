@@ -62,7 +62,10 @@ export function buildCopyForCluster(
   };
 }
 
-/** The preserved labels of a placement, restricted to those that the policy names. */
+/**
+ * Returns the labels that carry a failed copy's status to its replacements (`statePreservation`), restricted to the
+ * labels that the policy names.
+ */
 function preservedOf(
   { policy }: PropagatedObjectRecord,
   { preserved = {} }: ClusterPlacementRecord,

@@ -57,7 +57,10 @@ export interface PropagatedCopyPlanInput {
   own?: ReadonlyMap<PropagatedObjectKey, PropagatedObjectRecord>;
   /** The objects that this cluster does not accept, with the reason. */
   unaccepted?: ReadonlyMap<PropagatedObjectKey, PropagatedCopyRejection>;
-  /** Returns the change that users made to a copy with this desired form, if any. */
+  /**
+   * Returns the change that users made to the `stored` copy, relative to its desired content `form`; undefined if there
+   * is none.
+   */
   edited: (key: PropagatedObjectKey, form: KubeObject, stored: KubeObject) => object | undefined;
   remembered: KeyedMemo<PropagatedCopyPlanResult>;
   /** Returns a short hash of a desired form. */
@@ -229,7 +232,10 @@ function unaccepted(
   return { share: { ...refused, ...share.share, applied: false } };
 }
 
-/** The placement, adjusted to keep the replicas that already run here but are not placed yet. */
+/**
+ * Returns the placement with this cluster's share raised to include replicas that already run here but that the
+ * placement does not list yet.
+ */
 function withKept(
   record: PropagatedObjectRecord,
   placement: ClusterPlacementRecord,

@@ -75,7 +75,7 @@ const CONTAINED = {
 };
 
 const CLUSTER_NAMES = 'kontiki:federation:clusters';
-/** The role for namespaces that have imported Services since an earlier release. */
+/** The role for namespaces that were already importing Services under an earlier release. */
 const IMPORTS = 'kontiki:federation:imports';
 
 const roleOf = (name: string, rules: PolicyRule[], labels?: Record<string, string>): KubeObject =>
@@ -205,8 +205,8 @@ async function ignoreExisting(created: Promise<unknown>): Promise<void> {
 }
 
 /**
- * The one-time setup of a federation's default access. It shares the namespaces in which other clusters have run
- * workloads since an earlier release, and `default` if this cluster has nothing in it. Returns these namespaces.
+ * Sets up a federation's default access, once. It shares the namespaces in which other clusters already ran workloads
+ * under an earlier release, and `default` if this cluster has nothing in it. Returns these namespaces.
  */
 export async function setUpDefaultFederationAccess(
   writer: LocalClusterWriter,

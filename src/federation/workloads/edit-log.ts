@@ -33,8 +33,9 @@ export interface CopyEditAuthorship {
 }
 
 /**
- * The key prefix of an edit's stamp, which names its author and id. The stamp is a null-valued key in the merge patch.
- * It removes a field that no object has, so clusters of earlier releases apply the edit as before and keep the stamp.
+ * The prefix of an edit's stamp: a null-valued key in the merge patch that names the edit's author and id. As a patch,
+ * the stamp removes a field that no object has, so clusters of earlier releases apply the edit normally and keep the
+ * stamp.
  */
 const STAMP = '$edit ';
 

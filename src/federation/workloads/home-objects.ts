@@ -52,7 +52,10 @@ export class FederatedObjectPublisher {
   /** The clusters that may read each selected Secret. */
   #readers: ReadonlyMap<PropagatedObjectKey, readonly string[]> = new Map();
 
-  /** The keys of the objects that used to be copies and are not propagated, joined into one string. */
+  /**
+   * The state of the warning about objects that were once copies and are not propagated. `keys` has their keys, joined
+   * into one string.
+   */
   #former = { keys: '', sinceMs: 0, isReported: false };
 
   constructor(context: FederationSyncContext) {
@@ -178,8 +181,8 @@ export class FederatedObjectPublisher {
   }
 
   /**
-   * Applies the edits of an object's copies to the original, and returns its record; undefined after a write conflict.
-   * An edit that is invalid for the original is invalid for its copies too.
+   * Applies the edits of an object's copies to the original, and returns the original's shared record; undefined after
+   * a write conflict. An edit that is invalid for the original is invalid for its copies too.
    */
   async #applyEdits(
     writer: LocalClusterWriter,

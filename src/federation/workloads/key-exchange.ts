@@ -1,5 +1,6 @@
 /**
- * Exchanges the keys of Secrets between clusters, for a cluster to which the record does not give the key directly.
+ * Exchanges the keys of Secrets between clusters. A cluster has to request a key if the Secret's shared record does not
+ * give it the key directly.
  *
  * A cluster releases a key only after checking the request against its own view of the shared state. The record must
  * carry the owner's valid signature, and the requester must be either a listed reader, or a listed standby cluster in
@@ -86,7 +87,8 @@ export class SecretKeyExchange {
     if (!(await isSigned(objectKey, stored))) return {};
     const { readers, standby } = stored.access;
     const takesOver = Object.hasOwn(standby, asker) && placement !== undefined && isPlacedInCluster(placement, from);
-    // A cluster listed as a reader may request the key too, because it has to while its leader runs an earlier release.
+    // A cluster listed as a reader may request the key too: while its leader runs an earlier release, that is its only
+    // way to get the key.
     if (!takesOver && !Object.hasOwn(readers, asker)) return {};
     const key = this.#ownKey(objectKey, stored);
     if (key !== undefined) return { key: key.bytes.toBase64() };

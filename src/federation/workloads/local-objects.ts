@@ -34,7 +34,7 @@ export class LocalObjectCache {
   readonly #informers = new Map<ApiVersionKind, Informer<KubeObject>>();
   readonly #policies = new StableValue<KubeObject[]>(sameItems);
   readonly #overrides = new StableValue<KubeObject[]>(sameItems);
-  /** Caches the objects that lacked apiVersion and kind when they were listed, with these fields added. */
+  /** Maps each object that was listed without `apiVersion` and `kind` to a copy that has these fields. */
   readonly #typed = new WeakMap<KubeObject, KubeObject>();
 
   /** `changed` is called after each change of an object that is watched. */

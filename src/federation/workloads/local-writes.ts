@@ -82,7 +82,8 @@ export async function performPropagatedCopyStep(
     } else {
       const here = step.here ?? null;
       const { status } = step.object as KubeObject & { status?: object };
-      // An object that has so far run only here has this cluster's own status, which is preserved.
+      // When an object is first propagated, its status describes only this cluster, so that status is saved in an
+      // annotation.
       const isFirst = annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] === undefined && status !== undefined;
       const own =
         here === null
@@ -238,8 +239,8 @@ export async function writeResourceBinding({ client, term }: LocalClusterWriter,
 }
 
 /**
- * Applies the edits of an object's copies to the original, and returns it. The patch was computed for exactly this
- * version of the object.
+ * Applies the edits of an object's copies to the original, and returns the updated original. The write is conditional
+ * on the resourceVersion, because the patch was computed for exactly this version.
  */
 export async function writeEditToOriginal(
   { client, term }: LocalClusterWriter,

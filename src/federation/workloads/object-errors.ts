@@ -57,8 +57,8 @@ export class PropagationErrors {
   }
 
   /**
-   * Whether an error affects only one object. Without a leader or a majority there is no point in trying the next
-   * object.
+   * Whether an error affects only one object. An error caused by a missing leader or majority affects all objects, so
+   * there is no point in trying the next one.
    */
   isOfOne(error: unknown): boolean {
     if (this.#isOver || !this.#isLeading()) return false;

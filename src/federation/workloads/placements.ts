@@ -109,7 +109,7 @@ export class ClusterPlacementPlanner {
   }
 }
 
-/** The distance between a StatefulSet's ordinal ranges in different clusters. */
+/** The size of the range of StatefulSet ordinals that each cluster gets. */
 const ORDINALS_EACH = 1000;
 
 export interface ClusterPlacementPlanInput {

@@ -54,9 +54,10 @@ export function hasDividedReplicas({ policy }: PropagatedObjectRecord): boolean 
 }
 
 /**
- * How many of its running replicas a cluster keeps. After a scale-up the placement lags behind for a while, and running
- * replicas that are not placed yet must not be removed in the meantime. Only the replica counts show whether it lags: a
- * placement may have been planned for an edit that was later reverted, which leaves the generation unchanged.
+ * Returns how many of its running replicas a cluster keeps. After a scale-up the placement lags behind for a while, and
+ * running replicas that are not placed yet must not be removed in the meantime. The lag is detected by comparing
+ * replica counts and not generations: the placement may have been planned for an edit that was later reverted, which
+ * leaves the generation unchanged.
  */
 export function replicasKeptInCluster(
   record: PropagatedObjectRecord,

@@ -97,7 +97,7 @@ export class PropagationSyncLoop {
   readonly #written = new Map<PropagatedObjectKey, string>();
   readonly #copyPlans = new KeyedMemo<PropagatedCopyPlanResult>();
   readonly #copies = new KeyedMemo<KubeObject | undefined>();
-  /** The share statuses that are known to equal their published record, each mapped to that record. */
+  /** Maps each computed copy status to the published record that it is known to equal. */
   readonly #reported = new WeakMap<CopyStatusRecord, CopyStatusRecord>();
   readonly #warnings: CopyWarningCollector;
   /** The Cluster objects as they were last written. */

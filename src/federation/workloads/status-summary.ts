@@ -67,8 +67,8 @@ function addresses(copies: CopyStatus[]): Status {
 }
 
 /**
- * Aggregates phases: the result is the first phase in `order` that any copy is in. A copy without a phase counts as
- * having the phase `silent`.
+ * Aggregates phases: the result is the first phase in `order` that any copy is in. The parameter `silent` is the phase
+ * assumed for a copy that reports none.
  */
 const phase =
   (order: string[], silent: string): Summary =>

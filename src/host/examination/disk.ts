@@ -9,7 +9,9 @@ const BLOCK_BYTES = 4096;
 /** The time limit for all test syncs, so a slow disk gets fewer of them. */
 const SYNCS_MS_MAX = 1500;
 const FILE = '.examination';
-/** The election timeout allows for four of the slowest syncs (src/consensus/replica/consensus/ticker.ts). */
+/**
+ * The election timeout must be at least this many times the slowest sync (src/consensus/replica/consensus/ticker.ts).
+ */
 const SYNCS_IN_ELECTION = 4;
 /**
  * The longest election timeout that is recommended. Nobody wants to wait longer for a new leader, so a disk that needs

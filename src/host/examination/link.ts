@@ -13,8 +13,8 @@ const INTERVAL_S = 0.025;
 /** The number of lost packets that is tolerated, since one may be lost by chance. */
 const LOST_MAX = 1;
 /**
- * The longest acceptable round-trip time. The election timeout of 300 ms allows for ten round trips of 30 ms; beyond
- * this limit the timeout has to be much longer.
+ * The longest acceptable round-trip time. The election timeout of 300 ms is ten round trips of 30 ms; a link slower
+ * than this limit needs a much longer election timeout.
  */
 const ROUND_TRIP_MS_MAX = 100;
 

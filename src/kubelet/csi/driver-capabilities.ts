@@ -11,7 +11,7 @@ export interface CsiNodeDriverClient {
   readonly plugin: PluginInfo;
   readonly stages: boolean;
   readonly expands: boolean;
-  /** True if the driver distinguishes a volume for a single Pod from one for all Pods of a node. */
+  /** True if the driver distinguishes single-Pod access (ReadWriteOncePod) from access by all Pods of a node. */
   readonly supportsSinglePod: boolean;
   /** True if the driver applies fsGroup at mount time, so that the kubelet need not change the group of every file. */
   readonly takesGroup: boolean;

@@ -40,7 +40,10 @@ export interface CsiVolumes {
    * earlier process, so an existing mount is left as it is.
    */
   publish(volume: CsiVolume, options: { isRunning: boolean }): Promise<string>;
-  /** True if `publish` has returned this path, and a file system must be mounted there. Some drivers only fill a folder. */
+  /**
+   * True if `publish` has returned this path and a file system must be mounted there. False for drivers that only write
+   * files into a folder and mount nothing.
+   */
   isWatched(hostPath: string): boolean;
   /** The identity of the file system that is mounted at the path now; undefined if there is none. */
   mountedAt(hostPath: string): string | undefined;
@@ -111,7 +114,7 @@ export function createCsiVolumes(options: {
   async function confirm(hostPath: string): Promise<string> {
     const note = published.get(hostPath);
     // The replicated volume driver is pinged first, because its file systems still look mounted after its process has
-    // died. A process that responds has unmounted the stale ones.
+    // died. If a driver process responds, it has already unmounted such stale file systems.
     if (note?.driver === REPLICATED_VOLUME_DRIVER)
       await drivers.driver(REPLICATED_VOLUME_DRIVER).call('csi.v1.Node/NodeGetInfo', {}, CSI_LIVENESS_TIMEOUT_MS);
     const fileSystem = note && fileSystemOf(note);

@@ -190,7 +190,7 @@ async function removeImages(
   let now = await measure();
   for (let removed = 0; needsImageCleanup(now, removed === 0 ? 'high' : 'low') && removed < IMAGES_MAX; removed += 1) {
     const image = await runtime.removeUnusedImage().catch((error: unknown) => {
-      // This also fails on a disk that cannot be written to, and the node then has to evict Pods.
+      // Removing an image can fail, for example on a disk that cannot be written to. The node then has to evict Pods.
       log.warn('an image that no container uses cannot be removed', { error: errorMessageOf(error) }, IMAGE_STAYS);
       return undefined;
     });

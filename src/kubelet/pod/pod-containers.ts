@@ -138,7 +138,8 @@ export class PodContainers {
         tracked.timer = this.#kubelet.clock.after(intent.delayMs, () =>
           this.#pod.send(tracked, { type: 'TIMER.backoff' }),
         );
-        // A container that could not even start keeps its own failure message instead.
+        // Set Kubernetes' back-off message, except for a container that failed to start, which keeps its own failure
+        // message.
         if (tracked.state.value === 'backoff' && intent.delayMs > 0 && tracked.state.context.reason === '') {
           const { name = '', namespace = '' } = this.#pod.pod.metadata;
           const message = `back-off ${formatGoDuration(intent.delayMs)} restarting failed container=${tracked.spec.name} pod=${name}_${namespace}(${this.#pod.uid})`;
@@ -179,7 +180,8 @@ export class PodContainers {
         tracked.state.context.reason.startsWith('ErrImage') || tracked.state.context.reason === 'ImagePullBackOff',
       dismissed,
       event: (type, reason, message) => this.#pod.reports.event(type, reason, message, tracked),
-      // The previous attempt is superseded only if a newer attempt has exited, which is not the case in a new sandbox.
+      // The previous attempt's container may be removed only if a newer attempt has exited, which is not the case in a
+      // new sandbox.
       superseded: tracked.current?.state === 'exited' ? tracked.previous : undefined,
       replaced: tracked.current,
       leftover: tracked.leftover,

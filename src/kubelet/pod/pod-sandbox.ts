@@ -38,8 +38,8 @@ const VOLUME_REFRESH_MS = 20_000;
 /** If the engine fails to stop a sandbox, the stop is retried at this interval, not on every check. */
 const RETIRE_RETRY_MS = 10_000;
 /**
- * The retry interval for connecting an adopted Pod. A program that an earlier process of this node started may be
- * waiting for its network, for ten minutes at most.
+ * The retry interval for connecting the network of an adopted Pod. A container that an earlier process of this node
+ * started may still be waiting for its network, which it does for ten minutes at most.
  */
 const CONNECT_RETRY_MS = 1000;
 const CONNECT_MS_MAX = 600_000;
@@ -122,7 +122,8 @@ export class PodSandbox {
   async adopt(): Promise<void> {
     const { addresses, log } = this.#kubelet;
     if (this.#state?.ip !== undefined) addresses.adopt(this.#pod.uid, this.#state.ip);
-    // Each step runs even if the others fail, since the network needs no API, and volumes are retried.
+    // Each step runs even if the others fail: the network can be connected without the API, and failed volume mounts
+    // are retried later.
     for (const part of [
       () => this.#makeFolder(),
       () => this.#mountEach({ anew: true, isRunning: true }),
@@ -150,8 +151,8 @@ export class PodSandbox {
   }
 
   /**
-   * Mounts the volumes, and returns a message for each that failed. With `anew`, the sources are reread and always
-   * written; otherwise the local state is used.
+   * Mounts the volumes, and returns a message for each that failed. With `anew`, their sources (such as ConfigMaps and
+   * Secrets) are reread from the API and the files are always rewritten; otherwise this node's local state is used.
    */
   async #mount({ anew, isRunning = false }: { anew: boolean; isRunning?: boolean }): Promise<string[]> {
     const side = this.#pod;

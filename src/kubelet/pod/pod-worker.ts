@@ -160,7 +160,10 @@ export class PodWorker implements PodWorkerContext {
     this.#deadline.check();
   }
 
-  /** Terminates the Pod if another client has set a final phase, because the Pod may have been replaced since. */
+  /**
+   * Terminates the Pod if another API client has set its phase to Succeeded or Failed, because a controller may already
+   * have replaced the Pod.
+   */
   #heedPhase(): void {
     if (isPodTerminal(this.#pod) && !this.isOver && !this.isEnding) this.dispatch({ type: 'EXPIRED' });
   }

@@ -32,8 +32,8 @@ export interface ContainerProbes {
 /** The timeout of the check whether the engine responds at all. */
 const ENGINE_MS = 2000;
 /**
- * The first retry delays for a container that has not been ready yet. Its first probe comes before most programs
- * listen, so it is repeated early instead of after a full period, as in Kubernetes.
+ * The first retry delays of the readiness probe for a container that has not been ready yet. The first probe comes
+ * before most programs listen, so it is repeated early. Kubernetes waits a full period.
  */
 const EARLY_RETRIES_MS = [1000, 2000, 4000];
 

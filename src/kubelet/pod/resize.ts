@@ -66,7 +66,7 @@ export class PodResize {
     if (state.value !== 'running' || current?.state !== 'running' || applied === undefined) return;
     if (this.#applying.has(current.id)) return;
     if (isSemanticallyEqual(RESOURCES, applied, allocated)) {
-      // The resize was reverted, or applies only to the next attempt.
+      // Nothing is left to apply: the resize was reverted, or takes effect only when the container restarts.
       if (this.#errors.delete(spec.name)) this.#pod.report();
       return;
     }
@@ -95,7 +95,8 @@ export class PodResize {
         if (tracked.current?.id === current.id) tracked.applied = allocated;
         this.#pod.reports.event('Normal', 'ResizeCompleted', `Resized container ${spec.name}`, tracked);
       } catch (error) {
-        // The next check retries the resize, since the memory that it would take away may be in use only briefly.
+        // The next check retries the resize, because a lower memory limit may fail only while the container briefly
+        // uses more memory.
         this.#errors.set(spec.name, errorMessageOf(error));
       } finally {
         this.#applying.delete(current.id);

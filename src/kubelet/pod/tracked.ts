@@ -100,7 +100,7 @@ export function trackContainer(spec: Container, role: ContainerRole, from: Conta
     // a later check.
     .map((state) => (state.state === 'unknown' ? { ...state, state: 'running' as const } : state))
     .toSorted((a, b) => b.createdAtMs - a.createdAtMs || b.attempt - a.attempt);
-  // An ephemeral container runs only once, in whichever sandbox.
+  // An ephemeral container runs only once, so it is looked up in all of the Pod's sandboxes.
   const found = isEphemeral ? own[0] : own.find((state) => state.sandboxId === from.sandboxId);
   const stored = [
     ...(pod.status?.containerStatuses ?? []),
@@ -112,8 +112,9 @@ export function trackContainer(spec: Container, role: ContainerRole, from: Conta
   const isForGood = isEphemeral || isPodTerminal(pod);
   const restartPolicy = isForGood ? 'Never' : policyOf(pod, spec, { isInit, isSidecar });
   const { rules } = isForGood ? {} : rulesOf(spec);
-  // `docker container prune` removes exited containers, but the API status still shows that they ran. Init containers
-  // may belong to an earlier sandbox, and run again in a new one.
+  // A container that the engine no longer has (as after `docker container prune`) is reconstructed from the API status,
+  // which still shows that it ran. Init containers are an exception, because their status may belong to an earlier
+  // sandbox and they run again in a new one.
   const mayRunAgain = !isPodTerminal(pod) && pod.metadata.deletionTimestamp === undefined;
   const isForgotten = found !== undefined || (isInit && mayRunAgain && (isSidecar || !isPassed(spec, from)));
   const remembered = isForgotten ? undefined : rememberedOf(stored, from.sandboxId);

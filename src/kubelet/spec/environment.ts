@@ -35,8 +35,8 @@ export function decodeBase64(data: string): Uint8Array {
 type Value = string | { binarySource: string };
 
 /**
- * Decodes a value as strict UTF-8, which engines require. Every byte is preserved, including a byte order mark;
- * otherwise the container does not start.
+ * Decodes a value as strict UTF-8, which engines require, keeping any byte order mark. For invalid UTF-8 it returns the
+ * name of the value's source, and the container does not start.
  */
 function valueOf(bytes: Uint8Array, source: string): Value {
   try {

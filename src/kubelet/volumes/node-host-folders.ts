@@ -91,8 +91,8 @@ export function createNodeHostFolders(options: {
       for (const mount of mounts) {
         const source = plain(`${mount.hostPath}/${mount.subPath ?? ''}`);
         const covers = await coversOf(mount, source === '/' ? '' : source, taken);
-        // If the overlay is impossible, the logs folder is replaced instead: for a log collector, only its node's logs
-        // are more useful than only the machine's.
+        // If this node's folders cannot be mounted over the machine's logs folder, the node's own logs folder is
+        // mounted instead, because a log collector needs its node's logs more than the machine's.
         const isReplaced = covers === undefined && source === LOGS;
         all.push(isReplaced ? { ...mount, hostPath: pathOf(`${LOGS}/pods`).replace(/\/pods$/, '') } : mount);
         all.push(...(covers ?? []));

@@ -28,7 +28,7 @@ export type { ControllerFinding, ControllerVerdict } from './verdict.ts';
 
 /**
  * The number of fault-free runs against which the first difference is checked before it is reported, when runs are
- * cheap. A random choice, such as a Pod's node, can happen to be the same in only a few runs.
+ * cheap. With only a few runs, a random choice such as a Pod's node can happen to be the same in all of them.
  */
 const REFERENCES_BEFORE_A_FINDING = 12;
 /**

@@ -207,7 +207,8 @@ export class ControllerFaultInjector {
       // never overlap.
       if (kind === 'leader-change' || !this.#setup.isDeterministic) await this.#setup.calm();
       goesOn.resolve();
-      // A write whose connection has broken meanwhile never arrives.
+      // The wait also ends when the cluster is quiet, because the write never arrives if its connection has broken
+      // meanwhile.
       const calm = this.#setup.calm();
       await (kind === 'leader-change' ? Promise.race([arrived.promise, calm]) : calm);
       await this.#kill(old);

@@ -60,7 +60,10 @@ function placeCases({ variant, verdict }: JunitSuite): Case[] {
   ];
 }
 
-/** Reports show skipped cases as harmless, so an experiment that was not judged needs an error. */
+/**
+ * Builds the test case for the verdict. An inconclusive experiment is reported as an error, because report viewers show
+ * skipped cases as harmless.
+ */
 function verdictCase({ variant, verdict }: JunitSuite, unjudgedMax: number): Case {
   const outcome = decideControllerOutcome(variant, verdict, unjudgedMax);
   if (outcome === 'passed') return { name: 'verdict' };

@@ -27,7 +27,7 @@ export class ObservedCluster implements WatchedCluster<ObservedObject> {
   /** The time of the last change to an object. Writes that change only timestamps are ignored. */
   changedAtMs: number;
   lastChanged: ObservedObject | undefined;
-  /** The longest interval without a change that was followed by a change, within `measuringPauses`. */
+  /** The longest interval between two changes, measured only during `measuringPauses`. */
   longestPauseMs = 0;
   #measuresSinceMs = Infinity;
   readonly #texts = new Map<string, string>();

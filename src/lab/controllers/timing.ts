@@ -6,15 +6,17 @@
 import type { ControllerLabTarget } from './stage.ts';
 
 /**
- * The minimum pause between two writes that a fault-free run on real processes tolerates, since it has no reference run
- * to compare with.
+ * A fault-free run on real processes waits at least this long for the controller's next write, since it has no
+ * reference run that shows when a step is complete.
  */
 const PAUSE_MS_MIN = 2000;
 /** The virtual time after which a simulated controller is assumed to have reacted. */
 const SIMULATED_CALM_MS = 1000;
 /** The safety factor on measured wait times, since another run may be slower than the measured run. */
 const MARGIN = 1.5;
-/** The longest pause that the first run notices. Ten seconds is a common delay of a requeue. */
+/**
+ * The longest pause of a controller that the first, long-wait run can detect. Ten seconds is a common requeue delay.
+ */
 const PATIENT_QUIET_MS = { real: 12_000, simulated: 45_000 };
 /** The longest delay of a retry that is noticed on real processes. kopf repeats a failed handler after a minute. */
 const PATIENT_RETRY_MS = 75_000;

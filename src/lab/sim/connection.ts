@@ -147,8 +147,8 @@ class Pipe {
     if (forMs === undefined) return;
     const { world } = this.#fabric;
     this.#timeout ??= world.after(forMs, () => {
-      // The connection is dropped, because a host that restarted after a power cut no longer has it. Otherwise the
-      // sender's timeout closes it.
+      // The send timeout drops the waiting items and resets the connection. This also ends a connection to a host that
+      // lost power, which no longer has the connection after its restart.
       this.drop();
       this.#reset();
     });

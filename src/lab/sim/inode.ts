@@ -192,7 +192,10 @@ export class PagedBytes {
     }
   }
 
-  /** Whole pages are copied too, because reusing the caller's buffers made no measurable difference. */
+  /**
+   * Copies bytes into a page. Even a whole page is copied, because keeping the caller's buffer instead is not
+   * measurably faster.
+   */
   #writePage(page: number, from: number, part: Uint8Array): void {
     let held = this.#pages.get(page);
     if (held === undefined && isZero(part)) return;

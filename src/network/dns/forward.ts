@@ -142,8 +142,9 @@ export function createDnsForwarder(options: {
     },
     isEcho(spokenName) {
       if (!spoken.has(spokenName) || spokenName.replaceAll(/[^a-z]/gi, '').length < TELLING_LETTERS) return false;
-      // An all-lower-case name does not prove a forwarding loop: the randomized case may happen to be all lower case,
-      // which is how other clients write names, and their A and AAAA queries arrive together.
+      // An all-lower-case name does not prove a forwarding loop. The randomized case may happen to be all lower case,
+      // and another client's query for the same name, such as the AAAA query sent with an A query, would then look like
+      // our own.
       if (spokenName === spokenName.toLowerCase()) return false;
       const nowMs = clock.monotonicMs();
       const servers = upstreams().servers.map(nameOf).join(', ');
@@ -221,10 +222,7 @@ interface Memory {
   triesPlain: boolean;
 }
 
-/**
- * Sends one question to one resolver. Some resolvers do not support EDNS (RFC 6891) and answer such a question with an
- * error or drop it. They are queried again without EDNS, and that is remembered.
- */
+/** Formats a resolver's address, omitting the default port. */
 const nameOf = ({ host, port }: DatagramTarget): string => (port === 53 ? host : `${host}:${port}`);
 const codeOf = (message: Uint8Array): number => (message[3] ?? 0) & 15;
 const isCut = (message: Uint8Array): boolean => ((message[2] ?? 0) & 2) !== 0;
@@ -235,7 +233,11 @@ interface Way {
   edns: { dnssec: boolean } | undefined;
 }
 
-/** Creates a resolver client. `spoken` collects the names in flight, in the letter case with which they were sent. */
+/**
+ * Creates a resolver client, which sends one question to one resolver. Some resolvers do not support EDNS (RFC 6891)
+ * and answer such a question with an error or drop it. They are queried again without EDNS, and that is remembered.
+ * `spoken` collects the names in flight, in the letter case with which they were sent.
+ */
 function createResolver(options: {
   datagrams: Datagrams;
   clock: Clock;

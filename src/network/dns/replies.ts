@@ -58,7 +58,7 @@ export function createDnsReplyCache(bytesMax = BYTES_MAX): Replies {
   };
 }
 
-/** Copies the parts into one buffer, because a buffer for each would cost more memory than most parts are long. */
+/** Copies the parts into one buffer, because most parts are smaller than the overhead of a separate buffer. */
 function inOnePiece(parts: readonly Uint8Array[]): Uint8Array[] {
   const memory = new ArrayBuffer(parts.reduce((sum, { length }) => sum + length, 0));
   let end = 0;

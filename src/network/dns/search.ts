@@ -47,8 +47,8 @@ export async function resolveViaSearchList(
   const lower = question.name.toLowerCase();
   if (first === undefined || !lower.endsWith(`.${first}`)) return undefined;
   const sought = lower.slice(0, -first.length - 1);
-  // The name belongs to an endpoint that is not ready. The client is waiting for that endpoint and does not mean an
-  // external name.
+  // If the name ends in the name of an existing Service, it belongs to an endpoint that is not ready. The client is
+  // waiting for that endpoint and does not mean an external name.
   if (view.service(first.split('.')[0] ?? '', sought.split('.').at(-1) ?? '') !== undefined) return undefined;
   // With the search domain `.`, which systemd writes, the name is looked up unchanged.
   const names = [...others.map((domain) => `${sought}.${domain.toLowerCase()}`.replace(/\.+$/, '')), sought];

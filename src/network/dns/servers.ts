@@ -26,7 +26,7 @@ export interface DnsConfig {
 export const STANDARD_DNS_PORT = 53;
 /** The offset added to a privileged port that cannot be opened: 53 becomes 10053, as in the userspace proxy. */
 const HIGH_PORT_OFFSET = 10_000;
-/** How long an address is left to another cluster after that cluster's last answer. */
+/** How long this node avoids an address after another cluster's DNS server last answered there. */
 const LEFT_MS = 10 * 60_000;
 
 export interface NodeDnsServers {

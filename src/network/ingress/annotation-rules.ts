@@ -20,8 +20,8 @@ export interface NginxAnnotationRule {
   /** A description of a valid value, for the error message. */
   want?: string;
   /**
-   * If set, an invalid value makes the path reject all requests, because the default would let more requests pass than
-   * its owner wants.
+   * If set, an invalid value makes the path reject all requests, because falling back to the default would admit more
+   * requests than the Ingress's author intended.
    */
   isGuard?: true;
 }

@@ -53,7 +53,7 @@ export function secretKeysOfIngress({ metadata, spec }: Ingress): string[] {
   return names.flatMap((name) => (name ? [`${metadata.namespace}/${name}`] : []));
 }
 
-/** Annotations that other files read, in addition to those in `NGINX_ANNOTATION_RULES`. */
+/** The supported annotations that are read in other source files and are not listed in `NGINX_ANNOTATION_RULES`. */
 const ELSEWHERE = /^(?:rewrite-target|backend-protocol|preserve-trailing-slash|default-backend)$/;
 /** Annotations that tune nginx's internals. This proxy gives the same result without them. */
 const NEEDLESS =

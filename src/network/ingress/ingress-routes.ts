@@ -211,7 +211,7 @@ export function translateIngress(ingress: Ingress, facts: IngressReferences): Tr
 const isOpen = (pool: BackendPool | undefined): boolean =>
   pool !== undefined && (pool.endpoints.length > 0 || pool.external !== undefined);
 
-/** The pool of the annotation `default-backend`, at the first port of its Service. */
+/** Returns the pool for the Service that the `default-backend` annotation names, using that Service's first port. */
 function spareOf(
   name: string | undefined,
   namespace: string,

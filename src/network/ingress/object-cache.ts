@@ -105,8 +105,8 @@ export function createIngressObjectCache(options: {
   /** The Ingresses with a Secret that could not be decrypted, which is read again next time. */
   const unread = new Set<string>();
   /**
-   * Reports for the Ingresses that no controller serves, and null for those of other controllers, until `advance`
-   * returns them.
+   * The reports that the next `advance` returns for Ingresses that this controller does not serve: a problem report if
+   * no controller serves the Ingress, or null if another controller does.
    */
   const strays = new Map<string, IngressProblemReport | null>();
   /** The number of challenges that each open order has in the table. */

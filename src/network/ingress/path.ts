@@ -70,8 +70,8 @@ export function applyUrlPathRewrite(path: string, change: UrlPathRewrite): strin
   const rest =
     restBehind(path, from) ??
     restBehind(urlPathInterpretations(path)?.[0] ?? '', normalizeIngressRulePath(from), encodeDecodedPath);
-  // The route matched this prefix, so the request's path must spell the prefix differently. It cannot be split, and is
-  // left unchanged.
+  // The route matched, but the request spells the prefix in a way that cannot be split off, so the path is left
+  // unchanged.
   if (rest === undefined) return path;
   const made = value.replace(/\/+$/, '') + rest;
   return made.startsWith('/') ? made : `/${made}`;

@@ -61,9 +61,8 @@ export class CorruptionFaults {
       heal();
       // No new fault may begin once the run has started healing all faults.
       if (!this.#isRunning()) return;
-      // The disk is not corrupted if the node has crashed meanwhile, which may leave a batch whose sync is not
-      // recorded. Nor is it while the node is still reading its disk after earlier damage, which only its marker files
-      // record.
+      // The disk is not corrupted in two cases. The node may have crashed meanwhile, which can leave a batch whose sync
+      // is not recorded. Or it may still be reading its disk after earlier damage, which only its marker files record.
       if (life === undefined || node?.process?.replica === undefined || node.incarnations !== life) return;
       group.crash(victim, (amount >> 5) % 2 === 0 ? 'power' : 'process');
       const wasDelayed = (this.#delayedUntilMs.get(victim) ?? 0) > sinceMs;
@@ -85,7 +84,7 @@ export class CorruptionFaults {
     const near = amount < 0 || amount % 2 === 0;
     const file = names.file((near ? newest : paths[(amount >> 1) % Math.max(1, paths.length)]) ?? '');
     if (file === undefined || file.size === 0) return;
-    // Most bytes of a log are zeros after its end, so damage near the front has more effect.
+    // Most of a log file is zeros after the last record, so damage near the start of the file has more effect.
     const reach = near ? writtenBytes(file) : amount % 3 === 0 ? file.size : Math.min(file.size, rotReachBytes);
     if (amount < 0) file.flipBit(Math.max(0, reach + amount), -amount % 8);
     else if (damage === 'bit-flip') file.flipBit(amount % reach, amount % 8);

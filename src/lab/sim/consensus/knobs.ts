@@ -126,7 +126,7 @@ const hostileOnly: readonly InjectedFaultKind[] = [
   'flapping',
   'old-program',
 ];
-/** The kinds of fault that were added later, whose probabilities are drawn separately. */
+/** The kinds of fault whose probabilities are drawn separately, so that older seeds still give the same runs. */
 const drawnApart: readonly InjectedFaultKind[] = [
   'rot-memory',
   'misdirected',
@@ -169,7 +169,9 @@ interface Flaws {
   forgets: boolean;
   /** True if one node's disk acknowledges syncs without performing them. */
   lies: boolean;
-  /** True if one of two replicas gets a wrong value, with no way to tell which. */
+  /**
+   * True if the memory of one of only two replicas gets corrupted, so that no majority shows which replica is right.
+   */
   errs: boolean;
   /** True if a client writes so fast that its session has forgotten delayed requests when they arrive. */
   hurries: boolean;

@@ -116,7 +116,7 @@ export class SimPeerNetwork {
   arriving: ((delivery: PeerMessageDelivery) => void) | undefined;
   readonly world: SimWorld;
   readonly prng: Prng;
-  /** A separate random stream for the kinds of network failure that were added later. */
+  /** A separate random stream for the newer kinds of network failure, so that older seeds still give the same runs. */
   readonly latecomers: Prng;
   readonly #trace: EventTraceHash;
   /** Every node that has ever been in the run, keyed by name. */

@@ -160,7 +160,9 @@ export class RaftGuaranteeChecks {
     };
   }
 
-  /** Checks that a member with a damaged disk considers entries committed only when an append confirms them. */
+  /**
+   * Checks that a member with a damaged disk advances its commit index only on an append message, never on a heartbeat.
+   */
   #watchRepair(raft: Raft): void {
     const receive = raft.receive.bind(raft);
     raft.receive = (from: NodeId, message: RaftMessage) => {
@@ -174,8 +176,9 @@ export class RaftGuaranteeChecks {
   }
 
   /**
-   * Checks that a member grants its vote to an equally long log when it is free to (Raft §5.2, §5.4.1), and that with
-   * read leases no member votes too early.
+   * Checks that a member grants its vote to a candidate whose log is as up to date as its own, unless a rule forbids
+   * that (Raft §5.2, §5.4.1). With read leases, it also checks that no member votes while a leader's lease may still be
+   * valid.
    */
   #watchVotes(raft: Raft, clock: SimNodeClock): void {
     const { readMode, electionTimeoutTicks } = raft.config;

@@ -30,8 +30,9 @@ export function findRaftRuleViolations(raft: Raft, before: PreviousRaftState | u
     found.push(`${id} goes by the configuration of entry ${configurationIndex}, and its log ends at ${log.lastIndex}`);
   else if (configurationIndex >= log.firstIndex && log.entryAt(configurationIndex)?.type !== 'configuration')
     found.push(`${id} goes by the configuration of entry ${configurationIndex}, which is none`);
-  // A candidate whose entries were replaced by those of a voter begins a new term (docs/developers/raft-traps.md). The
-  // message that carries the entries may also announce a new term, in which the member campaigns immediately.
+  // Checks that a pre-vote does not raise the term. Two cases are exempt: a candidate whose entries were replaced by a
+  // voter's begins a new term (docs/developers/raft-traps.md), and the message that carries the entries may announce a
+  // new term, in which the member campaigns immediately.
   const asks = role === 'preCandidate' && before?.role !== 'preCandidate' && log.lastTerm === before?.lastTerm;
   if (asks && currentTerm > before.term && currentTerm > toldTerm)
     found.push(`${id} raised its term from ${before.term} to ${currentTerm} only to ask whether it could win`);
@@ -185,7 +186,8 @@ export class VoteRuleChecks {
     // stayed in charge and appended the later entries.
     if (leader.role === 'leader' && leader.transferee === undefined) return undefined;
     const { lastIndex } = leader.log;
-    // A damaged member does not campaign, and the leader cannot know of the damage before that member reports it.
+    // A transfer to a damaged member that had acknowledged every entry is no violation: the member does not campaign,
+    // and the leader cannot know of the damage before the member reports it.
     const acknowledged = this.#acknowledged.get(`${from} ${to}`);
     if (heir.impaired && acknowledged?.term === raftMessage.term && acknowledged.index >= lastIndex) return undefined;
     if (

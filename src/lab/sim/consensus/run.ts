@@ -309,9 +309,9 @@ function drawCore(group: SimRaftGroup): NodeId[] {
 
 /**
  * Picks the hub, the only member to which the other healed members stay linked. This applies to half of the runs with
- * the Raft rule `completes`. A majority that is connected through one member must make progress too, even if that
- * member has missed entries. The hub must not lack more entries than the others still have in their logs, because then
- * only a leader could help it.
+ * the Raft rule `completes`, under which voters send a candidate its missing entries. A majority that is connected
+ * through one member must make progress too, even if that member has missed entries. The other members must still have
+ * all the entries that the hub lacks, because otherwise only a leader could bring it up to date.
  */
 function drawHub(group: SimRaftGroup, core: readonly NodeId[]): NodeId | undefined {
   const { knobs } = group;

@@ -269,7 +269,7 @@ class Workload implements RaftGroupWorkload {
     );
   }
 
-  // ── the bank: money moves, its sum does not ─────────────────────────────────────────────────
+  // ── bank transfers: the total balance must stay constant ────────────────────────────────────
 
   #openBank(client: RaftGroupClient): void {
     if (!this.#running) return;
@@ -336,7 +336,7 @@ class Workload implements RaftGroupWorkload {
     });
   }
 
-  // ── judgement ───────────────────────────────────────────────────────────────────────────────
+  // ── history checks ──────────────────────────────────────────────────────────────────────────
 
   judge(): void {
     const group = this.#group;

@@ -390,8 +390,8 @@ class Journal {
     const size = await journal.#file.size();
     const bytes = await journal.#file.read(0, size);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    // Any records that follow a lost record were written by an earlier process, and have lower numbers than the record
-    // that overwrote the lost record.
+    // Reading stops at the first record number that does not increase. Such a record is stale: an earlier process wrote
+    // it after a record that was lost and has since been overwritten.
     for (let at = 0, last = 0; at + RECORD_BYTES <= bytes.length; at += RECORD_BYTES) {
       const number = view.getUint32(at);
       if (number <= last || number > records.length || view.getUint32(at + 4) !== ~number >>> 0) break;
@@ -450,7 +450,7 @@ class Journal {
   }
 }
 
-// ── what others see ─────────────────────────────────────────────────────────────────────────────
+// ── the member as the simulator sees it ─────────────────────────────────────────────────────────
 
 /** Presents the member with the fields of a Raft core that faults, phases and traces expect. */
 function seenAsRaft(host: Pick<CoreHost, 'slot' | 'leader' | 'shown'>, { self, members }: ConsensusCoreHostOptions) {

@@ -13,8 +13,8 @@ import type { RaftGroupProcess } from '../consensus/group-state.ts';
 import type { SimRaftGroup } from '../consensus/group.ts';
 
 /**
- * The base threshold for recording a period without responses. The full threshold adds `LONG_TRIPS` one-way delays and
- * syncs.
+ * A period without responses is recorded only if it is longer than this time plus `LONG_TRIPS` one-way network delays
+ * and disk syncs.
  */
 const LONG_MS = 50;
 const LONG_TRIPS = 10;

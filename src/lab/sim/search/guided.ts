@@ -17,7 +17,9 @@ const PATHS_MAX = 4;
 /** The tournament size of the guided search: it continues from the best of this many randomly picked situations. */
 const TOURNAMENT = 30;
 
-/** How often the processor time is checked per setup. Reading it costs as much as several steps of a fast world. */
+/**
+ * How many times the processor time is checked per setup. Each check costs as much as several steps of a fast world.
+ */
 const POLLS_PER_SETUP = 100;
 
 interface Cell<Step> {

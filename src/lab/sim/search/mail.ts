@@ -85,7 +85,7 @@ export class RandomWalkNetworkConditions {
   readonly awake: NodeId[];
   /** The probability that a message is delivered again. */
   readonly repeats: number;
-  /** The size of the window at one end of the queue from which the next message is usually drawn. */
+  /** The next message is usually drawn from this many messages at one end of the queue. */
   readonly reach: number;
   readonly isNewestFirst: boolean;
   /** The message types that are held back on every link. */

@@ -23,8 +23,8 @@ export interface ReplicaSimSetup {
 }
 
 /**
- * The disk corruption faults. Faults of other broken components are recognized instead by a weight above
- * `COMMON_WEIGHT_MAX`.
+ * The disk corruption faults. They are listed by name, whereas the faults of other broken components are recognized by
+ * a weight above `COMMON_WEIGHT_MAX`.
  */
 const OF_ROT: readonly string[] = ['bit-flip', 'misdirected'] satisfies InjectedFaultKind[];
 const COMMON_WEIGHT_MAX = 4;

@@ -26,7 +26,10 @@ const SLOW_MS_MAX = 400;
 /** The time within which all requested workloads must run, at the start and after each fault. */
 const WHOLE_MS = 30_000;
 const POLL_MS = 100;
-/** The time allowed for a planted bug to be detected. If it is not, the final check must detect it. */
+/**
+ * The time allowed for the per-event checks to detect a planted bug. A bug that they miss must be detected by the final
+ * check.
+ */
 const SHOWN_MS = 3000;
 /**
  * The time allowed for a takeover. It is longer than failure detection plus the election after which the other clusters

@@ -30,8 +30,9 @@ const FEDERATION_PATH = '/cluster/v1/federation';
 const WITNESS = 'witness';
 const WITNESS_HOST = '10.255.0.1';
 /**
- * The second byte of the first cluster's Pod addresses. Real clusters may use the same ranges, but here all sites share
- * one network, in which nodes also listen on such an address.
+ * The second byte of the first cluster's Pod range; each further cluster gets the next number. Real clusters may use
+ * identical ranges, but here all sites share one network, in which each node also listens on an address of its Pod
+ * range.
  */
 const PODS_FROM = 192;
 /** How long an operator waits for a response. */

@@ -62,7 +62,10 @@ export class VolumeHistoryChecker {
     return [...this.#owed].some((value) => !others.some((stored) => this.#has(stored, value)));
   }
 
-  /** Records that the operator has discarded the writes that this copy has beyond the history in use. */
+  /**
+   * Records that the operator has discarded this copy, so that its writes that are not part of the history in use may
+   * be lost.
+   */
   discarded(stored: SimVolumeCopyFolder): void {
     const used = new Set(this.#inUse.values());
     for (const value of this.#owed) if (!used.has(value) && this.#has(stored, value)) this.#owed.delete(value);

@@ -20,8 +20,8 @@ export interface CertificateRequester {
   hosts: readonly string[];
   entries: readonly CertificateRequestEntry[];
   /**
-   * What the object must add, for the message shown when it requests a certificate but names no Secret and hosts for
-   * it.
+   * The configuration that the object must add. It appears in the message for an object that requests a certificate
+   * without naming a Secret and hosts.
    */
   needs: string;
 }

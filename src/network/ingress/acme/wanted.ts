@@ -76,7 +76,10 @@ function problemOf(
   return owner && `: ${foreign} belongs to an older ${owner.kind} of namespace ${owner.metadata.namespace}`;
 }
 
-/** Maps each of the names to the oldest object that uses it: no other namespace may get a certificate, with its key, for that name. */
+/**
+ * Maps each host name to the oldest object that uses it. Only that object's namespace may get a certificate and private
+ * key for the name.
+ */
 function ownersOf(
   askers: readonly CertificateRequester[],
   names: ReadonlySet<string>,

@@ -119,7 +119,8 @@ export function createGatewayBackendPools(
       const message = `Service ${name} has appProtocol ${port.appProtocol}, which needs a BackendTLSPolicy for it`;
       return { reason: 'UnsupportedProtocol', message };
     }
-    // The status of the policy reports its problem. The reference itself is valid, but its requests are refused.
+    // With an invalid BackendTLSPolicy the reference is still valid, but its requests are refused. The policy's own
+    // status reports the problem.
     if (policy.trust === undefined) return { id: '', pool: { ...base, protocol, endpoints: [] } };
     const secured = protocol === 'h2c' || protocol === 'h2' ? 'h2' : 'https';
     return {

@@ -216,7 +216,8 @@ export function createGatewayController(options: {
         }),
         nodes.onChange((_, { metadata }, before) => {
           keeper.reconcile();
-          // If no node has a port open, its listeners' status gives the reason.
+          // The table is rebuilt when a node's open ports change, because a listener's status reports a port that no
+          // node could open.
           if (
             metadata.annotations?.[GATEWAY_PORTS_ANNOTATION] !==
             before?.metadata.annotations?.[GATEWAY_PORTS_ANNOTATION]

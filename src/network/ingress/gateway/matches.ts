@@ -44,7 +44,7 @@ export function rankGrpcMatch({ method: wanted, headers = [] }: GrpcMatch): Rank
   const match = (path: PathMatch, kind: number): RankedRouteMatch => ({
     path,
     conditions,
-    // The slash before a service counts towards its length, as it does in a prefix.
+    // The service's length includes its leading slash, as the length of a path prefix does.
     rank: [kind, service === '' ? 0 : service.length + 1, method.length, ...rest],
   });
   if (service === '' && method === '') return match({ type: 'prefix', value: '' }, PREFIX);

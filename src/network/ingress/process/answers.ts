@@ -58,7 +58,7 @@ export function sendLocalReply(
       headerField('grpc-status', String(code)),
       headerField('grpc-message', encodeURI(said)),
     ];
-    // gRPC calls a response without a body "Trailers-Only".
+    // This is what gRPC calls a "Trailers-Only" response: a status without a body.
     asker.begin({ status: 200, fields: new OutgoingHeaderFields([...extraHeaders, ...fields]), length: 0 });
     asker.end();
     return;

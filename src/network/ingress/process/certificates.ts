@@ -155,8 +155,8 @@ function load(certificatePem: string, keyPem: string, mark: string): Loaded {
 }
 
 /**
- * Returns the problem of a certificate that is presented anyway, because a browser warning tells the user more than a
- * refused connection.
+ * Returns the reason why clients will not trust a certificate, if any. The certificate is presented anyway, because a
+ * browser warning tells the user more than a refused connection.
  */
 function certificateDoubtOf({ loaded: { facts }, others }: Usable, nowMs: number): string | undefined {
   if (facts.validToDate.getTime() < nowMs) return `its certificate was valid until ${facts.validTo}`;

@@ -143,7 +143,8 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     if (typeof length === 'number' && !isBare) text += `Content-Length: ${length}\r\n`;
     const isChunked = typeof length !== 'number' && head?.isHttp10 !== true && !isBare;
     if (isChunked) text += 'Transfer-Encoding: chunked\r\n';
-    // The client may take long to finish its request body, and only then could it send the next request.
+    // The connection is also closed after this response if the request body is still arriving, because the client may
+    // take long to finish it and could send the next request only then.
     this.#isOpenEnded = typeof length !== 'number' && !isChunked && !isBare;
     if (this.#state === 'body' || this.#isOpenEnded || this.#isDraining) this.#isLast = true;
     if (this.#isLast) text += 'Connection: close\r\n';

@@ -18,8 +18,8 @@ export interface RaftCodeUnderTest {
 }
 
 /**
- * The mutations that make the current Raft core behave like the previous release. That release also has the rule
- * `completes`, and its replies to an inquiry about a lost write name no voters.
+ * The mutations that make the current Raft core behave like the previous release. That release also sends a candidate
+ * its missing entries (the rule `completes`), and its replies to an inquiry about a lost write name no voters.
  */
 const LAST_RELEASE: readonly RaftMutation[] = [
   'cut-raises-term',
@@ -39,8 +39,8 @@ const ELECTION_TICKS = 6;
  */
 const NEVER_TICKS = 1_000_000;
 /**
- * The largest random bound that is treated as a wait. A core requests larger random numbers only to distinguish its
- * processes.
+ * A Raft core's request for a random number up to this bound is treated as drawing a wait in ticks. A core requests
+ * larger random numbers only to distinguish its processes.
  */
 const WAIT_TICKS_MAX = 100_000;
 

@@ -210,8 +210,8 @@ class GroupState implements CopyableSimState<RaftSimStep> {
     const history = this.#history.copy();
     const views = locals.map(({ view }) => view);
     const broken = history.judge(event.input, from.view, effect, views);
-    // A step that exceeds the search bounds is still checked for violations, because a second leader adds one more
-    // entry.
+    // A step that exceeds the search bounds is still checked for violations, because the step that elects a second
+    // leader also appends an entry, and so may exceed them.
     if (to.isOutside && broken === undefined) return undefined;
     const letters = [...this.#letters, ...new Set(fresh)].filter((letter) => !isIgnored(letter, views));
     const bits = letters.reduce((all, { bit }) => all | bit, 0n);

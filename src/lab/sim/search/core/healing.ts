@@ -73,9 +73,9 @@ export function healAndCheckRaftLiveness(group: RaftCoreSimGroup, wanted: RaftSi
 }
 
 /**
- * Returns true if only former voters have the end of a possibly lost write. They never campaign and never report a
- * shorter log, so the member stays uncertain about the write until a timeout (docs/repair.md), which never fires in
- * this simulated world.
+ * Returns true if a member may have lost a write, and only former voters have that write's last entry. Former voters
+ * never campaign and never report a shorter log, so the member stays uncertain about the write until a timeout
+ * (docs/repair.md), which never fires in this simulated world.
  */
 function waitsOutDoubt(views: readonly RaftSimMemberView[]): boolean {
   return views.some(({ doubt }) => {

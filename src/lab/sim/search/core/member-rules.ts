@@ -91,7 +91,8 @@ function risingCommit(
 }
 
 /**
- * Checks the two conditions under which a voter's entries may replace a candidate's (docs/developers/raft-traps.md).
+ * Checks that a candidate replaces its entries with a voter's only if the voter's log is more up to date, and the
+ * candidate either has voted for itself or moves to a new term (docs/developers/raft-traps.md).
  */
 function justifiedCut(
   input: RaftSimMemberInput,

@@ -36,7 +36,8 @@ export function summarizeRaftSimState(group: RaftCoreSimGroup): SimStateSummary 
   const { views, history, setup } = group;
   const { name, worth = 1 } = sketchFor(setup)(group);
   const termsLeft = Math.max(0, Math.min(2, setup.termMax - history.termMax));
-  // A violation needs a term in which it can still happen, so states with no open term score low.
+  // A state scores low if the last allowed term already has its leader and no rival, because no term is left in which a
+  // violation could happen.
   const isDecided = history.leaders[setup.termMax] !== undefined && views.filter(isActive).length < 2;
   return { name: `${name} ${termsLeft} ${worth}`, worth: worth * (isDecided ? 0.1 : 5 ** termsLeft) };
 }

@@ -16,8 +16,8 @@ import { hasContestedConfiguration } from './sketch.ts';
 
 const HEAL_CHANCE = 0.08;
 /**
- * The probability of a liveness check in which only the links to one member (the hub) work. It is higher because each
- * member is a different possible hub.
+ * The probability of a liveness check in which only the links to one member (the hub) work. It is higher than
+ * `HEAL_CHANCE` because each member is a different possible hub.
  */
 const HUB_CHANCE = 0.25;
 /**
@@ -39,8 +39,8 @@ export function* generateRandomRaftSimSteps(group: RaftCoreSimGroup, prng: Prng)
   const actChance = pick([0.03, 0.1, 0.25], prng);
   // Most random walks leave out some kinds of action, so that the remaining kinds have time to take effect.
   const kinds = group.kinds.filter((kind) => RAFT_SIM_ACTION_KINDS[kind].weight > 0 && prng.chance(0.65));
-  // Liveness is checked at the end of a walk. A contested configuration lasts only a few messages, so some walks end
-  // immediately.
+  // Some walks end immediately if the logs disagree on a configuration entry. That state lasts only a few messages, and
+  // liveness is checked only at the end of a walk.
   const isBrief = hasContestedConfiguration(group.views) && prng.chance(0.3);
   for (let spells = isBrief ? 0 : 1 + prng.below(4); spells > 0; spells -= 1) {
     const weather = new RandomWalkNetworkConditions(ids, prng, HOLDABLE);
@@ -68,7 +68,8 @@ function healing({ setup, views }: RaftCoreSimGroup, chance: number, prng: Prng)
   if (!prng.chance(chance)) return [];
   const step: RaftSimHealStep = { do: 'heal', ...(prng.chance(0.3) && { dropsMail: true }) };
   if (prng.chance(0.35)) return [step];
-  // A leader that stays down is replaced without knowing it. A leader that stays up has to commit with fewer followers.
+  // Some members stay down during the liveness check. If the leader is among them, it is replaced without knowing it;
+  // otherwise it has to commit with fewer followers.
   const leaders = views.filter(({ role }) => role === 'leader').map(({ id }) => id);
   const first = pick(leaders.length > 0 && prng.chance(0.5) ? leaders : ids, prng);
   return [{ ...step, down: [...new Set(prng.chance(0.5) ? [first] : [first, pick(ids, prng)])] }];

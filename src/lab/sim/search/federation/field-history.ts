@@ -29,8 +29,9 @@ export class FederatedFieldHistory {
   }
 
   /**
-   * Records that a cluster shows a value. Several writes may have this value, so only what all of them imply is
-   * recorded. Returns false if the value is stale, because the cluster has already seen all those writes superseded.
+   * Records that a cluster shows a value. If several writes have this value, the cluster is assumed to have seen only
+   * the history that they all share. Returns false if the value is stale, because the cluster has already seen all
+   * those writes superseded.
    */
   shown(site: string, value: string): boolean {
     const seen = this.#seenBy(site);

@@ -193,7 +193,8 @@ async function rollBack(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<v
   if (sim.prng.chance(0.3)) await moveSimPodTo(sim, claim, undefined);
   harm(sim);
   const boot = kind === 'snapshot' || sim.prng.chance(0.5) ? cutSimNodePower(sim, victim) : undefined;
-  // The volume stays in use meanwhile, and tracks only these writes as missed by the rolled-back copy.
+  // The volume stays in use on another node meanwhile. It records only these new writes as missed by the rolled-back
+  // copy.
   if (boot !== undefined && sim.prng.chance(0.6))
     await moveSimPodTo(sim, claim, sim.pick(sim.nodes.filter((node) => node !== victim)));
   victim.disk.putBack(path, image);
