@@ -19,7 +19,7 @@ import type { ActorIntent, ActorObservation, IntentFailure, ReconcilePlan } from
 const RETRY_MIN_MS = 200;
 /**
  * The first retry delay after a failure caused by a stale cache. It is short, because the cache catches up quickly and
- * others wait for the write.
+ * other work waits for the retried write.
  */
 const STALE_RETRY_MIN_MS = 10;
 const RETRY_MAX_MS = 60_000;

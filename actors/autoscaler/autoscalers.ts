@@ -97,8 +97,8 @@ const STATES = {
 /** Decides whether an autoscaler is due for its next sync. Pure. */
 export function planAutoscalerSync({ autoscaler, last, nowMs }: Facts): ReconcilePlan<SyncIntent, keyof typeof STATES> {
   const { uid = '', generation = 0 } = autoscaler.metadata;
-  // A federation propagated this autoscaler here together with its target. The autoscaler in the owner cluster scales
-  // the target for all clusters.
+  // Skip an autoscaler that a federation has propagated to this cluster together with its target. The original
+  // autoscaler in the owner cluster scales the target for all clusters.
   if (autoscaler.metadata.labels?.[OWNER_CLUSTER_LABEL] !== undefined) return { state: 'waiting', intents: [] };
   const isCurrent = last?.uid === uid && last.generation === generation;
   const leftMs = isCurrent ? last.atMs + AUTOSCALER_SYNC_PERIOD_MS - nowMs : 0;

@@ -32,8 +32,8 @@ export interface ScaleTargetReplicas {
   replicas: number;
   present: number;
   /**
-   * The ratio of the replicas in all clusters to those that can be measured here; 1 if absent. Replicas in other
-   * clusters are assumed to be equally busy.
+   * The factor from the replicas that can be measured in this cluster to the replicas in all clusters of a federation;
+   * 1 if absent. Replicas in other clusters are assumed to be equally busy.
    */
   everywhere?: number;
 }

@@ -32,7 +32,7 @@ export interface TargetScale extends ScaleTargetReplicas {
 
 export interface AutoscalerInput {
   autoscaler: HorizontalPodAutoscaler;
-  /** The scale of the target, or the error that keeps it from being read. */
+  /** The scale of the target, or the error from reading that scale. */
   scale: TargetScale | { error: string };
   /** The Pods that the scale target selects. */
   pods: readonly Pod[];
@@ -363,7 +363,7 @@ function reachable({ current, memory, nowMs }: Wanted, rules: HPAScalingRules | 
     const changed = memory.changes.filter(({ atMs }) => atMs > nowMs - periodSeconds * 1000);
     const start = current - changed.reduce((total, { by }) => total + by, 0);
     if (type === 'Pods') return start + way * value;
-    // Round up when scaling up, or one Pod would never become two.
+    // The result is rounded up when scaling up. Otherwise a small percentage would never turn one Pod into two.
     const end = (start * (100 + way * value)) / 100;
     return way === 1 ? Math.ceil(end) : Math.floor(end);
   });

@@ -51,7 +51,9 @@ export interface ActorView extends Partial<StateMachineDecision> {
   name: string;
   uid: string;
   state: string;
-  /** The state's current name in the machine. It is set when `state` shows the name from an earlier release. */
+  /**
+   * The state's name in the state machine. It is set only if `state` shows a legacy name, which earlier releases used.
+   */
   lifecycleState?: string;
   /** A human-readable description of what the object is waiting for. */
   waitsFor: string;
@@ -116,7 +118,7 @@ interface Actor {
   /** The displayed state: one of the kind's, `catchingUp` or `backingOff`. */
   state: string;
   /**
-   * The last state that describes the object itself. `catchingUp` describes only the actor, so it is never stored here.
+   * The last state that describes the object rather than its actor. The actor state `catchingUp` is never stored here.
    */
   reported: string;
   /** The last state that an observation led to; '' when none is known. */

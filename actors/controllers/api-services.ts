@@ -14,11 +14,11 @@ import { BY_SERVICE_INDEX } from './informers.ts';
 
 const AUTOMANAGED = 'kube-aggregator.kubernetes.io/automanaged';
 /**
- * This group is served without an APIService, because metrics-server's chart creates an object of this name and Helm
- * does not adopt existing objects.
+ * The name of the one APIService that is not created for a locally served group. The metrics-server chart creates an
+ * APIService of this name, and Helm does not adopt existing objects.
  */
 const METRICS_SERVER = 'v1beta1.metrics.k8s.io';
-/** The priorities that Kubernetes gives to the core group, its own groups and custom resources. */
+/** The priorities that Kubernetes gives to the core group, the other built-in groups, and custom resource groups. */
 const PRIORITIES = { core: 18_000, own: 17_000, custom: 1_000 };
 const VERSION_PRIORITY = { own: 15, custom: 100 };
 

@@ -176,7 +176,7 @@ function sizeOf(owner: Scaled): string | number | undefined {
   return controllerOf(owner)?.uid ?? owner.spec?.replicas;
 }
 
-/** Names the kind of an owner that has no number of replicas, such as a DaemonSet or a Job. */
+/** Returns an error message if a Pod's owner has no scale subresource, such as a DaemonSet or a Job. */
 function withoutScale(client: Client, pods: readonly Pod[]): string | undefined {
   for (const { apiVersion, kind } of pods.flatMap((pod) => controllerOf(pod) ?? [])) {
     if (SCALABLE_OWNER_KINDS[kind] === apiVersion) continue;
@@ -243,7 +243,8 @@ function statusOf(
   };
   const conditions = withCondition(before?.conditions, condition, now);
   if (failure !== undefined && before !== undefined) return { ...before, disruptionsAllowed: 0, conditions };
-  // An evicted Pod is already terminating, because its deletion and the budget's update are one transaction.
+  // The counts already exclude evicted Pods: an eviction deletes the Pod and updates the budget in one transaction, so
+  // an evicted Pod is already terminating.
   return {
     observedGeneration: generation,
     disruptionsAllowed,

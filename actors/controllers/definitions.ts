@@ -51,7 +51,8 @@ export function createCrdCleanupController(context: ControllerContext): ControlL
       return;
     }
     places.delete(name);
-    // Once the kind is no longer served, the garbage collector cannot detect that an owner of that kind was deleted.
+    // Wait for the garbage collector to handle the dependents first. Once the kind stops being served, the collector
+    // cannot detect that an owner of that kind was deleted.
     const waitedMs = clock.monotonicMs() - emptySinceMs.getOrInsert(name, clock.monotonicMs());
     if (waitedMs < CRD_DEPENDENTS_WAIT_MS && hasDependents(kindsOf(definition))) {
       loop.enqueueAfter(name, Math.max(DEPENDENTS_AGAIN_MS, waitedMs / 2));

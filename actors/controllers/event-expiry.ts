@@ -11,7 +11,7 @@ export const EVENT_DELETIONS_PER_SWEEP = 5_000;
 export const EVENTS_PER_PAGE = 500;
 /** How many of the oldest Events a full scan keeps in memory: about 5 MB. */
 export const OLDEST_EVENTS_CACHED_MAX = 20_000;
-/** The tolerated skew of a machine's clock into the future. */
+/** How far an Event's timestamp may lie in the future because of clock skew. */
 const AHEAD_MS_MAX = 600_000;
 
 interface Remembered {

@@ -25,7 +25,10 @@ const ORPHAN = 'orphan';
  */
 const CUSTOM_WAIT_MS = 30_000;
 const CUSTOM_AGAIN_MS = 500;
-/** The longest wait for custom resource informers to catch up, since their kind may be being removed. */
+/**
+ * The longest wait for the custom resource informers to catch up. An informer may never catch up if its
+ * CustomResourceDefinition is being deleted.
+ */
 const CUSTOM_SEEN_MS = 1_000;
 
 export function collectGarbage(context: ControllerContext): ControlLoop {
@@ -191,8 +194,8 @@ class Collector {
     const blocks = ({ object }: GraphEntry): boolean =>
       object.metadata?.ownerReferences?.find((owner) => owner.uid === uid)?.blockOwnerDeletion === true;
     if (dependents.some(blocks)) return dependents.forEach(enqueue);
-    // Remove the finalizer last: another finalizer may keep the owner alive, and a new leader would then not know that
-    // its dependents must be deleted.
+    // Process the dependents before removing the foreground finalizer. Another finalizer may keep the owner alive, and
+    // without the foreground finalizer a new leader would not know that the dependents must be deleted.
     const judge = (dependent: GraphEntry): Promise<void> =>
       this.#checkOwners(dependent, term).catch((error: unknown) => {
         if (!isApiError(error) || isWriteFencedError(error)) throw error;
@@ -250,8 +253,8 @@ class Collector {
       await this.#context.write(term, { verb: 'delete', resource: kind, ...place, options });
     } catch (error) {
       if (!isApiError(error, 'Conflict') || isWriteFencedError(error)) throw error;
-      // Retry, since the change may be a status update (such as a starting Pod's) that the metadata informers do not
-      // report.
+      // Requeue explicitly, because the conflict may come from a status update (such as a starting Pod's), which the
+      // metadata informers do not report.
       this.#enqueue(uid);
     }
   }
@@ -286,7 +289,6 @@ function differs(a: OwnerReference, b: OwnerReference | undefined): boolean {
   return a.uid !== b?.uid || a.blockOwnerDeletion !== b.blockOwnerDeletion;
 }
 
-/** Finds out whether the owner in an owner reference exists, from the node's cache or else by a request. */
 const FOREGROUND = 'foregroundDeletion';
 
 /**
@@ -301,6 +303,7 @@ interface OwnerStates {
   reset(): void;
 }
 
+/** Finds out whether the owner in an owner reference exists, from the node's cache or else by a request. */
 function createOwnerStates(setup: {
   client: Client;
   graph: OwnerGraph;

@@ -56,7 +56,7 @@ export interface Informers {
   readonly whole: <T extends KubeObject>(resource: ResourceRef) => Informer<T>;
   /** Returns the metadata-only informer of a resource; undefined if it is not watched. */
   readonly metadata: (resource: ResourceRef) => Informer<MetadataOnly> | undefined;
-  /** The earlier name of `metadata`. */
+  /** An alias of `metadata`. */
   readonly of: (resource: ResourceRef) => Informer<MetadataOnly> | undefined;
   start(): void;
   stop(): void;

@@ -8,8 +8,8 @@ import type { Write } from '#src/client/client.ts';
 import type { IntentContext } from './intent-context.ts';
 
 /**
- * Creates all Pods at once. After a failure it uses doubling batches (slow start), so that a quota does not reject 500
- * requests.
+ * Creates all Pods in one batch. If the last attempt failed, it uses batches of doubling size instead (slow start), so
+ * that an exhausted quota does not have to reject up to 500 requests.
  */
 export async function createPods<T extends KubeObject>(act: IntentContext<T>, pods: readonly Pod[]): Promise<void> {
   let batch = act.failures > 0 ? 1 : pods.length;

@@ -21,7 +21,8 @@ export interface ActorTransition {
   from: string;
   to: string;
   /**
-   * The states' current names in the machine. They are set when `from` and `to` show the names from an earlier release.
+   * The states' names in the state machine. They are set only if `from` and `to` show legacy names, which earlier
+   * releases used.
    */
   lifecycleFrom?: string;
   lifecycleTo?: string;

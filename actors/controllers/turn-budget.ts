@@ -30,8 +30,8 @@ function createBudget(clock: Clock): EventLoopBudget {
   function nextTurn(): void {
     hasBegun = false;
     for (const resume of [...waiting]) {
-      // The time slice is used up. The callers that still wait keep their position in the queue, ahead of the caller
-      // that used it up.
+      // Stop once the time slice is used up. The remaining callers keep their positions, so they run before the caller
+      // that used up the slice runs again.
       if (isSpent()) return;
       waiting.delete(resume);
       resume();

@@ -17,9 +17,9 @@ export const DEFAULT_QUEUE_WORKERS = 16;
 /** The minimum interval between two runs for the same key, so that a burst of changes causes one write. */
 export const QUEUE_KEY_INTERVAL_MS = 50;
 /**
- * The factor by which a busy thread delays a key's next run. The delay is this factor times the thread's busy time
+ * The back-pressure factor for a busy thread. A key's next run is delayed by this factor times the thread's busy time
  * while the key was handled, up to a maximum. A rollout then writes fewer intermediate statuses and EndpointSlices,
- * each of which would slow it down further.
+ * each of which would slow the rollout down further.
  */
 const BUSY_WAVES = 4;
 export const QUEUE_KEY_INTERVAL_MS_MAX = 500;

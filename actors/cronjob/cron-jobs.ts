@@ -38,12 +38,6 @@ interface Runs {
   readonly nextMs: number | undefined;
 }
 
-/**
- * Plans a CronJob: creates the Job that is due, and deletes old ones. Pure. After kubernetes/pkg/controller/cronjob,
- * 1.36.
- * A Job is named after its scheduled time, so that no time gets two Jobs. The times of past runs are read from the Jobs
- * themselves.
- */
 const CRON_JOB_STATES = {
   acting: { waitsFor: 'its Jobs to be created or deleted' },
   running: { waitsFor: ({ running }) => `${running} Jobs to finish` },
@@ -53,6 +47,11 @@ const CRON_JOB_STATES = {
 
 type CronJobPlan = ReconcilePlan<CronJobIntent, keyof typeof CRON_JOB_STATES> & Runs;
 
+/**
+ * Plans a CronJob: creates the Job that is due, and deletes old ones. Pure. A Job is named after its scheduled time, so
+ * that no time gets two Jobs. The times of past runs are read from the Jobs themselves. After
+ * kubernetes/pkg/controller/cronjob, 1.36.
+ */
 export function planCronJob(
   { cronJob, jobs, isTaken, rescheduledMs = 0 }: CronJobFacts,
   { nowMs }: ReconcilePlanContext,
@@ -188,7 +187,8 @@ function statusOf(
   }
   const isAhead = (time: string | undefined): boolean => isInFuture(Date.parse(time ?? ''), nowMs);
   const since = before.lastScheduleTime ?? metadata.creationTimestamp;
-  // The last run is dated in the future, so the real history is unknown. Continue from now and repeat no run.
+  // If the last run is dated in the future, a clock was wrong and the real history is unknown. The schedule then
+  // continues from the current time, and no run is repeated.
   if (isAhead(since)) {
     const message = `The schedule was to continue after ${since}, which is in the future; a clock was wrong. It continues from now`;
     notes.push({ type: 'Warning', reason: 'TimeInFuture', message });

@@ -15,7 +15,7 @@ import { earlierDaemonPodExits, targetNodeNameOf, daemonPodTolerations, type Dae
 /** The back-off after the second consecutive Pod termination on a node. It doubles from there. */
 const BACKOFF_MS = 1_000;
 const BACKOFF_MS_MAX = 900_000;
-/** The back-off is reset for a daemon that ran this long. */
+/** The Pod age at which the replacement back-off of its node is reset. */
 const BACKOFF_FORGOTTEN_MS = 2 * BACKOFF_MS_MAX;
 
 export interface DaemonSetNode {

@@ -34,7 +34,7 @@ import {
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { LifecycleStateTable } from '../life.ts';
 
-/** The states of a DaemonSet, which follows the nodes and its template until it is deleted. */
+/** The lifecycle states of a DaemonSet. It is reconciled with the nodes and its template until it is deleted. */
 export const DAEMON_SET_STATES = {
   recording: { waitsFor: 'its ControllerRevision to be stored' },
   claiming: {},

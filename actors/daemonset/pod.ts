@@ -6,8 +6,8 @@ import { podFromTemplate } from '#src/api/pod-template.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 
 /**
- * The annotation that counts the earlier terminated Pods of this node and revision, so that a new leader continues the
- * back-off.
+ * The Pod annotation that counts the terminated predecessors of the same revision on the same node, so that a new
+ * leader can continue the replacement back-off.
  */
 export const DAEMON_POD_EXITS_ANNOTATION = 'kontiki/earlier-ends';
 const TEMPLATE_GENERATION = 'pod-template-generation';

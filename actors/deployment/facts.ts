@@ -111,8 +111,8 @@ export function isReplicaSetResizing(set: ReplicaSet): boolean {
 function countOldPods(old: readonly ReplicaSet[], pods: readonly Pod[]): number {
   const uids = new Set(old.map((set) => set.metadata.uid));
   const running = pods.filter((pod) => uids.has(controllerOf(pod)?.uid) && !isPodTerminal(pod)).length;
-  // The cache may lack recently created Pods. The ReplicaSet controller has seen them all once it reports zero
-  // replicas.
+  // The Pod cache may lack recently created Pods, so also wait until each old ReplicaSet reports zero replicas. Its
+  // controller has then seen all its Pods.
   const unsettled = old.filter((set) => isReplicaSetResizing(set) || (set.status?.replicas ?? 0) > 0).length;
   return Math.max(running, unsettled);
 }

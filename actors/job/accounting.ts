@@ -115,7 +115,7 @@ function verdictOf(job: Job, pod: Pod, ending: JobOutcome): 'succeeded' | 'faile
   // Once a Job has failed, each of its Pods counts as failed.
   if (isFailedJobPod(job, pod) || ending === 'failure')
     return matchPodFailurePolicy(job, pod).action === 'Ignore' ? 'ignored' : 'failed';
-  // The garbage collector deletes or releases the Pods of a deleted Job.
+  // Do not count a terminating Pod of a deleted Job: the garbage collector deletes or orphans that Job's Pods.
   const goesToo = job.metadata.deletionTimestamp !== undefined && pod.metadata.deletionTimestamp !== undefined;
   return ending === 'success' || goesToo ? 'ignored' : undefined;
 }

@@ -22,8 +22,9 @@ export function releaseJobPods(context: ControllerContext): ControlLoop {
   const released = new Set<string>();
 
   /**
-   * Returns true for a tracked Pod that has no Job and was either orphaned or is being deleted. Other Pods of a deleted
-   * Job are left to the garbage collector, whose deletion would lose a race with this write.
+   * Returns true if a Pod's tracking finalizer must be removed here: either no Job controls the Pod, or its Job is gone
+   * and the Pod is terminating. Other Pods of a deleted Job are left to the garbage collector, because removing their
+   * finalizer would race with the collector's deletion and make it fail.
    */
   const isLeft = (pod: Pod): boolean => {
     if (!hasTrackingFinalizer(pod) || released.has(pod.metadata.uid ?? '')) return false;

@@ -130,8 +130,8 @@ export const nodeMachine = setupLifecycleMachine<NodeObservation, NodeIntent>()(
     checkingPods: {
       entry: [startTimerAction('untilEviction')],
       always: [
-        // After a failure, alternate between the steps, so that a Pod whose update is always rejected does not block
-        // the other Pods.
+        // After a step has failed, try the following step first (marking, evicting, removing), so that a Pod whose
+        // update is always rejected does not block the other Pods.
         { guard: 'isEvictionNext', target: 'evicting' },
         { guard: 'isRemovalNext', target: 'removingPods' },
         { guard: 'hasReadyPods', target: 'markingPods' },

@@ -234,8 +234,8 @@ function heartbeatOf(node: Node | undefined): string {
 /** Zone states are recomputed after this long, or when a node becomes healthy or unhealthy. */
 const ZONES_MS = 1_000;
 /**
- * The fraction of the grace period after which a node counts as unresponsive for its zone's state. Nodes that fail
- * together reach their deadlines within one Lease renewal of each other.
+ * The fraction of the grace period after which a node counts as unresponsive when its zone's health is computed. It is
+ * below 1 because nodes that fail together reach their deadlines up to one Lease renewal apart.
  */
 const DOUBTFUL_SHARE = 0.75;
 
@@ -382,17 +382,18 @@ interface Zone {
   readonly nodes: number;
 }
 
-/**
- * Rate-limits evictions per zone. A single zone that is fully down is drained at the usual rate, so that its work moves
- * to the other zones. A zone in which most nodes are unresponsive is left alone. So are all zones if none responds,
- * since this leader is then probably the one that is cut off. Pure.
- * After kubernetes/pkg/controller/nodelifecycle (ComputeZoneState, handleDisruption), 1.36.
- */
 function zoneNameOf({ metadata }: Node): string {
   const { labels } = metadata;
   return `${labels?.[REGION_LABEL] ?? ''}/${labels?.[ZONE_LABEL] ?? ''}`;
 }
 
+/**
+ * Computes a zone's health, which determines its eviction rate limit. A single zone that is fully down is drained at
+ * the usual rate, so that its work moves to the other zones. In a zone in which most nodes are unresponsive, evictions
+ * stop, or slow down if the zone is large. If no zone responds, all evictions stop, since this leader is then probably
+ * the one that is cut off. Pure. After kubernetes/pkg/controller/nodelifecycle (ComputeZoneState, handleDisruption),
+ * 1.36.
+ */
 export function computeZoneHealth(isHealthy: readonly boolean[]): Zone {
   const nodes = isHealthy.length;
   const unhealthy = isHealthy.filter((is) => !is).length;

@@ -206,8 +206,9 @@ function isMarkedReady(pod: Pod): boolean {
 }
 
 /**
- * The fraction of the grace period for which a movable Pod tolerates a not-ready node. The node's report arrives up to
- * one renewal late, so with this fraction Pods move as quickly as after a crash.
+ * The fraction of the grace period for which a Pod that can move with its replicated volumes tolerates a not-ready
+ * node. The node's NotReady report arrives up to one Lease renewal late, so with this fraction the Pod moves as soon as
+ * it would after a node crash.
  */
 const NOT_READY_SHARE = 0.75;
 

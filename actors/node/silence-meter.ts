@@ -16,8 +16,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Client } from '#src/client/client.ts';
 
 /**
- * The number of confirmation rounds (quorum reads) before a node is declared unresponsive. A node needs up to five
- * round trips to renew its Lease, with a failed attempt, a new connection, a read and a write.
+ * The number of confirmation rounds (quorum reads) before a node is declared unresponsive. It must cover the up to five
+ * round trips that a node needs to renew its Lease: a failed attempt, a new connection, a read and a write.
  */
 const ROUNDS = 8;
 /**

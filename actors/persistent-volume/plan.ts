@@ -10,8 +10,8 @@ import type { PersistentVolumeState } from './life.ts';
 
 export const BOUND_BY_CONTROLLER_ANNOTATION = 'pv.kubernetes.io/bound-by-controller';
 /**
- * The delay between Released and the deletion of the data. The claim informer may lag behind the volume informer, and a
- * claim that still exists is bound to its volume again.
+ * The delay between the phase Released and the deletion of the data. The claim informer may lag behind the volume
+ * informer, and the delay lets a claim that still exists be bound to its volume again.
  */
 export const VOLUME_RECLAIM_DELAY_MS = 3_000;
 
@@ -99,7 +99,7 @@ function planReclaim(volume: PersistentVolume, nowMs: number): PersistentVolumeP
   if (status.phase !== 'Released' && status.phase !== 'Failed') return withStatus(volume, 'released', 'Released');
   if (spec.persistentVolumeReclaimPolicy === 'Retain') return withStatus(volume, 'released', 'Released');
   const maker = metadata.annotations?.[PROVISIONED_BY_ANNOTATION];
-  // A volume is deleted by the provisioner that created it.
+  // Leave a volume that an external provisioner created to that provisioner, which deletes it.
   const isOurs = spec.csi?.driver === LOCAL_PATH_DRIVER || metadata.finalizers?.includes(CSI_FINALIZER) === true;
   if (maker !== undefined && !isOurs) return withStatus(volume, 'released', 'Released');
   if (isOurs && spec.persistentVolumeReclaimPolicy === 'Delete') {

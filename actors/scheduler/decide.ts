@@ -105,8 +105,8 @@ function* preemptForGroup(
   const { snapshot, going } = deciding;
   const message = `pod group "${group.name}" waits until less important pods have ended`;
   /**
-   * Keep the plugins that rejected the Pod earlier in `by`, because the termination of another Pod may change their
-   * result.
+   * Builds the result for a Pod that keeps its nominated node. `by` retains the plugins that rejected the Pod earlier,
+   * because the termination of another Pod may change their result.
    */
   const keep = (node: string, by: readonly string[] = []): UnschedulableResult => ({
     message,

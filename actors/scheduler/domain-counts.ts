@@ -21,7 +21,10 @@ export class TopologyDomainCounts {
   readonly counted: TopologyDomainQuery;
   readonly #namespaces: NamespaceLabels;
   readonly #counts = new Map<string, number>();
-  /** The number of domains for each Pod count. It gives the minimum count without a scan of all domains. */
+  /**
+   * Maps a Pod count to the number of domains with that count. It gives the minimum count without a scan of all
+   * domains.
+   */
   readonly #domainsAt = new Map<number, number>();
   #least = 0;
   #total = 0;

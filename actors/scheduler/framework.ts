@@ -52,16 +52,20 @@ export interface SchedulerPlugin {
   readonly name: string;
   /**
    * The extension points whose results are cached per node until the node changes, because they depend only on the node
-   * and the Pod's `kindOf`. Such a filter has no `obstacle`; such a score has no `normalize` and is not given `fits`.
+   * and the Pod's `podEquivalenceKey`. A cached filter has no `obstacle`; a cached score has no `normalize` and is not
+   * given `fits`.
    */
   readonly remembered?: readonly ('filter' | 'score')[];
   /** Prepares the filter, once per Pod. Returns undefined if this plugin does not apply to the Pod. */
   filter?(pod: PodInfo, snapshot: SchedulerSnapshot): NodeFilter | undefined;
   /** Prepares the scoring for a Pod. `fits` are the nodes that will be scored. */
   score?(pod: PodInfo, snapshot: SchedulerSnapshot, fits: readonly NodeInfo[]): NodeScore | undefined;
-  /** Returns true if a Pod that this rule refused may fit after the change. Without this function any change may help. */
+  /**
+   * Returns true if a Pod that this plugin rejected may fit after the change (a queueing hint). If the function is
+   * absent, every change requeues the Pod.
+   */
   mayHelp?(pod: PodInfo, change: SchedulingEvent): boolean;
-  /** Explains what would make the Pod fit where it was refused. */
+  /** Returns advice on what would make the Pod fit on a node that this plugin rejected for `reason`. */
   remedy?(pod: PodInfo, reason: string, snapshot: SchedulerSnapshot): string | undefined;
 }
 

@@ -54,8 +54,8 @@ export class NodeResultCache {
   #codes = new Uint16Array(0);
   #points = new Float64Array(0);
   /**
-   * The scores by slot for a Pod that names its nodes, as DaemonSet Pods do. Tables of all nodes would cost more than
-   * they save.
+   * The scores by node slot for a Pod that is restricted to named nodes, as DaemonSet Pods are. For such a Pod, a table
+   * of all nodes would cost more than it saves.
    */
   readonly #pointsOfFew = new Map<number, number>();
   readonly #answers: (SchedulerPluginRejection | undefined)[] = [undefined];
@@ -141,7 +141,10 @@ export class NodeResultCache {
     return (this.only === undefined ? this.#points[slot] : this.#pointsOfFew.get(slot)) ?? 0;
   }
 
-  /** Returns true if `candidateAt` still holds: the node has not changed since eviction was tried on it. */
+  /**
+   * Returns true if the cached result of `candidateAt` is valid, because the node has not changed since preemption was
+   * tried on it.
+   */
   isTried(slot: number): boolean {
     return this.#triedAt[slot] === this.#board.versions[slot];
   }

@@ -72,8 +72,8 @@ export class SchedulingBatchEffects {
       isGang && pods.filter(isPlaced).length < needed && decided?.some(({ node }) => node !== undefined) === true;
     const isBindable = (info: PodInfo, index: number): boolean =>
       isPlaced(info, index) && this.#undecidedOf(info).length === 0;
-    // Gang members that need not wait for volumes only reserve their nodes until enough members can be bound. The
-    // remaining members are bound when their volumes are ready.
+    // While too many gang members wait for volumes, the other members only reserve their nodes. They are bound once the
+    // gang's minimum can be bound, and the remaining members follow when their volumes are ready.
     const isHeld = isGang && pods.filter(isBindable).length < needed;
     for (const [index, info] of pods.entries()) {
       const { node, refused } = decided?.[index] ?? {};

@@ -136,7 +136,7 @@ export class SchedulerPolicyHost {
     this.#log.problems.ended(POLICY_FAILS, this.#setup.file);
   }
 
-  /** Returns true if the policy now decides about Pods of this scheduler. */
+  /** Returns true if the policy is running and places the Pods with this schedulerName. */
   isFor(schedulerName: string): boolean {
     return this.#running?.schedulerName === schedulerName;
   }

@@ -188,7 +188,7 @@ export function budgetsAfterEvictions(
 
 function isCountedBy(budget: PodDisruptionBudget, { namespace, pod }: PodInfo): boolean {
   if (budget.metadata.namespace !== namespace || !budgetSelectsPod(budget, pod)) return false;
-  // An eviction that is already under way is counted in the budget's status.
+  // Do not count the Pod again if the budget's status already includes its eviction.
   return budget.status?.disruptedPods?.[pod.metadata.name ?? ''] === undefined;
 }
 

@@ -214,8 +214,8 @@ export class SchedulerSnapshot {
   }
 
   /**
-   * Adds a follower, which records all further changes to the snapshot. Initially the follower lists all existing
-   * objects as changed.
+   * Registers a change tracker, which records all further changes to the snapshot. Initially the tracker lists all
+   * existing objects as changed.
    */
   follow(): SchedulerChangeTracker {
     const nodes = new Set(this.#nodes.keys());
@@ -412,8 +412,8 @@ function interleaved(nodes: readonly NodeInfo[]): readonly NodeInfo[] {
 type Spread = ReadonlyMap<string, number>;
 
 /**
- * Counts the Pods of each controller on each host and in each zone. There are as many controllers as Deployments and
- * Jobs, so only non-zero counts are stored, and no Pod is processed twice.
+ * Counts the Pods of each controller on each host and in each zone. A cluster may have many controllers (one per
+ * Deployment or Job), so only non-zero counts are stored, and no Pod is processed twice.
  */
 class Siblings {
   readonly #owners = new Map<string, Map<string, number>>();

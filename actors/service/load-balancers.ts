@@ -97,8 +97,8 @@ export function planLoadBalancerAddresses(services: readonly Service[], pool: re
       const wanted = service.spec?.loadBalancerIP;
       const isRight = has !== undefined && !taken.has(has) && (!wanted || wanted === has);
       if (isRight) taken.add(has);
-      // Assign an address if the Service has none, or has an incorrect address from the pool. Addresses outside the
-      // pool belong to another load balancer.
+      // Assign an address if the Service has none, or if its pool address is taken or is not the requested one.
+      // Addresses outside the pool belong to another load balancer.
       else if (ingress.length === 0 || mine.length > 0) waiting.push(service);
     } else if (mine.length > 0 && !service.spec?.loadBalancerClass && service.spec?.type !== 'LoadBalancer')
       plan.writes.push({ service, status: statusOf(service, undefined), address: undefined });

@@ -162,8 +162,8 @@ function untilRemovalMs({ metadata, status }: CertificateSigningRequest, now: Cl
 }
 
 /**
- * The rules of the cluster's signers for the requests that they sign, with Kubernetes' messages. Pure.
- * After pkg/apis/certificates/helpers.go, 1.36.
+ * The names of the built-in signers. Their rules (`SIGNERS`) use Kubernetes' messages. Pure. After
+ * pkg/apis/certificates/helpers.go, 1.36.
  */
 const KUBELET_CLIENT = 'kubernetes.io/kube-apiserver-client-kubelet';
 const KUBELET_SERVING = 'kubernetes.io/kubelet-serving';

@@ -85,8 +85,8 @@ export const statefulSetController = defineController<
 });
 
 /**
- * Creates all Pods at once. After a failure it uses doubling batches (slow start), so that a quota does not reject 500
- * requests.
+ * Creates all Pods in one batch. If the last attempt failed, it uses batches of doubling size instead (slow start), so
+ * that an exhausted quota does not have to reject up to 500 requests.
  */
 async function createPods(act: IntentContext<StatefulSet>, pods: readonly StatefulPodToCreate[]): Promise<void> {
   let lot = act.failures > 0 ? 1 : pods.length;

@@ -189,7 +189,8 @@ function shrink(scene: StatefulSetStepContext, { surplus }: Ranks): Steps {
     waitsFor: `${pod.metadata.name ?? ''} to be ${until}`,
   });
   if (isPodBeingDeleted(highest)) return wait(highest, 'gone');
-  // Delete an unavailable Pod only if no lower surplus Pod is unavailable too; otherwise wait for that Pod.
+  // If the highest surplus Pod is unavailable and a lower surplus Pod is unavailable too, wait for the lower Pod
+  // instead of deleting the highest.
   const lowestUnavailable = surplus.findLast((pod) => !isAvailable(scene, pod));
   if (!isAvailable(scene, highest) && lowestUnavailable !== undefined && lowestUnavailable !== highest)
     return wait(lowestUnavailable, 'available');

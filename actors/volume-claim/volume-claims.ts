@@ -47,10 +47,6 @@ import type { PlannedEvent, ReconcilePlan } from '../plan.ts';
 import { defaultStorageClassName, hasUnsetStorageClass } from '#src/api/default-class.ts';
 import { namespacedCacheKey, objectCacheKey } from '#src/client/object-copy.ts';
 
-/**
- * Plans a PersistentVolumeClaim: finds or provisions a volume, and binds the two to each other. Pure.
- * After kubernetes/pkg/controller/volume/persistentvolume, 1.36.
- */
 const BIND_COMPLETED = 'pv.kubernetes.io/bind-completed';
 const PROVISIONER = 'volume.kubernetes.io/storage-provisioner';
 
@@ -93,6 +89,10 @@ type ClaimIntent =
 
 type ClaimPlan = ReconcilePlan<ClaimIntent, VolumeClaimState>;
 
+/**
+ * Plans a PersistentVolumeClaim: finds or provisions a volume, and binds the two to each other. Pure. After
+ * kubernetes/pkg/controller/volume/persistentvolume, 1.36.
+ */
 export function planVolumeClaim(facts: VolumeClaimInput): ClaimPlan {
   const { claim, volume, isUsed } = facts;
   const { metadata, spec = {} } = claim;
@@ -320,8 +320,8 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
         const changed = nodeExpansionRequired
           ? { ...status, conditions: withCondition(status.conditions, pending, now) }
           : { ...status, capacity: { ...status.capacity, storage: size } };
-        // Write the claim first. As long as the PersistentVolume is smaller than the request, the driver call is
-        // repeated.
+        // Update the claim before the PersistentVolume. If the second write is lost, the volume is still smaller than
+        // the request, so the driver call is repeated.
         const claim: PersistentVolumeClaim = { ...object, status: changed };
         await write([{ verb: 'update', resource: VOLUME_CLAIMS, subresource: 'status', object: claim }]);
         const capacity = { ...volume.spec?.capacity, storage: size };
@@ -339,7 +339,8 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
       if (volume.spec?.claimRef?.uid !== object.metadata.uid)
         await write([{ verb: 'update', resource: PERSISTENT_VOLUMES, object: claimed(volume, object) }]);
       const isOurChoice = (object.spec?.volumeName ?? '') === '';
-      // Only a claim whose volume was provisioned keeps the node that the scheduler chose.
+      // Drop the selected-node annotation if the claim binds to a pre-existing volume. It is kept only if the volume
+      // was provisioned for this claim.
       const wasThere =
         volume.spec?.claimRef === undefined || BOUND_BY_CONTROLLER_ANNOTATION in (volume.metadata.annotations ?? {});
       const annotations = {

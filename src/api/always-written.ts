@@ -39,8 +39,8 @@ const IMPLIED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 const PLANS = new Map<string, readonly Member[]>();
 
 /**
- * Adds the always-serialized fields to `object` in place, and keeps existing values. With `structs`, it adds only the
- * structs that defaulting descends into, as in Go.
+ * Adds the always-serialized fields to `object` in place, and keeps existing values. If `only` is 'structs', it adds
+ * only the struct fields, which always exist in Go and which defaulting descends into.
  */
 export function addAlwaysSerializedFields(typeName: string, object: unknown, only?: 'structs'): void {
   if (findTypeSchema(typeName) !== undefined && isRecord(object)) write(planOf(typeName), object, only);

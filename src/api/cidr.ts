@@ -55,7 +55,10 @@ const SPECIAL = [
   ['in the link-local multicast range', '224.0.0.0/24', 'ff02::/16'],
 ].map(([what = '', ...ranges]) => ({ what, ranges: ranges.flatMap((range) => parseCidr(range) ?? []) }));
 
-/** The special range, such as loopback, that an address is in. No packet from another machine can have such a destination. */
+/**
+ * Returns the name of the special range, such as loopback, that contains the address; undefined for an ordinary
+ * address. No packet from another machine can have a destination in such a range.
+ */
 export function specialIpRangeOf(ip: string): string | undefined {
   const address = parseCidr(`${ip}/${ip.includes(':') ? 128 : 32}`);
   return address && SPECIAL.find(({ ranges }) => ranges.some((range) => isCidrWithin(address, range)))?.what;

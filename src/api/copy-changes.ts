@@ -70,7 +70,8 @@ interface Fields {
 
 /**
  * Computes the annotation that lists the user edits of a propagated object after a write; undefined if there are none.
- * The federation writes the id of the last edit that all clusters have received, and later edits stay recorded.
+ * To acknowledge edits, the federation sets the annotation to the id of the last edit that all clusters have received.
+ * Only the edits after that id stay recorded.
  */
 export function nextPropagatedEditsAnnotation(
   old: KubeObject,

@@ -38,7 +38,7 @@ export function nextCronTime(schedule: CronSchedule, afterMs: number, zone = 'UT
   const endMs = atMs + SEARCH_DAYS_MAX * DAY_MS;
   while (atMs < endMs) {
     const local = localTime(atMs, zone);
-    // Skip ahead to day 27, which every month has.
+    // In a month that is not scheduled, skip ahead to day 27, which every month has.
     if (!schedule.months.has(local.month) && local.day < 27) atMs += (27 - local.day) * DAY_MS;
     else if (!schedule.months.has(local.month) || !isDay(schedule, local)) atMs = nextMidnight(atMs, local, zone);
     else if (!schedule.hours.has(local.hour)) atMs += HOUR_MS - local.minute * MINUTE_MS;

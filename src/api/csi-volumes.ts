@@ -58,7 +58,7 @@ export interface VolumeCapability {
   accessMode: { mode: number };
 }
 
-/** One capability for each access mode that a claim may combine. */
+/** Returns one CSI volume capability for each of the given access modes. */
 export function volumeCapabilitiesFor(of: {
   accessModes?: string[] | undefined;
   volumeMode?: string | undefined;
@@ -95,8 +95,8 @@ export function volumeMountCapability({ spec }: PersistentVolume): VolumeCapabil
 }
 
 /**
- * Returns the capability with which a volume is attached. It may be the mode in which one node writes while others
- * read.
+ * Returns the capability with which a volume is attached. It equals the mount capability, except that a single-node
+ * volume that also allows ReadOnlyMany gets the CSI mode for one writer and many readers.
  */
 export function volumeAttachCapability(volume: PersistentVolume): VolumeCapability {
   const capability = volumeMountCapability(volume);

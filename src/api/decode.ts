@@ -153,8 +153,8 @@ class Decoder {
   }
 
   /**
-   * Decodes a JSON schema keyword. Some keywords have two forms; Go decodes those by hand, and silently drops unknown
-   * keywords below them.
+   * Decodes a JSON schema keyword. Some keywords have two forms, such as a schema or a boolean. Go has custom decoders
+   * for these keywords, which silently drop unknown keywords below them.
    */
   #keyword(field: FieldSchema, value: unknown): unknown {
     const { name } = field;

@@ -62,7 +62,10 @@ const META_KINDS: ReadonlySet<string> = new Set([
   'Status',
 ]);
 
-/** The type of a body, whether the kind is served or not: `apps/v1`, `Deployment` → `io.k8s.api.apps.v1.Deployment`. */
+/**
+ * Returns the full type name for an apiVersion and kind, whether the kind is served or not: `apps/v1`, `Deployment` →
+ * `io.k8s.api.apps.v1.Deployment`.
+ */
 export function typeNameOf(apiVersion: string, kind: string): string | undefined {
   if (META_KINDS.has(kind)) return `${META}.${kind}`;
   const { group, version } = splitApiVersion(apiVersion);

@@ -187,8 +187,8 @@ const QUERY_TYPES: Record<string, 'string' | 'integer' | 'boolean'> = {
 };
 
 /**
- * The verbs that differ in operation ids. Generators name their functions after these ids, so they match the official
- * clients.
+ * The verbs that have another name in operation ids, such as `read` for `get`. Client generators name their functions
+ * after these ids, so the ids must match those of the official clients.
  */
 const ID_VERBS: Partial<Record<ApiVerb, string>> = { get: 'read', update: 'replace', deletecollection: 'delete' };
 const CONNECTIONS: ReadonlySet<string> = new Set(['attach', 'exec', 'portforward', 'proxy']);

@@ -199,7 +199,10 @@ function valueSchema(field: FieldSchema, component: string | undefined, isItem: 
   return schema;
 }
 
-/** The default that Kubernetes publishes: plain values that are always written have their zero value. */
+/**
+ * Returns the `default` keyword that Kubernetes publishes for a field. A primitive field that is always serialized has
+ * its zero value as the default.
+ */
 function defaultOf(field: FieldSchema, isItem: boolean): Schema {
   if (field.default !== undefined) return { default: field.default };
   if (!isItem && (field.omitEmpty || field.pointer)) return {};

@@ -35,8 +35,8 @@ export function applyPodSpecDefaults(spec: PodSpec, where: 'pod' | 'template'): 
 function defaultPodResources(spec: Partial<PodSpec>): void {
   const resources = spec.resources;
   if (resources?.limits === undefined) return;
-  // Default the Pod-level requests to the containers' total first, because the Pod's limit would reserve more than they
-  // need.
+  // A missing Pod-level request defaults to the containers' total before it defaults to the Pod-level limit, because
+  // the limit would reserve more than the containers need.
   const { containers = [], initContainers = [] } = spec;
   const together = podRequests({ metadata: {}, spec: { containers, initContainers } });
   // A stored Pod already has its resource requests and must not gain a new request, because its spec is immutable.

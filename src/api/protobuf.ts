@@ -230,7 +230,7 @@ function intOrString(bytes: Uint8Array): number | string {
   return isString ? text : number;
 }
 
-/** A Duration {1 nanoseconds} as Go prints it, in seconds. */
+/** Decodes a Duration {1 nanoseconds} into a Go duration string in seconds. */
 function duration(bytes: Uint8Array): string {
   const wire = new ProtobufReader(bytes);
   let nanos = 0;

@@ -55,7 +55,7 @@ export function timeFromUnix(seconds: number, micros: number, digits: 0 | 6): st
 
 /**
  * Returns a quantity in the form that Kubernetes stores: `1000m` becomes `1`, and `1.125` is unchanged. @throws
- * ScalarProblem with Kubernetes' message.
+ * `InvalidScalarError` with Kubernetes' message.
  */
 export function canonicalQuantity(value: string | number | bigint): string {
   const text = String(value).trim();

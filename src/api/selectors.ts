@@ -287,8 +287,8 @@ function parseFieldTerm(kind: ApiKind, term: string, text: string): FieldSelecto
 }
 
 /**
- * Returns the members that `selectorFieldValue` reads for this path, as steps from the root. An object reduced to these members
- * yields the same value.
+ * Returns the JSON paths that `selectorFieldValue` reads for a field selector path, each as a list of member names. An
+ * object reduced to these paths yields the same value.
  */
 export function selectorFieldPaths(path: string): string[][] {
   if (path === 'source') return [['source', 'component'], ['reportingComponent']];

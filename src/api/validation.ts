@@ -156,8 +156,8 @@ function addNews(
   const found = new ValidationCauses();
   rule(found, updated);
   if (found.list.length === 0) return;
-  // The list of validation causes is truncated, so the causes that are new in this update may be missing from it.
-  // Report all causes instead.
+  // At the maximum, the list of causes is truncated and may lack the causes that are new in this update. So report all
+  // causes instead of only the new ones.
   if (found.list.length >= VALIDATION_CAUSES_MAX) {
     causes.list.push(...found.list);
     return;

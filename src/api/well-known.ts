@@ -8,7 +8,7 @@ export const REGION_LABEL = 'topology.kubernetes.io/region';
 export const BETA_ZONE_LABEL = 'failure-domain.beta.kubernetes.io/zone';
 export const BETA_REGION_LABEL = 'failure-domain.beta.kubernetes.io/region';
 export const HOSTNAME_LABEL = 'kubernetes.io/hostname';
-/** The label of the nodes that are servers. */
+/** The Node label that marks server (control plane) nodes. */
 export const SERVER_NODE_LABEL = 'node-role.kubernetes.io/control-plane';
 /** The annotation on a server's Node with the address at which Pods reach its API. */
 export const API_ADDRESS_ANNOTATION = 'kontiki/api-address';

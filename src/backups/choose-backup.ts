@@ -21,9 +21,10 @@ interface Candidate {
 }
 
 /**
- * Returns the latest backup of each cluster that the user may mean, most likely first. The candidates are the backups
- * that `keys` decrypt. Otherwise they are the requesting cluster's own backups and the backups that its keys decrypt,
- * since a restored cluster has its predecessor's key. Faults: BACKUP_ABSENT, BACKUP_KEY, RESTORE_UNCLEAR.
+ * Returns the latest backup of each candidate cluster, the most likely cluster first. If `keys` are given, the
+ * candidates are the backups that these keys decrypt. Without `keys`, they are the requesting cluster's own backups and
+ * the backups that its keys decrypt, since a restored cluster has its predecessor's key. Faults: BACKUP_ABSENT,
+ * BACKUP_KEY, RESTORE_UNCLEAR.
  */
 export async function findLatestBackups(
   target: Pick<BackupTarget, 'place' | 'list' | 'open'>,

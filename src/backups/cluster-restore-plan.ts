@@ -126,8 +126,9 @@ interface Part {
 }
 
 /**
- * Finds the claims that stay in the restored cluster, keyed by NAMESPACE/NAME. The deletion of a claim that a Pod still
- * used is cancelled: that Pod is scheduled again, so it would no longer keep the claim and its data from being deleted.
+ * Finds the claims that stay in the restored cluster, keyed by NAMESPACE/NAME. If a terminating claim was still used by
+ * a Pod, its deletion is cancelled. The restore unbinds that Pod, and an unscheduled Pod would not protect the claim
+ * and its data from deletion.
  */
 function planClaims(facts: ClusterRestoreInput): Part & { staying: Map<string, PersistentVolumeClaim> } {
   const ending = new Set(listed(facts, 'Namespace').filter(isTerminating).map(nameOf));

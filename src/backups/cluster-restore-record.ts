@@ -49,7 +49,7 @@ export interface ClusterRestoreRecord {
 /** Returns true if the cluster deletes this PersistentVolume as soon as its claim is gone. */
 export const isDeletedWithClaim = ({ metadata, spec }: PersistentVolume): boolean =>
   metadata.deletionTimestamp !== undefined ||
-  // Without a uid, the volume is only reserved for a claim that has yet to be created.
+  // A claimRef without a uid only reserves the volume for a claim that has yet to be created.
   (spec?.persistentVolumeReclaimPolicy === 'Delete' && spec.claimRef?.uid !== undefined);
 
 export const clusterRestoreRecordData = (restore: ClusterRestoreRecord): Record<string, string> => ({

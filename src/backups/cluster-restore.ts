@@ -131,7 +131,8 @@ async function fillVolumes(options: ClusterRestoreOptions): Promise<Map<string, 
       progress.steps.push(`volume ${count}: ${claim} is ${from === undefined ? 'created empty' : 'filled'}`);
     } catch (error) {
       if (await wasDeleted(client, { volume, claim })) {
-        // The driver may have handled the deletion before this volume existed, and then nothing else removes it.
+        // Delete the replicated volume here. The driver may have handled the claim's deletion before this volume
+        // existed, and then nothing else would remove the volume.
         const outcome = await (to.node === undefined ? contents.drop(to.id) : Promise.resolve()).then(
           () => '',
           (left: unknown) => `; 'kontiki volume' may still list ${to.id}: ${errorMessageOf(left)}`,

@@ -188,8 +188,9 @@ function isMadeByOthers({ kind, object }: ObjectWithKind, withSelector: Readonly
   if (labels[OWNER_CLUSTER_LABEL] !== undefined || annotations[MIRROR_POD_ANNOTATION] !== undefined) return true;
   const owner = controllerOf(object);
   if (owner === undefined) return false;
-  // Restore all other objects even if they have an owner. A built-in controller would recreate a StatefulSet's claim
-  // without its data, and would not recreate a Secret whose ownerReference a user pointed at a Deployment.
+  // An object of a kind outside `CONTROLLED` is restored even if it has an owner, unless that owner is a Pod. A
+  // built-in controller would recreate a StatefulSet's claim without its data, and would not recreate a Secret whose
+  // ownerReference a user pointed at a Deployment.
   if (kind.custom !== undefined || !CONTROLLED.has(kind.resource)) return owner.kind === 'Pod';
   return /^(v1|apps\/.*|batch\/.*)$/.test(owner.apiVersion);
 }

@@ -153,7 +153,7 @@ async function nodeWithoutPolicies(
 
 /** Isolates the network of the rehearsal namespace. It runs before the first object is restored there. */
 async function shield(client: Client): Promise<void> {
-  // Every node answers DNS at the address of this Service.
+  // Allow DNS by the address of the kube-dns Service, at which every node answers queries.
   const { items } = await client.list<Service>(SERVICES, { namespace: 'kube-system' });
   const dns = items.find(({ metadata }) => metadata.name === 'kube-dns')?.spec?.clusterIPs ?? [];
   const names = dns.map((ip) => ({ ipBlock: { cidr: `${ip}/${ip.includes(':') ? 128 : 32}` } }));

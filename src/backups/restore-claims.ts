@@ -164,8 +164,8 @@ function naming(item: RestorableObject, volumeName: string): RestorableObject {
 }
 
 /**
- * Makes a claim name its old volume and request that volume's actual size. A claim with a pending expansion would not
- * bind to the volume again.
+ * Binds a claim to its old volume by name, and sets its request to that volume's actual size. With a pending expansion,
+ * the claim would request more than the volume has and would not bind.
  */
 function attached(wanted: RestorableObject, { metadata, spec }: PersistentVolume): RestorableObject {
   const item = naming({ ...wanted, object: deepCopy(wanted.object) }, metadata.name ?? '');

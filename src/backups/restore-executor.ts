@@ -149,8 +149,8 @@ class Executor {
       case 'fill':
         say(`filling the volume of ${step.claim}: ${Math.ceil(step.usedBytes / 1024 / 1024)} MiB`);
         this.#filled.push(step);
-        // Create the PersistentVolume first, so that the nodes of a cluster without volumes start their volume
-        // processes, and so that the next restore finds the volume.
+        // Create the PersistentVolume before filling the volume. In a cluster without volumes this makes the nodes
+        // start their volume processes, and it lets the next restore find the volume.
         await client.create(PERSISTENT_VOLUMES, step.volume);
         return await this.#of.volumes.fill(step.from, step.to);
       case 'createNamespace':
@@ -279,8 +279,8 @@ class Executor {
   }
 
   /**
-   * Pauses a workload. For a StatefulSet it waits for the controller, which would still delete claims while a Pod is
-   * left or the former policy is cached.
+   * Pauses a workload. For a StatefulSet it waits until the controller has seen the change and all Pods are gone,
+   * because until then the controller could still delete claims under the former retention policy.
    */
   async #pause(target: RestoreTargetObject): Promise<void> {
     const { client, namespace, say } = this.#of;

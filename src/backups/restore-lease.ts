@@ -28,8 +28,8 @@ interface Request {
   clock: Clock;
   namespace: string;
   /**
-   * True for `--forget`, which also waits for a holder that has done its writes, because the saved state is needed if
-   * the Pods do not start.
+   * True for `--forget`. Unlike a restore or undo, it also waits for a Lease holder that is only waiting for Pods,
+   * because the saved state is needed if those Pods do not start.
    */
   isForget: boolean;
   say: (text: string) => void;

@@ -145,7 +145,8 @@ function movesOf(wanted: readonly RestorableObject[], facts: RestorePlanInput, n
   const present = new Map(restorableObjectsOf(live, to).map((item) => [item.title, item]));
   const inBackup = new Set(wanted.map(({ title }) => title));
   const younger = new Map([...present].filter(([, item]) => keepsNew || (keepsVolumes && isVolumeClaimItem(item))));
-  // An interrupted restore may have deleted a Pod, or removed the owner of an object, that is newer than the backup.
+  // Recover what an interrupted restore may have changed on objects that are newer than the backup: a deleted Pod, or a
+  // removed owner reference.
   for (const item of restorableObjectsOf(facts.interrupted?.objects ?? [], to)) {
     const there = younger.get(item.title);
     if (there !== undefined) younger.set(item.title, { ...there, owners: item.owners });
@@ -190,7 +191,7 @@ function movesOf(wanted: readonly RestorableObject[], facts: RestorePlanInput, n
     });
   }
   const staying = new Set(targets.map(({ title }) => title));
-  // A claim that an interrupted run has deleted may still wait for its Pods.
+  // Also include claims that an interrupted run has deleted, which are still terminating while Pods use them.
   const isOurs = (one: ObjectWithKind): boolean =>
     isVolumeClaimItem(one) && isLeaving(one) && heldIn(facts.volumes.get(volumeNameOf(one)), to);
   for (const [title, now] of stored)
@@ -324,7 +325,7 @@ function mayDeleteClaims({ kind, object }: ObjectWithKind, next: RestorableObjec
   if (after === undefined) return before?.persistentVolumeClaimRetentionPolicy?.whenDeleted === 'Delete';
   const isSmaller =
     (after.replicas ?? 1) < (before?.replicas ?? 1) || after.ordinals?.start !== before?.ordinals?.start;
-  // A StatefulSet that an interrupted run has paused may still have Pods.
+  // Treat a StatefulSet that an interrupted run has paused like one that shrinks, because it may still have Pods.
   return (
     (isSmaller || isPausedByRestore(object)) && after.persistentVolumeClaimRetentionPolicy?.whenScaled === 'Delete'
   );

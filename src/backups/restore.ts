@@ -103,7 +103,7 @@ type Undo = { number: number; notes: string[] };
 const NO_CONTENTS: BackupVolumeReader = {
   find: () => Promise.resolve(undefined),
   fill: () => Promise.reject(new Error('a saved state has no content to fill in')),
-  // The driver deletes the data with its PersistentVolume.
+  // Nothing to do here: the driver deletes the data when the PersistentVolume is deleted.
   drop: () => Promise.resolve(),
 };
 

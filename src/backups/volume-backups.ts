@@ -173,8 +173,8 @@ export function createVolumeBackupService(options: {
   ): Promise<VolumeUploadStats> {
     const snapshots = await able().list(volume);
     const store: VolumeBackupStore = { place, folder, key, crypto, compression };
-    // Check that the index's snapshot still exists. An index that was named while a clock was ahead sorts as the latest
-    // long after its snapshot is gone.
+    // Use the latest index only if its volume snapshot still exists. An index that was written while a clock was ahead
+    // has a future name, so it sorts as the latest long after its snapshot is gone.
     const latest = await findVolumeBackupIndexAt(place, folder, '~');
     const { cut } = latest === undefined ? {} : await readVolumeBackupIndexHeader(store, latest);
     const newest = snapshots.some(({ id }) => id === cut) ? latest : await findVolumeBackupIndexAt(place, folder, time);

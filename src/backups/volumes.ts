@@ -64,7 +64,9 @@ export interface VolumeBackupIndexHeader {
   keyId: string;
   /** The packs that the index needs, each with its number of pages. */
   packs: [name: string, pages: number][];
-  /** For a running upload, the offset before which everything that differs from the older snapshot is written. */
+  /**
+   * For an upload in progress, the volume offset up to which all differences from the older snapshot have been written.
+   */
   reached?: number;
   since?: string;
 }

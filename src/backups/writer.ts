@@ -30,7 +30,7 @@ export interface BackupWriteRequest {
   credentials: S3Credentials | undefined;
   /** True if the last successful backup in this directory was on another disk than the data. */
   wasApart?: boolean;
-  /** The time, in ms, of an earlier backup that lacks only some volumes. */
+  /** The timestamp, in ms, of an earlier backup that is complete except for some volumes. */
   unfinishedMs?: number;
 }
 

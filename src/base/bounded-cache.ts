@@ -66,9 +66,10 @@ export class BoundedCache<Key extends CacheKey, Value> {
   }
 
   /**
-   * Stores a value, whose size is measured as plain data. Pass `cost` where that would be wrong or slow: either the
-   * parts of the value that it does not share with others, or a number of bytes for closures, promises, private fields
-   * and native memory. A value that grows later must be set again. An entry above half of `bytesMax` is not kept.
+   * Stores a value and measures its size as plain data. Where that measurement would be wrong or slow, pass `cost`. It
+   * is either an object to measure instead (the parts of the value that are not shared with other values), or a number
+   * of bytes (for closures, promises, private fields and native memory). A value that grows later must be set again. An
+   * entry larger than half of `bytesMax` is not kept.
    */
   set(key: Key, value: Value, cost?: number | object): void {
     this.delete(key);

@@ -33,8 +33,9 @@ export function keepOutputTail(output: Output | null, charsMax: number): () => s
 }
 
 /**
- * Calls `ended` once. It waits for `close` and not for `exit`, so that the child's last messages and output have arrived. A child
- * that could not start has an `error` event, which a `close` event may or may not follow.
+ * Calls `ended` once when the child process has ended. It waits for `close` and not for `exit`, so that the child's
+ * last messages and output have arrived. A child that could not start emits `error`, which may or may not be followed
+ * by `close`.
  */
 export function onChildProcessExit(child: Child, outputCharsMax: number, ended: (end: ChildProcessExit) => void): void {
   const errorOutput = keepOutputTail(child.stderr, outputCharsMax);

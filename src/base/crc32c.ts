@@ -47,9 +47,9 @@ export function crc32c(bytes: Uint8Array, previous = 0, part?: { from: number; t
 
 /**
  * Finds the single byte whose change explains the difference between two checksums of `length` bytes, and returns its
- * offset and the changed bits. `difference` is the XOR of the checksums. A given offset matches one in four billion
- * differences by chance, so for some 100,000 bytes the result needs independent confirmation. Undefined if more than
- * one byte has changed.
+ * offset and the changed bits; undefined if more than one byte has changed. `difference` is the XOR of the checksums.
+ * Each possible single-byte change matches by chance with a probability of one in four billion, so for inputs of some
+ * 100,000 bytes the result needs independent confirmation.
  */
 export function locateCorruptByte(length: number, difference: number): { at: number; bits: number } | undefined {
   let state = difference | 0;

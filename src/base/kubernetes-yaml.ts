@@ -20,10 +20,13 @@ const ALIASED_PART_MAX = 0.99;
 /** Options with which the parser leaves every scalar a string, as `readYamlDocument` expects. */
 export const UNTYPED_YAML_OPTIONS = { schema: 'failsafe', uniqueKeys: false, logLevel: 'silent' } as const;
 
-/** The value of a document that was parsed with `UNTYPED_YAML_OPTIONS`. Integers above 2^53 are bigints. @throws YamlProblem. */
+/**
+ * Returns the value of a document that was parsed with `UNTYPED_YAML_OPTIONS`. Integers above 2^53 are bigints. @throws
+ * YamlParseError.
+ */
 export const readYamlDocument = (document: Document.Parsed): ParsedJson => new Reader(document).read();
 
-/** The value of each document in a text; null for an empty one. @throws YamlProblem. */
+/** Returns the value of each document in a text; null for an empty document. @throws YamlParseError. */
 export function readYamlDocuments(text: string): unknown[] {
   return [...parseAllDocuments(text, UNTYPED_YAML_OPTIONS)].map((document) => {
     const [error] = document.errors;

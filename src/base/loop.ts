@@ -30,8 +30,8 @@ export type PeriodicLoopOptions = LoopTimes & (Fallible | Infallible);
 interface LoopTimes {
   clock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'>;
   /**
-   * Runs one iteration of the loop. It may return the pause before the next iteration, to override the usual pause, or
-   * stop the loop to be the last iteration.
+   * Runs one iteration of the loop. It may return a pause in ms, which overrides the usual pause before the next
+   * iteration. It may also call `stop`, which makes this the last iteration.
    */
   run: () => Promise<number | void> | number | void;
   /**

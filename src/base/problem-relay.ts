@@ -8,8 +8,8 @@ export type RelayedProblemMessage =
 /** Creates the helper process's end of the relay. It only forwards reports; the node keeps the problem list. */
 export function createProblemSender(send: (message: RelayedProblemMessage) => void): Problems {
   /**
-   * The ids of the problem kinds that may currently be failing. Loops report every success, and a success of a kind
-   * that is not failing must not send a message.
+   * The ids of the problem kinds that may currently be failing. Loops report every success, so this map is used to
+   * avoid sending a message for a kind that has not failed.
    */
   const ids = new WeakMap<ProblemKind, number>();
   let lastId = 0;

@@ -21,7 +21,7 @@ export interface SupervisedChild {
   start(inMs?: number): void;
   /** Starts the process at once, even if a later start is scheduled. */
   startNow(): void;
-  /** Asks the process to exit; see `Companion.end`. */
+  /** Asks the process to exit; see `HelperProcess.end`. */
   stop(): void;
   /** Sends a message to the process. While no process runs, the message and its connection are dropped. */
   send(message: object, connection?: AcceptedConnection): void;

@@ -49,7 +49,7 @@ export class EventLoopTurnQueue {
       this.#waiting = this.#waiting.slice(this.#next);
       this.#next = 0;
     }
-    // Later calls in this event-loop turn also use its budget; the scheduled next turn resets the count.
+    // Schedule another turn to reset the count. Until then, later calls of `take` share this turn's budget.
     if (this.#taken > 0) this.#schedule();
   }
 }

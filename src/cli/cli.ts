@@ -464,8 +464,8 @@ function whenUnread(error: NodeJS.ErrnoException): void {
 }
 
 /**
- * Handles an output that is closed early (`| head`). A command that changes something then still runs to completion,
- * without output.
+ * Handles stdout or stderr being closed early, as by `| head`. A command that is not read-only then still runs to
+ * completion, without output.
  */
 function outliveReaders({ looks }: Command): void {
   isLooking = looks === true;

@@ -107,7 +107,7 @@ function folderWith(file: string): string | undefined {
     // Reject an incomplete manifest, since a power failure can leave a new file empty.
     if (!text.endsWith(']')) return false;
     const known = JSON.parse(text) as ReturnType<typeof fileFingerprint>[];
-    // A copied checkout has the original's bundles, whose manifests name the original's files.
+    // Reject the bundles of a copied checkout, whose manifests still name the files of the original checkout.
     const ownSources = join(PROGRAM_ROOT, 'src/');
     if (!known.some(([path]) => path.startsWith(ownSources))) return false;
     return known.every((one) => fileFingerprint(one[0]).join() === one.join());

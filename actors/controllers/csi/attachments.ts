@@ -36,7 +36,7 @@ interface AttachmentInformers {
   volumes: Informer<PersistentVolume>;
   claims: Informer<PersistentVolumeClaim>;
   drivers: Informer<CSIDriver>;
-  /** Attachments that have been created but not yet seen by the informer: the node, keyed by volume. */
+  /** The target node, keyed by volume, of each VolumeAttachment that was created but is not in the informer yet. */
   given: Map<string, string>;
 }
 
@@ -129,7 +129,7 @@ async function attach(
     (given.get(name) ?? node) !== node ||
     attachments.list().some(({ spec }) => spec.source.persistentVolumeName === name && spec.nodeName !== node);
   if (isForOneNode(accessModes) && isElsewhere) {
-    // This Pod's volume is requeued when its VolumeAttachment on another node is deleted.
+    // No retry is scheduled here: this key is requeued when the VolumeAttachment on the other node is deleted.
     const why = "Volume is already exclusively attached to one node and can't be attached to another";
     const message = `Multi-Attach error for volume "${name}" ${why}`;
     const note = { type: 'Warning', reason: 'FailedAttachVolume', message } as const;
@@ -225,6 +225,9 @@ function follow(copies: AttachmentInformers, look: (key: string) => void): void 
 const isOutOfService = ({ spec }: Node): boolean =>
   (spec?.taints ?? []).some(({ key }) => key === OUT_OF_SERVICE_TAINT);
 
-/** Returns true if the volume may be attached to one node only. Without a mode the driver decides, as in Kubernetes. */
+/**
+ * Returns true if the volume may be attached to one node only. For a volume without access modes it returns false and
+ * leaves the decision to the driver, as in Kubernetes.
+ */
 const isForOneNode = (accessModes: readonly string[]): boolean =>
   accessModes.length > 0 && !accessModes.some((mode) => mode === 'ReadWriteMany' || mode === 'ReadOnlyMany');

@@ -34,10 +34,10 @@ import type { Informers } from '../informers.ts';
 import { type CsiSidecar, isHandledByCsiSidecar, watchCsiSidecars } from './sidecars.ts';
 
 /**
- * Chooses the node through which to call the driver. Returns undefined if no node is able, or if the given `sidecar`
- * runs in the cluster and does the work. Omit `sidecar` for an operation that began here, which no sidecar would
- * finish. `preferred` is chosen first, then a node in the class's allowed topologies, because many drivers create a
- * volume on the node that receives the call.
+ * Chooses the node through which to call the driver. Returns undefined if no ready node runs the driver with the
+ * required capability, or if the given `sidecar` runs in the cluster and does the work. Omit `sidecar` for an operation
+ * that this controller began, because no sidecar would finish it. The `preferred` node is chosen first, then a node in
+ * the StorageClass's allowed topologies, because many drivers create a volume on the node that receives the call.
  */
 export function chooseCsiDriverNode(
   informers: Informers,

@@ -117,7 +117,9 @@ export class DeviceTracker implements DeviceInventory {
     return this.#inUse.has(id) || this.#promised.has(id);
   }
 
-  /** The devices of a planned allocation. There are none once the claim's own status has an allocation. */
+  /**
+   * Returns the ids of the devices that a planned allocation reserves; none once the claim's status has an allocation.
+   */
   #promisedBy(key: string, allocation: AllocationResult): string[] {
     return this.#claims.get(key)?.status?.allocation === undefined ? idsOf(allocation) : [];
   }

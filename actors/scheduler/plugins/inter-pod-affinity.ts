@@ -22,7 +22,7 @@ export const interPodAffinityPlugin: SchedulerPlugin = {
     const near = countsOf(pod.near);
     const apart = countsOf(pod.apart);
     const isOfItsGroup = pod.near.every((term) => term.selects(pod, snapshot.namespaceLabels));
-    // A Pod belongs to the group only if it matches all terms.
+    // The counts of the Pods that share this Pod's affinity group, meaning that they match all its affinity terms.
     const group =
       isOfItsGroup && near.length > 1
         ? near.map(({ term: { topologyKey } }) => snapshot.counts({ selection: allOf(pod.near), topologyKey }))

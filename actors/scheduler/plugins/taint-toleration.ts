@@ -2,7 +2,8 @@
 import { toleratesAllTaints } from '#src/api/node-fit.ts';
 import { normalizeByMax, type SchedulerPlugin } from '../framework.ts';
 
-// The message names neither key nor value, as since 1.34.2 (kubernetes#134740): a taint may be meant for the operator only.
+// The message omits the taint's key and value, as Kubernetes does since 1.34.2 (kubernetes#134740), because a taint may
+// be meant only for the operator to see.
 const TAINTED = { reasons: ['node(s) had untolerated taint(s)'], unresolvable: true };
 
 export const taintTolerationPlugin: SchedulerPlugin = {

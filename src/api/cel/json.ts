@@ -19,8 +19,9 @@ import { compileRegexp, RegexpError, type Regexp } from '#src/base/re2.ts';
 type Json = Record<string, unknown>;
 
 /**
- * Converts a JSON value to a CEL value. Without `type`, integers become int and other numbers double. With `type`, it
- * determines int or double, and which strings are timestamps, durations or bytes. Undefined members are omitted.
+ * Converts a JSON value to a CEL value. Without `type`, integers become int and other numbers become double. If `type`
+ * is given, it decides between int and double, and which strings are timestamps, durations or bytes. Undefined members
+ * are omitted.
  */
 export function celFromJson(value: unknown, type: CelType = 'dyn'): CelValue {
   switch (typeof value) {

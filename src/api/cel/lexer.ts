@@ -22,7 +22,7 @@ const QUOTED = /`[a-zA-Z0-9_.\-/ ]+`/y;
 const PUNCTUATION = /&&|\|\||[<>=!]=|[-+*/%<>!?:.,()[\]{}]/y;
 const STRING_START = /(?:[rR][bB]?|[bB][rR]?)?("""|'''|"|')/y;
 
-/** Returns at most `limit` tokens, so that hostile texts stay cheap. */
+/** Splits an expression into at most `limit` tokens. The limit bounds the cost of malicious input. */
 export function tokenizeCel(source: string, limit: number): CelToken[] {
   const tokens: CelToken[] = [];
   let at = 0;

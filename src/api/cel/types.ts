@@ -78,7 +78,10 @@ function readType(text: string): { type: CelType; rest: string } {
   return { type: { optional: first }, rest };
 }
 
-/** Returns the name of a type's outer kind (see `kindOf`); `dyn` for any type. */
+/**
+ * Returns the name of a type without its parameters, such as `list` or `map`, as `celKindOf` does for values. A type
+ * parameter gives `dyn`.
+ */
 export function outerCelKind(type: CelType): string {
   if (typeof type === 'string') return type;
   if ('list' in type) return 'list';

@@ -71,7 +71,7 @@ export function buildCustomResourceType({ definition, version, typeName }: Setup
     },
     fromWritten: (object) =>
       fitted(deepCopy(conversion === undefined ? { ...object, apiVersion } : conversion.ofWritten(object))),
-    // An object that needs webhook conversion is left unchanged here, because the webhook can only be called later.
+    // An object that needs webhook conversion is returned unchanged, because the webhook is called in a later step.
     toStored: (object) => (conversion === undefined ? { ...object, apiVersion: storedVersion } : object),
     validate(causes, object, current) {
       validateAgainstSchema({ causes, patterns }, schema, object, current);

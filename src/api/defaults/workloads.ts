@@ -40,8 +40,9 @@ export function applyStatefulSetDefaults(object: StatefulSet): void {
   if (spec === undefined) return;
   spec.podManagementPolicy ??= 'OrderedReady';
   spec.updateStrategy ??= {};
-  // A strategy that specifies only its type, as in most charts, gets no partition. This affects which template a lost
-  // Pod gets during a rollout.
+  // As in Kubernetes, `rollingUpdate` and its partition are defaulted only if the strategy has no type. A strategy with
+  // only a type, as in most charts, gets no partition, which affects the template from which a lost Pod is recreated
+  // during a rollout.
   if (spec.updateStrategy.type === undefined) spec.updateStrategy.rollingUpdate ??= {};
   spec.updateStrategy.type ??= 'RollingUpdate';
   if (spec.updateStrategy.type === 'RollingUpdate' && spec.updateStrategy.rollingUpdate !== undefined)

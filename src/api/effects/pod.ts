@@ -125,7 +125,8 @@ export const placementFieldSupport: FieldSupportByType = {
 const NO_PROFILES = rejectedField('the process runtime has no profiles', { type: 'Unconfined' });
 
 /**
- * The support status of user and group fields. A node's data directory is closed to other users because it holds keys.
+ * The support status of the fields that set a user or group. Host processes are limited because the node's data
+ * directory holds keys, and so is closed to other users.
  */
 const WHO = fieldSupportByRuntime(
   supportedField(),

@@ -160,7 +160,10 @@ function fullName(type: string, group: string): string {
   return `${GROUPS[type.slice(0, dot)]?.[0]}.${type.slice(dot + 1)}`;
 }
 
-/** Returns true for the primitive types. Structs and times are pointers unless they have the mark `&`. */
+/**
+ * Returns true for the primitive types, which are not pointers by default. Structs and times are pointers unless they
+ * have the flag `&`.
+ */
 function isPlain(type: string): boolean {
   return ['string', 'boolean', 'int32', 'int64', 'double'].includes(type);
 }

@@ -87,9 +87,9 @@ function setOf(...paths: string[][]): FieldSet {
 }
 
 /**
- * Returns the managedFields that a write other than an apply sets explicitly. kubectl, Argo CD and Flux use this to
- * hand fields over to another manager. An empty list, or one with an empty entry, removes them. Undefined if the write
- * leaves them unchanged, as with clients that do not know the field.
+ * Returns the managedFields that a non-apply write sets explicitly, as kubectl, Argo CD and Flux do to hand fields over
+ * to another manager. An empty list, or a list with one empty entry, clears managedFields. Returns undefined if the
+ * write leaves managedFields unchanged, as with clients that do not know the field.
  */
 export function managedFieldsAsSent(sent: ManagedFieldsEntry[] | undefined): ManagedFieldsEntry[] | undefined {
   if (sent === undefined) return undefined;
@@ -158,7 +158,8 @@ export function serverSideApply(
   const before = read(live);
   if (live !== undefined && before.length === 0) before.push(...beforeFirstApply(kind, live, schema, writer));
   const earlier = before.find((entry) => isSame(entry, own));
-  // Do not prune a field that this manager owns only because an earlier release allowed it to.
+  // Remove the fields that cannot be owned from the manager's previous entry. An earlier release may have recorded such
+  // fields, and they must not be pruned.
   const last = earlier && { ...earlier, set: strip(earlier.set, kind, writer) };
   const applied: Managed = {
     ...own,

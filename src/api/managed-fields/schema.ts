@@ -88,8 +88,8 @@ export function mergeSchemaOfField(field: FieldSchema): MergeSchema {
 }
 
 /**
- * Returns true if the field exists even when JSON omits it. The other fields are pointers, for which adding an empty
- * value is a change.
+ * Returns true if the field exists in Go even when JSON omits it. Any other field is a pointer, so setting it to an
+ * empty value is a change.
  */
 function isAlwaysThere(field: FieldSchema): boolean {
   return field.always && (field.shape !== 'single' || findTypeSchema(field.type) !== undefined);

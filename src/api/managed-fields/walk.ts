@@ -116,8 +116,8 @@ function collect(value: unknown, schema: MergeSchema, path: string[], into: Fiel
   for (const part of parts.values()) {
     const at = [...path, part.element];
     collect(part.value, part.schema, at, into);
-    // A manager can own list items, map entries and undeclared members themselves. For a declared struct it can own
-    // only the struct's fields.
+    // A list item, a map entry or an undeclared member is added to the set as a whole, in addition to its content. A
+    // declared struct is not: a manager owns only its fields.
     if (!isDeclared(schema, part.element) && part.value !== undefined) insertFieldPath(into, at);
   }
 }
@@ -186,7 +186,8 @@ function newFields(value: unknown, schema: MergeSchema, always: boolean): FieldS
   if (isVacant(value)) return always ? undefined : set;
   const children = new Map<string, FieldSet>();
   const below = (element: string, inner: unknown, its: MergeSchema, isAlways: boolean): void => {
-    // A struct exists implicitly only if its parent does. Inside a new list item, the struct is new too.
+    // A non-pointer struct counts as already existing only if its parent does. Inside a new list item, the struct is
+    // new too.
     const fresh = newFields(inner, its, always && isAlways);
     if (fresh !== undefined) children.set(element, fresh);
   };
@@ -208,7 +209,7 @@ function newFields(value: unknown, schema: MergeSchema, always: boolean): FieldS
 
 /** Compares two values part by part. Returns false if either is atomic. */
 function compareParts({ before, after, schema, path, always: isAlways }: Pair, result: FieldSetDiff): boolean {
-  // The implicit structs of a removed value are removed with it.
+  // Non-pointer structs exist only as long as their parent does, so they count as removed when the parent is removed.
   const stays = isAlways || after !== undefined;
   const below = (element: string, mine: unknown, theirs: unknown, its: MergeSchema, always: boolean): void => {
     if (mine === theirs) return;

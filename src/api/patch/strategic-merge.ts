@@ -82,7 +82,7 @@ function mergeList(current: unknown[], change: unknown[], field: FieldSchema): u
   let items: Json[] = change;
   const replacement = items.findIndex((item) => item[PATCH] === 'replace');
   if (replacement >= 0) {
-    // The directive empties the list; the other items of the patch become the new list.
+    // With `$patch: replace`, the current items are discarded, and the other items of the patch become the new list.
     return items.filter((item) => item[PATCH] === undefined).map(cleanRecord);
   }
   const deletions = items.filter((item) => item[PATCH] === 'delete');

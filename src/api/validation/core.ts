@@ -143,7 +143,7 @@ export function validateLease(causes: ValidationCauses, lease: Lease): void {
 
 export function validateEvent(causes: ValidationCauses, event: Event): void {
   const about = event.involvedObject?.namespace ?? '';
-  // Events about objects without a namespace are in `default`.
+  // An Event about a cluster-scoped object must be in `default` or `kube-system`.
   const expected = about === '' ? ['default', 'kube-system'] : [about];
   if (!expected.includes(event.metadata?.namespace ?? '')) {
     causes.invalid('involvedObject.namespace', about, 'does not match event.namespace');

@@ -179,7 +179,7 @@ export function validateEndpoints(causes: ValidationCauses, endpoints: Endpoints
       for (const [at, { ip = '', hostname = '', nodeName }] of (subset[list] ?? []).entries()) {
         const place = `${field}.${list}[${at}]`;
         causes.invalidEach(`${place}.ip`, ip, ipAddressErrors(ip));
-        // hostname and nodeName are copied into EndpointSlices, whose rules apply.
+        // hostname and nodeName are copied into EndpointSlices, so they must satisfy the EndpointSlice rules.
         if (hostname !== '') causes.invalidEach(`${place}.hostname`, hostname, dns1123LabelErrors(hostname));
         if (nodeName !== undefined) causes.invalidEach(`${place}.nodeName`, nodeName, dns1123SubdomainErrors(nodeName));
       }

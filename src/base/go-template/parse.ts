@@ -177,9 +177,9 @@ export type GoTemplateOperand = (
 ) & { /** The chain of fields that are read from the operand. */ fields: readonly string[] };
 
 export interface GoTemplatePipeline {
-  /** The variables that the pipeline assigns. In a `range`, the second is the item. */
+  /** The variables that the pipeline assigns. If a `range` has two, the second variable receives the item. */
   sets: readonly string[];
-  /** False for `=`, which changes a variable of an outer block. */
+  /** True for `:=`, which declares the variables. False for `=`, which assigns to variables of an outer block. */
   declares: boolean;
   commands: readonly (readonly GoTemplateOperand[])[];
 }

@@ -23,7 +23,7 @@ export function unquote(literal: string): string | undefined {
     }
     ESCAPE.lastIndex = at;
     const [whole, hex, short, long, octal, letter] = ESCAPE.exec(inner) ?? [];
-    // The closing quote was the second half of an escape.
+    // The escape is invalid, for example because a backslash escapes the closing quote.
     if (whole === undefined) return undefined;
     const point = short ?? long;
     if (point !== undefined) {

@@ -24,8 +24,8 @@ export interface Clock {
   /** Timers fire in the order of (due time, creation). A delay of 0 fires in a later turn. */
   after(delayMs: number, fire: () => void): Timer;
   /**
-   * Adjusts a pause so that it ends together with other periodic work, and an idle process wakes once for all of it.
-   * Absent where waking costs nothing.
+   * Adjusts a pause so that it ends at the same time as other periodic work (timer coalescing), so that an idle process
+   * wakes only once. Absent on clocks where waking costs nothing.
    */
   shared?(pauseMs: number): number;
   /** Runs `fire` in a later event-loop turn, after pending I/O has been handled. Long work uses it to run in slices. */

@@ -55,8 +55,8 @@ export interface PodRoute {
   /** True if the route is tunnelled, because direct routes to that machine were found not to carry Pod packets. */
   isTunnelled?: true;
   /**
-   * True if both machines route the network self-test's second address by the method that Pods do not use: tunnelled
-   * instead of direct, or direct instead of tunnelled.
+   * True if both machines also set up the alternative route (tunnelled if Pods use a direct route, and vice versa) for
+   * a second test address, so that the network self-test can try it.
    */
   triesOtherWay?: true;
   /** The public key of the other machine, if traffic between machines is encrypted. */

@@ -49,13 +49,13 @@ export interface PluginFolder {
   /** Returns the host path for a path in the folder, for container mounts. */
   hostPath(path: string): string;
   /**
-   * Translates a host path that a Pod specifies, so that a path in a Kubernetes kubelet's directory leads into this
+   * Translates a host path that a Pod specifies. A path in the standard kubelet directory is mapped into this node's
    * plug-in folder.
    */
   ownPath(path: string): string;
   /**
-   * Returns the path as this plug-in sees it. A plug-in in a Pod has the folder mounted at the path of a Kubernetes
-   * kubelet's directory.
+   * Returns the path as this plug-in sees it. For a plug-in in a Pod, the plug-in folder is mounted at the standard
+   * kubelet directory.
    */
   pathFor(plugin: PluginInfo, path: string): string;
   /** Creates a folder with its parents. */

@@ -33,7 +33,7 @@ export interface ProblemKind {
   needsLeader?: true;
 }
 
-/** A kind of problem that expires, for failures that have no matching success to end them. */
+/** A kind of problem that expires by itself. It is for failures that no later success would clear. */
 export type ExpiringProblemKind = ProblemKind & { expiresMs: number };
 
 export interface Problem extends Pick<ProblemKind, 'part' | 'effect' | 'remedy' | 'blocks'> {

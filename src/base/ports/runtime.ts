@@ -118,7 +118,7 @@ export interface ContainerMount {
   subPath?: string;
   containerPath: string;
   readOnly: boolean;
-  /** The volume comes from `writeVolume`: its files are replaced while the container runs. */
+  /** True if the volume was created by `Volumes.write`, so that its files may be replaced while the container runs. */
   isWritten?: boolean;
   /**
    * Makes the mounts below this read-only mount read-only too. With `Enabled`, the container is rejected if the engine
@@ -318,8 +318,8 @@ export interface ExecSession {
   exited: Promise<{
     exitCode: number;
     /**
-     * True if the command never ran; the output then contains the engine's error. Other engines reject with
-     * RUNTIME_START_FAILED instead.
+     * True if the command never ran; the output then contains the engine's error. An engine that does not set this
+     * field rejects with RUNTIME_START_FAILED instead.
      */
     isStartFailure?: boolean;
     /** True if the command timed out. Set only by an engine that enforces `timeoutMs` itself and ignores `cancel`. */

@@ -56,11 +56,11 @@ export type LinkKind = 'peer' | 'bulk';
  * its own certificates.
  */
 export interface SharedPortServers {
-  /** The suffix that the names of all guest servers end with. */
+  /** The suffix of the TLS server names of all these additional servers. */
   readonly suffix: string;
   /**
-   * Returns the certificate of the named guest server and the CA of its clients. If it returns undefined, there is no
-   * such server and the link is rejected.
+   * Returns the certificate of the named server and the CA of its clients. If it returns undefined, there is no such
+   * server and the link is rejected.
    */
   identityFor(serverName: string): Promise<LinkTlsCredentials | undefined>;
   accept(link: TransportLink, kind: LinkKind, serverName: string): void;

@@ -36,7 +36,7 @@ export interface ExistingVolume {
 interface OwnedVolume extends VolumeName {
   /** The group that owns the volume and the files that are made in it. */
   fsGroup?: number;
-  /** The Pod's sandbox has a user namespace, so its root owns the volume. */
+  /** True if the Pod's sandbox has a user namespace. The root user of that namespace then owns the volume. */
   userNamespace?: boolean;
 }
 
@@ -54,7 +54,10 @@ export interface Volumes {
   saveNote(podUid: string, text: string): Promise<void>;
   /** Returns the texts stored by `saveNote`, keyed by Pod uid. Never rejects: an unreadable text is omitted. */
   readNotes(): Promise<Map<string, string>>;
-  /** Write files and return the directory to mount. Files of an earlier call are replaced all at once (`..data` link). */
+  /**
+   * Writes files and returns the directory to mount. The files of an earlier call are replaced atomically, by switching
+   * the `..data` link.
+   */
   write(
     volume: OwnedVolume & {
       files: Record<string, VolumeFile>;

@@ -136,7 +136,10 @@ export class SpdyConnectionImpl implements SpdyConnection {
     }
   }
 
-  /** Returns how many of these bytes a stream may send now, and waits for at least one. */
+  /**
+   * Waits until the connection's send window has space, then reserves up to `bytes` of it and returns the number
+   * reserved.
+   */
   async allowance(bytes: number): Promise<number> {
     const allowed = await this.#window.room(bytes, () => this.#closed !== undefined);
     this.#window.take(allowed);
@@ -230,7 +233,7 @@ export class SpdyConnectionImpl implements SpdyConnection {
   #receiveData(frame: Extract<SpdyFrame, { type: 'data' }>): void {
     const stream = this.#streams.get(frame.streamId);
     if (stream === undefined) {
-      // If the stream was closed a moment ago, data in flight is dropped. If it was never opened, the peer is notified.
+      // Drop data that was in flight for a recently closed stream. For a stream that was never opened, send RST_STREAM.
       const isKnown = frame.streamId <= this.#lastPeerId || frame.streamId < this.#nextId;
       if (!isKnown) this.send({ type: 'rstStream', streamId: frame.streamId, status: SPDY_RESET_STATUS.invalidStream });
       return;

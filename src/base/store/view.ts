@@ -87,9 +87,9 @@ export interface StoreWatch {
 }
 
 /**
- * A synchronous view of one replica's applied state.
- * Faults: STORE_COMPACTED (the revision has been compacted; carries nothing newer), STORE_FUTURE_REVISION,
- * STORE_WATCH_OVERFLOW (a watcher is too slow for its bounded queue; `next` rejects).
+ * A synchronous view of one replica's applied state. Faults: STORE_COMPACTED (the revision has been compacted; no newer
+ * data is returned in its place), STORE_FUTURE_REVISION, STORE_WATCH_OVERFLOW (a watcher is too slow for its bounded
+ * queue; `next` rejects).
  */
 export interface StoreView {
   /** The newest applied revision. */

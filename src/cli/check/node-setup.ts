@@ -8,7 +8,10 @@ import { hostAddressOfNode, nodeInternalIpOf } from '#src/network/node-facts.ts'
 import { CLUSTER_CHECK_OPEN_PORT, CLUSTER_CHECK_POD_LABEL, runClusterCheckPod } from './pods.ts';
 import { clusterCheckCollectionPath, type ClusterCheckRun, createClusterCheckObject } from './run.ts';
 
-/** The text by which every release reports a userspace proxy in the Node condition KontikiLimited. */
+/**
+ * The text in the Node condition KontikiLimited that shows that a node uses a userspace proxy. It is the same in every
+ * release.
+ */
 const USERSPACE = 'Services go through a userspace proxy';
 
 export interface NodeTestSetup {

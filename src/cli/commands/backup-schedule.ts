@@ -113,8 +113,8 @@ export async function scheduleBackups(
 }
 
 /**
- * Runs `change`, and then the undo steps that it has added if it fails. Ctrl-C and SIGTERM do not end the process but
- * abort `interrupted`, so that a write in progress finishes before it is undone. Faults: BACKUP_FAILED.
+ * Runs `change`. If `change` fails, runs the undo steps that it has registered. Ctrl-C and SIGTERM do not end the
+ * process but abort `interrupted`, so that a write in progress finishes before it is undone. Faults: BACKUP_FAILED.
  */
 export async function withScheduleRollback<T>(
   place: string,
@@ -150,7 +150,7 @@ function inversePatch(patch: unknown, before: unknown): unknown {
 
 /** Checks that `node` is a server, since an agent has no copy of the state to back up. @throws UsageError. */
 export function requireBackupServer(node: string, { voice }: Pick<ClusterStatusView, 'voice'>): void {
-  // If no node reports the members, the first backup shows whether the name is right.
+  // Skip the check if no node reports the members. A wrong name then makes the first backup fail.
   if (voice === undefined) return;
   const servers = [...voice.replica.voters, ...voice.replica.learners].map(nodeNameOfMember).toSorted();
   if (servers.includes(node)) return;

@@ -58,7 +58,8 @@ async function examined(layout: ClusterFileLayout): Promise<{ nodes: DoctorRepor
     const shape = readClusterTopology(layout);
     const request = { method: 'GET', path: '/cluster/v1/examination', body: undefined, timeoutMs: TIMEOUT_MS };
     const { nodes } = (await requestWithFailover(layout, shape, request)) as DoctorReport;
-    // Look for members that are unresponsive to the other nodes, since this machine may still be able to reach them.
+    // Query the members that do not respond to the other nodes directly, since this machine may still be able to reach
+    // them.
     const silent = shape.nodes.filter(({ name }) => nodes[name]?.some(({ check }) => check === 'answers'));
     const asked = { method: 'GET', path: '/cluster/v1/examination?own', timeoutMs: OWN_TIMEOUT_MS };
     await Promise.all(

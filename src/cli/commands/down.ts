@@ -108,9 +108,9 @@ export async function stopNode(
 }
 
 /**
- * Stops a node that runs in a container. The node is paused while its containers are removed, or it would restart them.
- * (The kernel does not pause process 1, whose containers exit with it.) This command prints all its output and exits
- * before the node does.
+ * Stops a node that is the main process of a container. The node is paused while its Pods' containers are removed, or
+ * it would restart them. (The kernel does not pause a node that is PID 1, but in that case its Pods' containers exit
+ * with it.) This command prints all its output and exits before the node does.
  */
 async function endContainer(directory: string, pid: number, keep: boolean): Promise<number> {
   // Resume the node if this command is interrupted: a node left paused would neither serve nor exit.

@@ -54,8 +54,8 @@ export async function runCommandInNodeContainer(
   ];
   if (NEED_NODES.includes(command) && (await runningNodeContainerImage(container)) === undefined) {
     const stopped = `no node runs, because their container ${container.name} is stopped; 'kontiki up' starts the cluster`;
-    // With `--json` or the `start` command, a stopped container causes only a warning. Scripts read the nodes' state
-    // from the JSON, and after a recovery a single started node is a complete cluster.
+    // With `--json` or the `start` command, a stopped container causes only a warning. With `--json`, scripts read the
+    // nodes' state from the output. With `start`, one node may be a complete cluster, as after a recovery.
     if (command !== 'start' && values['json'] !== true) throw new Fault('CLI_NO_ANSWER', stopped, 'later');
     console.error(withUserInvocation(`  ! ${stopped}`));
   }

@@ -6,7 +6,7 @@ import { waitForNewDirectoryLockHolder } from '#src/host/waiting-proxy.ts';
 import { UsageError } from '../usage.ts';
 
 export async function ingressRelayCommand(): Promise<number> {
-  // Node connects a child's standard input with a socket.
+  // Read the configuration only if stdin is a socket, which is how Node.js connects a child process to its parent.
   const order = fstatSync(0).isSocket()
     ? ((await json(process.stdin).catch(() => undefined)) as TemporaryRelayConfig)
     : undefined;

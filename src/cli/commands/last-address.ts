@@ -49,8 +49,9 @@ function placeFromIdentity(data: string): Place | undefined {
 }
 
 /**
- * Returns the last API address, for a node of an earlier release that has moved since it joined. A loopback address is
- * ignored: it only means that the node was started without --host, so the node goes back to the address it joined with.
+ * Returns the last API address of a node that an earlier release created, since the node may have moved after it
+ * joined. A loopback address is ignored: it only means that the node was started without --host, so the node goes back
+ * to the address that it joined with.
  */
 const movedTo = (api: Place | undefined): Place | undefined =>
   api && !isLoopbackAddress(`${api.host}:${api.port}`) ? api : undefined;

@@ -96,7 +96,7 @@ async function queryCluster(directory: string, path: string): Promise<unknown> {
   });
 }
 
-/** Reads `web`, `shop/web`, `web:80` or `shop/web:http`. */
+/** Parses the source and destination of a connection, written like `web`, `shop/web`, `web:80` or `shop/web:http`. */
 function flowOf(from: string, to: string, namespace: string): NetworkFlow {
   const placeOf = (text: string): NetworkFlowObjectRef => {
     const [first = '', second, ...more] = text.split('/');

@@ -28,7 +28,7 @@ const LOG_FILE = {
   meaning: 'log to this file, rotated to FILE.1 at 8 MB (default: standard error)',
 } as const;
 
-/** These flags are allowed beside `--config`, because the policy may differ between starts. */
+/** The audit flags. They may be combined with `--config`, because the audit policy may differ between starts. */
 const AUDIT_FLAGS = {
   'audit-policy-file': {
     type: 'string',

@@ -35,7 +35,8 @@ export function exitStopsContainer(pid: number): boolean {
 export function isContainerMainProcess([program = '', ...first]: readonly string[], node: readonly string[]): boolean {
   if (basename(program).startsWith(SHIM)) return true;
   if (!INITS.has(basename(program))) return false;
-  // The init program runs the `kontiki` script, which turns into the node process with the same trailing arguments.
+  // The init program runs the `kontiki` script, which execs the node process, so both command lines end with the same
+  // arguments.
   const given = first.slice(first.indexOf('--') + 2);
   return (
     given.length > 0 && node.length > given.length && given.every((word, at) => word === node.at(at - given.length))

@@ -27,8 +27,9 @@ const URL_SCHEME = /^(s3:|([a-z][a-z\d+.-]+:)+\/)/i;
 const FOLDER_OR_BUCKET = 'a local path, or an S3 bucket as https://HOST/BUCKET/PREFIX/';
 
 /**
- * Resolves the local path of a backup or of a folder of backups. `name` is what the error calls the argument, and
- * `wanted` is what it may be. @throws UsageError for a URL, which would otherwise pass for a relative path.
+ * Resolves the local path of a backup or of a folder of backups. `name` is the argument's name in the error message,
+ * and `wanted` describes its valid values. @throws UsageError for a URL, which would otherwise be mistaken for a
+ * relative path.
  */
 export function resolveBackupPath(place: string, name: string, wanted = FOLDER_OR_BUCKET): string {
   if (URL_SCHEME.test(place)) throw new UsageError(`${name} is '${place}'; it must be ${wanted}`);

@@ -8,8 +8,8 @@ import { readNodeStartOptions } from './node-start.ts';
 
 export async function serverCommand(args: string[], keepCode?: SaveCodeCache): Promise<number> {
   const options = await readNodeStartOptions(args);
-  // The role in the settings takes precedence. This case arises when the role is written in a form that `commandFor`
-  // did not recognize, so it did not choose the `agent` command.
+  // The role in the settings takes precedence over the `server` command. This case arises if `preferAgentCommand` did
+  // not recognize the way in which the role is written, and so did not choose the `agent` command.
   if (options.config.role === 'agent') return await (await import('./agent.ts')).agentCommand(args);
   return await runServerProcess({ ...options, keepCode });
 }

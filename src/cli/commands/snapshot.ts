@@ -109,7 +109,7 @@ async function save(args: string[]): Promise<number> {
     return 0;
   }
   const header = await opening(file, (backup) => Promise.resolve(backup.header));
-  // A node with an older release sends the key within the backup.
+  // No key file is needed for a node of an older release, which includes the key in the backup.
   if (header.clusterKey !== undefined) return 0;
   key ??= await fetchBackupKey(layout!).catch((error: unknown) => {
     const next = "'kontiki secrets key FILE' writes it later, and a restore needs it";

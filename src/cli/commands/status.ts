@@ -47,7 +47,7 @@ export interface NodeStatusRow {
   ready: boolean | null;
   /** Why a running node is not ready. */
   unready: string | null;
-  /** The version of the node's program, as `kontiki version` prints it; null: the node does not answer. */
+  /** The version of the node's program, as `kontiki version` prints it; null if the node does not respond. */
   version: string | null;
   /** The node was removed from the cluster, and can never join again with this data directory. */
   removed: boolean;

@@ -183,8 +183,8 @@ async function restarterOf({ directory }: ClusterFileLayout, program: string): P
       'never',
     );
   }
-  // Check that the key file can be unlocked. A node that this command starts needs the operator's key for that, with
-  // both the old and the new release.
+  // Check in advance that pki.json can be decrypted. A node that this command starts needs the operator's key to
+  // decrypt it, whether it runs the new release or is rolled back to the old one.
   const keys = join(directory, 'pki.json');
   if (pathExistsOrThrow(keys)) readDecryptedKeyFile(keys, createCrypto());
   return async () => {

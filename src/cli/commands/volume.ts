@@ -109,7 +109,8 @@ async function changeCopies(
   const copyOn = (node: string): VolumeCopyView | undefined => volume.copies.find((copy) => copy.node === node);
   if (task === 'remove') {
     const { lastSnapshots = [] } = copyOn(first) ?? {};
-    // The cluster refuses to remove the last copy of the data, whatever the flags.
+    // If no other in-sync copy exists, send the request anyway: the cluster refuses to remove the last copy of the
+    // data, whatever the flags.
     const hasOther = volume.copies.some(({ node, state, isThere }) => node !== first && state === 'whole' && isThere);
     if (lastSnapshots.length === 0 || given.isForced || !hasOther) return await ask(removal);
     throw new Fault(

@@ -39,7 +39,8 @@ export function detectContainerEngineProperties(
   info: ContainerEngineInfo,
   here: { kernel: string; socketPath: string | undefined },
 ): ContainerEngineProperties {
-  // Under WSL 2, Docker Desktop has the same kernel as the user's distribution, and other files and processes.
+  // Exclude Docker Desktop. Under WSL 2 it shares the kernel of the user's distribution, but not its files and
+  // processes.
   const isSameSystem = info.KernelVersion === here.kernel && info.OperatingSystem !== 'Docker Desktop';
   const socket = isSameSystem ? here.socketPath : undefined;
   const { Architecture: architecture = '' } = info;

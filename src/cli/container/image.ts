@@ -131,7 +131,7 @@ async function derive(
     `a container of ${from}`,
     engine.calls.createContainer({
       Image: from,
-      // The container exits by itself if this command is killed.
+      // Use a bounded sleep, so that the container exits by itself if this command is killed.
       Entrypoint: ['sleep', String(DOCKER_LOCK_HOLD_MS_MAX / 1000)],
       Labels: { [MADE_BY]: tagOf(PROGRAM_ROOT) },
     }),

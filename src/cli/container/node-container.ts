@@ -27,8 +27,8 @@ const SOCKET = '/run/kontiki-engine.sock';
 /** The container's stop timeout, which is longer than the time that `kontiki down` waits for a node. */
 const STOP_SECONDS = 60;
 /**
- * The container's main script. It runs `kontiki down` on `docker stop`, and otherwise sleeps. Its parent process
- * belongs to the engine.
+ * The container's main script. It runs `kontiki down` on `docker stop`, and otherwise sleeps. Its parent is a process
+ * of the engine, so /proc/$PPID/root leads to the engine's file system.
  */
 const MAIN = [
   `ln -sfn /proc/$PPID/root ${CONTAINER_ENGINE_FS_ROOT}`,
@@ -36,7 +36,8 @@ const MAIN = [
   'while :; do sleep 86400 & wait $!; done',
 ].join('\n');
 /**
- * The number of ports reserved for Pods. They follow the two Ingress ports; the next cluster's ports are ten higher.
+ * The number of ports reserved for Pods. They follow the two Ingress ports, and end where the next cluster's ports
+ * begin, since clusters are ten ports apart.
  */
 const POD_PORTS = 8;
 const PORT_MAX = 65_535;
@@ -212,7 +213,7 @@ function containerOptions(
       UsernsMode: 'host',
       CapAdd: ['NET_ADMIN', 'NET_RAW', 'SYS_ADMIN', 'SYS_PTRACE', ...(canRaiseLimits ? ['SYS_RESOURCE'] : [])],
       SecurityOpt: ['seccomp=unconfined', 'apparmor=unconfined', 'label=disable'],
-      // The nodes write to /proc/sys/net.
+      // Mask no paths, because the nodes write to /proc/sys/net.
       MaskedPaths: [],
       ReadonlyPaths: [],
       DeviceCgroupRules: rights === 'devices' ? VOLUME_DEVICES : [],

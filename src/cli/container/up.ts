@@ -52,7 +52,7 @@ export interface NodeContainerStartOptions {
 }
 
 export type NodeContainerStartResult =
-  /** The start failed, and `kontiki up` in the container has already printed the reason. */
+  /** `exitCode` means that the start failed, and that `kontiki up` in the container has already printed the reason. */
   { exitCode: number } | { signal: AbortSignal; stop: (options: { keep: boolean }) => Promise<number> };
 
 /**
@@ -64,7 +64,7 @@ export async function startClusterInContainer(start: NodeContainerStartOptions):
   const engine = await connectToContainerEngine();
   const isNew = !pathExistsOrThrow(layout.containerFile);
   const record = isNew ? newRecord(engine, start.shape) : readNodeContainerInfo(layout);
-  // A first start may have been killed before it made the volume.
+  // Create the volume if no kubeconfig exists yet, because the first start may have been killed before it did so.
   if (!isNew && !isNonEmptyFile(layout.kubeconfig) && record.engine === engine.where)
     await createClusterDataVolume(engine, record.name, layout);
   if (!isNew) await findNodeContainer(engine, layout, record);
@@ -176,7 +176,8 @@ async function undoStart(container: NodeContainer, isNew: boolean): Promise<void
 }
 
 /**
- * Returns the IPv4 subnets of the engine's default network. The nodes' container gets an address near the start of one.
+ * Returns the IPv4 subnets of the engine's default network. The nodes' container gets an address near the start of one
+ * of these subnets.
  */
 export async function containerEngineSubnets(): Promise<string[]> {
   const engine = await connectToContainerEngine();

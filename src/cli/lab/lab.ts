@@ -151,7 +151,7 @@ const TASKS = {
 
 const OUTPUTS = ['csv', 'samples', 'html', 'json'];
 
-/** Exit code 1 when a variant could not be measured or an expectation does not hold. */
+/** Runs `kontiki lab`. The exit code is 1 if a variant could not be measured or an expectation does not hold. */
 export async function labCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
   return TASKS[requireSubcommand(given, Object.keys(TASKS) as (keyof typeof TASKS)[])](rest);

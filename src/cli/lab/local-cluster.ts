@@ -49,7 +49,7 @@ export const LOCALLY_INJECTABLE_FAULTS: readonly InjectedFaultKind[] = [
   'deaf',
   'mute',
   'cut',
-  // Partitions, which cut the links between members that share no group.
+  // Network partitions, which cut the links between members that are not on a common side of the partition.
   'split',
   'bridge',
   'slow-link',

@@ -85,7 +85,7 @@ function handOverTo(member: string, group: SimRaftGroup, warmupMs: number): void
 async function withNodes(run: ExperimentRun): Promise<ExperimentRunOutcome> {
   const policy = await loadFreshModuleExport(run.variant.policy);
   const lifecycle = await loadFreshModuleExport(run.variant.lifecycle);
-  // Imported on demand: this is most of the program, and runs of the consensus tier do not need it.
+  // Imported on demand: this module loads most of the program, and runs that simulate only consensus do not need it.
   const { runFullNodeExperiment } = await import('#src/lab/sim/lab/nodes-run.ts');
   return await runAsyncSimulation((settle) => runFullNodeExperiment(run, policy, settle, lifecycle));
 }

@@ -24,8 +24,8 @@ export const courseProgramName = (seed: number, letter: string): string => `prog
 export const isCourseProgramName = (name: string): boolean => NAME.test(name);
 
 /**
- * Returns the index in PROGRAMS of a program's planted bug. One or two programs of each seed are correct, and no two
- * have the same bug.
+ * Returns the index in `COURSE_PLANTED_BUGS` of a program's planted bug. One or two programs of each seed are correct,
+ * and no two have the same bug.
  */
 export function plantedBugIndexOf(seed: number, letter: string): number {
   const prng = createPrng(seed, 'course/programs');

@@ -145,10 +145,13 @@ export interface NodeStatusResponses {
   odd: ReadonlyMap<string, string>;
 }
 
-/** A node with an empty data directory starts its own cluster unless it is configured to join one. */
+/**
+ * The advice for a node that belongs to another cluster. A node with an empty data directory starts its own cluster
+ * unless it is configured to join one.
+ */
 const STRANGER =
   "the node there belongs to another cluster; it may have restarted without its data; see 'A lost disk' in docs/repair.md";
-/** A node with a wrong clock treats a valid certificate as expired or not yet valid. */
+/** The advice for a node with a wrong clock, which treats a valid certificate as expired or not yet valid. */
 const OTHER_TIME = "it rejects a certificate that other nodes accept: compare 'date' on its machine with the others";
 
 /**

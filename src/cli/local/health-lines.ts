@@ -8,8 +8,8 @@ import type { SelfTest } from '#src/node/health/self-tests.ts';
 import { withUserInvocation } from '../self.ts';
 
 /**
- * How long to wait for the self-tests. A failing test is reported as a problem after 8 s, and an agent whose servers
- * are down would never finish its tests.
+ * How long to wait for the self-tests. It exceeds the 8 s after which a failing test is reported as a problem. A limit
+ * is needed because an agent whose servers are down never finishes its tests.
  */
 const SETTLE_MS = 15_000;
 /**

@@ -92,8 +92,8 @@ export async function removeNodeLeftovers(nodes: readonly StoppedNode[], { isHel
 }
 
 /**
- * Stops the federation relay by deleting its holder file. The relay keeps running without its node for as long as that
- * file exists.
+ * Stops the federation relay by deleting the file with its id. The relay keeps running without its node for as long as
+ * that file exists.
  */
 function endRelay(directory: string): void {
   rmSync(join(directory, RELAY_FOLDER, CURRENT_RELAY_ID_FILE), { force: true });

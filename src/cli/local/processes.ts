@@ -108,7 +108,7 @@ export function runningNodePid(layout: ClusterFileLayout, node: string): number 
 }
 
 /**
- * V8 flags for an agent. An agent retains little data, so a small young generation returns temporary memory to the
+ * V8 flags for an agent. An agent retains little data, so its young generation is kept small to leave the memory to the
  * machine.
  */
 export const AGENT_V8_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size=2', '--v8-pool-size=1'];

@@ -21,8 +21,8 @@ const settingsOf = (layout: ClusterFileLayout, name: string): Settings =>
   readSettingsFile(layout.settings(name)) as Settings;
 
 /**
- * Returns the timing settings of the leader, which applies them to the other nodes. If the leader is on another
- * machine, the first node's settings are used.
+ * Returns the leader's timing settings, which are the ones that apply to the other nodes too. If the leader is on
+ * another machine, the first node's settings are used.
  */
 export function readLeaderTimings(
   layout: ClusterFileLayout,

@@ -5,13 +5,13 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 
 const POLL_MS = 100;
-/** How long the runtime may still list something after everything was removed once. */
+/** How long the runtime may keep listing containers or sandboxes after the first removal pass. */
 const GONE_MS = 30_000;
 
 /**
- * Removes until the runtime lists nothing, because an engine still carries out the requests of a node that was killed.
- * It may be creating a container, or removing one. Returns the uids of the Pods. Faults: CLI_TIMEOUT, and those of the
- * runtime.
+ * Removes all containers, sandboxes and Pod volumes, and returns the uids of the Pods. It repeats until the runtime
+ * lists nothing, because the engine may still be creating or removing a container for a node that was killed. Faults:
+ * CLI_TIMEOUT, and those of the runtime.
  */
 export async function removeAllPods(
   runtime: Pick<ContainerEngine, 'listContainers' | 'removeContainer' | 'listSandboxes' | 'removeSandbox' | 'volumes'>,

@@ -76,8 +76,8 @@ const DECISION = 'kubernetes.authorization.Decision';
 const CHECK_COST = 350_000;
 
 /**
- * The value of the variable `authorizer`, whose type is `{ named: AUTHORIZER_TYPE }` or dyn, and of
- * `authorizer.requestResource`.
+ * Builds the CEL value of the variable `authorizer`, including its field `authorizer.requestResource`. The variable is
+ * declared with the named authorizer type or as dyn.
  */
 export function celAuthorizerValue(authorizer: CelAuthorizer, requestResource?: Check): CelValue {
   return new AuthorizerCheckBuilder(ROOT, authorizer, {}, requestResource);

@@ -14,7 +14,10 @@ const REST =
   /^(?:-((?:0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*)(?:\.(?:0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*))*))?(?:\+[0-9a-zA-Z-]+(?:\.[0-9a-zA-Z-]+)*)?$/;
 const LENGTH_MAX = 256;
 
-/** `normalize` accepts a leading `v`, missing parts (`1.2`) and leading zeros. */
+/**
+ * Parses a version; undefined if it is invalid. With `normalize`, it accepts a leading `v`, missing parts (`1.2`) and
+ * leading zeros.
+ */
 export function parseSemver(text: string, normalize: boolean): Semver | undefined {
   if (text.length > LENGTH_MAX) return undefined;
   const given = normalize ? normalized(text) : text;

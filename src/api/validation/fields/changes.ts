@@ -4,7 +4,10 @@ import type { ValidationCauses } from '../causes.ts';
 import { valueAtPath } from '../field-path.ts';
 import type { CSINode } from '../../objects/storage.ts';
 
-/** The immutable paths, keyed by apiVersion and kind. With `?`, only a change from one value to another is rejected. */
+/**
+ * The immutable paths, keyed by apiVersion and kind. A path that ends with `?` may be set or removed; only a change
+ * from one value to another is rejected.
+ */
 const IMMUTABLE: Readonly<Record<string, readonly string[]>> = {
   'v1 Pod': ['status.qosClass?'],
   'events.k8s.io/v1 Event':

@@ -63,7 +63,10 @@ function messageOfLongRule(
 
 const APPROVAL = 'api-approved.kubernetes.io';
 
-/** The groups of the Kubernetes project are reserved for APIs that it has reviewed (KEP-2337). */
+/**
+ * Checks the API approval of a definition in a k8s.io or kubernetes.io group. These groups are reserved for APIs that
+ * the Kubernetes project has reviewed (KEP-2337).
+ */
 function approval(
   causes: ValidationCauses,
   _root: string,
@@ -137,7 +140,8 @@ function hasField(schema: JsonSchema, fieldPath: string): boolean {
 }
 
 function checkDefault(causes: ValidationCauses, field: string, schema: JsonSchema): void {
-  // Wrap the schema in a new root, since the rules of a root also see apiVersion, kind and metadata.
+  // Validate the default as a property of a wrapper object, because a root schema would also expect apiVersion, kind
+  // and metadata.
   const root: JsonSchema = { type: 'object', properties: { value: schema } };
   const object = {};
   const found = new ValidationCauses();

@@ -99,7 +99,7 @@ export const POD_FIELD_RULES: FieldRuleTable = {
     },
   },
   'core.v1.ContainerRestartRuleOnExitCodes': {
-    // The limit of `values` counts items, but is reported as "Too long", as Kubernetes first did.
+    // The limit on `values` counts items, but its error is "Too long", as it originally was in Kubernetes.
     fields: { operator: [CHECK_EVEN_IF_EMPTY, mustBeOneOf('In', 'NotIn')], values: [mustHaveAtMostBytes(255)] },
   },
   'core.v1.ResourceRequirements': { fields: { claims: [mustHaveUniqueItems('name', 'request')] } },
@@ -323,8 +323,8 @@ function keysNeedSelector(causes: ValidationCauses, field: string, term: Record<
 }
 
 /**
- * Checks that no matchLabelKeys key is also in the selector. A single occurrence is allowed, since a new Pod's keys
- * have already been merged into the selector (match-label-keys.ts).
+ * Checks that the user's selector does not also use a key of matchLabelKeys. One occurrence in the selector is allowed,
+ * because a new Pod's keys have already been merged into it (match-label-keys.ts).
  */
 function keysOnce(causes: ValidationCauses, field: string, term: Partial<PodAffinityTerm>): void {
   const { labelSelector: { matchLabels = {}, matchExpressions = [] } = {}, matchLabelKeys = [] } = term;

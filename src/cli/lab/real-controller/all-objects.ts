@@ -91,7 +91,8 @@ export class ClusterObjectCache {
       const path = `${collection}?watch=true&allowWatchBookmarks=true&resourceVersion=${revision}`;
       const answer = await this.#api.open({ method: 'GET', path, signal });
       for await (const line of readWatchLines(answer)) {
-        // A custom resource is served a moment after it is defined, and no longer once its definition is being deleted.
+        // Ignore a 404. A custom resource is not served for a moment after it is defined, nor once its definition is
+        // being deleted.
         if (answer.statusCode === 404) continue;
         const { type, object } = JSON.parse(line) as LabWatchEvent;
         if (answer.statusCode !== 200 || type === 'ERROR')

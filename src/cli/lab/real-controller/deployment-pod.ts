@@ -11,7 +11,7 @@ import type { LabApiConnection } from './api-connection.ts';
 import type { ControllerProgram } from './program.ts';
 import { LAB_NODE_NAME } from './reusable-cluster.ts';
 
-/** The label on the Pods of controller instances, which the verdict ignores. */
+/** The label on the Pods of controller instances. These Pods are ignored when a run is judged. */
 export const CONTROLLER_INSTANCE_LABEL = 'kontiki.io/lab-instance';
 const AUTHORITY = 'kontiki.io/lab-authority';
 const VOLUME = 'lab-api-access';

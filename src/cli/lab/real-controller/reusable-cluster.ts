@@ -23,8 +23,8 @@ const FIRST_QUIET_MS = 500;
 const REACTION_MS = 80;
 const EMPTYING_MS_MAX = 20_000;
 /**
- * Slow cluster timings. A single node needs few heartbeats, and on a busy machine each one pauses the experiment's
- * clock. Simulated nodes renew their Leases by that clock.
+ * The cluster's timing settings, which are deliberately slow. A single node needs few Raft heartbeats, and on a busy
+ * machine each heartbeat pauses the experiment's clock. Simulated nodes renew their Leases by that clock.
  */
 const TIMES = {
   heartbeatMs: 500,
