@@ -53,7 +53,7 @@ interface Only<T> {
   key: string;
 }
 
-/** The resources that every node caches in full, because they affect its Pods wherever other Pods run. */
+/** The resources that every node caches in full, because any object of them may affect the node's Pods. */
 const SHARED = {
   services: SERVICES,
   endpointSlices: ENDPOINT_SLICES,

@@ -76,7 +76,9 @@ export interface WriteOptions {
    * The manager name in managedFields; by default the program named in the user agent. Server-side apply requires it.
    */
   fieldManager?: string;
-  /** The parameter `fieldValidation` of the request, which webhooks and policies see. */
+  /**
+   * The `fieldValidation` query parameter as the client sent it. It is passed on to admission webhooks and policies.
+   */
   askedValidation?: FieldValidation;
   /** Lets server-side apply take over fields that other managers own. */
   force?: boolean;

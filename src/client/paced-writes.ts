@@ -8,16 +8,19 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from './client.ts';
 
-/** The upper bound of the limit on in-flight writes. A larger batch starts only when no other write is in flight. */
+/**
+ * The highest value of the adaptive limit on in-flight writes. A batch above the limit starts only when no other write
+ * is in flight.
+ */
 export const IN_FLIGHT_WRITES_MAX = 128;
-/** The lower bound of the limit on in-flight writes, so that a rollout makes progress under any load. */
+/** The lowest value of the adaptive limit on in-flight writes, so that a rollout makes progress under any load. */
 export const IN_FLIGHT_WRITES_MIN = 32;
 /**
  * The target for the time that a write spends waiting for this thread's CPU work. Other clients' writes wait about as
  * long.
  */
 export const WRITE_WAIT_TARGET_MS = 15;
-/** The fraction by which the limit grows after a full limit's worth of writes has completed quickly. */
+/** The fraction by which the limit grows each time that as many writes as the limit allows have completed quickly. */
 const GROWTH = 1 / 4;
 /**
  * The time after which a write no longer occupies an in-flight slot, so that a slow write, such as one waiting for a

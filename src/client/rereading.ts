@@ -11,8 +11,8 @@ import type { Client } from './client.ts';
 
 export function createRepeatedReadClient(client: Client): Client {
   /**
-   * For each object, a revision that this node had applied when the object was read. A read without an entry is
-   * confirmed by the leader again.
+   * For each object, this node's applied revision at the time when the object was read. An object without an entry is
+   * read with the leader's confirmation.
    */
   const seen = new BoundedCache<string, string>({ bytesMax: MIB });
 

@@ -26,7 +26,10 @@ export const CERTIFICATE_USE_RESOLUTION_MS = 86_400_000;
 const NAME = /^[A-Za-z0-9]([-A-Za-z0-9._@]{0,61}[A-Za-z0-9])?$/;
 const LIFE_SECONDS_MAX = 3650 * 86_400;
 
-/** The prefix of the group of a certificate with limited permissions. The user's name and a random number follow it. */
+/**
+ * The prefix of the RBAC group in a certificate with limited permissions. The user's name and a random number follow
+ * it.
+ */
 export const ACCESS_GROUP_PREFIX = 'access:';
 
 /** The permissions of a kubeconfig. A kubeconfig without a scope may do everything. */
@@ -95,8 +98,8 @@ export interface ClientCertificateRegistry {
   /** Revokes certificates by id or by user name, and returns them. Faults: CLUSTER_ACCESS_UNKNOWN. */
   withdraw(asked: string, nowMs: number): Promise<ClientCertificateView[]>;
   /**
-   * Removes the records of the certificates of a CA that is no longer trusted. Sessions that were started with them end
-   * too.
+   * Removes the records of all certificates signed by a CA that is no longer trusted, and ends the sessions that were
+   * started with them.
    */
   forget(authority: string, nowMs: number): Promise<void>;
   /** Whether a certificate is revoked, according to this node's local state. */

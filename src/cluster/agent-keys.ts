@@ -55,7 +55,8 @@ export async function renewAgentKeysIfNeeded(
 }
 
 /**
- * Builds the cluster's report for an agent that needs no new keys, and therefore trusts the same roots as this server.
+ * Builds the certificate report for an agent whose keys need no renewal. Such an agent trusts the same roots as this
+ * server.
  */
 export function buildAgentTrustReport(
   crypto: Crypto,

@@ -55,7 +55,10 @@ export interface ApiAddresses {
   ipAddresses: string[];
 }
 
-/** The credentials for the administrator and for other nodes. Only the first node has them; the store contains the token's hash. */
+/**
+ * The administrator's certificate and the join token for other nodes. Only the first node has them; the store contains
+ * the token's hash.
+ */
 export interface ClusterAccessCredentials {
   joinToken: string;
   admin: LeafCertificate & { clusterName: string; authorityPem: string };
@@ -229,8 +232,7 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
   const podRanges = nodePodRangeCount(parseIpv4AddressRange(ranges.pods));
   const joiner = { name: nodeName, member, incarnation: request.incarnation, peerAddress, role };
   const record = await records.admit(joiner, podRanges).catch(async (error: unknown) => {
-    // The default message advises removing the other node with this name, which would be wrong while that node is
-    // responding.
+    // If the node that has this name is responding, replace the fault: its usual message advises removing that node.
     if (isFault(error, 'CLUSTER_NAME_TAKEN') && (await isMemberRespondingNow(clock, membership, member)))
       throw nameInUse(nodeName, membership.status().addresses[member]);
     throw error;

@@ -85,7 +85,8 @@ export async function executeMembershipRequest(
     // The member is already removed. The request was repeated because its response was lost, perhaps on a link of the
     // removed node.
     if (lastRemovedMember(status, nodeNameOfMember(name)) !== undefined) return removed(name);
-    // The node was admitted and never became a member. Its name must become free again, even if its disk is lost.
+    // The node was admitted but never became a Raft member. Release its name, which must be possible even if its disk
+    // is lost.
     if (await records.release(name)) return removed(name);
   }
   requireMember(status, name);
@@ -170,8 +171,8 @@ function isMember({ voters, learners }: ReplicaStatus, name: string): boolean {
 }
 
 /**
- * Rejects the request while the member's removal is in progress. The member still votes on its own removal, and an
- * operator who reads that it is removed might switch it off.
+ * Rejects the request while the member's removal is still uncommitted. The member's vote may be needed to commit it,
+ * and an operator who was told that it is removed might switch it off.
  */
 function requireStill({ leaving }: ReplicaStatus, asked: string): void {
   const found = leaving.find((id) => id === asked || nodeNameOfMember(id) === asked);

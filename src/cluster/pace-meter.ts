@@ -10,8 +10,8 @@ import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 /** The number of recent syncs whose median is the typical sync time. */
 const SYNCS_KEPT = 15;
 /**
- * The time over which a timer delay's weight decays to zero. By then a link's round-trip average has lost 99% of a slow
- * sample.
+ * The time over which a recorded timer delay decays to zero. By then a slow sample has lost 99% of its weight in a
+ * link's average round-trip time.
  */
 const DELAY_FORGOTTEN_MS = 20_000;
 /**

@@ -101,7 +101,10 @@ export interface ClusterRecords {
   ): Promise<void>;
   /** Removes the store quota that a server recorded in this run, because the server no longer holds the state. */
   forgetStoreNote(name: string, run: string | undefined): Promise<void>;
-  /** Moves the store's reserve back to this server's quota, if the state has shrunk below that quota. */
+  /**
+   * Resets the size from which the store's reserve is measured (store-limit.ts), once the state has shrunk to this
+   * server's quota or below.
+   */
   resetStoreReserve(name: string): Promise<void>;
   /** Keeps a member as a Raft learner (standby), or allows the cluster to promote it to voter again. */
   hold(name: string, held: boolean): Promise<void>;
@@ -208,7 +211,8 @@ export function createClusterRecords(options: {
       const recorded = known?.member ?? name;
       const removed = lastRemovedMember(members, name);
       const lastLife = removed === undefined ? 0 : membershipNumberOf(removed);
-      // An agent that has left may earlier have been a server that was removed from the Raft group.
+      // The recorded membership has ended if the node left as an agent, or was removed from the Raft group. Both can
+      // apply, since an agent may have been a server earlier.
       const isOver = known?.left === true || membershipNumberOf(recorded) <= lastLife;
       // A node that was admitted and not yet added as a member keeps the name that it was given.
       return isOver ? formatMemberName(name, Math.max(membershipNumberOf(recorded), lastLife) + 1) : recorded;

@@ -226,8 +226,8 @@ export function createTrustRotator(options: {
     async finish(names) {
       let client = '';
       await change(async (trust) => {
-        // Skip rotations that have already finished. Rotations of the peer roots finish automatically, so `--all` may
-        // include finished rotations.
+        // Skip rotations that have already finished. `--all` may name some, because rotations of the peer roots finish
+        // automatically.
         const left = names.filter((name) =>
           name === 'serviceAccount' ? (trust.formerAccounts ?? []).length > 0 : trust.rotations?.[name] !== undefined,
         );

@@ -27,9 +27,9 @@ export function defaultStoreQuotaBytes(memoryBytes: number): number {
 }
 
 /**
- * Returns the quota information that a server records at startup. If the stored state already exceeds a new quota, the
- * reserve is measured from the state's current size, so that the cluster keeps running. A restart never raises that
- * size, or the state could grow by one reserve with each restart.
+ * Returns the quota record that a server writes at startup. `foundBytes` is the size of the state when this quota was
+ * first recorded. If it exceeds the quota, the reserve is measured from it instead, so that the cluster keeps running.
+ * A restart never raises `foundBytes`, or the state could grow by one reserve with each restart.
  */
 export function storeQuotaRecordOf(known: NodeRecord['store'], quotaBytes: number, storedBytes: number) {
   const foundBytes = known?.quotaBytes === quotaBytes ? Math.min(known.foundBytes, storedBytes) : storedBytes;

@@ -186,7 +186,7 @@ function byTrouble(troubles: ReadonlyMap<string, VoterUnavailableReason>): [Vote
 const statesOf = (troubles: ReadonlyMap<string, VoterUnavailableReason>): string[] =>
   byTrouble(troubles).map(([trouble, ids]) => `${formatMemberList(ids)} ${STATES[trouble][ids.length === 1 ? 0 : 1]}`);
 
-/** Describes the recoveries that would let the cluster tolerate one more failure. Any one of them is enough. */
+/** Describes, for each voter problem, what would end it. Ending any one lets the cluster tolerate one more failure. */
 const endsOf = (troubles: ReadonlyMap<string, VoterUnavailableReason>): string[] =>
   byTrouble(troubles).map(([trouble, ids]) => `${ids.join(' or ')} ${ENDS[trouble]}`);
 

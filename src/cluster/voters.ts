@@ -316,7 +316,10 @@ export function createVoterManager(options: {
 }
 
 const POLL_MS = 50;
-/** A response that arrives within this time may have been sent before the check started. */
+/**
+ * The assumed transit time of a response. One that arrives sooner after a liveness check starts may have been sent
+ * before the check.
+ */
 const UNDER_WAY_MS = 200;
 
 /**

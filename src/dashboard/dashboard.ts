@@ -117,8 +117,8 @@ export function createDashboard(options: DashboardOptions): NodeHttpRoute[] {
   const turns = new DashboardRequestLimiter();
 
   /**
-   * Opens a port forward. A forwarded port needs a dashboard session that it can check on later requests, so a user who
-   * authenticated with a certificate gets a session for it.
+   * Opens a port forward. Later requests to the port are checked against a dashboard session, so a session is created
+   * for a user who authenticated with a certificate.
    */
   async function openPortForward({ request, identity, query }: HttpRouteCall): Promise<unknown> {
     const [namespace = '', name = ''] = valuesIn(query, 'namespace', 'pod');

@@ -44,8 +44,8 @@ export function createUserScopedLister(registry: Registry, identity: Identity, n
 }
 
 /**
- * The API server's own privileged identity. Use it only for responses that mention nothing but what the user has been
- * authorized to see.
+ * The API server's own privileged identity. A response built with it must contain only what the user is authorized to
+ * see.
  */
 export const DASHBOARD_SERVER_IDENTITY: Identity = {
   user: 'system:apiserver',

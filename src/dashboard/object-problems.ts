@@ -161,7 +161,10 @@ const GATED = 'SchedulingGated';
 const gatesOf = ({ spec }: Pod): string =>
   `it waits for its scheduling gates: ${(spec?.schedulingGates ?? []).map(({ name }) => name).join(', ')}`;
 
-/** A scheduler reports on each Pod that it handles, so a Pod without any report has no scheduler. */
+/**
+ * The message for a Pod that no scheduler has reported on. A scheduler reports on each Pod that it handles, so the
+ * Pod's scheduler is not running.
+ */
 export const describeMissingScheduler = ({ spec }: Pod): string =>
   `no scheduler named ${spec?.schedulerName ?? ''} has picked it up`;
 

@@ -50,10 +50,7 @@ const REVISION = 'deployment.kubernetes.io/revision';
 const SCALED = 'ScalingReplicaSet';
 const RESCALED = 'SuccessfulRescale';
 const REMOVED = 'RemovingNode';
-/**
- * The reasons of the Events from which changes are derived, because the objects themselves no longer show these
- * changes.
- */
+/** The reasons of the Events that report changes which are not visible in the objects themselves. */
 const SHOWN_EVENTS: readonly string[] = [SCALED, RESCALED, REMOVED];
 
 /**
@@ -236,8 +233,8 @@ export interface DashboardOverviewSource {
    */
   listVisible(identity: Identity, namespace?: string): Promise<{ seen: OverviewObjects; hidden: string[] }>;
   /**
-   * Returns every object without a permission check. Use it only for responses that mention nothing but what the user
-   * may see.
+   * Returns every object without a permission check. A response built from them must contain only what the user may
+   * see.
    */
   all(): Promise<OverviewObjects>;
 }

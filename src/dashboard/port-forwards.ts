@@ -102,7 +102,7 @@ export function createBrowserPortForwards(of: {
   /** Returns whether the port speaks HTTP over TLS. @throws ApiError 400. */
   async function detectTls(pod: Pod, port: number): Promise<boolean> {
     const isHttp = async (isTls: boolean): Promise<boolean> => {
-      // A port that is open but does not speak TLS fails the second attempt.
+      // A failed TLS connection only means that the port does not speak TLS. A failed plain connection is an error.
       const stream = await dialPod({ streams, pod }, port, isTls).catch((error: unknown) => {
         if (isTls) return undefined;
         throw error;
@@ -242,7 +242,8 @@ export function createBrowserPortForwards(of: {
     const serve = (port: number): Promise<HttpServer> =>
       http.serve({
         ...own,
-        // This authority has issued no client certificates, so browsers do not prompt users to choose one.
+        // Name the server's own certificate as the client CA. It has issued no client certificates, so browsers do not
+        // prompt users to choose one.
         clientAuthorityPem: own.certificatePem,
         listen: [{ host, port }],
         ...of.gate().port(routesOf(door)),

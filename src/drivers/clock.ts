@@ -41,15 +41,15 @@ export const unrefClock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'> = {
 };
 
 /**
- * The range of timer delays that are coalesced, which covers periodic timers. A shorter delay waits for something
- * specific, and a longer delay costs nothing.
+ * The range of timer delays that are coalesced, which covers periodic timers. Shorter timers wait for something
+ * specific, and longer ones fire too rarely to matter.
  */
 const SHARED_MS = { min: 250, max: 60_000 };
 
 /**
- * Adjusts a delay to end at a multiple of itself, so that loops of 1, 2 and 10 seconds wake together. A multiple that
- * is less than a quarter of the delay away is skipped. Multiples are measured on this process's clock, so nodes that
- * started at different times do not all wake at once.
+ * Adjusts a delay so that it ends when the clock is at a multiple of the delay. Loops of 1, 2 and 10 seconds then wake
+ * together. If the next multiple is less than a quarter of the delay away, the one after it is used. The clock is this
+ * process's own, so nodes that started at different times do not all wake at once.
  */
 export function alignDelayMs(pauseMs: number, nowMs: number): number {
   if (pauseMs < SHARED_MS.min || pauseMs > SHARED_MS.max) return pauseMs;
@@ -124,8 +124,8 @@ function afterPromises(then: () => void): void {
 
 const LAG_MS = 30_000;
 /**
- * The largest timer delay since `sinceMs`, and the largest in the interval before it. Other work blocked the event loop
- * for that long.
+ * The event-loop lag, measured as how late timers fire: the maximum since `sinceMs`, and the maximum in the interval
+ * before.
  */
 const lag = { sinceMs: 0, mostMs: 0, beforeMs: 0 };
 

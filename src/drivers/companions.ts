@@ -49,7 +49,7 @@ export function createHelperProcesses({ directory }: { directory: string }): Hel
       });
       return {
         send(message, connection) {
-          // If the child no longer listens, its `close` event reports that.
+          // Send errors are ignored, because the child's `close` event reports its exit.
           if (child.connected) child.send(message, connection as Socket | undefined, undefined, () => undefined);
           else (connection as Socket | undefined)?.destroy();
         },

@@ -153,7 +153,7 @@ function giveName(path: string, name: string): void {
   const named = lstatSync(name, { throwIfNoEntry: false });
   if (file !== undefined && named?.ino === file.ino && named.dev === file.dev) return;
   if (named?.isSymbolicLink() && readlinkSync(name) === path) return;
-  // The engine creates the file when the container starts, and removes it with the container.
+  // Skip a missing log file: the engine creates it only when the container starts, and removes it with the container.
   if (file === undefined && existsSync(dirname(path))) return;
   mkdirSync(dirname(name), { recursive: true, mode: 0o755 });
   const made = `${name}.new`;

@@ -12,7 +12,7 @@ import type { ImagePullCredentialSource, ImageVerification, RegistryCredentials 
 
 /** The file with the access records, in the `runtime` folder of a node's data directory. */
 const FILE = 'image-access.json';
-/** The file that marks the folder with the data directories of a local cluster. */
+/** The file that marks a folder as a local cluster, whose subfolders are its nodes' data directories. */
 const SHAPE = 'cluster.json';
 /**
  * The maximum number of credentials recorded per repository. Further credentials are checked with the registry each
@@ -75,8 +75,8 @@ const holderText = ({ kind, namespace, name, uid }: ImagePullCredentialSource): 
 function knownLogin({ salt }: Notes, { username, password, holder }: RegistryCredentials): KnownLogin {
   const named = JSON.stringify([username, password]);
   return {
-    // Other nodes report only the holder of the credentials. Without a user name the digest would be the same for all,
-    // so it is omitted.
+    // Credentials reported by another node name only their Secret (`holder`), and have no user name or password. Their
+    // digests would all be equal, so none is stored.
     ...(username === '' ? {} : { digest: createHmac('sha256', salt).update(named).digest('hex') }),
     ...(holder ? { holder: holderText(holder) } : {}),
   };

@@ -4,8 +4,8 @@ import { assert } from '#src/base/fault.ts';
 import type { Random } from '#src/base/ports/random.ts';
 
 /**
- * Requests for at most this many random bytes are too short to be secrets and are served from a pool. A system call for
- * a name's five random bytes would cost more than writing the name.
+ * Requests for at most this many random bytes are too short to be secrets and are served from a pool. For a generated
+ * name, a system call for its five random bytes would cost more than writing the name.
  */
 const SHORT_BYTES = 8;
 const POOL_BYTES = 4096;

@@ -60,7 +60,10 @@ const TRIES_MAX = 40;
 const TRY_PAUSE_MS = 250;
 /** The interval at which the requests of all Pods are summed. */
 const CAPACITY_MS = 15_000;
-/** How long a request waits for a new member to settle. After that the member continues in the background. */
+/**
+ * How long a request to create or join a federation waits for this cluster's member to become ready. After that the
+ * member continues in the background.
+ */
 const SETTLE_MS = 15_000;
 
 export interface FederationCoordinatorOptions {
@@ -250,7 +253,7 @@ export class FederationCoordinator {
     });
   }
 
-  // ── what operators ask ──────────────────────────────────────────────────
+  // ── operator requests ───────────────────────────────────────────────────
 
   /**
    * Handles an operator's request on the cluster's leader. Throws a Fault that names what is wrong with an invalid

@@ -22,8 +22,8 @@ const WAITING_MAX = 256;
 export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: Log): Peers {
   let waiting = 0;
   /**
-   * The newest linearizable-read heartbeat round confirmed to each member. A heartbeat response needs confirmation only
-   * for a newer round.
+   * For each member, the newest ReadIndex heartbeat round that this process has answered. Only a response to a newer
+   * round needs the ownership check.
    */
   const confirmed = new Map<string, { term: number; context: number }>();
 

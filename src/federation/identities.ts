@@ -20,8 +20,9 @@ export interface FederatedSender {
 /** The group that contains every cluster of a federation. */
 export const federationGroupName = (federationName: string): string => `kontiki:federation:${federationName}`;
 /**
- * The group for objects that the given owner cluster (`home`) wrote, as relayed by the federation's leader. It is used
- * for ordinary workloads, which must keep running when their owner cluster is down and cannot confirm anything.
+ * The RBAC group under which objects written by the owner cluster `home` are authorized when the federation's leader
+ * relays them. It is used for ordinary workloads, which must keep running when their owner cluster is down and cannot
+ * confirm anything.
  */
 export const ownerClusterGroupName = (
   federationName: string,
@@ -32,10 +33,10 @@ export const ownerClusterGroupName = (
 /** The group that is authorized for objects in a namespace that does not exist yet. */
 export const newNamespacesGroupName = (federationName: string): string =>
   `${federationGroupName(federationName)}:new-namespaces`;
-/** The RBAC group of remote users from all clusters, which applies to every request that they make. */
+/** The RBAC group of users from other clusters. Every request that they proxy to this cluster has this group. */
 export const anyRemoteUserGroupName = (federationName: string): string =>
   `${federationGroupName(federationName)}:any-visitor`;
-/** The group of remote users from all clusters, which applies only to requests that their own cluster allows. */
+/** Like `anyRemoteUserGroupName`, but a request has this group only if the user's own cluster allows that request. */
 export const remoteUsersGroupName = (federationName: string): string =>
   `${federationGroupName(federationName)}:visitors`;
 
@@ -47,8 +48,8 @@ export const clusterUserName = (cluster: ClusterName, certificatePem: string | u
   `kontiki:cluster:${cluster}:${certificatePem === undefined ? 'unknown' : fingerprintOf(certificatePem)}`;
 
 /**
- * The user name for remote users of another cluster when they access this one. They do not inherit their cluster's
- * permissions, because a cluster's objects are checked for what they do, but its users' requests are not.
+ * The user name under which another cluster's users act in this cluster. They do not inherit their cluster's
+ * permissions, because the content of a cluster's objects is checked, but that of its users' requests is not.
  */
 export const remoteUserName = (cluster: ClusterName, certificatePem: string | undefined): string =>
   clusterUserName(cluster, certificatePem).replace('cluster', 'visitor');

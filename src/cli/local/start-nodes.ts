@@ -82,7 +82,8 @@ export async function bringUpClusterOnHost(
   try {
     outcome = await unlessInterrupted(signal, () => startAll(layout, shape, { isNew, common, signal }));
   } catch (error) {
-    // Stop only what this command started: nodes that were already running and existing containers keep running.
+    // Stop only the nodes that this command started. Nodes that were already running, and existing containers, keep
+    // running.
     await stopAllNodes(layout, { keep: !isNew, except: before, isQuiet: true });
     // A failed first start removes its directory, which would otherwise make the next start fail.
     if (isNew && !isNonEmptyFile(layout.kubeconfig))

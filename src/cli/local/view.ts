@@ -42,7 +42,7 @@ export async function fetchClusterStatusView(
   for (const [name] of [...asked.answers].toSorted(([, a], [, b]) => byKnowledge(a, b))) {
     const node = shape.nodes.find((one) => one.name === name);
     const said = node && (await sendRequestToNode(credentials, node, { method: 'GET', path: '/cluster/v1/overview' }));
-    // Older releases do not have this endpoint.
+    // Try the next node: this one did not respond, or runs an older release without this endpoint.
     if (said === undefined) continue;
     overview = said as ClusterOverview;
     break;

@@ -93,8 +93,8 @@ function sharesWithInit(entry: string): boolean {
 export async function chooseSupervisor(directory: string, wish: SupervisorPreferences): Promise<SupervisorChoice> {
   const present = await findSupervisor(directory);
   const why = noSystemdUnitReason(wish) ?? (await whyTaken(directory));
-  // Keep the working systemd unit of a cluster member unchanged. Only `kontiki upgrade` may change its program,
-  // whichever executable the user invoked.
+  // Leave the systemd unit unchanged if its node is a cluster member and its program exists. Only `kontiki upgrade` may
+  // change the unit's program, even if the user ran this command from a different executable.
   const isWorking =
     hasNodeIdentity(directory) &&
     systemdUnitsOfDirectory(directory).some(({ program }) => existsSync(program[0] ?? ''));
@@ -120,8 +120,8 @@ const isOwnUnit = (): boolean =>
   !existsSync(UNIT_FILE) || readFileSync(UNIT_FILE, 'utf8').startsWith(SYSTEMD_UNIT_HEADER);
 
 /**
- * Returns why no systemd unit can be installed if another node on this machine already has a unit; a machine has only
- * one installed node.
+ * Returns why no systemd unit can be installed: another node on this machine already has one (a machine has only one
+ * installed node), or someone else wrote the unit file. Otherwise returns undefined.
  */
 async function whyTaken(directory: string): Promise<string | undefined> {
   for (const { name, data } of installedSystemdUnits()) {

@@ -146,8 +146,8 @@ async function reachedFinding(
       },
     ];
   } catch (error) {
-    // A server of an earlier release does not support this check. A wrong token or clock is already rejected at this
-    // point.
+    // A refusal means that the server runs an earlier release without this check. It cannot mean a wrong token or
+    // clock, because those were checked earlier.
     if (isFault(error, 'CLUSTER_JOIN_REFUSED')) return [];
     throw error;
   } finally {

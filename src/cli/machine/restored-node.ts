@@ -33,7 +33,7 @@ export async function buildRestoredNode(
 ): Promise<StoredNodeIdentity> {
   const { store, header, clusterKey, knownRevision, node } = from;
   const { name, host, port, peerPort } = node;
-  // Stop any unit that may be waiting for this directory's data.
+  // Stop this directory's node first, because a systemd unit may be waiting for the data to appear.
   const supervisor = await findSupervisor(directory);
   await supervisor?.stop();
   const disk = withEncryptedKeyFiles(createDisk(directory), createCrypto());

@@ -133,8 +133,8 @@ async function untilAgentRuns(
   await waitFor('the start of this agent', NODE_READY_DEADLINE_MS, async () => {
     await supervisor.requireAlive();
     const status = readAgentStatusFile(supervisor.directory);
-    // If the unit starts `kontiki.js`, its main process is not the node process, so the lock holder's pid is accepted
-    // too.
+    // Check that the status file was written by the running process. If the unit starts `kontiki.js`, its main process
+    // is not the node process, so the pid that holds the data directory's lock is accepted too.
     const isOfNow =
       status !== undefined && [pid, await dataDirectoryHolderPid(supervisor.directory)].includes(status.pid);
     return isOfNow && (status.ready || !isFirst) ? true : undefined;
@@ -166,7 +166,8 @@ async function untilReady(supervisor: Supervisor): Promise<KontikiNodeStatus> {
     const shape = readClusterTopology(layout);
     const [own] = shape.nodes;
     const { answers } = await fetchAllNodeStatuses(layout, { ...shape, nodes: own === undefined ? [] : [own] });
-    // A first node may be ready a moment before the cluster knows its address, which the next machine needs.
+    // Also wait until the cluster has recorded this node's API address, which the next machine needs to join. The first
+    // node may be ready a moment earlier.
     return [...answers.values()].find(({ ready, name, apis }) => ready && apis?.[name] !== undefined);
   });
 }

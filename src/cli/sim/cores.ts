@@ -58,13 +58,13 @@ const POLL_MS = 50;
 const LINE_BYTES_MAX = 64 * 1024 * 1024;
 const NAP_MS = 0.05;
 /**
- * The longest sleep between polls for a program's response. Each poll costs as much as the shortest sleep, and a
- * starting program would need hundreds of such sleeps.
+ * The longest sleep between polls for a program's response. Sleeps grow up to this length, because a poll costs as much
+ * time as the shortest sleep, and a starting program would need hundreds of the shortest sleeps.
  */
 const NAP_MS_MAX = 1;
 /**
- * The sleep between polls once a program is known to be slow. Short sleeps would add up to the CPU time after which a
- * worker counts as hung.
+ * The sleep between polls once a program is known to be slow. Polling more often would use so much CPU time that the
+ * worker would count as hung.
  */
 const SLOW_NAP_MS = 10;
 /** How much of a program's last output is kept. */

@@ -195,8 +195,8 @@ function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
   if (able.length === 0) throw new UsageError(`no world takes ${parts.join(' and ')} together; leave one out`);
   if (flags.values['world'] === undefined) return able;
   const name = choiceFlag(flags, 'world', '', SIM_WORLD_NAMES);
-  // Without options that select the code under test, every simulated world qualifies. A `WORLD/KIND` name accepts no
-  // such options.
+  // If no flag selects the code under test, any world is accepted. With such a flag the world must support it, which a
+  // `WORLD/KIND` name never does.
   if (able.includes(name) || parts.length === 0) return [name];
   throw new UsageError(
     `--world is '${name}', which does not take this ${parts.join(' and ')}; choose ${able.join(' or ')}`,

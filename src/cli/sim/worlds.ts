@@ -46,7 +46,7 @@ export interface CodeUnderTest {
 interface Known {
   /** The bugs that can be planted in this simulated world. */
   mutations: readonly string[];
-  /** The other fields of `CodeUnderTest` that this simulated world supports. */
+  /** The fields of `CodeUnderTest`, besides `mutation`, that this simulated world supports. */
   takes: readonly (keyof CodeUnderTest)[];
   /** The names of this simulated world's kinds of setup, which `kontiki sim --search` can search separately. */
   kinds?: readonly string[];
@@ -111,7 +111,7 @@ export const SIM_SEARCH_WORLDS: Readonly<Record<string, Known>> = {
         process: { world: createVolumeProcessSimWorld(createSimHost), weight: 0.6 },
         shared: { world: createSharedVolumeSimWorld(createSimHost), weight: 4 },
       };
-      // Only the replication setups have planted bugs.
+      // With a planted bug, run only the replication setups, because the other kinds of setup have no planted bugs.
       return Promise.resolve(
         mutation === undefined
           ? combineSimWorlds('replication', createVolumeSimWorld(), kinds)

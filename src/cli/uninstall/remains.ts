@@ -169,8 +169,8 @@ async function imagePart(): Promise<UninstallItem[]> {
 }
 
 function programParts(ofUnits: readonly string[]): UninstallItem[] {
-  // Also check the invoked executable, because the unit may already be gone after an interruption. A copy that the user
-  // keeps elsewhere is not removed.
+  // Also remove the running executable if it is the installed command: after an interrupted uninstall, the unit that
+  // names it may already be gone. A copy that the user keeps elsewhere is not removed.
   const typed = [INSTALLED_COMMAND_PATH].filter((path) => isSamePath(path, process.env['KONTIKI_FILE'] ?? '/'));
   const isPackage = existsSync(DEBIAN_PROGRAM_DIRECTORY);
   const files = [...new Set([...ofUnits, ...typed])].filter((path) => !isPackage || path !== DEBIAN_COMMAND_PATH);

@@ -30,14 +30,14 @@ export function assessRestartSafety({
   const named = voice?.replica.leader;
   const voters = voice?.replica.voters.length ?? 0;
   if (leader === undefined)
-    // A leader with an older release does not report its view.
+    // If a node names a leader, that leader runs an older release and does not report its view of the members.
     return named === undefined ? { voters, trouble: 'the cluster has no leader' } : { voters, leader: named };
   const troubles = describeVoterProblems(leader.replica, [...answers.values()], Object.keys(silent));
   const known = { leader: leader.replica.self, voters };
   const spare = tolerableVoterLosses(leader.replica, troubles);
   const isFit = voters >= VOTERS_WITH_SPARE ? spare > 0 : troubles.size === 0;
   if (!isFit) return { ...known, trouble: describeCurrentFaultTolerance(leader.replica, troubles) };
-  // A missing Raft learner (standby) does not block the upgrade.
+  // A Raft learner (standby) blocks the upgrade only while it is responding and catching up, not while it is down.
   const behind = leader.replica.learners.filter((id) => {
     const its = leader.replica.progress[id];
     return its !== undefined && its.lastContactMs <= MEMBER_LIVENESS_MS && !its.caughtUp;

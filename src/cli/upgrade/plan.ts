@@ -14,7 +14,7 @@ import { assessRestartSafety } from './health.ts';
 import type { ReleaseFile } from './release-file.ts';
 
 const EXAMINE_MS = 60_000;
-/** From this command version on, Secrets are stored encrypted. */
+/** The Raft log command version from which Secrets are stored encrypted. */
 const SEALED_VERSION = 3;
 
 export interface UpgradePlanNode {

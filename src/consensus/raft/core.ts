@@ -18,8 +18,8 @@ import { memberOf, ticksOf, TODAYS_RULES, type Member, type RaftRules } from './
 import type { RaftConfiguration, RaftEntry, RaftMessage, NodeId, RaftRole, HardState, SnapshotMeta } from './types.ts';
 
 /**
- * The number of read ids per process, and the number of processes that can be told apart. Their product stays below
- * 2^53.
+ * The number of read ids per process. `READ_BASES` is the number of id ranges from which a process picks one at random.
+ * Their product stays below 2^53.
  */
 export const READ_IDS_PER_PROCESS = 2 ** 32;
 const READ_BASES = 2 ** 20;
@@ -124,8 +124,8 @@ export class RaftCoreState {
   readonly rules: RaftRules;
   readonly safeguards: RaftSafeguards;
   /**
-   * True if this member, as a candidate, requests and accepts missing entries from voters. Voters of some older
-   * releases send them on request.
+   * True if this member, as a candidate, requests and accepts missing entries from voters (the experimental rule
+   * `completes`). Voters of some older releases send them on request.
    */
   readonly takesMissing: boolean;
   /** The view of this member that is passed to the replaceable Raft rules (rules.ts). */
@@ -318,7 +318,10 @@ export class RaftCoreState {
     this.electionTimeout = ticksOf(this.rules.electionWait(this.member));
   }
 
-  /** Returns true if the replaceable Raft rules grant a candidate a vote that the safety checks allow. */
+  /**
+   * Returns true if the replaceable rule `favours` (rules.ts) gives this candidate the vote. Raft's safety checks are
+   * made separately.
+   */
   favours(id: NodeId, { term, lastLogIndex, lastLogTerm, preVote }: RaftMessage & { type: 'vote' }): boolean {
     return this.rules.favours(this.member, { id, term, lastLogIndex, lastLogTerm, preVote });
   }

@@ -182,11 +182,12 @@ export function onMissingEntries(core: RaftCoreState, from: NodeId, message: Raf
   if (!log.matches(prevIndex, prevTerm)) return;
   const at = entries[safeguards.firstConflict(log, entries)]?.index;
   if (at !== undefined && safeguards.isBehind(core, message)) {
-    // A later leader may have committed an entry that the voter has never seen.
+    // Never replace a committed entry. The voter may not have it, if a later leader committed it.
     if (at <= core.commitIndex) return;
     if (at <= log.lastIndex && !safeguards.mayCut(core)) {
-      // Truncating the log needs a new term. The voter has no leader and would vote for this candidate once it has the
-      // missing entries, so count the message as a pre-vote. A majority of pre-votes starts the next term.
+      // Accepting the entries would truncate the log, which is allowed only after starting a new term. So count the
+      // message as a granted pre-vote: the voter has no leader, and would vote for this candidate once it has the
+      // entries. A majority of pre-votes starts the next term.
       core.votes.set(from, true);
       countVotes(core);
       return;

@@ -99,8 +99,8 @@ function finishTransfer(core: RaftCoreState, to: NodeId): void {
 }
 
 /**
- * Returns since when, and for how many ticks, entries or reads have been held back for batching, in the form that the
- * replaceable Raft rules accept.
+ * Returns the tick since which entries or reads have been held back for batching, and the `Waiting` argument for the
+ * Raft rules (rules.ts).
  */
 function waitingSince(
   core: RaftCoreState,

@@ -57,7 +57,8 @@ export function becomeProbe(progress: FollowerProgress): void {
 /** Returns the index after which the member may still need log entries. */
 export function logNeededAfterIndex({ replication, matchIndex, nextIndex }: FollowerProgress): number {
   if (replication.state === 'snapshot') return replication.pendingIndex;
-  // After a snapshot was sent, the member has not responded yet and matchIndex is still the old one.
+  // While probing, use nextIndex: right after a snapshot was sent, the member has not responded yet and matchIndex is
+  // out of date.
   return replication.state === 'probe' ? nextIndex - 1 : matchIndex;
 }
 

@@ -257,8 +257,8 @@ export class Raft extends RaftView {
     const { core } = this;
     if (!core.admitTerm(from, { type: 'append', term, prevIndex: 0, prevTerm: 0, entries: [], commitIndex: 0 }))
       return false;
-    // The snapshot contains entries of a later leader, so the sender was no longer leader when it took it. That later
-    // leader must offer it instead.
+    // Refuse a snapshot whose last entry has a newer term than the offer: the sender was no longer leader when it took
+    // the snapshot. The newer leader must offer it instead.
     if (meta.term > term) return false;
     return onSnapshotOffer(core, from, meta);
   }

@@ -133,7 +133,8 @@ export class LogReplicator {
     if (generation !== progress.generation && message.impaired !== true) return;
     // Skip whole terms that the two logs cannot share (Raft §5.3, last paragraphs).
     const agree = this.#log.lastIndexOfTermAtMost(message.hintIndex, message.hintTerm);
-    // Terms are skipped only down to the snapshot's last entry. A member with an older entry at that index needs the snapshot.
+    // `agree` never goes below the snapshot's last entry. If the member's term there is older, its log does not match
+    // at that index, and it needs the snapshot.
     const kept = (this.#log.termAt(agree) ?? 0) > message.hintTerm ? agree - 1 : agree;
     if (message.impaired === true && recordEntriesLost(progress, kept))
       this.#mark('raft: leader forgot what a damaged member had');

@@ -122,8 +122,8 @@ export const RAFT_SAFEGUARDS = {
    */
   mayCut: (core: State): boolean => core.role === 'candidate',
   /**
-   * Whether a voter's log shows that this candidate's term already has a leader. A candidate that accepted such entries
-   * would count its votes by the voters that this leader chose.
+   * Whether a voter's log has an entry of this candidate's term or a later one, which shows that the term already has a
+   * leader. If the candidate accepted such entries, it would count its votes by that leader's configuration.
    */
   isTermTaken: ({ currentTerm }: State, { lastLogTerm }: Pick<Vote, 'lastLogTerm'>): boolean =>
     lastLogTerm >= currentTerm,

@@ -8,7 +8,7 @@ export type NodeId = string;
 export type RaftEntry = {
   index: number;
   term: number;
-  /** `configuration` entries hold an encoded Configuration and take effect on append (Ongaro thesis §4.1). */
+  /** A `configuration` entry holds an encoded RaftConfiguration and takes effect on append (Ongaro thesis §4.1). */
   type: 'noop' | 'command' | 'configuration';
   data: Uint8Array;
 };

@@ -148,9 +148,9 @@ export const PROPOSAL_QUEUE_BYTES_MAX = 64 * 1024 * 1024;
  */
 export const IN_FLIGHT_BATCH_ITEMS_MAX = 64;
 /**
- * The average transaction size from which a `propose` call is considered large. Large calls enter the log one at a
- * time, or as long as this node's large calls in flight stay within IN_FLIGHT_LARGE_BYTES_MAX. The log is applied in
- * order, so this bounds how long a small write has to wait.
+ * The average transaction size from which a `propose` call is considered large. A large call is sent only if this node
+ * has no other in flight, or if together they stay within IN_FLIGHT_LARGE_BYTES_MAX. The log is applied in order, so
+ * this bounds how long a small write has to wait.
  */
 export const LARGE_TRANSACTION_BYTES = 32 * 1024;
 export const IN_FLIGHT_LARGE_BYTES_MAX = 1024 * 1024;

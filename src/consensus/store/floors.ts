@@ -66,10 +66,7 @@ export function isRangeUnchangedSince(state: StoreState, { from, to }: Range, re
   return revision >= floor && !isOfLostLife(counters, revision);
 }
 
-/**
- * Returns true if a revision may have been issued after a backup from which the cluster was later restored, so that its
- * write may be lost.
- */
+/** Returns true if a revision lies between a backup and the restore from that backup, so that its write may be lost. */
 function isOfLostLife(counters: Counters, revision: number): boolean {
   for (let life = 1; ; life++) {
     const { known, begins } = lifeKeys(life);
@@ -88,7 +85,7 @@ export function buildCompactionFloorsUpdate(state: StoreState, through: number):
   if (raised === undefined) return undefined;
   const operations = [...raised].map(([key, revision]): StoreOperation => {
     const before = state.counters.get(key) ?? 0;
-    // Compaction floors only rise. If another leader raised this floor first, the sum exceeds the maximum and the
+    // Never lower a floor. If another leader has raised it in the meantime, adding `delta` exceeds `max` and the
     // transaction has no effect.
     return { type: 'addBounded', key, delta: revision - before, max: Math.max(revision, before) };
   });

@@ -33,8 +33,8 @@ export const SNAPSHOT_CHUNK_BYTES_MAX = 256 * 1024;
 /** The number of keys that are scanned before searching the index again, since it may have changed in the meantime. */
 const SCAN_KEYS = 256;
 /**
- * The number of key versions after which a snapshot chunk ends early. A frequently written key has many versions, and
- * possibly none of them is needed.
+ * The number of key versions that are scanned before a snapshot chunk ends early. This bounds the time per chunk: a
+ * frequently written key has many versions, and the snapshot may need none of them.
  */
 const SCAN_VERSIONS = 8192;
 export const SNAPSHOT_FRAME_HEADER_BYTES = 4;

@@ -228,7 +228,8 @@ class MemoryStore implements KeyValueStore {
     const state = this.#state;
     assert(entry.index > state.appliedIndex, 'entry % comes after % was applied', entry.index, state.appliedIndex);
     const command = this.#safeguards.readCommand(entry.data, this.commands);
-    // Leaders never propose such an entry, because a lower version's state cannot represent its effects.
+    // A leader never proposes an entry above the cluster's command version, because the state of a lower version cannot
+    // represent its effects.
     assert(
       command.version <= state.commandVersion || command.type === 'setVersion',
       'entry % has command version %, the cluster is at %',

@@ -33,7 +33,7 @@ export class KeyVersion implements StoredValue, SlabValue {
     older: KeyVersion | undefined;
     /** The allocator from which `bytes` was just allocated. */
     slabs: SlabAllocator;
-    /** The slab that holds `bytes`, if it is an adopted one. */
+    /** The slab that holds `bytes`, if that slab was made from existing memory with `SlabAllocator.adopt`. */
     slab?: Slab | undefined;
     isIntact?: boolean;
   }) {

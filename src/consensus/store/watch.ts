@@ -183,7 +183,8 @@ export class StoreWatchImpl implements StoreWatch {
   push(event: KeyVersionEvent): boolean {
     const bytes = storeEventMemoryBytes(event);
     if (this.#waiter === undefined && this.#queueBytes + bytes > this.#queueBytesMax) {
-      // Move the progress back first; with an empty queue, the watch would otherwise report this event as delivered.
+      // Move the watch's progress back before this event first. With an empty queue, the watch would otherwise report
+      // the event as delivered.
       if (this.#queue.length === 0) this.fallBehind(event.revision - 1);
       this.#overflow();
       return false;
@@ -220,7 +221,7 @@ export class StoreWatchImpl implements StoreWatch {
 
   /** Ends the watch, because the events after `revision` have been compacted. */
   expire(revision: number): void {
-    // Move the progress back first, or the watch would report all events of the new state as delivered.
+    // Move the watch's progress back to `revision` first, or it would report all events of the new state as delivered.
     this.fallBehind(revision);
     this.#hub.mark('store: watch overtaken by compaction');
     this.#end(storeCompactedFault('watch', revision, this.#hub.state.compactedRevision));

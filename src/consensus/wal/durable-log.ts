@@ -28,7 +28,10 @@ export class DurableWalState {
   #hardState: HardState;
   #snapshot: WalSnapshotRecord | undefined;
   #epoch: number;
-  /** True if the newest batch may be the only batch that refers to the snapshot. */
+  /**
+   * True if the snapshot's record may be in the newest batch, with no batch after it. See `#writeAfterSnapshot` in
+   * writer.ts.
+   */
   #endsWithSnapshot: boolean;
   #chain: number;
   /** The offset in the newest segment at which the next batch is written. */

@@ -28,7 +28,7 @@ const segmentMagic = 0x314c574b; // The ASCII text 'KWL1'.
 const slotMagic = 0x3154534b; // The ASCII text 'KST1'.
 
 const recordTypes = { hardState: 1, logEnd: 1, entry: 2, snapshot: 3 } as const;
-/** The values of the byte in a hard state record that says whether it has a vote or is a log-end record. */
+/** The values of a hard state record's flag byte: no vote, a vote, or a log-end record. */
 const votedForNobody = 0;
 const votedForSomebody = 1;
 const isLogEnd = 2;

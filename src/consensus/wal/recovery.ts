@@ -174,7 +174,7 @@ function replaySegment(
     newestAt = position;
     position = batch.end;
   }
-  // A segment's first batch was synced together with its header.
+  // If the newest batch is the segment's first, include the header, because both were synced together.
   const offset = newestAt === walSectorBytes ? 0 : newestAt;
   if (position > walSectorBytes) found.newest = { offset, bytes: bytes.subarray(offset, position) };
   found.segments.push(here);

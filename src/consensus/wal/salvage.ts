@@ -108,9 +108,9 @@ export async function salvageWal(
   const replayed = seen.log.entries;
   const entries = replayed[0] === undefined || replayed[0].index > first ? [] : replayed;
   const behind = entries.filter(({ index }) => index >= first);
-  // The snapshot may have come from a leader after these entries and replaced them (Raft §7). In that case the entries'
-  // term is older than the term of the snapshot's last entry, because that entry is committed and a member that lacked
-  // it could never lead again.
+  // Drop these entries if a later snapshot from a leader has replaced them (Raft §7). That is the case if their term is
+  // older than that of the snapshot's last entry: that entry is committed, and a member that lacked it could never lead
+  // again.
   const kept = (behind[0]?.term ?? 0) < (snapshot?.meta.term ?? 0) ? [] : behind;
   const last = kept.at(-1)?.index ?? snapshot?.meta.index ?? 0;
   return {

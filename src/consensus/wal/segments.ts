@@ -270,7 +270,7 @@ export class WalSegmentFiles {
     this.#spares = [];
     for (const name of older) await this.#place.disk.remove(this.#path(name));
     await this.prepareSpare();
-    // Without a prepared file, the next write could fail for lack of space.
+    // Give up if no spare could be prepared, because the next write could then fail for lack of space.
     if (this.#spares.length === 0 || this.#list.length === 0) return false;
     this.#renewedUntil = this.active.id;
     return true;

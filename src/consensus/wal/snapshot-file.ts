@@ -208,14 +208,14 @@ export async function* salvageSnapshotFile(
 
 interface Guess {
   bytes: Uint8Array;
-  /** The block's checksum for each chain value from which it may continue. */
+  /** The block's checksums, one for each candidate value of the previous block's checksum. */
   sums: number[];
   fits: boolean;
 }
 
 /**
- * Reads a block whose stored length may be wrong. It uses the candidate length that matches the checksum, or else the
- * first.
+ * Reads a block whose stored length may be damaged. It tries each of `lengths`, and returns the first result that
+ * matches the checksum, or else the first result.
  */
 async function readGuessed(
   file: BadSectorTolerantFile,

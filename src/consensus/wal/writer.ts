@@ -323,8 +323,8 @@ export class WalWriter implements Wal {
       const freed = await this.#segments.freeReserve();
       if (freed) this.#place.mark?.('wal: reserve given up for a snapshot');
       if (freed) this.#place.log.warn('the disk is full; the reserve was given up to save a snapshot');
-      // Retry even if no space was left to free: another part of the same batch, which did not fit, has been rejected
-      // by now.
+      // Retry even if there was no reserve to free: the disk-full error may have come from another part of the same
+      // batch, which has been rejected by now.
       return await work();
     }
   }

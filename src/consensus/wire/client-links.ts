@@ -17,8 +17,8 @@ const CLIENT_LINKS_MAX = 256;
 /** The maximum number of one client's requests that are served concurrently. Further requests are rejected. */
 const CLIENT_REQUESTS_MAX = 4096;
 /**
- * How long a client that connects before this node has read its disk is kept waiting. It is shorter than the time after
- * which the client considers the link dead (`LINK_SILENCE_MAX_MS`).
+ * How long the link of a client that connects while this node is still reading its disk is held. It is shorter than the
+ * time after which the client considers the link dead (`LINK_SILENCE_MAX_MS`).
  */
 const START_MS = 4000;
 const CONNECT_TIMEOUT_MS = 1500;

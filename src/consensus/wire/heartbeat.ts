@@ -11,8 +11,8 @@ export const PING_INTERVAL_MS = 1000;
  */
 const PING_WAIT_MS = 250;
 /**
- * An outgoing frame also carries a ping that is due within this time. Every fourth heartbeat of an idle leader is sent
- * when a ping is due, or just before.
+ * A ping that is due within this time is sent early, with an outgoing frame. On an idle leader, every fourth heartbeat
+ * is sent when a ping is due or just before, and so carries it.
  */
 const PING_SOON_MS = 50;
 export const LINK_SILENCE_MAX_MS = 5000;
@@ -128,8 +128,8 @@ export class LinkHeartbeat {
   }
 
   /**
-   * Schedules the next check. All links check at the same moments, and pings do not postpone that, because Node.js
-   * wakes up even for a cancelled timer.
+   * Schedules the next liveness check. The checks of all links are aligned, and a ping does not reschedule the timer,
+   * because Node.js wakes up even for a cancelled timer.
    */
   #wait(): void {
     const pauseMs = this.#clock.shared?.(PING_INTERVAL_MS) ?? PING_INTERVAL_MS;

@@ -45,8 +45,8 @@ export interface PeerLinkSetOptions {
    */
   refusal?: PeerAdmissionCheck;
   /**
-   * Whether to admit a process of another cluster: an agent whose cluster was restored, or the server that such an
-   * agent finds. If absent, none is admitted.
+   * Whether to admit a process with a different cluster id, as happens after a restore when an agent of the old cluster
+   * and a server of the restored cluster connect. If absent, none is admitted.
    */
   isKin?: (relative: RelatedClusterProcess) => boolean;
   /** Called when a process has been admitted. */

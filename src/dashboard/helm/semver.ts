@@ -60,7 +60,10 @@ function fits(version: Version, [, sign = '', ...given]: readonly (string | unde
   const [major = 0, minor = 0, patch = 0] = numbers;
   const pre = given[3] ?? '';
   const from = { major, minor, patch, pre };
-  /** The first version above all versions that start with the given numbers. */
+  /**
+   * The lowest version above all versions that share this version's numbers up to position `kept` (0 is the major
+   * number).
+   */
   const after = (kept: number): Version => ({
     major: kept === 0 ? major + 1 : major,
     minor: kept === 1 ? minor + 1 : kept === 0 ? 0 : minor,

@@ -75,7 +75,8 @@ const TIME =
 function isTimestamp(text: string): boolean {
   if (TIME.test(text)) return true;
   if (!/^\d{4}-\d\d?-\d\d?(?:[Tt ]+\d\d?:\d\d?:\d.*)?$/.test(text)) return false;
-  // The remaining cases are dates at the end of a month, and fields with a single digit.
+  // The text looks like a date but does not match `TIME`. A valid day at the end of a month is a timestamp; anything
+  // else, such as a single-digit field, is unsupported.
   const [date = ''] = /^\d{4}-\d\d-\d\d/.exec(text) ?? [];
   const isDay = !Number.isNaN(Date.parse(date)) && new Date(date).toISOString().startsWith(date);
   return (
@@ -129,7 +130,10 @@ function doubleQuoted(text: string, place: YamlPosition): string {
   return `${folded(`"${escaped.join('')}"`, place, true)}\n`;
 }
 
-/** Replaces a space after column 80 by a line break. Only double quotes can keep a second space that follows it. */
+/**
+ * Folds a long string by replacing a space after column 80 with a line break. A double space is folded only in a
+ * double-quoted string, where the second space can be escaped.
+ */
 function folded(text: string, { column: start, indent }: YamlPosition, isDouble: boolean): string {
   const all = Array.from(text);
   const margin = /^['"]/.test(text) ? 1 : 0;

@@ -135,8 +135,8 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
   }
 
   /**
-   * Returns a function that gives the lifetime of the namespace to which the user's view of a kind is limited, or
-   * undefined if the view is not limited.
+   * Returns a function that gives a namespace's current incarnation if the user may not list the kind cluster-wide, and
+   * so sees its history only since the namespace was created. Otherwise the function returns undefined.
    */
   function limitsOf(identity: Identity): (kind: ApiKind, namespace: string) => NamespaceIncarnation | undefined {
     const isUnlimited = new Map<ApiKind, boolean>();

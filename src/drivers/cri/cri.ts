@@ -62,7 +62,8 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
   const owner = { node, directory, cgroupParent: facts.cgroupParent };
   const runtimeDirectory = join(directory, 'runtime');
   const subPaths = createSubPathMounts(join(runtimeDirectory, 'sub-paths'), log);
-  // If a CNI plug-in connects the Pods, it also provides the routes to them.
+  // Kontiki's hostPort rules are used only with its own data plane. If another CNI plug-in connects the Pods, that
+  // plug-in also provides the routes to them.
   const hostPorts = createHostPorts(log, facts.network === 'netns' ? options.hostPorts : undefined);
   const images = createCriImages(engine, log, runtimeDirectory, options.imageVerification);
   const { version, network } = facts;

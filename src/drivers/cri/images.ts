@@ -84,8 +84,8 @@ export function createCriImages(
   const findImage = (image: string): Promise<LocalCriImage | undefined> => lookUp(engine, image);
 
   async function pull(image: string, login: RegistryCredentials | undefined): Promise<void> {
-    // The credentials name no server: the engine would drop them if the server's format were unexpected, and they apply
-    // only to this image anyway.
+    // The server address is omitted: the engine would drop the credentials if its format were unexpected, and they
+    // apply only to this pull anyway.
     const auth = login && { username: login.username, password: login.password };
     try {
       await engine.call('PullImage', { image: { image }, ...(auth ? { auth } : {}) }, PULL_MS);

@@ -225,8 +225,8 @@ export function serveUdpBursts(options: UdpPacketServerOptions): UdpPacketServer
 
   socket.on('message', (first, { address, port }) => {
     isBurst = true;
-    // Once the time budget is spent, Node still reads some more packets one by one, and their responses are sent
-    // together.
+    // After the time budget is spent, Node still delivers some packets one by one in this turn. Their responses are
+    // sent together.
     const isLast = isTurnOver();
     try {
       take(first, new Client(numberOf(address), port));

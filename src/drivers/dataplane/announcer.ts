@@ -33,8 +33,8 @@ export function createAddressAnnouncer(programs: { ip: string; nft: string }, lo
   const devices = new Map<string, string>();
 
   /**
-   * Finds the device whose subnet contains an address; undefined if there is none. Returns 'own' if the address belongs
-   * to the machine anyway, so that its other servers must stay reachable there.
+   * Finds the device whose subnet contains an address; undefined if there is none. Returns 'own' for one of the
+   * machine's own addresses, at which its other servers must stay reachable.
    */
   async function placeOf(address: string): Promise<'own' | { device: string } | undefined> {
     const listed = JSON.parse(await runSystemCommand(ip, ['-j', 'address', 'show', 'to', `${address}/32`])) as Listed[];

@@ -75,8 +75,8 @@ async function openChain(nft: string, chain: ForwardChain, prefix: string): Prom
   const links = `"${prefix}*"`;
   const lines = listed.split('\n').map((line) => line.trim());
   const ofOthers = lines.filter((line) => line.startsWith(`iifname != ${links} `));
-  // iptables-save 1.8.7 saved this rule of earlier releases without its mark match. Once restored, such a rule accepts
-  // all forwarded traffic.
+  // Delete copies of the mark rule that lack the mark match, because they accept all forwarded traffic. They appear
+  // when the rule of an earlier release is saved with iptables-save 1.8.7 and restored.
   const unmarked = ofOthers.filter((line) => !line.includes('mark'));
   await deleteRules(nft, chain, unmarked);
   if (chain.name === 'FORWARD' && ofOthers.length === 0 && !/\b(drop|reject|jump|goto)\b/.test(listed)) return false;

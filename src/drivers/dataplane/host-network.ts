@@ -107,8 +107,8 @@ export async function ensureBridgeRoutes(ip: string, network: NodeNetwork, log: 
 }
 
 /**
- * The routes of the Service and Pod ranges to the bridge. Packets for Pods that do not exist end there too; by the
- * default route they would leave the machine.
+ * The routes of the Service and Pod ranges to the bridge. They also catch packets for Pods that do not exist, which
+ * would otherwise leave the machine by the default route.
  */
 function ownRoutes(
   device: string,

@@ -139,7 +139,8 @@ export function hostPortRuleset(
     // for specific addresses come first, including such rules in the tables of other nodes.
     block('chain preroutingsingle', ['type nat hook prerouting priority -99; policy accept', ...toSingle]),
     block('chain prerouting', ['type nat hook prerouting priority -98; policy accept', ...toEvery]),
-    // In IPv6 the node process proxies the machine's local clients, including to servers that have no IPv6.
+    // IPv6 gets no chains for the machine's local clients. The node process proxies those, which also works for servers
+    // that have no IPv6.
     ...(ip === 'ip' ? fromHere.map(([head, lines]) => block(head, lines)) : []),
     block('chain postrouting', [
       'type nat hook postrouting priority 99; policy accept',

@@ -98,7 +98,8 @@ export async function removeNodeNetwork(
     if (!(await ownership.isAlone())) return;
     const bridge = clusterNetDevicePrefix(clusterId);
     const endMs = performance.now() + LINKS_GONE_MS;
-    // Remaining links belong to the Pods of a node that is only stopped, not taken down.
+    // If Pod links remain after the wait, they belong to a node that is stopped but not removed, so the cluster's
+    // network is kept.
     while ((await linksOf(programs.ip, clusterId)).some((name) => name !== bridge)) {
       if (performance.now() > endMs) return;
       await sleep(POLL_MS);

@@ -7,7 +7,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 
 const RETRY_MS = 50;
-/** The time within which every process that waits for the lock has retried several times. */
+/**
+ * How long `isAlone` waits for other processes to connect. Every process that wants the lock retries several times
+ * within it.
+ */
 const OTHERS_ASK_MS = 300;
 /**
  * How long a release waits for running work. Work that hangs must not delay the exit of this process, which frees the

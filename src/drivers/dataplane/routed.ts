@@ -176,8 +176,8 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   /** Does work that only the owner of the data plane may do. */
   async function asOwner(what: string, work: () => Promise<void>): Promise<void> {
     assert(ownership?.owns() === true, `only the owner of the data plane ${what}`);
-    // During shutdown the other nodes stop too, and each of them triggers an update. A table recreated now would stay
-    // forever.
+    // Skip the work once the data plane has been removed. During shutdown each other node that stops triggers an
+    // update, and a table recreated then would never be removed.
     if (!ended) await ownership.during(work);
   }
 

@@ -203,8 +203,8 @@ export function createPodRouteReconciler(
   async function prepareCarrier(network: NodeNetwork, plan: PodRoutePlan): Promise<void> {
     if (network.tunnel !== 'wireguard') return await prepareTunnel(network, plan);
     if (plan.tunnelMtu !== undefined) await wireguard.apply(network, plan.encrypted, plan.tunnelMtu);
-    // A lost WireGuard device is recreated even without peers, because other machines never route to this machine
-    // without its key.
+    // Recreate a deleted WireGuard device even if there are no peers, because other machines route to this machine only
+    // once it has a key.
     else if (wireguard.isLost?.()) await wireguard.prepare(network);
   }
 

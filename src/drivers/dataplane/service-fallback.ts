@@ -62,7 +62,8 @@ export function createServiceFallback(
         ['127.0.0.1', network.hostIp ?? network.nodeIp, ...nodeIps],
         owns,
       );
-      // Rules from before the failure are disabled, because they would take precedence, with outdated endpoints.
+      // Disable the Service rules from before the failure. They have outdated endpoints, and would take precedence over
+      // the proxy.
       const isStale = await runSystemCommand(tools.nft, ['-f', '-'], renderServiceTableDisable(network)).then(
         () => false,
         (error: unknown) => !isNftObjectMissing(error),

@@ -105,9 +105,9 @@ function fixedChains(network: ServiceTableNetwork, family: NftFamily, form: Serv
   const { needPodSource = [] } = network;
   const fromOutside = `${ip} saddr != ${pods} fib saddr type != local`;
   const links = `"${clusterNetDevicePrefix(network.clusterId)}*"`;
-  // Matches packets without a conntrack entry. Such a reply, for example a late one, would not be translated back to
-  // the Service's address, and the client would reset the connection. All packets of these Pods pass through here, so
-  // every valid packet has an entry.
+  // Drops Pod packets without a conntrack entry. A reply without one, such as a late reply, would not be translated
+  // back to the Service's address, and the client would reset the connection. All packets of these Pods pass through
+  // this machine, so every valid packet has an entry.
   const stray = (way: 'iifname' | 'oifname'): string => `${way} ${links} ct state invalid drop`;
   const dispatch = [
     `${fromOutside} ${KEY} vmap @out`,
@@ -148,7 +148,7 @@ function fixedChains(network: ServiceTableNetwork, family: NftFamily, form: Serv
       ...dispatch,
     ]),
     ...block('chain passing', [
-      // This chain runs before any firewall, and after routing, for which other programs may use marks.
+      // Packets are marked after routing, because other programs may route by marks, and before any firewall sees them.
       'type filter hook forward priority -150; policy accept;',
       `iifname ${links} accept`,
       `oifname ${links} accept`,
@@ -163,9 +163,9 @@ function fixedChains(network: ServiceTableNetwork, family: NftFamily, form: Serv
       // Hairpin traffic is masqueraded: a Pod that reaches itself through its Service must see another source address,
       // or it would reply to itself directly.
       `ct status dnat ${ip} saddr . ${ip} daddr @hairpin masquerade`,
-      // On a direct route, masquerading gives a client the machine's address, which firewalld on the other machine
-      // rejects, so those destinations get the node's Pod-side address. Other machines keep seeing the machine's
-      // address, since the ipBlock of a NetworkPolicy may name it.
+      // For the destinations in `needPodSource`, use the node's Pod-side address as the source. On a direct route,
+      // masquerading would use the machine's address, which firewalld on those machines rejects. All other destinations
+      // still see the machine's address, since the ipBlock of a NetworkPolicy may name it.
       ...(needPodSource.length === 0
         ? []
         : [
@@ -182,8 +182,8 @@ function fixedChains(network: ServiceTableNetwork, family: NftFamily, form: Serv
       'type filter hook forward priority 0; policy accept;',
       stray('oifname'),
       ...refuse,
-      // No link leads to this address, so the Pod is gone. (A local packet still has the device from before its address was
-      // changed.)
+      // A packet that is routed to the bridge matches no Pod link, so its Pod is gone. (This does not work for locally
+      // generated packets, which still have the output device from before DNAT.)
       `oifname "${clusterNetDevicePrefix(network.clusterId)}" reject with ${family.unreachable}`,
     ]),
     ...block('chain local', [
@@ -233,8 +233,8 @@ export const renderServiceTableDisable = ({ clusterId }: NodeNetwork): string =>
     .join('');
 
 /**
- * The nft commands that store a stamp by which the writer recognizes its table. The stamp is in a set, because to list
- * a chain nft would read all elements of the table.
+ * The nft commands that store a stamp, a number by which this process recognizes the table that it wrote. The stamp is
+ * in a set and not in a chain, because nft reads all elements of the table to list a chain.
  */
 export function renderServiceTableStamp({ clusterId }: NodeNetwork, stamp: number, family = NFT_IPV4): string {
   const set = `${family.ip} ${clusterNftTableName(clusterId)} stamp`;

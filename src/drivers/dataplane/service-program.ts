@@ -110,7 +110,8 @@ export function createServiceTableWriter(options: { nft: string; log: Log; famil
             () => false,
           );
       const before = reduction;
-      // Do not search again for a reduced table that the kernel accepts while the last search result is still valid.
+      // Reuse the last reduced table if its rejected Services are unchanged and the kernel still accepts it, which
+      // avoids a new search.
       const isSame = before !== undefined && [...before.substitutes.keys()].every((one) => services.includes(one));
       reduction =
         isSame && (await accepts(applyNftTableReduction(services, before), before.form))

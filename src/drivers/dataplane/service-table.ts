@@ -92,8 +92,8 @@ export class ServiceNftTable {
       yield;
     }
     if (isContested) {
-      // The first Service that claims an address does not necessarily get it, so the table's elements are collected
-      // again.
+      // Several Services claim the same address, and the first claim may not be the winner, so collect the elements
+      // again from the winning claims.
       this.#chains.clear();
       [first, few] = [new Map(), new Map()];
       yield* this.#eachHeld(take);

@@ -23,7 +23,7 @@ export interface EndpointPool {
 
 export interface ServiceEndpointPools {
   all: EndpointPool;
-  /** The endpoints on this host, for the policy Local; see ServicePort. */
+  /** The endpoints on this host, for the traffic policy Local; see DataplaneServicePort. */
   host: EndpointPool | undefined;
   pods: { podCidr: string; target: EndpointPool }[];
   outside: EndpointPool | undefined;
@@ -96,7 +96,8 @@ export function endpointSelectionRules(
   const client = CLIENT[ip];
   const remember = `update @aff { ${client} timeout ${seconds}s : meta mark }`;
   return [
-    // A lookup that finds nothing ends its rule, which happens if the endpoint was removed or the client is new.
+    // If a map lookup finds nothing, because the client is new or its endpoint was removed, nftables continues with the
+    // next rule.
     `meta mark set ${client} map @aff ${remember} ${send}`,
     // The element is deleted first, because updating an existing element would only renew its timeout.
     `delete @aff { ${client} : meta mark }`,

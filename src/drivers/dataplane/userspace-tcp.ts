@@ -159,7 +159,7 @@ function joinCarried(client: Socket, stream: RemotePodStream): void {
       for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read())
         await writeWithBackpressure(client, chunk);
       client.end();
-      // The stream's close is handled only from here on, because earlier a part of the response may still be unread.
+      // Register the close handler only after the whole response was read. Earlier, it could cut off the unread part.
       stream.onClose(() => client.destroySoon());
     } catch {
       client.resetAndDestroy(); // The link broke. A reset keeps the client from mistaking a partial response for a complete response.

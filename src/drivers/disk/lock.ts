@@ -29,8 +29,8 @@ interface Holder {
 }
 
 /**
- * The limit on attempts to take the lock. Each process that starts at the same moment may win once; more losses
- * indicate a bug.
+ * The limit on attempts to take the lock. An attempt can lose once to each process that starts at the same moment; more
+ * failures indicate a bug.
  */
 const attemptsMax = 16;
 /** The exit code of flock(1) when another process has the lock. */

@@ -63,7 +63,7 @@ export async function maintainStartupDiskReserve(root: string): Promise<() => Pr
 export async function growStartupDiskReserve(root: string): Promise<void> {
   const path = roomOf(root);
   try {
-    // A power loss may have left the file empty.
+    // Check the size and not just that the file exists, because a power loss may have left it empty.
     const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
     if (size >= STARTUP_DISK_RESERVE_BYTES) return;
     const { bavail, bsize } = await statfs(root);

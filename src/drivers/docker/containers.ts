@@ -133,8 +133,8 @@ async function groupsOf(
 }
 
 /**
- * Returns true if the container asks for a negative OOM score adjustment that this machine (as `info()` reports) or a
- * rootless engine cannot grant.
+ * Returns true if the container asks for a negative OOM score adjustment that cannot be granted, because
+ * CAP_SYS_RESOURCE is missing or the engine is rootless.
  */
 function cannotBeSpared({ oomScoreAdj = 0 }: ContainerSpec, enforced: readonly string[]): boolean {
   return oomScoreAdj < 0 && (!hasCapSysResource() || enforced.includes('name=rootless'));
@@ -210,7 +210,7 @@ async function startOnEngine(host: DockerDriverState, id: string): Promise<void>
     // 409 means that the sandbox has died. Any other error is caused by the command, its working directory or a mount.
     throw new Fault('RUNTIME_START_FAILED', said, status === 409 ? 'later' : 'never', error);
   } finally {
-    // The container has its own copies of these mounts now.
+    // Release the node's subPath bind mounts. A started container has its own copies of them.
     await host.subPaths.closeOf(id);
   }
 }

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { relative } from 'node:path';
 
 interface Mount {
-  /** The directory of the file system that is mounted. */
+  /** The root of the mount: the path, within its file system, of the directory that is mounted. */
   root: string;
   point: string;
   type: string;

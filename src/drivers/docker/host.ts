@@ -73,7 +73,7 @@ export interface PendingContainerStart {
   isFirst: boolean;
   /** The program that the start gate will exec; absent if the container has no gate. */
   program?: string | undefined;
-  /** Called when the other containers of this container's Pod may continue to start. */
+  /** Called once this container has started or failed, to unblock the Pod's other containers. */
   settled: () => void;
 }
 

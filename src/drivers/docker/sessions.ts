@@ -163,7 +163,8 @@ export async function startDockerExec(
     await ended.promise;
     for (let looks = 0; looks < EXIT_POLLS_MAX; looks += 1) {
       const { ExitCode, Running, Pid } = await callDockerEngine(engine, what, exec.inspect());
-      // A command that ran has a PID, even if it exits with the code that Docker uses for a failure to start.
+      // The exit code CANNOT_RUN means a failure to start only if there is no PID, because a command that ran may exit
+      // with the same code.
       if (!Running && ExitCode !== null)
         return { exitCode: ExitCode, ...(Pid === 0 && ExitCode === CANNOT_RUN && { isStartFailure: true }) };
       if (cancelled) return { exitCode: KILLED };

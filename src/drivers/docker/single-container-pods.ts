@@ -118,7 +118,10 @@ export function createSandboxlessPods(
       throw error;
     }));
 
-  /** Fills in what the engine could not report when this node started. */
+  /**
+   * Looks up the PIDs that the engine could not report when this node started, and drops containers that no longer
+   * exist.
+   */
   async function learn(known: Map<string, SandboxlessPod>): Promise<void> {
     const uncertain = [...known.values()].filter((lone) => unknownIn(lone));
     if (uncertain.length === 0) return;

@@ -49,8 +49,8 @@ export async function runCtr(socketPath: string, args: string[]): Promise<string
 }
 
 /**
- * Whether `ctr` is version 2, which by default leaves an import to the server and then prints only the first letters of
- * an image name.
+ * Whether `ctr` is version 2. By default that version lets the containerd server do an import, and then prints
+ * truncated image names.
  */
 let second: Promise<boolean> | undefined;
 function isSecond(socketPath: string): Promise<boolean> {

@@ -38,8 +38,8 @@ interface Found extends ArchivedImage {
 }
 
 /**
- * Passes `load` an archive with the images and names that `choose` returns. Faults: RUNTIME_IMAGE_LOAD, and any thrown
- * by `archive`, `choose` and `load`.
+ * Rewrites `archive` to contain only the images and names that `choose` returns, and streams it to `load`. Faults:
+ * RUNTIME_IMAGE_LOAD, and any thrown by `archive`, `choose` and `load`.
  */
 export async function loadSelectedImages<T>(
   archive: AsyncIterable<Uint8Array>,
@@ -67,7 +67,8 @@ export async function loadSelectedImages<T>(
     try {
       yield* output as AsyncIterable<Uint8Array>;
     } catch {
-      // The engine rejects an archive that ends without a manifest, and `failure` holds the real cause.
+      // End the stream without an error. The engine then rejects the archive for its missing manifest, and `failure`
+      // holds the real cause.
       await filled;
     }
   }

@@ -88,8 +88,8 @@ export function fetchHttpBuffered(options: HttpFetchOptions, { isKept = false } 
       else resolve(result);
     });
     sent.on('error', (error: NodeJS.ErrnoException) => {
-      // The request has already finished, for example by its deadline, and our own abort looks like a connection closed
-      // by the server.
+      // Ignore errors after the request has finished, for example by its deadline. Our own abort would look like a
+      // connection closed by the server.
       if (events.listenerCount('done') === 0) return;
       // The server closed the keep-alive connection just as the request was sent.
       const isStale = sent.reusedSocket && error.code === 'ECONNRESET' && options.method === 'GET';
@@ -106,7 +106,8 @@ export function fetchHttpBuffered(options: HttpFetchOptions, { isKept = false } 
 export function fetchHttpStreamed(options: HttpOpenOptions): Promise<HttpStreamingResponse> {
   return new Promise((resolve, reject) => {
     const { url, method, headers = {}, body, timeoutMs } = options;
-    // Without this header Node would not announce the body of a DELETE.
+    // Set Transfer-Encoding explicitly, because for a DELETE with a body Node sends neither that header nor
+    // Content-Length.
     const isChunked = body !== undefined && headers['content-length'] === undefined;
     const all = isChunked ? { ...headers, 'transfer-encoding': 'chunked' } : headers;
     const sent = sendEgressRequest(new URL(url), { method, headers: all, ...trustOf(options) }, routeOf(options));

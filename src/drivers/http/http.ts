@@ -29,7 +29,10 @@ import { createHttpUpgrade, formatRawHttpResponse } from './upgrade.ts';
 const HEADER_BYTES_MAX = 1024 * 1024;
 /** The maximum number of headers. Each header counts 32 bytes in addition to its name and value (RFC 9113 §6.5.2). */
 const HEADER_PAIRS_MAX = HEADER_BYTES_MAX / 32;
-/** The maximum frame size. nghttp2 reads a header block of at most nine frames. */
+/**
+ * The maximum HTTP/2 frame size. nghttp2 accepts at most nine frames per header block, and HEADER_BYTES_MAX must fit
+ * into them.
+ */
 const FRAME_BYTES_MAX = 128 * 1024;
 const HEADERS_TIMEOUT_MS = 10_000;
 const STREAMS_PER_SESSION_MAX = 250;

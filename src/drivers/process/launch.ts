@@ -27,8 +27,9 @@ const SERVICE_ACCOUNT_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 export function hostProcessCommand(spec: ContainerSpec): string[] {
   if (spec.command && spec.command.length > 0) return [...spec.command, ...(spec.args ?? [])];
   if (isDemoImage(spec.image)) return [process.execPath, DEMO, ...(spec.args ?? [])];
-  // The arguments are treated as the command, as for images without an entrypoint (busybox, alpine, debian): `kubectl
-  // run -it --image=busybox -- sh`. Arguments that start with a flag need an entrypoint.
+  // Without a command, the arguments are used as the command, as for images without an entrypoint (busybox, alpine,
+  // debian): `kubectl run -it --image=busybox -- sh`. Arguments that start with a flag are rejected, since they need an
+  // entrypoint.
   const [program] = spec.args ?? [];
   if (program !== undefined && program !== '' && !program.startsWith('-')) return [...(spec.args ?? [])];
   throw new Fault(

@@ -37,7 +37,7 @@ export function setprivArguments(spec: ContainerSpec, who: Who = self()): string
     if (isOther || groups.length > 0)
       refuse('securityContext', `this node runs as user ${who.uid}, so its processes can have no other user or group`);
     if (add.length > 0 || spec.privileged) refuse('securityContext', 'this node is not root and has no rights to give');
-    // The process has no privileges to drop, but must not gain any either.
+    // Without root there are no capabilities to drop, so only prevent the process from gaining privileges.
     return spec.noNewPrivileges || drop.length > 0 ? setpriv(['--no-new-privs']) : [];
   }
   const args = [

@@ -56,7 +56,7 @@ export function startHostProcessExec(options: {
   env: Record<string, string>;
   cwd: string;
   netnsPath: string | undefined;
-  /** The arguments that go before the command (launch.ts). */
+  /** The wrapper arguments that limit the command's privileges. They go before the command (launch.ts). */
   privileges: string[];
 }): ExecSession {
   const { tty, netnsPath, privileges } = options;

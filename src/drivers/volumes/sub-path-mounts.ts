@@ -43,8 +43,8 @@ export function createSubPathMounts(directory: string, log: Log): SubPathMounts 
     const root = localPathOfEngineHostFile(one.hostPath);
     const opened = openSubPath(root, one.subPath ?? '');
     try {
-      // A file system that only the engine has mounted cannot be bind-mounted here. The kernel reports its path as the
-      // engine sees it.
+      // Fall back to the resolved path if a bind mount is impossible, as for a file system that only the engine has
+      // mounted. The kernel reports that path as the engine sees it.
       if (!canBind || root !== one.hostPath || opened.handle === undefined) return opened.path;
       if (opened.isDirectory) mkdirSync(target, { mode: 0o700 });
       else closeSync(openSync(target, 'w'));

@@ -48,8 +48,8 @@ export function syncVolumeDataLinks(root: string, below: readonly string[] = [])
 }
 
 /**
- * Updates a file that one container has mounted over but others still read. It is overwritten in place, because
- * replacing it would end the mount.
+ * Updates a file that is a mount point in one container and is still read by other containers. It is overwritten in
+ * place, because replacing it would detach the mount.
  */
 function copyInto(file: string, source: string): void {
   const stats = found(source);

@@ -167,8 +167,8 @@ function writeAll(directory: string, files: Record<string, VolumeFile>): void {
 }
 
 /**
- * Changes a file's owner, which only root may do. Otherwise the file stays readable by all, or its Pod could not read
- * it.
+ * Makes a file private to `owner`. Without root the owner cannot be changed, so the file stays world-readable for its
+ * Pod.
  */
 function giveToUser(file: string, owner: number): void {
   if (process.getuid?.() !== 0) return;

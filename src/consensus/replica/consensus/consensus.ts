@@ -29,8 +29,8 @@ import { READ_INDEX_TIMEOUT_MS } from '../settings.ts';
 const LEASE_PAUSE_MS_MAX = 20;
 
 /**
- * The election timeout factor from which a leader is considered busy. It corresponds to working at least half of the
- * time (load-meter.ts).
+ * A leader that stops responding is recorded as `busy` if load has multiplied the election timeout by at least this
+ * factor. That corresponds to a thread that works at least half of the time (load-meter.ts).
  */
 const BUSY_TIMEOUTS = 4;
 
@@ -130,8 +130,8 @@ export class RaftDriver {
     peers.onDisconnect((name) => {
       if (this.#isStopped) return;
       if (name === raft.leader) {
-        // Start the random election wait now. Counted from the last heartbeat, it may already be over for all
-        // followers, which would split the vote.
+        // Deliver the elapsed ticks first, so that the random election wait starts now. Counted from the last
+        // heartbeat, it may already have expired on all followers, which would split the vote.
         this.ticker.catchUp();
         this.#isLeaderLinkLost = true;
         this.#adaptElectionTimeout(false);
@@ -169,7 +169,7 @@ export class RaftDriver {
     return this.#diskHangs ? this.#logWrites.trouble() : undefined;
   }
 
-  // ── what a leader puts into its log ─────────────────────────────────────────────────────────
+  // ── proposals and reads ─────────────────────────────────────────────────────────────────────
 
   /**
    * Proposes a command. Returns undefined if this node is not the leader, or if the command's version is above the
@@ -254,7 +254,7 @@ export class RaftDriver {
     this.#roundLater();
   }
 
-  // ── the rounds ──────────────────────────────────────────────────────────────────────────────
+  // ── processing Readies ──────────────────────────────────────────────────────────────────────
 
   #roundLater(): void {
     if (this.#isRoundDue || this.#isStopped) return;

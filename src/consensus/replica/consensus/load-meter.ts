@@ -9,17 +9,20 @@ import { ELECTION_STRETCH_MAX, type Raft } from '#src/consensus/raft/raft.ts';
 
 /** The channel on which the leader reports its load. Members of earlier releases ignore it. */
 const LOAD_CHANNEL = 'replica.load';
-/** The fraction of busy time on the thread that adds one more election timeout to the wait. */
+/**
+ * The election timeout's factor is the thread's busy fraction divided by this: a thread that is busy half of the time
+ * gives 4.
+ */
 const BUSY_SHARE_PER_TIMEOUT = 1 / 8;
 const WINDOW_MS = 500;
 /**
- * The minimum time for which a measured load applies. It exceeds the longest timeout, because nothing is measured or
- * reported while the leader is stalled.
+ * The minimum time for which a measured load lengthens the election timeout. It exceeds the longest timeout, because
+ * nothing is measured or reported while the leader is stalled.
  */
 const HOLD_MS_MIN = 3000;
 /**
- * The time by which each busy measurement window extends how long a measured load applies, because the garbage from a
- * long load is collected well after it ends.
+ * Each busy measurement window keeps the longer election timeout in force for this much longer, because the garbage
+ * from a long load is collected well after the load ends.
  */
 const HOLD_MS_PER_WINDOW = 1000;
 const HOLD_MS_MAX = 60_000;

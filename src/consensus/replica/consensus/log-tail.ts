@@ -17,8 +17,8 @@ export class RaftLogTail {
   }
 
   /**
-   * Compacts the log after a snapshot up to this index. An unreachable member can be sent that snapshot later, but a
-   * member that is catching up still needs the entries after its own log.
+   * Compacts the in-memory log up to the index of a new snapshot. Entries that a responding member still needs are
+   * kept; an unreachable member is sent the snapshot later.
    */
   compact(index: number): void {
     this.#cut(index, 2 * this.#parts.raft.electionTicks);

@@ -10,7 +10,10 @@ import type { Clock } from '#src/base/ports/clock.ts';
  * ticks, which a loaded machine delays by tens of milliseconds.
  */
 const RUNNING_MS_MAX = 250;
-/** If two wake-ups are further apart than this and than `POLLING_TICKS_MAX`, the thread did other work in between. */
+/**
+ * The longest gap between two wake-ups that counts fully towards `pollingMs`, unless `POLLING_TICKS_MAX` ticks are
+ * longer. In a longer gap the thread was doing other work.
+ */
 const POLLING_MS_MAX = 50;
 const POLLING_TICKS_MAX = 3;
 

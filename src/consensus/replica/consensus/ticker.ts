@@ -23,8 +23,8 @@ const BUSY_SLEEP_TICKS_MAX = 2;
 const SLEEP_MS = 20;
 const BUSY_SLEEP_MS = 8;
 /**
- * The last housekeeping before an election runs this many ticks earlier, to record the time of the leader's last
- * contact before the core forgets it.
+ * The timer also fires this many ticks before an election is due, so that housekeeping records the time of the leader's
+ * last contact before the core forgets it.
  */
 const BEFORE_ELECTION_TICKS = 5;
 /**
@@ -115,7 +115,8 @@ export class RaftTicker {
   }
 
   /**
-   * Runs housekeeping while the member is awake for something else. A timer that has other work to do is left in place.
+   * Runs housekeeping early, while the member is awake anyway, and cancels the timer to save a wake-up. Does nothing if
+   * the timer is already due, a tick is withheld, or calls are waiting.
    */
   #useWakeUp(): void {
     const nowMs = this.#clock.monotonicMs();

@@ -61,8 +61,8 @@ export class LeadershipHandover {
     try {
       await this.transfer();
     } catch (error) {
-      // The other members elect a leader after their timeout, if they can. Each step of a clean shutdown retries the
-      // transfer.
+      // The transfer failed, so the other members elect a leader after their election timeout, if they can. Each step
+      // of a clean shutdown retries the transfer, so log only a new reason.
       const why = errorMessageOf(error);
       if (why !== this.#keptFor) log.info('leadership was not handed over', { why });
       this.#keptFor = why;

@@ -158,7 +158,7 @@ export class MembershipManager implements RaftMembership {
     return this.leadership.onChange(handle);
   }
 
-  // ── what the other parts tell ───────────────────────────────────────────────────────────────
+  // ── notifications from other components ─────────────────────────────────────────────────────
 
   /** Passes the members' addresses to the peer links. */
   announceAddresses(): void {

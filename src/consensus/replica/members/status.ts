@@ -172,8 +172,8 @@ function leavingOf({ voters, votersOutgoing, learners }: RaftConfiguration): Nod
 }
 
 function hasCaughtUp({ log, commitIndex }: Raft, matchIndex: number): boolean {
-  // The member has never acknowledged anything. In a young cluster it would pass the checks below and be promoted, and
-  // the quorum would be lost if it never responded.
+  // A member that has never acknowledged an entry is not caught up. In a new cluster with a short log it would pass the
+  // checks below and be promoted, and the quorum would be lost if it never responded.
   if (matchIndex === 0) return false;
   if (matchIndex + CAUGHT_UP_ENTRIES < commitIndex || matchIndex < log.firstIndex - 1) return false;
   let bytes = 0;

@@ -90,8 +90,8 @@ export class CommandVersionManager {
   }
 
   /**
-   * Called after a snapshot was installed. Its version was decided while this node was behind, so a lower version is
-   * not treated as an operator's request to block upgrades.
+   * Called after a snapshot was installed. The snapshot's command version was set while this node was behind, so even
+   * if it is lower, this node does not block the next raise.
    */
   installed(): void {
     this.#seen = this.#parts.store.commandVersion;

@@ -139,8 +139,8 @@ export class DivergedStateRepair {
         reader.push(chunk);
       }
       await acknowledgeRaftSnapshot(stream);
-      // The leader had applied at least as much as this replica. So the entries between the last command in the
-      // leader's state and this replica's applied index contain no commands, and can be skipped.
+      // Resume from the later of the two applied indexes. The leader had applied at least as much as this replica, so
+      // the entries between the last command in its state and this replica's applied index contain no commands.
       index = Math.max(stood, reader.finish().appliedIndex);
     } catch (error) {
       stream.cancel(errorMessageOf(error));

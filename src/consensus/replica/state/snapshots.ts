@@ -37,7 +37,7 @@ export interface SnapshotterDependencies extends ReplicaContext {
 }
 
 export class StateSnapshotter {
-  /** The members that need a snapshot for which this disk has no space. */
+  /** The members that are waiting for a snapshot that this node cannot save because its disk is full. */
   readonly awaitedBy = new Set<NodeId>();
   readonly #parts: SnapshotterDependencies;
   /** The number of entries and bytes in the log since the last snapshot. */
@@ -207,7 +207,7 @@ export class StateSnapshotter {
   async *#paced(chunks: Iterable<Uint8Array>, restMs: number): AsyncGenerator<Uint8Array, void, void> {
     let bytes = 0;
     for (const chunk of chunks) {
-      // Abort, or process exit would have to wait for the disk.
+      // Abort the snapshot when the replica stops, or process exit would have to wait until it is written.
       if (this.#isStopped) throw new Fault('REPLICA_STOPPED', 'this replica stopped', 'later');
       bytes += chunk.length;
       yield chunk;

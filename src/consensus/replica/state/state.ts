@@ -24,8 +24,7 @@ import { LEASE_EXPIRY_CHECK_MS, LEASE_REVOKE_DEADLINE_MS, LEASE_REVOKES_MAX } fr
 const PURGE_POLL_MS = 100;
 
 /**
- * The other replica components that the state machine notifies. It also proposes some of its own work like any caller's
- * write.
+ * The other replica components that the state machine notifies. It also uses `writes` to propose commands of its own.
  */
 interface Parts extends ReplicaContext {
   readonly consensus: RaftDriver;
@@ -71,7 +70,7 @@ export class ReplicaStateMachine {
     return this.#retention.moments;
   }
 
-  // ── whether it can be used ──────────────────────────────────────────────────────────────────
+  // ── readiness ───────────────────────────────────────────────────────────────────────────────
 
   /** The reason why this state cannot be trusted, or undefined if it can. */
   get alarm(): string | undefined {
@@ -113,7 +112,7 @@ export class ReplicaStateMachine {
     return this.snapshotReceiver.refusesAppends(term);
   }
 
-  // ── what happens to it ──────────────────────────────────────────────────────────────────────
+  // ── notifications from other components ─────────────────────────────────────────────────────
 
   /** Called after the applier has applied entries. `items` are the outcomes of the proposals in them. */
   applied({ items, entries }: { items: AppliedBatchItem[]; entries: readonly RaftEntry[] }): void {
@@ -209,7 +208,7 @@ export class ReplicaStateMachine {
     return isWanted;
   }
 
-  // ── a state that is not to be trusted ───────────────────────────────────────────────────────
+  // ── repair of a corrupt or diverged state ───────────────────────────────────────────────────
 
   /**
    * Handles a checksum mismatch in the in-memory state. If there is another voter, that voter's state replaces this

@@ -90,8 +90,8 @@ export class InFlightBatchItems {
   }
 
   /**
-   * Removes calls that already have a result from a batch item that is in no log. A caller whose error says that
-   * nothing was proposed must be able to rely on that.
+   * Removes calls that were already answered, for example by a timeout, from a batch item that has not reached any log.
+   * A call that failed with "nothing was proposed" must not be proposed later.
    */
   leaveOutSettled(item: InFlightBatchItem): void {
     item.calls = item.calls.filter(({ settled }) => !settled);

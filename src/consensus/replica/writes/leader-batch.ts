@@ -95,7 +95,8 @@ export class LeaderProposalBatcher {
     let bytes = BATCH_HEADER_BYTES;
     for (const taken of waiting) {
       const size = taken.items.reduce((sum, item) => sum + BATCH_ITEM_HEADER_BYTES + item.length, 0);
-      // Keep command versions in separate entries, so that a version that has to wait blocks nothing else.
+      // Put items of different command versions into separate entries, so that an item whose version is not allowed yet
+      // does not block the others.
       const fits = bytes + size <= RAFT_ENTRY_BYTES_MAX && group[0]?.version === taken.version;
       if (group.length > 0 && !fits) {
         this.#proposeGroup(group);

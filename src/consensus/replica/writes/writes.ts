@@ -98,7 +98,7 @@ export class ReplicaWriter implements Proposer {
     return this.#calls.count > 0 || this.#items.size > 0;
   }
 
-  // ── what the other parts tell ───────────────────────────────────────────────────────────────
+  // ── notifications from other components ─────────────────────────────────────────────────────
 
   /** Called when this node has applied entries up to `index`; `items` are their outcomes. */
   applied(items: readonly AppliedBatchItem[], index: number): void {
@@ -125,7 +125,8 @@ export class ReplicaWriter implements Proposer {
       const outcome = store.outcomeOf(item.session, item.sequence);
       if (outcome?.type === 'unknown') {
         this.#items.remove(item);
-        // An earlier attempt may have been executed before the session was discarded, and no entry shows otherwise.
+        // If the item was ever sent without a definite rejection, its outcome is uncertain: it may have been executed
+        // before the session was discarded.
         this.#sessionLost(item, item.uncertainAttempts > 0);
       } else if (outcome !== undefined) this.#settle(item, outcome);
     }
@@ -187,7 +188,7 @@ export class ReplicaWriter implements Proposer {
     }
   }
 
-  // ── refusals ────────────────────────────────────────────────────────────────────────────────
+  // ── rejecting calls ─────────────────────────────────────────────────────────────────────────
 
   #refusalOf(body: Uint8Array, count: number): Fault | undefined {
     const { stalled } = this.#parts.state;
@@ -205,7 +206,7 @@ export class ReplicaWriter implements Proposer {
     return new Fault('REPLICA_VERSION', message, 'later');
   }
 
-  // ── the way to the leader ───────────────────────────────────────────────────────────────────
+  // ── sending items to the leader ─────────────────────────────────────────────────────────────
 
   #flushLater(): void {
     if (this.#isFlushDue) return;
@@ -291,7 +292,7 @@ export class ReplicaWriter implements Proposer {
     else await peers.request(leader, RAFT_PROPOSE_RPC, message, { timeoutMs: limits.PROPOSAL_FORWARD_TIMEOUT_MS });
   }
 
-  // ── the way back ────────────────────────────────────────────────────────────────────────────
+  // ── settling items with their outcomes ──────────────────────────────────────────────────────
 
   #settle(item: InFlightBatchItem, outcome: BatchItemOutcome): void {
     this.#items.remove(item);
