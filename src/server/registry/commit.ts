@@ -236,6 +236,7 @@ async function planOne(core: RegistryCore, planner: ApiWritePlanner, options: Wr
     const confirmed = await planner(await awaitFreshStoreView(core, { type: 'linearizable' }));
     if (confirmed.operations.length > 0 && options.dryRun !== true)
       return { plan: await convertPlanToStorageVersion(core, confirmed) };
+    if (confirmed.operations.length > 0) core.storeQuota.check(confirmed, options);
     const { object, outcome, warnings } = confirmed;
     return { committed: { ok: true, object, outcome, warnings } };
   } catch (error) {

@@ -107,6 +107,14 @@ export class StoreQuota {
     return { refusals, release: () => void (this.#pendingBytes -= bytes) };
   }
 
+  /** Throws the error with which `reserve` would reject the plan, and reserves nothing. Dry runs use it. */
+  check(plan: ApiWritePlan, writer: Writer): void {
+    const reservation = this.reserve([plan], writer);
+    reservation.release();
+    const refusal = reservation.refusals.get(0);
+    if (refusal !== undefined) throw refusal;
+  }
+
   #limit(view: StoreView): StoreLimit | undefined {
     const { clock, storeLimit } = this.#ports;
     const nowMs = clock.monotonicMs();
@@ -156,6 +164,8 @@ function ceilingOf(
   // Other small writes by cluster components, such as replacement Pods and their supporting objects, may use three
   // quarters of the reserve.
   if (isOwn) return withReserve(3 / 4);
+  // A workload that deletes its Lease when it stops must be able to elect a leader again.
+  if (isLease(plan) && isSmall) return withReserve(1 / 4);
   return isSmall && !isNew ? withReserve(1 / 2) : quotaBytes;
 }
 

@@ -50,6 +50,25 @@ test('a full store rejects a new object with its size, the quota and a remedy, a
   await t.notThrowsAsync(run(admin.create(CONFIG_MAPS, mapOf('more', 10_000))));
 });
 
+test('a full store rejects a dry run as it would reject the write, and a dry run reserves no space', async (t) => {
+  const { run, admin, fill } = await limited();
+  for (let count = 0; count < 30; count += 1)
+    await run(admin.create(CONFIG_MAPS, mapOf('a', 20_000), { dryRun: true }));
+  await fill();
+  await t.throwsAsync(run(admin.create(CONFIG_MAPS, mapOf('more', 10_000), { dryRun: true })), REFUSED);
+  await t.notThrowsAsync(run(admin.delete(CONFIG_MAPS, 'o0', { ...HERE, dryRun: true })));
+});
+
+test("a full store accepts a user's new Lease, and a flood of Leases leaves room for small changes", async (t) => {
+  const { run, admin, fill, untilRefused } = await limited();
+  const createLease = (name: string) =>
+    admin.create(LEASES, { metadata: { name, ...HERE }, spec: { holderIdentity: 'a'.repeat(1000) } } as KubeObject);
+  await fill();
+  await t.notThrowsAsync(run(createLease('lock')));
+  await untilRefused(createLease);
+  await t.notThrowsAsync(run(admin.patch(CONFIG_MAPS, 'o0', merge({ data: { b: 'x'.repeat(3000) } }), HERE)));
+});
+
 test('writes in flight count against the store quota, so a burst cannot exceed it', async (t) => {
   const { run, admin, replica } = await limited();
   const writes = Array.from({ length: 60 }, (_, at) => admin.create(CONFIG_MAPS, mapOf(`m${at}`, 20_000)));
