@@ -88,8 +88,7 @@ export class OutputFile {
       await this.#options.check?.(aside);
       await this.#try(async () => {
         if (facts !== undefined) await likeBefore(aside, facts);
-        // A file that is a mount point cannot be replaced, but it can be written to.
-        await rename(aside, path).catch(() => copyFile(aside, path));
+        await renameOrCopy(aside, path);
         await syncDirectory(dirname(path));
       });
     } finally {
@@ -101,7 +100,7 @@ export class OutputFile {
   /** Opens and fills a file. A regular file is durable when the promise resolves. */
   async #fill(path: string, how: number, fill: (write: OutputChunkWriter) => Promise<void> | void): Promise<void> {
     const mode = this.#options.isSecret === true || this.#place.facts !== undefined ? OWNERS_MODE : 0o666;
-    // Opening a pipe waits for a reader, which must not keep the process alive.
+    // The open is asynchronous, because opening a pipe waits for a reader.
     const file = await this.#try(() => open(path, how, mode));
     try {
       await fill((chunk) => {
@@ -111,7 +110,7 @@ export class OutputFile {
           throw cannotWrite(this.#name, error);
         }
       });
-      if (this.#place.isReplaced) await this.#try(() => file.sync());
+      if ((await file.stat()).isFile()) await this.#try(() => file.sync());
     } finally {
       await file.close();
     }
@@ -123,6 +122,21 @@ export class OutputFile {
     } catch (error) {
       throw cannotWrite(this.#name, error);
     }
+  }
+}
+
+/**
+ * Replaces the file at `path`. A mount point (EBUSY), or another user's file in a sticky directory (EPERM, EACCES),
+ * cannot be replaced and is overwritten instead. After any other error the file keeps its old content.
+ */
+async function renameOrCopy(source: string, path: string): Promise<void> {
+  try {
+    await rename(source, path);
+  } catch (error) {
+    if (!['EBUSY', 'EPERM', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    await copyFile(source, path);
+    await using file = await open(path, constants.O_WRONLY);
+    await file.sync();
   }
 }
 

@@ -17,7 +17,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { type FileHandle, open, readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -61,6 +61,23 @@ test('writeOutputFile preserves symlinks, even dangling ones, and hard links, an
   t.is(readFileSync(at('other-name'), 'utf8'), 'x');
   symlinkSync('circle', at('circle'));
   await t.throwsAsync(prepareOutputFile(at('circle')), { message: /circle cannot be written: more than 40 links/ });
+});
+
+test.serial('writeOutputFile syncs a file that it writes in place because it has hard links', async (t) => {
+  const at = room(t);
+  writeFileSync(at('backup'), 'old');
+  linkSync(at('backup'), at('link'));
+  await using handle = await open(at('backup'));
+  const prototype = Object.getPrototypeOf(handle) as { sync: (this: FileHandle) => Promise<void> };
+  const { sync } = prototype;
+  t.teardown(() => void (prototype.sync = sync));
+  const syncedInodes: number[] = [];
+  prototype.sync = async function () {
+    syncedInodes.push((await this.stat()).ino);
+    await sync.call(this);
+  };
+  await writeOutputFile(at('backup'), 'new');
+  t.deepEqual(syncedInodes, [statSync(at('link')).ino]);
 });
 
 test('prepareOutputFile writes the text to a named pipe once, without sending the reader an early EOF', async (t) => {
