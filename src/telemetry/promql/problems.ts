@@ -7,7 +7,7 @@
 export type QueryErrorType = 'bad_data' | 'execution' | 'timeout' | 'canceled' | 'internal';
 
 export class PromqlQueryError extends Error {
-  override readonly name = 'QueryProblem';
+  override readonly name = 'PromqlQueryError';
   readonly errorType: QueryErrorType;
 
   constructor(errorType: QueryErrorType, message: string) {

@@ -2,7 +2,7 @@
  * The SQLite file of the series store: blocks of samples, the journal of samples that are not in a block yet, and the
  * labels of the series.
  * Owns: the tables; moving a damaged file aside.
- * Never: the block format (block.ts), or times other than windows.
+ * Never: the block format (block.ts).
  */
 import { existsSync, renameSync, rmSync, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
