@@ -127,8 +127,8 @@ export interface VolumeCopy {
    */
   since?: number;
   /**
-   * The in-sync watermark (`even`) from which the volume continued while this copy was unreachable. If this copy turns
-   * out to be newer, the other copies had been rolled back.
+   * The in-sync watermark (`even`) at which a new writer took over the volume while this copy was unreachable. If this
+   * copy turns out to be newer than that, the other copies had been rolled back.
    */
   continuedFrom?: number;
   /**

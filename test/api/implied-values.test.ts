@@ -26,8 +26,8 @@ const labels = { app: 'web' };
 const WRITTEN = { maxSkew: 1, topologyKey: 'kubernetes.io/hostname', whenUnsatisfiable: 'ScheduleAnyway' };
 const STORED = { ...WRITTEN, nodeAffinityPolicy: 'Honor', nodeTaintsPolicy: 'Ignore' };
 /**
- * Builds a Pod spec. With the topology spread policies that earlier releases stored, it also has the quantity in the
- * form that they stored.
+ * Builds a Pod spec. If `constraint` is in the form that earlier releases stored, the CPU limit is too (`1125m` instead
+ * of `1.125`).
  */
 const podSpec = (constraint: typeof WRITTEN) => ({
   containers: [

@@ -19,7 +19,7 @@ const AGENTS_MAX = 253;
  * 55 agents on two cores, links began to time out.
  */
 const AGENTS_PER_CORE = 20;
-/** Kernel limits that all namespaces of a machine share, and how much of each one agent uses. */
+/** Kernel limits that all namespaces of a machine share, each with the amount that a single agent uses. */
 const SHARED_LIMITS = { 'net.ipv4.neigh.default.gc_thresh3': 12, 'fs.inotify.max_user_instances': 3 };
 
 /** Returns how many agents this machine's CPUs can run. */

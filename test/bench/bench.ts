@@ -1,47 +1,47 @@
 /**
- * `npm run bench`: this cluster and etcd in one run on one machine and disk, interleaved, as ratios. Shows; asserts nothing: a figure
- * that has a goal says PASS or MISSED. docs/speed.md has the figures. Data lies in a temporary directory, and every process that a
- * benchmark started is ended, also when a part fails.
+ * `npm run bench`: measures Kontiki and etcd alternately on one machine and disk, and prints the ratios. It asserts
+ * nothing: a figure that has a goal is marked PASS or MISSED. docs/speed.md has the figures. Data is kept in a
+ * temporary directory, and every process that a benchmark started is stopped, even when a part fails.
  *
- *   npm run bench [-- --seconds 5 --kills 10]      a short look: creates through the API, failover, Pods from create to running
- *   npm run bench -- summary [--quick] [--only etcd,node,day] [--keep]      where it is ahead of its peers, and what fell behind the last
+ *   npm run bench [-- --seconds 5 --kills 10]      a short run: creates through the API, failover, Pods from create to running
+ *   npm run bench -- summary [--quick] [--only etcd,node,day] [--keep]      comparisons with other programs, and regressions since the last
  *     release; at most 10 minutes, --keep writes the figures of a release to summary.json (summary.ts)
  *   npm run bench -- kubernetes [--quick] [--nodes 200 --pods 3000] [--only kubernetes,kontiki,run,replace,creates]      rollouts
- *     and creates beside a real control plane, which micromamba fetches if it is not on PATH; 5 minutes, quick 1 (kubernetes.ts);
+ *     and creates compared with a real control plane, which micromamba fetches if it is not on PATH; 5 minutes, quick 1 (kubernetes.ts);
  *     [--servers 3] [--controller-process auto|always|never] are for Kontiki
  *   npm run bench -- neighbours [--quick] [--only kubernetes,kontiki,hot,releases,…]      what one tenant's mistakes cost another,
- *     beside the same control plane; 10 minutes, quick 6 (neighbours.ts)
+ *     compared with the same control plane; 10 minutes, quick 6 (neighbours.ts)
  *   npm run bench -- consensus [--quick] [--only writes,reads,api,failover,handover,memory,in-process,blocks] [--clients 1,10]
  *     [--bytes 256] [--rounds 3] [--trials 8] [--etcd-tls]      20 minutes, quick 3; needs etcd (consensus.ts)
  *   npm run bench -- api [--quick] [--only work,verbs,lists,watchers,large,deletes,workers]      6 minutes, quick 2 (api.ts)
- *   npm run bench -- api --against CHECKOUT [--quick]      GET and create beside another state of the program (api-against.ts)
+ *   npm run bench -- api --against CHECKOUT [--quick]      GET and create compared with another checkout (api-against.ts)
  *   npm run bench -- proxy [--quick]      pages through pods/NAME/proxy; needs Docker
- *   npm run bench -- ingress [--quick] [--only changes]      beside nginx and HAProxy, where they are installed
+ *   npm run bench -- ingress [--quick] [--only changes]      compared with nginx and HAProxy, where they are installed
  *   npm run bench -- scale [--quick] [--nodes 1000 --pods 30000]      thousands of nodes in virtual time
  *   npm run bench -- scheduler [--quick] [--only placement,basic,preemption,cluster]      the workloads of scheduler_perf
- *   npm run bench -- lab [--quick]      failures of leaders a minute
- *   npm run bench -- start [--quick]      a throw-away cluster until its first custom resource, beside etcd with kube-apiserver; 1 minute
- *   npm run bench -- commands      what status, why and logs cost beside kubectl get; needs kubectl
+ *   npm run bench -- lab [--quick]      simulated leader failures per minute
+ *   npm run bench -- start [--quick]      a throw-away cluster until its first custom resource, compared with etcd with kube-apiserver; 1 minute
+ *   npm run bench -- commands      what status, why and logs cost compared with kubectl get; needs kubectl
  *   npm run bench -- dashboard      10,000 Pods in Chromium
- *   npm run bench -- dns [--quick]      names of Services, beside dnsmasq; needs root and dnsperf
- *   npm run bench -- services [--quick]      Services in the kernel, beside nft alone; needs root
- *   npm run bench -- telemetry [--quick]      series and PromQL beside Prometheus, 4 minutes
+ *   npm run bench -- dns [--quick]      names of Services, compared with dnsmasq; needs root and dnsperf
+ *   npm run bench -- services [--quick]      Services in the kernel, compared with nft alone; needs root
+ *   npm run bench -- telemetry [--quick]      series and PromQL compared with Prometheus, 4 minutes
  *   npm run bench -- logs [--quick]      a million lines written and searched
  *   npm run bench -- footprint [FILE]      start, join and idle cost of the file that npm run build makes; needs root
- *   npm run bench -- agents [FILE] [--nodes 40] [--join-seconds 240]      real agents of that file outlive the leader and all servers;
+ *   npm run bench -- agents [FILE] [--nodes 40] [--join-seconds 240]      real agents, while the leader and then all servers are killed;
  *     20 for each core, up to 200; needs root (agents.ts)
- *   npm run bench -- federation [--quick] [--only off,cut,alone]      three clusters lose one, and two; 10 minutes, needs root
- *   npm run bench -- volumes [--quick] [--only files|bytes|database|comparison] [--against FOLDER]      replicated and shared volumes beside a plain
- *     directory, and files beside those in FOLDER, such as an NFS mount; needs root, FUSE and loop devices
- *   npm run bench -- volumes --only files --files 100000      so many files on shared volumes alone
- *   npm run bench -- volumes --second FOLDER      the second copy lies there: on another disk it is as on a machine of its own
+ *   npm run bench -- federation [--quick] [--only off,cut,alone]      one, then two of three clusters fail; 10 minutes, needs root
+ *   npm run bench -- volumes [--quick] [--only files|bytes|database|comparison] [--against FOLDER]      replicated and shared volumes compared with a plain
+ *     directory, and files compared with those in FOLDER, such as an NFS mount; needs root, FUSE and loop devices
+ *   npm run bench -- volumes --only files --files 100000      this many files, on shared volumes only
+ *   npm run bench -- volumes --second FOLDER      puts the second copy in FOLDER; another disk models a separate machine
  *   npm run bench -- database [--quick] [--trials 20]      PostgreSQL on a replicated volume loses its node 20 times; 20 minutes, needs root
  *   npm run bench -- outage [--only reboot,upgrade,engine,crash]      what clients of PostgreSQL and of a site notice of these events;
  *     4 minutes, needs root, dockerd, PostgreSQL and busybox (outage.ts)
- *   npm run bench -- node [--quick] [--only starts,restart,idle]      Pods beside docker run and Swarm, 5 minutes; needs Docker
+ *   npm run bench -- node [--quick] [--only starts,restart,idle]      Pods compared with docker run and Swarm, 5 minutes; needs Docker
  *
- * On a shared machine trust the processor time of an operation: rates and latencies change by 2 to 5 times with other work, and not
- * equally for both sides, since a process that is woken more often for a write loses more when it has to wait for a core.
+ * On a shared machine, rely on the CPU time per operation. Background load changes rates and latencies by a factor of 2
+ * to 5, and not equally for both sides: a process that is woken more often per write waits more often for a core.
  */
 import { execFile, execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';

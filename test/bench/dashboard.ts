@@ -125,7 +125,8 @@ async function measure(page: Page, { port }: RealServer): Promise<void> {
   await page.getByRole('status').getByText(PODS_SHOWN.toLocaleString('en'), { exact: true }).waitFor();
   const paintMs = await page.evaluate(() => performance.getEntriesByName('first-contentful-paint')[0]?.startTime ?? 0);
   page.off('response', count);
-  // Compresses the files as a release package does. Doing so earlier would block the server from responding.
+  // Measures the files' compressed size, as a release package serves them. This runs after the page has loaded, because
+  // compression would block the server in this process.
   const bytes = (await Promise.all(files)).reduce((sum, file) => sum + brotliCompressSync(file).length, 0);
   const session = await page.context().newCDPSession(page);
   console.log(`\n## The dashboard with ${PODS_SHOWN.toLocaleString('en')} Pods\n`);

@@ -22,7 +22,10 @@ const LOAD_MS = 5000;
 export const postgresFolder = [...globSync('/usr/lib/postgresql/*/bin'), '/usr/bin', '/usr/local/bin'].find((folder) =>
   existsSync(join(folder, 'initdb')),
 );
-/** The user postgres may not enter the node's data directory, and PostgreSQL refuses to run as root. */
+/**
+ * The Pod's start script. It bind-mounts the volume at /mnt, because PostgreSQL refuses to run as root and the user
+ * postgres may not enter the node's data directory.
+ */
 const START = `
   PATH=${postgresFolder}:$PATH
   mount --bind "$KONTIKI_VOLUME_DATA" /mnt; data=/mnt/data; mkdir -p $data; chown postgres $data; chmod 700 $data; rm -f $data/postmaster.pid

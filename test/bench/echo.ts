@@ -1,6 +1,6 @@
 /**
- * The baseline for the API server: the same Node, TLS and HTTP, responding with precomputed bytes. It reads its
- * certificate and the response from stdin.
+ * A plain HTTPS server that is the baseline for the API server: the same Node, TLS and HTTP, responding with
+ * precomputed bytes. It reads its certificate and the response from stdin.
  */
 import { createServer } from 'node:https';
 

@@ -2,15 +2,17 @@
 import type { DockerEngine } from '#src/drivers/docker/engine.ts';
 import { parseJsonLines } from '#src/drivers/docker/streams.ts';
 
-/** Resolves once it listens for events. `done` resolves when `count` containers with this label have started. */
+/**
+ * Subscribes to the engine's events. The returned `done` resolves when `count` containers with this label have started.
+ */
 export function untilStarted(engine: DockerEngine, label: string, count: number): Promise<{ done: Promise<void> }> {
   const seen = new Set<string>();
   return listen(engine, { event: 'start', label }, (id) => seen.add(id).size >= count);
 }
 
 /**
- * Resolves once it listens for events. `done` resolves when all containers that now have this label (at least one) are
- * removed.
+ * Subscribes to the engine's events. The returned `done` resolves when all containers that currently have this label
+ * (at least one) are removed.
  */
 export async function untilGone(engine: DockerEngine, label: string): Promise<{ done: Promise<void> }> {
   const listed = await engine.calls.listContainers({ all: true, filters: { label: [label] } });

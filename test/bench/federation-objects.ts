@@ -1,7 +1,7 @@
 /**
- * Measures what 1,000 objects that run in ten clusters cost the leader node of the federation's leading cluster: a
- * federation sync round without changes, a round after one object changed, and the longest event-loop turn. The other
- * clusters exist only as records.
+ * Measures the load that 1,000 objects propagated to ten clusters put on the leader node of the cluster that leads the
+ * federation: a sync round without changes, a round after one object changed, and the longest event-loop turn. The
+ * other clusters exist only as records.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENTS } from '#src/api/resources.ts';

@@ -199,7 +199,10 @@ async function outage({ lost, left, clients, begin, end }: Outage): Promise<void
   for (const cells of rows) row(cells);
 }
 
-/** Returns the cluster that leads the federation. If that is `one`, it is partitioned until another cluster leads. */
+/**
+ * Returns the federation's leading cluster, making sure that it is not `one`. If `one` leads, it is partitioned until
+ * another cluster does.
+ */
 async function leaderBut(one: PlayedCluster, other: PlayedCluster): Promise<string> {
   const look = async (): Promise<string | false> => {
     const { leader } = await statusAt(other);

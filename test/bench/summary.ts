@@ -487,7 +487,7 @@ const A_DAY: Stage<DayWorld> = {
   ],
 };
 
-// --- playing
+// --- running the measurements
 
 interface Played {
   line: Line;

@@ -41,8 +41,8 @@ export async function comparisonRows(world: VolumeWorld, rounds: number): Promis
 }
 
 /**
- * Measures one run. Each new writer starts a comparison pass after FIRST_COPY_VERIFY_DELAY_MS, unless it has just finished a
- * requested one.
+ * Measures one run. Each new writer starts a comparison pass after FIRST_COPY_VERIFY_DELAY_MS, unless it has just
+ * finished a requested pass. A run without a comparison therefore requests a pass first, and waits for it to end.
  */
 async function measureTurn(world: VolumeWorld, isComparing: boolean): Promise<Turn> {
   const node = world.nodes[0]!;

@@ -54,7 +54,7 @@ needs('the joined program, which npm test makes', currentBundleFolder() !== unde
       const all = `for (const [file, args] of ${JSON.stringify(calls)}) { await (await import(file)).main(args); console.log('END'); }`;
       return run('-e', `(async () => { ${all} })()`);
     };
-    // Runs some commands as users type them: those outside the quick bundles, and one from each quick bundle.
+    // Runs some commands through src/main.ts, as users do: two that are in no command bundle, and one from each bundle.
     const typed = [
       ['help'],
       ...['server', ...Object.values(COMMANDS_BY_BUNDLE).map(([name = '']) => name)].map(helpOf),

@@ -91,7 +91,8 @@ test("a join reports clock skew before TLS can fail on the certificate's dates",
     listen: [{ host: '127.0.0.1', port: 0 }],
     ...own,
     clientAuthorityPem: own.authorityPem,
-    // Node adds the Date header itself, so this also works with a release that does not set it.
+    // The handler sets no Date header. Node.js adds one, so the skew is also detected against a release that does not
+    // set it.
     handle(_request, response) {
       response.head(200, { 'content-type': 'application/x-pem-file' });
       response.end(new TextEncoder().encode(own.authorityPem));

@@ -246,7 +246,7 @@ test('a node is refused if it starts from an older copy of its disk, or from an 
   const [victim = ''] = stage.followers;
   const node = cluster.node(victim);
   cluster.crash(victim, 'process');
-  // The state after a power cut serves as a copy of the synced data.
+  // Copies the node's disk. The state after a simulated power cut holds the synced data.
   const copy = node.medium && { names: node.medium.names.afterPowerCut(createPrng(1)) };
   cluster.start(victim);
   await stage.until('back', () => stage.status(victim)?.ready === true);

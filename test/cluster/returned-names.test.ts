@@ -83,7 +83,7 @@ for (const seed of isLong ? [21, 22, 23] : [21]) {
     cluster.crash(beside.name, 'power');
     beside.abandoned = true;
 
-    // Now starts the node itself from the old disk.
+    // Next, restart the rejoined node itself from its old disk.
     cluster.crash(victim, 'process');
     const now = cluster.node(victim).medium;
     cluster.node(victim).medium = old;

@@ -9,7 +9,7 @@ import test from 'ava';
 
 test("the dashboard's sources pass the type check", async (t) => {
   const root = fileURLToPath(new URL('../../', import.meta.url));
-  // With several threads, each would check the same types again.
+  // The compiler runs single-threaded, because several threads would each check the same types again.
   const run = promisify(execFile)('node_modules/.bin/tsc', ['-p', 'src/page', '--singleThreaded'], { cwd: root });
   await t.notThrowsAsync(run.catch((error: { stdout?: string }) => Promise.reject(new Error(error.stdout))));
 });

@@ -118,7 +118,7 @@ needs('root, network namespaces and kubectl', canRun, { serial: true })(
       t.is((await lab.kontiki('status')).code, 1);
       t.is((await lab.exec('pgrep', '-f', `main.ts server --config ${lab.data}`)).stdout.trim(), '');
 
-      // Nothing is left that would block the next start, which is again a first start.
+      // The interrupted start left nothing behind, so the next `up` creates the cluster from scratch.
       const { child, said } = foreground(lab);
       await eventually('the cluster is up', 60_000, async () =>
         said().includes('Ctrl-C stops all nodes and their containers'),

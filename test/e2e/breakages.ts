@@ -190,7 +190,8 @@ export const BREAKAGES: Breakage[] = [
   },
   {
     title: 'the container engine does not see the mounts of the node',
-    // Every node of this test has a mount namespace of its own, so there is nothing to break, and nothing to repair.
+    // This case needs no breakage or repair: every node of this test already runs in its own mount namespace, which the
+    // engine does not share.
     lab: { runtime: 'docker' },
     apply: async ({ lab }) => (await lab.apply(WITH_VOLUME), NOTHING),
     cause: /engine does not see the volume/,

@@ -84,8 +84,8 @@ async function fails(t: ExecutionContext, lab: Lab, seconds: number): Promise<vo
   const table = `table ip firewall { chain forward { type filter hook forward priority -10; ${rule}; }; }\n`;
   t.is((await lab.execWith(table, nft ?? '', '-f', '-')).code, 0);
   t.is((await lab.apply(OPEN_POLICIES)).code, 0);
-  // The machine may be busy, so the timeout is based on the first run, which included volumes. That is enough for the
-  // checks that still pass.
+  // The timeout is derived from the duration of the first run, because the machine may be busy. That run included the
+  // volume checks, so the timeout is enough for the checks that still pass.
   const report = await check(lab, Math.ceil(1.5 * seconds) + 2);
   const text = formatCheckReport(report);
   t.is(report.code, 1, text);

@@ -162,7 +162,8 @@ export const STEPS: Step[] = [
         b,
         `kontiki down; cp -a ${DATA} /root/snapshot; kontiki up; kontiki down; kontiki up; kontiki down`,
       );
-      // Without `join`, as on the first machine, an empty directory could become a new cluster.
+      // Restore the old copy and remove the `join` setting. The settings then look like the first machine's, with which
+      // an empty data directory could become a new cluster.
       await site.type(b, `rm -r ${DATA}; mv /root/snapshot ${DATA}; sed -i '/^join:/,+2d' /etc/kontiki/node.yaml`);
       await b.reboot();
       await site.until(b, 'journalctl -u kontiki -n 40', /OLD_COPY/);
@@ -286,7 +287,7 @@ export const STEPS: Step[] = [
       await returning.boot();
       await site.joinBy(returning, anew, token);
       await site.replaceMachine(lost);
-      // The operator forgets that this machine is to join, and starts a cluster there.
+      // Simulate an operator who starts a new cluster on this machine by mistake, instead of joining it.
       await site.type(lost, `${manual.inText(REPAIR, 'A lost disk', 'kontiki up --host')} ${lost.address}`);
       await site.joinBy(lost, anew, token);
     },

@@ -35,7 +35,10 @@ spec: { type: NodePort, selector: { app: web }, ports: [{ port: 80, targetPort: 
 `;
 const IPV6 = { pods: 'fd00:10:64::/64', services: 'fd00:10:65::/112' };
 const DEMO = '{ name: c, image: kontiki/demo }';
-/** Builds an image a hundredth of the size of kontiki/demo, which each engine would have to build for itself. */
+/**
+ * Builds a busybox image. It is a hundredth of the size of kontiki/demo, which each machine's engine would otherwise
+ * have to build.
+ */
 const SMALL_IMAGE = 'tar -C "$(dirname "$(command -v busybox)")" -c busybox | docker import - small:1';
 const SMALL = `{ name: c, image: 'small:1', env: [{ name: NODE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }],
   command: [/busybox, sh, -c, '/busybox mkdir /www; echo "hello on $NODE" > /www/index.html; exec /busybox httpd -f -p 8080 -h /www'],

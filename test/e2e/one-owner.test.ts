@@ -54,7 +54,7 @@ needs('root, for namespaces', canMakeNetns())(
     t.is(up.code, 0, up.stderr);
     t.regex(up.stdout, /reboot +run '.* up --data .*' after a reboot/);
 
-    // A machine without systemd, whose /var/lib/kontiki is this directory.
+    // Shell commands that simulate a machine without systemd, with this directory mounted at /var/lib/kontiki.
     const machine = `mount -t tmpfs none /run; mount -t tmpfs none /var/lib; mkdir /var/lib/kontiki; mount --bind ${directory} /var/lib/kontiki`;
     const commands = ['status', 'upgrade --plan'].map((words) => `${process.execPath} ${MAIN} ${words}`).join('; ');
     const found = await lab.exec(

@@ -336,8 +336,8 @@ export const CASES: Record<string, PodCase> = {
       },
       killed: { command: ['sh', '-c', 'sh -c "kill -9 \\$$$$"; exit $?'], says: '', exits: 137 },
       'out-of-memory': {
-        // The program waits before it allocates, because a kill right after the start is only detected by a node that
-        // can read the kernel log.
+        // The program waits before it allocates, because an OOM kill right after the start is only detected by a node
+        // that can read the kernel log.
         command: ['node', '-e', 'const all = []; setTimeout(() => { for (;;) all.push(Buffer.alloc(1e7, 1)); }, 2000)'],
         resources: { limits: { memory: '48Mi' } },
         says: '',

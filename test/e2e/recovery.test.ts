@@ -338,7 +338,8 @@ test.serial(
       const since = statSync(join(lab.data, 'n3.log')).size;
       const vain = background(lab, process.execPath, MAIN, 'start', 'n3', '--data', lab.data);
       await lookAtDamage(t, lab, damaged);
-      // The command gives up after a minute. Only a long run waits for that, because three nodes keep running meanwhile.
+      // `kontiki start n3` gives up after a minute. Only a long test run waits for that, because three nodes keep
+      // running meanwhile.
       if (isLong) await vain.exited;
       await eventually('n3 says why it waits for its old cluster, which is no more', 60_000, async () =>
         readFileSync(join(lab.data, 'n3.log')).subarray(since).includes('belongs to cluster'),

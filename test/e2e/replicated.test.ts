@@ -15,8 +15,8 @@ import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 
 /**
- * The path of a flag file. Each line puts load on three nodes, so the Pods normally write three lines per second. While
- * this file exists they write without pause, so that the machine is lost in the middle of a write.
+ * The path of a flag file that makes the Pods write without pause, so that the machine is lost in the middle of a
+ * write. Without it they write three lines per second, because each line puts load on three nodes.
  */
 const hurryOf = ({ data }: Lab): string => join(data, '../hurry');
 const pause = (lab: Lab): string => `[ -e ${hurryOf(lab)} ] || sleep 0.3`;

@@ -55,8 +55,8 @@ test.serial(
 );
 
 /**
- * The most memory that 24 clients may cost the server together when they request a quarter of a gigabyte in total and
- * read none of it.
+ * The limit on the server's memory growth while 24 clients request a quarter of a gigabyte in total and read none of
+ * it.
  */
 const SILENT_CLIENTS_MB_MAX = 100;
 

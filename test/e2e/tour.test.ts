@@ -26,7 +26,8 @@ function columns(output: Output): string[] {
 const canTour = isRoot && canMakeNetns() && kubectlPath !== undefined;
 const TITLE = 'the tour: deploy, scale, roll, undo, lose the leader, get it back';
 
-// Without an engine, documented.test.ts runs the same commands.
+// Only long test runs do the tour with the process runtime, because documented.test.ts runs the same commands without
+// an engine.
 if (isLong)
   needs('root, ip, network namespaces and kubectl', canTour, { serial: true })(`${TITLE} (process runtime)`, (t) =>
     tour(t, 'process'),

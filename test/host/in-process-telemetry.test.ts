@@ -15,7 +15,8 @@ const started = within.companions.start(
   'telemetry',
   {
     message(message) {
-      // What reads this answer is the work of telemetry, and so is what begins there and fails later.
+      // Telemetry code reads this getter, so the timer that it starts, and that timer's error, are attributed to
+      // telemetry.
       if (message.question === 'figures' && !isOver)
         started.send({ type: 'answer', id: message.id, get answer() { setTimeout(() => { throw new Error('of telemetry'); }); } });
     },

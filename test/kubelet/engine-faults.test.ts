@@ -29,7 +29,8 @@ async function failAt(point: Point, error: Error, call: () => Promise<unknown>):
     return { ...session, output: { ...session.output, pump: () => Promise.reject(error) } };
   return {
     ...session,
-    // Only a caller that reads this field, and does not await it, leaves a rejection unhandled.
+    // A getter, so that the rejected promise exists only if the caller reads the field. A rejection is then unhandled
+    // only if the caller fails to await it.
     get exited() {
       return Promise.reject(error);
     },

@@ -83,7 +83,7 @@ test('student975, quantile and interval95 match published values', (t) => {
     t.true(Math.abs(studentTQuantile975(degrees) - want) < 0.012, `${degrees}: ${studentTQuantile975(degrees)}`);
   t.is(quantileOfSorted([1, 2, 3, 4], 0.5), 2.5);
   t.is(quantileOfSorted([], 0.5), NaN);
-  // Gosset's own sleep data: the mean is 1.58, with an interval from 0.70 to 2.46.
+  // Student's (Gosset's) classic sleep data set: the mean is 1.58, with an interval from 0.70 to 2.46.
   const { low, high } = confidenceInterval95([1.2, 2.4, 1.3, 1.3, 0, 1, 1.8, 0.8, 4.6, 1.4]);
   t.deepEqual([low.toFixed(2), high.toFixed(2)], ['0.70', '2.46']);
 });

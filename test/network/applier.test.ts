@@ -1,4 +1,6 @@
-/** Tests of when the applier applies one part of the data plane. */
+/**
+ * Tests of when the data plane applier applies an update: retries after failures, and throttling of constant changes.
+ */
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import { pause } from '#src/base/loop.ts';

@@ -201,8 +201,8 @@ test("every peer method rejects a member's invalid messages with a clear error, 
     t.true(refused(to) > before, `${to} ${channel} ${brief(message)} is refused`);
   };
   for (const to of ['n1', 'n2']) {
-    // All nodes validate with the same code, before leadership matters, so only the almost valid requests are sent to
-    // both nodes.
+    // Only n1 gets the NONSENSE payloads, because all nodes validate with the same code before leadership matters. The
+    // almost valid requests are sent to both nodes.
     const nonsense = to === 'n1' ? NONSENSE : [];
     await at(to);
     for (const [method, payloads] of REQUESTS) {

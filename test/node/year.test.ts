@@ -65,7 +65,8 @@ async function measure(stage: Stage) {
   const files = await settle(world, Promise.all(all.map(({ process }) => filesOn(process!.disk))));
   let series = 0;
   for (const { name } of nodes) series += (await stage.text(name, '/metrics')).split('\n').length;
-  // The simulator retains the last lines of each log, and every committed entry, for its own checks.
+  // Drop the log lines and committed entries that the simulator retains for its own checks, so that they do not count
+  // as growth.
   for (const { process } of all) process!.log.lines.length = 0;
   stage.cluster.forgetCheckedEntries();
   return {

@@ -58,7 +58,7 @@ export class Ring {
   readonly #basePort: number;
   readonly #servers: { close: () => void }[] = [];
   #agent: Agent | undefined;
-  /** Whether each node has its own disk of limited size, which requires the kernel's permission. */
+  /** Whether each node has its own disk of limited size, which requires permission to mount file systems. */
   readonly smallDisks: boolean;
   readonly #diskMb: number;
 

@@ -21,7 +21,7 @@ import { Ring } from './nodes.ts';
 const RECOVERY_MS = 180_000;
 /** The default maximum pause of a client between two requests. It is short, so that the nodes always have work. */
 const PAUSE_MS = 10;
-/** Runs shorter than this leave full disks to `--limits`, because that fault takes the longest. */
+/** Runs shorter than this inject no full-disk faults, because those take the longest. `--limits` covers them. */
 const SHORT_SECONDS = 60;
 const kinds = ['kill', 'stop', 'hole', 'one-way', 'cut', 'slow', 'corrupt', 'full-disk', 'kill-two'] as const;
 type Kind = (typeof kinds)[number];

@@ -105,7 +105,7 @@ const FILES: Record<string, readonly string[]> = {
 
 const OBJECT_META = `${META}.ObjectMeta`;
 
-/** Types whose name is used by two API groups. The group that had the name first keeps it. */
+/** The generated names of types whose name occurs in two API groups. The group that had the name first keeps it. */
 const RENAMED: Record<string, string> = {
   'io.k8s.api.events.v1.Event': 'EventsV1Event',
   'io.k8s.api.events.v1.EventSeries': 'EventsV1EventSeries',

@@ -274,8 +274,8 @@ async function hostPorts(a: number, b: number, outside: number): Promise<Record<
   found['closedToOutsideByUdp'] = await askUdp(machine, 8088, outside);
   found['openToFriend'] = await ask(`http://${machine}:8088/`, a);
   found['closedToMachine'] = await ask(`http://${machine}:8088/`);
-  // Delete the rules externally. The node, which then forwards the traffic itself, must still enforce the policy and
-  // must recreate the rules.
+  // Delete the host port rules externally. The node then forwards the traffic in userspace, and must still enforce the
+  // policy and recreate the rules.
   await runSystemCommand(nft, ['delete', 'table', 'ip', 'kontiki-lab00001-10.210.0.0-ports']);
   found['closedWithoutRules'] = await ask(`http://${machine}:8088/`, outside, 1, 700);
   await dataplane.applyPolicies([{ ip: '10.210.0.3', ingress: [{ policy: 'default/friends', peers }] }]);

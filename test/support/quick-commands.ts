@@ -63,7 +63,7 @@ export async function createQuickLab(options: Omit<LabOptions, 'user' | 'hide'>)
       return JSON.parse(stdout) as ClusterStatus;
     },
     async close() {
-      // Run `down` here, because the lab would start a new process for it.
+      // Run `down` in the shared command process, because `lab.close` would start a new process for it.
       const shape = join(lab.data, 'cluster.json');
       if (child !== undefined && existsSync(shape) && (await kontiki('down')).code === 0) rmSync(shape);
       child?.kill('SIGKILL');

@@ -314,8 +314,8 @@ export class VolumeWorld {
   }
 
   /**
-   * Checks a shared volume's file server before its writer changes. Like keeper.ts, it waits for a machine that is
-   * unreachable.
+   * Rejects a change of a shared volume's writer while its file server still serves. Like `checkHome` in
+   * src/volumes/records/controller.ts, it waits for the report timeout if that machine is unreachable.
    */
   async askHome({ change }: { change?: { id: string; to: VolumeRecord } }): Promise<void> {
     const before = this.records.get(change?.id ?? '');

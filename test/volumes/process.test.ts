@@ -254,7 +254,7 @@ real('a block that is damaged on disk is read from another copy, or fails with E
       const path = join(await node!.publish(id), 'a');
       if (copies === 1) {
         t.throws(() => readFileSync(path), { code: 'EIO' });
-        // Remount read-only, as ext4 does when such an error hits its journal. The writer keeps running, but the volume
+        // Remount read-only, as ext4 does when an I/O error hits its journal. The writer keeps running, but the volume
         // must be unmounted anyway.
         await promisify(execFile)('mount', ['-o', 'remount,ro', node!.path('staging', id)]);
         await until('the unmount', () => node!.world.left().length === 0);

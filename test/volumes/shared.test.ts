@@ -124,7 +124,7 @@ test('FileLockTable reports a deadlock to a circular waiter, and releases a floc
   t.true(locks.take(lock('n1', 1n, 'flock')), 'the two kinds do not see each other');
 });
 
-// ── the home ──────────────────────────────────────────────────────────────────────────────────
+// ── the file server ───────────────────────────────────────────────────────────────────────────
 
 /**
  * Builds a file server whose fake files record the operations on them, with helpers that act as its client machines.
@@ -327,7 +327,7 @@ test("file server: the lease of a file's only writer is recalled before another 
   t.false(isAlone(), 'an answer that is repeated does not say so again');
 });
 
-// ── what a machine keeps ──────────────────────────────────────────────────────────────────────
+// ── leases and client state ───────────────────────────────────────────────────────────────────
 
 test('leases: two requests that wait for one file share a recall, so no late confirmation ends a newer lease', (t) => {
   const recalls: string[] = [];

@@ -8,7 +8,8 @@ import { expiryCutoffMs, type ClockReading } from '#src/base/stored-time.ts';
 const KEPT_MS = 24 * 3_600_000;
 const FOUND_MAX = 10_000;
 /**
- * The fraction of its size limit that a full database is reduced to. The largest namespaces lose their oldest spans.
+ * When the database is full, it is pruned to this fraction of its size limit. The largest namespaces lose their oldest
+ * spans.
  */
 const PART_KEPT = 0.9;
 /**

@@ -211,8 +211,8 @@ async function fill(process: VolumesProcess, volume: string, content: AsyncItera
     // An earlier attempt may have left data where this content has none.
     if (served.generation > 1) await clear(served, size);
     const bytes = await writeAll(served, content);
-    // Drop the temporary clone snapshot first. Once the new volume is filled, no volume record shows what the snapshot
-    // was taken for.
+    // Drop the temporary clone snapshot before the new volume is marked as filled. After that, no volume record shows
+    // that the snapshot was taken for this clone.
     if (from?.volume !== undefined && from.snapshot === undefined)
       await dropVolumeSnapshot(process, from.volume, cloneSourceSnapshotName(volume));
     await process.change(volume, ({ source: _filled, ...record }) => {

@@ -45,7 +45,10 @@ const MARK_BYTES = 8;
 const spare: ArrayBufferLike[] = [];
 const SPARE_BYTES_MAX = VOLUME_REGION_BYTES;
 let spareBytes = 0;
-/** The buffers that may be reused. Other responses are slices of data received on a link. */
+/**
+ * The buffers that this module allocated for reads. Only these may be reused, because the data of other read responses
+ * is a slice of a buffer received on a link.
+ */
 const readBuffers = new WeakSet<ArrayBufferLike>();
 
 function memoryFor(length: number): Buffer {
@@ -154,7 +157,7 @@ export class VolumeCopyFiles<Head extends object = object> {
     const data = memoryFor(length);
     if (this.#isShort(length, SHORT_READ_BYTES)) {
       const count = this.#timed(() => this.#data.readSync(data, at));
-      // After a short read, the read is repeated below, which also reports any error.
+      // If the synchronous read was short, the asynchronous read below repeats it and reports any error.
       if (count === length) {
         finished({ data });
         return;

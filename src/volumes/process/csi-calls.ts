@@ -140,7 +140,7 @@ const found = async (volumes: VolumesProcess, id: string): Promise<VolumeRecord 
     throw error;
   });
 
-/** A new volume's source, and its size. */
+/** Returns the snapshot or volume from which a new volume is to be filled, and the size of that source. */
 async function sourceOf(
   volumes: VolumesProcess,
   { volumeContentSource: source }: CsiRequest,

@@ -99,7 +99,8 @@ export class FuseRequestBuffers {
   /** Reserves the most recently returned buffer for a write request's data. The next buffer starts after it. */
   lend(request: number, place: Buffer, length: number): void {
     const block = this.#block!;
-    // Earlier writes may have been freed since the buffer was handed out, so `at` may be 0 again.
+    // The offset is computed from `place`, because freeing earlier writes may have reset `block.at` to 0 since `place`
+    // was handed out.
     block.at = place.byteOffset - block.buffer.byteOffset + Math.ceil(length / PLACE_BYTES) * PLACE_BYTES;
     block.writes += 1;
     this.#lent.set(request, block);

@@ -105,8 +105,8 @@ export class IdleVolumeRepair {
       // A user is waiting on a new verify request, so it ends the pause after an attempt.
       if (verifyRequest !== this.#attempted.get(id)) polls = Math.max(0, polls);
       this.#polls.set(id, polls);
-      // The cluster never makes an agent a temporary writer, so nodes whose copies are not in sync also attempt the
-      // repair, after all others.
+      // Nodes whose copies are not in sync also attempt the repair, after all other nodes. The in-sync copies may all
+      // be on agents, and the cluster never makes an agent a temporary writer.
       const rank = [...new Set([...inSyncNodes(record), ...record.copies.map((copy) => copy.node)])].indexOf(node());
       if (this.#isRepairing || rank === -1 || polls < rank * POLLS_PER_RANK) continue;
       this.#polls.set(id, -POLLS_BETWEEN_ATTEMPTS);

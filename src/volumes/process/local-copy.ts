@@ -22,8 +22,8 @@ type Answer = (message: MessageFromVolumeCopy) => void;
 type Result = Parameters<VolumeCopyProtocol['finished']>[1];
 
 /**
- * The maximum number of regions that one scrub step examines to find one to read. Of the regions with checksums, it
- * reads only a fraction.
+ * The maximum number of regions that one scrub step examines to find a region to read. Of the regions that already have
+ * checksums, each scrub pass reads only one in CHECK_EVERY.
  */
 const SCRUB_REGIONS = 256;
 const CHECK_EVERY = 64;

@@ -48,7 +48,7 @@ type Devices = Pick<
   | 'cleanUp'
 >;
 
-/** The nodes whose message version mismatch has already been logged. */
+/** The kernel operations that the volume process uses: loop devices, mounts and FUSE files. */
 export interface VolumeKernel extends Devices, Pick<typeof mountPoints, keyof typeof mountPoints> {
   openFuse(): number;
   /** Closes a FUSE descriptor that was not passed to `fileOf`. */

@@ -33,9 +33,9 @@ export async function bind(source: string, path: string, how: { isReadOnly: bool
 }
 
 /**
- * Unmounts a volume that Pods still need, and blocks the path until `bind`. Processes that have the volume open keep
- * the old file system. Files underneath the mount are handled as in `unbind`. Throws if the path is not blocked
- * afterwards.
+ * Unmounts a volume that Pods still need, and blocks the path with an empty file until the next `bind`. Processes that
+ * have the volume open keep the old file system. Files underneath the mount are handled as in `unbind`. Throws if the
+ * path is not blocked afterwards.
  */
 export async function seal(path: string, leftOver: string): Promise<string | undefined> {
   if (isMounted(path))

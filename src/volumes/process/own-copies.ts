@@ -322,7 +322,10 @@ export class NodeVolumeCopies {
     else this.#on.log(`the copy of ${id} is set aside in ${await this.#setAside.add(id, this.#on.cluster())}: ${why}`);
   }
 
-  /** Retires a copy whose volume was deleted, has its copies elsewhere, or is unknown to a restored cluster. */
+  /**
+   * Closes and removes or sets aside a copy that no record lists: its volume was deleted, has its copies on other
+   * nodes, or is unknown to a restored cluster.
+   */
   async #forget(id: string): Promise<void> {
     const record = await this.#on.newest(id);
     const cluster = this.#on.cluster();

@@ -40,7 +40,10 @@ import type { InheritedVolume } from './handover.ts';
 import { VOLUME_SERVE_TIMEOUT_MS, VOLUME_WRITER_CLOSE_TIMEOUT_MS, VolumeWriters } from './writers.ts';
 
 const STATE_MS = 100;
-/** The state reporting delay while volumes are being written, when their state changes constantly. */
+/**
+ * The delay before state is reported to the node while volumes are being written, because their state then changes
+ * constantly.
+ */
 const BUSY_STATE_MS = 1000;
 export interface VolumesProcessOptions {
   /** The node's data directory. */
@@ -61,8 +64,8 @@ export interface VolumesProcessOptions {
 }
 
 /**
- * Shutdown timeouts: to write the Pods' remaining data, and to wait for other nodes that do the same. Both are below the time
- * that `kontiki down` waits.
+ * Shutdown timeouts. STOP_MS limits writing the Pods' remaining data. GUESTS_MS limits the wait for other nodes that
+ * are still writing to the copies here. Both are below the time that `kontiki down` waits.
  */
 const STOP_MS = 4000;
 const GUESTS_MS = 2000;
@@ -553,7 +556,8 @@ export class VolumesProcess {
     this.#cluster = cluster ?? this.#cluster;
     const ids = new Set(records.map(({ id }) => id));
     for (const id of this.#records.keys()) {
-      // The record of a served volume is dropped later: the node repeats the list until that has happened.
+      // The record of a volume that is still being served is kept for now. The node resends the list until the record
+      // has been dropped.
       if (ids.has(id) || this.#writers.served.has(id)) continue;
       this.#records.delete(id);
       void this.#copies.removeIfDeleted(id);
@@ -585,7 +589,7 @@ export class VolumesProcess {
     this.#learning = Promise.withResolvers();
   }
 
-  /** Reports the state for status and metrics, when it changes. */
+  /** Sends the state of the volumes to the node if it has changed. The node uses it for status and metrics. */
   #reportState(afterMs = STATE_MS): void {
     this.#reporting ??= this.clock.after(afterMs, () => {
       this.#reporting = undefined;

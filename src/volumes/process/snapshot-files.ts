@@ -82,8 +82,8 @@ export class VolumeCopySnapshotFiles {
     const folder = join(files.folder, 'cuts');
     const stored: StoredSnapshot[] = [];
     for (const name of await listFolderIfExists(files.disk, folder)) {
-      // A snapshot holds only the regions that were overwritten since. If the copy's files are new, it would return
-      // their content as its own, so it is deleted.
+      // A snapshot stores only the regions that were overwritten after it was taken, and reads the rest from the copy.
+      // If the copy's files are new, the snapshot would return wrong content, so it is deleted.
       const snapshot = files.stored === undefined ? undefined : await openSnapshot(files.disk, join(folder, name));
       if (snapshot !== undefined) stored.push(snapshot);
       // The snapshot's creation or removal was interrupted.

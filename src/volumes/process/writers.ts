@@ -21,8 +21,8 @@ import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import type { InheritedVolume } from './handover.ts';
 
 /**
- * The maximum number of writer generations that one call tries in order to exceed those that the copies have seen. The
- * kubelet retries the call.
+ * The maximum number of times that one call raises the writer generation to get above the generation that the copies
+ * have seen. If that is not enough, the kubelet retries the call.
  */
 const GENERATIONS_MAX = 50;
 /** How often the space of deleted files is trimmed. */

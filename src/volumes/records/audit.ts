@@ -88,7 +88,8 @@ export function createVolumeRecordAudit(options: {
     },
 
     async beforeWriter(id, to) {
-      // A process may still have the deleted files open, and would acknowledge writes that are on no disk.
+      // If the copies' files were deleted, a volume process may still have them open, and would acknowledge writes that
+      // are on no disk.
       if (isFirstWriterOfLost(records.localRecord(id), to)) throw new Fault('VOLUME_UNCOMPARED', whyLost(id), 'later');
       if (cluster === undefined || to.cluster === cluster) return;
       const record = (await records.confirmed()).records.find((one) => one.id === id);

@@ -60,7 +60,7 @@ export function createVolumesController(options: {
   peers: Pick<Peers, 'request'>;
   zoneOf: (node: string) => string | undefined;
   isAgent: (node: string) => boolean;
-  /** Returns true if a Pod of this node gets the volume. */
+  /** Returns true if the volume is attached to this node. */
   isAttached: (id: string, node: string) => boolean;
   /** Returns true if a claim is bound to the volume. */
   isClaimed: (id: string) => boolean;
@@ -257,8 +257,8 @@ export function createVolumesController(options: {
 }
 
 /**
- * Applies an administrator's command to add or remove a volume copy. A copy is removed only if the node of another copy
- * has confirmed that copy. Faults: VOLUME_COPIES.
+ * Applies an administrator's command to add or remove a volume copy. A copy is removed only if another node has
+ * confirmed that it has an in-sync copy. Faults: VOLUME_COPIES.
  */
 export function applyVolumeCopyCommand(
   stored: VolumeRecord,

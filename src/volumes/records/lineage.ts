@@ -86,8 +86,8 @@ export function isCopyWithinLineage(
   const epochs = epochsOf(lineage);
   const { epoch } = facts.lineage ?? FIRST;
   const last = historyOf(facts).at(-1)!;
-  // Only a comparison or a writer of this epoch can have marked the copy as in sync. Earlier releases write copies
-  // without recording the epoch.
+  // A copy that the record lists as in sync is trusted, because only a comparison or a writer of this epoch can have
+  // marked it so. A copy written by an earlier release has no recorded epoch to check.
   if (record.copies.some((copy) => copy.node === node && copy.state === 'whole'))
     return facts.cluster === undefined || epochs.some((one) => one.epoch === last.epoch);
   const isContained = epochs.some((one) => one.epoch === last.epoch && last.even <= one.even);

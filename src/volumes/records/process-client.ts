@@ -269,7 +269,8 @@ export function createVolumeProcessSupervisor(options: {
     hadUnlistedVolume = Object.entries(states ?? {}).some(
       ([id, { revision, state }]) => !listed.has(id) && (revision !== undefined || state !== undefined),
     );
-    // One more list follows, because a writer without a copy reports nothing once it has ended.
+    // Resend once more after the last unlisted volume has left the report. A volume without a local copy leaves the
+    // report as soon as its writer ends, while its record is still cached.
     return hadUnlistedVolume || hadBefore;
   }
 

@@ -300,8 +300,8 @@ export function confirmInSyncCopies(core: VolumeWriterCore, nowMs: number): void
 }
 
 /**
- * Whether a copy's files are new although the volume is not. Until the writer serves requests, it can judge this only
- * from the copies' reports.
+ * Whether a copy's files are empty although the volume has had data. Until the writer serves requests, it can judge
+ * this only from the record and the copies' handshakes.
  */
 export function volumeCopyMayHaveLostData(core: VolumeWriterCore, { welcome }: VolumeCopyPeer): boolean {
   if (core.state === 'serving' || welcome === undefined || !core.safe.isEmpty(welcome.even)) return false;

@@ -17,7 +17,10 @@ export interface VolumeCopyHeader {
   /** The newest writer generation that the copy has accepted. */
   generation: number;
   even: number;
-  /** The boot id of the machine at the time when all regions were last known to be present. */
+  /**
+   * The machine's boot id when the copy was last known to have lost no writes. A different boot id means that unsynced
+   * writes may be lost.
+   */
   life: string;
   /** The nodes whose writers may still hold a lease, and so believe that they are the only writer. */
   writers: string[];

@@ -274,7 +274,8 @@ export class VolumeWriterCore {
     this.counting = 0;
     for (const { bit, isWhole, joining } of this.peers.values())
       if (isWhole || (joining !== undefined && this.safe.countsWhileJoining())) this.counting |= bit;
-    // The excluded copy may have the current mark, so further flushes need a newer one.
+    // A copy was just excluded and may have the current mark. Further flushes must wait for a newer mark, so that the
+    // disks show which copies have the flushed writes.
     if ((before & ~this.counting) !== 0) this.durableMarkNeeded = this.syncedMark + 1;
   }
 }

@@ -85,7 +85,8 @@ function hold(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: n
 function mayStart(core: VolumeWriterCore, operation: VolumeWriterOperation): boolean {
   if (operation.request !== undefined && core.state !== 'serving') return false;
   if (operation.type === 'write' && core.pendingSnapshot !== undefined && core.safe.mustWaitForSnapshot()) return false;
-  // A discard is answered before it starts, and a flush must cover everything that was answered.
+  // A discard is acknowledged while it is still queued, and a flush must cover every acknowledged request, so the flush
+  // waits for it.
   if (operation.type === 'flush' && operation.request !== undefined) return !core.held.some(isAnswered);
   if (operation.length === 0) return true;
   for (const other of core.operations.values()) if (mustFollow(core, operation, other)) return false;
@@ -304,9 +305,9 @@ export function settleVolumeFlushes(core: VolumeWriterCore, nowMs: number): void
 }
 
 /**
- * Whether a flush must wait for a new mark, because a copy was excluded and the others do not have a newer mark than it
- * yet. Without that mark, nothing on the disks would show which copies have the flushed writes. marks-and-resync.ts
- * starts the mark.
+ * Whether a flush must wait for a new mark. That is the case after a copy was excluded, until the remaining copies have
+ * a newer mark than the excluded one. Without that mark, nothing on the disks would show which copies have the flushed
+ * writes. marks-and-resync.ts starts the mark.
  */
 function lacksMark(core: VolumeWriterCore, { request }: VolumeWriterOperation): boolean {
   if (request === undefined || core.safe.mustHaveDurableMark(core.durableMark >= core.durableMarkNeeded)) return false;

@@ -110,7 +110,7 @@ export function newestVolumeCopy<C extends { node: string; welcome?: VolumeCopyH
   const rankOf = (copy: C): number[] => {
     const { even, isMoved, flushGeneration = 0, flushId = 0, lost } = copy.welcome!;
     const lastFlush = hasCounts ? [flushGeneration, flushId] : [];
-    // Writes that were acknowledged without a flush survive if one copy has not lost power.
+    // Prefer a copy that has not lost power, because it still has the writes that were acknowledged without a flush.
     return [even, Number(isMoved !== true), ...lastFlush, Number(!lost), Number(copy.node === node)];
   };
   return copies.reduce((best, copy) => {
@@ -137,8 +137,8 @@ export function copyEntryAfterTakeover(entry: VolumeCopy, source: VolumeCopyHand
 }
 
 /**
- * Whether a copy is newer than the volume: it saw all in-sync copies reach a later mark than the mark from which the
- * volume continued.
+ * Whether a returning copy is newer than the volume. That is the case if its `floor` (a mark that all in-sync copies
+ * had reached) is later than the mark at which a writer took over without this copy.
  */
 export const isCopyAheadOfVolume = (
   { continuedFrom = Infinity }: VolumeCopy,

@@ -35,7 +35,10 @@ export const VOLUME_SAFEGUARDS = {
    * still completed the flush.
    */
   mustFinish: (isBehindWrites: boolean): boolean => isBehindWrites,
-  /** If the last copy fails an acknowledged write, there is no request to report it to, so all further reads must fail. */
+  /**
+   * If the last in-sync copy fails a write that was already acknowledged, the error cannot be returned to the caller.
+   * The writer must then stop, so that all further reads fail.
+   */
   mustEnd: (isAcknowledged: boolean): boolean => isAcknowledged,
   /** Another writer may have started, unless all in-sync copies have granted a lease. */
   mustBeLeased: (): boolean => true,

@@ -19,7 +19,10 @@ import { differingRanges } from './differences.ts';
 import { beginRegionComparison } from './operations.ts';
 import { copySupportsComparison } from './proof.ts';
 
-/** The pace of a background pass: 4 MiB of the volume per second, for which 1 KiB per MiB is read and sent. */
+/**
+ * The pace of a background pass, which covers 4 MiB of the volume per second. For each MiB, only 1 KiB of checksums is
+ * read and sent.
+ */
 const REGIONS_PER_TICK = 2;
 /** The number of regions that an unthrottled pass compares concurrently. */
 const CONCURRENT_REGIONS = 2;

@@ -196,7 +196,7 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
     return out as VolumeWriterOutput<R>;
   }
 
-  // ── news ────────────────────────────────────────────────────────────────────────────────────
+  // ── events from links, the cluster and the clock ────────────────────────────────────────────
 
   /** Called when a link to the given node has opened. Messages sent over an older link may or may not have arrived. */
   linked(node: string, nowMs: number): void {

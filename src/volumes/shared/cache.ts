@@ -182,7 +182,7 @@ export class SharedVolumeCache {
     return attributes.readBigUInt64LE(8) === 0n ? NOTHING : this.#contents.get(node);
   }
 
-  // ── what is told ────────────────────────────────────────────────────────────────────────────
+  // ── adding entries ──────────────────────────────────────────────────────────────────────────
 
   learn(node: bigint, attributes: Buffer, folder = this.#files.get(node)?.folder): void {
     if (this.#changing.has(node)) return;
@@ -224,7 +224,7 @@ export class SharedVolumeCache {
     }
   }
 
-  // ── what is old ─────────────────────────────────────────────────────────────────────────────
+  // ── invalidation ────────────────────────────────────────────────────────────────────────────
 
   /**
    * Records that a local request is changing this file. A folder's names stay cached, because the caller updates them.
@@ -286,11 +286,11 @@ export class SharedVolumeCache {
     [this.#names, this.#contentBytes] = [0, 0];
   }
 
-  // ── what will be read ───────────────────────────────────────────────────────────────────────
+  // ── prefetching ─────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Records that a program opened this file for reading, and returns files of the same folder to prefetch. The more it
-   * has read there, the more files are returned. The caller reports the fetched files to `brought`.
+   * Records that a program opened this file for reading, and returns files of the same folder to prefetch. The more
+   * files were read in that folder, the more are returned. The caller calls `brought` when the prefetch has finished.
    */
   opened(
     node: bigint,

@@ -81,7 +81,7 @@ export class FileServerOperations {
     return Number(bavail * bsize);
   }
 
-  /** Executes a request and returns the response body. Throws a ErrnoError. */
+  /** Executes a request and returns the response body. Throws an ErrnoError. */
   answer(request: FuseRequest, isDisputed = false): Buffer | Promise<Buffer> {
     this.#attributes.isDisputed = isDisputed;
     const { operation, node, body } = request;
@@ -265,7 +265,10 @@ export class FileServerOperations {
 
   // ── content ─────────────────────────────────────────────────────────────────────────────────
 
-  /** Keeps the file open if `open` succeeds. No RELEASE follows an open that has failed. */
+  /**
+   * Runs `open` with the file retained, and releases the file if `open` throws, because the kernel sends no RELEASE
+   * after a failed open.
+   */
   #retained(node: bigint, open: () => Buffer): Buffer {
     this.retain(node);
     try {

@@ -44,8 +44,8 @@ interface RunningHome {
   /** The function that sends responses to each machine. */
   clients: Map<string, (frame: Buffer) => void>;
   /**
-   * Set during a clean stop, when the shared volume's file server accepts no more requests. Called when all running
-   * ones are answered.
+   * Set during a clean stop, when the file server accepts no more requests. Called when all running requests are
+   * answered.
    */
   finished?: () => void;
 }
@@ -58,7 +58,9 @@ export class FileServerProcesses {
   readonly #mounts: OwnMounts;
   readonly #homes = new Map<string, Promise<RunningHome>>();
   readonly #running = new Set<string>();
-  /** The shared volume's file servers that are stopping. They can be restarted afterwards. */
+  /**
+   * The file servers that are stopping, keyed by volume. A new file server for the volume can start only after that.
+   */
   readonly #ending = new Map<string, Promise<void>>();
   /** The volumes that are being remounted here, with the machines that wait for that. */
   readonly #renewed = new Map<string, RunningHome['clients']>();
@@ -311,8 +313,8 @@ export class FileServerProcesses {
   }
 
   /**
-   * Retries an unmount, which fails if this node is replaced while it syncs. Without a shared volume's file server,
-   * nothing else would ever retry it.
+   * Retries the unmount of a file server's file system. An unmount fails if this node is replaced as the writer while
+   * it syncs, and with the file server gone, nothing else would retry it.
    */
   #unstageAgain(id: string): void {
     if (this.#mounts.isStopped() || this.#homes.has(id)) return;

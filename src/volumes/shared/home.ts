@@ -251,8 +251,8 @@ export class SharedVolumeFileServer {
   }
 
   /**
-   * Renews a machine's leases, which lets it use its cache and acknowledge a budget of written bytes locally. The
-   * volume has free space for twice the sum of all machines' budgets.
+   * Renews a machine's leases. The machine may then use its cache, and acknowledge writes locally up to a byte budget.
+   * The budget is the volume's free space divided by twice the number of machines.
    */
   #renewLeases(client: string, content: Buffer, nowMs: number): void {
     if (this.#sessions.get(client)?.remembers !== true) return;

@@ -10,7 +10,7 @@ export const SHARED_VOLUME_LIMITS = {
   cachedBytes: 32 * 1024 * 1024,
   /** The number of files whose last version is remembered, so that the kernel can keep its pages. */
   versions: 100_000,
-  /** The number of files that are remembered as new, and therefore as having no capabilities. */
+  /** The number of files that are remembered as newly created, and therefore as having no file capabilities. */
   newFiles: 1000,
   /**
    * The limits on requests in flight and on their bytes. Further requests wait in the kernel. Requests that wait for a

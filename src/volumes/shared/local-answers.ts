@@ -23,7 +23,7 @@ import {
 const DIRECT_IO = 1;
 const KEEP_CACHE = 2;
 const RENAME_EXCHANGE = 2;
-/** How long the kernel may cache a name or attributes that have a lease. It does not cache others. */
+/** How long the kernel may cache a name or attributes that have a lease. Without a lease they are not cached. */
 const VALID_SECONDS = 1n;
 /** The offset of the name in LOOKUP and in requests that create a name. */
 const NAME_AT: Partial<Record<number, number>> = {
@@ -136,7 +136,7 @@ export class LocalFuseResponder {
     evictOldestEntries(this.#versions, this.#options.limits.versions);
   }
 
-  // ── what the home says ──────────────────────────────────────────────────────────────────────
+  // ── responses from the file server ──────────────────────────────────────────────────────────
 
   /**
    * Processes the file server's response to an open. `at` is the offset of fuse_open_out in the response. Attributes

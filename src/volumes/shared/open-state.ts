@@ -118,8 +118,8 @@ export class OpenFilesAndLocks {
   locked(node: bigint, body: Buffer): boolean {
     if (isFuseUnlockRequest(body)) return false;
     const lock = parseLockRequest('', node, body);
-    // Another owner on this machine has released the conflicting range, but the response to that request has not
-    // arrived yet.
+    // Since the lock was granted, any conflicting local lock has already been released by its owner, although the
+    // response to that unlock has not arrived yet.
     for (let other; (other = this.#locks.conflict(lock)) !== undefined;)
       this.#locks.free({ ...other, start: Math.max(other.start, lock.start), end: Math.min(other.end, lock.end) });
     this.#locks.take(lock);

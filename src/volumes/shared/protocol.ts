@@ -289,7 +289,7 @@ export interface HeldFileLock {
  * nobody would ever release.
  */
 export interface SharedMountHello {
-  /** The id of this mount's session. A different session is unrelated to what was open before. */
+  /** The id of this mount's session. A hello with a different id starts a new session, which inherits no open files. */
   session: string;
   open: OpenFileCount[];
   /**

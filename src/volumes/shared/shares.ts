@@ -191,7 +191,7 @@ export class SharedVolumeManager {
     this.#host.wantLinks();
   }
 
-  // ── this process begins and ends ────────────────────────────────────────────────────────────
+  // ── start, handover and shutdown of this process ────────────────────────────────────────────
 
   async #seal(id: string): Promise<void> {
     for (const { path } of this.#mounts.of(id)?.published ?? []) await this.#host.seal(id, path);
@@ -262,7 +262,8 @@ export class SharedVolumeManager {
       for (const { path: target } of published) await this.#host.seal(id, target).catch(failed);
       await this.#machine.unmount(path, { isLazy: true }).catch(failed);
     }
-    // Wait first, because data written by local programs may still be on its way to a local file server.
+    // Wait before closing the mounts, because data written by local programs may still be on its way to a local file
+    // server.
     await settled(this.#clock, [...this.#used.values()], STOP_MS);
     for (const { mount } of this.#used.values()) mount.close();
     await this.#homes.stop();
@@ -345,8 +346,8 @@ export class SharedVolumeManager {
       try {
         await this.#check(used, sinceMs);
       } catch (error) {
-        // Report to the caller that the shared volume has no file server. Either another node claimed the volume first,
-        // or the cluster does not respond.
+        // Either another node claimed the volume first, or the cluster does not respond. The loop retries, and logs the
+        // error only once the staging timeout has passed.
         if (this.#clock.monotonicMs() - sinceMs > STAGE_MS)
           this.#host.log(`${used.id} has no home: ${errorMessageOf(error)}`);
       }
@@ -380,7 +381,7 @@ export class SharedVolumeManager {
     this.#greet(used);
   }
 
-  // ── the home ────────────────────────────────────────────────────────────────────────────────
+  // ── the file server ─────────────────────────────────────────────────────────────────────────
 
   /** Handles a frame from a machine that uses a volume. */
   received(from: string, id: string, bytes: Buffer, answer: (frame: Buffer) => void): void {

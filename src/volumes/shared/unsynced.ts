@@ -99,7 +99,7 @@ export class UnsyncedFileTracker {
     if (files !== undefined && !isSynced) for (const node of files) this.changed(node);
   }
 
-  // ── what is lost ────────────────────────────────────────────────────────────────────────────
+  // ── lost changes ────────────────────────────────────────────────────────────────────────────
 
   /** The errors that have not been reported to any program yet. */
   get lost(): ReadonlyMap<bigint, number> {

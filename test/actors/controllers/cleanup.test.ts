@@ -194,7 +194,8 @@ test('the garbage collector deletes a dependent whose owner reference has the ri
   await plane.run(plane.admin.create(CONFIG_MAPS, configMap('unserved', [owner], { kind: 'Gadget' })));
   await plane.pass(5_000);
   const left = (await plane.run(plane.admin.list(CONFIG_MAPS, { namespace: 'default' }))).items;
-  // The dependent of an unserved kind remains, because the collector cannot check whether its owner exists.
+  // The ConfigMap whose owner is of an unserved kind remains, because the collector cannot check whether that owner
+  // exists.
   t.deepEqual(
     left.map(({ metadata }) => metadata?.name),
     ['owner', 'unserved'],

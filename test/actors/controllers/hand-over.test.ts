@@ -90,7 +90,7 @@ for (const [what, becomes] of [
         late = transactions;
         throw new Fault('REPLICA_OUTCOME_UNKNOWN', 'the write may or may not happen', 'later');
       }
-      // The delayed write precedes this write in the log.
+      // If the write with the unknown outcome commits after all, it precedes this write in the log.
       if (isOfPods && becomes && late !== undefined) replica.apply(late);
       if (isOfPods) late = undefined;
       return await propose(transactions, options);

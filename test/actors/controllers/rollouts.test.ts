@@ -77,7 +77,7 @@ test('a ReplicaSet whose Pods exceed a quota retries with backoff, and writes th
   t.regex(findCondition(set?.status?.conditions, 'ReplicaFailure')?.message ?? '', /exceeded quota: few/);
   const generation = set?.metadata.resourceVersion;
   await l.pass(120_000);
-  // By now there is one attempt per minute, each with its Event.
+  // After two minutes of backoff, the controller makes one attempt per minute, and records an Event for each.
   const written = await l.proposalsIn(600_000);
   t.true(written <= 40, `${written} proposals in ten minutes`);
   t.is((await l.sets())[0]?.metadata.resourceVersion, generation, 'the status says the same');

@@ -217,7 +217,7 @@ test('the snapshot controller copes with a CSI driver that is slow, that fails, 
   const tried = l.calls('CreateSnapshot');
   t.true(tried > 4 && tried < 20, `${tried} attempts in a minute`);
   l.driver.volumes.set(handle, 2 ** 30);
-  // The node has been silent for a minute by now.
+  // The node has sent no heartbeat for a minute by now, so it is marked Ready again.
   await l.pass(10_000);
   await l.setReady();
   await l.pass(5_000);
@@ -298,7 +298,7 @@ test("Velero's workflow: a snapshot is retained in the driver, imported into ano
   await l.pass(3_000);
   const name = (await l.snapshot('backup'))?.status?.boundVolumeSnapshotContentName ?? '';
   const handle = (await l.content(name))?.status?.snapshotHandle ?? '';
-  // The data outlives the objects.
+  // With the Retain policy, the driver's snapshot is kept when its API objects are deleted.
   const retain = { spec: { deletionPolicy: 'Retain' } };
   await run(admin.patch(VOLUME_SNAPSHOT_CONTENTS, name, { type: 'merge', body: retain }));
   await l.remove(VOLUME_SNAPSHOTS, 'backup', place);

@@ -254,7 +254,7 @@ test('successive preemptions do not each use the one disruption that a PodDisrup
   const high = (name: string) => l.admin.create(PODS, podOf(`high-${name}`, ask('2', 'high')));
   await l.run(Promise.all([high('a'), high('b')]));
   await l.pass(500);
-  // The budget's status has not been updated yet.
+  // A third preemptor arrives before the PodDisruptionBudget's status reflects the earlier preemptions.
   await l.run(high('c'));
   await l.pass(500);
   const ending = (await l.pods()).filter(({ metadata }) => metadata.deletionTimestamp !== undefined);

@@ -346,7 +346,7 @@ test('bin packing uses the configured resource weights, and counts devices only 
       } as unknown as Node,
       pod(used),
     );
-  // One node has busy cores, the other busy devices.
+  // On one node most CPUs are in use, and on the other most GPUs.
   const snapshot = SchedulerSnapshot.of([
     offers('cores', { cpu: '6', gpu: '1' }),
     offers('devices', { cpu: '1', gpu: '6' }),

@@ -119,7 +119,7 @@ for (const [where, spec] of Object.entries({
   'spread constraint': { topologySpreadConstraints: [{ ...term, maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule' }] },
 })) {
   test(`a stored Pod with an invalid selector in its ${where} reports the error, and the other Pods are still scheduled`, async (t) => {
-    // The API server now rejects such a Pod, so the test alters it on its way to the scheduler.
+    // The API server rejects such a Pod, so the test alters a valid Pod on its way to the scheduler.
     const spoil = <T>(object: T): T => {
       const pod = object as Pod;
       return pod.metadata.name === 'bad' ? ({ ...pod, spec: { ...pod.spec, ...spec } } as T) : object;

@@ -85,7 +85,8 @@ needs('root with ip, nft and network namespaces', canMakeNamespaces())(
       afterRemoval: ['b'],
       afterFlush: 'b ::ffff:10.210.0.2',
       stray: 'quiet',
-      // A query to the DNS address gets no rejection while no server listens, so clients wait out a restart.
+      // While no DNS server listens, a query is dropped rather than rejected, so that clients keep waiting during a
+      // restart.
       withoutNames: 'silence',
       // With session affinity a client gets one of two endpoints, keeps it when five more are added, moves when it is
       // removed, and does not move back when it returns.
@@ -340,7 +341,7 @@ test('running a program reports a lack of file descriptors, and works again once
 });
 
 test('the data plane lock passes to the next waiting node when its holder releases it', async (t) => {
-  // The lock keeps no process alive by itself.
+  // This timer keeps the test process alive, because the lock does not.
   const alive = setInterval(() => undefined, 1000);
   t.teardown(() => clearInterval(alive));
   const name = `test-${process.pid}`;

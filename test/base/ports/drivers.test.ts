@@ -104,7 +104,7 @@ needs('root and namespaces', canMakeNetns())('a node can start repeatedly on a f
     const room = () => statSync(root + '/lock/room', { throwIfNoEntry: false })?.size ?? 0;
     const lives = [];
     for (const life of [1, 2, 3, 4, 5]) {
-      // What 'kontiki start' writes beside the data directory comes first.
+      // 'kontiki start' releases the reserve first, because it writes its pid file before it opens the data directory.
       releaseStartupDiskReserve(root);
       writeFileSync(root + '/pid', 'life ' + life);
       const disk = createDisk(root);

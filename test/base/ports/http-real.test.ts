@@ -17,8 +17,8 @@ import type { LargeWrites } from '#test/support/large-writes.ts';
 
 const BYTES = 900_000;
 /**
- * The number of requests. The bug closed the connection for one request in six, so this many reveal it in 99 of 100
- * runs.
+ * The number of requests. The regression that this test guards against closed the connection for one request in six, so
+ * this many reveal it in 99 of 100 runs.
  */
 const COUNT = 25;
 const ANSWER_AFTER_MS = 5;

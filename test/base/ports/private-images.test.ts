@@ -120,7 +120,8 @@ for (const [name, isHere, make] of ENGINES) {
       const first = make(directory('n1'));
       t.true((await first.ensureImage(image, 'IfNotPresent', [login('a')])).pulled);
       await registry?.asked();
-      // The same holds after a restart of the node, and on another node that shares the engine.
+      // The image can be used without a new pull after a restart of the node, and on another node that shares the
+      // engine.
       for (const runtime of [make(directory('n1')), make(directory('n2'))]) {
         t.false((await runtime.ensureImage(image, 'IfNotPresent', [login('a')])).pulled);
         t.false((await runtime.ensureImage(image, 'Never', [login('a', 'ann', 'changed')])).pulled, 'the same Secret');

@@ -1,4 +1,4 @@
-/** Tests how the backup commands check a place and the node that writes, and how a schedule is put back. */
+/** Tests how the backup commands validate the backup destination and the node that writes the backups. */
 import { resolve } from 'node:path';
 import test from 'ava';
 import { requireBackupServer, withScheduleRollback } from '#src/cli/commands/backup-schedule.ts';

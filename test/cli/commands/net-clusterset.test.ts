@@ -91,7 +91,10 @@ interface World {
   relays?: string[];
 }
 
-/** Queries the relays of `here` as its leader's route does, and lets the leader of `there` respond. */
+/**
+ * Returns a function that calls the API route on which the leader of `here` describes its relays. The leader of `there`
+ * answers the route's queries.
+ */
 function reachOf({
   facts = there,
   exported,

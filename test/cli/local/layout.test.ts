@@ -23,7 +23,8 @@ test.serial(
     put('kubeconfig', 'clusters:\n- name: kontiki\n  cluster:\n    server: https://192.0.2.1:6443\n');
     const first = { host: '192.0.2.1', apiPort: 6443 };
     t.like(readClusterTopology(layout).nodes, [{ name: 'b', ...first }]);
-    // A starting node writes this file, so that it can still be queried when the first machine is lost.
+    // A node writes `api-address` when it starts, so that the CLI can still reach it when the server in the kubeconfig
+    // is lost.
     put('api-address', '192.0.2.2:6444\n');
     t.like(readClusterTopology(layout).nodes, [
       { name: 'b', host: '192.0.2.2', apiPort: 6444 },

@@ -151,7 +151,7 @@ conformance('defaulting', async (t, f) => {
   t.is((await f.done('GET', `${FOOS}/first`))['a'], 'A');
   t.is((await f.done('POST', FOOS, foo('second')))['a'], 'A');
   await redefine(withDefaults({}, { default: 'B' }));
-  // This object was written while that value was the default, so it keeps the value.
+  // `second` was created while the default of `a` was 'A', so it keeps that value.
   t.like(await f.done('GET', `${FOOS}/second`), { a: 'A', b: 'B' });
   t.is((await f.done('GET', `${FOOS}/first`))['b'], 'B');
 });

@@ -298,11 +298,11 @@ export const NOT_HERE: [string, string][] = [
   ['[sig-node] and [sig-storage] tests that run Pods and are not counted above', 'not run'],
 ];
 
-/** For example, `[sig-apps] Daemon set [Serial] should …` belongs to the area apps and the suite `Daemon set`. */
 /** The suite names that cannot be derived from a test name's first word or from the text before `should`. */
 const SUITES =
   /^(Container Lifecycle Hook|Container Runtime|Downward API|EmptyDir|Ephemeral Containers|Kubelet|Probing container|Projected|Secrets|Security Context|Subpath|Variable Expansion)\b/;
 
+/** For example, `[sig-apps] Daemon set [Serial] should …` belongs to the area apps and the suite `Daemon set`. */
 function subjectOf(name: string): { area: string; subject: string } {
   const [, area = '', rest = ''] = /^\[sig-([\w-]+)\] (.*)$/.exec(name) ?? [];
   const [suite] = SUITES.exec(rest) ?? [];

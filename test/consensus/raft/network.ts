@@ -177,7 +177,7 @@ export class Network {
     this.check();
   }
 
-  // ── runs without faults of their own ────────────────────────────────────────────────────────
+  // ── running the cluster without injecting faults ────────────────────────────────────────────
 
   /** Deliver, sync and apply in order until nothing is left to do. */
   settle(): void {

@@ -44,7 +44,8 @@ const RARE_MARKS = [
   'raft: answer to a read of an earlier life ignored',
   'raft: leader forgot what a damaged member had',
   'raft: member learned that its disk had lost entries',
-  // The disks in these runs report what they lost. test/consensus/replica/doubt.test.ts covers disks that do not.
+  // These marks need a disk that loses data without reporting what it lost. The random runs have no such disks;
+  // test/consensus/replica/doubt.test.ts covers them.
   'raft: no vote for a log that ends before a write that was cut off',
   'raft: doubt about the last write lowered to the longest log',
   'raft: doubt about the last write settled by the others',

@@ -51,7 +51,7 @@ test('with leases, a single voter becomes leader at once, and one of two voters 
   t.is(one.raft.role, 'follower');
 });
 
-// ── 1-3: what is promised is on disk ──────────────────────────────────────────────────────────────
+// ── 1-3: state is on disk before it is acknowledged ───────────────────────────────────────────────
 
 trap('A3.1: a vote is sent only after it is on disk', 'vote-not-durable', (t) => {
   const voter = core({ term: 3 });
@@ -460,7 +460,7 @@ test('an invalid configuration change is rejected with RAFT_BAD_CHANGE and the r
   t.is(one.raft.log.lastIndex, 1);
 });
 
-// ── 10-11: who may disturb, who must vote ─────────────────────────────────────────────────────────
+// ── 10-11: disruptive members, and members that must vote ─────────────────────────────────────────
 
 trap('A3.10: a pre-candidate raises neither its own term nor that of the voters', 'pre-vote-raises-term', (t) => {
   const candidate = core({ term: 3 });
@@ -711,8 +711,8 @@ trap(
     follower.syncs = false;
     follower.deliver('n2', append({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
     follower.deliver('n3', append({ term: 2, prevIndex: 1, prevTerm: 1, entries: [entry(2, 2)] }));
-    // A new leader restores the old entry. On disk, the second write still truncates it before the third write brings it
-    // back.
+    // A new leader restores entry 2 of term 1. The second pending disk write will still truncate that entry before the
+    // third brings it back, so the first sync must not count it as persisted.
     follower.deliver('n2', append({ term: 3, prevIndex: 1, prevTerm: 1, entries: [entry(2, 1), entry(3, 3)] }));
     follower.sync(1);
     t.true(follower.raft.log.persistedIndex <= 1);
@@ -1302,7 +1302,8 @@ trap(
   (t) => {
     const { one, answer } = doubter();
     answer('n2', 2);
-    // Meanwhile n2 may have received entry 4, and the leader n3 may have committed it and lost its own copy in a crash.
+    // One round of replies is not enough: since its reply n2 may have received entry 4, and the leader n3 may have
+    // committed it and lost its own copy in a crash.
     answer('n3', 2);
     t.not(one.raft.doubt, undefined);
     for (const from of ['n2', 'n3']) answer(from, 2);
@@ -1476,7 +1477,7 @@ test('A3.29: rejecting a vote does not reset the election timer, but granting on
   t.is(standsAfter(deposed), ticks, 'a leader had no wait that could go on');
 });
 
-// ── 30: where only a member with a short log reaches the others ───────────────────────────────────
+// ── 30: only a member with a short log is connected to the others ─────────────────────────────────
 
 const completing = { rules: { completes: () => true } };
 

@@ -350,7 +350,7 @@ test('a Ready reports a newly known leader even if the term is unchanged', (t) =
   t.deepEqual(follower.raft.ready()?.soft, { role: 'follower', leader: 'n2', term: 1 });
 });
 
-// ── rests ─────────────────────────────────────────────────────────────────────────────────────────
+// ── slower heartbeats while idle ──────────────────────────────────────────────────────────────────
 
 const resting = { heartbeatTicks: 1, restingHeartbeatTicks: 8 };
 

@@ -24,8 +24,8 @@ test("writes through any surviving member resume within 20 ms of the leader's cl
     );
     t.log(seed, took.map((ms) => ms.toFixed(1)).join(' '));
     t.true(Math.max(...took) < 20, `${took.map((ms) => ms.toFixed(1)).join(', ')} ms`);
-    // A write that waits at the new leader is sent with its first entry. In a separate message it would take more than
-    // 5 ms.
+    // A write that is waiting at the new leader is replicated together with that leader's first entry. In a separate
+    // message it would take more than 5 ms.
     t.true(Math.min(...took) < 4.5);
     await cluster.settle(stopped);
   }

@@ -1,4 +1,7 @@
-/** Tests the Raft rule `completes` in real replicas, when a voter's entries arrive during a snapshot install. */
+/**
+ * Tests the Raft rule `completes` (a voter sends a candidate the entries that it lacks) in real replicas, when those
+ * entries arrive during a snapshot install.
+ */
 import test from 'ava';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { Cluster, put, type Member } from './cluster.ts';

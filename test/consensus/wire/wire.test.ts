@@ -171,7 +171,7 @@ test('a client that connects while a node is starting gets its response on the f
   const a = await node(t, 'a');
   const early = await client(a, await identityOf('client:x', authority, [CLIENT_CERTIFICATE_ORGANIZATION]));
   const answered = early.request('add', [1, 2], PATIENCE_MS);
-  // By the time another link is up, the client's request has arrived.
+  // Connect another peer only to let time pass: once that link is up, the client's request has arrived.
   introduce(a, await node(t, 'b'));
   await until(() => connected(a, 'b'));
   a.onClientRequest('other', () => Promise.resolve('other'));

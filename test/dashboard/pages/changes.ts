@@ -91,8 +91,9 @@ export async function drainNode(t: ExecutionContext, lab: Lab, page: Page): Prom
 const FAILOVER = fileURLToPath(new URL('../../compat/clients/client-node-failover.ts', import.meta.url));
 
 /**
- * Checks that the page recovers by itself when the leader dies: the nodes share its address, and another node becomes
- * leader. The official JavaScript client, which kills the leader during a watch, must recover too.
+ * Checks that the page recovers by itself when the leader dies: all nodes serve the dashboard's address, and another
+ * node becomes leader. A script with the official JavaScript client kills the leader during a watch, and must recover
+ * too.
  */
 export async function loseLeader(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/members');

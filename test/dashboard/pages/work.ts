@@ -236,7 +236,10 @@ const SERVER = `require('http').createServer((request, response) => {
   response.end(request.url === '/' ? '<h1>Shop</h1><script src="/app.js"></script>' : 'document.title = "Open: " + document.cookie');
 }).listen(process.argv[1])`;
 
-/** Opens a Pod's port with one click. The new page has its own root for links and cannot access the dashboard. */
+/**
+ * Opens a Pod's port with one click. Root-relative links on the new page lead to the Pod, and the page cannot access
+ * the dashboard.
+ */
 export async function openPort(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   // A port next to those of the nodes, which all run on this machine.
   const port = lab.port + 15;

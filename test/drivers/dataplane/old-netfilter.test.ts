@@ -39,7 +39,7 @@ withOld('nft 0.9.8 loads the NetworkPolicy rules, and no name in them is a keywo
     await runSystemCommand(UNSHARE, ['--net', 'sh', '-c', script], networkPolicyNftRuleset(network, policies)),
     /10\.1\.0\.2 : jump/,
   );
-  // nft 0.9.8 rejects only `to` as a name, so `from` has to be checked here.
+  // Neither `to` nor `from` may be used as a name. nft 0.9.8 rejects only `to`, so the ruleset's text is checked too.
   t.notRegex(networkPolicyNftRuleset(network, policies), /\b(map|set|chain) (to|from) /);
 });
 
@@ -53,7 +53,7 @@ async function savedAfter(before: string, { isOld }: { isOld: boolean }): Promis
     sh('iptables-nft -N DOCKER-USER && ' + ${JSON.stringify(before)});
     await allowPodForwardingInFirewall(nft, network);
     const saved = sh('iptables-nft-save');
-    // As at the next boot.
+    // Save and restore the rules, as a reboot would.
     sh('iptables-nft-save | iptables-nft-restore');
     if (await allowPodForwardingInFirewall(nft, network)) throw new Error('the rules were changed again');
     await removePodForwardingRules(nft, network.clusterId);

@@ -5,7 +5,7 @@ import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 
 const SEEDS = 30;
-/** One of the four endpoints is another machine. */
+/** One of the four endpoint addresses belongs to another machine rather than to a Pod. */
 const isPod = (ip: string): boolean => ip !== '10.1.0.3';
 const STEPS = 25;
 

@@ -329,7 +329,7 @@ test("a kind accepted from one cluster is rejected when another cluster sends it
   t.true(await isThere(a, priority('real')));
   t.like(told(c, priority('real')), { applied: true });
 
-  // A cluster that removes `b` and rejoins under its name has another certificate, and so another user name.
+  // A cluster that joins under the name of a removed `b` has a different certificate, and so a different user name.
   t.not(clusterUserName('b', 'the certificate of b'), clusterUserName('b', 'another'));
 });
 

@@ -181,7 +181,7 @@ test("the engine's image directory is queried at intervals, and a hanging query 
 });
 
 test('nodes on one machine coordinate to evict only one Pod, and a node evicts on its own if the other never does', async (t) => {
-  /** The eviction bid that the machine's other node responds with. */
+  /** The eviction proposal with which the other node on the same machine responds. */
   let other: NodeEvictionProposal | null = null;
   const asked: unknown[] = [];
   const peers = {

@@ -194,8 +194,10 @@ const certificateRequest =
 const volume = { storageClassName: 'unclaimed', capacity: { storage: '1Gi' }, accessModes: ['ReadWriteMany'] };
 const target = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' };
 
-/** Each row is [API group and version, plural, kind, few, many]. A plural prefixed with `$ns/` is namespaced. */
-/** A string in place of `few` marks an additional example of the kind and serves as its label. */
+/**
+ * Each row is [API group and version, plural, kind, few, many]. A plural prefixed with `$ns/` is namespaced. A string
+ * in place of `few` marks an additional example of the kind and serves as its label.
+ */
 const ROWS: [apiVersion: string, place: string, kind: string, few: Json, many?: Fields][] = [
   ['v1', 'namespaces', 'Namespace', {}, { spec: { finalizers: ['kubernetes'] } }],
   ['v1', '$ns/configmaps', 'ConfigMap', {}, { data: { 'a.txt': 'text' }, binaryData: { b: 'AAEC' }, immutable: true }],

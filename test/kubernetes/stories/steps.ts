@@ -80,7 +80,8 @@ export class Steps {
         if (answer.code === 201) side.uids.set(`${whole.kind}/${whole.metadata.name}`, answer.body.metadata.uid);
         return [answer];
       });
-      // Otherwise the binder may see a later claim before this volume, and report that it cannot provision one.
+      // Wait until the volume has left Pending. Otherwise the binder may see a later claim before this volume, and
+      // report that it cannot provision one.
       if (object.kind === 'PersistentVolume')
         await this.until(`PersistentVolume/${object.metadata.name}`, (one) => one.status?.phase !== 'Pending');
     }

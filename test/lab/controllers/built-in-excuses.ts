@@ -33,7 +33,8 @@ const ACCEPTED: readonly Accepted[] = [
       'between a failed Pod and its successor, the count for the back-off is only in memory; in Kubernetes it always is',
   },
   {
-    // This scenario is excluded because it has only one change per step, so it can detect a lost trigger time.
+    // Applies to every scenario except node-reports-not-ready. That scenario has only one change per step, so it can
+    // still detect a lost trigger time.
     story: /^(?!node-reports-not-ready$)/,
     faults: [...IN_MID_STEP, 'missed-state', 'lost-answer'],
     what: /^Endpoint(s|Slice)\/\S+ metadata\.annotations\.\S+\/last-change-trigger-time: /,

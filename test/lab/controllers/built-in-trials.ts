@@ -67,8 +67,8 @@ export async function tryBuiltIns(name: string, choose: Choice): Promise<Control
     runsMax: 10_000,
     quietMs: name === WITH_BACKOFF ? 12_000 : 3000,
     patienceMs: PATIENCE_MS,
-    // Skip faults that hide a state through the next step. These scenarios compare every state that they set, and most
-    // later comparisons depend on that history.
+    // Skip the missed-state faults that last through the next step. These scenarios compare every state that they set,
+    // and most later comparisons depend on that history.
     choose: (planned) => choose(planned.filter((fault) => fault.kind !== 'missed-state' || !fault.throughNextStep)),
   });
 }

@@ -35,7 +35,7 @@ const AGAIN_MS = 3000;
 const CALM_MS = 35_000;
 const TASK_MS_MAX = 600_000;
 
-/** The state that the user who runs the restore has. It outlives the restore's instances. */
+/** The state on the side of the user who runs the restore. It survives when a restore instance is killed. */
 interface Shared {
   ground: ControllerSimContext;
   world: RestoreWorld<Plane>;

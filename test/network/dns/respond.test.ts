@@ -387,6 +387,7 @@ test('a DNS response received as a query is dropped, so that two servers cannot 
   const { responder, ask } = await stage(onlyExample);
   const reply = encode({ type: 'response', id: 1, questions: [{ name: 'example.com', type: 'A' }] });
   responder.handle(reply, { address: POD, way: 'udp' }, () => t.fail());
-  // Wait for a forwarded query, which takes as long as a reply to the response would have taken.
+  // Send an ordinary forwarded query and wait for it, so that any reply to the dropped packet would have arrived by
+  // then.
   t.not(dataOf(await ask('example.com')).length, 0);
 });

@@ -69,7 +69,7 @@ const ask = (client: Client, path: string, request: Buffer, metadata = new Metad
     const call = client.makeUnaryRequest(path, same, same, request, metadata, (error, value) => {
       answer = { error, value };
     });
-    // The status comes last.
+    // The `status` event is the call's last event, so the result is complete then.
     call.on('status', ({ metadata: trailers }) => setImmediate(() => resolve({ ...answer, trailers })));
   });
 

@@ -91,8 +91,8 @@ test('cluster key rotation waits through leader changes for a server that is dow
   stage.cluster.start(leader);
   await stage.until('led again', () => stage.leader !== undefined);
   await stage.untilKey('n3', isOneLeft);
-  // Wait longer than the absent server's certificate is valid. The other nodes are turned off too, because idle time is
-  // free to simulate.
+  // Wait longer than the absent server's certificate is valid. The other nodes are turned off meanwhile, because weeks
+  // without running nodes take no time to simulate.
   for (const name of [...SERVERS, 'a1']) if (name !== away) stage.cluster.crash(name, 'power');
   await stage.pass(40 * DAY_MS);
   for (const name of [...SERVERS, 'a1']) if (name !== away) stage.cluster.start(name);

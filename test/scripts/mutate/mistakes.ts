@@ -112,7 +112,7 @@ function editsOf(node: AnyNode, code: string): (Edit & { kind: Kind })[] {
     text: String(value),
   });
   if (node.type === 'LogicalExpression' && node.operator !== '??') {
-    // The operands of a longer chain are dropped one by one.
+    // In a chain such as `a && b && c`, each operand is dropped separately, so skip an operand that is itself a chain.
     const operands = [node.left, node.right].filter((one) => one.type !== node.type || one.operator !== node.operator);
     return operands.map((operand) => dropped(operand, node.operator === '&&'));
   }

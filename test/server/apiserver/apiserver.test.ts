@@ -499,7 +499,8 @@ for (const [code, retry, status, reason] of faults) {
     f.replica.interfere(async () => await Promise.reject(new Fault(code, 'as it was', retry)));
     const answer = await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap('a') });
     isStatus(t, answer, status, reason);
-    // Without a leader the server has already waited. With Retry-After, kubectl would silently wait ten times as long.
+    // REPLICA_NO_LEADER gets no Retry-After header, because the server has already waited for a leader. With the
+    // header, kubectl would silently wait ten times as long.
     const isSoon = code !== 'REPLICA_NO_LEADER' && (status === 503 || status === 429);
     t.is(answer.headers['retry-after'], isSoon ? '1' : undefined);
   });

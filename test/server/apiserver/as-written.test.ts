@@ -92,7 +92,8 @@ test.serial("a write can replace or clear an object's managedFields", async (t) 
     const cleared = await patch(`${MAPS}/handed`, replace(value), 'json-patch');
     t.false(cleared.text.includes('managedFields'), cleared.text);
   }
-  // Invalid managedFields entries are ignored, and so is a write from a client that omits the field.
+  // A write with invalid managedFields entries keeps the existing entries, as does a write from a client that omits the
+  // field.
   await apply(`${MAPS}/handed`, map('handed', { keep: '1' }));
   for (const value of [[{ manager: 'x' }], [entry('me', 'Guess')]]) {
     const kept = await patch(`${MAPS}/handed`, replace(value), 'json-patch');

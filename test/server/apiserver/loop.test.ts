@@ -19,8 +19,8 @@ const OBJECTS = 4200;
 const VALUE_BYTES = 1000;
 const CHUNK_BYTES = 256 * 1024;
 /**
- * An event-loop turn in which requests start schedules one callback for the end of their time slice. No request waits
- * for that callback.
+ * The one extra callback that is scheduled in an event-loop turn in which requests start, to end their time slice. No
+ * request waits for it.
  */
 const SLICE_END = 1;
 
@@ -185,8 +185,8 @@ test('the OpenAPI v2 document is built a few paths and types per event-loop turn
   const { paths, definitions } = swagger.json as { paths: object; definitions: object };
   const steps = Object.keys(paths).length + Object.keys(definitions).length;
   t.true(steps > 500, `${steps} paths and types`);
-  // Expect one yield per group's text, one per batch of steps, and one per 64 KiB of the response (plus the overhang of
-  // a member).
+  // Expect one yield per group's text, one per batch of steps, and one per 64 KiB of the response. A slice may run over
+  // to finish a JSON member, so 72 KiB is allowed.
   const groupCount = Object.keys(groups).length;
   const slices = Math.floor(swagger.text.length / (72 * 1024));
   const least = groupCount + Math.floor(steps / OPENAPI_V2_STEPS_PER_TURN) + slices;

@@ -428,7 +428,7 @@ test('a watch with timeoutSeconds=0 uses the default timeout', async (t) => {
   const f = await withMaps(1);
   const { metadata } = (await f.ask({ url: `${MAPS}/m0` })).json as Answered;
   const watch = f.open({ url: `${MAPS}?watch=1&resourceVersion=${metadata.resourceVersion}&timeoutSeconds=0` });
-  // Wait longer than it would take to close the watch.
+  // Wait for a watch with a timeout of one second to end. The watch with `timeoutSeconds=0` must still be open then.
   await f.run(f.open({ url: `${MAPS}?watch=1&timeoutSeconds=1` }).done);
   await f.ask({ method: 'DELETE', url: `${MAPS}/m0` });
   await f.run(watch.done);

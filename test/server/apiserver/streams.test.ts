@@ -217,7 +217,8 @@ test('a port-forward connection that either side resets affects no other connect
   await reset.data.write(bytes('request'));
   t.is(await all(reset.data), 'answer', 'what it said before is there');
   t.is(await all(reset.error), '', 'kubectl port-forward ends with the first word here');
-  // Write more than the connection buffers. If it were kept unread, it would block the other connections.
+  // Write more to the reset stream than the connection buffers. If the server left that data unread, it would block the
+  // other forwarded connections.
   await reset.data.write(Buffer.alloc(3_000_000));
   reset.data.end();
   const download = pairOf(client, endless, '1');

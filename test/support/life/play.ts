@@ -178,7 +178,8 @@ async function measure(life: number): Promise<ClusterUse> {
   }
   const found = entries();
   const folders = found.filter((entry) => entry.isDirectory()).length;
-  // A series counts once for all nodes: each server that has led keeps the controllers' series, so an election would look like growth.
+  // Count each series once across all nodes. Every server that has been the leader keeps the controllers' series, so an
+  // election would otherwise look like growth.
   const distinct = new Set(exported.map((line) => line.replace(/ [\d.e+-]+( \d+)?$/, '')));
   const counts = {
     files: found.length - folders,

@@ -54,7 +54,7 @@ export function processesIn(data: string): NodeProcess[] {
 export const descriptorsOf = (pid: number): string[] =>
   readdirSync(`/proc/${pid}/fd`).flatMap((fd) => orNothing(() => readlinkSync(`/proc/${pid}/fd/${fd}`)) ?? []);
 
-/** The command lines of a process's children. One that has ended and was not waited for has only its name. */
+/** Returns the command lines of a process's children. For a zombie only the name is available. */
 export const childCommandsOf = (pid: number): string[] =>
   pids()
     .filter((other) => parentOf(other) === pid)

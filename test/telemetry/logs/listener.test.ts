@@ -1,4 +1,7 @@
-/** Tests of the listener for a port that the settings request, with a fake server that the test opens manually. */
+/**
+ * Tests of the listener that opens a telemetry port named in the settings, with a fake server whose start the test
+ * controls.
+ */
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import { createTelemetryListener, TELEMETRY_LISTEN_RETRY_MS } from '#src/telemetry/logs/listener.ts';

@@ -127,8 +127,8 @@ needs(PROGRAM, isThere)('a real Alertmanager forwards firing and resolved alerts
 });
 
 /**
- * The resend interval, in place of the product's minute. An Alertmanager that gets no resend then treats an alert as
- * resolved after two seconds.
+ * The interval at which alerts are resent, shortened from the product's one minute. Without a resend, Alertmanager then
+ * treats an alert as resolved after two seconds.
  */
 const RESEND_MS = 500;
 const LONG_MS = 8000;

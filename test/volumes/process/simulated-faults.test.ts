@@ -242,7 +242,7 @@ story('a volume that was deleted just before a recovery of the cluster does not 
 });
 
 story('the copies of a volume that is deleted while it is still served are removed', async ({ sim, claim }) => {
-  // Another volume remains, so that nothing changes in the cluster after the deletion.
+  // Create a second volume that outlives the first, so that the deletion is the last change in the cluster.
   await createSimClaim(sim);
   await settleAndCheckVolumes(sim);
   sim.isCalm = false;

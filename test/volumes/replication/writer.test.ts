@@ -289,7 +289,7 @@ test('a volume copy whose files are lost is resynced completely, and no read ret
   t.is(volume.states(), 'a whole, b whole');
   t.true(isEqual());
 
-  // The files vanish before a takeover by the very node that has lost them.
+  // The files of `b` vanish again, and this time `b` itself then takes over as the writer.
   volume.writer.close(volume.nowMs);
   volume.pump();
   volume.add('b');

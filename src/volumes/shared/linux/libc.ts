@@ -76,7 +76,7 @@ export function openSharedVolumeFileSystem(folder: string): SharedVolumeFileSyst
 }
 
 /**
- * Loads the libc functions. Each throws a ErrnoError where C returns -1. Loading throws if this version of Node cannot
+ * Loads the libc functions. Each throws an ErrnoError where C returns -1. Loading throws if this version of Node cannot
  * call them.
  */
 function loadLibc(): Libc {

@@ -54,7 +54,7 @@ export function nestedVolumesContract(
       t.is(await said(runtime, id, read), 'twonewsecretsecretsecretsecretf\ninner\n');
       t.is(await said(runtime, id, 'ls /etc/app'), 'app.conf\ncache\nextra.conf\nover.conf\ntls\n');
 
-      // Another container of the Pod has nothing mounted over that file.
+      // Another container of the Pod, with nothing mounted over `over.conf`, sees the outer volume's own file.
       const plain = [{ volume: 'outer', hostPath: outer, containerPath: '/etc/app', ...readOnly }];
       const other = await run(runtime, { ...shell('cat /etc/app/over.conf'), mounts: plain }, { podUid, attempt: 1 });
       await ended(runtime, other.id);

@@ -109,7 +109,7 @@ test('after a process pause, the Ticker starts no election even if another messa
   heartbeat();
   hand.move(290);
   t.deepEqual(elections, []);
-  // A second pause gets the same treatment.
+  // A second pause of the process does not start an election either.
   hand.stand(5000);
   hand.move(0);
   t.deepEqual(elections, []);

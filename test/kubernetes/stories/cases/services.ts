@@ -183,7 +183,8 @@ export const services: Stories = {
   },
   'budget-two-for-one-pod': {
     async play(s) {
-      // When a Pod changes, Kubernetes updates only one of its budgets, chosen at random. So the Pod is ready first.
+      // The Pod becomes ready before the budgets are created, because when a Pod changes, Kubernetes updates only one
+      // of its budgets, chosen at random.
       await s.create(deployment('web', { replicas: 1 }));
       await s.settle();
       await s.create(

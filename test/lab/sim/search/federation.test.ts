@@ -71,7 +71,7 @@ test('in FederatedFieldHistory, a write supersedes only the values that its clus
   history.shown('b', '1');
   history.written('b', '0');
   t.deepEqual(winners(), ['0']);
-  // The '0' that `c` shows may still be the initial value.
+  // The '0' that cluster `c` shows may be the initial value rather than the '0' that `b` wrote.
   history.shown('c', '0');
   history.written('c', '3');
   t.deepEqual(winners(), ['0', '3']);

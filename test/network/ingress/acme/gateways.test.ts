@@ -55,7 +55,7 @@ for (const pool of [[], POOL])
     t.truthy(await c.secret('www'));
     t.is((await c.events('CertificateIssued')).length, 2);
     t.deepEqual(await c.events('CertificateRefused'), []);
-    // Renewal works the same wherever the Gateway is reached, so test it only once.
+    // Renewal does not depend on whether the Gateway has its own address, so it is tested only without an address pool.
     if (pool.length > 0) return;
     await c.pass(0.7 * LIFE_MS);
     t.is(c.authority.orders.length, 4);

@@ -161,7 +161,8 @@ test("with fair queuing, a flood from one user does not delay another user's req
   await runFor(at.world, 5_000);
   t.true(flood.served > 100, `the flood is served too: ${flood.served}`);
   t.true(flood.refused > 0, 'and bounded: what its queues do not hold is refused');
-  // Alone, two concurrent requests of 100 ms give 100 requests in 5 s. Under the flood, a seat frees up within 100 ms.
+  // Without the flood, the quiet client's two concurrent requests of 100 ms would complete 100 requests in 5 s. With
+  // it, each waits up to 100 ms for a seat, which at worst halves that.
   t.true(quiet.served >= 45, `${quiet.served} of 100`);
   t.is(quiet.refused, 0);
   t.true(Math.max(...quiet.waits) <= 300, `the longest wait was ${Math.max(...quiet.waits)} ms`);

@@ -233,7 +233,7 @@ test("users may not create endpoints with loopback or link-local addresses, but 
     (await refusal(f, f.admin.create(core('endpoints'), endpoints))).message,
     /subsets\[0\]\.notReadyAddresses\[0\]\.ip: .*link-local/,
   );
-  // A controller needs this for a hostNetwork Pod on a machine that has no other address.
+  // A controller may write a loopback endpoint, which a hostNetwork Pod has on a machine without another address.
   const cluster = f.registry.clientFor({ user: 'system:kube-controller-manager', groups: [] });
   await f.run(cluster.create(slices, slice('own', '127.0.0.1')));
   const patched = (body: object) => f.admin.patch(slices, 'own', { type: 'merge', body }, { namespace: 'default' });
