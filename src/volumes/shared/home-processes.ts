@@ -58,6 +58,8 @@ export class FileServerProcesses {
   readonly #mounts: OwnMounts;
   readonly #homes = new Map<string, Promise<RunningHome>>();
   readonly #running = new Set<string>();
+  /** The volumes whose file server waits for its file system to be mounted, and has no process yet. */
+  readonly #staging = new Set<string>();
   /**
    * The file servers that are stopping, keyed by volume. A new file server for the volume can start only after that.
    */
@@ -106,6 +108,9 @@ export class FileServerProcesses {
   /** Stops all file servers of shared volumes, and leaves their file systems mounted for a successor process. */
   async letGo(): Promise<void> {
     for (const [id, home] of this.#homes) {
+      // Mounts are held back until a handover has failed, so waiting for one here would block the handover, and all
+      // users of the volume, forever. The successor starts this file server instead.
+      if (this.#staging.has(id)) continue;
       const running = await home.catch(() => undefined);
       if (running === undefined) continue;
       // Other machines send a hello to the successor, and repeat their unanswered requests.
@@ -192,7 +197,14 @@ export class FileServerProcesses {
     // The atime options apply to the file server's mount, because it updates the access times.
     const flags = this.#mounts.flagsOf(id).filter((flag) => flag.endsWith('atime'));
     if (!this.#host.isWriter(id)) this.#mountedBefore.delete(id);
-    await this.#host.stage({ id, path, type: 'ext4', flags });
+    this.#staging.add(id);
+    try {
+      await this.#host.stage({ id, path, type: 'ext4', flags });
+    } finally {
+      this.#staging.delete(id);
+    }
+    if (this.#mounts.isStopped())
+      throw new Fault('VOLUME_LATE', `the files of ${id} are not served: the volume process is stopping`, 'later');
     const mounted = this.#mountedBefore.get(id) ?? this.#machine.random.uuid();
     this.#mountedBefore.delete(id);
     // If the volume had an earlier file server, machines may hold locks. A server that stopped cleanly is no longer
