@@ -154,19 +154,19 @@ test('an HPA without metrics reports FailedGetResourceMetric and does not scale'
 
 const words: [title: string, facts: Parameters<typeof look>[1], condition: string, what: string][] = [
   [
-    'a target that is not there',
+    'a missing target',
     { scale: { error: 'deployments.apps "web" not found' } },
     'AbleToScale',
     'False FailedGetScale: the HPA controller was unable to get the target\'s current scale: deployments.apps "web" not found',
   ],
   [
-    'two that want the same Pods',
+    'two HPAs that select the same Pods',
     { rivals: ['shop/a', 'shop/web'] },
     'ScalingActive',
     'False AmbiguousSelector: pods by selector app=web are controlled by multiple HPAs: [shop/a shop/web]',
   ],
   [
-    'a target that tells no selector',
+    'a target without a selector',
     { scale: { replicas: 1, present: 1, selector: '' } },
     'ScalingActive',
     "False InvalidSelector: the HPA target's scale is missing a selector",

@@ -76,42 +76,63 @@ for (const [replicas, strategy, want] of posts) {
 
 const steps: [string, Deployment, ReplicaSet[], { name: string; from: number; to: number }[]][] = [
   [
-    'up to the surge',
+    'the new ReplicaSet grows up to maxSurge',
     deployment(10, rolling(2, 0)),
     [set('new', 0), set('old', 10)],
     [{ name: 'new', from: 0, to: 2 }],
   ],
-  ['wait for the surge', deployment(10, rolling(2, 0)), [set('new', 2, 0), set('old', 10)], []],
   [
-    'down by what became available',
+    'nothing is scaled while the surge Pods are unavailable',
+    deployment(10, rolling(2, 0)),
+    [set('new', 2, 0), set('old', 10)],
+    [],
+  ],
+  [
+    'the old ReplicaSet shrinks by the number of new Pods that became available',
     deployment(10, rolling(2, 0)),
     [set('new', 2, 1), set('old', 10)],
     [{ name: 'old', from: 10, to: 9 }],
   ],
   [
-    'down first without surge',
+    'without maxSurge, the old ReplicaSet shrinks first',
     deployment(10, rolling(0, 2)),
     [set('new', 0), set('old', 10)],
     [{ name: 'old', from: 10, to: 8 }],
   ],
-  ['unhealthy old ones go at once', deployment(10, rolling(0, 2)), [set('new', 2, 0), set('old', 8, 5)], []],
   [
-    'unhealthy old ones cost nothing',
+    'unhealthy old Pods are kept while unavailable new Pods use up maxUnavailable',
+    deployment(10, rolling(0, 2)),
+    [set('new', 2, 0), set('old', 8, 5)],
+    [],
+  ],
+  [
+    'unhealthy old Pods are removed, since that does not reduce availability',
     deployment(10, rolling(2, 2)),
     [set('new', 2, 2), set('old', 10, 6)],
     [{ name: 'old', from: 10, to: 6 }],
   ],
   [
-    'a status that lags behind a smaller size is not believed',
+    'an outdated status with more available Pods than replicas is not trusted',
     deployment(10, rolling(0, 2)),
     [set('new', 2, 1), set('old', 8, 10)],
     [{ name: 'old', from: 8, to: 7 }],
   ],
-  ['the last old one', deployment(1, rolling(1, 0)), [set('new', 1), set('old', 1)], [{ name: 'old', from: 1, to: 0 }]],
-  ['a smaller Deployment', deployment(2), [set('new', 5)], [{ name: 'new', from: 5, to: 2 }]],
+  [
+    'the last old Pod is removed once the new Pod is available',
+    deployment(1, rolling(1, 0)),
+    [set('new', 1), set('old', 1)],
+    [{ name: 'old', from: 1, to: 0 }],
+  ],
+  [
+    'the ReplicaSet shrinks to a lower replica count',
+    deployment(2),
+    [set('new', 5)],
+    [{ name: 'new', from: 5, to: 2 }],
+  ],
 ];
 for (const [title, object, replicaSets, want] of steps) {
-  test(`rollout: ${title}`, (t) => t.deepEqual(planDeployment({ deployment: object, replicaSets }).scale, want));
+  test(`a Deployment rollout step: ${title}`, (t) =>
+    t.deepEqual(planDeployment({ deployment: object, replicaSets }).scale, want));
 }
 
 test('scaling a Deployment during a rollout resizes its ReplicaSets proportionally', (t) => {
@@ -286,7 +307,11 @@ const rankings: [string, Pod, Pod][] = [
   ],
   ['pending before running', pod('b', { phase: 'Pending', conditions: [] }), pod('a', { conditions: [] })],
   ['not ready before ready', pod('b', { conditions: [] }), pod('a')],
-  ['cheap before dear', pod('b', { annotations: { 'controller.kubernetes.io/pod-deletion-cost': '-5' } }), pod('a')],
+  [
+    'lower pod-deletion-cost',
+    pod('b', { annotations: { 'controller.kubernetes.io/pod-deletion-cost': '-5' } }),
+    pod('a'),
+  ],
   ['ready for a shorter time', pod('b', { conditions: ready(10) }), pod('a')],
   ['restarted more often', pod('b', { restarts: 3 }), pod('a')],
   ['younger', pod('b', { age: 10 }), pod('a')],
@@ -363,25 +388,26 @@ test("a Deployment's progress deadline counts from the last progress, and Progre
 const taint = { key: 'node.kubernetes.io/unreachable', effect: 'NoExecute' };
 const tolerations: [string, object[], number | undefined][] = [
   ['none', [], 0],
-  ['for ever', [{ operator: 'Exists' }], undefined],
+  ['unlimited without tolerationSeconds', [{ operator: 'Exists' }], undefined],
   ['seconds', [{ key: taint.key, operator: 'Exists', tolerationSeconds: 7 }], 7_000],
   [
-    'the default means the setting',
+    'the default toleration of 300 s uses the configured time',
     [{ key: taint.key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 300 }],
     1_234,
   ],
   [
-    'the first of several',
+    'the first of several matching tolerations applies',
     [
       { operator: 'Exists', tolerationSeconds: 9 },
       { key: taint.key, operator: 'Exists', tolerationSeconds: 4 },
     ],
     9_000,
   ],
-  ['another key', [{ key: 'other', operator: 'Exists' }], 0],
+  ['zero for a toleration of another key', [{ key: 'other', operator: 'Exists' }], 0],
 ];
 for (const [title, list, want] of tolerations) {
-  test(`tolerated: ${title}`, (t) => t.is(taintTolerationMs(list as never, [taint], 1_234), want));
+  test(`a Pod's toleration time for a taint: ${title}`, (t) =>
+    t.is(taintTolerationMs(list as never, [taint], 1_234), want));
 }
 
 test('a node that never reported gets NodeStatusNeverUpdated conditions, then loses its Pods unless all nodes are unresponsive', (t) => {
@@ -491,10 +517,15 @@ test('Pods whose volumes are in sync elsewhere are evicted from an unresponsive 
 });
 
 const zones: [string, boolean[], ZoneHealth, number | undefined][] = [
-  ['all well', [true, true, true], 'normal', 10_000],
-  ['two of three silent are too few to be a disruption', [true, false, false], 'normal', 10_000],
-  ['most silent', [true, false, false, false], 'partial', undefined],
-  ['most of a large one silent', [...Array(30).fill(true), ...Array(70).fill(false)], 'partial', 100_000],
+  ['all nodes are ready', [true, true, true], 'normal', 10_000],
+  ['two unresponsive nodes of three are too few to be a disruption', [true, false, false], 'normal', 10_000],
+  ['most nodes of a small zone are unresponsive', [true, false, false, false], 'partial', undefined],
+  [
+    'most nodes of a large zone are unresponsive',
+    [...Array(30).fill(true), ...Array(70).fill(false)],
+    'partial',
+    100_000,
+  ],
   ['gone', [false, false, false, false], 'full', 10_000],
 ];
 for (const [title, isHealthy, state, intervalMs] of zones) {

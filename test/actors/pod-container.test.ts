@@ -179,7 +179,7 @@ for (const [from, event, then] of podRows) {
   });
 }
 
-test('pod: a failed preparation is retried with a growing backoff, and derivePodState starts it immediately', (t) => {
+test('Pod state machine: a failed preparation is retried with a growing backoff, and each retry has the intents of the first attempt', (t) => {
   let state = derivePodState(nothing);
   const delays: number[] = [];
   for (let i = 0; i < 9; i += 1) {

@@ -42,14 +42,34 @@ const storageClass = {
 const BOUND = { 'pv.kubernetes.io/bind-completed': 'yes' };
 
 for (const [name, facts, state, intent] of [
-  ['its volume is gone', { claim: claimOf(BOUND, 'v') }, 'lost', undefined],
-  ['it was bound, and names no volume', { claim: claimOf(BOUND), volumes: [volumeOf('u1')] }, 'lost', undefined],
-  ['another claim has its volume', { claim: claimOf(BOUND, 'v'), volume: volumeOf('u2') }, 'lost', undefined],
-  ['a leader ended between the two writes', { claim: claimOf({}), volumes: [volumeOf('u1')] }, 'binding', 'bindClaim'],
-  ['the volume is of an earlier claim', { claim: claimOf({}), volumes: [volumeOf('u0')] }, 'waitingForPod', undefined],
-  ['the chosen node has left', { claim: claimOf({ [SELECTED_NODE_ANNOTATION]: 'n9' }) }, 'pending', 'forgetNode'],
+  ["the claim's volume is gone", { claim: claimOf(BOUND, 'v') }, 'lost', undefined],
+  ['a bound claim names no volume', { claim: claimOf(BOUND), volumes: [volumeOf('u1')] }, 'lost', undefined],
+  [
+    "the claim's volume is bound to another claim",
+    { claim: claimOf(BOUND, 'v'), volume: volumeOf('u2') },
+    'lost',
+    undefined,
+  ],
+  [
+    'the leader stopped after binding the volume but before binding the claim',
+    { claim: claimOf({}), volumes: [volumeOf('u1')] },
+    'binding',
+    'bindClaim',
+  ],
+  [
+    'the volume belongs to an earlier claim of the same name',
+    { claim: claimOf({}), volumes: [volumeOf('u0')] },
+    'waitingForPod',
+    undefined,
+  ],
+  [
+    'the selected node has left the cluster',
+    { claim: claimOf({ [SELECTED_NODE_ANNOTATION]: 'n9' }) },
+    'pending',
+    'forgetNode',
+  ],
 ] as const) {
-  test(`claim: ${name}`, (t) => {
+  test(`planVolumeClaim returns the state ${state} when ${name}`, (t) => {
     const rest: Omit<VolumeClaimInput, 'claim'> = {
       volumes: [],
       volume: undefined,

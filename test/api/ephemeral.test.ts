@@ -33,9 +33,9 @@ const told = (updated: Pod, current: Pod): string[] =>
   validateUpdate(pods, updated, current, 'ephemeralcontainers').map(({ field, message }) => `${field}: ${message}`);
 
 for (const [what, before, after, want] of [
-  ['one is added', [], [debug()], []],
+  ['adding a container', [], [debug()], []],
   ['with a target', [], [debug({ targetContainerName: 'main', stdin: true, tty: true })], []],
-  ['a second one', [debug()], [debug(), debug({ name: 'more' })], []],
+  ['adding a second container', [debug()], [debug(), debug({ name: 'more' })], []],
   [
     'a target that is not there',
     [],
@@ -62,7 +62,7 @@ for (const [what, before, after, want] of [
       'spec.ephemeralContainers[0].livenessProbe: Forbidden: cannot be set for an Ephemeral Container',
     ],
   ],
-  ['an empty resources, as defaulting leaves it', [], [debug({ resources: {} })], []],
+  ['empty resources, as defaulting leaves them', [], [debug({ resources: {} })], []],
   [
     'removal',
     [debug()],

@@ -579,7 +579,7 @@ const rows: [string, string, Json, string[]][] = [
   ],
 ];
 for (const [index, [apiVersion, name, fields, want]] of rows.entries()) {
-  test(`${index}: creating a ${name} is ${want.length === 0 ? 'taken' : `refused: ${want[0]}`}`, (t) => {
+  test(`${index}: creating a ${name} is ${want.length === 0 ? 'accepted' : `refused: ${want[0]}`}`, (t) => {
     const kind = kindNamed(apiVersion, name);
     t.deepEqual(texts(validateCreate(kind, makeObject(kind, fields))), want);
   });
@@ -680,7 +680,7 @@ const updates: [string, string, Json, Json, string[]][] = [
   ],
 ];
 for (const [index, [apiVersion, name, before, after, want]] of updates.entries()) {
-  test(`${index}: updating a ${name} is ${want.length === 0 ? 'taken' : `refused: ${want[0]}`}`, (t) => {
+  test(`${index}: updating a ${name} is ${want.length === 0 ? 'accepted' : `refused: ${want[0]}`}`, (t) => {
     const kind = kindNamed(apiVersion, name);
     t.deepEqual(texts(validateUpdate(kind, makeObject(kind, after), makeObject(kind, before))), want);
   });

@@ -178,7 +178,7 @@ const rows: [string, string, string, Json, Json][] = [
     },
   ],
   [
-    'a volume that is going',
+    'a terminating PersistentVolume',
     'v1',
     'PersistentVolume',
     {

@@ -85,7 +85,7 @@ const jsonRefusals: [string, unknown, unknown, number, RegExp][] = [
   ['a failing test', { a: 1 }, [{ op: 'test', path: '/a', value: 2 }], 422, /testing value \/a failed: test failed/],
   ['an index past the end', { l: [] }, [{ op: 'add', path: '/l/1', value: 1 }], 422, /invalid index/],
   ['an unknown operation', {}, [{ op: 'frob', path: '/a' }], 422, /Unexpected kind: frob/],
-  ['no list', {}, {}, 400, /must be a list/],
+  ['a patch that is not a list', {}, {}, 400, /must be a list/],
   [
     'too many operations',
     {},
@@ -178,19 +178,19 @@ const strategicCases: [string, unknown, unknown, unknown][] = [
     { volumes: [{ name: 'v', hostPath: { path: '/x' } }] },
   ],
   [
-    '$setElementOrder orders, and keeps what only the server has in its place',
+    '$setElementOrder sorts the items, and an item that only the server has keeps its position',
     { containers: [{ name: 'sidecar' }, { name: 'a' }, { name: 'b' }] },
     { '$setElementOrder/containers': [{ name: 'b' }, { name: 'a' }], containers: [{ name: 'b', image: '1' }] },
     { containers: [{ name: 'sidecar' }, { name: 'b', image: '1' }, { name: 'a' }] },
   ],
   [
-    '$setElementOrder alone only orders',
+    '$setElementOrder without items only reorders the list',
     { containers: [{ name: 'a' }, { name: 'b' }] },
     { '$setElementOrder/containers': [{ name: 'b' }, { name: 'a' }] },
     { containers: [{ name: 'b' }, { name: 'a' }] },
   ],
   [
-    'what is new comes first, in the order of the patch',
+    'new items are inserted in the order of the patch',
     { containers: [{ name: 'a' }, { name: 'b' }] },
     { containers: [{ name: 'new' }, { name: 'b', image: '1' }, { name: 'last' }] },
     { containers: [{ name: 'new' }, { name: 'a' }, { name: 'b', image: '1' }, { name: 'last' }] },
@@ -275,7 +275,7 @@ const strategicRefusals: [string, unknown, RegExp][] = [
     /order in the patch list containers/,
   ],
   ['$retainKeys that leaves a field out', { $retainKeys: ['a'], hostname: 'x' }, /does not name hostname/],
-  ['no object', [], /must be an object/],
+  ['a patch that is not an object', [], /must be an object/],
 ];
 for (const [what, patch, message] of strategicRefusals) {
   test(`strategic merge rejects an invalid patch: ${what}`, (t) => {

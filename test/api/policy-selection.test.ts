@@ -21,11 +21,11 @@ function policy(
 }
 
 const CASES: [title: string, policies: PropagationPolicy[], want: string | undefined, holder?: string][] = [
-  ['a policy of the namespace beats one of the cluster', [policy('all', { priority: 9 }, ''), policy('own')], 'own'],
-  ['one of another namespace does not count', [policy('own', {}, 'other')], undefined],
+  ['a namespaced policy wins over a cluster-wide policy', [policy('all', { priority: 9 }, ''), policy('own')], 'own'],
+  ['a policy of another namespace does not apply', [policy('own', {}, 'other')], undefined],
   ['the higher priority wins', [policy('a'), policy('b', { priority: 1 })], 'b'],
   [
-    'then the most precise selector',
+    'with equal priority, the most precise selector wins',
     [policy('a'), policy('b', { resourceSelectors: [{ ...kindOnly, name: 'web' }] })],
     'b',
   ],
@@ -37,19 +37,20 @@ const CASES: [title: string, policies: PropagationPolicy[], want: string | undef
     ],
     'b',
   ],
-  ['then the first name', [policy('b'), policy('a')], 'a'],
-  ['the policy that has it keeps it', [policy('a', { priority: 9 }), policy('b')], 'b', 'b'],
+  ['with equal priority and selectors, the first name wins', [policy('b'), policy('a')], 'a'],
+  ['the policy that already governs the object keeps it', [policy('a', { priority: 9 }), policy('b')], 'b', 'b'],
   [
-    'unless a more important one may take it',
+    'a policy with a higher priority and preemption Always takes over the object',
     [policy('a', { priority: 9, preemption: 'Always' }), policy('b')],
     'a',
     'b',
   ],
-  ['and that only with a higher priority', [policy('a', { preemption: 'Always' }), policy('b')], 'b', 'b'],
-  ['a policy that is gone leaves it to the others', [policy('a')], 'a', 'b'],
+  ['preemption Always needs a higher priority', [policy('a', { preemption: 'Always' }), policy('b')], 'b', 'b'],
+  ['another policy takes over when the governing policy is deleted', [policy('a')], 'a', 'b'],
 ];
 for (const [title, policies, want, holder] of CASES) {
-  test(`policies: ${title}`, (t) => t.is(findGoverningPropagationPolicy(web, policies, holder)?.metadata?.name, want));
+  test(`choosing an object's PropagationPolicy: ${title}`, (t) =>
+    t.is(findGoverningPropagationPolicy(web, policies, holder)?.metadata?.name, want));
 }
 
 test('no federation policy applies to system objects such as the kube-system Namespace', (t) => {

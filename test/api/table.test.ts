@@ -45,7 +45,7 @@ const pods: [string, object, Record<string, unknown>][] = [
     { Ready: '0/1', Status: 'Pending', Restarts: '0', Node: '<none>', IP: '<none>' },
   ],
   [
-    'being made',
+    'whose container is being created',
     { status: { phase: 'Pending', containerStatuses: [waiting('ContainerCreating')] } },
     { Status: 'ContainerCreating' },
   ],
@@ -75,7 +75,7 @@ const pods: [string, object, Record<string, unknown>][] = [
     { Ready: '0/1', Status: 'CrashLoopBackOff', Restarts: '4' },
   ],
   [
-    'without its image',
+    'whose image pull fails',
     { status: { phase: 'Pending', containerStatuses: [waiting('ImagePullBackOff')] } },
     { Status: 'ImagePullBackOff' },
   ],
@@ -85,12 +85,12 @@ const pods: [string, object, Record<string, unknown>][] = [
     { Status: 'Completed', Ready: '0/1' },
   ],
   [
-    'ended by a code',
+    'that exited with a non-zero code',
     { status: { phase: 'Failed', containerStatuses: [ended({ exitCode: 3 })] } },
     { Status: 'ExitCode:3' },
   ],
   [
-    'ended by a signal',
+    'that was killed by a signal',
     { status: { phase: 'Failed', containerStatuses: [ended({ exitCode: 137, signal: 9 })] } },
     { Status: 'Signal:9' },
   ],
@@ -279,7 +279,13 @@ const rows: [string, string, string, object, Record<string, unknown>][] = [
       'Container-Runtime': 'process://1',
     },
   ],
-  ['a Node never heard of', 'v1', 'Node', {}, { Status: 'Unknown', Roles: '<none>', 'OS-Image': '<unknown>' }],
+  [
+    'a Node that has never reported its status',
+    'v1',
+    'Node',
+    {},
+    { Status: 'Unknown', Roles: '<none>', 'OS-Image': '<unknown>' },
+  ],
   ['a ConfigMap', 'v1', 'ConfigMap', { data: { a: '1' }, binaryData: { b: '' } }, { Name: 'x', Data: 2, Age: '5m' }],
   ['a Secret', 'v1', 'Secret', { type: 'Opaque', data: { a: '' } }, { Name: 'x', Type: 'Opaque', Data: 1, Age: '5m' }],
   ['a Namespace', 'v1', 'Namespace', { status: { phase: 'Active' } }, { Name: 'x', Status: 'Active', Age: '5m' }],

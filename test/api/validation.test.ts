@@ -196,7 +196,7 @@ const refusals: [string, ApiKind, Json, string][] = [
     'Pod "x" is invalid: spec.containers[0].volumeMounts[0].name: Not found: "v"',
   ],
   [
-    'a mount that is written to, and read-only all the way down',
+    'recursiveReadOnly on a writable mount',
     POD,
     spec({
       volumes: [{ name: 'v' }],
@@ -237,7 +237,7 @@ const refusals: [string, ApiKind, Json, string][] = [
     `Pod "x" is invalid: spec.volumes[0].configMap.items[0].path: Invalid value: "../../etc/passwd": must not contain '..'`,
   ],
   [
-    'a file of a field and a resource',
+    'a downwardAPI item with both fieldRef and resourceFieldRef',
     POD,
     spec({
       volumes: [
@@ -290,7 +290,7 @@ const refusals: [string, ApiKind, Json, string][] = [
     'Pod "x" is invalid: [spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey: Required value: can not be empty, spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey: Invalid value: "": must be the key of a label]',
   ],
   [
-    'a Deployment of nothing',
+    'an empty Deployment',
     DEPLOYMENT,
     {},
     'Deployment.apps "x" is invalid: [spec.selector: Required value, spec.template.metadata.labels: Invalid value: null: `selector` is missing, and must match template `labels`, spec.template.spec.containers: Required value]',
@@ -308,7 +308,7 @@ const refusals: [string, ApiKind, Json, string][] = [
     'Deployment.apps "x" is invalid: spec.replicas: Invalid value: -1: must be greater than or equal to 0',
   ],
   [
-    'a rollout that cannot move',
+    'maxSurge and maxUnavailable both 0',
     DEPLOYMENT,
     deployment({ strategy: { type: 'RollingUpdate', rollingUpdate: { maxSurge: 0, maxUnavailable: 0 } } }),
     'Deployment.apps "x" is invalid: spec.strategy.rollingUpdate.maxUnavailable: Invalid value: 0: may not be 0 when `maxSurge` is 0',
@@ -333,7 +333,7 @@ const refusals: [string, ApiKind, Json, string][] = [
     'Service "x" is invalid: [spec.ports[0].name: Required value, spec.ports[1].name: Required value]',
   ],
   [
-    'what only a load balancer heeds',
+    'loadBalancerSourceRanges without type LoadBalancer',
     SERVICE,
     { spec: { ports: [{ port: 80 }], loadBalancerSourceRanges: ['10.0.0.0/8'] } },
     'Service "x" is invalid: spec.loadBalancerSourceRanges: Forbidden: may only be used when `type` is \'LoadBalancer\'',

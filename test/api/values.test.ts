@@ -112,7 +112,7 @@ const nameCases: [string, (value: string) => string[], string, string[]][] = [
   ['port name', portNameErrors, '80', ['must contain at least one letter (a-z)']],
 ];
 for (const [what, check, value, texts] of nameCases) {
-  test(`${what} ${value.slice(0, 20)}: ${texts.length === 0 ? 'right' : 'refused with its text'}`, (t) =>
+  test(`${what} ${value.slice(0, 20)} is ${texts.length === 0 ? 'valid' : 'rejected with the expected message'}`, (t) =>
     t.deepEqual(check(value), texts));
 }
 
@@ -165,7 +165,7 @@ const labelCases: [string, boolean][] = [
   ['count<2', false],
 ];
 for (const [selector, matches] of labelCases) {
-  test(`the label selector "${selector}" ${matches ? 'takes' : 'leaves'} an object with the sample labels`, (t) => {
+  test(`the label selector "${selector}" ${matches ? 'matches' : 'does not match'} an object with the sample labels`, (t) => {
     t.is(parseLabelSelector(selector).matches({ app: 'web', tier: 'front', empty: '', count: '3' }), matches);
   });
 }

@@ -46,18 +46,23 @@ test('with backups of several clusters, findLatestBackups returns those that the
 
 const CHOICES: [title: string, newest: { has: string[]; lacks: string[] }, olderHas: string[], isOlder: boolean][] = [
   [
-    "a restored cluster's backup without volumes gives way to its predecessor's",
+    "the predecessor cluster's backup is chosen over a restored cluster's backup that lacks its volumes",
     { has: [], lacks: ['db'] },
     ['db'],
     true,
   ],
   [
-    'a backup that lacks a new volume stays, since the older one lacks it, too',
+    'the newest backup is chosen although it lacks a new volume, because the older backup lacks that volume too',
     { has: ['db'], lacks: ['new'] },
     ['db'],
     false,
   ],
-  ['a backup stays if the older one lacks a volume that it has', { has: ['new'], lacks: ['db'] }, ['db'], false],
+  [
+    'the newest backup is chosen if it has a volume that the older backup lacks',
+    { has: ['new'], lacks: ['db'] },
+    ['db'],
+    false,
+  ],
 ];
 for (const [title, newest, has, isOlder] of CHOICES)
   test(title, async (t) => {

@@ -17,10 +17,10 @@ const daysAgo = (days: number, cluster = CLUSTER): string => backupName(cluster,
 const names = [3, 1, 40, 0, 2].map((days) => daysAgo(days));
 
 const rules: [title: string, rule: { keep?: number; keepDays?: number }, gone: number[]][] = [
-  ['a number', { keep: 3 }, [3, 40]],
-  ['an age', { keepDays: 10 }, [40]],
+  ['keep the newest three', { keep: 3 }, [3, 40]],
+  ['keep by age in days', { keepDays: 10 }, [40]],
   ['both', { keep: 4, keepDays: 2 }, [3, 40]],
-  ['one alone', { keep: 1 }, [1, 2, 3, 40]],
+  ['keep only the newest', { keep: 1 }, [1, 2, 3, 40]],
 ];
 for (const [title, rule, gone] of rules)
   test(`backup pruning follows the retention rule: ${title}`, (t) => {

@@ -28,7 +28,7 @@ test('an FNV-1a hash can be continued with more input', (t) => {
   t.is(fnvBytes(Buffer.from('bar'), fnvText('foo')), fnvText('foobar'));
 });
 
-test('the hashes by which replicas compare their stores are unchanged', (t) => {
+test('the hashes by which replicas compare their stores are the same as in earlier releases', (t) => {
   t.is(mixNumberIntoHash(mixStringIntoHash(STATE_HASH_SEED, '/pods/größe'), 2 ** 40 + 7), -751_903_193);
   const deep = new FullStateHash();
   deep.update(Buffer.from('kontiki'));

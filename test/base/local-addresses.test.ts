@@ -17,6 +17,6 @@ for (const [what, addresses] of [
     '1.0.0.0 10.0.0.1 126.255.255.255 128.0.0.0 100.100.100.201 ::ffff:10.0.0.1 ::2 fd00::1 2001:db8::7f00:1',
   ],
 ] as const)
-  test(`${addresses}: ${what ?? 'allowed'}`, (t) => {
+  test(`localAddressRangeOf classifies ${addresses} as ${what ?? 'not local'}`, (t) => {
     for (const ip of addresses.split(' ')) t.is(localAddressRangeOf(ip), what, ip);
   });

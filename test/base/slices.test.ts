@@ -63,7 +63,7 @@ test('work in shared time slices starts with a short slice, and later slices hav
   t.false(slices.isOver(1));
 });
 
-test('of many tasks in shared time slices on one thread, four continue in each event-loop turn', async (t) => {
+test("when many tasks share a thread's time slices, only four of them continue in each event-loop turn", async (t) => {
   const { clock, turn } = setUp();
   let continued = 0;
   for (let i = 0; i < 10; i += 1) void new SharedTimeSlicer(clock, 1).next().then(() => (continued += 1));

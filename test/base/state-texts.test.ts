@@ -39,7 +39,7 @@ test("describeLifecycleTransition uses the descriptions of the object's kind, an
   t.is(text('Job', 'running', 'ofLaterRelease'), 'running → of later release');
 });
 
-test('describeCauseChainLinkState replaces only the machine state name in an explanation with its description', (t) => {
+test("describeCauseChainLinkState replaces a state machine's state name with its description, and keeps other text", (t) => {
   const state = 'settled; 1 Pod was evicted';
   t.is(describeCauseChainLinkState({ kind: 'ReplicaSet', state }), 'all Pods created; 1 Pod was evicted');
   t.is(

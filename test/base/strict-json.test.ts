@@ -65,7 +65,7 @@ const refused: [string, string | Uint8Array, string][] = [
   ['nesting past the bound', '['.repeat(JSON_DEPTH_MAX + 1), 'JSON_DEPTH'],
 ];
 for (const [what, input, code] of refused) {
-  test(`refused: ${what}`, (t) => {
+  test(`parseStrictJson rejects ${what}`, (t) => {
     const error = t.throws(() => parseStrictJson(input));
     t.true(isFault(error, code), `${String(error)} is not ${code}`);
   });

@@ -19,7 +19,7 @@ const refusals: [title: string, args: string[], message: RegExp][] = [
   ['too many names', ['n1', 'n2', 'n3'], /^too many arguments: 'n2 n3' is not expected$/],
 ];
 for (const [title, args, message] of refusals)
-  test(`refused: ${title}`, (t) => {
+  test(`the argument parser rejects ${title}`, (t) => {
     t.throws(() => read(...args), { instanceOf: UsageError, message });
   });
 

@@ -6,7 +6,7 @@ import { byHand } from '#test/support/hand-clock.ts';
 
 const DAY_MS = 86_400_000;
 
-test('removing a trust root ends the sessions of its certificates, which are forgotten once no session can remain', async (t) => {
+test('removing a trust root revokes its certificates, whose records are dropped once none of their sessions can still be open', async (t) => {
   const { proposer, reader } = memoryReplica();
   const confirm = () => reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
   const hand = byHand();

@@ -25,7 +25,7 @@ async function leaving(seed: number): Promise<{ stage: Stage; leader: string; ot
   return { stage, leader, other };
 }
 
-test('if the leader crashes while the other of two voters is being removed, they reconnect and finish the removal', async (t) => {
+test('if the leader of two voters crashes while it removes the second voter, they reconnect and finish the removal', async (t) => {
   const { stage, leader } = await leaving(8);
   stage.cluster.crash(leader, 'process');
   await stage.pass(100);
@@ -34,7 +34,7 @@ test('if the leader crashes while the other of two voters is being removed, they
   t.deepEqual(stage.cluster.violations, []);
 });
 
-test('if the link breaks while the other of two voters is being removed, it is not reported as removed and can reconnect', async (t) => {
+test('if the link between two voters breaks while the follower is being removed, the follower is not reported as removed and can reconnect', async (t) => {
   const { stage, leader, other } = await leaving(9);
   stage.isolate(other);
   const again = await stage.ask(leader, 'remove', other);

@@ -36,7 +36,7 @@ test('a join from another machine fails with a retryable error while the existin
 const linksOf = (all: Record<string, string[]>): Map<string, Set<string>> =>
   new Map(Object.entries(all).map(([id, others]) => [id, new Set(others)]));
 
-test('cutOff excludes the fewest voters, never the leader, and assumes that a voter without a link report is connected', (t) => {
+test('poorlyConnectedVoters returns the fewest voters, never the leader, and assumes that a voter without a link report is connected', (t) => {
   const five = ['a', 'b', 'c', 'd', 'e'];
   const all = linksOf(Object.fromEntries(five.map((id) => [id, five.filter((other) => other !== id)])));
   t.deepEqual(poorlyConnectedVoters(five, 'a', all), []);

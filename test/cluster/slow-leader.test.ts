@@ -77,8 +77,8 @@ const cases: [title: string, paces: Paces, silent: string[], leader: string][] =
     'c: c leads instead of a, whose disk is slow: 2 ms, not 200 ms',
   ],
   ['only slow disks', { a: 200, b: 150, c: 90 }, [], 'a'],
-  ['the fast one is away', { a: 200, b: 190, c: 2 }, ['c'], 'a'],
-  ['the others have a program that does not tell', { a: 200, b: undefined, c: undefined }, [], 'a'],
+  ['the member with the fast disk is unreachable', { a: 200, b: 190, c: 2 }, ['c'], 'a'],
+  ['the other members do not report their disk latency', { a: 200, b: undefined, c: undefined }, [], 'a'],
 ];
 for (const [title, paces, silent, leader] of cases)
   test(`the slow-leader check picks the expected leader: ${title}`, async (t) =>

@@ -77,24 +77,24 @@ const three = namesOf(3);
 const five = namesOf(5);
 const fine = { impaired: false, diverged: false, stalled: undefined };
 const sentences: [what: string, got: string, want: string][] = [
-  ['all well', told(leaderOf(three)), '3 voters: survives the loss of 1'],
+  ['all voters healthy', told(leaderOf(three)), '3 voters: survives the loss of 1'],
   [
-    'one dead',
+    'one dead voter',
     told(leaderOf(three, { n2: gone })),
     '3 voters, n2 does not answer: survives no further loss until n2 is back',
   ],
   [
-    'one that has died since its last heartbeat',
+    'a voter that has died since its last heartbeat',
     told(leaderOf(three), { n2: 'silent', n3: fine }),
     '3 voters, n2 does not answer: survives no further loss until n2 is back',
   ],
   [
-    'one dead and a standby',
+    'one dead voter and a standby',
     told(leaderOf(three, { n2: gone }, { learners: ['n4'] })),
     '3 voters, n2 does not answer: survives no further loss until n2 is back or n4 votes in its place',
   ],
   [
-    'one dead and a standby that the operator holds',
+    'one dead voter and a standby that the operator demoted',
     told(leaderOf(three, { n2: gone }, { learners: ['n4'] }), {}, ['n4']),
     '3 voters, n2 does not answer: survives no further loss until n2 is back',
   ],
@@ -110,32 +110,32 @@ const sentences: [what: string, got: string, want: string][] = [
     '3 voters, n3 is being refilled: survives no further loss until n3 is refilled',
   ],
   [
-    'a disk that gets full: its log goes on for a while',
+    'a voter with a full disk whose log is still writable',
     told(leaderOf(three), { n3: { ...fine, isDiskFull: true } }),
     '3 voters, n3 has a full disk: survives no further loss until n3 has room again',
   ],
   [
-    'two such disks',
+    'two voters with full disks',
     told(leaderOf(three), { n1: { ...fine, isDiskFull: true }, n3: { ...fine, isDiskFull: true } }),
     '3 voters, n1 and n3 have full disks: survives no further loss until 2 of them are well again',
   ],
   [
-    'one such disk of two',
+    'one of two voters with a full disk',
     told(leaderOf(['n1', 'n2']), { n2: { ...fine, isDiskFull: true } }),
     '2 voters, n2 has a full disk: the loss of either stops writes until it is back, and loses nothing; add a third node',
   ],
   [
-    'a log that takes nothing more',
+    'a voter that cannot append to its log',
     told(leaderOf(three), { n3: { ...fine, stalled: 'DISK_FULL' } }),
     '3 voters, n3 cannot write to its disk: survives no further loss until n3 can write again',
   ],
   [
-    'two of three dead, before the leader has given up',
+    'two of three voters dead, before the leader steps down',
     told(leaderOf(three, { n2: gone, n3: gone })),
     '3 voters, n2 and n3 do not answer: writes wait until n2 or n3 is back, or it is n1 that is cut off',
   ],
   [
-    'three voters of before, of which one is dead, hand over to three others',
+    'a joint configuration in which one outgoing voter is dead',
     told(leaderOf(['n1', 'n4', 'n5'], { n2: gone }, { votersOutgoing: three })),
     '3 voters (being changed), n2 does not answer: survives no further loss until n2 is back',
   ],
@@ -145,7 +145,8 @@ const sentences: [what: string, got: string, want: string][] = [
     '3 voters (being changed): survives no further loss until that is done',
   ],
 ];
-for (const [what, got, want] of sentences) test(`survival: ${what}`, (t) => t.is(got, want));
+for (const [what, got, want] of sentences)
+  test(`the cluster's fault tolerance is described as expected: ${what}`, (t) => t.is(got, want));
 
 test('describeCurrentFaultTolerance has a text for every reason why a voter can be unavailable', (t) => {
   const all: VoterUnavailableReason[] = ['silent', 'behind', 'refilled', 'stalled', 'cutOff', 'full'];
@@ -153,7 +154,7 @@ test('describeCurrentFaultTolerance has a text for every reason why a voter can 
     t.notRegex(describeCurrentFaultTolerance(leaderOf(three), new Map([['n2', trouble]])), /undefined/);
 });
 
-test('explainNoLeader explains which voters are needed, which are unreachable, and where the docs continue', (t) => {
+test('explainNoLeader names the voters that are needed, those that are unreachable, and the section of the docs to read', (t) => {
   const status = { self: 'b', voters: ['c', 'a', 'b'], leaving: [] };
   t.is(
     explainNoLeader(status, new Set()),

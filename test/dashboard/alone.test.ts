@@ -216,7 +216,7 @@ needs('chromium', CHROMIUM !== undefined)(
 
 const wrong: [what: string, change: (text: string) => string, says: RegExp][] = [
   [
-    'a file of another machine',
+    'a CA given as a file path',
     (text) => text.replace('certificate-authority-data', 'certificate-authority'),
     /--flatten/,
   ],
@@ -227,7 +227,7 @@ const wrong: [what: string, change: (text: string) => string, says: RegExp][] = 
     /has no context 'x'/,
   ],
   [
-    'a program that makes tokens',
+    'an exec credential plugin',
     (text) => text.replace('"client-key-data"', '"exec"'),
     /has exec, which cannot be used/,
   ],

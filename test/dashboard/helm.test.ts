@@ -106,9 +106,13 @@ const REFUSED: [title: string, template: string, why: RegExp][] = [
   ],
   ['a function makes certificates', '{{ genCA "a" 1 }}', /a\.yaml: there is no function 'genCA'/],
   ['a map is missing', '{{ .Values.a.b }}', /a\.yaml: can't evaluate field b/],
-  ['an action has no end', '{{ if true }}', /a\.yaml: .*has no end/],
-  ['the result is no YAML', 'a: [', /a\.yaml does not render to valid YAML/],
-  ['it runs itself', '{{ define "a" }}{{ include "a" . }}{{ end }}{{ include "a" . }}', /templates inside each other/],
+  ['an action without {{ end }}', '{{ if true }}', /a\.yaml: .*has no end/],
+  ['the result is not valid YAML', 'a: [', /a\.yaml does not render to valid YAML/],
+  [
+    'a template includes itself without end',
+    '{{ define "a" }}{{ include "a" . }}{{ end }}{{ include "a" . }}',
+    /templates inside each other/,
+  ],
 ];
 for (const [title, template, why] of REFUSED)
   test(`the chart renderer rejects a template and names it in the error: ${title}`, async (t) => {

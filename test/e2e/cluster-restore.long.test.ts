@@ -52,7 +52,7 @@ function documented(): string[][] {
   return [...section.matchAll(/^kontiki ([^#\n]*)/gm)].map(([, words]) => words!.trim().split(' '));
 }
 
-test('the manual restores a lost cluster with one command, and adds machines with two', (t) => {
+test("the manual's procedure for a lost cluster consists of the commands restore, token and join", (t) => {
   t.deepEqual(
     documented().map(([name]) => name),
     ['restore', 'token', 'join'],

@@ -73,7 +73,7 @@ pageTest('the examples in test-clusters.md work, and the types of startCluster c
   await type(t, ['node cluster.test.mjs', tsc]);
 });
 
-pageTest('testing-an-operator.md', async (t) => {
+pageTest('the commands in testing-an-operator.md run and give the output that the page shows', async (t) => {
   const output = await typePage(t, 'testing-an-operator.md');
   t.true(output.includes(blocksOf('testing-an-operator.md', 'text').join('')), output);
   const written = readFileSync(join(project.app, 'my-operator/experiment.yaml'), 'utf8');
@@ -89,11 +89,11 @@ pageTest('testing-an-operator.md', async (t) => {
   );
 });
 
-pageTest('controller-experiments.md', async (t) => {
+pageTest('the commands in controller-experiments.md run, and the correct controller passes', async (t) => {
   t.regex(await typePage(t, 'developers/controller-experiments.md'), /✔ teams, correct: no finding/);
 });
 
-pageTest('laboratory.md', async (t) => {
+pageTest('the commands in laboratory.md run successfully', async (t) => {
   // These files stand in for the reader's own protocol implementations.
   copyFileSync(join(PROJECT, 'cluster-config/experiments/cores/raft.ts'), join(project.app, 'my-core.ts'));
   copyFileSync(join(PROJECT, 'cluster-config/experiments/cores/raft.py'), join(project.app, 'my_raft.py'));

@@ -89,20 +89,20 @@ const PROPAGATION: [title: string, spec: object, refusal: string][] = [
     '',
   ],
   [
-    'a grace period without grace',
+    'gracePeriodSeconds without purgeMode Gracefully',
     placed({}, { failover: { application: { decisionConditions: {}, purgeMode: 'Never', gracePeriodSeconds: 5 } } }),
     'gracePeriodSeconds needs purgeMode Gracefully',
   ],
   ['another scheduler', placed({}, { schedulerName: 'mine' }), 'schedulerName must be default-scheduler'],
-  ['priorities of a queue', placed({}, { schedulePriority: {} }), 'schedulePriority is not supported'],
+  ['the field schedulePriority', placed({}, { schedulePriority: {} }), 'schedulePriority is not supported'],
   [
-    'a toleration that compares',
+    'a toleration with the operator Gt',
     placed({ clusterTolerations: [{ key: 'a', operator: 'Gt' }] }),
     'Unsupported value: "Gt"',
   ],
 ];
 for (const [title, spec, refusal] of PROPAGATION) {
-  test(`PropagationPolicy: ${title}`, async (t) => {
+  test(`PropagationPolicy validation ${refusal === '' ? 'accepts' : 'rejects'} ${title}`, async (t) => {
     const message = await refusalOf('propagationpolicies', spec);
     t.true(refusal === '' ? message === '' : message.includes(refusal), message);
   });

@@ -19,32 +19,50 @@ const refusal = (operation: StoreOperation): string | undefined =>
   sharedStateWriteViolation('b', { conditions: [], operations: [operation] }, view);
 
 const ALLOWED: [string, StoreOperation][] = [
-  ['what it tells of itself', putClusterRecord('members/b', {})],
+  ['its own member record', putClusterRecord('members/b', {})],
   ['its exports', putClusterRecord('exports/b/shop/web', {})],
-  ['its share', { type: 'delete', key: `shares/b/${WEB}` }],
+  ['the deletion of its own share of a workload', { type: 'delete', key: `shares/b/${WEB}` }],
   ['an object of its own', putClusterRecord('objects/v1/Service/shop/web', { home: 'b' })],
-  ['a wish for an object of another', putClusterRecord(WEB, { home: 'a', replicas: 3, edits: [{ replicas: 9 }] })],
-  ['which of its wishes are there', putClusterRecord(WEB, { home: 'a', replicas: 3, edits: [{}], heard: { b: 'x' } })],
+  ["an edit of another cluster's object", putClusterRecord(WEB, { home: 'a', replicas: 3, edits: [{ replicas: 9 }] })],
+  [
+    "an edit of another cluster's object together with its own `heard` entry",
+    putClusterRecord(WEB, { home: 'a', replicas: 3, edits: [{}], heard: { b: 'x' } }),
+  ],
   ['an invitation', putClusterRecord('invites/x', {})],
 ];
 const REFUSED: [string, StoreOperation, RegExp][] = [
-  ['the record of another', putClusterRecord('members/a', {}), /written by cluster a/],
-  ['a range of them', { type: 'deleteRange', from: 'members/', to: 'members0', limit: 9 }, /not all its own/],
+  ["another cluster's member record", putClusterRecord('members/a', {}), /written by cluster a/],
+  [
+    'the deletion of a range of member records',
+    { type: 'deleteRange', from: 'members/', to: 'members0', limit: 9 },
+    /not all its own/,
+  ],
   ['all', { type: 'deleteRange', from: 'a', to: 'z', limit: 9 }, /not all its own/],
-  ['exports of another', putClusterRecord('exports/a/shop/web', {}), /written by cluster a/],
-  ['relays of another', putClusterRecord('relays/a', { addresses: ['192.0.2.9:1'] }), /written by cluster a/],
+  ["another cluster's exports", putClusterRecord('exports/a/shop/web', {}), /written by cluster a/],
+  ["another cluster's relays", putClusterRecord('relays/a', { addresses: ['192.0.2.9:1'] }), /written by cluster a/],
   ['a placement', putClusterRecord('placements/x', {}), /cluster that leads/],
   [
-    'an object in the name of another',
+    'a new object that names another cluster as its owner',
     putClusterRecord('objects/v1/Service/shop/web', { home: 'a' }),
     /would get the home a/,
   ],
-  ['another content', putClusterRecord(WEB, { home: 'a', replicas: 9 }), /object of cluster a/],
-  ['a theft', putClusterRecord(WEB, { home: 'b', replicas: 3 }), /object of cluster a/],
-  ['its end', { type: 'delete', key: WEB }, /object of cluster a/],
+  [
+    "new content for another cluster's object",
+    putClusterRecord(WEB, { home: 'a', replicas: 9 }),
+    /object of cluster a/,
+  ],
+  [
+    "a change of owner for another cluster's object",
+    putClusterRecord(WEB, { home: 'b', replicas: 3 }),
+    /object of cluster a/,
+  ],
+  ["the deletion of another cluster's object", { type: 'delete', key: WEB }, /object of cluster a/],
 ];
-for (const [title, operation] of ALLOWED) test(`allowed: ${title}`, (t) => t.is(refusal(operation), undefined));
-for (const [title, operation, why] of REFUSED) test(`refused: ${title}`, (t) => t.regex(refusal(operation) ?? '', why));
+for (const [title, operation] of ALLOWED)
+  test(`a member cluster may write to the federation's store: ${title}`, (t) => t.is(refusal(operation), undefined));
+for (const [title, operation, why] of REFUSED)
+  test(`a member cluster may not write to the federation's store: ${title}`, (t) =>
+    t.regex(refusal(operation) ?? '', why));
 
 test("sharedStateWriteViolation lets a change based on an outdated revision through, because the store's condition will reject it", (t) => {
   const replica = memoryReplica();

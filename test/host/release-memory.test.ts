@@ -17,7 +17,7 @@ for (const [what, text, isGivenBack] of [
   ['memory of no file', mapping('1000-3000 r--p 00000000 00:00 0 '), false],
   ['a page of the kernel', mapping('1000-3000 r-xp 00000000 00:00 0 [vdso]'), false],
 ] as const)
-  test(`${isGivenBack ? 'given back' : 'kept'}: ${what}`, (t) => {
+  test(`findCleanFileMappings ${isGivenBack ? 'selects' : 'skips'} ${what}`, (t) => {
     const around = mapping('9000-a000 rw-p 00000000 00:00 0 [heap]', { anonymous: 4 });
     t.deepEqual(
       findCleanFileMappings(`${around}\n${text}\n${around}\n`),

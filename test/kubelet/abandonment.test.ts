@@ -27,7 +27,7 @@ async function withoutEngine(t: ExecutionContext, more: Volume[] = []) {
 }
 
 for (const graceSeconds of [30, 0])
-  test(`with the engine down, a Pod deleted with ${graceSeconds} s of grace loses network and volume, and its container once the engine is back`, async (t) => {
+  test(`with the engine down, a Pod deleted with a grace period of ${graceSeconds} s loses its network and volume, and its container is removed once the engine is back`, async (t) => {
     const l = await withoutEngine(t);
     await l.pass(60_000);
     t.is(l.driver.staged.size, 1, 'it keeps its volume until it is deleted');

@@ -40,7 +40,7 @@ const other = podOf({
 const lacks = (numbers: string): string => `Node didn't have enough resource: ${numbers}`;
 
 for (const [what, pod, reason, message] of [
-  ['what fits', podOf(wants({ cpu: '1500m', memory: '1Gi', 'ephemeral-storage': '6Gi' })), undefined, undefined],
+  ['a Pod that fits', podOf(wants({ cpu: '1500m', memory: '1Gi', 'ephemeral-storage': '6Gi' })), undefined, undefined],
   [
     'CPU',
     podOf(wants({ cpu: '64', memory: '2Gi' })),
@@ -54,36 +54,46 @@ for (const [what, pod, reason, message] of [
     lacks('ephemeral-storage, requested: 7516192768, used: 4294967296, capacity: 10737418240'),
   ],
   [
-    'a device too many',
+    'a Pod that requests more devices than the node has',
     podOf(wants({ 'example.org/gpu': '2' })),
     'OutOfexample.org/gpu',
     /requested: 2, used: 0, capacity: 1$/,
   ],
-  ['a device that the node does not know', podOf(wants({ 'example.org/other': '2' })), undefined, undefined],
   [
-    'other labels',
+    'a Pod that requests a device unknown to the node',
+    podOf(wants({ 'example.org/other': '2' })),
+    undefined,
+    undefined,
+  ],
+  [
+    'a Pod whose nodeSelector does not match',
     podOf({ nodeSelector: { disk: 'hdd' } }),
     'NodeAffinity',
     "Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector",
   ],
   [
-    'a taken port',
+    'a Pod whose hostPort is in use',
     podOf({ containers: [app({ ports: [{ containerPort: 2, hostPort: 80, hostIP: '10.0.0.1' }] })] }),
     'NodePorts',
     "Predicate NodePorts failed: node(s) didn't have free ports for the requested pod ports",
   ],
-  ['resources before labels', podOf({ ...wants({ cpu: '9' }), nodeSelector: { disk: 'hdd' } }), 'OutOfcpu', /cpu/],
-  ['a taint', podOf({ tolerations: [] }), 'TaintToleration', /untolerated taint/],
+  [
+    'a Pod that fails on both resources and nodeSelector',
+    podOf({ ...wants({ cpu: '9' }), nodeSelector: { disk: 'hdd' } }),
+    'OutOfcpu',
+    /cpu/,
+  ],
+  ['a Pod that does not tolerate a taint', podOf({ tolerations: [] }), 'TaintToleration', /untolerated taint/],
   ['Windows', podOf({ os: { name: 'windows' } }), 'PodOSNotSupported', /OS field/],
   [
-    'an unsafe sysctl',
+    'a Pod with an unsafe sysctl',
     podOf({ ...wants({ cpu: '9' }), securityContext: { sysctls: [{ name: 'vm.x', value: '1' }] } }),
     'SysctlForbidden',
     /allowlisted/,
   ],
   ['a critical Pod', podOf({ ...wants({ cpu: '64' }), priority: 2_000_000_000 }), undefined, undefined],
 ] as [string, Pod, string | undefined, string | RegExp | undefined][]) {
-  test(`admission: ${what}: ${reason ?? 'taken'}`, (t) => {
+  test(`kubelet admission of ${what}: ${reason ?? 'admitted'}`, (t) => {
     const refusal = checkPodAdmission(pod, { node, pressures: [], others: [other] });
     t.is(refusal?.reason, reason);
     if (message instanceof RegExp) t.regex(refusal?.message ?? '', message);

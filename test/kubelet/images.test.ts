@@ -255,7 +255,7 @@ test('a load reports the architecture of the images in the archive', async (t) =
   t.deepEqual(architectures, [process.arch === 'arm64' ? 'arm64' : 'amd64']);
 });
 
-test('an image tag that is pulled after an image was loaded under that tag is not reset to the loaded image', async (t) => {
+test('pulling a tag replaces the image that was loaded under that tag, also for later container starts', async (t) => {
   const { a, registry } = cluster();
   await a.images.load(chunked(await v1.docker('app:latest')));
   registry.image = v2;

@@ -8,7 +8,7 @@ import { resolveContainerSecurity } from '#src/kubelet/spec/security.ts';
 
 const container = { name: 'c', image: 'i' };
 
-test('a Pod under Pod Security is rejected by the runtime that runs Pods as host processes', (t) => {
+test('a Pod with an enforced Pod Security level is rejected by the runtime that runs Pods as host processes', (t) => {
   const pod: Pod = {
     metadata: { annotations: { 'kontiki/pod-security': 'baseline' } },
     spec: { containers: [container] },

@@ -34,14 +34,18 @@ for (const [key, image, isFor] of [
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 for (const [title, login, want] of [
-  ['auth goes before what is beside it', { auth: base64('a:b:c'), username: 'x', password: 'y' }, ['a', 'b:c']],
-  ['an auth that is junk leaves what is beside it', { auth: '%%%', username: 'x', password: 'y' }, ['x', 'y']],
-  ['an auth without a password is none', { auth: base64('token') }, undefined],
-  ['an empty auth is none', { auth: '', username: 'x', password: 'y:z' }, ['x', 'y:z']],
-  ['null is none', null, undefined],
-  ['numbers are none', { username: 1, password: 2 }, undefined],
+  [
+    'auth takes precedence over username and password',
+    { auth: base64('a:b:c'), username: 'x', password: 'y' },
+    ['a', 'b:c'],
+  ],
+  ['an invalid auth falls back to username and password', { auth: '%%%', username: 'x', password: 'y' }, ['x', 'y']],
+  ['an auth without a password gives no credentials', { auth: base64('token') }, undefined],
+  ['an empty auth falls back to username and password', { auth: '', username: 'x', password: 'y:z' }, ['x', 'y:z']],
+  ['a null entry gives no credentials', null, undefined],
+  ['numbers as username and password give no credentials', { username: 1, password: 2 }, undefined],
 ] as const)
-  test(`pull secret: ${title}`, (t) => {
+  test(`parsing a pull secret's credentials: ${title}`, (t) => {
     const secretOf = (key: string, content: unknown): Secret => ({
       metadata: { name: 's' },
       data: { [key]: base64(JSON.stringify(content)) },

@@ -196,7 +196,7 @@ vary: { electionMs: [100, 200], electionSpread: [0.5, 1] }
   t.notRegex(nodes, /nobody led/);
 });
 
-test('the report makes no claim about expectations when there are none, and lists the leaders and the machine with the results', (t) => {
+test("the lab report omits expectations when there are none, and lists each variant's leaders and the machine that ran it", (t) => {
   const results = resultsOf(experimentOf('measures: [failoverMs]'));
   t.notRegex(renderExperimentReport(results, { again: '', source: '' }), /s expected/);
   for (const one of results.outcomes)
@@ -286,7 +286,7 @@ const ACCOUNTS: [string, Omit<LeadershipEvidence, 'fromMs' | 'toMs'>, Partial<Le
     { gaps: [], failovers: [], elections: 0 },
   ],
   [
-    'a deaf leader is followed by another',
+    'a leader that receives nothing is replaced',
     {
       notes: [...BEGAN, note(1600, 'n2', 'candidate', 2), note(1700, 'n2', 'leader', 2)],
       writes: [...writesEvery(50, 0, 1000), ...writesEvery(50, 1700, 5000)],
@@ -312,7 +312,7 @@ const ACCOUNTS: [string, Omit<LeadershipEvidence, 'fromMs' | 'toMs'>, Partial<Le
     { failovers: [[2955, 3400]] },
   ],
   [
-    'a leader that keeps its office while nobody acknowledges',
+    'a leader stays leader while no write is acknowledged',
     {
       notes: BEGAN,
       writes: [...writesEvery(50, 0, 1000), ...writesEvery(50, 1000, 3000, false), ...writesEvery(50, 3000, 5000)],
@@ -321,7 +321,7 @@ const ACCOUNTS: [string, Omit<LeadershipEvidence, 'fromMs' | 'toMs'>, Partial<Le
     { failovers: [], gaps: [[1000, 3005]] },
   ],
   [
-    'without writes the fault tells',
+    'without writes, the failover is measured from the fault',
     { notes: [...BEGAN, note(900, 'n3', 'leader', 4)], writes: [], faults: [{ atMs: 400, members: ['n1', 'n2'] }] },
     { failovers: [[400, 900]], elections: 3 },
   ],

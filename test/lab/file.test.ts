@@ -115,11 +115,19 @@ const MISTAKES: [string, string, RegExp][] = [
   ['an unknown field', 'members: 3\nfautls: []', /^e\.yaml:2:1: fautls: is not known here \(faults\?\)/],
   ['a number out of bounds', 'members: 90', /^e\.yaml:1:10: members: is 90; it must be a whole number from 1 to 9/],
   ['a time without a unit', 'duration: 30', /^e\.yaml:1:11: duration: is 30; it must be a time with its unit/],
-  ['an unknown victim', 'faults:\n  - { at: 1s, kill: n7 }', /^e\.yaml:2:21: faults\[0\]\.kill: is 'n7' .*\bleader\b/],
-  ['no fault', 'faults:\n  - { at: 1s }', /^e\.yaml:2:5: faults\[0\]: needs one fault/],
+  [
+    'an unknown fault target',
+    'faults:\n  - { at: 1s, kill: n7 }',
+    /^e\.yaml:2:21: faults\[0\]\.kill: is 'n7' .*\bleader\b/,
+  ],
+  ['a fault entry without a fault', 'faults:\n  - { at: 1s }', /^e\.yaml:2:5: faults\[0\]: needs one fault/],
   ['a wrong setting', 'settings: { electionMs: soon }', /settings\.electionMs: is 'soon'; it must be a number from 2/],
   ['a missing module', 'rules: ./gone.ts', /rules: is '\.\/gone\.ts', and there is no such file/],
-  ['a bound without a variant', 'expect: [{ measure: writeMs, lessThan: today }]', /'variant' must name the first/],
+  [
+    'a comparison without a variant',
+    'expect: [{ measure: writeMs, lessThan: today }]',
+    /'variant' must name the first/,
+  ],
   ['a setting of the other tier', 'vary: { nodeGraceMs: [500, 900] }', /vary\.nodeGraceMs: belongs to 'tier: nodes'/],
   [
     'a rule of the other tier',
@@ -127,12 +135,12 @@ const MISTAKES: [string, string, RegExp][] = [
     /variants\[0\]\.rules: belongs to 'tier: consensus'\n.*settings\.reads: belongs to/,
   ],
   [
-    'more load than a run has',
+    'more requests than a run allows',
     'load: { writesPerSecond: 10000 }\nduration: 10m',
     /load: makes 6000000 requests in 600000 ms; a run has at most 1000000/,
   ],
   [
-    'what sites cannot do',
+    'fields and faults that the federation tier lacks',
     'tier: federation\nmembers: 3\nsites: { any: 1, b: 9 }\nfaults: [{ at: 1s, pause: b }]',
     /members: belongs to 'tier: consensus' or 'tier: nodes'\n.*pause: is no fault of 'tier: federation', which has power\n.*sites\.any: is no name of a site.*\n.*sites\.b: is 9/,
   ],
@@ -146,16 +154,28 @@ const MISTAKES: [string, string, RegExp][] = [
     'vary: { members: [3, 70] }',
     /vary\.members\[1\]: is 70; it must be a whole number/,
   ],
-  ['a victim that one variant lacks', 'vary: { members: [5, 3] }\nfaults: [{ kill: n5 }]', /kill: is 'n5'/],
-  ['a group of strangers', 'faults: [{ split: [n1 n9] }]', /split: is \["n1 n9"\]; it must list groups of n1, n2, n3/],
+  ['a fault target that one variant lacks', 'vary: { members: [5, 3] }\nfaults: [{ kill: n5 }]', /kill: is 'n5'/],
   [
-    'two delays in one',
+    'a split group with an unknown member',
+    'faults: [{ split: [n1 n9] }]',
+    /split: is \["n1 n9"\]; it must list groups of n1, n2, n3/,
+  ],
+  [
+    'a uniform delay with reversed bounds',
     'network: { delay: { uniform: [2ms, 1ms] } }',
     /uniform: is .*; it must be two times, the smaller one/,
   ],
-  ['a link of one member', 'network: { links: [{ between: [n1, n1] }] }', /links\[0\]: needs two members, as/],
-  ['half a workload', 'tier: scheduler\nworkload: { pods: ./there.ts }', /workload: needs both files/],
-  ['no YAML', 'members: [3', /^e\.yaml:1:\d+: /],
+  [
+    'a link from a member to itself',
+    'network: { links: [{ between: [n1, n1] }] }',
+    /links\[0\]: needs two members, as/,
+  ],
+  [
+    'a workload with only one of its two files',
+    'tier: scheduler\nworkload: { pods: ./there.ts }',
+    /workload: needs both files/,
+  ],
+  ['invalid YAML', 'members: [3', /^e\.yaml:1:\d+: /],
   ['a list for a map', 'load: [1]', /load: is \[1\]; it must hold fields/],
 ];
 for (const [what, text, message] of MISTAKES)

@@ -12,12 +12,12 @@ const translate = createObjectNormalizer(
   { objects: [service('first', 1000)], authorityPem: 'first' },
 );
 
-test("an object from another cluster is translated to the first cluster's initial values, and keeps the changes made by a run", (t) => {
+test("createObjectNormalizer replaces a cluster's initial values with those of the experiment's first cluster, and keeps a run's changes", (t) => {
   t.like(translate(service('own', 2000, { type: 'NodePort' })), service('own', 1000, { type: 'NodePort' }));
   t.like(translate(service('own', 3000)), service('own', 3000));
 });
 
-test("a new object's certificate authority is translated to that of the first cluster", (t) => {
+test("createObjectNormalizer replaces a cluster's CA certificate in a Secret with that of the experiment's first cluster", (t) => {
   const secret = (pem: string) => ({ kind: 'Secret', data: { plain: pem, encoded: btoa(pem) } });
   t.deepEqual(translate(secret('own')), secret('first'));
 });

@@ -38,7 +38,7 @@ test.serial("a rollout under a quota is measured with the variant's replacement 
 });
 
 test.serial(
-  'a run whose replacement lifecycle throws ends as a broken rule and names the guard that threw',
+  'a run whose replacement lifecycle throws ends with the verdict broken-rule and names the guard that threw',
   async (t) => {
     const isPaused = ({ facts }: { facts: { paused: boolean } }): boolean => facts.paused;
     const { ending, why } = await playWith({ Deployment: { guards: { isPaused } } });

@@ -90,9 +90,9 @@ test('variants with different rules and settings get the same faults, requests a
 
 const ENDINGS: [string, string, ExperimentRunOutcome['ending'], RegExp][] = [
   ['throws', 'throws', 'broken-rule', /the rule stands threw: a mistake in the module/],
-  ['gives no number', 'nan', 'broken-rule', /^n\d: the rule electionWait gave NaN; it must give a number of ticks/],
-  ['never stands for election', 'never-stands', 'leaderless', /nobody led/],
-  ['is not there', 'gone', 'broken-rule', /cannot be imported/],
+  ['returns NaN', 'nan', 'broken-rule', /^n\d: the rule electionWait gave NaN; it must give a number of ticks/],
+  ['never starts an election', 'never-stands', 'leaderless', /nobody led/],
+  ['does not exist', 'gone', 'broken-rule', /cannot be imported/],
 ];
 for (const [what, module, ending, why] of ENDINGS)
   test(`a run with a rules module that ${what} ends with a verdict`, async (t) => {
@@ -102,7 +102,7 @@ for (const [what, module, ending, why] of ENDINGS)
   });
 
 test.serial(
-  'a rule that throws only in joining members is reported as a broken rule, not as a consensus failure',
+  'a Raft rule that throws only in joining members ends the run with the verdict broken-rule, not with a consensus failure',
   async (t) => {
     const run: ExperimentRun = {
       ...runOf({ rules: rules('joiners') }, 3),
@@ -114,7 +114,7 @@ test.serial(
   },
 );
 
-test.serial('an injected fault whose target is already down is counted as idle, not as missed', async (t) => {
+test.serial('an injected fault whose target is already down counts in idleFaults, not in missedFaults', async (t) => {
   const { world: twice } = experimentOf(`
 duration: 2s
 faults: [{ at: 500ms, kill: n1, for: 1s }, { at: 700ms, kill: n1, for: 100ms }]
@@ -138,14 +138,14 @@ for (const [where, more] of isLong ? PLAYED : PLAYED.slice(0, 1))
   });
 
 for (const [what, module, wanted] of [
-  ['is none', 'throws', /the built-in rules placed Pods instead: the policy's 'stands' is/],
+  ['is invalid', 'throws', /the built-in rules placed Pods instead: the policy's 'stands' is/],
   [
-    'goes wrong, for Pods that name it',
+    'throws for the Pods that name it',
     'own-pods',
     /the policy's 'filters\[0\]\.refuse' \(Mine\) threw at own-pods\.ts:.*it was asked/,
   ],
 ] as const)
-  test(`a run with a scheduling policy that ${what} ends as a broken rule`, async (t) => {
+  test(`a run with a scheduling policy that ${what} ends with the verdict broken-rule`, async (t) => {
     const { world: nodes } = experimentOf('tier: nodes\nmembers: 1\npods: { replicas: 1 }\nduration: 1s');
     const { ending, why } = await new ExperimentRunner().play({ ...runOf({ policy: rules(module) }), world: nodes });
     t.is(ending, 'broken-rule');

@@ -83,35 +83,65 @@ const names = {
 };
 
 const cases: [string, NetworkFlowVerdict, boolean, RegExp][] = [
-  ['nothing in the way', ask(facts()), true, /no NetworkPolicy limits the ingress of db/],
+  ['a connection that no policy restricts', ask(facts()), true, /no NetworkPolicy limits the ingress of db/],
   ['a Pod itself, by the name of its port', ask(facts(), 'db', 'sql'), true, /no NetworkPolicy/],
   ['a port that is not there', ask(facts(), 'sql', '80'), false, /no port 80; it has 5432/],
-  ['nobody ready', ask(facts({ ready: false })), false, /no ready endpoint: none of its Pods is ready/],
-  ['a node that is away', ask(facts({ nodeReady: 'Unknown' })), false, /node b is not ready/],
-  ['a local policy', ask(facts({ spec: { internalTrafficPolicy: 'Local' } })), false, /no endpoint on a/],
   [
-    'a closed receiver',
+    'a Service without a ready Pod',
+    ask(facts({ ready: false })),
+    false,
+    /no ready endpoint: none of its Pods is ready/,
+  ],
+  ['a Pod on a node that is not ready', ask(facts({ nodeReady: 'Unknown' })), false, /node b is not ready/],
+  [
+    'internalTrafficPolicy Local without a local endpoint',
+    ask(facts({ spec: { internalTrafficPolicy: 'Local' } })),
+    false,
+    /no endpoint on a/,
+  ],
+  [
+    "a NetworkPolicy denies the receiver's ingress",
     ask(facts({ policy: db })),
     false,
     /NetworkPolicy default\/p has no rule for it \(ingress of db\)/,
   ],
   [
-    'a closed sender',
+    "a NetworkPolicy denies the sender's egress",
     ask(facts({ policy: { podSelector: { matchLabels: { app: 'web' } }, policyTypes: ['Egress'] } })),
     false,
     /default\/p has no rule for it \(egress of web\)/,
   ],
   [
-    'a rule that opens',
+    'a NetworkPolicy rule allows the connection',
     ask(facts({ policy: { ...db, ingress: [{ from: [{ podSelector: {} }], ports: [{ port: 'sql' }] }] } })),
     true,
     /default\/p lets it through/,
   ],
-  ['the last one ends, and still serves', ask(facts({ ready: false, ending: true })), true, /no NetworkPolicy/],
-  ['a node to its own Pods', ask(onHost(facts({ policy: db }), 'b')), true, /never kept from its own machine/],
-  ['a node to Pods of others', ask(onHost(closedBut('192.0.2.1/32'))), false, /no rule for it/],
-  ['… by its address among Pods', ask(onHost(closedBut('10.1.0.1/32'))), true, /lets it through/],
-  ['nobody of that name', ask(facts(), 'nobody'), false, /no Service and no Pod default\/nobody/],
+  [
+    'the last endpoint is terminating and still serves',
+    ask(facts({ ready: false, ending: true })),
+    true,
+    /no NetworkPolicy/,
+  ],
+  [
+    'a node always reaches its own Pods',
+    ask(onHost(facts({ policy: db }), 'b')),
+    true,
+    /never kept from its own machine/,
+  ],
+  [
+    "a policy for a node's host address does not let that node reach another node's Pods",
+    ask(onHost(closedBut('192.0.2.1/32'))),
+    false,
+    /no rule for it/,
+  ],
+  [
+    "a policy for a node's address in the Pod network lets that node reach another node's Pods",
+    ask(onHost(closedBut('10.1.0.1/32'))),
+    true,
+    /lets it through/,
+  ],
+  ['no Service or Pod has the name', ask(facts(), 'nobody'), false, /no Service and no Pod default\/nobody/],
 ];
 for (const [title, verdict, passes, why] of cases) {
   test(`kontiki net why: ${title}`, (t) => {

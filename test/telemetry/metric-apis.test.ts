@@ -140,7 +140,7 @@ for (const [path, refusal] of [
     "400 the selector compares a with '<' or '>'; metrics are chosen by =, !=, in and notin",
   ],
 ] as const)
-  test(`${path}: ${refusal}`, async (t) => {
+  test(`the metrics API path ${path} responds with ${refusal}`, async (t) => {
     const { add, values } = await lab();
     add('up', { pod: 'web-1' }, () => 1);
     t.is(await values(path), refusal);

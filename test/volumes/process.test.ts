@@ -690,7 +690,7 @@ test('FuseRequestBuffers keeps the data of a write intact until it is freed, wha
   return t.pass();
 });
 
-test('a read buffer stays intact until the kernel has received it, and buffers that belong to others are not reused', async (t) => {
+test("a volume's read buffer stays intact until it is released, and releasing a buffer from outside the pool does not reuse it", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-reads-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const files = await VolumeCopyFiles.open(machine, folder, MB);

@@ -329,7 +329,7 @@ test("file server: the lease of a file's only writer is recalled before another 
 
 // ── leases and client state ───────────────────────────────────────────────────────────────────
 
-test('leases: two requests that wait for one file share a recall, so no late confirmation ends a newer lease', (t) => {
+test('FileLeaseTable: two requests that wait for one file share a recall, so no late confirmation ends a newer lease', (t) => {
   const recalls: string[] = [];
   const leases = new FileLeaseTable((client) => recalls.push(client));
   leases.begin('n1', 0);
@@ -346,7 +346,7 @@ test('leases: two requests that wait for one file share a recall, so no late con
   );
 });
 
-test('file server: a successor also waits for the writes of a client that connected before any other client named it', (t) => {
+test('file server: a successor also waits for the writes of a client that reconnected before another client reported it as connected', (t) => {
   const { home, ask, hello } = createHome(true);
   const renew = (client: string): void =>
     home.receive(client, encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.TRUST, Buffer.alloc(8)), 0);
@@ -358,7 +358,7 @@ test('file server: a successor also waits for the writes of a client that connec
   t.deepEqual(ask('n2', 2, FUSE_OP.OPEN), [0]);
 });
 
-test('file server: a lock that is taken again during the grace period does not cost clients that reconnect later their locks', (t) => {
+test('file server: a client that takes its lock again during the grace period does not make later clients lose their locks', (t) => {
   const { ask, hello } = createHome(true);
   const lock = { owner: '1', node: '5', kind: 'fcntl', isExclusive: false, start: 0, pid: 1 };
   hello('n1', 's', { locks: [lock] });
@@ -398,7 +398,7 @@ test("a shared volume's mount that has abandoned its link keeps looking for a fi
   t.true(mount.hasHome);
 });
 
-test('file server: with too many leases, a recall follows the response that grants its lease', (t) => {
+test("file server: above the lease limit, a lease's recall is sent after the response that grants it", (t) => {
   const { ask, hello, heard } = createHome(false, { ...SHARED_VOLUME_LIMITS, leases: 0 });
   hello('n1', 's', { remembers: true });
   ask('n1', 2, FUSE_OP.GETATTR);

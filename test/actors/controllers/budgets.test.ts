@@ -45,7 +45,7 @@ for (const [name, budget, expected] of [
   ['minAvailable 50% of 3, rounded up', { selector, minAvailable: '50%' }, counts(3, 3, 2, 1)],
   ['maxUnavailable 2 of 3', { selector, maxUnavailable: 2 }, counts(3, 3, 1, 2)],
   ['minAvailable 3 of 3', { selector, minAvailable: 3 }, counts(3, 3, 3, 0)],
-  ['no number at all', { selector }, counts(0, 3, 0, 0)],
+  ['neither minAvailable nor maxUnavailable', { selector }, counts(0, 3, 0, 0)],
   ['nobody', { selector: { matchLabels: { app: 'x' } }, minAvailable: 0 }, counts(0, 0, 0, 0)],
 ] as const) {
   test(`a PodDisruptionBudget reports the Pod counts and allowed disruptions in its status: ${name}`, async (t) => {

@@ -599,7 +599,7 @@ for (const [isHeard, lifeMs] of [
   [false, 0],
   [true, 40_000],
 ] as const)
-  test(`the Pods of a deleted Node that ${isHeard ? 'answers, but does not come back' : 'nobody hears'} are deleted after ${lifeMs} ms`, async (t) => {
+  test(`the Pods of a deleted Node that ${isHeard ? 'is reachable but does not register again' : 'is unreachable'} are deleted after ${lifeMs} ms`, async (t) => {
     const plane = await running({ isHeard: () => isHeard });
     const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'gone' } };
     await plane.run(plane.admin.create(NODES, node));

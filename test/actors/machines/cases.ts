@@ -238,23 +238,33 @@ const deletedWith = (ip: string) => ({
 const terminating = { ready: false, serving: true, terminating: true };
 
 const service = casesOf<ObservedService>(observeService, [
-  ['a selector needs slices', serviceOf({ selector: { app: 'web' } }), 'writing', [{ kind: 'writeSlices' }]],
   [
-    'a deleted one releases an address of the pool',
+    'a Service with a selector needs EndpointSlices',
+    serviceOf({ selector: { app: 'web' } }),
+    'writing',
+    [{ kind: 'writeSlices' }],
+  ],
+  [
+    'a deleted Service releases its address from the pool',
     serviceOf(balancer, [], deletedWith('192.0.2.10')),
     'releasingLoadBalancer',
     [{ kind: 'releaseAddress' }],
   ],
   [
-    'another load balancer releases its own address',
+    'a deleted Service waits for another load balancer to release its address',
     serviceOf(balancer, [], deletedWith('203.0.113.1')),
     'releasingLoadBalancer',
     [],
   ],
   ['a load balancer waits for an address', serviceOf(balancer, [{ ready: true }]), 'awaitingAddress', []],
   ['an ExternalName needs no endpoints', serviceOf({ type: 'ExternalName' }), 'external', []],
-  ['one ready endpoint serves', serviceOf({}, [terminating, { ready: true }]), 'serving', []],
-  ['terminating endpoints are told apart', serviceOf({}, [terminating, { ready: false }]), 'onlyTerminating', []],
+  ['a Service with one ready endpoint is serving', serviceOf({}, [terminating, { ready: true }]), 'serving', []],
+  [
+    'terminating endpoints without a ready one give the state onlyTerminating',
+    serviceOf({}, [terminating, { ready: false }]),
+    'onlyTerminating',
+    [],
+  ],
   ['endpoints that are not ready do not count', serviceOf({}, [{ ready: false }]), 'noEndpoints', []],
 ]);
 

@@ -99,7 +99,8 @@ test("every controller's state machine has test cases in cases.ts", (t) => {
 for (const [kind, cases] of Object.entries(CASES)) {
   const machine = CONTROLLER_STATE_MACHINES[kind]!;
 
-  for (const row of cases) test(`${kind}: ${row.title}`, (t) => void t.deepEqual(play(machine, row), outcomeOf(row)));
+  for (const row of cases)
+    test(`${kind} state machine: ${row.title}`, (t) => void t.deepEqual(play(machine, row), outcomeOf(row)));
 
   test(`${kind} state machine: the backoff grows with each failure, only the status is written meanwhile, and a success resets the backoff`, (t) => {
     t.deepEqual(playBackoff(machine, cases[0]!), BACKOFF);

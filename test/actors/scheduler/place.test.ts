@@ -80,19 +80,19 @@ const NO_HELP = 'Preemption is not helpful for scheduling';
 const refusals: [string, Pod, NodeInfo[], string][] = [
   ['no nodes', pod(), [], 'no nodes available to schedule pods'],
   [
-    'taints and resources are counted apart',
+    'taints and insufficient resources are counted separately',
     pod({ cpu: '2' }),
     [on(node('a', taint('dedicated', 'db'))), on(node('b'), pod({ cpu: '3' })), on(node('c'), pod({ cpu: '3' }))],
     `0/3 nodes are available: 1 node(s) had untolerated taint(s), 2 Insufficient cpu. no new claims to deallocate, preemption: 0/3 nodes are available: 1 ${NO_HELP}, 2 ${NO_VICTIMS}.`,
   ],
   [
-    'every lacking resource is named; more than a node has cannot be helped',
+    "every insufficient resource is named, and preemption cannot help a request above the node's capacity",
     pod({ cpu: '5', memory: '9Gi' }),
     [on(node('a'))],
     `0/1 nodes are available: 1 Insufficient cpu, 1 Insufficient memory. no new claims to deallocate, preemption: 0/1 nodes are available: 1 ${NO_HELP}.`,
   ],
   [
-    'disk counts, too',
+    'insufficient ephemeral storage',
     pod({ 'ephemeral-storage': '15Gi' }),
     [on(node('a'), pod({ 'ephemeral-storage': '10Gi' }))],
     `0/1 nodes are available: 1 Insufficient ephemeral-storage. no new claims to deallocate, preemption: 0/1 nodes are available: 1 ${NO_VICTIMS}.`,
@@ -122,13 +122,13 @@ const refusals: [string, Pod, NodeInfo[], string][] = [
     `0/1 nodes are available: 1 node(s) didn't have free ports for the requested pod ports. no new claims to deallocate, preemption: 0/1 nodes are available: 1 ${NO_VICTIMS}.`,
   ],
   [
-    'anti-affinity to those already there',
+    "the Pod's anti-affinity to existing Pods",
     pod({}, antiAffinity),
     [on(node('a'), pod())],
     `0/1 nodes are available: 1 node(s) didn't match pod anti-affinity rules. no new claims to deallocate, preemption: 0/1 nodes are available: 1 ${NO_VICTIMS}.`,
   ],
   [
-    'anti-affinity of those already there',
+    'the anti-affinity of existing Pods',
     pod(),
     [on(node('a'), pod({}, antiAffinity))],
     `0/1 nodes are available: 1 node(s) didn't satisfy existing pods anti-affinity rules. no new claims to deallocate, preemption: 0/1 nodes are available: 1 ${NO_VICTIMS}.`,
@@ -141,7 +141,8 @@ const refusals: [string, Pod, NodeInfo[], string][] = [
   ],
 ];
 for (const [title, candidate, nodes, message] of refusals) {
-  test(`refused: ${title}`, (t) => t.deepEqual(choosePodNode(candidate, nodes), { message }));
+  test(`the scheduler finds no node and reports why: ${title}`, (t) =>
+    t.deepEqual(choosePodNode(candidate, nodes), { message }));
 }
 
 const sibling = {
@@ -149,9 +150,9 @@ const sibling = {
 };
 const placements: [string, Pod, NodeInfo[], string][] = [
   ['equal nodes: the first by name', pod(), [on(node('b')), on(node('a'))], 'a'],
-  ['the emptier one', pod({ cpu: '1' }), [on(node('a'), pod({ cpu: '2' })), on(node('b'))], 'b'],
+  ['the less allocated node', pod({ cpu: '1' }), [on(node('a'), pod({ cpu: '2' })), on(node('b'))], 'b'],
   [
-    'away from siblings',
+    'a node without Pods of the same ReplicaSet',
     pod({}, {}, sibling),
     [on(node('a'), pod({}, {}, sibling)), on(node('b'), pod({ cpu: '1', memory: '1Gi' }))],
     'b',
@@ -176,7 +177,7 @@ const placements: [string, Pod, NodeInfo[], string][] = [
   ],
   ['required affinity', pod({}, affinity(['ssd'])), [on(node('a')), on(node('b', { labels: { disk: 'ssd' } }))], 'b'],
   [
-    'preferred affinity outweighs room',
+    'preferred affinity outweighs free capacity',
     pod(
       {},
       {
@@ -193,7 +194,7 @@ const placements: [string, Pod, NodeInfo[], string][] = [
     'b',
   ],
   [
-    'topology spread sends it to the emptier host',
+    'topology spread prefers the node with fewer matching Pods',
     pod({}, spread),
     [on(node('a'), pod()), on(node('b'), pod({ cpu: '3' }, {}, { labels: {} }))],
     'b',
@@ -201,7 +202,8 @@ const placements: [string, Pod, NodeInfo[], string][] = [
   ['a Pod with a host port fits on a node where that port is free', pod({}, port), [on(node('a'))], 'a'],
 ];
 for (const [title, candidate, nodes, name] of placements) {
-  test(`placed: ${title}`, (t) => t.deepEqual(choosePodNode(candidate, nodes), { node: name }));
+  test(`the scheduler picks the expected node: ${title}`, (t) =>
+    t.deepEqual(choosePodNode(candidate, nodes), { node: name }));
 }
 
 test('99 Pods without requests spread evenly over three nodes, in the same order in two runs', (t) => {
@@ -269,9 +271,14 @@ for (const [what, policies, nodeSelector, placed] of [
   ['a tainted node counts', {}, undefined, false],
   ['a tainted node does not count when taints are honoured', { nodeTaintsPolicy: 'Honor' }, undefined, true],
   ['a node that the Pod does not select does not count', {}, { disk: 'ssd' }, true],
-  ['it counts when the selection is ignored', { nodeAffinityPolicy: 'Ignore' }, { disk: 'ssd' }, false],
+  [
+    'a node that the Pod does not select counts with nodeAffinityPolicy Ignore',
+    { nodeAffinityPolicy: 'Ignore' },
+    { disk: 'ssd' },
+    false,
+  ],
 ] as const)
-  test(`spreading: ${what}`, (t) => {
+  test(`topology spread: ${what}`, (t) => {
     const [constraint] = spread.topologySpreadConstraints ?? [];
     const topologySpreadConstraints = [{ ...constraint, ...policies } as never];
     const wanted = pod({}, { topologySpreadConstraints, ...(nodeSelector ? { nodeSelector } : {}) });
@@ -360,7 +367,7 @@ test('bin packing uses the configured resource weights, and counts devices only 
   t.is(placed({ cpu: '1' }, { cpu: 1, gpu: 10 }), 'cores');
 });
 
-test('a Pod under Pod Security avoids nodes with the process runtime', (t) => {
+test('a Pod with an enforced Pod Security level avoids nodes with the process runtime', (t) => {
   const plain = node('a');
   const nodeInfoOf = { containerRuntimeVersion: 'kontiki-process://26.0.0' };
   const processes = on({ ...plain, status: { ...plain.status, nodeInfo: nodeInfoOf } } as Node);

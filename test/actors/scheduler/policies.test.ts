@@ -99,14 +99,9 @@ for (const [what, policy, options, error] of [
     /'filters\[0\]\.refuse' \(f\) threw at policies\.test\.ts:\d+:\d+: .*JSON/,
   ],
   ['never answers', always('b'), { hangs: true }, /no answer within 2 s/],
-  ['names a node that is not there', always('z'), {}, /'choose\(…\)' is "z"/],
-  ['scores beyond the scale', { name: 'x', scores: [{ name: 's', score: () => NaN }] }, {}, /from 0 to 100/],
-  [
-    'does not know what a node can carry',
-    { ...always('a'), without: ['*'] },
-    {},
-    /it cannot go to a: Insufficient cpu/,
-  ],
+  ['chooses a node that does not exist', always('z'), {}, /'choose\(…\)' is "z"/],
+  ['returns an invalid score', { name: 'x', scores: [{ name: 's', score: () => NaN }] }, {}, /from 0 to 100/],
+  ["ignores a node's capacity", { ...always('a'), without: ['*'] }, {}, /it cannot go to a: Insufficient cpu/],
 ] as const)
   test(`a scheduling policy that ${what} is reported, and the default scheduler places the Pods`, async (t) => {
     const l = await lab(policy, options);

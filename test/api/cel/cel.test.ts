@@ -241,7 +241,7 @@ const AREAS: Record<string, [string, unknown][]> = {
 
 for (const [area, rows] of Object.entries(AREAS)) {
   for (const [expression, want] of rows) {
-    test(`${area}: ${expression}`, (t) => {
+    test(`CEL gives the expected result (${area}): ${expression}`, (t) => {
       const got = run(expression);
       if (want instanceof RegExp) t.regex(String(got), want);
       else t.deepEqual(got, want);

@@ -258,9 +258,17 @@ const firewalls: [string, string, string | undefined][] = [
     `${chain('ip filter', 'INPUT', 'input', 'drop')}table ip filter {\n\tchain ufw-user-input {\n\t}\n}`,
     'ufw allow',
   ],
-  ['a policy for INPUT', chain('ip filter', 'INPUT', 'input', 'drop'), 'iptables -I INPUT -s 10.1.0.0/16 -j ACCEPT'],
-  ['a table of its own', chain('inet mine', 'fwd', 'forward', 'drop'), 'insert rule inet mine fwd iifname'],
-  ['that of IPv6, which Pods do not have', chain('ip6 filter', 'FORWARD', 'forward', 'drop'), undefined],
+  [
+    'a drop policy on INPUT',
+    chain('ip filter', 'INPUT', 'input', 'drop'),
+    'iptables -I INPUT -s 10.1.0.0/16 -j ACCEPT',
+  ],
+  [
+    'a drop policy in a custom table',
+    chain('inet mine', 'fwd', 'forward', 'drop'),
+    'insert rule inet mine fwd iifname',
+  ],
+  ['no report for an IPv6 chain when Pods have no IPv6', chain('ip6 filter', 'FORWARD', 'forward', 'drop'), undefined],
 ];
 for (const [name, listing, command] of firewalls) {
   test(`describeFirewallBlocks reports a firewall that blocks Pod traffic, with the command that fixes it: ${name}`, async (t) => {

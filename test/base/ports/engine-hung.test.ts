@@ -126,9 +126,9 @@ test('docker: an engine that responds only to pings counts as reachable, and lis
 });
 
 for (const [what, body] of [
-  ['a page', '<html>login</html>'],
-  ['an object', '{"error":"no"}'],
-  ['half an answer', '[{"Id":'],
+  ['an HTML page', '<html>login</html>'],
+  ['a JSON object instead of a list', '{"error":"no"}'],
+  ['truncated JSON', '[{"Id":'],
 ] as const)
   test(`docker: an engine that responds with ${what} is reported as unavailable, not as having no containers`, async (t) => {
     const { runtime } = await engineThat(t, (_path, response) => void response.writeHead(200).end(body));

@@ -255,12 +255,20 @@ const never = '0001-01-01T00:00:00Z';
 const at = (second: number): string => `2026-11-23T09:00:0${second}.000Z`;
 
 for (const [what, state, expected] of [
-  ['made and not started', { Status: 'created' }, { state: 'created', exitCode: undefined }],
+  ['created and not started', { Status: 'created' }, { state: 'created', exitCode: undefined }],
   ['running', { Status: 'running', Running: true, Pid: 7, StartedAt: at(1) }, { state: 'running', pid: 7 }],
-  ['ended well', { Status: 'exited', FinishedAt: at(2) }, { state: 'exited', exitCode: 0, reason: 'Completed' }],
-  ['ended badly', { Status: 'exited', ExitCode: 2 }, { exitCode: 2, reason: 'Error' }],
-  ['killed for its memory', { Status: 'exited', ExitCode: 137, OOMKilled: true }, { reason: 'OOMKilled' }],
-  ['a child killed for its memory', { Status: 'exited', OOMKilled: true }, { exitCode: 0, reason: 'Completed' }],
+  [
+    'exited with code 0',
+    { Status: 'exited', FinishedAt: at(2) },
+    { state: 'exited', exitCode: 0, reason: 'Completed' },
+  ],
+  ['exited with a non-zero code', { Status: 'exited', ExitCode: 2 }, { exitCode: 2, reason: 'Error' }],
+  ['OOM-killed', { Status: 'exited', ExitCode: 137, OOMKilled: true }, { reason: 'OOMKilled' }],
+  [
+    'exited with code 0 after a child was OOM-killed',
+    { Status: 'exited', OOMKilled: true },
+    { exitCode: 0, reason: 'Completed' },
+  ],
   [
     'a command that does not exist',
     { Status: 'created', ExitCode: 127, Error: 'no such file' },
@@ -268,7 +276,7 @@ for (const [what, state, expected] of [
   ],
   ['being removed', { Status: 'removing' }, { state: 'unknown' }],
 ] as [string, State, object][]) {
-  test(`states: ${what}`, (t) => {
+  test(`docker: containerStateFromDocker converts the state of a container: ${what}`, (t) => {
     const State = {
       Running: false,
       Pid: 0,
@@ -295,11 +303,11 @@ const engine = connectDockerEngine();
 
 for (const [what, error, code, words] of [
   ['no socket', { code: 'ENOENT', message: 'connect ENOENT' }, 'RUNTIME_UNAVAILABLE', /start it, set DOCKER_HOST/],
-  ['no right', { code: 'EACCES', message: 'connect EACCES' }, 'RUNTIME_PERMISSION', /docker \$USER/],
+  ['permission denied', { code: 'EACCES', message: 'connect EACCES' }, 'RUNTIME_PERMISSION', /docker \$USER/],
   ['not found', { statusCode: 404, json: { message: 'No such container' } }, 'RUNTIME_NOT_FOUND', /No such container/],
   ['refused', { statusCode: 400, json: { message: 'invalid mount' } }, 'RUNTIME_REFUSED', /^x: invalid mount$/],
 ] as [string, object, string, RegExp][]) {
-  test(`faults: ${what}`, (t) => {
+  test(`docker: dockerEngineFault returns ${code} for the engine error: ${what}`, (t) => {
     const fault = dockerEngineFault(engine, Object.assign(new Error('?'), error), 'x');
     t.is(fault.code, code);
     t.regex(fault.message, words);

@@ -103,7 +103,8 @@ const guestsOf = async (
   t.is(came.length, 2);
 };
 
-const GUESTS = 'guests of a port have a server and certificates of their own, and neither side gets in at the other';
+const GUESTS =
+  'a second server on a shared port has its own certificates, and each server rejects the clients of the other';
 
 test(`real network: ${GUESTS}`, async (t) => {
   await guestsOf(t, { crypto: createCrypto(), transport: createTransport(), run: (promise) => promise });

@@ -6,7 +6,7 @@ import { parseBackupSource, resolveBackupPath } from '#src/cli/commands/restore-
 import { snapshotCommand } from '#src/cli/commands/snapshot.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 
-test('a place with a URL scheme is refused with the right form, and a colon in a file name is accepted', async (t) => {
+test('a backup location with an unsupported URL scheme is rejected with the expected format, and a colon in a file name is accepted', async (t) => {
   for (const place of ['s3://bucket/x', 'S3:bucket', 'gs://bucket', 'file:///mnt', 'https:/host/b', 'rest:http://host'])
     t.throws(() => parseBackupSource(place, ''), { message: /^--from is .*https:\/\/HOST\/BUCKET\/PREFIX\/$/ });
   for (const task of ['save', 'verify', 'rehearse', 'restore'])

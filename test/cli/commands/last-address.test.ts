@@ -21,19 +21,19 @@ const identity = JSON.stringify({
 const was = { 'api-address': '192.0.2.9:7000\n', 'peer-address': '192.0.2.9:8100\n', 'identity.json': identity };
 
 const cases: [title: string, files: Record<string, string>, args: string[], want: [string, number, number]][] = [
-  ['a new one', {}, [], ['127.0.0.1', 6443, 7443]],
-  ['one that is started again', was, [], ['192.0.2.9', 7000, 8100]],
-  ['one that moves', was, ['--host', '192.0.2.7'], ['192.0.2.7', 7000, 8100]],
-  ['one that gets another port', was, ['--port', '6000'], ['192.0.2.9', 6000, 7000]],
-  ['one of an earlier release', { ...was, 'peer-address': '' }, [], ['192.0.2.9', 7000, 8000]],
+  ['a new node', {}, [], ['127.0.0.1', 6443, 7443]],
+  ['a restarted node', was, [], ['192.0.2.9', 7000, 8100]],
+  ['a node with a new --host', was, ['--host', '192.0.2.7'], ['192.0.2.7', 7000, 8100]],
+  ['a node with a new --port', was, ['--port', '6000'], ['192.0.2.9', 6000, 7000]],
+  ['a node of an earlier release', { ...was, 'peer-address': '' }, [], ['192.0.2.9', 7000, 8000]],
   [
-    'one that an earlier release has put at a loopback address',
+    'a node for which an earlier release recorded a loopback address',
     { 'api-address': '127.0.0.1:6443', 'identity.json': identity },
     [],
     ['192.0.2.2', 6443, 8000],
   ],
-  ['one that was restored', { 'identity.json': identity }, [], ['192.0.2.2', 6443, 8000]],
-  ['one whose files are damaged', { 'identity.json': '{', 'api-address': 'x' }, [], ['127.0.0.1', 6443, 7443]],
+  ['a restored node', { 'identity.json': identity }, [], ['192.0.2.2', 6443, 8000]],
+  ['a node whose files are damaged', { 'identity.json': '{', 'api-address': 'x' }, [], ['127.0.0.1', 6443, 7443]],
 ];
 for (const [title, files, args, [host, port, peerPort]] of cases)
   test(`resolveNodeAddress returns the expected host and ports for ${title}`, (t) => {

@@ -40,18 +40,26 @@ function seen(of: {
 }
 
 const healths: [title: string, of: Parameters<typeof seen>[0], want: RegExp | undefined][] = [
-  ['three voters that are well', { voters: ['a', 'b', 'c'] }, undefined],
-  ['one of three is away', { voters: ['a', 'b', 'c'], silent: ['c'] }, /c does not answer: survives no further loss/],
-  ['one of three is behind', { voters: ['a', 'b', 'c'], behind: ['b'] }, /b is behind: survives no further loss/],
-  ['one of five is away', { voters: ['a', 'b', 'c', 'd', 'e'], silent: ['c'] }, undefined],
-  ['two voters have no spare one', { voters: ['a', 'b'] }, undefined],
-  ['one of two is away', { voters: ['a', 'b'], silent: ['b'] }, /b does not answer/],
+  ['three healthy voters', { voters: ['a', 'b', 'c'] }, undefined],
+  [
+    'one of three voters unresponsive',
+    { voters: ['a', 'b', 'c'], silent: ['c'] },
+    /c does not answer: survives no further loss/,
+  ],
+  ['one of three voters behind', { voters: ['a', 'b', 'c'], behind: ['b'] }, /b is behind: survives no further loss/],
+  ['one of five voters unresponsive', { voters: ['a', 'b', 'c', 'd', 'e'], silent: ['c'] }, undefined],
+  ['two healthy voters', { voters: ['a', 'b'] }, undefined],
+  ['one of two voters unresponsive', { voters: ['a', 'b'], silent: ['b'] }, /b does not answer/],
   ['a single voter', { voters: ['a'] }, undefined],
-  ['a standby that is filled', { voters: ['a', 'b', 'c'], learners: ['d'], behind: ['d'] }, /d has not caught up/],
-  ['a standby that is gone', { voters: ['a', 'b', 'c'], learners: ['d'], behind: ['d'], silent: ['d'] }, undefined],
+  [
+    'a standby that is still catching up',
+    { voters: ['a', 'b', 'c'], learners: ['d'], behind: ['d'] },
+    /d has not caught up/,
+  ],
+  ['an unresponsive standby', { voters: ['a', 'b', 'c'], learners: ['d'], behind: ['d'], silent: ['d'] }, undefined],
 ];
 for (const [title, of, want] of healths)
-  test(`${title}: ${want === undefined ? 'a node may restart' : 'no node should restart'}`, (t) => {
+  test(`assessRestartSafety with ${title}: ${want === undefined ? 'a node may restart' : 'no node should restart'}`, (t) => {
     const { trouble } = assessRestartSafety(seen(of));
     if (want === undefined) t.is(trouble, undefined);
     else t.regex(trouble ?? '', want);

@@ -298,7 +298,7 @@ for (const [prevIndex, prevTerm, rejected] of [
   [2, 1, true],
   [3, 3, true],
 ] as const) {
-  test(`raft §5.3: a follower with log terms 1,2 ${rejected ? 'refuses' : 'takes'} an append with prevIndex ${prevIndex} and prevTerm ${prevTerm}`, (t) => {
+  test(`raft §5.3: a follower with log terms 1,2 ${rejected ? 'rejects' : 'accepts'} an append with prevIndex ${prevIndex} and prevTerm ${prevTerm}`, (t) => {
     const follower = core({ logTerms: [1, 2], term: 2 });
     const sent = follower.deliver('n2', append({ term: 2, prevIndex, prevTerm }));
     t.like(only(sent, 'appendReply'), [{ rejected, index: prevIndex }]);

@@ -56,7 +56,7 @@ for (const [name, configurations] of [
   });
 }
 
-test('every quorum before a configuration change intersects every quorum after it, in one half of the joint configuration', (t) => {
+test('a configuration change keeps the old voters, or enters a joint configuration whose outgoing quorums intersect every earlier quorum', (t) => {
   const wanted = fc.record({
     type: fc.constantFrom('addLearner', 'promote', 'demote', 'remove', 'setAddress'),
     id: fc.constantFrom(...ids),

@@ -1311,7 +1311,7 @@ trap(
   },
 );
 
-test('A3.18: a reply to an earlier inquiry round does not rule out a lost write', (t) => {
+test('A3.18: a member that may have lost a write stays uncertain after a reply to an earlier round of its inquiry', (t) => {
   const { one, answer } = doubter();
   for (const from of ['n2', 'n3', 'n2']) answer(from, 2);
   one.timeOut();

@@ -369,7 +369,7 @@ function heartbeatsIn(one: Core, ticks: number, answering = ['n2', 'n3']): numbe
 for (const [what, prepare] of [
   ['an entry is not committed', (one) => one.propose('x')],
   [
-    'a member that is there lacks an entry',
+    'a reachable member lacks an entry',
     (one) => {
       one.propose('x');
       one.deliver('n2', one.accept(2));

@@ -228,7 +228,7 @@ test('A3.5: linearizable reads share ReadIndex rounds that start after they arri
   t.is(await reads.confirm({ type: 'any' }, { deadlineMs: 1 }), store);
 });
 
-test('history is retained for five minutes or a byte limit, whichever is less, and never compacted below the floor', (t) => {
+test('history is compacted when it exceeds its age or byte limit, and no revision is compacted twice', (t) => {
   const samples: HistoryRetentionSample[] = [];
   for (const [atMs, revision, writtenBytes] of [
     [0, 10, 100],

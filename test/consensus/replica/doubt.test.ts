@@ -144,7 +144,7 @@ async function keepsFirstOfBatch(seed: number, mutations: ReplicaPlantedBug[]): 
   );
 }
 
-test('an acknowledged entry survives the loss of a batch whose last entry no disk has', async (t) => {
+test("an acknowledged entry survives when a follower loses its batch and no other disk has that batch's last entry", async (t) => {
   // The election's winner depends on the seed, so use the first seed with which the planted bug loses the write.
   let seed = 1;
   while (seed < 100 && (await keepsFirstOfBatch(seed, ['doubt-ends-with-last-entry']))) seed += 1;

@@ -76,7 +76,7 @@ async function forgotten({ handedOver }: { handedOver: boolean }): Promise<{ sen
   return { sent: sent.flatMap(({ items }) => items).length, fault };
 }
 
-test('a write that a forgotten session may have applied fails with REPLICA_OUTCOME_UNKNOWN and is not retried', async (t) => {
+test('a write that may have been applied before the store dropped its session fails with REPLICA_OUTCOME_UNKNOWN and is not retried', async (t) => {
   t.deepEqual(await forgotten({ handedOver: true }), { sent: 1, fault: 'REPLICA_OUTCOME_UNKNOWN' });
   t.deepEqual(await forgotten({ handedOver: false }), { sent: 1, fault: '' });
 });

@@ -114,7 +114,7 @@ test("history compacted by an older release's leader expires watches of all kind
   t.deepEqual(await subject.watch('never', second), []);
 });
 
-test("after a restore, the backup's revisions stay valid for watches of unchanged kinds, and later lost revisions do not", async (t) => {
+test('after a restore, a watch of an unchanged kind can start at a revision of the backup, but not at a later, lost revision', async (t) => {
   const subject = new Subject();
   subject.run(put('/registry/core/quiet/a'));
   for (let life = 1; life < 4; life++) {

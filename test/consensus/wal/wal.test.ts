@@ -260,7 +260,7 @@ test('corruption in the last batch is detected because the synced marker records
   await t.throwsAsync(lab.open(), { code: 'WAL_CORRUPT', message: /index 3: batch 4 up to index 3 was on the disk/ });
 });
 
-test('a damaged first batch of a segment is corruption, not a torn tail, because it was synced before the segment was named', async (t) => {
+test('a damaged first batch of a segment is corruption, not a torn tail, because it was synced before the segment file got its name', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   const before = wal.stats().segments;

@@ -106,13 +106,13 @@ const addresses: [title: string, ingress: Ingress, url: string | undefined][] = 
   ['a wildcard', ingress('*.shop.example', '/'), undefined],
   ['a pattern', ingress('shop.example', '/(a|b)'), 'http://shop.example/'],
   [
-    'ports of their own',
+    'non-default ports in the status',
     ingress('shop.example', '/', { status: { loadBalancer: { ingress: [{ ip: '192.0.2.1', ports: PORTS }] } } }),
     'http://shop.example:8080/',
   ],
-  ['not taken by a controller', ingress('shop.example', '/', { status: {} }), undefined],
+  ['no address in the status', ingress('shop.example', '/', { status: {} }), undefined],
   // The API rejects such a host name, and the page would not link to it either.
-  ['no name of a host', ingress('x/@evil.example', '/'), undefined],
+  ['an invalid host name', ingress('x/@evil.example', '/'), undefined],
 ];
 for (const [title, one, url] of addresses)
   test(`the URL that the Network page shows for an Ingress: ${title}`, (t) => {

@@ -34,7 +34,7 @@ const IMAGES: [image: string, change: ImageOverrider, want: string][] = [
   ['b/c@sha256:ab', { component: 'Tag', operator: 'remove' }, 'b/c'],
 ];
 for (const [image, change, want] of IMAGES) {
-  test(`${image}: ${change.operator} ${change.component} ${change.value ?? ''}`, (t) =>
+  test(`the image override ${change.operator} ${change.component} ${change.value ?? ''} turns ${image} into ${want}`, (t) =>
     t.is(applyImageOverride(image, change), want));
 }
 

@@ -289,7 +289,7 @@ test('an existing namespace receives propagated objects only after its cluster a
   t.is(await password(), 'of a', 'the rest stays as it is');
 });
 
-test("a kind accepted from one cluster is rejected when another cluster sends it in that cluster's name", async (t) => {
+test("a kind that is accepted from one cluster is rejected when another cluster sends it with the first cluster's name", async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const a = c.by['a']!;
   const b = c.by['b']!;

@@ -39,7 +39,7 @@ for (const [what, there, back] of [
   ['a number', scale(1), scale(2)],
   ['an item of a list', image('two'), image('one')],
 ] as const) {
-  test(`${what} that is reverted after the owner cluster applied the edit, but before it acknowledged it, stays reverted`, async (t) => {
+  test(`a change to ${what} stays reverted when the revert comes after the owner cluster applied the change but before it acknowledged it`, async (t) => {
     const [c, a, b, home] = await spread(t);
     home.loseWrites(true);
     await change(a, there);

@@ -70,7 +70,7 @@ test('an upgraded owner cluster signs its propagated objects, even those without
   t.like(c.record('openers/b'), { version: 2 });
 });
 
-test('a cluster that is led by a node of the earlier release again still gets Secret keys, and its edits are applied', async (t) => {
+test('a cluster whose leadership returns to a node of the earlier release still gets Secret keys, and its edits are applied', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const a = c.by['a']!;
   const b = c.by['b']!;

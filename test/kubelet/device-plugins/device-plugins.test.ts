@@ -169,7 +169,7 @@ test('a device plugin registers again after it or the node restarts, and contain
 const refusals: [string, object, RegExp][] = [
   ['version', { version: 'v1alpha' }, /version: v1beta1 is spoken here, not "v1alpha"/],
   ['resource', { resourceName: 'gpu' }, /resource_name: "gpu" is no name of the form vendor\.example\/device/],
-  ['resource of Kubernetes', { resourceName: 'kubernetes.io/gpu' }, /resource_name/],
+  ['a resource name under kubernetes.io', { resourceName: 'kubernetes.io/gpu' }, /resource_name/],
   ['endpoint', { endpoint: '../../x.sock' }, /endpoint: "..\/..\/x.sock" is no name of a socket/],
 ];
 for (const [what, more, message] of refusals)

@@ -92,9 +92,9 @@ test('the volumes of already running Pods are mounted for a backup agent that is
 });
 
 for (const [what, pods] of [
-  ['no agent', []],
-  ['a driver of volumes', [mounting('/var/lib/kubelet/pods', 'Bidirectional')]],
-  ['another folder', [mounting('/var/lib/kubelet/plugins')]],
+  ['a node without a backup agent', []],
+  ["a volume driver's Bidirectional mount", [mounting('/var/lib/kubelet/pods', 'Bidirectional')]],
+  ['a Pod that mounts another kubelet directory', [mounting('/var/lib/kubelet/plugins')]],
 ] as const)
   test(`Pod volumes are not mounted into the kubelet directory for ${what}`, async (t) => {
     const { mounts, boot } = lab([...pods]);

@@ -62,12 +62,12 @@ for (const site of isLong ? SITES : SITES.slice(0, 1))
  */
 const FOUND: [string, string, RegExp][] = [
   [
-    'a deletion in the foreground reaches dependents that do not block it',
+    'foreground deletion also deletes dependents without blockOwnerDeletion',
     'garbage-foreground-not-blocking',
     /^second-instance .* by garbage-collector$/,
   ],
   [
-    'a deleted definition takes the dependents of its objects',
+    'deleting a CRD deletes the dependents of its objects',
     'garbage-definition-is-deleted',
     /^missed-state DELETED gadgets/,
   ],
@@ -76,9 +76,9 @@ const FOUND: [string, string, RegExp][] = [
     'volume-provisioner-gives-up-on-node',
     /^missed-state MODIFIED persistentvolumeclaims/,
   ],
-  ['a Job goes on at once after a new list', 'job-backoff-limit', /^missed-state MODIFIED jobs/],
+  ['a Job continues at once after its informer lists again', 'job-backoff-limit', /^missed-state MODIFIED jobs/],
   [
-    'all Pods of a silent node are marked at once',
+    'all Pods of an unresponsive node are marked at once',
     'node-falls-silent',
     /^crash update pods\/status \S+web-\S+ by node$/,
   ],

@@ -23,19 +23,28 @@ const remove = (outcome: RegisterOutcome = 'ok'): RegisterInput => ({ type: 'del
 const read = (token?: string): RegisterInput => ({ type: 'read', token });
 
 const GOOD: [string, Op[]][] = [
-  ['nothing at all', []],
+  ['no operations', []],
   ['a read before any write finds nothing', [at(read(), 1, 2)]],
   ['a read after a write finds it', [at(put('a'), 1, 2), at(read('a'), 3, 4)]],
   ['a read during a write may find it', [at(put('a'), 1, 6), at(read('a'), 2, 3), at(read('a'), 4, 5)]],
   ['a read during a write may not find it yet', [at(put('a'), 1, 4), at(read(), 2, 3), at(read('a'), 5, 6)]],
-  ['of two writes at once either is the last', [at(put('a'), 1, 4), at(put('b'), 2, 3), at(read('a'), 5, 6)]],
+  ['either of two concurrent writes may be the last', [at(put('a'), 1, 4), at(put('b'), 2, 3), at(read('a'), 5, 6)]],
   ['a write without an answer may have happened', [at(put('a', 'unknown'), 1), at(read('a'), 2, 3)]],
-  ['… much later', [at(put('a', 'unknown'), 1), at(read(), 2, 3), at(read(), 4, 5), at(read('a'), 6, 7)]],
-  ['… or never', [at(put('a', 'unknown'), 1), at(put('b'), 2, 3), at(read('b'), 4, 5)]],
-  ['a refused create found something', [at(put('a'), 1, 2), at(create('b', 'refused'), 3, 4), at(read('a'), 5, 6)]],
-  ['a swap over what was read', [at(put('a'), 1, 2), at(swap('a', 'b'), 3, 4), at(read('b'), 5, 6)]],
   [
-    'a refused swap, for another was first',
+    'a write without an answer may take effect much later',
+    [at(put('a', 'unknown'), 1), at(read(), 2, 3), at(read(), 4, 5), at(read('a'), 6, 7)],
+  ],
+  [
+    'a write without an answer may never take effect',
+    [at(put('a', 'unknown'), 1), at(put('b'), 2, 3), at(read('b'), 4, 5)],
+  ],
+  [
+    'a create is refused because the key exists',
+    [at(put('a'), 1, 2), at(create('b', 'refused'), 3, 4), at(read('a'), 5, 6)],
+  ],
+  ['a compare-and-swap of the current value', [at(put('a'), 1, 2), at(swap('a', 'b'), 3, 4), at(read('b'), 5, 6)]],
+  [
+    'a compare-and-swap is refused because a concurrent one came first',
     [at(put('a'), 1, 2), at(swap('a', 'b'), 3, 6), at(swap('a', 'c', 'refused'), 4, 5)],
   ],
   [
@@ -44,21 +53,30 @@ const GOOD: [string, Op[]][] = [
   ],
 ];
 const BAD: [string, Op[]][] = [
-  ['a read of what nobody wrote', [at(read('a'), 1, 2)]],
+  ['a read of a value that was never written', [at(read('a'), 1, 2)]],
   ['a lost write', [at(put('a'), 1, 2), at(read(), 3, 4)]],
   ['a stale read', [at(put('a'), 1, 2), at(put('b'), 3, 4), at(read('a'), 5, 6)]],
-  ['two reads that go back', [at(put('a'), 1, 2), at(put('b'), 3, 10), at(read('b'), 4, 5), at(read('a'), 6, 7)]],
+  [
+    'a read returns an older value than an earlier read',
+    [at(put('a'), 1, 2), at(put('b'), 3, 10), at(read('b'), 4, 5), at(read('a'), 6, 7)],
+  ],
   ['a read from the future', [at(read('a'), 1, 2), at(put('a'), 3, 4)]],
   ['a refused write that happened', [at(create('a'), 1, 2), at(create('b', 'refused'), 3, 4), at(read('b'), 5, 6)]],
   ['two creates of one key', [at(create('a'), 1, 2), at(create('b'), 3, 4)]],
-  ['two swaps over one value', [at(put('a'), 1, 2), at(swap('a', 'b'), 3, 6), at(swap('a', 'c'), 4, 5)]],
-  ['a write that came back', [at(put('a'), 1, 2), at(put('b'), 3, 4), at(read('b'), 5, 6), at(read('a'), 7, 8)]],
   [
-    'an open write that happened twice',
+    'two compare-and-swaps of the same value both succeed',
+    [at(put('a'), 1, 2), at(swap('a', 'b'), 3, 6), at(swap('a', 'c'), 4, 5)],
+  ],
+  [
+    'an overwritten value reappears',
+    [at(put('a'), 1, 2), at(put('b'), 3, 4), at(read('b'), 5, 6), at(read('a'), 7, 8)],
+  ],
+  [
+    'a write with an unknown outcome takes effect twice',
     [at(put('a', 'unknown'), 1), at(read('a'), 2, 3), at(remove(), 4, 5), at(read('a'), 6, 7)],
   ],
-  ['a delete of nothing', [at(remove(), 1, 2)]],
-  ['a create refused by nothing', [at(create('a', 'refused'), 1, 2)]],
+  ['a successful delete of a missing key', [at(remove(), 1, 2)]],
+  ['a refused create of a missing key', [at(create('a', 'refused'), 1, 2)]],
 ];
 for (const [title, history] of GOOD)
   test(`a history is linearizable: ${title}`, (t) => t.true(checkLinearizable(registerModel, history).linearizable));

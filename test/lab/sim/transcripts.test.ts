@@ -16,16 +16,19 @@ for (const name of readdirSync(directory).filter((one) => one.endsWith('.json'))
     kind: string;
     case: ConsensusSimCase;
   };
-  test.serial(`${name.replace('.json', '')}: ${told.mutations.join() || 'mended'}`, async (t) => {
-    let { knobs } = told;
-    if (told.mutations.length > 0) {
-      const { violations, virtualMs } = await runConsensusCase(told);
-      t.is(violations[0]?.kind, kind as never, 'the planted mistake is not found any more');
-      // To show that the planted bug causes the violation, it is enough to run without it for twice the time that the
-      // violation took to appear.
-      if (!isLong) knobs = { ...knobs, safetyMs: Math.min(knobs.safetyMs, 2 * virtualMs) };
-    }
-    const { violations, details } = await runConsensusCase({ ...told, knobs, mutations: [] });
-    t.deepEqual(violations, [], details);
-  });
+  test.serial(
+    `the recorded simulation ${name.replace('.json', '')} ${told.mutations.length > 0 ? `fails only with the planted bug ${told.mutations.join()}` : 'has no violation'}`,
+    async (t) => {
+      let { knobs } = told;
+      if (told.mutations.length > 0) {
+        const { violations, virtualMs } = await runConsensusCase(told);
+        t.is(violations[0]?.kind, kind as never, 'the planted mistake is not found any more');
+        // To show that the planted bug causes the violation, it is enough to run without it for twice the time that the
+        // violation took to appear.
+        if (!isLong) knobs = { ...knobs, safetyMs: Math.min(knobs.safetyMs, 2 * virtualMs) };
+      }
+      const { violations, details } = await runConsensusCase({ ...told, knobs, mutations: [] });
+      t.deepEqual(violations, [], details);
+    },
+  );
 }

@@ -39,7 +39,7 @@ const REFUSED: [title: string, lines: string[], status?: number][] = [
   ['too many fields', ['GET / HTTP/1.1', HOST, ...Array.from({ length: 100 }, () => 'A: b')], 431],
 ];
 for (const [title, lines, status = 400] of REFUSED)
-  test(`refused: ${title}`, (t) => {
+  test(`parseRequestHead rejects a request with status ${status}: ${title}`, (t) => {
     const head = parseRequestHead(lines.join('\r\n'));
     t.true(isHttpHeadParseError(head));
     if (isHttpHeadParseError(head)) t.is(head.status, status);

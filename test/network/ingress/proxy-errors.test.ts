@@ -20,10 +20,14 @@ const annotated = (annotations: Record<string, string>): RouteHandling =>
   }) ?? {};
 
 const RETRIES: [title: string, handling: RouteHandling, want: string][] = [
-  ['without a setting an answer is an answer', {}, '503 1'],
+  ['by default', {}, '503 1'],
   ['proxy-next-upstream: error http_503', annotated({ 'proxy-next-upstream': 'error http_503' }), '200 2'],
-  ['… http_502 only', annotated({ 'proxy-next-upstream': 'http_502' }), '503 1'],
-  ['… with a single try', annotated({ 'proxy-next-upstream': 'http_503', 'proxy-next-upstream-tries': '1' }), '503 1'],
+  ['proxy-next-upstream: http_502', annotated({ 'proxy-next-upstream': 'http_502' }), '503 1'],
+  [
+    'proxy-next-upstream-tries: 1',
+    annotated({ 'proxy-next-upstream': 'http_503', 'proxy-next-upstream-tries': '1' }),
+    '503 1',
+  ],
   ["an HTTPRoute's retry", { retry: buildRouteRetryPolicy({ codes: [503], attempts: 2 }, 5) }, '200 2'],
 ];
 for (const [title, handling, want] of RETRIES)

@@ -185,13 +185,13 @@ test('the request timeout also aborts a response that has already begun', async 
 
 const NOWHERE: [title: string, backends: RouteBackend[], isGateway: boolean, want: string][] = [
   ['no backends', [], true, '500'],
-  ['no backends of an Ingress', [], false, '503'],
-  ['a reference that leads nowhere', [{ pool: '', weight: 1 }], true, '500'],
+  ['no backends in an Ingress', [], false, '503'],
+  ['an unresolved backend reference', [{ pool: '', weight: 1 }], true, '500'],
   ['a weight of 0', [{ pool: 'pods', weight: 0 }], true, '500'],
   ['a Service without Pods', [{ pool: 'empty', weight: 1 }], true, '503'],
 ];
 for (const [title, backends, isGateway, want] of NOWHERE)
-  test(`${title}: ${want}`, async (t) => {
+  test(`a route with ${title} responds with status ${want}`, async (t) => {
     const { http, use } = await lab(t);
     await use({
       pools: { pods: poolOf([await pod(t, echo)]), empty: poolOf([]) },
@@ -232,8 +232,16 @@ const CORS: [title: string, text: string, want: RegExp][] = [
     preflight('https://a.b.y.example'),
     /^HTTP\/1\.1 204 (?=[^]*Allow-Origin: https:\/\/a\.b\.y\.example\r)(?=[^]*Allow-Methods: GET, PUT\r)(?=[^]*Allow-Headers: x-a\r)(?=[^]*Allow-Credentials: true\r)/,
   ],
-  ['a preflight of a foreign page', preflight('https://y.example'), /^HTTP\/1\.1 204 (?![^]*Access-Control)/],
-  ['OPTIONS without a question', get('/').replace('GET', 'OPTIONS'), /^HTTP\/1\.1 200 [^]*"method":"OPTIONS"/],
+  [
+    'a preflight from an origin that is not allowed',
+    preflight('https://y.example'),
+    /^HTTP\/1\.1 204 (?![^]*Access-Control)/,
+  ],
+  [
+    'an OPTIONS request that is not a preflight',
+    get('/').replace('GET', 'OPTIONS'),
+    /^HTTP\/1\.1 200 [^]*"method":"OPTIONS"/,
+  ],
   [
     'a request',
     get('/', 'Origin: https://a.y.example'),

@@ -148,7 +148,7 @@ const CLASSES: [title: string, given: Given, classes: IngressClass[], isOurs: bo
   ['our class, which somebody deleted', { className: 'kontiki' }, [], true],
   ['a class of another name with our controller', { className: 'web' }, [CLASS('web', 'kontiki/ingress')], true],
   ['the class of another controller', { className: 'nginx' }, [CLASS('nginx', 'k8s.io/ingress-nginx')], false],
-  ['a class that there is not', { className: 'nginx' }, [OURS], false],
+  ['a class that does not exist', { className: 'nginx' }, [OURS], false],
   ['the old annotation', { annotations: { 'kubernetes.io/ingress.class': 'traefik' } }, [OURS], false],
 ];
 for (const [title, given, classes, isOurs] of CLASSES)
@@ -305,7 +305,7 @@ const SNIPPETS: [isClosing: boolean, snippet: string][] = [
   [false, 'return 301 https://new.example/;'],
 ];
 for (const [isClosing, snippet] of SNIPPETS)
-  test(`a path is ${isClosing ? 'closed, since nobody applies' : 'open with'} the nginx snippet: ${snippet}`, (t) => {
+  test(`an Ingress path is ${isClosing ? 'blocked because the proxy cannot apply' : 'served despite'} the nginx snippet: ${snippet}`, (t) => {
     const rules = ['x.example / Prefix a'];
     const of = (name: string): boolean =>
       made([ingress({ annotations: { [name]: snippet }, rules })]).table.routes[0]?.handling.closed === name;

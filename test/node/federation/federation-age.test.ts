@@ -15,7 +15,7 @@ import { clusters, createPolicy, createWeb, NAMESPACE } from '#test/federation/w
 const BINDINGS = { group: 'work.karmada.io', version: 'v1alpha2', resource: 'resourcebindings' };
 type Binding = KubeObject & { status?: { conditions?: { type: string; message?: string }[] } };
 
-test('without a federation majority, a ResourceBinding gets a condition with the time it was lost, which is cleared afterwards', async (t) => {
+test('without a federation majority, a ResourceBinding gets a condition with the time of the loss, which is cleared when the majority returns', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   await createWeb(a, 2);

@@ -15,7 +15,7 @@ const MAPS = '/api/v1/namespaces/default/configmaps';
 const problemsOf = (stage: Stage, wanted: string) =>
   stage.cluster.nodes.flatMap(({ name }) => stage.status(name)?.problems ?? []).filter(({ part }) => part === wanted);
 
-test('the smallest server sets the store quota, the problem names the largest consumer, and removing that server clears it', async (t) => {
+test("the server with the smallest store quota sets the cluster's, the health problem names the largest consumer, and removing that server clears the problem", async (t) => {
   const stage = new Stage({ seed: 1, nodes: 4 });
   stage.cluster.node('n4').config.store = { quotaBytes: 8 * MIB };
   await stage.cluster.up();
@@ -51,7 +51,7 @@ test('the smallest server sets the store quota, the problem names the largest co
   t.is(await create(), 201);
 });
 
-test('a store that was above a new quota gets the usual reserve again once it is below that quota', async (t) => {
+test('a store that exceeded a lowered quota has its reserve counted from the quota again once it has shrunk below it', async (t) => {
   const stage = new Stage({ seed: 1, nodes: 1 });
   await stage.cluster.up();
   await stage.pass(2000);

@@ -104,7 +104,7 @@ test("omitted CRDs are kept while a user's object of their kind exists, and a he
   t.regex(JSON.stringify(l.log.problems.list()), /VolumeSnapshot default\/monday would be deleted/);
 });
 
-test('the metrics-server APIService is left for its chart to create, even if an earlier release created it', async (t) => {
+test('the controllers delete the metrics APIService that an earlier release created, so that the metrics-server chart can create it', async (t) => {
   const { admin, run, pass, controllers } = await controlPlane();
   const metadata = {
     name: 'v1beta1.metrics.k8s.io',

@@ -66,7 +66,7 @@ function leftOf(lab: Lab, path = 'n1'): StoppedNodeDirectory {
   return { path, disk: lab.disk, identity, keys, place };
 }
 
-test("on a stopped node's disk, all entries count as committed for a single voter, but only the recorded commit for several", async (t) => {
+test("a stopped node's whole log counts as committed if it was the only voter, and otherwise only up to its recorded commit index", async (t) => {
   for (const [voters, committed] of [
     [['n1'], 8],
     [['n1', 'n2', 'n3'], 7],

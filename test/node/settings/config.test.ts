@@ -7,7 +7,7 @@ const join = (server: string): object => ({ ...base, join: { server, token: 't' 
 
 const refusals: [title: string, settings: object, message: RegExp][] = [
   [
-    'an address that is everywhere is no place to be dialled at',
+    '0.0.0.0 as the advertised peer address',
     { ...base, peer: { host: '0.0.0.0', port: 7443 } },
     /^setting 'peer\.advertise' is "0\.0\.0\.0:7443"; it must be HOST:PORT at which the other nodes reach this one$/,
   ],
@@ -16,9 +16,9 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     { ...base, peer: { port: 7443, advertise: 'a' } },
     /'peer\.advertise' is "a"/,
   ],
-  ['a role that there is not', { ...base, role: 'worker' }, /'role' is "worker"; it must be one of server, agent/],
+  ['an unknown role', { ...base, role: 'worker' }, /'role' is "worker"; it must be one of server, agent/],
   [
-    'an address for clients that load balancers may get',
+    'a client address inside the load balancer pool',
     { ...base, network: { clientAddress: '192.0.2.9', loadBalancer: ['192.0.2.1-192.0.2.20'] } },
     /'network\.clientAddress' is "192\.0\.2\.9"; it must be a free IPv4 address/,
   ],
@@ -38,7 +38,7 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     /'authorization\.webhook\.kubeconfigFile' is missing; it must be a file/,
   ],
   [
-    'a permission that is not remembered',
+    'an authorization cache time of 0',
     { ...base, authorization: { webhook: { server: { url: 'https://a' }, allowedCacheSeconds: 0 } } },
     /'authorization\.webhook\.allowedCacheSeconds' is 0; it must be a whole number from 5 to 3600/,
   ],
@@ -48,9 +48,9 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     /'podSecurity\.defaults\.enforce' is "strict"; it must be one of privileged, baseline, restricted/,
   ],
   ['IPv6', { ...base, api: { host: '::1', port: 6443 } }, /'api\.host' is "::1"; it must be the name or IPv4 address/],
-  ['the port of a peer that cannot be', { ...base, peers: { n2: 'b:70000' } }, /'peers\.n2' is "b:70000"/],
+  ['a peer port above 65535', { ...base, peers: { n2: 'b:70000' } }, /'peers\.n2' is "b:70000"/],
   [
-    'one port for both',
+    'the same port for the API and for peers',
     { ...base, peer: { port: 6443 } },
     /'peer\.port' is 6443; it must be another port than that of/,
   ],
@@ -65,47 +65,47 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     /'labels\.a zone' is "b"; it must be a valid Kubernetes label/,
   ],
   [
-    'a resolver by name',
+    'a resolver given by host name',
     { ...base, dns: { upstream: ['ns.example'] } },
     /'dns\.upstream\[0\]' is "ns\.example"; it must be the address/,
   ],
   [
-    'a resolver that is no list',
+    'dns.upstream that is not a list',
     { ...base, dns: { upstream: '192.0.2.1' } },
     /'dns\.upstream' is "192\.0\.2\.1"; it must be a list/,
   ],
   [
-    'a domain that is none',
+    'an invalid stub domain',
     { ...base, dns: { stubDomains: { 'a b': ['192.0.2.1'] } } },
     /'dns\.stubDomains' is "a b"; it must be domains with a list/,
   ],
   [
-    'a scheduling policy that is no module',
+    'a scheduling policy that is not a module',
     { ...base, scheduler: { policy: 'policy.yaml' } },
     /'scheduler\.policy' is "policy\.yaml"; it must be the path of a TypeScript or JavaScript module/,
   ],
   [
-    'a switch for the controller process',
+    'a boolean for controllers.process',
     { ...base, controllers: { process: true } },
     /'controllers\.process' is true; .*auto, always, never/,
   ],
   [
-    'a part of the nodes above all of them',
+    'percentageOfNodesToScore above 100',
     { ...base, scheduler: { percentageOfNodesToScore: 150 } },
     /'scheduler\.percentageOfNodesToScore' is 150; it must be /,
   ],
   [
-    'weights that weigh nothing',
+    'bin packing weights that are all 0',
     { ...base, scheduler: { binPackingWeights: { cpu: 0 } } },
     /'scheduler\.binPackingWeights' is \{"cpu":0\}; it must be resources with their weights/,
   ],
   [
-    'the value of a label',
+    'an invalid label value',
     { ...base, labels: { zone: 'a b' } },
     /'labels\.zone' is "a b"; it must be a valid Kubernetes label/,
   ],
   [
-    'a balancer that is no address',
+    'a host name in ingress.proxyProtocolFrom',
     { ...base, ingress: { proxyProtocolFrom: ['192.0.2.1', 'lb.example'] } },
     /'ingress\.proxyProtocolFrom\[1\]' is "lb\.example"; it must be a list of addresses and ranges/,
   ],
@@ -115,12 +115,12 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     /'ingress\.defaultCertificate' is "wildcard"; it must be NAMESPACE\/NAME of a Secret/,
   ],
   [
-    'a time that is no number',
+    'a maxAgeSeconds that is not a number',
     { ...base, ingress: { strictTransport: { maxAgeSeconds: '1y' } } },
     /'ingress\.strictTransport\.maxAgeSeconds' is "1y"; it must be a whole number of seconds/,
   ],
   [
-    'trust in everybody who forwards',
+    'ingress.forwardedFrom that is not a list',
     { ...base, ingress: { forwardedFrom: 'all' } },
     /'ingress\.forwardedFrom' is "all"; it must be a list of addresses and ranges/,
   ],
@@ -129,9 +129,9 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     { ...base, ingress: { workers: 0 } },
     /'ingress\.workers' is 0; it must be a whole number from 1 to 64/,
   ],
-  ['a port of WireGuard that cannot be', { ...base, network: { wireguardPort: 0 } }, /'network\.wireguardPort' is 0/],
+  ['a WireGuard port of 0', { ...base, network: { wireguardPort: 0 } }, /'network\.wireguardPort' is 0/],
   [
-    'a policy for images',
+    'an unknown image verification policy',
     { ...base, images: { verification: 'Never' } },
     /'images\.verification' is "Never"; .* one of/,
   ],
@@ -141,17 +141,17 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     /'images\.allowlist\[1\]' is "nginx:1"; it must be a list of images without tag/,
   ],
   [
-    'allowed images that nobody looks at',
+    'an image allowlist without images.verification',
     { ...base, images: { allowlist: ['nginx'] } },
     /'images\.allowlist' is \["nginx"\]; it must be beside images\.verification/,
   ],
   [
-    'fewer processes than a shell script has',
+    'a processesMax below the minimum',
     { ...base, containers: { processesMax: 1 } },
     /'containers\.processesMax' is 1; it must be a whole number from 100 to/,
   ],
   [
-    'a seccomp profile of an own name',
+    'a custom default seccomp profile',
     { ...base, containers: { seccompDefault: 'mine.json' } },
     /'containers\.seccompDefault' is "mine\.json"; it must be one of RuntimeDefault, Unconfined/,
   ],
@@ -162,26 +162,30 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
   ],
   ['more Pods than a node has addresses', { ...base, maxPods: 500 }, /'maxPods' is 500; it must be .* from 1 to 250/],
   ['memory without its unit', { ...base, reserved: { memory: 512 } }, /'reserved\.memory' is 512; .*such as 512Mi/],
-  ['memory in no unit of Kubernetes', { ...base, reserved: { memory: '1 GB' } }, /'reserved\.memory' is "1 GB"/],
-  ['less than no processor', { ...base, reserved: { cpu: -1 } }, /'reserved\.cpu' is -1; it must be a number of cores/],
   [
-    'a name of the API with its port',
+    'memory in a unit that Kubernetes does not have',
+    { ...base, reserved: { memory: '1 GB' } },
+    /'reserved\.memory' is "1 GB"/,
+  ],
+  [
+    'a negative CPU reservation',
+    { ...base, reserved: { cpu: -1 } },
+    /'reserved\.cpu' is -1; it must be a number of cores/,
+  ],
+  [
+    'an API name with a port',
     { ...base, api: { port: 1, names: ['a.example:6443'] } },
     /'api\.names\[0\]' .*without a port/,
   ],
   [
-    'an address of the API that is none',
+    'an invalid IP address in api.names',
     { ...base, api: { port: 1, names: ['192.0.2.300'] } },
     /'api\.names\[0\]' is "192/,
   ],
-  [
-    'one name of the API that is no list',
-    { ...base, api: { port: 1, names: 'a' } },
-    /'api\.names' is "a"; it must be a list/,
-  ],
+  ['api.names that is not a list', { ...base, api: { port: 1, names: 'a' } }, /'api\.names' is "a"; it must be a list/],
 ];
 for (const [title, settings, message] of refusals)
-  test(`refused: ${title}`, (t) => {
+  test(`parseNodeConfig rejects ${title}`, (t) => {
     t.throws(() => parseNodeConfig(settings), { code: 'CONFIG_INVALID', message });
   });
 

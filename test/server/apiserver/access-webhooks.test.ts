@@ -113,7 +113,7 @@ test('the authorization webhook may allow impersonation and non-resource paths, 
   t.true((rules.json as { status: { incomplete: boolean } }).status.incomplete, 'the webhook may allow more');
 });
 
-test('the dashboard shows what the authorization webhook allows, starting with its first response', async (t) => {
+test('the dashboard shows what the authorization webhook allows, even before any decision is cached', async (t) => {
   const may = ({ user, resourceAttributes: what, nonResourceAttributes: path }: Access): object => ({
     allowed: user === 'jane' && (path !== undefined || (what?.resource === 'pods' && what.namespace === 'default')),
   });

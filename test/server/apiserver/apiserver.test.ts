@@ -358,7 +358,7 @@ const refusals: [string, FakeRequest, number, string, (string | RegExp)?][] = [
   ['a cluster kind in a namespace', { url: '/api/v1/namespaces/default/nodes' }, 404, 'NotFound'],
   ['an unknown subresource', { url: `${PODS}/x/nope` }, 404, 'NotFound'],
   [
-    'a method nobody has',
+    'an unsupported method',
     { method: 'TRACE', url: PODS },
     405,
     'MethodNotAllowed',
@@ -380,7 +380,7 @@ const refusals: [string, FakeRequest, number, string, (string | RegExp)?][] = [
     'UnsupportedMediaType',
     /merge-patch/,
   ],
-  ['nothing acceptable', { url: PODS, headers: { accept: 'image/png' } }, 406, 'NotAcceptable'],
+  ['an Accept header without a supported type', { url: PODS, headers: { accept: 'image/png' } }, 406, 'NotAcceptable'],
   ['broken JSON', { method: 'POST', url: PODS, body: '{"a":' }, 400, 'BadRequest'],
   ['JSON that is no object', { method: 'POST', url: PODS, body: '[]' }, 400, 'BadRequest'],
   [
@@ -409,13 +409,13 @@ const refusals: [string, FakeRequest, number, string, (string | RegExp)?][] = [
     /Request entity too large: limit is 3145728/,
   ],
   ['broken percent-encoding', { url: `${PODS}/%zz` }, 400, 'BadRequest'],
-  ['a path that climbs', { url: '/api/v1/namespaces/..%2f..%2fx/pods' }, 400, 'BadRequest'],
+  ['a path with encoded .. segments', { url: '/api/v1/namespaces/..%2f..%2fx/pods' }, 400, 'BadRequest'],
   ['a path with a zero byte', { url: `${PODS}/a%00b` }, 400, 'BadRequest'],
   ['a limit that is no number', { url: `${PODS}?limit=many` }, 400, 'BadRequest'],
   ['a revision that is no number', { url: `${PODS}?resourceVersion=x` }, 400, 'BadRequest'],
   ['a watch timeout that is no number', { url: `${PODS}?watch=1&timeoutSeconds=x` }, 400, 'BadRequest'],
   ['a selector that cannot be read', { url: `${PODS}?labelSelector=%21%21` }, 400, 'BadRequest'],
-  ['a field nobody selects by', { url: `${PODS}?fieldSelector=spec.nope%3Dx` }, 400, 'BadRequest'],
+  ['an unsupported field selector', { url: `${PODS}?fieldSelector=spec.nope%3Dx` }, 400, 'BadRequest'],
   [
     'an unknown dryRun',
     { method: 'POST', url: `${PODS}?dryRun=Some`, body: pod('x') },
@@ -431,7 +431,7 @@ const refusals: [string, FakeRequest, number, string, (string | RegExp)?][] = [
   ],
   ['an unknown propagation policy', { method: 'DELETE', url: `${PODS}/x?propagationPolicy=Later` }, 422, 'Invalid'],
   [
-    'a patch of nothing',
+    'a patch of a missing object',
     { method: 'PATCH', url: `${PODS}/x`, headers: { 'content-type': 'application/merge-patch+json' }, body: {} },
     404,
     'NotFound',
@@ -445,20 +445,20 @@ const refusals: [string, FakeRequest, number, string, (string | RegExp)?][] = [
     'pods is forbidden: User "system:anonymous" cannot list resource "pods" in API group "" in the namespace "default"',
   ],
   [
-    'a token nobody gave out',
+    'an unknown bearer token',
     { url: PODS, client: false, headers: { authorization: 'Bearer none' } },
     401,
     'Unauthorized',
     'Unauthorized',
   ],
   [
-    'a stranger',
+    'a user without permissions',
     { url: PODS, client: { commonName: 'eve', organizations: [] } },
     403,
     'Forbidden',
     /^pods is forbidden: User "eve" cannot list resource "pods" in API group "" in the namespace "default"$/,
   ],
-  ['a URL without end', { url: `/${'a'.repeat(1024 * 1024)}` }, 400, 'BadRequest'],
+  ['a URL of 1 MiB', { url: `/${'a'.repeat(1024 * 1024)}` }, 400, 'BadRequest'],
 ];
 for (const [title, request, code, reason, message] of refusals) {
   test(`the API server rejects ${title} with status ${code}`, async (t) => {

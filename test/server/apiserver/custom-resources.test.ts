@@ -195,7 +195,7 @@ const REFUSALS: [string, object, string][] = [
   ['a broken rule', { size: 1, replicas: 2 }, 'spec: Invalid value: "object": no more replicas than size'],
 ];
 for (const [title, spec, message] of REFUSALS) {
-  test(`refused: ${title}`, async (t) => {
+  test(`an invalid custom resource is rejected with 422: ${title}`, async (t) => {
     const f = await defined(t);
     const answer = await f.ask({ method: 'POST', url: WIDGETS, body: widget('a', spec) });
     t.is(answer.status, 422, answer.text);

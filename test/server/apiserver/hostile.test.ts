@@ -128,7 +128,7 @@ const corpus: [what: string, request: (string | Uint8Array)[], answers: (number 
   ['arrays nested 100,000 deep', post(map(`{"k":${'['.repeat(100_000)}${']'.repeat(100_000)}}`)), [400]],
   ['objects nested 100,000 deep', post('{"a":'.repeat(100_000)), [400]],
   ['YAML nested 20,000 deep', post('['.repeat(20_000), yaml), [400]],
-  ['YAML that means a lot by aliases', post(laughs(9), yaml), [400]],
+  ['a YAML alias bomb', post(laughs(9), yaml), [400]],
   ['a key of a megabyte', post(map(`{"${'k'.repeat(1_000_000)}":"v"}`)), [400, 422]],
   ['a name of a megabyte', post(map('{}', 'n'.repeat(1_000_000))), [400, 422]],
   ['a key twice, under Strict', post(map('{"a":"1","a":"2"}'), {}, '?fieldValidation=Strict'), [400]],
@@ -171,7 +171,7 @@ const corpus: [what: string, request: (string | Uint8Array)[], answers: (number 
     [`POST ${MAPS} HTTP/1.1\r\nhost: x\r\ncontent-length: 3\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n`],
     [400, 'closed'],
   ],
-  ['a length below nothing', [`POST ${MAPS} HTTP/1.1\r\nhost: x\r\ncontent-length: -1\r\n\r\n`], [400, 'closed']],
+  ['a negative Content-Length', [`POST ${MAPS} HTTP/1.1\r\nhost: x\r\ncontent-length: -1\r\n\r\n`], [400, 'closed']],
   ['a method nobody knows', ['FROB / HTTP/1.1\r\nhost: x\r\n\r\n'], [400, 'closed']],
   ['no HTTP', ['\u0000\u0001\u0002 hello\r\n\r\n'], [400, 'closed']],
   ['a control character in a header', ['GET / HTTP/1.1\r\nhost: x\r\na: b\u0000c\r\n\r\n'], [400, 'closed']],
@@ -192,7 +192,7 @@ const corpus: [what: string, request: (string | Uint8Array)[], answers: (number 
   ['limit beyond 2^63', requestOf(`GET ${MAPS}?limit=99999999999999999999`), [400]],
   ['limit below 0', requestOf(`GET ${MAPS}?limit=-5`), [200]],
   ['a revision below 0', requestOf(`GET ${MAPS}?resourceVersion=-1`), [400]],
-  ['a timeout of ages that are none', requestOf(`GET ${MAPS}?watch=1&timeoutSeconds=NaN`), [400]],
+  ['a timeoutSeconds of NaN', requestOf(`GET ${MAPS}?watch=1&timeoutSeconds=NaN`), [400]],
   ['a continue token of rubbish', requestOf(`GET ${MAPS}?continue=${'A'.repeat(20_000)}`), [400]],
   [
     'a continue token out of its range',
@@ -208,7 +208,7 @@ const corpus: [what: string, request: (string | Uint8Array)[], answers: (number 
   ],
   ['a selector of brackets', requestOf(`GET ${MAPS}?labelSelector=${'('.repeat(10_000)}`), [400]],
   ['dryRun=Some', requestOf(`DELETE ${MAPS}/x?dryRun=Some`), [422, 400]],
-  ['a grace period of words', requestOf(`DELETE ${MAPS}/x?gracePeriodSeconds=soon`), [400]],
+  ['a non-numeric grace period', requestOf(`DELETE ${MAPS}/x?gracePeriodSeconds=soon`), [400]],
   [
     'a JSON patch that doubles the object',
     requestOf(
@@ -266,11 +266,14 @@ test.serial('the ConfigMap that the hostile requests target is created', async (
 });
 
 for (const [what, request, answers] of corpus) {
-  test.serial(`${what}: ${answers.join(' or ')}`, async (t) => {
-    const answer = await raw(...request);
-    t.true(answers.includes(answer.status), `${answer.status}: ${answer.text.slice(0, 600)}`);
-    await stillServes(t);
-  });
+  test.serial(
+    `a hostile request with ${what} results in ${answers.join(' or ')}, and the server keeps serving`,
+    async (t) => {
+      const answer = await raw(...request);
+      t.true(answers.includes(answer.status), `${answer.status}: ${answer.text.slice(0, 600)}`);
+      await stillServes(t);
+    },
+  );
 }
 
 test.serial(

@@ -346,13 +346,13 @@ const questions: [string, FakeRequest, number, RegExp][] = [
     /must match metadata\.namespace/,
   ],
   [
-    'all that one may',
+    'a SelfSubjectRulesReview',
     { url: 'selfsubjectrulesreviews', client: node, body: review('SelfSubjectRulesReview', { namespace: 'default' }) },
     201,
     /"resources":\["nodes\/status"/,
   ],
   [
-    'all that one may, nowhere',
+    'a SelfSubjectRulesReview without a namespace',
     { url: 'selfsubjectrulesreviews', client: node, body: review('SelfSubjectRulesReview', {}) },
     400,
     /no namespace on request/,

@@ -111,8 +111,8 @@ test('a watch that reaches an event later reuses the cached encoding', async (t)
 });
 
 for (const [what, query, accept, shown] of [
-  ['all of it', '', 'application/json', OBJECTS],
-  ['a selection', '?labelSelector=odd%3Dtrue', 'application/json', OBJECTS / 2],
+  ['all objects', '', 'application/json', OBJECTS],
+  ['with a label selector', '?labelSelector=odd%3Dtrue', 'application/json', OBJECTS / 2],
   ['a table', '', TABLE, OBJECTS],
   ['metadata alone', '', `${PARTIAL.replace('Metadata', 'MetadataList')}`, OBJECTS],
   ['initial events of a watch', '?watch=true&timeoutSeconds=5', 'application/json', OBJECTS],

@@ -189,12 +189,17 @@ const WRITES: [what: string, request: string, body: object, refusal?: RegExp][] 
   ],
   ['make a mirror Pod with an account', `POST ${OTHER}/pods`, mirror({ serviceAccountName: 'used' }), /accounts/],
   [
-    'make a mirror Pod with the older field for one',
+    'make a mirror Pod with the deprecated serviceAccount field',
     `POST ${OTHER}/pods`,
     mirror({ serviceAccount: 'used' }),
     /accounts/,
   ],
-  ['make a mirror Pod with a login', `POST ${OTHER}/pods`, mirror({ imagePullSecrets: [{ name: 'used' }] }), /secrets/],
+  [
+    'make a mirror Pod with imagePullSecrets',
+    `POST ${OTHER}/pods`,
+    mirror({ imagePullSecrets: [{ name: 'used' }] }),
+    /secrets/,
+  ],
   [
     'get the token of an account of another node',
     `POST ${OTHER}/serviceaccounts/used/token`,

@@ -47,7 +47,7 @@ for (const [what, url, accept, type] of [
   ['definitions', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', TYPE, 'application/json'],
   ['discovery', '/apis/apps/v1', `${TYPE},application/json`, 'application/json'],
   ['only protobuf', MAPS, TYPE, TYPE],
-  ['whatever there is', MAPS, '*/*', 'application/json'],
+  ['any type', MAPS, '*/*', 'application/json'],
 ] as const) {
   test(`content negotiation picks the response type: ${what}`, async (t) => {
     const f = await serverFixture();

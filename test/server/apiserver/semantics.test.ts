@@ -359,7 +359,7 @@ test('when every generated name is taken, a create fails with AlreadyExists and 
 
 const refusals: [what: string, request: FakeRequest, code: number, reason: string, message: string][] = [
   [
-    'a body named otherwise than its URL, which is not there either',
+    'a body whose name differs from the missing object in its URL',
     { method: 'PUT', url: `${MAPS}/gone`, body: { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'other' } } },
     400,
     'BadRequest',
@@ -388,14 +388,14 @@ const refusals: [what: string, request: FakeRequest, code: number, reason: strin
     'the namespace of the object (kube-system) does not match the namespace on the request (default)',
   ],
   [
-    'both ways of naming what becomes of dependents',
+    'both propagationPolicy and orphanDependents',
     { method: 'DELETE', url: `${MAPS}/m0`, body: { propagationPolicy: 'Orphan', orphanDependents: true } },
     422,
     'Invalid',
     'DeleteOptions.meta.k8s.io "" is invalid: propagationPolicy: Invalid value: "Orphan": orphanDependents and deletionPropagation cannot be both set',
   ],
   [
-    'a way that does not exist',
+    'an unknown propagationPolicy',
     { method: 'DELETE', url: `${MAPS}/m0`, body: { propagationPolicy: 'Sideways' } },
     422,
     'Invalid',
@@ -415,7 +415,7 @@ const refusals: [what: string, request: FakeRequest, code: number, reason: strin
 ];
 
 for (const [what, request, code, reason, message] of refusals) {
-  test(`${what}: ${code} ${reason}`, async (t) => {
+  test(`a request with ${what} is rejected with ${code} ${reason}`, async (t) => {
     const f = await withMaps(1);
     const body = status(t, await f.ask(request), code, reason);
     t.is(body.message, message);

@@ -508,7 +508,7 @@ for (const [path, want] of [
   ['/api/v1/namespaces/proxy/pods/p/proxy/proxy', { namespace: 'proxy', name: 'p', rest: '/proxy' }],
   ['/api/v1/namespaces/proxy/pods/proxy', { namespace: 'proxy', name: 'proxy', subresource: undefined }],
 ] as const) {
-  test(`route: ${path}`, (t) => {
+  test(`parseRequestTarget finds the resource route of ${path}`, (t) => {
     t.like(parseRequestTarget(path).route, { type: 'resource', ...want });
   });
 }

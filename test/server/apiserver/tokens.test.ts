@@ -131,7 +131,7 @@ const AS: [string, object[], Record<string, string>, number, RegExp][] = [
   ],
   ['a user', [{ resources: ['users'], resourceNames: ['eve'] }], { 'impersonate-user': 'eve' }, 200, /"eve"/],
   [
-    'a user whose name has other letters',
+    'a user with a non-ASCII name',
     [{ resources: ['users'], resourceNames: ['Łukasz'] }],
     { 'impersonate-user': Buffer.from('Łukasz').toString('latin1') },
     200,
@@ -166,7 +166,7 @@ const AS: [string, object[], Record<string, string>, number, RegExp][] = [
     /"groups":\["system:serviceaccounts","system:serviceaccounts:default","system:authenticated"\]/,
   ],
   [
-    'a uid and more that is known of somebody',
+    'a uid and extra fields',
     [
       { resources: ['users'] },
       { apiGroups: ['authentication.k8s.io'], resources: ['uids', 'userextras/acme.com/team'] },
@@ -180,7 +180,7 @@ const AS: [string, object[], Record<string, string>, number, RegExp][] = [
     /"uid":"7".*"extra":\{"acme.com\/team":\["a","b"\]\}/,
   ],
   [
-    'a user, but nothing more that is known of him',
+    'a user but not the extra fields',
     [{ resources: ['users'] }],
     { 'impersonate-user': 'eve', 'impersonate-extra-scopes': 'all' },
     403,

@@ -24,7 +24,7 @@ const texts: [what: string, text: string | Uint8Array, value: unknown][] = [
   ['merge keys', 'b: &b {x: 1, z: 2}\nc:\n  <<: *b\n  z: 3', { b: { x: 1, z: 2 }, c: { x: 1, z: 3 } }],
   ['a merge key after an entry', 'b: &b {x: 1}\nc: {x: 2, <<: *b}', { b: { x: 1 }, c: { x: 1 } }],
   [
-    'several merged',
+    'a merge key with several anchors',
     'a: &a {x: 1}\nb: &b {x: 2, z: 2}\nc: {<<: [*a, *b]}',
     { a: { x: 1 }, b: { x: 2, z: 2 }, c: { x: 1, z: 2 } },
   ],
@@ -35,10 +35,10 @@ const texts: [what: string, text: string | Uint8Array, value: unknown][] = [
   ['Windows line ends', 'a: 1\r\nb: 2\r\n', { a: 1, b: 2 }],
   ['a byte order mark', '\ufeffa: é', { a: 'é' }],
   ['UTF-16 with its mark', Buffer.from('\ufeffa: é\n', 'utf16le'), { a: 'é' }],
-  ['UTF-16 without', Buffer.from('a: é\n', 'utf16le'), { a: 'é' }],
+  ['UTF-16 without a byte order mark', Buffer.from('a: é\n', 'utf16le'), { a: 'é' }],
   ['UTF-16, big end first', Buffer.from('\ufeffa: é\n', 'utf16le').swap16(), { a: 'é' }],
 ];
-for (const [what, text, value] of texts) test(`read: ${what}`, (t) => t.deepEqual(read(text), value));
+for (const [what, text, value] of texts) test(`readYamlBody parses ${what}`, (t) => t.deepEqual(read(text), value));
 
 test('readYaml keeps all digits of a large integer', (t) => {
   t.is(JSON.stringify(readYamlBody(bytes('a: 3546343826724305833')).value), '{"a":3546343826724305833}');
@@ -67,13 +67,13 @@ const refused: [what: string, text: string | Uint8Array, message: RegExp][] = [
   ['a list that does not end', 'a: [1, 2\n', /^yaml: line 2: /],
   ['nesting without end', '['.repeat(20_000), /nested too deeply/],
   ['itself', 'a: &a [*a]', /excessive aliasing|contains itself/],
-  ['a lot by aliases', laughs(9), /excessive aliasing/],
-  ['a lot by merge keys', merges(9), /excessive aliasing/],
+  ['an alias bomb', laughs(9), /excessive aliasing/],
+  ['a merge key bomb', merges(9), /excessive aliasing/],
   ['an unknown anchor', 'a: *x', /x/],
-  ['no number', 'a: .inf', /has no form in JSON/],
+  ['an infinite number', 'a: .inf', /has no form in JSON/],
 ];
 for (const [what, text, message] of refused) {
-  test(`refused: ${what}`, (t) => {
+  test(`readYamlBody rejects ${what}`, (t) => {
     const error = t.throws(() => readYamlBody(typeof text === 'string' ? bytes(text) : text), {
       instanceOf: YamlProblem,
       message,

@@ -225,7 +225,7 @@ test("a conversion webhook behind a Service is called at a ready endpoint and ve
 
 const BROKEN: [string, (asked: Asked) => unknown, RegExp][] = [
   [
-    'says no',
+    'reports a failure',
     (asked) => ({
       ...(success(asked) as object),
       response: { uid: asked.request.uid, result: { status: 'Failed', message: 'too old' } },
@@ -233,7 +233,7 @@ const BROKEN: [string, (asked: Asked) => unknown, RegExp][] = [
     /failed: too old/,
   ],
   [
-    'answers something else',
+    'responds with another kind',
     () => ({ kind: 'Pod' }),
     /expected webhook response of apiextensions.k8s.io\/v1, Kind=ConversionReview/,
   ],

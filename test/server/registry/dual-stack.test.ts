@@ -22,9 +22,9 @@ async function made(f: ApiFixture, name: string, spec: ServiceSpec): Promise<Ser
 }
 
 for (const [title, given, ipFamilies, ips] of [
-  ['without a word one of IPv4', {}, ['IPv4'], /^10\.96\.\d+\.\d+$/],
-  ['both if it prefers them', { ipFamilyPolicy: 'PreferDualStack' }, BOTH, /^10\.96\.\S+,fd00:65::\w+$/],
-  ['both if it requires them', { ipFamilyPolicy: 'RequireDualStack' }, BOTH, /^10\.96\.\S+,fd00:65::\w+$/],
+  ['one IPv4 address by default', {}, ['IPv4'], /^10\.96\.\d+\.\d+$/],
+  ['both families with PreferDualStack', { ipFamilyPolicy: 'PreferDualStack' }, BOTH, /^10\.96\.\S+,fd00:65::\w+$/],
+  ['both families with RequireDualStack', { ipFamilyPolicy: 'RequireDualStack' }, BOTH, /^10\.96\.\S+,fd00:65::\w+$/],
   ['IPv6 alone', { ipFamilies: ['IPv6'] }, ['IPv6'], /^fd00:65::\w+$/],
   [
     'IPv6 first',
@@ -32,11 +32,16 @@ for (const [title, given, ipFamilies, ips] of [
     ['IPv6', 'IPv4'],
     /^fd00:65::\w+,10\.96\.\S+$/,
   ],
-  ['the family of an address', { clusterIP: 'fd00:65::9' }, ['IPv6'], /^fd00:65::9$/],
-  ['headless of both', { clusterIP: 'None', ipFamilyPolicy: 'RequireDualStack' }, BOTH, /^None$/],
-  ['its own endpoints of both', { clusterIP: 'None', selector: {} }, BOTH, /^None$/],
+  ['the family of its requested clusterIP', { clusterIP: 'fd00:65::9' }, ['IPv6'], /^fd00:65::9$/],
+  [
+    'both families when it is headless with RequireDualStack',
+    { clusterIP: 'None', ipFamilyPolicy: 'RequireDualStack' },
+    BOTH,
+    /^None$/,
+  ],
+  ['both families when it is headless without a selector', { clusterIP: 'None', selector: {} }, BOTH, /^None$/],
 ] as const) {
-  test(`in a dual-stack cluster, a Service has ${title}`, async (t) => {
+  test(`in a dual-stack cluster, a Service gets ${title}`, async (t) => {
     const spec = await made(await dual(), 'a', given as ServiceSpec);
     t.deepEqual(spec.ipFamilies, [...ipFamilies]);
     t.regex((spec.clusterIPs ?? []).join(), ips);
@@ -82,7 +87,7 @@ for (const [spec, why] of [
   [{ ipFamilies: ['IPv5'] }, /ipFamilies\[0\]: Unsupported value: "IPv5"/],
   [{ clusterIP: 'fd00:66::9' }, /not in the valid range.*fd00:65::\/112/],
 ] as const)
-  test(`refused: ${JSON.stringify(spec)}`, async (t) => {
+  test(`in a dual-stack cluster, a Service with ${JSON.stringify(spec)} is rejected`, async (t) => {
     await t.throwsAsync(made(await dual(), 'a', spec as ServiceSpec), { message: why });
   });
 

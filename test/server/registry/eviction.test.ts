@@ -69,14 +69,14 @@ const NEEDS = (needed: number, has: number): string =>
   `429 The disruption budget web needs ${needed} healthy pods and has ${has} currently`;
 
 const cases: [string, Setup, string[]][] = [
-  ['no budget lets all go', { spec: undefined, ready: [true, true] }, ['evicted', 'evicted']],
+  ['without a budget, all Pods can be evicted', { spec: undefined, ready: [true, true] }, ['evicted', 'evicted']],
   [
     'minAvailable as a number',
     { spec: { selector, minAvailable: 2 }, ready: [true, true, true] },
     ['evicted', NEEDS(2, 2), NEEDS(2, 2)],
   ],
   [
-    'minAvailable of all there should be',
+    'minAvailable as a percentage of the desired replicas',
     { spec: { selector, minAvailable: '50%' }, ready: [true, true], replicas: 4 },
     [NEEDS(2, 2), NEEDS(2, 2)],
   ],
@@ -87,30 +87,30 @@ const cases: [string, Setup, string[]][] = [
     [NEEDS(2, 2)],
   ],
   [
-    'one that is not ready, when enough others are',
+    'an unready Pod is evicted when enough others are ready',
     { spec: { selector, minAvailable: 1 }, ready: [false, true] },
     ['evicted', NEEDS(1, 1)],
   ],
   [
-    'one that is not ready, when too few are',
+    'an unready Pod is not evicted when too few others are ready',
     { spec: { selector, minAvailable: 2 }, ready: [false, true] },
     [NEEDS(2, 1)],
   ],
   [
-    'AlwaysAllow lets what is not ready go',
+    'AlwaysAllow lets an unready Pod be evicted',
     { spec: { selector, minAvailable: 2, unhealthyPodEvictionPolicy: 'AlwaysAllow' }, ready: [false, true] },
     ['evicted', NEEDS(2, 1)],
   ],
   [
-    'nobody says how many there should be',
+    'maxUnavailable blocks the eviction of Pods without a controller',
     { spec: { selector, maxUnavailable: 1 }, ready: [true, true], owned: false },
     [NEEDS(0, 2)],
   ],
-  ['an empty selector is for all', { spec: { selector: {}, minAvailable: 1 }, ready: [true] }, [NEEDS(1, 1)]],
-  ['no selector is for none', { spec: { minAvailable: 1 }, ready: [true] }, ['evicted']],
+  ['an empty selector matches all Pods', { spec: { selector: {}, minAvailable: 1 }, ready: [true] }, [NEEDS(1, 1)]],
+  ['a missing selector matches no Pod', { spec: { minAvailable: 1 }, ready: [true] }, ['evicted']],
 ];
 for (const [what, setup, want] of cases) {
-  test(`eviction: ${what}`, async (t) => {
+  test(`the Eviction API applies PodDisruptionBudgets: ${what}`, async (t) => {
     const { evict } = await cluster(setup);
     const got: string[] = [];
     for (const index of want.keys()) got.push(await evict(index));

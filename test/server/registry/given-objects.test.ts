@@ -56,7 +56,7 @@ test('a new cluster gets the default StorageClass, which is not recreated once i
   t.deepEqual(await classes(f), ['next']);
 });
 
-test('a cluster from before default objects were recorded is assumed to have deleted its missing default StorageClass', async (t) => {
+test('an upgraded cluster that has no record of its default objects does not get a missing default StorageClass, which counts as deleted', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(ROLES, role(OLD_ROLE, 'pods')));
   t.is(await give(f, '1', [storageClass('local-path')]), 0);
@@ -179,7 +179,7 @@ test("a later leader finds each of this release's default objects by its manifes
   for (const head of heads) t.true(await f.run(defaultObjectExists(f.admin, head)), JSON.stringify(head));
 });
 
-test("this release's default objects pass validation, which clusters skip for them", async (t) => {
+test("this release's default objects pass validation, although clusters create them without validating them", async (t) => {
   const f = await apiFixture();
   const objects = await readManifests();
   const isCustom = ({ kind = '' }: KubeObject): boolean =>

@@ -42,7 +42,7 @@ const refusals: [why: string, patch: Patch, text: string][] = [
     '"map[spec:map[replcas:1]]": strict decoding error: unknown field "spec.replcas"',
   ],
   [
-    'a merge patch, which shows what came of it',
+    'a merge patch, whose result is quoted in the error',
     { type: 'merge', body: { metadata: null, spec: { replicas: '1' } } },
     String.raw`"{\"apiVersion\":\"apps/v1\",\"kind\":\"Deployment\",\"spec\":{\"replicas\":\"1\"}}": json: cannot unmarshal string into Go struct field DeploymentSpec.spec.replicas of type int32`,
   ],

@@ -216,24 +216,32 @@ const deletions: [
   { nodeName?: string; finalizers?: string[]; options?: DeleteOptions },
   'gone' | { graceSeconds: number; finalizers?: string[] },
 ][] = [
-  ['an unscheduled pod goes at once', {}, 'gone'],
-  ['a scheduled pod is given its grace', { nodeName: 'n1' }, { graceSeconds: 30 }],
-  ['a shorter grace may be asked for', { nodeName: 'n1', options: { gracePeriodSeconds: 5 } }, { graceSeconds: 5 }],
-  ['grace 0 removes at once', { nodeName: 'n1', options: { gracePeriodSeconds: 0 } }, 'gone'],
-  ['a finalizer holds it', { finalizers: ['example.com/hold'] }, { graceSeconds: 0, finalizers: ['example.com/hold'] }],
+  ['an unscheduled Pod is removed at once', {}, 'gone'],
+  ['a scheduled Pod gets its grace period', { nodeName: 'n1' }, { graceSeconds: 30 }],
   [
-    'Foreground waits for dependents',
+    'the request can shorten the grace period',
+    { nodeName: 'n1', options: { gracePeriodSeconds: 5 } },
+    { graceSeconds: 5 },
+  ],
+  ['a grace period of 0 removes the Pod at once', { nodeName: 'n1', options: { gracePeriodSeconds: 0 } }, 'gone'],
+  [
+    'a finalizer keeps the Pod',
+    { finalizers: ['example.com/hold'] },
+    { graceSeconds: 0, finalizers: ['example.com/hold'] },
+  ],
+  [
+    'Foreground adds the foregroundDeletion finalizer',
     { options: { propagationPolicy: 'Foreground' } },
     { graceSeconds: 0, finalizers: ['foregroundDeletion'] },
   ],
   [
-    'Orphan lets dependents go',
+    'Orphan adds the orphan finalizer',
     { options: { propagationPolicy: 'Orphan' } },
     { graceSeconds: 0, finalizers: ['orphan'] },
   ],
 ];
 for (const [title, given, want] of deletions) {
-  test(`delete: ${title}`, async (t) => {
+  test(`deleting a Pod: ${title}`, async (t) => {
     const f = await apiFixture();
     const made = pod('p', given.nodeName);
     if (given.finalizers !== undefined) made.metadata.finalizers = given.finalizers;

@@ -96,7 +96,7 @@ test('a lagging server does not reject a write for which a deletion has freed sp
   await t.notThrowsAsync(run(admin.create(CONFIG_MAPS, mapOf('more', 10_000))));
 });
 
-test("each class of small writes still succeeds after the previous class has used up its part of the store's reserve", async (t) => {
+test("each class of small writes still succeeds after the less important class before it has used up its part of the store's reserve", async (t) => {
   const { run, admin, controller, replica, fill, untilRefused } = await limited();
   await run(admin.create(LEASES, { metadata: { name: 'lock', ...HERE }, spec: { holderIdentity: 'a' } } as KubeObject));
   await run(admin.create(CONFIG_MAPS, mapOf('held', 1, { finalizers: ['example.com/hold'] })));
@@ -131,7 +131,7 @@ test("the store's reserve is not available to ServiceAccounts, restores or large
   await t.notThrowsAsync(run(controller.create(CONFIG_MAPS, mapOf('a', 2000))));
 });
 
-test('a store that is far above a newly lowered quota has its reserve on top of its current size', async (t) => {
+test('a store that is far above a newly lowered quota still lets a controller create a Pod, but not a user', async (t) => {
   const { run, world, admin, controller, replica, limit, fill } = await limited();
   await fill();
   Object.assign(limit, { quotaBytes: QUOTA_BYTES / 4, reserveFromBytes: replica.store.storedBytes });

@@ -90,9 +90,14 @@ test('a token authenticates as its ServiceAccount, with its groups and its bound
 });
 
 const REFUSED: [string, TokenRequestObject, number, RegExp][] = [
-  ['a short life', asked({ expirationSeconds: 599 }), 422, /Invalid value: 599: may not .* less than 10 minutes$/],
   [
-    'a long life',
+    'an expiry under 10 minutes',
+    asked({ expirationSeconds: 599 }),
+    422,
+    /Invalid value: 599: may not .* less than 10 minutes$/,
+  ],
+  [
+    'an expiry above 2^32 seconds',
     asked({ expirationSeconds: 2 ** 32 + 1 }),
     422,
     /may not specify a duration larger than 2\^32 seconds/,
@@ -105,7 +110,7 @@ const REFUSED: [string, TokenRequestObject, number, RegExp][] = [
   ],
   ['another namespace', { metadata: { namespace: 'x' }, spec: {} }, 422, /must match the service account namespace/],
   [
-    'a kind that nothing is bound to',
+    'a bound object of an unsupported kind',
     asked(bound('ConfigMap', object('v1', '', 'm'))),
     400,
     /of type \/v1, Kind=ConfigMap$/,
@@ -309,13 +314,13 @@ test('the ServiceAccount token is mounted in every container that has no mount o
 });
 
 const MOUNTS: [string, boolean | undefined, boolean | undefined, boolean][] = [
-  ['nobody says otherwise', undefined, undefined, true],
-  ['the account says no', false, undefined, false],
-  ['the Pod says yes over its account', false, true, true],
-  ['the Pod says no over its account', true, false, false],
+  ['automountServiceAccountToken is not set', undefined, undefined, true],
+  ['its ServiceAccount disables automounting', false, undefined, false],
+  ['the Pod enables automounting and its ServiceAccount disables it', false, true, true],
+  ['the Pod disables automounting and its ServiceAccount enables it', true, false, false],
 ];
 for (const [title, ofAccount, ofPod, want] of MOUNTS) {
-  test(`a Pod ${want ? 'has' : 'has not'} a token volume when ${title}`, async (t) => {
+  test(`a Pod ${want ? 'has a' : 'has no'} token volume when ${title}`, async (t) => {
     const f = await bench();
     const account = object('v1', 'ServiceAccount', 'quiet', { automountServiceAccountToken: ofAccount });
     await f.run(f.admin.create(ACCOUNTS, account));

@@ -287,7 +287,7 @@ for (const [path, params, status, error] of [
   ['label/%E0%A4%A/values', {}, 400, /invalid label name/],
   ['other', {}, 404, /there is no/],
 ] as const)
-  test(`refused: ${path} ${JSON.stringify(params)}`, async (t) => {
+  test(`the Prometheus API rejects ${path} ${JSON.stringify(params)} with status ${status}`, async (t) => {
     const answer = await lab(t).ask(path, params);
     t.is(answer.code, status);
     t.regex(answer.error ?? '', error);

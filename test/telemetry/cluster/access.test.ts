@@ -36,17 +36,17 @@ const basic = `Basic ${Buffer.from('ann:pass:word').toString('base64')}`;
 
 for (const [title, endpoint, want] of [
   ['nothing', { tlsConfig: { insecureSkipVerify: false }, bearerTokenSecret: { key: '' } }, undefined],
-  ['any certificate', { tlsConfig: { insecureSkipVerify: true } }, { isVerified: false }],
+  ['insecureSkipVerify enabled', { tlsConfig: { insecureSkipVerify: true } }, { isVerified: false }],
   ['a name and a password', { basicAuth: { username: user, password } }, { authorization: basic, isVerified: true }],
   ['a token', { authorization: { credentials: user } }, { authorization: 'Bearer ann', isVerified: true }],
   [
-    'another type',
+    'a custom authorization type',
     { authorization: { type: 'Key', credentials: user } },
     { authorization: 'Key ann', isVerified: true },
   ],
-  ['an older token', { bearerTokenSecret: user }, { authorization: 'Bearer ann', isVerified: true }],
+  ['the deprecated bearerTokenSecret', { bearerTokenSecret: user }, { authorization: 'Bearer ann', isVerified: true }],
   [
-    'a token for any server',
+    'a token and insecureSkipVerify',
     { bearerTokenSecret: user, tlsConfig: { insecureSkipVerify: true } },
     { authorization: 'Bearer ann', isVerified: false },
   ],
@@ -120,7 +120,7 @@ for (const [endpoint, message] of [
   [{ noProxy: 'a' }, /^noProxy needs proxyUrl/],
   [{ proxyConnectHeader: { a: [user] } }, /^proxyConnectHeader needs/],
 ] as const)
-  test(`refused: ${JSON.stringify(endpoint)}`, (t) =>
+  test(`parseScrapeAccessRefs rejects the endpoint ${JSON.stringify(endpoint)}`, (t) =>
     t.throws(() => parseScrapeAccessRefs(endpoint, 'shop'), { message }));
 
 test('an undecryptable Secret drops only its own scrape target, while a temporary read error fails the lookup for a retry', async (t) => {

@@ -264,7 +264,7 @@ remoteWrite: [{ url: 'http://y', headers: { a: { secret: store, key: key } } }]
   await t.throwsAsync(c.run(c.follower.answerAgent('a1', 'metrics.api')), { code: 'TELEMETRY_QUESTION' });
 });
 
-test('an agent cannot get the credentials of a monitor by a mirror Pod that the monitor selects', async (t) => {
+test("an agent cannot obtain a monitor's credentials through a mirror Pod that the monitor selects", async (t) => {
   const c = await lab();
   await definePodMonitors(c);
   const create = (resource: typeof PODMONITORS, object: object) =>
@@ -435,7 +435,7 @@ for (const [text, want] of [
     t.regex(items.map(({ message }) => message).join(), want);
   });
 
-test('a telemetry process that has capacity again receives all objects anew', async (t) => {
+test('a telemetry process that requests all objects again receives them', async (t) => {
   const c = await lab();
   c.lead(1);
   await c.pass(3000);

@@ -268,7 +268,7 @@ for (const [given, iso, want] of [
   [{ months: ['november:december'], years: ['2026'] }, '2026-12-01T00:00Z', true],
   [{ months: ['11:12'], years: ['2027:2030'] }, '2026-12-01T00:00Z', false],
 ] as [AlertTimeIntervalSpec, string, boolean][])
-  test(`${JSON.stringify(given)} ${want ? 'has' : 'does not have'} ${iso}`, (t) => {
+  test(`the alert time interval ${JSON.stringify(given)} ${want ? 'contains' : 'does not contain'} ${iso}`, (t) => {
     t.is(isInAlertTimeIntervals([parseAlertTimeInterval(given)], Date.parse(iso)), want);
   });
 

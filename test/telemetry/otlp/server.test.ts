@@ -18,7 +18,7 @@ for (const [title, body, encoding, want] of [
   ['a body that is too large when it is unpacked', gzipSync(LARGE), 'gzip', 413],
   ['a body that is not compressed as it says', '{}', 'gzip', 400],
   ['no JSON', 'nonsense', 'identity', 400],
-  ['values in values without an end', nested(1000), 'identity', 400],
+  ['deeply nested values', nested(1000), 'identity', 400],
 ] as const)
   test(`an OTLP exporter that sends ${title} gets status ${want}`, async (t) => {
     const server = await createOtlpServer({

@@ -67,7 +67,7 @@ test('the credentials of scrape targets are never shown, logged or stored', asyn
   for (const text of [shown, JSON.stringify(log.lines), ...stored]) t.false(text.includes('geheim'));
 });
 
-test("receivers and log gaps have their own series, and a receiver's label contains no secret", async (t) => {
+test("telemetry receivers and gaps in container logs are reported as metrics, and a receiver's label contains no secret", async (t) => {
   const { open } = lab(t);
   const run = { namespace: 'shop', pod: 'web', podUid: 'u', container: 'c', attempt: 0 };
   const waiting = { what: 'logs', receiver: 'loki.example:3100', waiting: 7, sent: 5, dropped: 1, isFailing: true };

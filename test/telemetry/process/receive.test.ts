@@ -57,7 +57,11 @@ for (const [what, series, want] of [
     one({ __name__: 'x', ...Object.fromEntries(Array.from({ length: 64 }, (_, i) => [`l${i}`, 'v'])) }),
     /x has 65 labels/,
   ],
-  ['a separator of the store', one({ __name__: 'x', a: 'b\u0001' }), /x has a label with the character U\+0000 or/],
+  [
+    "a label that contains the store's separator character",
+    one({ __name__: 'x', a: 'b\u0001' }),
+    /x has a label with the character U\+0000 or/,
+  ],
   ['samples from the future', one({ __name__: 'x' }, 1, NOW_MS + 601_000), /x has a sample more than 10 minutes ahead/],
   ['samples that are too old', one({ __name__: 'x' }, 2, NOW_MS - DAY_MS), /older than the history, which keeps 24 h/],
   ['one series too many', one({ __name__: 'full' }), /full: one series too many/],

@@ -245,7 +245,7 @@ for (const [text, want] of [
     '  sum by (namespace, pod, container) (rate(container_cpu_usage_seconds_total{job="kubelet"}[5m]))\n/ on (namespace)\n  b',
   ],
 ] as const)
-  test(`formatted: ${want.slice(0, 40)}`, (t) => {
+  test(`formatPromqlQuery formats a query, and leaves the result unchanged: ${want.slice(0, 40)}`, (t) => {
     t.is(formatPromqlQuery(text), want);
     t.is(formatPromqlQuery(want), want);
   });

@@ -28,7 +28,7 @@ for (const [text, want] of [
   ['a {{/* a comment */}}b {{ "}}" }} {{ `"` }}', 'a b }} "'],
   ['x {{- " y" }}', 'x y'],
 ] as const)
-  test(`template: ${text}`, (t) => {
+  test(`the alert template ${text} expands to the expected text`, (t) => {
     t.is(show(text), want);
   });
 
@@ -71,6 +71,6 @@ for (const text of [
   '{{ break }}',
   '{{ $a := 1 2 }}',
 ])
-  test(`refused: ${text}`, (t) => {
+  test(`the alert template ${text} is rejected with GoTemplateError`, (t) => {
     t.throws(() => show(text), { instanceOf: GoTemplateError });
   });

@@ -92,7 +92,7 @@ for (const [rule, want] of [
   [{ alert: 'A', labels: { 'a-b': '' } }, /'a-b' is no name of a label/],
   [{ alert: 'A', annotations: { x: '{{ if }}' } }, /rule 'A'/],
 ] as const)
-  test(`refused: ${JSON.stringify(rule)}`, (t) => {
+  test(`the invalid rule ${JSON.stringify(rule)} is rejected`, (t) => {
     t.throws(() => ruleOf(rule), { message: want });
   });
 

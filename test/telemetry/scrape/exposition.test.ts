@@ -61,7 +61,7 @@ for (const [page, want] of [
   ['a 1 x', /'x' is no time/],
   ['<html>404</html>', /is no value/],
 ] as const)
-  test(`refused: ${page}`, (t) => {
+  test(`the malformed metrics page ${page} is rejected`, (t) => {
     t.throws(() => read(page), { message: want });
   });
 

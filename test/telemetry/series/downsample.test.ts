@@ -13,7 +13,7 @@ function keptOf(name: string, valueAt: (at: number) => number): number {
 for (const [what, name, valueAt, want] of [
   ['a counter that only rises', 'x_total', (at) => at, 120],
   ['a counter that begins again: the last sample before and the first after stay', 'x_total', (at) => at % 51, 124],
-  ['the same under another name', 'x', (at) => at % 51, 124],
+  ['a counter that resets, under a name without a counter suffix', 'x', (at) => at % 51, 124],
   ['values that fall all the time, whatever the name says', 'x_total', (at) => at % 2, 120],
   ['a gauge', 'x', (at) => (at * 7) % 10, 120],
 ] as const satisfies [string, string, (at: number) => number, number][])

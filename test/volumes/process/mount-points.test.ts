@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { seal } from '#src/volumes/process/mount-points.ts';
 
-test('seal blocks a mount point that contains files and keeps those files, and fails when the path remains a folder', async (t) => {
+test('seal replaces a mount point with a file and moves its stray files aside, and fails if they cannot be moved', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-seal-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const path = join(folder, 'mount');

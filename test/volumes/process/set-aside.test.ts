@@ -8,7 +8,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { QuarantinedVolumeCopies } from '#src/volumes/process/set-aside.ts';
 
-test('a set-aside volume copy whose label cannot be read is not deleted with the volume in whose folder it is stored', async (t) => {
+test("discarding a volume's set-aside copies fails and keeps a copy whose label file cannot be read", async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-set-aside-'));
   t.teardown(() => rm(root, { recursive: true }));
   const copies = new QuarantinedVolumeCopies({ disk: volumeDisk, clock: createClock() }, root);

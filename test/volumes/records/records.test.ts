@@ -45,7 +45,7 @@ const PLACES: [string, ReturnType<typeof place>[], number, string | undefined, s
   ['three copies on three nodes', [place('a', 5), place('b', 9), place('c', 7)], 3, undefined, ['b', 'c', 'a']],
 ];
 for (const [title, places, count, first, want] of PLACES)
-  test(`places: ${title}`, (t) => {
+  test(`chooseNodesForVolumeCopies: ${title}`, (t) => {
     t.deepEqual(
       chooseNodesForVolumeCopies(places, { bytes: 2 * GB, count, first }).map(({ node }) => node),
       want,
@@ -68,7 +68,7 @@ const { writer: _writer, ...FREE } = RECORD;
 
 const CHANGES: [string, VolumeRecord, VolumeRecord, RegExp | undefined][] = [
   [
-    'a silent copy is behind',
+    'marking an unresponsive copy as behind',
     RECORD,
     {
       ...RECORD,
@@ -80,40 +80,40 @@ const CHANGES: [string, VolumeRecord, VolumeRecord, RegExp | undefined][] = [
     undefined,
   ],
   [
-    'the last whole copy stays',
+    'marking the last in-sync copy as behind',
     RECORD,
     { ...RECORD, copies: RECORD.copies.map(({ node }) => ({ node, state: 'behind' })) },
     /stay whole/,
   ],
-  ['nobody writes beside a writer', RECORD, { ...RECORD, generation: 5, writer: 'b' }, /a writes it/],
+  ['a second writer while the volume has one', RECORD, { ...RECORD, generation: 5, writer: 'b' }, /a writes it/],
   [
-    'the files of a shared volume get another home',
+    'a new file server for a shared volume',
     { ...RECORD, shared: true },
     { ...RECORD, shared: true, generation: 5, writer: 'b' },
     undefined,
   ],
-  ['a volume is not shared later', RECORD, { ...RECORD, shared: true }, /who may use it stay/],
-  ['a released volume gets a writer', FREE, { ...FREE, generation: 5, writer: 'b' }, undefined],
-  ['a new writer without a generation', FREE, { ...FREE, writer: 'b' }, /new generation/],
-  ['a generation does not fall', RECORD, { ...RECORD, generation: 3 }, /generation/],
-  ['a new volume was given to a Pod', RECORD, { ...RECORD, formatted: true }, undefined],
-  ['a used volume does not become new', { ...RECORD, formatted: true }, RECORD, /never new again/],
+  ['making an existing volume shared', RECORD, { ...RECORD, shared: true }, /who may use it stay/],
+  ['a new writer for a released volume', FREE, { ...FREE, generation: 5, writer: 'b' }, undefined],
+  ['a new writer without a new generation', FREE, { ...FREE, writer: 'b' }, /new generation/],
+  ['a lower generation', RECORD, { ...RECORD, generation: 3 }, /generation/],
+  ['marking a new volume as formatted', RECORD, { ...RECORD, formatted: true }, undefined],
+  ['marking a formatted volume as unformatted', { ...RECORD, formatted: true }, RECORD, /never new again/],
   [
-    'a process begins no epoch',
+    "a new epoch in the volume's lineage",
     RECORD,
     { ...RECORD, lineage: { epoch: 'own', generation: 4, earlier: [] } },
     /history/,
   ],
-  ['a volume does not shrink', RECORD, { ...RECORD, bytes: 5 }, /only grows/],
+  ['a smaller size', RECORD, { ...RECORD, bytes: 5 }, /only grows/],
   [
-    'a process gives itself no copy',
+    'an additional copy',
     RECORD,
     { ...RECORD, copies: [...RECORD.copies, { node: 'c', state: 'behind' }] },
     /copies are on a,b/,
   ],
 ];
 for (const [title, before, to, want] of CHANGES)
-  test(`changes: ${title}`, (t) => {
+  test(`checkVolumeRecordChange ${want === undefined ? 'allows' : 'rejects'} ${title}`, (t) => {
     const why = checkVolumeRecordChange(before, to);
     if (want === undefined) t.is(why, undefined);
     else t.regex(why ?? '', want);
@@ -123,43 +123,55 @@ const three = { ...RECORD, copies: [...RECORD.copies, { node: 'c', state: 'whole
 const snapshots = [{ id: 's', at: '', bytes: GB, nodes: ['b'] }];
 const ORDERS: [string, VolumeRecord, VolumeCopyCommand, string[], string[] | RegExp][] = [
   ['a further copy goes to the emptiest disk', RECORD, { add: '' }, ['a', 'b', 'c', 'd'], ['a', 'b', 'c']],
-  ['… or where it is wanted', RECORD, { add: 'd' }, ['a', 'b', 'c', 'd'], ['a', 'b', 'd']],
-  ['a node has one copy', RECORD, { add: 'b' }, ['a', 'b', 'c'], /b has a copy of it already/],
-  ['a node that does not answer gets none', RECORD, { add: 'd' }, ['a', 'b'], /d does not answer/],
-  ['three are the most', three, { add: '' }, ['a', 'b', 'c', 'd'], /has 3 copies, which is the limit/],
-  ['a copy goes', RECORD, { remove: 'a' }, ['a', 'b'], ['b']],
+  ['a further copy goes to the requested node', RECORD, { add: 'd' }, ['a', 'b', 'c', 'd'], ['a', 'b', 'd']],
+  ['a node cannot get a second copy', RECORD, { add: 'b' }, ['a', 'b', 'c'], /b has a copy of it already/],
+  ['an unresponsive node gets no copy', RECORD, { add: 'd' }, ['a', 'b'], /d does not answer/],
+  ['a volume has at most three copies', three, { add: '' }, ['a', 'b', 'c', 'd'], /has 3 copies, which is the limit/],
+  ['a copy can be removed', RECORD, { remove: 'a' }, ['a', 'b'], ['b']],
   [
-    'the last whole copy that answers stays',
+    'the last reachable in-sync copy cannot be removed',
     RECORD,
     { remove: 'a' },
     ['a'],
     /no other node that answers has a whole copy/,
   ],
-  ['who has no copy loses none', RECORD, { remove: 'c' }, ['a', 'b', 'c'], /c has no copy of it; they are on a, b/],
   [
-    'the only copy of a snapshot stays',
+    'removing a copy from a node that has none is rejected',
+    RECORD,
+    { remove: 'c' },
+    ['a', 'b', 'c'],
+    /c has no copy of it; they are on a, b/,
+  ],
+  [
+    'the only copy that has a snapshot cannot be removed',
     { ...RECORD, snapshots },
     { remove: 'b' },
     ['a', 'b'],
     /only b has its snapshot s/,
   ],
   [
-    '… also if it was on a node whose copy has moved since',
+    'a snapshot on a node that no longer has a copy does not allow the removal',
     { ...RECORD, snapshots: [{ ...snapshots[0]!, nodes: ['b', 'gone'] }] },
     { remove: 'b' },
     ['a', 'b'],
     /only b has its snapshot s/,
   ],
   [
-    '… or if the other node that has it does not answer',
+    'a snapshot on an unresponsive node does not allow the removal',
     { ...three, snapshots: [{ ...snapshots[0]!, nodes: ['b', 'c'] }] },
     { remove: 'b' },
     ['a', 'b'],
     /only b has its snapshot s/,
   ],
-  ['… unless it is given up', { ...RECORD, snapshots }, { remove: 'b', force: true }, ['a', 'b'], ['a']],
   [
-    'the snapshot of a backup keeps no copy',
+    'force removes the only copy that has a snapshot',
+    { ...RECORD, snapshots },
+    { remove: 'b', force: true },
+    ['a', 'b'],
+    ['a'],
+  ],
+  [
+    "a backup's snapshot does not block the removal of a copy",
     { ...RECORD, snapshots: [{ ...snapshots[0]!, id: 'backup-1' }] },
     { remove: 'b' },
     ['a', 'b'],
@@ -167,7 +179,7 @@ const ORDERS: [string, VolumeRecord, VolumeCopyCommand, string[], string[] | Reg
   ],
 ];
 for (const [title, record, order, there, want] of ORDERS)
-  test(`orders: ${title}`, (t) => {
+  test(`addOrRemoveVolumeCopy: ${title}`, (t) => {
     const places = there.map((node) => place(node, 5));
     const result = (): VolumeRecord => addOrRemoveVolumeCopy(record, order, places);
     if (want instanceof RegExp) {
@@ -180,24 +192,30 @@ for (const [title, record, order, there, want] of ORDERS)
 
 const behind = { ...RECORD, copies: [RECORD.copies[0]!, { node: 'b', state: 'behind' as const, since: 2 }] };
 const MENDS: [string, VolumeRecord, Record<string, number>, string[], string[] | undefined][] = [
-  ['nobody is away', RECORD, {}, ['a', 'b', 'c'], undefined],
-  ['a node that is away for a moment keeps its copy', behind, { b: 1000 }, ['a', 'c'], undefined],
-  ['one that is away for long is replaced', behind, { b: VOLUME_COPY_REPLACE_DELAY_MS }, ['a', 'c'], ['a', 'c']],
+  ['nothing changes while all nodes are reachable', RECORD, {}, ['a', 'b', 'c'], undefined],
+  ['a briefly unreachable node keeps its copy', behind, { b: 1000 }, ['a', 'c'], undefined],
   [
-    '… and stays, too, if it alone has a snapshot',
+    'the copy on a node that stays unreachable is replaced',
+    behind,
+    { b: VOLUME_COPY_REPLACE_DELAY_MS },
+    ['a', 'c'],
+    ['a', 'c'],
+  ],
+  [
+    'a replaced copy is also kept if it alone has a snapshot',
     { ...behind, snapshots },
     { b: VOLUME_COPY_REPLACE_DELAY_MS },
     ['a', 'c'],
     ['a', 'c', 'b'],
   ],
-  ['… not where there is no other node', behind, { b: VOLUME_COPY_REPLACE_DELAY_MS }, ['a'], undefined],
+  ['a copy is not replaced when there is no other node', behind, { b: VOLUME_COPY_REPLACE_DELAY_MS }, ['a'], undefined],
   ['a node that has left the cluster holds no copy', behind, { b: Infinity }, ['a'], ['a']],
-  ['a whole copy stays until the writer has said that it is behind', RECORD, { b: Infinity }, ['a', 'c'], undefined],
-  ['the last whole copy is waited for', behind, { a: Infinity }, ['b', 'c'], undefined],
+  ['an in-sync copy is kept until the writer marks it as behind', RECORD, { b: Infinity }, ['a', 'c'], undefined],
+  ['the last in-sync copy is never replaced', behind, { a: Infinity }, ['b', 'c'], undefined],
   ['a volume that has too few copies gets more', { ...RECORD, wanted: 3 }, {}, ['a', 'b', 'c'], ['a', 'b', 'c']],
 ];
 for (const [title, record, away, there, want] of MENDS)
-  test(`mending: ${title}`, (t) => {
+  test(`replaceLostVolumeCopies: ${title}`, (t) => {
     const places = there.map((node) => place(node, 5));
     const copies = replaceLostVolumeCopies(record, { awayMs: (node) => away[node] ?? 0, places });
     t.deepEqual(
@@ -249,7 +267,7 @@ function cluster(rooms: Record<string, number>, states: Record<string, NodeStora
   return { records, keeper, attached };
 }
 
-test('an agent may write the volumes that are attached to its node, and may change no other volume while a server is able to', async (t) => {
+test('an agent may write only the volumes attached to its node, and may create or delete volumes only while no server can store them', async (t) => {
   const { keeper, attached } = cluster({ a: 5, agent1: 9, agent2: 9 });
   const create = { create: { id: 'pvc-1', bytes: GB, copies: 1 } };
   const refused = async (node: string, question: Parameters<typeof keeper.answer>[1]): Promise<string> => {

@@ -59,7 +59,7 @@ test('a volume copy that was rolled back while it was out of sync is compared in
   t.is(volume.disks.get('b')!.writtenBytes, 2 * COMPARED_BLOCK_BYTES);
 });
 
-test('a volume region whose content is equal again after two writes still gets a new mark on the resynced copy', (t) => {
+test("a resync updates a volume region's write mark without copying data when two writes have left its content unchanged", (t) => {
   const volume = filledVolume();
   const monday = volume.disks.get('b')!.image();
   commit(volume, 2, 2);
@@ -111,7 +111,7 @@ test('a volume copy restored from a backup with current region marks but old dat
   t.true(volume.areEqual('a', 'b'));
 });
 
-test('when two volume copies have the same mark, a new writer continues from the copy with the last flush', (t) => {
+test('when two volume copies have the same write mark, a new writer continues from the copy that has the last flush', (t) => {
   const volume = filledVolume();
   volume.ask('write', 7, [5]);
   const before = volume.disks.get('b')!.image();

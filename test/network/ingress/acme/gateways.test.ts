@@ -46,7 +46,7 @@ async function led(pool: string[] = []) {
 }
 
 for (const pool of [[], POOL])
-  test(`each Gateway listener with a hostname gets a certificate${pool.length > 0 ? ', also at an address of its own' : ', and the next one in time'}`, async (t) => {
+  test(`each Gateway listener with a hostname gets a certificate${pool.length > 0 ? ', also when the Gateway has its own address' : ', which is renewed in time'}`, async (t) => {
     const c = await led(pool);
     await c.create(GATEWAYS, gateway('web', [http, https('shop.example', 'shop'), https('www.example', 'www')]));
     await c.pass(30_000);

@@ -498,7 +498,7 @@ const REDIRECTS: [
   ['HTTPRoute307Redirect', { statusCode: 307 }, 307, 'http://x.example/a/b?c'],
   ['HTTPRoute308Redirect', { statusCode: 308 }, 308, 'http://x.example/a/b?c'],
 ];
-test('redirects', async (t) => {
+test('a RequestRedirect filter responds with the expected status and Location header', async (t) => {
   const gateways = [gateway('gate', {}, { port: 8080 })];
   const { ask, use } = await lab(t, { gateways });
   for (const [title, to, status, location, asking] of REDIRECTS) {
@@ -566,7 +566,7 @@ test('HTTPRouteTimeoutRequest, HTTPRouteTimeoutBackendRequest: a slow Pod gives 
   t.deepEqual(await Promise.all(all.map((one) => who(one))), ['504', '504', 'v1']);
 });
 
-test('HTTPRouteCORS', async (t) => {
+test('HTTPRouteCORS: allowed origins get the configured CORS headers, and other origins are not allowed', async (t) => {
   const cors = (more: RouteFilter['cors'] & object): RouteFilter => ({ type: 'CORS', cors: more });
   const objects = {
     routes: [
@@ -651,7 +651,7 @@ test('HTTPRouteHTTPSListener, HTTPRouteHTTPSListenerDetectMisdirectedRequests: e
   );
 });
 
-test('HTTPRouteBackendProtocolWebSocket', async (t) => {
+test('HTTPRouteBackendProtocolWebSocket: a WebSocket upgrade reaches a backend with appProtocol kubernetes.io/ws', async (t) => {
   const server = (await import('node:http')).createServer().listen(0, HOST);
   await once(server, 'listening');
   t.teardown(() => server.close());
@@ -750,7 +750,7 @@ test('GRPCExactMethodMatching, GRPCRouteHeaderMatching, GRPCRouteListenerHostnam
   t.is(await call('/a.B/C'), 'grpc-status 14');
 });
 
-test('HTTPRouteBackendProtocolH2C', async (t) => {
+test('HTTPRouteBackendProtocolH2C: a backend with appProtocol kubernetes.io/h2c is reached over HTTP/2', async (t) => {
   const h2 = service('h2', { appProtocol: 'kubernetes.io/h2c', pods: [await h2Pod(t, 'h2')] });
   const { portOf } = await lab(t, { services: [h2], routes: [route(rule('h2'))] });
   const call = await callHttp2(t, portOf('gate', 80));

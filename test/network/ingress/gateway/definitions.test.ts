@@ -222,7 +222,7 @@ const CASES: [kind: string, title: string, spec: object, refusal: string][] = [
   ],
 ];
 for (const [kind, title, spec, refusal] of CASES)
-  test(`${kind}, ${title}: ${refusal === '' ? 'taken' : 'refused'}`, async (t) => {
+  test(`${kind} validation ${refusal === '' ? 'accepts' : 'rejects'}: ${title}`, async (t) => {
     const said = await refusalOf(kind, spec);
     if (refusal === '') t.is(said, '');
     else t.true(said.includes(refusal), said);

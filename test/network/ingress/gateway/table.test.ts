@@ -77,7 +77,7 @@ const LISTENERS: [
   gateway?: string,
   more?: Objects,
 ][] = [
-  ['a plain one', [{}], [`l0 0 ${BOTH}: ${ALL}`], ALL],
+  ['a plain HTTP listener', [{}], [`l0 0 ${BOTH}: ${ALL}`], ALL],
   [
     'an unknown protocol beside a good one',
     [{ protocol: 'example.com/x' }, { port: 81 }],
@@ -91,7 +91,7 @@ const LISTENERS: [
     'Accepted-ListenersNotValid Programmed-Invalid ResolvedRefs',
   ],
   [
-    'TCP and UDP: the same number is another port',
+    'TCP and UDP on the same port number do not conflict',
     [
       { port: 53, protocol: 'TCP' },
       { port: 53, protocol: 'UDP' },
@@ -100,7 +100,7 @@ const LISTENERS: [
     ALL,
   ],
   [
-    'TLS that ends at the proxy needs a certificate',
+    'TLS termination needs a certificate',
     [https({ protocol: 'TLS' }), https({ protocol: 'TLS', port: 444, tls: { certificateRefs: [{ name: 'none' }] } })],
     [`l0 0 TLSRoute: ${ALL}`, 'l1 0 TLSRoute: Accepted Programmed-Invalid ResolvedRefs-InvalidCertificateRef'],
     undefined,
@@ -120,7 +120,7 @@ const LISTENERS: [
   ],
   ['HTTPS', [https()], [`l0 0 ${BOTH}: ${ALL}`], ALL, { secrets: { 'web/tls': CERTIFICATE } }],
   [
-    'a certificate that is none',
+    'an invalid certificate',
     [https()],
     [`l0 0 ${BOTH}: Accepted Programmed-Invalid ResolvedRefs-InvalidCertificateRef`],
     undefined,
@@ -149,7 +149,7 @@ const LISTENERS: [
     },
   ],
   [
-    'HTTP and TLS on one port: all sides are refused',
+    'HTTP and HTTPS on one port are both refused',
     [{ port: 443 }, https(), { port: 80 }],
     [
       `l0 0 : Accepted-ProtocolConflict Programmed-ProtocolConflict ResolvedRefs Conflicted+ProtocolConflict`,
@@ -170,7 +170,7 @@ const LISTENERS: [
     undefined,
     { secrets: { 'web/tls': CERTIFICATE } },
   ],
-  ['TLS that stays closed', [{ port: 443, protocol: 'TLS', tls: { mode: 'Passthrough' } }], [`l0 0 TLSRoute: ${ALL}`]],
+  ['TLS passthrough', [{ port: 443, protocol: 'TLS', tls: { mode: 'Passthrough' } }], [`l0 0 TLSRoute: ${ALL}`]],
   [
     'a port that no proxy can open',
     [{ port: 9000 }],
@@ -187,7 +187,7 @@ const LISTENERS: [
   ],
 ];
 for (const [title, given, want, ofGateway, more] of LISTENERS)
-  test(`listeners: ${title}`, (t) => {
+  test(`a Gateway's listeners get the expected status: ${title}`, (t) => {
     const objects = { ...more, gateways: [gateway('gate', ...given)] };
     t.deepEqual(listeners(objects), want);
     if (ofGateway !== undefined)
@@ -316,7 +316,11 @@ const PARENTS: [title: string, objects: Objects, want: string[]][] = [
     { routes: [httpRoute('r', { ...to(web), parentRefs: [{ name: 'gate', sectionName: 'l0', port: 81 }] })] },
     ['Accepted-NoMatchingParent ResolvedRefs'],
   ],
-  ['a Gateway of somebody else', { routes: [httpRoute('r', { ...to(web), parentRefs: [{ name: 'theirs' }] })] }, []],
+  [
+    'a Gateway of another controller',
+    { routes: [httpRoute('r', { ...to(web), parentRefs: [{ name: 'theirs' }] })] },
+    [],
+  ],
   [
     'another namespace',
     {
@@ -385,7 +389,7 @@ const PARENTS: [title: string, objects: Objects, want: string[]][] = [
   ],
 ];
 for (const [title, objects, want] of PARENTS)
-  test(`routes: ${title}`, (t) => {
+  test(`a route gets the expected parent status: ${title}`, (t) => {
     const services = [service('web'), service('secure', { appProtocol: 'kubernetes.io/wss' })];
     t.deepEqual(parents({ services, ...objects }), want);
   });

@@ -153,7 +153,7 @@ test('the proxy passes a large HTTP/2 body intact in both directions when both s
 });
 
 const REFUSED: [title: string, pool: BackendPool, want: string][] = [
-  ['no Pod is UNAVAILABLE', poolOf([], { protocol: 'h2c' }), '14'],
+  ['a backend without Pods gives UNAVAILABLE', poolOf([], { protocol: 'h2c' }), '14'],
 ];
 for (const [title, pool, want] of REFUSED)
   test(`the proxy reports an error as a gRPC status: ${title}`, async (t) => {
@@ -277,13 +277,13 @@ test('when an HTTP/2 client cancels its request, the proxy cancels the stream to
 });
 
 const TRUSTED: [title: string, trust: (own: Signed, other: Signed) => BackendTlsTrust | undefined, want: string][] = [
-  ['without trust any certificate will do', () => undefined, '200'],
-  ['its name and authority', (own) => ({ serverName: 'pod.example', authoritiesPem: own.authorityPem }), '200'],
-  ['another name', (own) => ({ serverName: 'other.example', authoritiesPem: own.authorityPem }), '502'],
-  ['another authority', (_, other) => ({ serverName: 'pod.example', authoritiesPem: other.authorityPem }), '502'],
-  ['the authorities of the system', () => ({ serverName: 'pod.example' }), '502'],
+  ['skipped when no trust is configured', () => undefined, '200'],
+  ['with the right name and CA', (own) => ({ serverName: 'pod.example', authoritiesPem: own.authorityPem }), '200'],
+  ['with the wrong name', (own) => ({ serverName: 'other.example', authoritiesPem: own.authorityPem }), '502'],
+  ['with the wrong CA', (_, other) => ({ serverName: 'pod.example', authoritiesPem: other.authorityPem }), '502'],
+  ["with the system's CAs", () => ({ serverName: 'pod.example' }), '502'],
   [
-    'one of its other names',
+    'with a matching subject alternative name',
     (own) => ({
       serverName: 'sni.example',
       authoritiesPem: own.authorityPem,
@@ -292,11 +292,11 @@ const TRUSTED: [title: string, trust: (own: Signed, other: Signed) => BackendTls
     '200',
   ],
   [
-    'none of its other names',
+    'with no matching subject alternative name',
     (own) => ({ serverName: 'pod.example', authoritiesPem: own.authorityPem, altNames: ['URI:spiffe://a/b'] }),
     '502',
   ],
-  ['an authority that cannot be read', () => ({ serverName: 'pod.example', authoritiesPem: 'nonsense' }), '502'],
+  ['with an unreadable CA', () => ({ serverName: 'pod.example', authoritiesPem: 'nonsense' }), '502'],
 ];
 for (const [title, trustOf, want] of TRUSTED)
   test(`the proxy verifies a Pod's certificate, ${title}: status ${want}`, async (t) => {
@@ -308,8 +308,8 @@ for (const [title, trustOf, want] of TRUSTED)
   });
 
 const BAD: [title: string, headers: Record<string, string>][] = [
-  ['a path with two readings', { ':path': '/a/../b' }],
-  ['an encoded way up', { ':path': '/a/%2e%2e/b' }],
+  ['a path with a .. segment', { ':path': '/a/../b' }],
+  ['a path with a percent-encoded .. segment', { ':path': '/a/%2e%2e/b' }],
   ['a broken escape', { ':path': '/a%zz' }],
 ];
 for (const [title, headers] of BAD)

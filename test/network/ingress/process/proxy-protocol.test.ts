@@ -56,22 +56,23 @@ const HEADERS: [title: string, text: string, want: unknown][] = [
   ['version 2 for a socket file', v2('21', '31', '00'.repeat(216)), undefined],
 ];
 for (const [title, text, client] of HEADERS)
-  test(`read: ${title}`, (t) => {
+  test(`parseProxyProtocolHeader parses a header: ${title}`, (t) => {
     const bytes = Buffer.from(`${text}GET`, 'latin1');
     t.deepEqual(parseProxyProtocolHeader(bytes), { client, end: text.length });
     for (let end = 1; end < text.length; end += 1) t.is(parseProxyProtocolHeader(bytes.subarray(0, end)), 'more');
   });
 
 const BROKEN: [title: string, text: string][] = [
-  ['a name for an address', 'PROXY TCP4 localhost 203.0.113.5 1 2\r\n'],
+  ['a host name instead of an address', 'PROXY TCP4 localhost 203.0.113.5 1 2\r\n'],
   ['the wrong family', 'PROXY TCP6 192.0.2.1 203.0.113.5 1 2\r\n'],
-  ['a port that cannot be', 'PROXY TCP4 192.0.2.1 203.0.113.5 1 70000\r\n'],
+  ['a port above 65535', 'PROXY TCP4 192.0.2.1 203.0.113.5 1 70000\r\n'],
   ['a line without end', `PROXY TCP4 ${'1'.repeat(200)}`],
   ['another version', v2('31', '11', IPV4)],
   ['addresses that are too short', v2('21', '11', 'c0000201')],
 ];
 for (const [title, text] of BROKEN)
-  test(`refused: ${title}`, (t) => t.is(parseProxyProtocolHeader(Buffer.from(text, 'latin1')), 'broken'));
+  test(`parseProxyProtocolHeader rejects a header with ${title}`, (t) =>
+    t.is(parseProxyProtocolHeader(Buffer.from(text, 'latin1')), 'broken'));
 
 test('parseProxyProtocolHeader leaves input that is not a PROXY protocol header to the HTTP parser', (t) =>
   t.is(parseProxyProtocolHeader(Buffer.from('PUT /')), 'none'));
@@ -119,7 +120,7 @@ test('a PROXY protocol header from an untrusted address is rejected with status 
 
 const FORWARDED: [title: string, fields: string[], want: Record<string, string>][] = [
   [
-    'of several addresses the last one that is no balancer',
+    'the client is the last address that is not a trusted balancer',
     ['X-Forwarded-For: 198.51.100.9, 192.0.2.1', 'X-Forwarded-For: 127.0.0.9', 'X-Forwarded-Proto: https'],
     {
       'x-forwarded-for': '192.0.2.1',
@@ -136,7 +137,7 @@ const FORWARDED: [title: string, fields: string[], want: Record<string, string>]
     ['X-Forwarded-Host: shop.example', 'X-Forwarded-Port: 8443'],
     { host: 'x.example', 'x-forwarded-host': 'shop.example', 'x-forwarded-port': '8443' },
   ],
-  ['a host that is none', ['X-Forwarded-Host: a/b'], { 'x-forwarded-host': 'x.example' }],
+  ['an invalid X-Forwarded-Host is ignored', ['X-Forwarded-Host: a/b'], { 'x-forwarded-host': 'x.example' }],
 ];
 test("Pods receive a trusted balancer's X-Forwarded headers for each request, including on a Gateway's port", async (t) => {
   const port = await freePort();
@@ -184,16 +185,36 @@ test("a request that a trusted balancer marks as HTTPS is served by the Gateway'
 });
 
 const GUARDED: [title: string, handling: RouteHandling, fields: string[], want: RegExp][] = [
-  ['no redirect to TLS for who has it', { httpsOnly: true }, ['X-Forwarded-Proto: https'], /^HTTP\/1\.1 200 /],
+  [
+    'a request that arrived over HTTPS is not redirected',
+    { httpsOnly: true },
+    ['X-Forwarded-Proto: https'],
+    /^HTTP\/1\.1 200 /,
+  ],
   [
     'a redirect to the port of the balancer',
     { httpsOnly: true },
     ['X-Forwarded-Proto: http'],
     /^HTTP\/1\.1 308 [^]*Location: https:\/\/x\.example\/\r\n/,
   ],
-  ['the address in a list', { allow: ['192.0.2.0/24'] }, ['X-Forwarded-For: 192.0.2.1'], /^HTTP\/1\.1 200 /],
-  ['another address', { allow: ['192.0.2.0/24'] }, ['X-Forwarded-For: 192.0.2.1, 198.51.100.1'], /^HTTP\/1\.1 403 /],
-  ['a cookie for TLS', { affinity: { cookie: 'C' } }, ['X-Forwarded-Proto: https'], /Set-Cookie: C=.*; Secure/],
+  [
+    'a client address in the allowlist is served',
+    { allow: ['192.0.2.0/24'] },
+    ['X-Forwarded-For: 192.0.2.1'],
+    /^HTTP\/1\.1 200 /,
+  ],
+  [
+    'a client address outside the allowlist is denied',
+    { allow: ['192.0.2.0/24'] },
+    ['X-Forwarded-For: 192.0.2.1, 198.51.100.1'],
+    /^HTTP\/1\.1 403 /,
+  ],
+  [
+    'the affinity cookie of an HTTPS request is Secure',
+    { affinity: { cookie: 'C' } },
+    ['X-Forwarded-Proto: https'],
+    /Set-Cookie: C=.*; Secure/,
+  ],
 ];
 for (const [title, handling, fields, want] of GUARDED)
   test(`behind a trusted balancer that sends X-Forwarded headers: ${title}`, async (t) => {

@@ -117,9 +117,9 @@ const BROKEN: [title: string, text: string, want: RegExp][] = [
     /^HTTP\/1\.1 400 /,
   ],
   ['lines that end with line feeds', 'GET / HTTP/1.1\nHost: x\n\n', /^HTTP\/1\.1 400 /],
-  ['a head without end', `GET / HTTP/1.1\r\nHost: x\r\nA: ${'b'.repeat(40_000)}`, /^HTTP\/1\.1 431 /],
-  ['two readings of a path', get('/a/%2e%2e/b'), /^HTTP\/1\.1 400 /],
-  ['too much', 'POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9999999\r\n\r\n', /^HTTP\/1\.1 413 /],
+  ['an oversized head', `GET / HTTP/1.1\r\nHost: x\r\nA: ${'b'.repeat(40_000)}`, /^HTTP\/1\.1 431 /],
+  ['a path with a percent-encoded .. segment', get('/a/%2e%2e/b'), /^HTTP\/1\.1 400 /],
+  ['an oversized body', 'POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9999999\r\n\r\n', /^HTTP\/1\.1 413 /],
 ];
 for (const [title, text, want] of BROKEN)
   test(`the proxy rejects a request and reads nothing more from its connection: ${title}`, async (t) => {
@@ -363,7 +363,7 @@ const HANDLED: [title: string, handling: RouteHandling, text: string, want: RegE
     /^HTTP\/1\.1 308 [^]*Location: https:\/\/x\.example:\d+\/a\?b\r\n/,
   ],
   [
-    'ssl-redirect, for who signs certificates',
+    'ssl-redirect on an ACME challenge path',
     { httpsOnly: true },
     get('/.well-known/acme-challenge/x'),
     /^HTTP\/1\.1 200 /,
@@ -399,7 +399,7 @@ const HANDLED: [title: string, handling: RouteHandling, text: string, want: RegE
   ],
   ['a path that a snippet protects', { closedPaths: ['/admin'] }, get('/%61dmin?a'), /^HTTP\/1\.1 503 /],
   ['a path beside it', { closedPaths: ['/admin'] }, get('/a/admin'), /^HTTP\/1\.1 200 /],
-  ['a protection that cannot be had', { closed: 'auth-secret' }, get('/'), /^HTTP\/1\.1 503 /],
+  ['an auth-secret that cannot be applied', { closed: 'auth-secret' }, get('/'), /^HTTP\/1\.1 503 /],
   ['affinity', { affinity: { cookie: 'C', path: '/' } }, get('/'), /Set-Cookie: C=[0-9a-f]{32}; Path=\/; HttpOnly\r\n/],
   [
     'enable-cors',
@@ -419,7 +419,7 @@ const HANDLED: [title: string, handling: RouteHandling, text: string, want: RegE
   ],
 ];
 for (const [title, handling, text, want] of HANDLED)
-  test(`${title}: ${want.source}`, async (t) => {
+  test(`the proxy's response for ${title} matches ${want.source}`, async (t) => {
     const { http, use } = await lab(t);
     await use({ '/': handling }, [await pod(t, echo)]);
     t.regex(await say(http, text), want);

@@ -33,12 +33,12 @@ const noteOf = (fields: Record<string, string>, more: Partial<AccessLogEntry> = 
 const AT = Date.UTC(2026, 0, 2, 3, 4, 5, 67);
 const LINES: [title: string, note: AccessLogEntry, want: string][] = [
   [
-    'a plain one',
+    'a plain request',
     noteOf({ 'User-Agent': 'curl', Referer: 'http://a/"' }),
     '192.0.2.1 - - [2026-01-02T03:04:05.067Z] "GET /a?b=_c HTTP/1.1" 200 5 "http://a/_" "curl" x.example 1.234 default/web 10.0.0.1:80 f00 -\n',
   ],
   [
-    'a trace of OpenTelemetry, and what went wrong',
+    'an OpenTelemetry trace id and an error',
     noteOf({ traceparent: `00-${TRACE}-00f067aa0ba902b7-01` }, { route: undefined, endpoint: '', why: 'a "b"' }),
     `192.0.2.1 - - [2026-01-02T03:04:05.067Z] "GET /a?b=_c HTTP/1.1" 200 5 "-" "-" x.example 1.234 - - f00 ${TRACE} "a _b_"\n`,
   ],

@@ -160,7 +160,7 @@ const CASES: [url: string, passes: boolean, decides: RegExp, steps: RegExp[]][] 
   ['http://shop.example:443/', false, /^port 443 speaks TLS$/, []],
 ];
 for (const [url, passes, decides, steps] of CASES)
-  test(`${url} ${passes ? 'passes' : 'does not pass'}: ${decides.source}`, (t) => {
+  test(`\`kontiki net why\` reports ${url} as ${passes ? 'reachable' : 'unreachable'}: ${decides.source}`, (t) => {
     const verdict = explain(url);
     t.regex(verdict.decides, decides);
     t.is(verdict.passes, passes);
@@ -307,7 +307,7 @@ const OF_GATEWAYS: [services: Service[], url: string, passes: boolean, decides: 
   ],
 ];
 for (const [services, url, passes, decides, steps] of OF_GATEWAYS)
-  test(`\`kontiki net why\` with Gateways ${services.length > 0 ? 'with addresses of their own' : 'at the nodes'} explains ${url} as ${decides.source}`, (t) => {
+  test(`\`kontiki net why\` with Gateways ${services.length > 0 ? 'with addresses of their own' : "at the nodes' addresses"} explains ${url} as ${decides.source}`, (t) => {
     const verdict = explainWith(services, url);
     t.regex(verdict.decides, decides);
     t.is(verdict.passes, passes);

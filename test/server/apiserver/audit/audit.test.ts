@@ -57,9 +57,9 @@ const mistakes: [why: string, policy: unknown, message: RegExp][] = [
   ['an unknown stage', { ...POLICY, omitStages: ['Later'] }, /omitStages is "Later"/],
   ['an unknown field', { ...POLICY, rules: [{ level: 'None', user: 'x' }] }, /rules\[0\]\.user/],
   ['a path without /', { ...POLICY, rules: [{ level: 'None', nonResourceURLs: ['healthz'] }] }, /begins with "\/"/],
-  ['a * within', { ...POLICY, rules: [{ level: 'None', nonResourceURLs: ['/a*/b'] }] }, /last character/],
+  ['a * inside a path', { ...POLICY, rules: [{ level: 'None', nonResourceURLs: ['/a*/b'] }] }, /last character/],
   [
-    'both sorts',
+    'both nonResourceURLs and namespaces in one rule',
     { ...POLICY, rules: [{ level: 'None', nonResourceURLs: ['/a'], namespaces: ['x'] }] },
     /cannot apply to both/,
   ],

@@ -83,7 +83,7 @@ for (const [level, spec, container, reasons] of [
     'procMount (container "main" must not set securityContext.procMount to "Unmasked")',
   ],
 ] as [string, Record<string, unknown>, Record<string, unknown>, string | undefined][]) {
-  test(`${level}: ${JSON.stringify({ spec, container })}`, async (t) => {
+  test(`Pod Security level ${level} ${reasons === undefined ? 'admits' : 'rejects'} a Pod with ${JSON.stringify({ spec, container })}`, async (t) => {
     const f = await apiFixture();
     await label(f, { enforce: level });
     const create = f.admin.create(PODS, pod('p', spec, container));
@@ -205,7 +205,7 @@ test('Pod Security versions before v1.19 check seccomp by its annotations', asyn
   t.regex((await refusal(f, f.admin.create(PODS, sent))).message, /seccompProfile \(forbidden annotation container\./);
 });
 
-test('a Pod under Pod Security is rejected on process-only nodes, and is otherwise annotated permanently with its level', async (t) => {
+test('a Pod with an enforced Pod Security level is rejected on nodes with the process runtime, and otherwise gets a permanent annotation with that level', async (t) => {
   const f = await apiFixture();
   const node = (name: string, containerRuntimeVersion: string): Promise<unknown> =>
     f.run(

@@ -68,14 +68,18 @@ for (const [what, spec, want] of [
     [422, denied('bad value')],
   ],
   [
-    'what is right',
+    'an expression that holds',
     { validations: [{ expression: "object.data.k == 'v' && request.operation == 'CREATE'" }] },
     undefined,
   ],
-  ['a namespace', { validations: [{ expression: "namespaceObject.metadata.name == 'default'" }] }, undefined],
+  [
+    'an expression on namespaceObject',
+    { validations: [{ expression: "namespaceObject.metadata.name == 'default'" }] },
+    undefined,
+  ],
   ['the old object of a create', { validations: [{ expression: 'oldObject == null' }] }, undefined],
   [
-    'what the writer may do',
+    'an authorizer check of the requester',
     { validations: [{ expression: "authorizer.group('').resource('pods').check('create').allowed()" }] },
     undefined,
   ],
@@ -90,7 +94,7 @@ for (const [what, spec, want] of [
     undefined,
   ],
   [
-    'a field that the authorizer has not',
+    'an unknown field of the authorizer',
     { validations: [{ expression: "authorizer.other.check('create').allowed()" }] },
     [422, /has no field 'other'/],
   ],

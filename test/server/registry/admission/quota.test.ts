@@ -154,7 +154,7 @@ for (const [what, hard, ref, made, message] of [
     'persistentvolumeclaims "c" is forbidden: exceeded quota: q, requested: requests.storage=2Gi, used: requests.storage=0, limited: requests.storage=1Gi',
   ],
   [
-    'silence about a limited resource',
+    'a Pod that does not specify a limited resource',
     { 'limits.memory': '1Gi', 'requests.cpu': '1' },
     PODS,
     pod('p'),

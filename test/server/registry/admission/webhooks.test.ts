@@ -224,13 +224,13 @@ test("a mutating webhook's result is defaulted and validated, and cannot change 
 
 for (const [what, answer, policy, want] of [
   [
-    'an answer that is none',
+    'a response that is not an AdmissionReview',
     () => '{"kind":"Nonsense"}',
     'Fail',
     /^Internal error occurred: failed calling webhook "a\.example\.com": received invalid webhook response/,
   ],
   ['an answer that is not JSON', () => 'sorry', 'Fail', /received invalid webhook response/],
-  ['an answer to another question', () => ({ allowed: true, uid: 'other' }), 'Fail', /expected response\.uid=/],
+  ['a response with the wrong uid', () => ({ allowed: true, uid: 'other' }), 'Fail', /expected response\.uid=/],
   ['a failure that is ignored', () => 'sorry', 'Ignore', undefined],
   [
     'no answer in time',
@@ -238,7 +238,7 @@ for (const [what, answer, policy, want] of [
     'Fail',
     /failed calling webhook "a\.example\.com": failed to call webhook: Post "https:\/\/127\.0\.0\.1:\d+\/judge\?timeout=1s": context deadline exceeded$/,
   ],
-  ['a refusal without a word', () => ({ allowed: false }), 'Fail', /denied the request without explanation$/],
+  ['a denial without a message', () => ({ allowed: false }), 'Fail', /denied the request without explanation$/],
 ] as [string, Answer, string, RegExp | undefined][]) {
   test(`an admission webhook with failurePolicy ${policy}: ${what}`, async (t) => {
     const h = await hooks(t, answer);
@@ -400,16 +400,26 @@ test("a webhook behind a Service is called at a ready endpoint and verified agai
 for (const [what, webhook, labels, asked] of [
   ['another resource', { rules: [{ ...RULES[0], resources: ['secrets'] }] }, {}, 0],
   ['another operation', { rules: [{ ...RULES[0], operations: ['UPDATE'] }] }, {}, 0],
-  ['objects without a namespace only', { rules: [{ ...RULES[0], scope: 'Cluster' }] }, {}, 0],
+  ['a rule with scope Cluster', { rules: [{ ...RULES[0], scope: 'Cluster' }] }, {}, 0],
   ['all resources', { rules: [{ ...RULES[0], resources: ['*'] }] }, {}, 1],
-  ['labels that it has', { objectSelector: { matchLabels: { a: 'b' } } }, { a: 'b' }, 1],
-  ['labels that it has not', { objectSelector: { matchLabels: { a: 'b' } } }, {}, 0],
-  ['what a condition says', { matchConditions: [{ name: 'a', expression: "object.metadata.name == 'a'" }] }, {}, 1],
-  ['what a condition does not say', { matchConditions: [{ name: 'b', expression: "request.name == 'b'" }] }, {}, 0],
-  ['its namespace', { namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'default' } } }, {}, 1],
-  ['another namespace', { namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'other' } } }, {}, 0],
+  ['a matching objectSelector', { objectSelector: { matchLabels: { a: 'b' } } }, { a: 'b' }, 1],
+  ['an objectSelector that does not match', { objectSelector: { matchLabels: { a: 'b' } } }, {}, 0],
+  ['a true match condition', { matchConditions: [{ name: 'a', expression: "object.metadata.name == 'a'" }] }, {}, 1],
+  ['a false match condition', { matchConditions: [{ name: 'b', expression: "request.name == 'b'" }] }, {}, 0],
+  [
+    'a matching namespaceSelector',
+    { namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'default' } } },
+    {},
+    1,
+  ],
+  [
+    'a namespaceSelector that does not match',
+    { namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'other' } } },
+    {},
+    0,
+  ],
 ] as [string, Record<string, unknown>, Record<string, string>, number][]) {
-  test(`a webhook is called only when the request matches: ${what}`, async (t) => {
+  test(`a webhook is called only when the request matches its configuration: ${what}`, async (t) => {
     const h = await hooks(t, () => ({ allowed: true }));
     await register(h, VALIDATING, [webhook]);
     await h.f.admin.create(CONFIGMAPS, configMap('a', {}, labels));

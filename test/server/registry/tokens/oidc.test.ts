@@ -99,29 +99,35 @@ for (const [alg, pair, options] of [
   });
 
 const refusals: [what: string, claims: object, head: object, why: RegExp, settings?: Partial<OidcSettings>][] = [
-  ['for somebody else', { aud: 'other' }, {}, /not for "kontiki"/],
-  ['an expired one', { exp: 1 }, {}, /has expired/],
-  ['one without an end', { exp: undefined }, {}, /has expired/],
-  ['one for later', { nbf: 1e11 }, {}, /not valid yet/],
+  ['another audience', { aud: 'other' }, {}, /not for "kontiki"/],
+  ['an expiry in the past', { exp: 1 }, {}, /has expired/],
+  ['no expiry', { exp: undefined }, {}, /has expired/],
+  ['not valid yet', { nbf: 1e11 }, {}, /not valid yet/],
   ['another issuer', { iss: 'https://192.0.2.1' }, {}, /^invalid bearer token$/],
   ['no algorithm', {}, { alg: 'none' }, /^invalid bearer token$/],
-  ['an algorithm that is not set', {}, { alg: 'RS512' }, /^invalid bearer token$/],
+  ['an algorithm that is not configured', {}, { alg: 'RS512' }, /^invalid bearer token$/],
   ['a symmetric algorithm', {}, { alg: 'HS256' }, /^invalid bearer token$/],
   ['a critical header that is unknown', {}, { crit: ['ttl'], ttl: 1 }, /no known key/],
   ['an unknown key', {}, { kid: 'three' }, /no known key/],
   ['without a user', { sub: '' }, {}, /names nobody/],
   ['a required claim that differs', { hd: 'b' }, {}, /"hd" is not "a"/, { requiredClaims: { hd: 'a' } }],
   [
-    'an address that is not verified',
+    'an unverified email address',
     { email: 'a@b', email_verified: false },
     {},
     /not verified/,
     { usernameClaim: 'email' },
   ],
-  ["a name of the cluster's own", { sub: 'system:admin' }, {}, /cluster's own/, { usernamePrefix: '-' }],
+  [
+    'a user name that is reserved for the cluster',
+    { sub: 'system:admin' },
+    {},
+    /cluster's own/,
+    { usernamePrefix: '-' },
+  ],
 ];
 for (const [what, claims, head, why, settings] of refusals) {
-  test(`refused: ${what}`, async (t) => {
+  test(`an OIDC token is rejected: ${what}`, async (t) => {
     const b = await bench(t, settings);
     const found = await b.judge(signed(ONE, b.claims(claims), head));
     t.false(found.ok);
