@@ -19,7 +19,7 @@ import { Readable, Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { libraryPathInImage, sharedLibrariesOf, shellTarEntries } from '../src/drivers/engines/demo-image.ts';
-import { type TarEntry, tarStream } from '../src/drivers/engines/tar.ts';
+import { type TarEntry, streamTarArchive } from '../src/drivers/engines/tar.ts';
 import { findProgram } from '../src/drivers/system/commands.ts';
 import { DEBIAN_LAUNCHER_SCRIPT } from './debian.ts';
 import { compressionOptions } from './packing.ts';
@@ -108,7 +108,7 @@ export async function buildContainerImage(options: {
     text('index.json', index),
     text('manifest.json', forDocker),
   ];
-  await pipeline(Readable.from(tarStream(all)), createWriteStream(`${file}.part`));
+  await pipeline(Readable.from(streamTarArchive(all)), createWriteStream(`${file}.part`));
   renameSync(`${file}.part`, file);
   rmSync(work, { recursive: true });
   return file;
@@ -132,7 +132,7 @@ async function writeLayer(path: string, entries: TarEntry[], isQuick: boolean): 
       },
     });
   const digestOf = (hash: typeof plain): string => `sha256:${hash.digest('hex')}`;
-  const layer = Readable.from(tarStream(entries));
+  const layer = Readable.from(streamTarArchive(entries));
   if (isQuick) await pipeline(layer, noting(plain), createWriteStream(path));
   else
     await pipeline(

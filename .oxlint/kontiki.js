@@ -250,7 +250,7 @@ const wholeFiles = {
           if (/^writeFile(Sync)?$/.test(imported?.name))
             context.report({
               node,
-              message: `'${imported.name}' leaves an empty file when the power goes: use writeClusterFile (src/host/cluster-files.ts).`,
+              message: `'${imported.name}' leaves an empty file when the power goes: use writePrivateFileAtomically (src/host/cluster-files.ts).`,
             });
       },
     };

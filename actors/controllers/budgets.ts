@@ -27,7 +27,7 @@ import {
   DISRUPTION_BUDGETS,
   REPLICA_SETS,
   REPLICATION_CONTROLLERS,
-  resourceName,
+  groupQualifiedResourceName,
   STATEFUL_SETS,
 } from '#src/api/resources.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
@@ -182,7 +182,7 @@ function withoutScale(client: Client, pods: readonly Pod[]): string | undefined 
     if (SCALABLE_OWNER_KINDS[kind] === apiVersion) continue;
     const found = client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kind);
     if (found !== undefined && found.custom?.scale === undefined)
-      return `${resourceName(found)} does not implement the scale subresource`;
+      return `${groupQualifiedResourceName(found)} does not implement the scale subresource`;
   }
   return undefined;
 }

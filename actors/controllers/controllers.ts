@@ -6,7 +6,7 @@
  * Imports: std, ports, api, actors, registry's Client and informer. Never: kubelet, scheduler, the store.
  * Read next: actor-host.ts (the lifecycle of an actor), informers.ts, garbage-collector.ts.
  */
-import { releaseJobPods } from '#actors/job/job-pods.ts';
+import { createJobPodFinalizerRemover } from '#actors/job/job-pods.ts';
 import type { KindLifecycle } from '#actors/life.ts';
 import { createAttributesClassProtector } from '#actors/volume-claim/attributes-classes.ts';
 import { createEphemeralVolumeController } from '#actors/volume-claim/ephemeral-claims.ts';
@@ -112,7 +112,7 @@ const LOOPS: Readonly<Record<string, (context: ControllerContext) => ControlLoop
   'pod-collector': collectGarbagePods,
   'token-secret': fillTokenSecrets,
   'load-balancer': createLoadBalancerController,
-  'job-pod': releaseJobPods,
+  'job-pod': createJobPodFinalizerRemover,
   'device-claim': createClaimTemplateController,
   attachment: createAttachDetachController,
   'attached-volume': reportAttachedVolumes,

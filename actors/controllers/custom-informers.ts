@@ -4,7 +4,7 @@
  */
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
+import type { MetadataOnlyObject, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 
@@ -12,7 +12,7 @@ import type { Informer } from '#src/client/informer.ts';
  * A listener for a new informer. The function that it returns is called when the informer stops, because its kind is no
  * longer served or has another version.
  */
-type Follow = (kind: ApiKind, informer: Informer<MetadataOnly>) => () => void;
+type Follow = (kind: ApiKind, informer: Informer<MetadataOnlyObject>) => () => void;
 
 export interface CustomInformers {
   /** Registers a listener that is called for each current and future informer, before the informer is filled. */
@@ -32,7 +32,7 @@ export function createCustomInformers(setup: {
 }): CustomInformers {
   const { client, cache, definitions } = setup;
   const listeners: Follow[] = [];
-  const running = new Map<string, { kind: ApiKind; informer: Informer<MetadataOnly>; ended: (() => void)[] }>();
+  const running = new Map<string, { kind: ApiKind; informer: Informer<MetadataOnlyObject>; ended: (() => void)[] }>();
 
   const begin = (kind: ApiKind) => {
     const informer = cache.metadata(kind);

@@ -5,7 +5,7 @@
  * r.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { resourceName, type ResourceRef } from '#src/api/resources.ts';
+import { groupQualifiedResourceName, type ResourceRef } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 
@@ -35,7 +35,7 @@ export function createExpectations(informerFor: InformerFor): Expectations {
     wrote(resource, object) {
       const informer = informerFor(resource);
       const revision = Number(object.metadata?.resourceVersion ?? 0);
-      const key = resourceName(resource);
+      const key = groupQualifiedResourceName(resource);
       if (informer === undefined || (revisions.get(key)?.revision ?? 0) >= revision) return;
       revisions.set(key, { informer, revision });
     },

@@ -12,10 +12,10 @@ import { isWriteFencedError } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
 import { createKeyedLoop, type ControlLoop } from './control-loop.ts';
 import { BATCH_WRITES_MAX } from './write-batches.ts';
-import { resourceName } from '#src/api/resources.ts';
+import { groupQualifiedResourceName } from '#src/api/resources.ts';
 import { splitApiVersion, type ApiKind } from '#src/api/kinds.ts';
 import type { Client } from '#src/client/client.ts';
-import type { MetadataOnly } from '#src/client/cache.ts';
+import type { MetadataOnlyObject } from '#src/client/cache.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 
 const ORPHAN = 'orphan';
@@ -245,7 +245,10 @@ class Collector {
   ): Promise<void> {
     const { name = '', namespace, uid = '', resourceVersion = '' } = object.metadata ?? {};
     const log = this.#context.log.scope('garbage-collector');
-    log.debug('deleting what nobody owns', { resource: resourceName(kind), object: objectCacheKey(object) });
+    log.debug('deleting what nobody owns', {
+      resource: groupQualifiedResourceName(kind),
+      object: objectCacheKey(object),
+    });
     // Also require the resourceVersion, because the object may have been adopted meanwhile.
     const options = { propagationPolicy, preconditions: { uid, resourceVersion } };
     const place = { name, ...(namespace === undefined ? {} : { namespace }) };
@@ -402,7 +405,7 @@ class OwnerGraph {
   }
 
   /** Feeds an informer's objects into the graph. Call the returned function when the informer stops. */
-  follow(kind: ApiKind, informer: Informer<MetadataOnly>): () => void {
+  follow(kind: ApiKind, informer: Informer<MetadataOnlyObject>): () => void {
     informer.onChange((type, object, previous) => {
       const uid = object.metadata?.uid ?? '';
       this.#unlink(previous, uid);

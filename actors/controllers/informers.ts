@@ -15,7 +15,7 @@ import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { SERVICE_ACCOUNT_NAME_ANNOTATION, SERVICE_ACCOUNT_TOKEN_TYPE } from '#src/api/well-known.ts';
 import { assert } from '#src/base/fault.ts';
-import { type CacheSetup, createServerCache, type MetadataOnly, type ServerCache } from '#src/client/cache.ts';
+import { type CacheSetup, createServerCache, type MetadataOnlyObject, type ServerCache } from '#src/client/cache.ts';
 import {
   indexByController,
   indexByNamespace,
@@ -49,15 +49,15 @@ export interface Informers {
   readonly tokenSecrets: Informer<Secret>;
   readonly disruptionBudgets: Informer<PodDisruptionBudget>;
   /** Every kind that may own or be owned, for the garbage collector. */
-  readonly collected: readonly { kind: ApiKind; informer: Informer<MetadataOnly> }[];
+  readonly collected: readonly { kind: ApiKind; informer: Informer<MetadataOnlyObject> }[];
   /** The informers for custom resources, which start and stop with their definitions. */
   readonly custom: CustomInformers;
   /** Returns the informer of a resource whose full objects are cached. */
   readonly whole: <T extends KubeObject>(resource: ResourceRef) => Informer<T>;
   /** Returns the metadata-only informer of a resource; undefined if it is not watched. */
-  readonly metadata: (resource: ResourceRef) => Informer<MetadataOnly> | undefined;
+  readonly metadata: (resource: ResourceRef) => Informer<MetadataOnlyObject> | undefined;
   /** An alias of `metadata`. */
-  readonly of: (resource: ResourceRef) => Informer<MetadataOnly> | undefined;
+  readonly of: (resource: ResourceRef) => Informer<MetadataOnlyObject> | undefined;
   start(): void;
   stop(): void;
   synced(): Promise<void>;
@@ -125,7 +125,7 @@ export function createInformers(
   const whole = new Map<string, Informer<KubeObject>>();
   const hold = <T extends KubeObject>(resource: ResourceRef, indices: Record<string, IndexFunction<T>> = {}) => {
     const informer = cache.whole<T>(resource, { indices });
-    whole.set(resources.resourceName(resource), informer as unknown as Informer<KubeObject>);
+    whole.set(resources.groupQualifiedResourceName(resource), informer as unknown as Informer<KubeObject>);
     return informer;
   };
   const main = {
@@ -168,11 +168,11 @@ export function createInformers(
   // served.
   const definitions = hold(resources.CUSTOM_RESOURCE_DEFINITIONS);
   for (const resource of [...READ_WHOLE, ...reads])
-    if (!whole.has(resources.resourceName(resource))) hold(resource, EVERY_INDEX);
+    if (!whole.has(resources.groupQualifiedResourceName(resource))) hold(resource, EVERY_INDEX);
   const collected = collectedKinds().map((kind) => ({ kind, informer: cache.metadata(kind) }));
-  const byName = new Map(collected.map(({ kind, informer }) => [resources.resourceName(kind), informer]));
+  const byName = new Map(collected.map(({ kind, informer }) => [resources.groupQualifiedResourceName(kind), informer]));
   const custom = createCustomInformers({ client: setup.client, cache, definitions });
-  const metadataOf = (resource: ResourceRef) => byName.get(resources.resourceName(resource));
+  const metadataOf = (resource: ResourceRef) => byName.get(resources.groupQualifiedResourceName(resource));
   const all = [...whole.values(), tokenSecrets, ...byName.values()];
   return {
     ...main,
@@ -180,7 +180,7 @@ export function createInformers(
     collected,
     custom,
     whole<T extends KubeObject>(resource: ResourceRef) {
-      const name = resources.resourceName(resource);
+      const name = resources.groupQualifiedResourceName(resource);
       const informer = whole.get(name);
       assert(informer !== undefined, `of ${name} only metadata is held; name it in the controller's \`reads\``);
       return informer as unknown as Informer<T>;

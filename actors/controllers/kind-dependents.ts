@@ -2,7 +2,7 @@
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Informer } from '#src/client/informer.ts';
-import type { MetadataOnly } from '#src/client/cache.ts';
+import type { MetadataOnlyObject } from '#src/client/cache.ts';
 import type { Informers } from './informers.ts';
 
 /**
@@ -10,7 +10,7 @@ import type { Informers } from './informers.ts';
  * kind. That function scans all informers.
  */
 export function createKindDependentsCheck(informers: Informers): (versions: readonly ApiKind[]) => boolean {
-  const copies = new Set<Informer<MetadataOnly>>(informers.collected.map(({ informer }) => informer));
+  const copies = new Set<Informer<MetadataOnlyObject>>(informers.collected.map(({ informer }) => informer));
   informers.custom.follow((_kind, informer) => {
     copies.add(informer);
     return () => void copies.delete(informer);

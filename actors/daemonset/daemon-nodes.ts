@@ -10,7 +10,7 @@ import type { DaemonSet } from '#src/api/objects/workloads.ts';
 import { isPodAvailable, isPodBeingDeleted, isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 import { backoffMs } from '#src/base/backoff.ts';
-import { earlierDaemonPodExits, targetNodeNameOf, daemonPodTolerations, type DaemonPodTarget } from './pod.ts';
+import { earlierDaemonPodExitCount, targetNodeNameOf, daemonPodTolerations, type DaemonPodTarget } from './pod.ts';
 
 /** The back-off after the second consecutive Pod termination on a node. It doubles from there. */
 const BACKOFF_MS = 1_000;
@@ -148,7 +148,7 @@ function remainingBackoffMs(work: DaemonSetPlanContext, pod: Pod): number {
 
 /** Returns the number of consecutive Pod terminations on the node. A new template resets the count. */
 function countedEnds(work: DaemonSetPlanContext, pod: Pod): number {
-  return hasCurrentRevision(work)(pod) && ageMs(work, pod) < BACKOFF_FORGOTTEN_MS ? earlierDaemonPodExits(pod) : 0;
+  return hasCurrentRevision(work)(pod) && ageMs(work, pod) < BACKOFF_FORGOTTEN_MS ? earlierDaemonPodExitCount(pod) : 0;
 }
 
 function ageMs({ nowMs }: DaemonSetPlanContext, { metadata }: Pod): number {

@@ -80,7 +80,7 @@ export function targetNodeNameOf({ spec }: Pod): string | undefined {
   return undefined;
 }
 
-export function earlierDaemonPodExits({ metadata }: Pod): number {
+export function earlierDaemonPodExitCount({ metadata }: Pod): number {
   const count = Number(metadata.annotations?.[DAEMON_POD_EXITS_ANNOTATION] ?? 0);
   return Number.isSafeInteger(count) && count > 0 ? count : 0;
 }

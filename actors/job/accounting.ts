@@ -121,7 +121,7 @@ function verdictOf(job: Job, pod: Pod, ending: JobOutcome): 'succeeded' | 'faile
 }
 
 /** Returns the number of failures of an index up to and including this Pod, which is passed on to its replacement. */
-export function completionIndexFailures(job: Job, pod: Pod): number {
+export function completionIndexFailureCount(job: Job, pod: Pod): number {
   return (
     readCountAnnotation(pod, JOB_INDEX_FAILURES_ANNOTATION) +
     (matchPodFailurePolicy(job, pod).action === 'Ignore' ? 0 : 1)
@@ -134,7 +134,7 @@ function failedIndexesOf(job: Job, tracked: readonly Pod[]): CompletionIndexSet 
   const failed = tracked.flatMap((pod) => {
     const index = completionIndexOf(job, pod);
     if (index === undefined || !isFailedJobPod(job, pod)) return [];
-    return matchPodFailurePolicy(job, pod).action === 'FailIndex' || completionIndexFailures(job, pod) > limit
+    return matchPodFailurePolicy(job, pod).action === 'FailIndex' || completionIndexFailureCount(job, pod) > limit
       ? [index]
       : [];
   });
@@ -156,7 +156,7 @@ function lastFailuresOf(
     if (!isFailedJobPod(job, pod)) replaced.add(index);
     else if (
       hasTrackingFinalizer(pod) &&
-      completionIndexFailures(job, pod) >= completionIndexFailures(job, last.get(index) ?? pod)
+      completionIndexFailureCount(job, pod) >= completionIndexFailureCount(job, last.get(index) ?? pod)
     )
       last.set(index, pod);
   }

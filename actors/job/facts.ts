@@ -10,17 +10,17 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodActive, isPodReady } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { backoffMs } from '#src/base/backoff.ts';
-import { untilDueMs, untilExpiredMs } from '#src/base/stored-time.ts';
+import { msUntilPeriodicWorkDue, msUntilRetentionExpires } from '#src/base/stored-time.ts';
 import type { ActorObservation, ClockedReconcileContext, PlannedEvent } from '../plan.ts';
 import { REPLICA_SET_BURST_PODS_MAX } from '../replicaset/plan.ts';
 import { rankPodsForDeletion } from '../replicaset/ranking.ts';
-import { completionIndexFailures, countJobPods, type JobOutcome, type JobPodCounts } from './accounting.ts';
+import { completionIndexFailureCount, countJobPods, type JobOutcome, type JobPodCounts } from './accounting.ts';
 import {
   completionIndexOf,
   hasTrackingFinalizer,
   isFailedJobPod,
   isIndexedJob,
-  isTerminating,
+  isPodTerminating,
   podFinishedAtMs,
   replacesOnlyTerminatedPods,
 } from './pods.ts';
@@ -181,7 +181,7 @@ function untilExpiryMs(
 ): number | undefined {
   const ttlSeconds = spec?.ttlSecondsAfterFinished;
   if (ttlSeconds === undefined || metadata.deletionTimestamp !== undefined) return undefined;
-  const leftMs = untilExpiredMs(Date.parse(finished.lastTransitionTime ?? ''), ttlSeconds * 1000, now);
+  const leftMs = msUntilRetentionExpires(Date.parse(finished.lastTransitionTime ?? ''), ttlSeconds * 1000, now);
   // The result is NaN if the condition has no time.
   return Number.isNaN(leftMs) ? undefined : leftMs;
 }
@@ -213,7 +213,7 @@ function statusOf(work: Work, ending: JobOutcome): { next: JobStatus; notes: Pla
     else conditions[at] = condition;
   };
   let { startTime, completionTime } = job.status ?? {};
-  const terminating = pods.filter(isTerminating).length;
+  const terminating = pods.filter(isPodTerminating).length;
   const isSuspended = job.spec?.suspend === true;
   if (ending !== undefined) {
     const why = findCondition(conditions, ending === 'success' ? 'SuccessCriteriaMet' : 'FailureTarget');
@@ -313,7 +313,7 @@ function wantedPods({ job, active, account }: Work): number {
 
 function shortfallOf(work: Work, wanted: number): Shortfall {
   const { job, pods, active, nowMs } = work;
-  const waiting = replacesOnlyTerminatedPods(job) ? pods.filter(isTerminating) : [];
+  const waiting = replacesOnlyTerminatedPods(job) ? pods.filter(isPodTerminating) : [];
   const missing = Math.min(wanted - active.length - waiting.length, REPLICA_SET_BURST_PODS_MAX);
   if (missing <= 0) return NO_SHORTFALL;
   const jobWaitMs = job.spec?.backoffLimitPerIndex === undefined ? remainingBackoffMs(job, pods, nowMs) : 0;
@@ -336,7 +336,7 @@ function placesFor(
   return over.firstMissing(missing, { end, taken }).map((index) => {
     const after = account.lastFailures.get(index);
     const waitMs =
-      after === undefined ? 0 : remainingMs(completionIndexFailures(job, after), podFinishedAtMs(after), nowMs);
+      after === undefined ? 0 : remainingMs(completionIndexFailureCount(job, after), podFinishedAtMs(after), nowMs);
     return { index, after, waitMs };
   });
 }
@@ -378,5 +378,5 @@ function remainingBackoffMs(job: Job, pods: readonly Pod[], nowMs: number): numb
 function remainingMs(failures: number, lastMs: number, nowMs: number): number {
   if (failures === 0) return 0;
   const wholeMs = backoffMs({ firstMs: JOB_POD_BACKOFF_MS, maxMs: JOB_POD_BACKOFF_MS_MAX }, failures);
-  return untilDueMs(lastMs, wholeMs, nowMs);
+  return msUntilPeriodicWorkDue(lastMs, wholeMs, nowMs);
 }

@@ -11,9 +11,9 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { JOBS } from '#src/api/resources.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
-import { removeTrackingFinalizer } from './jobs.ts';
+import { buildTrackingFinalizerRemoval } from './jobs.ts';
 
-export function releaseJobPods(context: ControllerContext): ControlLoop {
+export function createJobPodFinalizerRemover(context: ControllerContext): ControlLoop {
   const { informers, client, write } = context;
   const jobs = informers.whole<Job>(JOBS);
   /** Jobs known not to exist, so that thousands of Pods cause only one request. */
@@ -41,7 +41,7 @@ export function releaseJobPods(context: ControllerContext): ControlLoop {
     const { uid = '' } = pod.metadata;
     released.add(uid);
     try {
-      await write(term, removeTrackingFinalizer(pod));
+      await write(term, buildTrackingFinalizerRemoval(pod));
     } catch (error) {
       released.delete(uid);
       throw error;

@@ -37,11 +37,11 @@ export const jobController = defineStateMachineController<Job, JobInput, JobInte
       ),
     async deletePods({ pods, counted }, act) {
       // Remove the tracking finalizer from Pods whose termination is not counted, or their deletion would wait for it.
-      if (!counted) await act.write(pods.map(removeTrackingFinalizer));
+      if (!counted) await act.write(pods.map(buildTrackingFinalizerRemoval));
       await deletePods(act, pods);
     },
     async releasePods({ pods }, act) {
-      await act.write(pods.map(removeTrackingFinalizer));
+      await act.write(pods.map(buildTrackingFinalizerRemoval));
     },
     async claimPods({ adopt, disown }, act) {
       const owner = controllerReference({ ...act.object, apiVersion: 'batch/v1', kind: 'Job' });
@@ -66,6 +66,6 @@ export const jobController = defineStateMachineController<Job, JobInput, JobInte
 });
 
 /** Builds the patch that removes the tracking finalizer from a Pod that is already counted or need not be. */
-export function removeTrackingFinalizer(pod: Pod): Write {
+export function buildTrackingFinalizerRemoval(pod: Pod): Write {
   return buildPodMetadataPatch(pod, { '$deleteFromPrimitiveList/finalizers': [JOB_TRACKING_FINALIZER] });
 }

@@ -1,5 +1,5 @@
 /** Builds the Pods of a Job. After kubernetes/pkg/controller/job (indexed_job_utils.go), 1.36. */
-import { completionIndexFailures } from '#actors/job/accounting.ts';
+import { completionIndexFailureCount } from '#actors/job/accounting.ts';
 import type { JobIndexSlot } from '#actors/job/facts.ts';
 import {
   COMPLETION_INDEX_KEY,
@@ -49,7 +49,7 @@ export function buildJobPod(job: Job, place: JobIndexSlot | undefined): Pod {
 function historyOf(job: Job, { after }: JobIndexSlot): Record<string, string> {
   if (job.spec?.backoffLimitPerIndex === undefined) return {};
   if (after === undefined) return { [JOB_INDEX_FAILURES_ANNOTATION]: '0' };
-  const failures = completionIndexFailures(job, after);
+  const failures = completionIndexFailureCount(job, after);
   const isIgnored = failures === readCountAnnotation(after, JOB_INDEX_FAILURES_ANNOTATION);
   const ignored = readCountAnnotation(after, JOB_IGNORED_FAILURES_ANNOTATION) + (isIgnored ? 1 : 0);
   return {

@@ -20,7 +20,7 @@ export const hasTrackingFinalizer = (pod: Pod): boolean =>
 export const podUidOf = (pod: Pod): string => pod.metadata.uid ?? '';
 
 /** Returns true if the Pod is being deleted and its containers still run. */
-export function isTerminating(pod: Pod): boolean {
+export function isPodTerminating(pod: Pod): boolean {
   return isPodBeingDeleted(pod) && !isPodTerminal(pod);
 }
 
@@ -35,7 +35,7 @@ export function replacesOnlyTerminatedPods({ spec }: Job): boolean {
  */
 export function isFailedJobPod(job: Job, pod: Pod): boolean {
   if (pod.status?.phase === 'Failed') return true;
-  return !replacesOnlyTerminatedPods(job) && isTerminating(pod);
+  return !replacesOnlyTerminatedPods(job) && isPodTerminating(pod);
 }
 
 /** The completion index of a Pod; undefined if it has none, or one outside of the Job's range. */

@@ -8,7 +8,7 @@ import { uniqueKindsByStorage } from '#actors/controllers/custom-informers.ts';
 import { BATCH_WRITES_MAX } from '#actors/controllers/write-batches.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
-import { resourceName } from '#src/api/resources.ts';
+import { groupQualifiedResourceName } from '#src/api/resources.ts';
 import type { Client, Write } from '#src/client/client.ts';
 
 /** The result of this leader's last sweep of a namespace. */
@@ -71,7 +71,8 @@ export async function deleteNamespaceContent(sweeping: Sweeping): Promise<KindSw
       if (failures.length < FAILURES_MAX && !failures.includes(error.message)) failures.push(error.message);
     });
     if (left?.items.length === 0) continue;
-    if (left !== undefined) remaining[resourceName(kind)] = left.items.length + (left.metadata.remainingItemCount ?? 0);
+    if (left !== undefined)
+      remaining[groupQualifiedResourceName(kind)] = left.items.length + (left.metadata.remainingItemCount ?? 0);
     if (isPods(kind)) return { remaining, finalizers, failures, undiscovered: [], isHeld: true };
   }
   return { remaining, finalizers, failures, undiscovered: [], isHeld: false };

@@ -6,7 +6,7 @@
 import type { ApiServiceObject } from '#actors/controllers/api-services.ts';
 import type { CallAggregatedApi, ControllerContext } from '#actors/controllers/context.ts';
 import { findCondition } from '#src/api/object.ts';
-import { resourceName } from '#src/api/resources.ts';
+import { groupQualifiedResourceName } from '#src/api/resources.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { NamespaceSweep } from './namespace-content.ts';
 
@@ -52,11 +52,11 @@ export async function sweepRemoteNamespaceContent(sweeping: RemoteSweeping): Pro
       await deleteRemote(remote, sweeping);
       const { items = [], metadata } = (await list(remote, sweeping)) ?? {};
       if (items.length === 0) continue;
-      swept.remaining[resourceName(remote)] = items.length + (metadata?.remainingItemCount ?? 0);
+      swept.remaining[groupQualifiedResourceName(remote)] = items.length + (metadata?.remainingItemCount ?? 0);
       for (const finalizer of items.flatMap((item) => item.metadata?.finalizers ?? []))
         swept.finalizers[finalizer] = (swept.finalizers[finalizer] ?? 0) + 1;
     } catch (error) {
-      failures.push(`${resourceName(remote)}: ${errorMessageOf(error)}`);
+      failures.push(`${groupQualifiedResourceName(remote)}: ${errorMessageOf(error)}`);
     }
   }
   return { ...swept, failures, undiscovered };
@@ -75,7 +75,7 @@ async function discover({ servers, namespace, readApi }: RemoteSweeping) {
     if (resources === undefined && service?.namespace !== namespace) undiscovered.push(`${group}/${version}`);
     for (const resource of resources ?? []) {
       const remote = { group, version, resource };
-      if (!found.has(resourceName(remote))) found.set(resourceName(remote), remote);
+      if (!found.has(groupQualifiedResourceName(remote))) found.set(groupQualifiedResourceName(remote), remote);
     }
   }
   return { found: [...found.values()], undiscovered: undiscovered.toSorted() };

@@ -4,7 +4,7 @@ import { deepEqual } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { LOCAL_PATH_DRIVER, LOCAL_PATH_FINALIZER, PV_PROTECTION_FINALIZER } from '#src/api/volume-binding.ts';
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
-import { untilDueMs } from '#src/base/stored-time.ts';
+import { msUntilPeriodicWorkDue } from '#src/base/stored-time.ts';
 import type { PlannedEvent, ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
 import type { PersistentVolumeState } from './life.ts';
 
@@ -103,7 +103,11 @@ function planReclaim(volume: PersistentVolume, nowMs: number): PersistentVolumeP
   const isOurs = spec.csi?.driver === LOCAL_PATH_DRIVER || metadata.finalizers?.includes(CSI_FINALIZER) === true;
   if (maker !== undefined && !isOurs) return withStatus(volume, 'released', 'Released');
   if (isOurs && spec.persistentVolumeReclaimPolicy === 'Delete') {
-    const leftMs = untilDueMs(Date.parse(status.lastPhaseTransitionTime ?? ''), VOLUME_RECLAIM_DELAY_MS, nowMs);
+    const leftMs = msUntilPeriodicWorkDue(
+      Date.parse(status.lastPhaseTransitionTime ?? ''),
+      VOLUME_RECLAIM_DELAY_MS,
+      nowMs,
+    );
     if (leftMs > 0) return { state: 'released', intents: [], wakeAfterMs: leftMs };
     return { state: 'released', intents: [{ kind: 'deleteVolume' }] };
   }

@@ -10,7 +10,7 @@ import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { SIGNING_REQUESTS } from '#src/api/resources.ts';
 import { certificateExpiryMs, type CsrRequestedNames, readSigningRequest } from '#src/base/signing-request.ts';
-import { untilExpiredMs } from '#src/base/stored-time.ts';
+import { msUntilRetentionExpires } from '#src/base/stored-time.ts';
 import type { ClockedReconcileContext, ReconcilePlan } from '../plan.ts';
 import type { LifecycleStateTable } from '../life.ts';
 
@@ -146,7 +146,8 @@ function planSigningRequest(request: CertificateSigningRequest, reading: Clocked
  * certificate's expiry. A pending request is deleted after a day.
  */
 function untilRemovalMs({ metadata, status }: CertificateSigningRequest, now: ClockedReconcileContext): number {
-  const after = (time: string | undefined, ms: number): number => untilExpiredMs(Date.parse(time ?? '') || 0, ms, now);
+  const after = (time: string | undefined, ms: number): number =>
+    msUntilRetentionExpires(Date.parse(time ?? '') || 0, ms, now);
   const certificate = status?.certificate ?? '';
   const verdict = ['Denied', 'Failed', ...(certificate === '' ? [] : ['Approved'])]
     .map((type) => findCondition(status?.conditions, type))

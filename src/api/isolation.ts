@@ -18,6 +18,6 @@ export const enforcedPodSecurityLevel = ({ metadata }: Pod): string | undefined 
 export const usesProcessRuntime = ({ status }: Node): boolean =>
   status?.nodeInfo?.containerRuntimeVersion?.startsWith('kontiki-process:') === true;
 
-export const processRuntimeRejection = (level: string): string =>
+export const processRuntimeRejectionMessage = (level: string): string =>
   `the process runtime cannot enforce PodSecurity "${level}", because its Pods are processes with the files of the machine; ` +
   'use a node with Docker or containerd, or set the level of the namespace to "privileged"';

@@ -47,7 +47,7 @@ function parsed(text: string | undefined): unknown {
 }
 
 /** Returns the spec patch that makes a workload run no Pods in its owner cluster while it runs elsewhere. */
-export function noPodsSpecPatch({ kind }: { kind?: string }): Record<string, unknown> {
+export function buildRunNoPodsSpecPatch({ kind }: { kind?: string }): Record<string, unknown> {
   if (kind === 'Deployment' || kind === 'ReplicaSet' || kind === 'StatefulSet') return { replicas: 0 };
   if (kind === 'Job' || kind === 'CronJob') return { suspend: true };
   if (kind === 'DaemonSet') return { template: { spec: { nodeSelector: { 'kontiki/elsewhere': 'true' } } } };

@@ -60,7 +60,7 @@ export const nodeProblemCondition = (problems: readonly Problem[]): { reason: st
 });
 
 /** Returns true if load balancers should avoid the node. */
-export const nodeBlocksTraffic = ({ status }: Node): boolean =>
+export const isNodeUnfitForTraffic = ({ status }: Node): boolean =>
   isConditionTrue(status?.conditions, NETWORK_UNAVAILABLE) ||
   findCondition(status?.conditions, NODE_PROBLEM_CONDITION)?.reason === BLOCKS_TRAFFIC;
 
@@ -69,6 +69,6 @@ export const nodeBlocksTraffic = ({ status }: Node): boolean =>
  * traffic may still pass.
  */
 export function nodesForExternalTraffic(nodes: readonly Node[]): readonly Node[] {
-  const sound = nodes.filter((node) => !nodeBlocksTraffic(node));
+  const sound = nodes.filter((node) => !isNodeUnfitForTraffic(node));
   return sound.length > 0 ? sound : nodes;
 }

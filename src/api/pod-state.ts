@@ -4,7 +4,7 @@
  */
 import { findCondition, isConditionTrue } from './object.ts';
 import type { Pod } from './objects/pod.ts';
-import { untilDueMs } from '#src/base/stored-time.ts';
+import { msUntilPeriodicWorkDue } from '#src/base/stored-time.ts';
 
 /** Returns true if the Pod's phase is Succeeded or Failed, so that none of its containers will start again. */
 export function isPodTerminal({ status }: Pick<Pod, 'status'>): boolean {
@@ -45,7 +45,8 @@ export function countAvailablePods(
   let wakeAfterMs: number | undefined;
   for (const pod of pods) {
     if (!isPodReady(pod)) continue;
-    const waitMs = minReadySeconds === 0 ? 0 : untilDueMs(podReadySinceMs(pod), minReadySeconds * 1000, nowMs);
+    const waitMs =
+      minReadySeconds === 0 ? 0 : msUntilPeriodicWorkDue(podReadySinceMs(pod), minReadySeconds * 1000, nowMs);
     if (waitMs <= 0) available += 1;
     else wakeAfterMs = Math.min(wakeAfterMs ?? waitMs, waitMs);
   }

@@ -77,7 +77,7 @@ export const RESOURCE_CLAIMS = devices('resourceclaims');
 export const RESOURCE_CLAIM_TEMPLATES = devices('resourceclaimtemplates');
 export const LEASES: ResourceRef = { group: 'coordination.k8s.io', version: 'v1', resource: 'leases' };
 
-export function resourceName(resource: ResourceRef): string {
+export function groupQualifiedResourceName(resource: ResourceRef): string {
   return resource.group === '' ? resource.resource : `${resource.resource}.${resource.group}`;
 }
 

@@ -39,7 +39,7 @@ export const SNAPSHOT_DELETING_ANNOTATION = `${PREFIX}volumesnapshot-being-delet
  * The prefix of the VolumeSnapshotContent annotations (`-name` and `-namespace`) that name the Secret used to delete
  * the snapshot.
  */
-export const SNAPSHOT_DELETION_SECRET = `${PREFIX}deletion-secret`;
+export const SNAPSHOT_DELETION_SECRET_PREFIX = `${PREFIX}deletion-secret`;
 /** The VolumeSnapshotContent annotation that allows restoring the snapshot to a claim with a different volumeMode. */
 export const VOLUME_MODE_CHANGE_ANNOTATION = `${PREFIX}allow-volume-mode-change`;
 

@@ -5,10 +5,10 @@
 import { Fault } from '#src/base/fault.ts';
 import {
   findInvalidField,
-  isListOf,
+  boundedListCheck,
   isNonNegativeInteger,
-  isText,
-  matchesShape,
+  boundedStringCheck,
+  objectShapeCheck,
   optionalCheck,
 } from '#src/base/shape.ts';
 import { formatGoDuration } from './human-duration.ts';
@@ -39,13 +39,16 @@ const CONTAINERS_MAX = 1000;
 const NAME_MAX = 253;
 
 const USAGE = { cpuNanos: isNonNegativeInteger, memoryBytes: isNonNegativeInteger };
-const CONTAINER = { name: isText(NAME_MAX), ...USAGE };
-const POD = { uid: isText(NAME_MAX), containers: isListOf(matchesShape(CONTAINER), CONTAINERS_MAX) };
+const CONTAINER = { name: boundedStringCheck(NAME_MAX), ...USAGE };
+const POD = {
+  uid: boundedStringCheck(NAME_MAX),
+  containers: boundedListCheck(objectShapeCheck(CONTAINER), CONTAINERS_MAX),
+};
 const REPORT = {
   atMs: isNonNegativeInteger,
   windowMs: isNonNegativeInteger,
-  node: optionalCheck(matchesShape(USAGE)),
-  pods: isListOf(matchesShape(POD), PODS_MAX),
+  node: optionalCheck(objectShapeCheck(USAGE)),
+  pods: boundedListCheck(objectShapeCheck(POD), PODS_MAX),
 };
 
 /** Validates a usage report received from a node. @throws Fault USAGE_REPORT. */

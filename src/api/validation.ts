@@ -51,7 +51,7 @@ export function validateNewMetadata(kind: ApiKind, object: KubeObject): StatusCa
  * Validates an object against the tables of validation/fields/, omitting causes that are in `known` already. `current`
  * is undefined for a new object; values that it already has are accepted.
  */
-export function validateFields(
+export function validateAgainstFieldRules(
   kind: ApiKind,
   object: KubeObject,
   {

@@ -48,7 +48,7 @@ export const FEDERATION_LOCAL_STATUS_ANNOTATION = 'kontiki/status-here';
  * A condition of a federation binding that is present only while False. It means that the federation has no majority,
  * so other clusters' reports about the object are stale.
  */
-export const BINDING_CURRENT_CONDITION = 'Current';
+export const FEDERATION_BINDING_CURRENT_CONDITION = 'Current';
 /**
  * The label on an object that a federation has propagated. It names the owner cluster, in which the original object was
  * written.

@@ -37,7 +37,7 @@ const HEADER_BYTES_MAX = 64 * 1024;
 const BACKUP_STALL_MS = 60_000;
 
 /** Yields the backup file in chunks of at most 1 MiB. */
-export async function* backupChunks(
+export async function* generateBackupChunks(
   store: KeyValueStore,
   facts: Omit<BackupHeader, 'format' | 'version' | 'clusterKey' | 'keyId' | 'index' | 'revision'> & {
     keys: ClusterKeyring;

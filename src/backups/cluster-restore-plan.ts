@@ -35,7 +35,7 @@ import {
   clusterRestoreRecordData,
   CLUSTER_RESTORE_CONFIG_MAP,
   CLUSTER_RESTORE_TAINT,
-  isDeletedWithClaim,
+  isVolumeDeletedWithClaim,
   type UnrestorableVolume,
   type VolumeDataRestore,
 } from './cluster-restore-record.ts';
@@ -241,7 +241,7 @@ async function fateOf(
       return { ...about, fate: 'lost', why: 'it was a directory of a lost machine, which backups do not copy' };
     return { ...about, fate: 'untouched', why: 'its data is outside the cluster' };
   }
-  if (claim === undefined && isDeletedWithClaim(volume))
+  if (claim === undefined && isVolumeDeletedWithClaim(volume))
     return { ...about, fate: 'deleted', why: 'its claim was being deleted' };
   try {
     const content = await find(csi.volumeHandle);

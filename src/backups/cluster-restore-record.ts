@@ -47,7 +47,7 @@ export interface ClusterRestoreRecord {
 }
 
 /** Returns true if the cluster deletes this PersistentVolume as soon as its claim is gone. */
-export const isDeletedWithClaim = ({ metadata, spec }: PersistentVolume): boolean =>
+export const isVolumeDeletedWithClaim = ({ metadata, spec }: PersistentVolume): boolean =>
   metadata.deletionTimestamp !== undefined ||
   // A claimRef without a uid only reserves the volume for a claim that has yet to be created.
   (spec?.persistentVolumeReclaimPolicy === 'Delete' && spec.claimRef?.uid !== undefined);

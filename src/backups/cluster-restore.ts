@@ -21,7 +21,7 @@ import type { VolumeView } from '#src/volumes/record.ts';
 import {
   finishClusterRestore,
   CLUSTER_RESTORE_TAINT,
-  isDeletedWithClaim,
+  isVolumeDeletedWithClaim,
   type ClusterRestoreRecord,
   type VolumeDataRestore,
 } from './cluster-restore-record.ts';
@@ -154,7 +154,7 @@ async function wasDeleted(client: Client, fill: Pick<VolumeDataRestore, 'volume'
   const claim = await found(client.get<PersistentVolumeClaim>(VOLUME_CLAIMS, name, { namespace }));
   if (claim?.spec?.volumeName === fill.volume && claim.metadata.deletionTimestamp === undefined) return false;
   const volume = await found(client.get<PersistentVolume>(PERSISTENT_VOLUMES, fill.volume));
-  return volume === undefined || isDeletedWithClaim(volume);
+  return volume === undefined || isVolumeDeletedWithClaim(volume);
 }
 
 async function removeTaint(client: Client, name: string): Promise<void> {

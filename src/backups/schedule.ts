@@ -26,7 +26,7 @@ import { nextRehearsalNamespace, RESTORE_REHEARSAL_RPC, type RestoreRehearsalRes
 import { BACKUP_WRITE_RPC, type BackupWriteRequest } from './writer.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
-import { isDueAgain, isInFuture } from '#src/base/stored-time.ts';
+import { isPeriodicWorkDue, isInFuture } from '#src/base/stored-time.ts';
 
 const NOT_PRUNED: ProblemKind = {
   part: 'backups',
@@ -294,7 +294,8 @@ export function createBackupSchedule(options: {
   function isDue(text: string, known: BackupStatusRecord): boolean {
     const { triedAt, settings, error, missing } = known;
     if (triedAt === undefined || settings !== text) return true;
-    if ((error ?? missing) !== undefined && isDueAgain(Date.parse(triedAt), RETRY_MS, clock.wallMs())) return true;
+    if ((error ?? missing) !== undefined && isPeriodicWorkDue(Date.parse(triedAt), RETRY_MS, clock.wallMs()))
+      return true;
     try {
       return isScheduled(checkBackupSettings(parse(text) ?? {}), known, clock.wallMs());
     } catch {
@@ -427,4 +428,4 @@ const rehearsalOf = (record: BackupStatusRecord | undefined): BackupStatusRecord
 const isRehearsalDue = ({ goodAt, error, missing, rehearsedAt }: BackupStatusRecord, nowMs: number): boolean =>
   goodAt !== undefined &&
   (error ?? missing) === undefined &&
-  (rehearsedAt === undefined || isDueAgain(Date.parse(rehearsedAt), REHEARSED_MS, nowMs));
+  (rehearsedAt === undefined || isPeriodicWorkDue(Date.parse(rehearsedAt), REHEARSED_MS, nowMs));

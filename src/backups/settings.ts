@@ -3,9 +3,9 @@ import { isTimeZone, nextCronTime } from '#src/api/cron-times.ts';
 import { parseCron } from '#src/api/cron.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
-  isFlag,
-  matchesShape,
-  isText,
+  isBooleanValue,
+  objectShapeCheck,
+  boundedStringCheck,
   optionalCheck,
   validateSettingsFields,
   type ValueCheck,
@@ -61,11 +61,11 @@ export interface BackupSettings {
   rehearse?: boolean | string[];
 }
 
-const TEXT = isText(4096);
+const TEXT = boundedStringCheck(4096);
 const NAME: ValueCheck = (value) => typeof value === 'string' && value !== '' && value.length <= 253;
 const isUrl: ValueCheck = (value) =>
   typeof value === 'string' && /^https?:\/\/[^/?#]+\/?$/.test(value) && URL.canParse(value);
-const isSecretKey = matchesShape({ secret: NAME, key: NAME });
+const isSecretKey = objectShapeCheck({ secret: NAME, key: NAME });
 const isWithin =
   (max: number): ValueCheck =>
   (value) =>
@@ -84,13 +84,13 @@ const TOP: SettingsFields = {
     optionalCheck((value) => TEXT(value) && /^\/(?!.*(^|\/)\.\.(\/|$))./.test(String(value))),
     'a directory as an absolute path without ..',
   ],
-  s3: [optionalCheck(matchesShape({})), 'endpoint, bucket, accessKeyId and secretAccessKey'],
+  s3: [optionalCheck(objectShapeCheck({})), 'endpoint, bucket, accessKeyId and secretAccessKey'],
   keep: [optionalCheck(isWithin(KEEP_MAX)), `a number of backups from 1 to ${KEEP_MAX}`],
   keepDays: [optionalCheck(isWithin(KEEP_DAYS_MAX)), `a number of days from 1 to ${KEEP_DAYS_MAX}`],
-  volumes: [optionalCheck(isFlag), 'true or false'],
+  volumes: [optionalCheck(isBooleanValue), 'true or false'],
   rehearse: [
     optionalCheck(
-      (value) => isFlag(value) || (Array.isArray(value) && value.length <= NAMESPACES_MAX && value.every(NAME)),
+      (value) => isBooleanValue(value) || (Array.isArray(value) && value.length <= NAMESPACES_MAX && value.every(NAME)),
     ),
     'true, false, or a list of namespaces',
   ],
@@ -104,7 +104,7 @@ const S3: SettingsFields = {
     "letters, digits and any of '_.-/', not '/' first",
   ],
   region: [optionalCheck(NAME), 'the name of a region'],
-  virtualHost: [optionalCheck(isFlag), 'true or false'],
+  virtualHost: [optionalCheck(isBooleanValue), 'true or false'],
   accessKeyId: [isSecretKey, SECRET_WANTED, 'hidden'],
   secretAccessKey: [isSecretKey, SECRET_WANTED, 'hidden'],
   authority: [

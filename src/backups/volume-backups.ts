@@ -9,7 +9,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { findCurrentMember } from '#src/cluster/member-names.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import type { VolumeContent } from '#src/volumes/records/volume-content.ts';
+import type { VolumeContentClient } from '#src/volumes/records/volume-content.ts';
 import { restoreClaimFiles, backUpClaimFiles, type LocalPathDirectory } from './claim-files.ts';
 import type { BackupCoverage } from './coverage.ts';
 import type { BackupVolumeReader } from './restore-executor.ts';
@@ -125,7 +125,7 @@ export function createVolumeBackupService(options: {
   membership: RaftMembership;
   ports: Pick<Ports, 'crypto' | 'clock' | 'random'>;
   compression: CompressionCodec | undefined;
-  content: VolumeContent | undefined;
+  content: VolumeContentClient | undefined;
   list: () => Promise<VolumeView[]>;
   remove: (volume: string) => Promise<void>;
   bucket: (s3: S3Settings, credentials: S3Credentials) => BackupFileStore;
@@ -136,7 +136,7 @@ export function createVolumeBackupService(options: {
   const { wire, peers, membership, ports, compression, content, clusterId } = options;
   const { crypto, clock, random } = ports;
 
-  function able(): VolumeContent {
+  function able(): VolumeContentClient {
     if (content !== undefined) return content;
     throw new Fault('BACKUP_NO_VOLUMES', `${wire.self} cannot host replicated volumes: name another node`, 'elsewhere');
   }

@@ -34,7 +34,7 @@ export interface BackupWriteRequest {
   unfinishedMs?: number;
 }
 
-export function serveBackups(options: {
+export function serveBackupWriteRequests(options: {
   wire: Peers;
   clock: Clock;
   ports: Pick<Ports, 'http' | 'crypto'>;

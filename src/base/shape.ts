@@ -7,13 +7,13 @@ import { isRecord } from './is-record.ts';
 export type ValueCheck = (value: unknown) => boolean;
 export type FieldChecks = Readonly<Record<string, ValueCheck>>;
 
-export const isFlag: ValueCheck = (value) => typeof value === 'boolean';
+export const isBooleanValue: ValueCheck = (value) => typeof value === 'boolean';
 /** An exact integer that is not negative. */
 export const isNonNegativeInteger: ValueCheck = (value) =>
   typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 export const isBytes: ValueCheck = (value) => value instanceof Uint8Array;
 
-export function isText(lengthMax: number): ValueCheck {
+export function boundedStringCheck(lengthMax: number): ValueCheck {
   return (value) => typeof value === 'string' && value.length <= lengthMax;
 }
 
@@ -25,11 +25,11 @@ export function optionalCheck(check: ValueCheck): ValueCheck {
   return (value) => value === undefined || check(value);
 }
 
-export function isListOf(check: ValueCheck, lengthMax: number): ValueCheck {
+export function boundedListCheck(check: ValueCheck, lengthMax: number): ValueCheck {
   return (value) => Array.isArray(value) && value.length <= lengthMax && value.every(check);
 }
 
-export function isMapOf(check: ValueCheck, sizeMax: number): ValueCheck {
+export function boundedMapCheck(check: ValueCheck, sizeMax: number): ValueCheck {
   return (value) => {
     if (!isMapping(value)) return false;
     const values = Object.values(value);
@@ -37,7 +37,7 @@ export function isMapOf(check: ValueCheck, sizeMax: number): ValueCheck {
   };
 }
 
-export function matchesShape(shape: FieldChecks): ValueCheck {
+export function objectShapeCheck(shape: FieldChecks): ValueCheck {
   return (value) => findInvalidField(value, shape) === undefined;
 }
 

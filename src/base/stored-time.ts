@@ -3,7 +3,7 @@
  * or a flat battery can put it days ahead until it is corrected. Such a jump must never stop a schedule or delete data:
  *
  * - A component stores when something happened and derives what is due. It never waits for a stored time in the future
- *   (`isDueAgain`).
+ *   (`isPeriodicWorkDue`).
  * - Code that deletes by age calls `expiryCutoffMs` with a reading from `watchClockJumps`.
  */
 import type { Clock } from './ports/clock.ts';
@@ -18,15 +18,15 @@ export const isInFuture = (atMs: number, nowMs: number): boolean => atMs - nowMs
  * Whether work that was last done at `atMs` is due again. If `atMs` lies in the future the work is due, because waiting
  * for that time would stall the schedule.
  */
-export const isDueAgain = (atMs: number, intervalMs: number, nowMs: number): boolean =>
+export const isPeriodicWorkDue = (atMs: number, intervalMs: number, nowMs: number): boolean =>
   nowMs - atMs >= intervalMs || isInFuture(atMs, nowMs);
 
 /**
  * Returns the time until work that was last done at `atMs` is due again. The result never exceeds the interval plus the
  * allowed clock skew.
  */
-export const untilDueMs = (atMs: number, intervalMs: number, nowMs: number): number =>
-  isDueAgain(atMs, intervalMs, nowMs) ? 0 : atMs + intervalMs - nowMs;
+export const msUntilPeriodicWorkDue = (atMs: number, intervalMs: number, nowMs: number): number =>
+  isPeriodicWorkDue(atMs, intervalMs, nowMs) ? 0 : atMs + intervalMs - nowMs;
 
 /** After running this long without a jump, the wall clock is trusted, whatever time it shows. */
 export const CLOCK_TRUSTED_AFTER_MS = 6 * 3_600_000;
@@ -67,14 +67,14 @@ export const expiryCutoffMs = (keptMs: number, now: ClockReading): number =>
   untilTrustedMs(keptMs, now) > 0 ? -Infinity : now.nowMs - keptMs;
 
 /** The time until something that was stored at `atMs` may be deleted, by the rule of `expiryCutoffMs`; 0 if it may be now. */
-export const untilExpiredMs = (atMs: number, keptMs: number, now: ClockReading): number =>
+export const msUntilRetentionExpires = (atMs: number, keptMs: number, now: ClockReading): number =>
   Math.max(0, atMs + keptMs - now.nowMs, untilTrustedMs(keptMs, now));
 
 /**
  * Whether a stored expiry time, such as a certificate's, has passed on a trusted clock, so that it is safe to delete or
  * replace the expired item.
  */
-export const hasSurelyExpired = (endMs: number, { nowMs, steadyMs }: ClockReading): boolean =>
+export const hasExpiredOnTrustedClock = (endMs: number, { nowMs, steadyMs }: ClockReading): boolean =>
   endMs <= nowMs && steadyMs >= CLOCK_TRUSTED_AFTER_MS;
 
 const untilTrustedMs = (keptMs: number, { steadyMs }: ClockReading): number =>

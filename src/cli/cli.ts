@@ -8,7 +8,13 @@
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { SaveCodeCache } from '#src/host/compiled.ts';
 import { containerClusterOf } from './container/routing.ts';
-import { type CommandGroup, commandHelp, commandList, type CommandUsageForm, usageLine } from './help.ts';
+import {
+  type CommandGroup,
+  formatCommandHelp,
+  formatCommandList,
+  type CommandUsageForm,
+  formatUsageLine,
+} from './help.ts';
 import { UsageError } from './usage.ts';
 import { withUserInvocation } from './self.ts';
 
@@ -426,7 +432,7 @@ const COMMANDS: Record<string, Command> = {
   },
 };
 
-const help = (): string => commandList(COMMANDS);
+const help = (): string => formatCommandList(COMMANDS);
 
 const formsOf = async ({ forms }: Command): Promise<readonly CommandUsageForm[]> =>
   typeof forms === 'function' ? await forms() : forms;
@@ -498,7 +504,7 @@ export async function main(args: string[], keepCode?: SaveCodeCache): Promise<nu
     const own = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest;
     if (own.includes('--help') || own.includes('-h')) {
       const calls = (await import('./examples.ts')).exampleCallsOf(name).map((call) => `example: ${call}`);
-      const help = commandHelp(name, command.summary, await formsOf(command));
+      const help = formatCommandHelp(name, command.summary, await formsOf(command));
       console.log(withUserInvocation([help, calls.join('\n')].join('\n\n')));
       return 0;
     }
@@ -509,7 +515,7 @@ export async function main(args: string[], keepCode?: SaveCodeCache): Promise<nu
     return await runCommandInNodeContainer(directory, { command: name, args: rest, flags });
   } catch (error) {
     if (error instanceof UsageError) {
-      const usage = (await formsOf(command)).map((form) => usageLine(name, form));
+      const usage = (await formsOf(command)).map((form) => formatUsageLine(name, form));
       const lines = [`kontiki ${name}: ${error.message}`, ...usage, `'kontiki ${name} --help' shows the flags`];
       console.error(withUserInvocation(lines.join('\n')));
       return 2;

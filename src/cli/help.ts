@@ -22,16 +22,16 @@ export function formatFlagHelpLines(flags: FlagTable): string[] {
   });
 }
 
-export function usageLine(command: string, { names, flags }: CommandUsageForm): string {
+export function formatUsageLine(command: string, { names, flags }: CommandUsageForm): string {
   return ['usage: kontiki', command, names, ...(Object.keys(flags).length > 0 ? ['[flags]'] : [])]
     .filter((word) => word !== '')
     .join(' ');
 }
 
-export function commandHelp(command: string, summary: string, forms: readonly CommandUsageForm[]): string {
+export function formatCommandHelp(command: string, summary: string, forms: readonly CommandUsageForm[]): string {
   const parts = forms.map((form) =>
     [
-      usageLine(command, form),
+      formatUsageLine(command, form),
       ...formatFlagHelpLines(form.flags),
       ...(form.notes ?? []).map((note) => `\n${note}`),
     ].join('\n'),
@@ -56,7 +56,9 @@ const GROUP_TITLES = {
 export type CommandGroup = keyof typeof GROUP_TITLES | 'internal';
 
 /** The text of `kontiki help`. */
-export function commandList(commands: Readonly<Record<string, { group: CommandGroup; summary: string }>>): string {
+export function formatCommandList(
+  commands: Readonly<Record<string, { group: CommandGroup; summary: string }>>,
+): string {
   const listed = Object.entries(commands).filter(([, { group }]) => group !== 'internal');
   const width = Math.max(...listed.map(([name]) => name.length));
   const groups = Object.entries(GROUP_TITLES).map(([key, title]) => {

@@ -119,7 +119,7 @@ function folderWith(file: string): string | undefined {
 /** Matches the line `role: agent` in a settings file. */
 const AGENT_SETTING = /^role:\s+(agent|'agent'|"agent")\s*(#.*)?$/m;
 
-export const isAgentSettings = (file: string): boolean =>
+export const isAgentSettingsFile = (file: string): boolean =>
   existsSync(file) && AGENT_SETTING.test(readFileSync(file, 'utf8'));
 
 /**
@@ -131,5 +131,5 @@ export function preferAgentCommand([command, ...rest]: string[]): string[] {
   const named = rest.flatMap((word, at) =>
     word === '--config' ? [rest[at + 1] ?? ''] : word.startsWith('--config=') ? [word.slice(9)] : [],
   );
-  return [named.some(isAgentSettings) ? 'agent' : command, ...rest];
+  return [named.some(isAgentSettingsFile) ? 'agent' : command, ...rest];
 }

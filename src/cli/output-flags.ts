@@ -1,7 +1,7 @@
 /** Flags that name a command's output files. Each file is checked for writability before the work starts. */
 import { errorMessageOf } from '#src/base/fault.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
-import { type ParsedFlags, textFlag, UsageError } from './usage.ts';
+import { type ParsedFlags, readTextFlag, UsageError } from './usage.ts';
 
 /** A file that a flag names, or the standard output. */
 export interface CommandOutput {
@@ -14,11 +14,11 @@ export interface CommandOutput {
 /**
  * Returns an output for each of the named flags that was given, after checking that it is writable. Faults: UsageError.
  */
-export async function outputFlags(flags: ParsedFlags, names: readonly string[]): Promise<CommandOutput[]> {
+export async function resolveOutputFlags(flags: ParsedFlags, names: readonly string[]): Promise<CommandOutput[]> {
   const found: CommandOutput[] = [];
   const places = new Map<string, string>();
   for (const flag of names) {
-    const path = textFlag(flags, flag, '');
+    const path = readTextFlag(flags, flag, '');
     if (path === '') continue;
     if (path === '-') {
       found.push({ flag, isStdout: true, write: async (text) => void process.stdout.write(text) });

@@ -23,7 +23,7 @@ export interface FlagDefinition {
   find?: () => string | undefined;
   /** The allowed values, for flags that have only a few. */
   choices?: readonly string[];
-  /** The flag may be repeated; `listFlag` reads it. */
+  /** The flag may be repeated; `readRepeatedFlag` reads it. */
   isList?: true;
   /** The flag's description in the help text. */
   meaning: string;
@@ -123,7 +123,7 @@ const valueOf = ({ values, table }: ParsedFlags, name: string): string | boolean
  * Reads an integer flag within bounds; `fallback` applies if the table has no default. Only decimal digits are
  * accepted, because 0x10 or 1e3 is more often a typo than intended.
  */
-export function integerFlag(
+export function readIntegerFlag(
   flags: ParsedFlags,
   name: string,
   fallback: number,
@@ -161,17 +161,17 @@ export const ADDRESS_FLAGS = {
 } as const satisfies FlagTable;
 
 /** Reads a node's --port and --peer-port flags. */
-export function portFlags(flags: ParsedFlags): { port: number; peerPort: number } {
-  const port = integerFlag(flags, 'port', 6443, PORTS);
-  const peerPort = integerFlag(flags, 'peer-port', port + PEER_PORT_OFFSET, PORTS);
+export function readPortFlags(flags: ParsedFlags): { port: number; peerPort: number } {
+  const port = readIntegerFlag(flags, 'port', 6443, PORTS);
+  const peerPort = readIntegerFlag(flags, 'peer-port', port + PEER_PORT_OFFSET, PORTS);
   if (peerPort > PORTS.max)
     throw new UsageError(`--port is '${port}', and the peer links would be at ${peerPort}; add --peer-port`);
   return { port, peerPort };
 }
 
 /** Reads a node's --host flag: the address at which other nodes reach it. */
-export function hostFlag(flags: ParsedFlags): string {
-  const host = textFlag(flags, 'host', '127.0.0.1');
+export function readHostFlag(flags: ParsedFlags): string {
+  const host = readTextFlag(flags, 'host', '127.0.0.1');
   if (!isHostNameOrIpv4(host) || host === WILDCARD_LISTEN_ADDRESS)
     throw new UsageError(
       `--host is '${host}'; it must be the name or IPv4 address at which the other nodes reach this one`,
@@ -179,7 +179,12 @@ export function hostFlag(flags: ParsedFlags): string {
   return host;
 }
 
-export function choiceFlag<T extends string>(flags: ParsedFlags, name: string, fallback: T, choices: readonly T[]): T {
+export function readChoiceFlag<T extends string>(
+  flags: ParsedFlags,
+  name: string,
+  fallback: T,
+  choices: readonly T[],
+): T {
   const given = valueOf(flags, name);
   if (given === undefined) return fallback;
   if (!choices.includes(given as T))
@@ -187,13 +192,13 @@ export function choiceFlag<T extends string>(flags: ParsedFlags, name: string, f
   return given as T;
 }
 
-export function textFlag(flags: ParsedFlags, name: string, fallback: string): string {
+export function readTextFlag(flags: ParsedFlags, name: string, fallback: string): string {
   const given = valueOf(flags, name);
   return typeof given === 'string' ? given : fallback;
 }
 
 /** All values of a flag that may be repeated; undefined if it is left out. */
-export function listFlag({ given = [] }: ParsedFlags, name: string): string[] | undefined {
+export function readRepeatedFlag({ given = [] }: ParsedFlags, name: string): string[] | undefined {
   const values = given.flatMap((flag) => (flag.name === name ? (flag.value ?? []) : []));
   return values.length === 0 ? undefined : values;
 }

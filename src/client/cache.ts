@@ -36,7 +36,7 @@ type NotHeld = 'only metadata is held: ask the cache for whole()';
  * An object of which only the metadata is cached. Its other members do not exist; they are declared so that the
  * compiler rejects code that reads or casts them.
  */
-export interface MetadataOnly extends KubeObject {
+export interface MetadataOnlyObject extends KubeObject {
   readonly spec: NotHeld;
   readonly status: NotHeld;
   readonly data: NotHeld;
@@ -89,7 +89,7 @@ export interface ServerCache extends NodeCache {
    * Returns a view with only names, owners and finalizers, for readers that watch every kind. Secrets, for example,
    * then need no second copy on each node.
    */
-  metadata(resource: ResourceRef): Informer<MetadataOnly>;
+  metadata(resource: ResourceRef): Informer<MetadataOnlyObject>;
 }
 
 export interface CacheSetup {
@@ -123,7 +123,7 @@ export function createServerCache(setup: CacheSetup): ServerCache {
     podsOf: (nodeName) => whole<Pod>(PODS, { only: { index: indexByNodeName, key: nodeName } }),
     networkPods: (options) => whole<PodNetworkView>(PODS, options),
     volumesOf: () => whole<PersistentVolume>(PERSISTENT_VOLUMES),
-    metadata: (resource) => new View<MetadataOnly>(sourceOf(resource), {}),
+    metadata: (resource) => new View<MetadataOnlyObject>(sourceOf(resource), {}),
   };
 }
 

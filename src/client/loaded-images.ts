@@ -10,7 +10,7 @@ import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import { fullImageName, parseImageReference } from '#src/base/image-reference.ts';
 import type { InstalledImageRecord } from '#src/base/ports/runtime.ts';
-import { isText, matchesShape, optionalCheck } from '#src/base/shape.ts';
+import { boundedStringCheck, objectShapeCheck, optionalCheck } from '#src/base/shape.ts';
 import { type Client, found } from './client.ts';
 
 const KEY = 'images.json';
@@ -29,12 +29,12 @@ export interface LoadedImage extends InstalledImageRecord {
   namespace?: string;
 }
 
-const isLoadedImage = matchesShape({
-  name: isText(1024),
-  namespace: optionalCheck(isText(63)),
-  digest: isText(256),
-  imageId: isText(256),
-  loadedAt: isText(64),
+const isLoadedImage = objectShapeCheck({
+  name: boundedStringCheck(1024),
+  namespace: optionalCheck(boundedStringCheck(63)),
+  digest: boundedStringCheck(256),
+  imageId: boundedStringCheck(256),
+  loadedAt: boundedStringCheck(64),
 });
 
 /**

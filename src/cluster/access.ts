@@ -10,7 +10,7 @@ import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import { expiryCutoffMs, hasSurelyExpired, isDueAgain, watchClockJumps } from '#src/base/stored-time.ts';
+import { expiryCutoffMs, hasExpiredOnTrustedClock, isPeriodicWorkDue, watchClockJumps } from '#src/base/stored-time.ts';
 import type { NodeKeys } from './identity.ts';
 import { sha256HexOfText } from './join.ts';
 import { INITIAL_CA_NAMES } from './pki.ts';
@@ -151,7 +151,7 @@ export function createCertificateRegistry(options: {
     // would be accepted again.
     const now = { ...readClock(), nowMs };
     const isOver = ({ expiresMs = Infinity }: ClientCertificateRecord): boolean =>
-      known.size < CLIENT_CERTIFICATE_RECORDS_MAX ? hasSurelyExpired(expiresMs, now) : expiresMs <= nowMs;
+      known.size < CLIENT_CERTIFICATE_RECORDS_MAX ? hasExpiredOnTrustedClock(expiresMs, now) : expiresMs <= nowMs;
     const expired = [...known].filter(([, one]) => isOver(one)).map(([one]) => one);
     if (known.size - expired.length >= CLIENT_CERTIFICATE_RECORDS_MAX) {
       const message = `the cluster already has ${CLIENT_CERTIFICATE_RECORDS_MAX} kubeconfigs; 'kontiki access list' shows them, and withdrawn ones count until they expire`;
@@ -178,7 +178,7 @@ export function createCertificateRegistry(options: {
       );
       if (known === undefined)
         await register(fingerprint, { name, ...(expiresMs === undefined ? {} : { expiresMs }), usedMs: nowMs }, nowMs);
-      else if (isDueAgain(known.usedMs ?? 0, CERTIFICATE_USE_RESOLUTION_MS, nowMs))
+      else if (isPeriodicWorkDue(known.usedMs ?? 0, CERTIFICATE_USE_RESOLUTION_MS, nowMs))
         await write([putClientCertificateRecord(fingerprint, { ...plain(known), usedMs: nowMs })]);
     },
     list: async () => [...readClientCertificateRecords(await confirm())].map(viewOf),

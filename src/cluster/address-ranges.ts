@@ -6,7 +6,7 @@ export interface Ipv4AddressRange {
   bits: number;
 }
 
-export function parseIp(text: string): number {
+export function parseIpv4ToNumber(text: string): number {
   const parts = text.split('.').map(Number);
   if (parts.length !== 4 || parts.some((part) => !Number.isInteger(part) || part < 0 || part > 255)) {
     throw new Fault('CLUSTER_RANGE', `'${text}' is not an IPv4 address`, 'never');
@@ -14,7 +14,7 @@ export function parseIp(text: string): number {
   return parts.reduce((value, part) => value * 256 + part, 0);
 }
 
-export function formatIp(value: number): string {
+export function formatNumberAsIpv4(value: number): string {
   return [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256).join('.');
 }
 
@@ -25,11 +25,11 @@ export function parseIpv4AddressRange(text: string): Ipv4AddressRange {
   if (!Number.isInteger(bits) || bits < 0 || bits > 32 || bitsText === '')
     throw new Fault('CLUSTER_RANGE', `'${text}' is not an IPv4 range such as 10.64.0.0/16`, 'never');
   const size = 2 ** (32 - bits);
-  return { base: Math.floor(parseIp(ip) / size) * size, bits };
+  return { base: Math.floor(parseIpv4ToNumber(ip) / size) * size, bits };
 }
 
 export function formatIpv4AddressRange(range: Ipv4AddressRange): string {
-  return `${formatIp(range.base)}/${range.bits}`;
+  return `${formatNumberAsIpv4(range.base)}/${range.bits}`;
 }
 
 export function addressRangesOverlap(a: Ipv4AddressRange, b: Ipv4AddressRange): boolean {

@@ -9,7 +9,7 @@ import { sha256HexOfText } from './join.ts';
 import { decryptTrustBundle } from './own-key.ts';
 import { AGENT_CERTIFICATE_DAYS, issueAgentCertificate, type LeafCertificate, type PublicTrustBundle } from './pki.ts';
 import type { ClusterRecords } from './records.ts';
-import { authorityName, type CertificateReport } from './rotation.ts';
+import { caCommonNameOf, type CertificateReport } from './rotation.ts';
 
 const DAY_MS = 86_400_000;
 const LIFE_MS = AGENT_CERTIFICATE_DAYS * DAY_MS;
@@ -66,7 +66,7 @@ export function buildAgentTrustReport(
 ): CertificateReport {
   const renewMs = Math.round(endsMs - LIFE_MS * LEFT);
   return {
-    trusts: splitPemBlocks(trust.peer).map((pem) => authorityName(crypto, pem)),
+    trusts: splitPemBlocks(trust.peer).map((pem) => caCommonNameOf(crypto, pem)),
     certificates: [{ use: 'peer', subject: member, authority, notAfterMs: endsMs, renewMs }],
   };
 }

@@ -39,8 +39,8 @@ import {
   type TrustBundle,
 } from './pki.ts';
 import { requireMutuallyReachable } from './reach.ts';
-import { authorityName } from './rotation.ts';
-import { bootstrapTransaction } from './record-data.ts';
+import { caCommonNameOf } from './rotation.ts';
+import { buildBootstrapTransaction } from './record-data.ts';
 import { decryptTrustBundle, decryptTrustWithAnyKey, withCurrentClusterKey } from './own-key.ts';
 import type { JoinTokenTerms, JoinTokenView } from './tokens.ts';
 import { isMemberRespondingNow } from './voters.ts';
@@ -119,7 +119,7 @@ export async function bootstrapCluster(options: {
       clusterKey: encodeHex(clusterKey),
       sealedTrust: encodeHex(sealed),
     },
-    transaction: bootstrapTransaction({
+    transaction: buildBootstrapTransaction({
       cluster: { clusterId, ranges },
       sealedTrust: encodeHex(sealed),
       tokenHash: sha256HexOfText(crypto, secret),
@@ -146,7 +146,7 @@ function describeAccess(
   { certificatePem, trust }: { certificatePem: string; trust: TrustBundle },
 ): { fingerprint: string; record: ClientCertificateRecord } {
   const { commonName, issuerCommonName, notAfterMs, fingerprint } = crypto.describeCertificate(certificatePem);
-  const servers = splitPemBlocks(toPublicTrustBundle(trust).serving).map((pem) => authorityName(crypto, pem));
+  const servers = splitPemBlocks(toPublicTrustBundle(trust).serving).map((pem) => caCommonNameOf(crypto, pem));
   return { fingerprint, record: { name: commonName, expiresMs: notAfterMs, authority: issuerCommonName, servers } };
 }
 

@@ -17,7 +17,7 @@ function base64(text: string): string {
   return btoa(text);
 }
 
-export function kubeconfigText(input: KubeconfigInput): string {
+export function formatKubeconfigText(input: KubeconfigInput): string {
   const clusters = [
     { name: 'kontiki', server: input.defaultServer },
     ...input.nodes.map(({ name, server }) => ({ name: `kontiki-${name}`, server })),

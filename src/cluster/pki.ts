@@ -267,7 +267,7 @@ export function withCrossSignedRootCa(
   return { certificatePem: joinPems([own, ...crossed]), privateKeyPem };
 }
 
-export const FRONT_PROXY_NAME = 'front-proxy-client';
+export const FRONT_PROXY_COMMON_NAME = 'front-proxy-client';
 
 /**
  * Issues the front-proxy client certificate, which makes aggregated API servers trust the user names in our X-Remote
@@ -281,12 +281,12 @@ export function issueFrontProxyCertificate(
   return issue(
     crypto,
     trust.frontProxy,
-    { commonName: FRONT_PROXY_NAME, usages: ['client'] },
+    { commonName: FRONT_PROXY_COMMON_NAME, usages: ['client'] },
     { validityDays: lifeDays },
   );
 }
 
-export const ADMIN_NAME = 'kubernetes-admin';
+export const ADMIN_CERTIFICATE_COMMON_NAME = 'kubernetes-admin';
 
 /**
  * Issues an administrator's certificate for a kubeconfig, in a form that clients in every language can read. By default
@@ -296,7 +296,7 @@ export async function issueAdminCertificate(
   crypto: Crypto,
   trust: TrustBundle,
   {
-    name = ADMIN_NAME,
+    name = ADMIN_CERTIFICATE_COMMON_NAME,
     lifeDays = AUTHORITY_DAYS,
     group = 'system:masters',
   }: { name?: string; lifeDays?: number; group?: string } = {},

@@ -96,7 +96,7 @@ export function putJoinTokenHash(hash: string): StoreOperation {
 }
 
 /** Builds the first transaction of a cluster. Its condition fails if the store already contains a cluster. */
-export function bootstrapTransaction(options: {
+export function buildBootstrapTransaction(options: {
   cluster: ClusterRecord;
   sealedTrust: string;
   tokenHash: string;

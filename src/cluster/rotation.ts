@@ -7,7 +7,7 @@
  */
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Fault } from '#src/base/fault.ts';
-import { hasSurelyExpired, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
+import { hasExpiredOnTrustedClock, isPeriodicWorkDue, type ClockReading } from '#src/base/stored-time.ts';
 import { sha256HexOfText } from './join.ts';
 import {
   rootCaCreatedAtMs,
@@ -63,7 +63,7 @@ export interface CaRotationInputs extends ClockReading {
   dependents: (root: TrustRootName, authority: string) => string[];
 }
 
-export const authorityName = (crypto: Crypto, pem: string): string => crypto.describeCertificate(pem).commonName;
+export const caCommonNameOf = (crypto: Crypto, pem: string): string => crypto.describeCertificate(pem).commonName;
 
 /** Starts a rotation by generating the next root or key. Faults: CLUSTER_ROTATING. */
 export async function beginCaRotation(
@@ -140,17 +140,17 @@ export function nextCaRotationStep(
     const { next } = running;
     const id =
       'certificatePem' in next
-        ? authorityName(crypto, next.certificatePem)
+        ? caCommonNameOf(crypto, next.certificatePem)
         : crypto.describePublicKey(next.publicKeyPem).keyId;
     const lacking = nodes.filter((node) => reportOf(node)?.trusts.includes(id) !== true);
     if (lacking.length > 0)
       return { waitsFor: lacking.map((node) => describeNodeBlockingRotation(node, reportOf(node))) };
-    return isDueAgain(running.sinceMs, ROOT_CA_PROPAGATION_MS, facts.nowMs)
+    return isPeriodicWorkDue(running.sinceMs, ROOT_CA_PROPAGATION_MS, facts.nowMs)
       ? { step: 'sign' }
       : { waitsFor: ['a few seconds'] };
   }
   const root = name as TrustRootName;
-  const former = authorityName(crypto, running.former);
+  const former = caCommonNameOf(crypto, running.former);
   const isOver = crypto.describeCertificate(running.former).notAfterMs <= facts.nowMs;
   const unrenewed = nodes.filter(
     (node) => reportOf(node)?.certificates.every(({ authority }) => authority !== former) !== true,
@@ -177,7 +177,7 @@ export const rootCaRenewalTime = (root: { notBeforeMs: number; notAfterMs: numbe
 function isOld(crypto: Crypto, trust: TrustBundle, root: TrustRootName, now: CaRotationInputs): boolean {
   const certificate = crypto.describeCertificate(trust[root].certificatePem);
   const hasExpired = now.isSteadySinceStart === true && certificate.notAfterMs <= now.nowMs;
-  return hasExpired || hasSurelyExpired(rootCaRenewalTime(certificate), now);
+  return hasExpired || hasExpiredOnTrustedClock(rootCaRenewalTime(certificate), now);
 }
 
 /** Whether any trust root or the ServiceAccount key is being rotated. */

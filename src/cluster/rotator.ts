@@ -26,7 +26,7 @@ import {
 } from './pki.ts';
 import type { ClusterRecords } from './records.ts';
 import {
-  authorityName,
+  caCommonNameOf,
   beginCaRotation,
   distrustFormerCa,
   isTrustRotationInProgress,
@@ -259,7 +259,7 @@ export function createTrustRotator(options: {
 }
 
 const formerOf = (crypto: Crypto, { rotations }: TrustBundle): string =>
-  rotations?.client?.state === 'signing' ? authorityName(crypto, rotations.client.former) : '';
+  rotations?.client?.state === 'signing' ? caCommonNameOf(crypto, rotations.client.former) : '';
 
 const STEP_MESSAGES = {
   begin: 'a trust root is old, and is being replaced',
@@ -279,7 +279,7 @@ function rootView(
   const pems = splitPemBlocks(toPublicTrustBundle(trust)[name]);
   const isKey = name === 'serviceAccount';
   const [subject = '', ...others] = pems.map((pem) =>
-    isKey ? crypto.describePublicKey(pem).keyId : authorityName(crypto, pem),
+    isKey ? crypto.describePublicKey(pem).keyId : caCommonNameOf(crypto, pem),
   );
   if (isKey) return { name, subject, state, others, waitsFor };
   const { notBeforeMs, notAfterMs } = crypto.describeCertificate(trust[name].certificatePem);

@@ -8,7 +8,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import { hasSurelyExpired, watchClockJumps } from '#src/base/stored-time.ts';
+import { hasExpiredOnTrustedClock, watchClockJumps } from '#src/base/stored-time.ts';
 import {
   CLUSTER_RECORD_ATTEMPTS_MAX,
   CLUSTER_RECORD_DEADLINE_MS,
@@ -96,7 +96,7 @@ export function createJoinTokenRegistry(options: {
       const now = { ...readClock(), nowMs };
       const expired = known.filter(({ record }) =>
         known.length < JOIN_TOKENS_MAX
-          ? hasSurelyExpired(record.expiresMs ?? Infinity, now)
+          ? hasExpiredOnTrustedClock(record.expiresMs ?? Infinity, now)
           : hasExpired(record, nowMs),
       );
       const present = known.find((one) => one.hash === hash);

@@ -12,7 +12,7 @@ import type { ClusterName } from './shared-records.ts';
  */
 const FINGERPRINT_DIGITS = 32;
 
-export interface FederatedSender {
+export interface RemoteClusterIdentity {
   user: string;
   groups: string[];
 }

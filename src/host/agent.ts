@@ -11,7 +11,7 @@ import { createTcpRelay } from '#src/drivers/relay.ts';
 import { createAgent, type AgentNode } from '#src/node/agent/agent.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { writeClusterFile } from './cluster-files.ts';
+import { writePrivateFileAtomically } from './cluster-files.ts';
 import { AGENT_STATUS_FILE, saveNodeAddresses } from './last-addresses.ts';
 import { startIdleGc } from './idle-gc.ts';
 import { runNodeUntilExit } from './running.ts';
@@ -63,7 +63,7 @@ function keepStatus(data: string, node: AgentNode, log: Log): void {
     pauseMs: STATUS_MS,
     async run() {
       const text = JSON.stringify({ ...node.status(), pid: process.pid });
-      if (text !== written) await writeClusterFile(join(data, AGENT_STATUS_FILE), `${text}\n`);
+      if (text !== written) await writePrivateFileAtomically(join(data, AGENT_STATUS_FILE), `${text}\n`);
       written = text;
     },
     failed: (error) => log.warn('failed to save the status of this agent', { error: errorMessageOf(error) }),

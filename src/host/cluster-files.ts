@@ -31,7 +31,7 @@ export function pathExistsOrThrow(path: string): boolean {
 }
 
 /** Atomically writes a file that only its owner can read. Its directory must exist. */
-export async function writeClusterFile(path: string, content: Uint8Array | string): Promise<void> {
+export async function writePrivateFileAtomically(path: string, content: Uint8Array | string): Promise<void> {
   await writeFileAtomic(createDisk(dirname(path)), basename(path), content);
 }
 
@@ -39,7 +39,7 @@ export async function writeClusterFile(path: string, content: Uint8Array | strin
  * Writes a file only if it does not exist. Returns false if another process has written it in the meantime; that file
  * is kept.
  */
-export async function writeNewClusterFile(path: string, text: string): Promise<boolean> {
+export async function writeFileIfAbsent(path: string, text: string): Promise<boolean> {
   const disk = createDisk(dirname(path));
   const draft = `${basename(path)}.${process.pid}${TEMP_FILE_SUFFIX}`;
   await writeFileAtomic(disk, draft, text);
@@ -56,7 +56,7 @@ export async function writeNewClusterFile(path: string, text: string): Promise<b
 }
 
 /** Creates a data directory that git ignores. */
-export async function makeClusterDirectory(path: string): Promise<void> {
+export async function createGitIgnoredDirectory(path: string): Promise<void> {
   await mkdirDurably(path);
   gitIgnoreDirectory(path);
 }

@@ -14,7 +14,7 @@ import { createUserPolicyRunner } from '#src/drivers/policies/policies.ts';
 import { apiAddressOf } from '#src/node/settings/config.ts';
 import { createKontikiNode, type KontikiNode } from '#src/node/node.ts';
 import { KUBELET_PORT } from '#src/server/apiserver/kubelet/kubelet-server.ts';
-import { writeClusterFile } from './cluster-files.ts';
+import { writePrivateFileAtomically } from './cluster-files.ts';
 import { disableBytecodeFlushing } from './compiled.ts';
 import { createDashboardAssets } from './dashboard-files.ts';
 import { createFieldDescriptionLookup } from './explain-texts.ts';
@@ -83,7 +83,7 @@ export async function runServerProcess(options: NodeProcessOptions): Promise<nev
       },
       async stopped() {
         restoreCollection();
-        if (hasLed) await keepCode?.(writeClusterFile);
+        if (hasLed) await keepCode?.(writePrivateFileAtomically);
       },
     };
   });

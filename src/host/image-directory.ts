@@ -11,7 +11,7 @@ const AGAIN_MS = 60_000;
  */
 const ANSWER_MS = 2000;
 
-export function createImageDirectoryCache(
+export function createEngineImagePathCache(
   clock: Clock,
   ask: () => Promise<string | undefined>,
 ): () => Promise<string | undefined> {

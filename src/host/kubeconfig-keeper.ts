@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
+import { formatKubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { unrefClock } from '#src/drivers/clock.ts';
 import type { KontikiNode } from '#src/node/node.ts';
 import { withKubeconfigNodes } from './kubeconfig-file.ts';
@@ -47,7 +47,7 @@ export function keepKubeconfigUpdated(options: {
     if (wanted === '{}' || replica.leader === undefined || existsSync(join(data, 'birth.json'))) return;
     const text = existsSync(file)
       ? withKubeconfigNodes(readFileSync(file, 'utf8'), apis, own)
-      : kubeconfigText({
+      : formatKubeconfigText({
           ...(await node.issueAdmin()),
           defaultServer: `https://${own}`,
           nodes: Object.entries(apis).map(([name, address]) => ({ name, server: `https://${address}` })),

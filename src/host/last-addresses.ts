@@ -8,7 +8,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
-import { writeClusterFile } from './cluster-files.ts';
+import { writePrivateFileAtomically } from './cluster-files.ts';
 
 const NOT_NOTED: ExpiringProblemKind = {
   part: 'data-directory',
@@ -33,8 +33,8 @@ export async function saveNodeAddresses(
   log: Log,
 ): Promise<void> {
   try {
-    await writeClusterFile(join(data, PEER_ADDRESS_FILE), `${peer.advertise}\n`);
-    await writeClusterFile(
+    await writePrivateFileAtomically(join(data, PEER_ADDRESS_FILE), `${peer.advertise}\n`);
+    await writePrivateFileAtomically(
       join(data, API_ADDRESS_FILE),
       `${host === WILDCARD_LISTEN_ADDRESS ? '127.0.0.1' : host}:${port}\n`,
     );

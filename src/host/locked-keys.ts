@@ -27,7 +27,7 @@ const CREDENTIAL = 'kontiki-key';
  * Reads the operator's key; undefined if none is given. Faults: KEY_FILE, whose message never includes the file's
  * content.
  */
-export function readOperatorKey(env: NodeJS.ProcessEnv = process.env): Uint8Array | undefined {
+export function readKeyEncryptionKey(env: NodeJS.ProcessEnv = process.env): Uint8Array | undefined {
   const credential = join(env['CREDENTIALS_DIRECTORY'] ?? '/nonexistent', CREDENTIAL);
   const path = env[VARIABLE] ?? (existsSync(credential) ? credential : undefined);
   if (path === undefined) return undefined;
@@ -59,7 +59,7 @@ export function readOperatorKey(env: NodeJS.ProcessEnv = process.env): Uint8Arra
 export function withEncryptedKeyFiles(
   disk: DataDirectory,
   crypto: Pick<Crypto, 'sealNow' | 'openNow'>,
-  key = readOperatorKey(),
+  key = readKeyEncryptionKey(),
 ): DataDirectory {
   const isOurs = (path: string): boolean => LOCKED.some((name) => path === name || path === name + TEMP_FILE_SUFFIX);
   const open: Disk['open'] = async (path, options) => {
@@ -88,7 +88,7 @@ const isLocked = (bytes: Uint8Array): boolean => MAGIC.every((byte, at) => bytes
 /** Reads and decrypts a key file, for commands that are given its path. Faults: KEY_FILE, and those of reading. */
 export function readDecryptedKeyFile(path: string, crypto: Pick<Crypto, 'openNow'>): Uint8Array {
   const bytes = readFileSync(path);
-  return isLocked(bytes) ? unlocked(bytes, path, crypto, readOperatorKey()) : bytes;
+  return isLocked(bytes) ? unlocked(bytes, path, crypto, readKeyEncryptionKey()) : bytes;
 }
 
 function unlocked(

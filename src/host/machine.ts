@@ -103,7 +103,7 @@ export async function resolveNodeHostIp({ api, peer }: NodeConfig): Promise<stri
  * This machine's addresses for Pods in the container engine's own network: its address on the engine's first bridge,
  * and its external address.
  */
-export function ipsForEngine(): Pick<HostInfo, 'engineIp' | 'outsideIp'> {
+export function hostIpsForEngineNetwork(): Pick<HostInfo, 'engineIp' | 'outsideIp'> {
   const { docker0 = [], ...others } = networkInterfaces();
   const first = (all: readonly NetworkInterfaceInfo[]): string | undefined =>
     all.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;

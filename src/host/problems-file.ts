@@ -9,7 +9,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
 import { unrefClock } from '#src/drivers/clock.ts';
-import { writeClusterFile } from './cluster-files.ts';
+import { writePrivateFileAtomically } from './cluster-files.ts';
 import { open } from 'node:fs/promises';
 
 export const PROBLEMS_FILE = 'problems.json';
@@ -33,7 +33,7 @@ export function keepProblemsFileUpdated(data: string, log: Log): void {
     async run() {
       const text = `${JSON.stringify({ problems: log.problems.list() }, null, 2).padEnd(RESERVED_BYTES - 1)}\n`;
       if (text === written) return;
-      await writeClusterFile(path, text).catch(async (error: unknown) => {
+      await writePrivateFileAtomically(path, text).catch(async (error: unknown) => {
         await overwrite(path, text).catch(() => undefined); // The first error is the more informative one.
         throw error;
       });

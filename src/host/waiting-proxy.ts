@@ -11,7 +11,7 @@ import { INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE } from '#src/base/ports/sock
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { cancelSocketHandover } from '#src/drivers/socket-handover.ts';
 import { processStartTime, signalUnlessGone } from '#src/drivers/system/process-identity.ts';
-import { pathExistsOrThrow, writeClusterFile } from './cluster-files.ts';
+import { pathExistsOrThrow, writePrivateFileAtomically } from './cluster-files.ts';
 
 const SUCCESSOR_FILE = 'successor';
 /**
@@ -33,7 +33,9 @@ const EXIT_POLL_MS = 10;
 export async function announceSuccessorToProxy(data: string): Promise<void> {
   if (!pathExistsOrThrow(join(data, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE))) return;
   // If the file cannot be written, the proxy exits and the ports are reopened.
-  await writeClusterFile(join(data, INGRESS_PROXY_FOLDER, SUCCESSOR_FILE), String(process.pid)).catch(() => undefined);
+  await writePrivateFileAtomically(join(data, INGRESS_PROXY_FOLDER, SUCCESSOR_FILE), String(process.pid)).catch(
+    () => undefined,
+  );
 }
 
 /**

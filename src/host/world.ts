@@ -10,7 +10,7 @@ import { TAR_ARCHIVES } from '#src/drivers/archives.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createContainerLogs } from '#src/drivers/container-logs.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
+import { createJwtSignatureVerifier } from '#src/drivers/crypto/web-keys.ts';
 import { createSocketDatagrams } from '#src/drivers/datagrams/datagrams.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -38,10 +38,10 @@ import { createHostDiagnoser, hostDiagnosisConfigOf } from './examination/examin
 import { experimentOverridesFor } from './experiment.ts';
 import { hostDiskBytes, measureHostFreeResources } from './free-resources.ts';
 import { gitIgnoreDirectory } from './git-ignore.ts';
-import { createImageDirectoryCache } from './image-directory.ts';
+import { createEngineImagePathCache } from './image-directory.ts';
 import { withEncryptedKeyFiles } from './locked-keys.ts';
 import { forwardedPodPorts } from '#src/drivers/system/node-container.ts';
-import { hostRoutes, ipsForEngine, readSystemInfo } from './machine.ts';
+import { hostRoutes, hostIpsForEngineNetwork, readSystemInfo } from './machine.ts';
 import { isInstalledNode, isStderrJournal, withJournalPriority } from './supervisor.ts';
 import { readManifestFile } from './user-files.ts';
 
@@ -93,13 +93,13 @@ export async function createHostDrivers(
   const kubeletFolder = join(resolve(data), 'kubelet');
   const isAlone = config.hostShare.count === 1;
   if (isAlone) linkKubeletDirectories({ directory: kubeletFolder, log: log.scope('plugins') });
-  const imageDirectory = createImageDirectoryCache(clock, async () => await runtime.imageDirectory?.());
+  const imageDirectory = createEngineImagePathCache(clock, async () => await runtime.imageDirectory?.());
   return {
     ports: {
       clock,
       random: createRandom(),
       crypto: createCrypto(),
-      webKeys: createWebKeys(),
+      webKeys: createJwtSignatureVerifier(),
       disk: experiment?.disk(disk) ?? disk,
       transport: experiment?.transport(transport) ?? transport,
       http: createHttp(),
@@ -138,7 +138,7 @@ function hostFacts({ data, ip }: NodeProcessOptions, imageDirectory: () => Promi
     isInstalled: isInstalledNode(),
     commit: findProgramCommit(),
     ip,
-    ...ipsForEngine(),
+    ...hostIpsForEngineNetwork(),
     forwardedPorts: forwardedPodPorts(),
     usage: hostUsage,
     openDirectory: createDisk,

@@ -24,12 +24,12 @@ import type { PodWorkers } from './workers.ts';
 const ENGINE_SHARE = 0.5;
 const POLL_MS = 500;
 
-export interface PodAbandonment {
+export interface EngineOutagePodFencer {
   engineChecked(isUp: boolean): void;
   stop(): void;
 }
 
-export function createPodAbandonment(parts: {
+export function createEngineOutagePodFencer(parts: {
   kubelet: KubeletDependencies;
   workers: PodWorkers;
   /** The Pods of this node in the API. */
@@ -38,7 +38,7 @@ export function createPodAbandonment(parts: {
    * Returns true once the engine's containers have been listed, so that a Pod without a worker is known to have none.
    */
   hasListed: () => boolean;
-}): PodAbandonment {
+}): EngineOutagePodFencer {
   const { kubelet, workers } = parts;
   const { clock, log, csi, config, dataplane, events } = kubelet;
   const patienceMs = shortNodeGraceMs(config.leaseDurationSeconds * 1000) * ENGINE_SHARE;

@@ -18,7 +18,7 @@ function format(value: number): string {
 }
 
 /** The node's own address in its range. */
-export function nodeAddressOf(podCidr: string): string {
+export function nodeIpInPodCidr(podCidr: string): string {
   return format(parse(podCidr.split('/')[0] ?? '') + 1);
 }
 

@@ -8,7 +8,7 @@ import type { CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachme
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
-import type { PodReferences } from './spec/environment.ts';
+import type { PodReferenceLookup } from './spec/environment.ts';
 
 const STORAGE = 'storage.k8s.io';
 const ATTACH_WAIT_MS = 20_000;
@@ -16,7 +16,7 @@ const ATTACH_POLL_MS = 250;
 
 export interface PodReferenceReader {
   /** The reader for a namespace. With `isLocal`, this node's local state is used, however stale it is. */
-  references(namespace: string, options?: { isLocal: boolean }): PodReferences;
+  references(namespace: string, options?: { isLocal: boolean }): PodReferenceLookup;
   /** The RuntimeClass of this name; undefined if there is none. */
   runtimeClass(name: string): Promise<RuntimeClass | undefined>;
 }

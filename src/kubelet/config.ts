@@ -4,7 +4,7 @@ import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
 import type { ContainerDefaults } from './spec/security.ts';
 import type { StaticPodFile } from './static-pods.ts';
 import type { HostFreeResources } from './stats/disk-meter.ts';
-import type { NodeOwnUsage } from './stats/usage.ts';
+import type { NodeCpuAndMemoryUsage } from './stats/usage.ts';
 
 export interface KubeletConfig {
   clusterId: string;
@@ -55,7 +55,7 @@ export interface KubeletConfig {
   /** Reads the files of static Pods, which run regardless of the API; absent if there are none. */
   staticPods?: (() => Promise<StaticPodFile[]>) | undefined;
   /** The node's own resource usage, with or without its containers; absent if it cannot be measured. */
-  ownUsage?: (() => NodeOwnUsage) | undefined;
+  ownUsage?: (() => NodeCpuAndMemoryUsage) | undefined;
 }
 
 /** A Pod's ServiceAccount, as passed to credential providers that issue credentials per account (KEP-4412). */

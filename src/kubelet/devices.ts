@@ -30,15 +30,18 @@ const SERVICE = 'k8s.io.kubelet.pkg.apis.dra.v1.DRAPlugin';
 const CALL_MS = 45_000;
 
 /** The devices of each claim, keyed by the claim's name in the Pod. */
-export type PodDevices = ReadonlyMap<string, readonly { requests: readonly string[]; cdiIds: readonly string[] }[]>;
+export type DraDevicesByClaim = ReadonlyMap<
+  string,
+  readonly { requests: readonly string[]; cdiIds: readonly string[] }[]
+>;
 
-export const NO_DEVICES: PodDevices = new Map();
+export const NO_DRA_DEVICES: DraDevicesByClaim = new Map();
 
 export interface DraDeviceDrivers {
   register(plugin: PluginInfo): Promise<void>;
   gone(plugin: PluginInfo): void;
   /** Prepares the devices of a Pod's claims. Idempotent. Faults: KUBELET_DEVICES. */
-  prepare(pod: Pod): Promise<PodDevices>;
+  prepare(pod: Pod): Promise<DraDevicesByClaim>;
   /** Releases the devices of a Pod that has terminated. */
   unprepare(podUid: string): Promise<void>;
   /** Releases the devices of all Pods that are not in this confirmed list. */
@@ -119,7 +122,7 @@ export function createDraDeviceDrivers(options: {
       if (drivers.get(name)?.endpoint === endpoint) drivers.delete(name);
     },
     async prepare(pod) {
-      if ((pod.spec?.resourceClaims ?? []).length === 0) return NO_DEVICES;
+      if ((pod.spec?.resourceClaims ?? []).length === 0) return NO_DRA_DEVICES;
       const prepared = new Map<string, { requests: readonly string[]; cdiIds: readonly string[] }[]>();
       for (const { name, claim: key } of deviceClaimsOf(pod)) {
         const { metadata, status } = await reservedClaim(client, pod, key);
@@ -158,7 +161,7 @@ export function createDraDeviceDrivers(options: {
 }
 
 /** The CDI names of the devices that a container requested. */
-export function cdiDevicesOfContainer({ resources }: Container, devices: PodDevices): string[] {
+export function cdiDevicesOfContainer({ resources }: Container, devices: DraDevicesByClaim): string[] {
   const ids = (resources?.claims ?? []).flatMap(({ name, request = '' }) =>
     (devices.get(name) ?? [])
       // A subrequest such as `gpu/large` belongs to the request `gpu`.

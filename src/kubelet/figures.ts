@@ -5,7 +5,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { MetricSampleSnapshot } from '#src/base/metrics.ts';
 import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';
 import { collectKubeletGauges, type KubeletGaugeSources } from './metrics/node-text.ts';
-import type { MeasuredNode } from './stats/measurements.ts';
+import type { NodeHistoryStats } from './stats/measurements.ts';
 import { collectNodeStats, type NodeStatsOptions } from './stats/stats.ts';
 
 /** The number of metric series whose names the caller already has. */
@@ -23,7 +23,7 @@ export interface KubeletMetricsReport {
   present: MetricSampleSnapshot;
   probes: MetricSampleSnapshot;
   /** The values of /metrics/cadvisor. Its Pods contain only the fields from which labels are built. */
-  node: MeasuredNode;
+  node: NodeHistoryStats;
 }
 
 export type KubeletMetricsReporter = (known: KnownMetricSeriesCounts) => Promise<KubeletMetricsReport>;

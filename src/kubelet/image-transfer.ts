@@ -8,7 +8,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { fullImageName, imageRepositoryOf } from '#src/base/image-reference.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { ImagePullCredentialSource, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
-import { findInvalidField, isText, matchesShape, oneOfCheck, optionalCheck } from '#src/base/shape.ts';
+import { findInvalidField, boundedStringCheck, objectShapeCheck, oneOfCheck, optionalCheck } from '#src/base/shape.ts';
 import type { Client } from '#src/client/client.ts';
 import { pinnedImageEngineName } from '#src/client/loaded-images.ts';
 
@@ -29,15 +29,15 @@ export interface ImageTransferRequest {
 
 const HOLDER = {
   kind: oneOfCheck('Secret', 'ServiceAccount'),
-  namespace: isText(63),
-  name: isText(253),
-  uid: isText(128),
+  namespace: boundedStringCheck(63),
+  name: boundedStringCheck(253),
+  uid: boundedStringCheck(128),
 };
 const WANTED = {
-  image: isText(1024),
-  digest: optionalCheck(isText(256)),
-  id: optionalCheck(isText(256)),
-  for: optionalCheck((value) => value === 'all' || matchesShape(HOLDER)(value)),
+  image: boundedStringCheck(1024),
+  digest: optionalCheck(boundedStringCheck(256)),
+  id: optionalCheck(boundedStringCheck(256)),
+  for: optionalCheck((value) => value === 'all' || objectShapeCheck(HOLDER)(value)),
 };
 
 /**

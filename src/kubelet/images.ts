@@ -17,7 +17,7 @@ import type {
   RegistryCredentials,
   Runtime,
 } from '#src/base/ports/runtime.ts';
-import { isText } from '#src/base/shape.ts';
+import { boundedStringCheck } from '#src/base/shape.ts';
 import type { Client } from '#src/client/client.ts';
 import { createImageInstaller, type ImageInstaller } from './image-installer.ts';
 import { invalidImageNameMessage } from './image-name.ts';
@@ -275,7 +275,7 @@ export function createClusterImageDistributor(options: {
 }
 
 function nameIn(payload: unknown): string {
-  if (!isText(1024)(payload)) throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
+  if (!boundedStringCheck(1024)(payload)) throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
   return payload as string;
 }
 

@@ -25,13 +25,13 @@ import { createServerCache, type NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { createPodAbandonment, type PodAbandonment } from './abandonment.ts';
+import { createEngineOutagePodFencer, type EngineOutagePodFencer } from './abandonment.ts';
 import { createPodIpAllocator } from './addresses.ts';
 import { createPodAdmission } from './admission.ts';
 import { createPodReferenceReader } from './api-objects.ts';
 import type { KubeletConfig } from './config.ts';
 import { withVolumeMetrics } from './counted-volumes.ts';
-import { createCsi, type Csi } from './csi/csi.ts';
+import { createKubeletCsiManager, type KubeletCsiManager } from './csi/csi.ts';
 import { createDevicePlugins, type DevicePlugins } from './device-plugins/device-plugins.ts';
 import { createDraDeviceDrivers, type DraDeviceDrivers } from './devices.ts';
 import { createEvictor, type Evictor } from './eviction/evictor.ts';
@@ -62,8 +62,8 @@ import {
   type SelfTestContainerRequest,
 } from './test-container.ts';
 import { createVolumeRemover, type VolumeRemover } from './volumes/claims.ts';
-import { createNodeHostFolders } from './volumes/node-host-folders.ts';
-import { createExposedVolumes } from './volumes/exposed-volumes.ts';
+import { createPerNodeHostPaths } from './volumes/node-host-folders.ts';
+import { createBackupAgentVolumeMounts } from './volumes/exposed-volumes.ts';
 import { PodWorkers } from './workers.ts';
 
 const NOT_STARTED: ExpiringProblemKind = {
@@ -148,11 +148,11 @@ class NodeKubelet implements Kubelet {
   readonly #keeper: NodeObjectUpdater;
   readonly #devicePlugins: DevicePlugins | undefined;
   readonly #devices: DraDeviceDrivers;
-  readonly #csi: Csi | undefined;
+  readonly #csi: KubeletCsiManager | undefined;
   readonly #volumeRemover: VolumeRemover;
   readonly #parts: KubeletDependencies;
   readonly #leftovers: OrphanedPodCleaner;
-  readonly #abandonment: PodAbandonment;
+  readonly #abandonment: EngineOutagePodFencer;
   readonly #sync: PodSync;
   readonly #services: Informer<Service>;
   readonly #testContainer: SelfTestContainer;
@@ -188,7 +188,7 @@ class NodeKubelet implements Kubelet {
     const pods = (): Pod[] => this.#workers.pods();
     this.#devicePlugins = plugins && createDevicePlugins({ plugins, clock, log, pods, changed });
     this.#devices = createDraDeviceDrivers({ plugins, client, log, nodeName, devicePlugins: this.#devicePlugins });
-    this.#csi = plugins && createCsi({ ...options, plugins, nodeName, devices: this.#devices, changed });
+    this.#csi = plugins && createKubeletCsiManager({ ...options, plugins, nodeName, devices: this.#devices, changed });
     this.images = createClusterImageDistributor({ peers, runtime: this.#runtime, clock, log, client });
     this.#testContainer = createSelfTestContainer({
       kubelet: () => this.#parts,
@@ -198,7 +198,7 @@ class NodeKubelet implements Kubelet {
     });
     this.#parts = this.#createParts();
     this.#leftovers = new OrphanedPodCleaner(this.#parts, this.#workers);
-    this.#abandonment = createPodAbandonment({
+    this.#abandonment = createEngineOutagePodFencer({
       kubelet: this.#parts,
       workers: this.#workers,
       stored: () => this.#stored.list(),
@@ -319,12 +319,12 @@ class NodeKubelet implements Kubelet {
       events: createEventRecorder({ client, clock, log, random, component: 'kubelet', host: config.nodeName }),
       addresses: createPodIpAllocator(config.podCidr),
       statusWriter: this.#createStatusWriter(),
-      folders: createNodeHostFolders({
+      folders: createPerNodeHostPaths({
         pathOf: (path) => containerLogs?.ownPath(path) ?? csi?.ownPath(path) ?? path,
         volumes,
         log,
       }),
-      shownVolumes: createExposedVolumes({
+      shownVolumes: createBackupAgentVolumeMounts({
         folder: plugins?.folder,
         log,
         pods: () => workers.pods(),

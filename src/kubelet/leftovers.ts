@@ -8,7 +8,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import type { KubeletDependencies } from './parts.ts';
-import { lostSandboxes, type RuntimeView } from './runtime-view.ts';
+import { lostSandboxes, type ContainerRuntimeListing } from './runtime-view.ts';
 
 const LEFTOVERS: ExpiringProblemKind = {
   part: 'kubelet',
@@ -42,7 +42,7 @@ export class OrphanedPodCleaner {
    * Removes everything that belongs to none of the node's Pods (`own`). The removal is not awaited, because an engine
    * that hangs on one sandbox must not delay new Pods. `removed` is called after each sandbox.
    */
-  sweep(seen: RuntimeView, own: readonly Pod[], removed: () => void): void {
+  sweep(seen: ContainerRuntimeListing, own: readonly Pod[], removed: () => void): void {
     const { csi, devices, shownVolumes, log } = this.#kubelet;
     const explained = new Set([...this.#workers.keys(), ...own.map((pod) => pod.metadata.uid ?? '')]);
     const inUse = podsInUse(seen, own, explained);
@@ -80,7 +80,7 @@ export class OrphanedPodCleaner {
     }
   }
 
-  async #removeSandbox({ id, podUid }: Stranger, seen: RuntimeView): Promise<void> {
+  async #removeSandbox({ id, podUid }: Stranger, seen: ContainerRuntimeListing): Promise<void> {
     const { runtime, volumes, dataplane, csi, addresses, log } = this.#kubelet;
     log.info('removing a sandbox whose pod is no longer on this node', { sandbox: id, pod: podUid });
     for (const container of seen.containers)
@@ -110,7 +110,7 @@ export class OrphanedPodCleaner {
 }
 
 /** Uids of the Pods that may still use their volumes and devices. */
-function podsInUse(seen: RuntimeView, own: readonly Pod[], explained: ReadonlySet<string>): Set<string> {
+function podsInUse(seen: ContainerRuntimeListing, own: readonly Pod[], explained: ReadonlySet<string>): Set<string> {
   // Volumes and devices that a container still uses are removed after the container.
   const inUse = new Set([...explained, ...seen.sandboxes.map(({ podUid }) => podUid)]);
   // Terminated Pods are cleaned up too. They release their own resources, but that may have failed while other Pods are

@@ -1,12 +1,12 @@
 /** Keeps the links through which log collectors find the logs of this node's containers. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ContainerLog, ContainerLogs, RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import type { RuntimeView } from './runtime-view.ts';
+import type { ContainerRuntimeListing } from './runtime-view.ts';
 
 export interface ContainerLogLinks {
   /** Links a container's log as soon as it has started, since its first lines often matter most. */
   started(container: RuntimeContainerState): void;
-  looked(seen: Pick<RuntimeView, 'takenAtMs' | 'containers'>): void;
+  looked(seen: Pick<ContainerRuntimeListing, 'takenAtMs' | 'containers'>): void;
   /** Removes all log links. Called when the containers of this node are permanently removed. */
   clear(): void;
 }

@@ -18,12 +18,12 @@ import type { DraDeviceDrivers } from './devices.ts';
 import type { ClusterImageDistributor } from './images.ts';
 import type { ContainerLogLinks } from './log-links.ts';
 import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';
-import type { RuntimeView } from './runtime-view.ts';
-import type { PodReferences } from './spec/environment.ts';
-import type { MeasuredPod } from './stats/disk-meter.ts';
+import type { ContainerRuntimeListing } from './runtime-view.ts';
+import type { PodReferenceLookup } from './spec/environment.ts';
+import type { PodWithVolumePaths } from './stats/disk-meter.ts';
 import type { PodStatusWriter } from './status-writer.ts';
-import type { NodeHostFolders } from './volumes/node-host-folders.ts';
-import type { ExposedVolumes } from './volumes/exposed-volumes.ts';
+import type { PerNodeHostPaths } from './volumes/node-host-folders.ts';
+import type { BackupAgentVolumeMounts } from './volumes/exposed-volumes.ts';
 
 /** Resources that a container reserves on its node. */
 export interface ReservedResources {
@@ -33,7 +33,7 @@ export interface ReservedResources {
 
 /** The Pods of this node, as the worker of one of them sees them (workers.ts). */
 export interface NodePodWorkers {
-  measured(): MeasuredPod[];
+  measured(): PodWithVolumePaths[];
   /** The resources that were granted to the node's other Pods. */
   claimedByOthers(podUid: string): ReservedResources;
   /** Called when a Pod has left this node and nothing of it remains. */
@@ -67,17 +67,17 @@ export interface KubeletDependencies {
   devices: DraDeviceDrivers;
   /** The device plug-ins; absent if there are no plug-ins here. */
   devicePlugins: Pick<DevicePlugins, 'grant'> | undefined;
-  folders: NodeHostFolders;
-  shownVolumes: ExposedVolumes;
+  folders: PerNodeHostPaths;
+  shownVolumes: BackupAgentVolumeMounts;
   logLinks: ContainerLogLinks;
-  references(namespace: string, options?: { isLocal: boolean }): PodReferences;
+  references(namespace: string, options?: { isLocal: boolean }): PodReferenceLookup;
   /** Runs a sandbox start with limited concurrency, since starts cost CPU time. */
   limitStarts<T>(start: () => Promise<T>): Promise<T>;
   /** The component that exchanges images with the other nodes. */
   images: ClusterImageDistributor;
   workers: NodePodWorkers;
   /** Lists the sandboxes and containers that the runtime has for this node, as of now or a moment later. */
-  runtimeView(): Promise<RuntimeView>;
+  runtimeView(): Promise<ContainerRuntimeListing>;
   /** Decides whether the node admits a Pod that it has not started yet; returns undefined if it does. */
   admit: AdmitPod;
 }

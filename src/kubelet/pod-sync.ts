@@ -17,7 +17,7 @@ import type { PodStartTimer } from './metrics/pod-starts.ts';
 import type { KubeletDependencies } from './parts.ts';
 import { PodWorker } from './pod/pod-worker.ts';
 import { findLingeringPods, type LingeringPods, lingeringPodWaitReason } from './predecessors.ts';
-import { type RuntimeView, runtimeViewOfPod } from './runtime-view.ts';
+import { type ContainerRuntimeListing, runtimeListingOfPod } from './runtime-view.ts';
 import { NODE_SHUTDOWN_POD_REASON } from './shutdown.ts';
 import { isMirrorPod, isStaticPod, type StaticPods } from './static-pods.ts';
 import type { PodWorkers } from './workers.ts';
@@ -198,14 +198,14 @@ export class PodSync {
     for (const worker of workers.values()) {
       if (uids.has(worker.uid)) continue;
       // The Pod is missing from the API (force-deleted or moved). That is trusted only after a confirmed list.
-      worker.observe(runtimeViewOfPod(seen, worker.uid));
+      worker.observe(runtimeListingOfPod(seen, worker.uid));
       if (this.#isProven && !worker.isGone) worker.end();
     }
     if (this.#isProven) leftovers.sweep(seen, own, () => void (this.#waiting.size > 0 && this.reconcile()));
   }
 
   /** Reserves the addresses of all running sandboxes, adopted or not, before any new Pod is given one. */
-  #keepAddresses(seen: RuntimeView): void {
+  #keepAddresses(seen: ContainerRuntimeListing): void {
     if (this.#hasAddresses) return;
     for (const { podUid, ip, state } of seen.sandboxes)
       if (ip !== undefined && state === 'ready') this.#parts.kubelet.addresses.adopt(podUid, ip);
@@ -213,12 +213,15 @@ export class PodSync {
     this.#addressesKnown.resolve();
   }
 
-  #updateWorkers(own: readonly Pod[], { seen, others }: { seen: RuntimeView; others: LingeringPods }): void {
+  #updateWorkers(
+    own: readonly Pod[],
+    { seen, others }: { seen: ContainerRuntimeListing; others: LingeringPods },
+  ): void {
     const { kubelet, workers, staticPods } = this.#parts;
     for (const pod of own) {
       const uid = pod.metadata.uid ?? '';
       const worker = workers.get(uid);
-      const part = runtimeViewOfPod(seen, uid);
+      const part = runtimeListingOfPod(seen, uid);
       if (worker) kubelet.metrics.pod('sync', () => worker.observe(part));
       // A Pod that already has a sandbox is adopted, even if a deleted Pod that it replaces is still running.
       else if (part.sandboxes.length > 0 || !this.#hasPredecessor(pod, others))
@@ -242,7 +245,7 @@ export class PodSync {
   }
 
   /** Adopts a Pod. It is not awaited, because one Pod whose volumes hang must not block the others. */
-  #adopt(pod: Pod, seen: RuntimeView): void {
+  #adopt(pod: Pod, seen: ContainerRuntimeListing): void {
     if (this.#isGoingDown) return;
     const { kubelet, workers, starts } = this.#parts;
     const { uid = '', name, deletionTimestamp } = pod.metadata;

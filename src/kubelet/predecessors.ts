@@ -7,7 +7,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodActive } from '#src/api/pod-state.ts';
 import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import type { RuntimeView } from './runtime-view.ts';
+import type { ContainerRuntimeListing } from './runtime-view.ts';
 
 export interface LingeringPods {
   /** The Pods that no longer exist in the API, but have not terminated on this node. */
@@ -18,7 +18,7 @@ export interface LingeringPods {
 
 /** Finds the deleted Pods that may still be running. `listed` holds the uids of the Pods in the API. */
 export function findLingeringPods(
-  seen: RuntimeView,
+  seen: ContainerRuntimeListing,
   listed: ReadonlySet<string>,
   workers: ReadonlyMap<string, { uid: string; isOver: boolean; pod: Pod }>,
 ): LingeringPods {

@@ -3,7 +3,7 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { canonicalRegistryHost, parseImageReference } from '#src/base/image-reference.ts';
 import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
-import { decodeBase64, type PodReferences } from './spec/environment.ts';
+import { decodeBase64, type PodReferenceLookup } from './spec/environment.ts';
 
 interface Login {
   username?: unknown;
@@ -93,7 +93,7 @@ export function pullCredentialsForImage(image: string, secrets: readonly Secret[
 export async function readPullSecretCredentials(
   pod: Pod,
   image: string,
-  references: PodReferences,
+  references: PodReferenceLookup,
 ): Promise<{ logins: RegistryCredentials[]; missing: string[] }> {
   // Entries without a name, which charts often render, are skipped.
   const names = (pod.spec?.imagePullSecrets ?? []).flatMap(({ name }) => name || []);

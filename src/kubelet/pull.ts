@@ -14,7 +14,7 @@ import { isRegistryUnavailable } from './images.ts';
 import { type LoadedImage, loadedImageEngineName, pinnedImageEngineName } from '#src/client/loaded-images.ts';
 import type { KubeletDependencies } from './parts.ts';
 import { readPullSecretCredentials } from './pull-secrets.ts';
-import type { PodReferences } from './spec/environment.ts';
+import type { PodReferenceLookup } from './spec/environment.ts';
 import { createPodTokens } from './volumes/tokens.ts';
 
 const NO_LOGIN: ExpiringProblemKind = {
@@ -31,7 +31,7 @@ export interface PodImageRequest {
   pod: Pod;
   image: string;
   policy: 'Always' | 'IfNotPresent' | 'Never';
-  references: PodReferences;
+  references: PodReferenceLookup;
   /** The previous container, if this one replaces it after a restart. */
   replaced?: { image: string; imageId: string } | undefined;
   event: (type: 'Normal' | 'Warning', reason: string, message: string) => void;

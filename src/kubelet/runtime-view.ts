@@ -2,7 +2,7 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Runtime, RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
 
-export interface RuntimeView {
+export interface ContainerRuntimeListing {
   /** When the listing began, in monotonic ms. Anything that a worker has learned since is newer than the listing. */
   takenAtMs: number;
   sandboxes: SandboxState[];
@@ -13,7 +13,7 @@ export async function listRuntimeState(
   runtime: Runtime,
   clock: Clock,
   isHidden: (podUid: string) => boolean = () => false,
-): Promise<RuntimeView> {
+): Promise<ContainerRuntimeListing> {
   const takenAtMs = clock.monotonicMs();
   const [sandboxes, containers] = await Promise.all([runtime.listSandboxes(), runtime.listContainers()]);
   const isShown = ({ podUid }: { podUid: string }): boolean => !isHidden(podUid);
@@ -24,7 +24,10 @@ export async function listRuntimeState(
  * The sandboxes that were removed without this node's knowledge (`docker rm -f`), and left containers that may still
  * run.
  */
-export function lostSandboxes({ sandboxes, containers }: RuntimeView): Pick<SandboxState, 'id' | 'podUid'>[] {
+export function lostSandboxes({
+  sandboxes,
+  containers,
+}: ContainerRuntimeListing): Pick<SandboxState, 'id' | 'podUid'>[] {
   const known = new Set(sandboxes.map(({ id }) => id));
   const lost = new Map<string, Pick<SandboxState, 'id' | 'podUid'>>();
   for (const { sandboxId: id, podUid } of containers) if (!known.has(id)) lost.set(id, { id, podUid });
@@ -32,7 +35,7 @@ export function lostSandboxes({ sandboxes, containers }: RuntimeView): Pick<Sand
 }
 
 /** The part of the view that belongs to one Pod. */
-export function runtimeViewOfPod(seen: RuntimeView, podUid: string): RuntimeView {
+export function runtimeListingOfPod(seen: ContainerRuntimeListing, podUid: string): ContainerRuntimeListing {
   return {
     takenAtMs: seen.takenAtMs,
     sandboxes: seen.sandboxes.filter((s) => s.podUid === podUid),

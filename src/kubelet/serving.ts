@@ -13,7 +13,7 @@ import { createStatsHandler, type NodeStatsOptions } from './stats/stats.ts';
 import type { PodWorkers } from './workers.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { findInvalidField, isText } from '#src/base/shape.ts';
+import { findInvalidField, boundedStringCheck } from '#src/base/shape.ts';
 import type { DialedConnection, Runtime, ExecSession } from '#src/base/ports/runtime.ts';
 import type { PodWorker } from './pod/pod-worker.ts';
 import {
@@ -99,7 +99,7 @@ interface NodePathAnswer {
 }
 
 /** The request schema, which limits the path to the usual length of a URL. */
-const PATH = { path: isText(8192) };
+const PATH = { path: boundedStringCheck(8192) };
 
 const NODE_PATHS = [
   '/healthz',

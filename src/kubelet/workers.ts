@@ -8,7 +8,7 @@ import { sumReservedResources } from './pod/claimed-resources.ts';
 import type { PodWorker } from './pod/pod-worker.ts';
 import { KUBELET_PREEMPTION_REASON, podsToPreempt } from './preemption.ts';
 import { isStaticPod } from './static-pods.ts';
-import type { MeasuredPod } from './stats/disk-meter.ts';
+import type { PodWithVolumePaths } from './stats/disk-meter.ts';
 
 /** Kubernetes' default termination grace period. */
 const GRACE_SECONDS = 30;
@@ -37,7 +37,7 @@ export class PodWorkers extends Map<string, PodWorker> {
     return this.all().map(({ pod }) => pod);
   }
 
-  measured(): MeasuredPod[] {
+  measured(): PodWithVolumePaths[] {
     return this.all().map(({ pod, volumePaths }) => ({ pod, volumePaths }));
   }
 

@@ -91,4 +91,4 @@ const FORMER_NAMES: Readonly<Record<string, InjectedFaultKind>> = {
   'no-streams': 'no-snapshots',
 };
 
-export const currentFaultName = (kind: string): string => FORMER_NAMES[kind] ?? kind;
+export const canonicalFaultName = (kind: string): string => FORMER_NAMES[kind] ?? kind;

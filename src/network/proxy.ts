@@ -7,7 +7,7 @@
  */
 import { deepEqual } from '#src/api/object.ts';
 import { parseAddressRange } from '#src/api/address-pool.ts';
-import { nodeBlocksTraffic, nodesForExternalTraffic } from '#src/api/node-problems.ts';
+import { isNodeUnfitForTraffic, nodesForExternalTraffic } from '#src/api/node-problems.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
@@ -34,7 +34,7 @@ import {
   podCidrsRequiringPodSourceIp,
 } from './node-facts.ts';
 import { podRoutes } from './routes.ts';
-import { createRemotePodPortsBuilder, createServiceRulesBuilder, serviceHealthChecks } from './service-rules.ts';
+import { createRemotePodServicePortsBuilder, createServiceRulesBuilder, serviceHealthChecks } from './service-rules.ts';
 
 const NOT_OWNED: ExpiringProblemKind = {
   part: 'service-rules',
@@ -168,7 +168,9 @@ export function createServiceProxy(options: ProxyOptions): ServiceProxy {
       whenOther(
         () =>
           String(
-            nodes.list().map((node) => [node.metadata.name, isNodeReadyAndReachable(node), nodeBlocksTraffic(node)]),
+            nodes
+              .list()
+              .map((node) => [node.metadata.name, isNodeReadyAndReachable(node), isNodeUnfitForTraffic(node)]),
           ),
         balancers,
       ),
@@ -218,7 +220,7 @@ function factsOf(node: Node): unknown[] {
     spec,
     status?.addresses,
     isNodeReadyAndReachable(node),
-    nodeBlocksTraffic(node),
+    isNodeUnfitForTraffic(node),
   ];
 }
 
@@ -239,7 +241,7 @@ function createServiceRules(
   const { clock, log, dataplane, nodeName, carrier } = options;
   const isCarried = carrier !== undefined && dataplane.useCarrier(carrier);
   const rulesFor = createServiceRulesBuilder();
-  const podPorts = createRemotePodPortsBuilder();
+  const podPorts = createRemotePodServicePortsBuilder();
   const took = options.metrics?.histogram(
     'kubeproxy_sync_proxy_rules_duration_seconds',
     'How long it took to sync the rules of Services',

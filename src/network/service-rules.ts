@@ -114,14 +114,14 @@ function awayOf({ nodeName, targetRef }: Endpoint, host: readonly NodeOnThisHost
  * Returns the ports of Pods on other machines, each as a separate Service at the Pod's address. A data plane without
  * routes needs them so that headless Services and Pod addresses work.
  */
-export function remotePodPorts(
+export function remotePodsAsServicePorts(
   slices: readonly EndpointSlice[],
   host: readonly NodeOnThisHost[],
 ): DataplaneServicePort[] {
-  return runToCompletion(createRemotePodPortsBuilder().steps(slices, host));
+  return runToCompletion(createRemotePodServicePortsBuilder().steps(slices, host));
 }
 
-export interface RemotePodPortsBuilder {
+export interface RemotePodServicePortsBuilder {
   /** Computes the ports one EndpointSlice at a time, so that the caller can do other work in between. */
   steps(
     slices: readonly EndpointSlice[],
@@ -133,7 +133,7 @@ export interface RemotePodPortsBuilder {
  * Creates an incremental builder of Pod ports. Slices that have not changed since the last run are not examined again,
  * and yield the same rule objects.
  */
-export function createRemotePodPortsBuilder(): RemotePodPortsBuilder {
+export function createRemotePodServicePortsBuilder(): RemotePodServicePortsBuilder {
   let known = new WeakMap<EndpointSlice, DataplaneServicePort[]>();
   let hostBefore = '';
   return {

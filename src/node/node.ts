@@ -44,7 +44,7 @@ import { NodeFederation, type WithFederation } from './federation/federation.ts'
 import type { NodeBootContext } from './shared-parts.ts';
 import { ensureValidPeerCertificate } from './credentials/own-certificates.ts';
 import { openNodeLinks, prepareNetwork } from './membership/links.ts';
-import { nodeAddressOf } from '#src/kubelet/addresses.ts';
+import { nodeIpInPodCidr } from '#src/kubelet/addresses.ts';
 import type { ApiServer } from '#src/server/apiserver/apiserver.ts';
 import type { NodeCertificates } from './credentials/certificates.ts';
 import { WILDCARD_LISTEN_ADDRESS } from './settings/addresses.ts';
@@ -359,7 +359,7 @@ async function startServing(options: {
 }): Promise<void> {
   const { config, own, apiServer, addresses } = options;
   const { host, port, sharedPort } = config.api;
-  const podSide = nodeAddressOf(own.identity.podCidr);
+  const podSide = nodeIpInPodCidr(own.identity.podCidr);
   const isEverywhere = host === WILDCARD_LISTEN_ADDRESS;
   const serving = await options.certificates.ready();
   await apiServer.start({

@@ -12,7 +12,7 @@ import type { DashboardAssets } from '#src/dashboard/dashboard.ts';
 import type { RegistryCredentialLookup } from '#src/kubelet/config.ts';
 import type { StaticPodFile } from '#src/kubelet/static-pods.ts';
 import type { HostFreeResources } from '#src/kubelet/stats/disk-meter.ts';
-import type { NodeOwnUsage } from '#src/kubelet/stats/usage.ts';
+import type { NodeCpuAndMemoryUsage } from '#src/kubelet/stats/usage.ts';
 import type { CompressionCodec } from '#src/backups/volumes.ts';
 import type { NodeConfig } from './settings/config.ts';
 import type { NodeProcessStats } from './health/metrics.ts';
@@ -21,7 +21,7 @@ import type { NodeProcessStats } from './health/metrics.ts';
  * Measures CPU time and memory: of the whole machine if the node has it to itself, or of the process if several nodes
  * share it.
  */
-export type HostUsage = (options: { isAlone: boolean }) => NodeOwnUsage;
+export type HostUsage = (options: { isAlone: boolean }) => NodeCpuAndMemoryUsage;
 
 export interface HostInfo {
   cpuMillis: number;

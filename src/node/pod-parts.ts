@@ -3,7 +3,7 @@ import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { nodeAddressOf } from '#src/kubelet/addresses.ts';
+import { nodeIpInPodCidr } from '#src/kubelet/addresses.ts';
 import { createAgentDialCheck } from '#src/network/agent-dials.ts';
 import { type ClusterDns, createClusterDns } from '#src/network/dns/dns.ts';
 import { createKubelet, type Kubelet } from '#src/kubelet/kubelet.ts';
@@ -72,7 +72,7 @@ export function createNodeDns({
     config: {
       zone: CLUSTER_DOMAIN,
       clusterId: identity.clusterId,
-      nodeIp: nodeAddressOf(identity.podCidr),
+      nodeIp: nodeIpInPodCidr(identity.podCidr),
       ranges: [identity.ranges.pods, identity.ranges.services, ...Object.values(config.network.ipv6 ?? {})],
     },
   });

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { discoveredKindOf } from './cluster/kinds.ts';
 import { dashboardSession, signOut } from './cluster/session.ts';
 import { canSearchLogs } from './logs/log-query.ts';
-import { useStore } from './parts/store.ts';
+import { useObservableValue } from './parts/store.ts';
 import { KontikiLogo } from './logo.tsx';
 import { clusterHref, currentPageRoute, groupFromUrlPart, listHref, shownRemoteCluster, viewHref } from './route.ts';
 
@@ -68,8 +68,8 @@ const PLACED = ['helm', 'logs', 'network', 'storage', 'time'];
 
 export function NavigationMenu(props: { find: () => void; toggle: () => void; isOpen: boolean }): JSX.Element {
   const { find, toggle, isOpen } = props;
-  const { view, parts, query } = useStore(currentPageRoute);
-  const hasLogs = useStore(canSearchLogs);
+  const { view, parts, query } = useObservableValue(currentPageRoute);
+  const hasLogs = useObservableValue(canSearchLogs);
   // The namespace in the access view belongs to its query, so it is not carried over to the other views.
   const ns = view === 'access' ? undefined : query['ns'];
   const isHere = (entry: Entry): boolean =>
@@ -138,7 +138,7 @@ type Look = (typeof POLLS)[number];
 const KEPT = 'kontiki-look';
 
 function Account(): JSX.Element {
-  const { user } = useStore(dashboardSession);
+  const { user } = useObservableValue(dashboardSession);
   const [look, setLook] = useState<Look>(() => POLLS.find((one) => one === localStorage.getItem(KEPT)) ?? 'auto');
   document.documentElement.dataset['look'] = look;
   const change = (next: Look): void => {

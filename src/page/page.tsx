@@ -15,7 +15,7 @@ import { render, type JSX, type ComponentType } from 'preact';
 import { dashboardSession, fetchOidcIssuerHost, signIn, startDashboardSession } from './cluster/session.ts';
 import { useEffect, useState } from 'preact/hooks';
 import { loadDiscoveredKinds, discoveredKinds, discoveredKindOf, type DiscoveredKind } from './cluster/kinds.ts';
-import { waitOrReconnect } from './cluster/live-table.ts';
+import { waitForDelayOrReconnection } from './cluster/live-table.ts';
 import { isNodeReachable } from './cluster/request.ts';
 import { clearPermissions } from './cluster/permissions.ts';
 import { ObjectFinderDialog } from './finder.tsx';
@@ -23,7 +23,7 @@ import { canSearchLogs, detectLogSearch } from './logs/log-query.ts';
 import { NavigationMenu } from './menu.tsx';
 import { useKeyboardShortcuts } from './parts/keys.ts';
 import { NoticeBox } from './parts/notice.tsx';
-import { useStore } from './parts/store.ts';
+import { useObservableValue } from './parts/store.ts';
 import { navigateTo, listHref, currentPageRoute, viewHref, groupFromUrlPart, namespaceFromUrlPart } from './route.ts';
 import { Dialog } from './parts/dialog.tsx';
 import { LogSearchView } from './logs/log-search.tsx';
@@ -40,7 +40,7 @@ type Open = 'finder' | 'keys' | undefined;
 
 /** The frame around every view: the menu, the finder, the shortcuts and the session. */
 function Shell(): JSX.Element | null {
-  const { state, user } = useStore(dashboardSession);
+  const { state, user } = useObservableValue(dashboardSession);
   useEffect(() => {
     if (state !== 'in') return undefined;
     clearPermissions();
@@ -66,7 +66,7 @@ async function untilThere(read: () => Promise<void>, signal: AbortSignal): Promi
       await read();
       return;
     } catch {
-      await waitOrReconnect(AGAIN_MS, signal);
+      await waitForDelayOrReconnection(AGAIN_MS, signal);
     }
   }
 }
@@ -74,9 +74,9 @@ async function untilThere(read: () => Promise<void>, signal: AbortSignal): Promi
 function Frame(): JSX.Element {
   const [open, setOpen] = useState<Open>();
   const [isMenuOpen, setMenuOpen] = useState(false);
-  const current = useStore(currentPageRoute);
-  const served = useStore(discoveredKinds);
-  const hasLogs = useStore(canSearchLogs);
+  const current = useObservableValue(currentPageRoute);
+  const served = useObservableValue(discoveredKinds);
+  const hasLogs = useObservableValue(canSearchLogs);
   useEffect(() => {
     setMenuOpen(false);
     // The focus moves to the main element, so that a screen reader begins with the new view.
@@ -130,7 +130,7 @@ function skip(event: Event): void {
 }
 
 function Connection(): JSX.Element | null {
-  if (useStore(isNodeReachable)) return null;
+  if (useObservableValue(isNodeReachable)) return null;
   return (
     <NoticeBox tone="wait">
       {location.host} does not answer. What you see is as it was; the page goes on by itself when the node is back.
@@ -194,9 +194,9 @@ const LATER: Readonly<Record<string, () => Promise<ComponentType<object>>>> = {
 
 /** Shows the view that the URL names. */
 function View(): JSX.Element {
-  const { view, parts } = useStore(currentPageRoute);
+  const { view, parts } = useObservableValue(currentPageRoute);
   const [group, resource = '', namespace, name = '', tab = ''] = parts;
-  useStore(discoveredKinds);
+  useObservableValue(discoveredKinds);
   const kind = discoveredKindOf(groupFromUrlPart(group), resource);
   useEffect(() => {
     document.title = [name, resource || view, 'Kontiki'].filter(Boolean).join(' · ');
@@ -227,7 +227,7 @@ function NoSuchPage(): JSX.Element {
 
 /** Every kind that the cluster serves, custom resources among them. */
 function KindsView(): JSX.Element {
-  const served = useStore(discoveredKinds);
+  const served = useObservableValue(discoveredKinds);
   const [text, setText] = useState('');
   useEffect(() => void loadDiscoveredKinds().catch(() => undefined), []);
   const word = text.toLowerCase();
@@ -311,7 +311,7 @@ function CompanyLogin({ isBeside = false }: { isBeside?: boolean }): JSX.Element
 }
 
 function SignInAgain(): JSX.Element {
-  const { user } = useStore(dashboardSession);
+  const { user } = useObservableValue(dashboardSession);
   return (
     <Dialog title="Your session has expired">
       <p>
@@ -329,7 +329,7 @@ function SignInAgain(): JSX.Element {
 function TokenForm({ label = 'Or with a token' }: { label?: string }): JSX.Element {
   const [text, setText] = useState('');
   const [isBusy, setBusy] = useState(false);
-  const { problem } = useStore(dashboardSession);
+  const { problem } = useObservableValue(dashboardSession);
   async function submit(event: Event): Promise<void> {
     event.preventDefault();
     setBusy(true);

@@ -5,7 +5,7 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
-import { findInvalidField, isNonNegativeInteger, isText, oneOfCheck } from '#src/base/shape.ts';
+import { findInvalidField, isNonNegativeInteger, boundedStringCheck, oneOfCheck } from '#src/base/shape.ts';
 
 const METHOD = 'telemetry.ask';
 /** The method for requests from agents to servers. It is the only telemetry method that servers serve to agents. */
@@ -17,8 +17,12 @@ const TIMEOUT_MS_MAX = 10 * 60_000;
 /** The kinds of responses, encoded in the first byte. */
 const KINDS = { bytes: 1, json: 2, fault: 3 } as const;
 
-const ASKED = { question: isText(100), timeoutMs: isNonNegativeInteger };
-const FAULT = { code: isText(100), message: isText(10_000), retry: oneOfCheck('never', 'later', 'elsewhere') };
+const ASKED = { question: boundedStringCheck(100), timeoutMs: isNonNegativeInteger };
+const FAULT = {
+  code: boundedStringCheck(100),
+  message: boundedStringCheck(10_000),
+  retry: oneOfCheck('never', 'later', 'elsewhere'),
+};
 
 export type TelemetryRequester = (question: string, body: unknown, options: { timeoutMs: number }) => Promise<unknown>;
 

@@ -4,7 +4,7 @@
  * Returns the largest size that one consumer may keep if the total must not exceed `budget`, or Infinity if everything
  * fits.
  */
-export function fairShare(sizes: Iterable<number>, budget: number): number {
+export function fairShareSizeLimit(sizes: Iterable<number>, budget: number): number {
   const ascending = [...sizes].toSorted((a, b) => a - b);
   let left = budget;
   for (const [index, size] of ascending.entries()) {

@@ -4,11 +4,11 @@
  */
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import {
-  isFlag,
-  isListOf,
-  isMapOf,
-  matchesShape,
-  isText,
+  isBooleanValue,
+  boundedListCheck,
+  boundedMapCheck,
+  objectShapeCheck,
+  boundedStringCheck,
   optionalCheck,
   validateSettingsFields,
   invalidFieldError,
@@ -81,9 +81,9 @@ export interface MetricsAndAlertSettings {
   remoteWrite?: RemoteWriteSettings[];
 }
 
-const TEXT = isText(4096);
-const LABELS = isMapOf(TEXT, 100);
-const HIDDEN: ValueCheck = (value) => TEXT(value) || matchesShape({ secret: TEXT, key: TEXT })(value);
+const TEXT = boundedStringCheck(4096);
+const LABELS = boundedMapCheck(TEXT, 100);
+const HIDDEN: ValueCheck = (value) => TEXT(value) || objectShapeCheck({ secret: TEXT, key: TEXT })(value);
 const isUrl: ValueCheck = (value) => typeof value === 'string' && /^https?:\/\/[^/]/.test(value) && URL.canParse(value);
 const isServer: ValueCheck = (value) =>
   typeof value === 'string' && /^smtps?:\/\/[^/]/.test(value) && URL.canParse(value);
@@ -97,13 +97,13 @@ export const PASSWORD_SETTING_FIELD: SettingsFields[string] = [optionalCheck(HID
 const TOP: SettingsFields = {
   externalLabels: [optionalCheck(LABELS), 'a mapping of names to texts'],
   externalUrl: [optionalCheck(isUrl), URL_SETTING_FIELD[1]],
-  ownRules: [optionalCheck(isFlag), 'true or false'],
-  alerts: [optionalCheck(isListOf(() => true, 50)), 'a list of at most 50 receivers'],
-  rules: [optionalCheck(isListOf(matchesShape({}), 500)), 'a list of at most 500 groups of rules'],
-  remoteWrite: [optionalCheck(isListOf(() => true, 10)), 'a list of at most 10 stores'],
+  ownRules: [optionalCheck(isBooleanValue), 'true or false'],
+  alerts: [optionalCheck(boundedListCheck(() => true, 50)), 'a list of at most 50 receivers'],
+  rules: [optionalCheck(boundedListCheck(objectShapeCheck({}), 500)), 'a list of at most 500 groups of rules'],
+  remoteWrite: [optionalCheck(boundedListCheck(() => true, 10)), 'a list of at most 10 stores'],
 };
 export const SERVER_SETTING_FIELDS: SettingsFields = {
-  headers: [optionalCheck(isMapOf(HIDDEN, 50)), `a mapping of names to texts, ${OR_SECRET}`, 'hidden'],
+  headers: [optionalCheck(boundedMapCheck(HIDDEN, 50)), `a mapping of names to texts, ${OR_SECRET}`, 'hidden'],
   ca: [optionalCheck(isAuthority), `a certificate in PEM, ${OR_SECRET}`],
 };
 const MATCH: SettingsFields = { match: [optionalCheck(LABELS), 'a mapping of names to texts'] };
@@ -111,7 +111,7 @@ const RECEIVERS: Record<string, SettingsFields> = {
   webhook: { webhook: URL_SETTING_FIELD, ...SERVER_SETTING_FIELDS, ...MATCH },
   alertmanager: { alertmanager: URL_SETTING_FIELD, ...SERVER_SETTING_FIELDS, ...MATCH },
   mail: {
-    mail: [isListOf(TEXT, 50), 'a list of addresses'],
+    mail: [boundedListCheck(TEXT, 50), 'a list of addresses'],
     from: [TEXT, 'an address'],
     server: [isServer, 'smtp://HOST:PORT, or smtps://HOST:PORT'],
     user: [optionalCheck(TEXT), 'a text'],
@@ -131,7 +131,7 @@ export function validateMetricsSettings(value: unknown): MetricsAndAlertSettings
   validateSettingsFields('', value, TOP);
   const settings = value as MetricsAndAlertSettings;
   for (const [i, item] of (settings.alerts ?? []).entries()) {
-    const fields = Object.entries(RECEIVERS).find(([kind]) => matchesShape({})(item) && kind in item)?.[1];
+    const fields = Object.entries(RECEIVERS).find(([kind]) => objectShapeCheck({})(item) && kind in item)?.[1];
     if (fields === undefined) throw invalidFieldError(`alerts[${i}]`, item, 'with webhook, alertmanager or mail');
     validateSettingsFields(`alerts[${i}]`, item, fields);
   }
@@ -164,7 +164,7 @@ export function secretNamesIn(value: unknown): string[] {
   const found = new Set<string>();
   const visit = (one: unknown): void => {
     if (typeof one !== 'object' || one === null) return;
-    if (matchesShape({ secret: TEXT, key: TEXT })(one)) found.add((one as { secret: string }).secret);
+    if (objectShapeCheck({ secret: TEXT, key: TEXT })(one)) found.add((one as { secret: string }).secret);
     else for (const inner of Object.values(one)) visit(inner);
   };
   visit(value);
@@ -174,7 +174,7 @@ export function secretNamesIn(value: unknown): string[] {
 /** Returns the settings with the values of Secrets filled in. @throws Error that names a missing one. */
 export function resolveSecretRefs<T>(value: T, secrets: (name: string, key: string) => string | undefined): T {
   if (typeof value !== 'object' || value === null) return value;
-  if (matchesShape({ secret: TEXT, key: TEXT })(value)) {
+  if (objectShapeCheck({ secret: TEXT, key: TEXT })(value)) {
     const { secret, key } = value as unknown as { secret: string; key: string };
     const found = secrets(secret, key);
     if (found === undefined)

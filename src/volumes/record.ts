@@ -143,7 +143,7 @@ export interface VolumeCopy {
 }
 
 /** Whether the node writes the volume, or has a copy of it. */
-export const hostsVolume = ({ writer, copies }: VolumeRecord, node: string): boolean =>
+export const nodeWritesOrStoresVolume = ({ writer, copies }: VolumeRecord, node: string): boolean =>
   writer === node || copies.some((copy) => copy.node === node);
 
 /** Whether `kontiki volume verify` waits for a writer to compare the copies. */

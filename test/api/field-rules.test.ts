@@ -3,13 +3,17 @@ import test from 'ava';
 import { API_TYPE_SCHEMAS, findTypeSchema } from '#src/api/facts/facts.ts';
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { validateFields } from '#src/api/validation.ts';
+import { validateAgainstFieldRules } from '#src/api/validation.ts';
 import { checkEnumValue } from '#src/api/validation/fields/checks.ts';
 import { FIELD_RULE_TABLES } from '#src/api/validation/fields/walk.ts';
 
-function fieldsRefused(kindName: string, object: object, more: Parameters<typeof validateFields>[2] = {}): string {
+function fieldsRefused(
+  kindName: string,
+  object: object,
+  more: Parameters<typeof validateAgainstFieldRules>[2] = {},
+): string {
   const kind = BUILT_IN_KINDS.find((one) => one.kind === kindName || `${one.apiVersion} ${one.kind}` === kindName)!;
-  const causes = validateFields(kind, { metadata: { name: 'x', namespace: 'default' }, ...object }, more);
+  const causes = validateAgainstFieldRules(kind, { metadata: { name: 'x', namespace: 'default' }, ...object }, more);
   return [...new Set(causes.map(({ field }) => field))].join(' ');
 }
 

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { backupChunks, sendBackup } from '#src/backups/backup.ts';
+import { generateBackupChunks, sendBackup } from '#src/backups/backup.ts';
 import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { byHand } from '#test/support/hand-clock.ts';
@@ -37,7 +37,7 @@ test('a client that stops reading its backup is disconnected, and the store free
   const facts = { clusterId: 'c', node: 'n1', takenAtMs: 0, term: 1, voters: ['n1'], keys: { clusterKey: 'k' } };
   const sent = sendBackup(
     response,
-    backupChunks(store, facts, () => Promise.resolve()),
+    generateBackupChunks(store, facts, () => Promise.resolve()),
     clock,
   );
   await drained();
@@ -68,7 +68,7 @@ test('a corrupted stored value aborts the backup with an error that names its ke
     closed: false,
   };
   const facts = { clusterId: 'c', node: 'n1', takenAtMs: 0, term: 1, voters: ['n1'], keys: { clusterKey: 'k' } };
-  const chunks = backupChunks(store, facts, () => Promise.resolve());
+  const chunks = generateBackupChunks(store, facts, () => Promise.resolve());
   t.regex((await sendBackup(response, chunks, byHand().clock)) ?? '', /the value of k .* is not what was written/);
   t.regex(cut, /the value of k/);
 });

@@ -27,7 +27,7 @@ import { createInformer } from '#src/client/informer.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
-import { backupChunks, openBackup } from '#src/backups/backup.ts';
+import { generateBackupChunks, openBackup } from '#src/backups/backup.ts';
 import { readNamespaceBackup, type NamespaceBackup } from '#src/backups/namespace-backup.ts';
 import type { VolumeContents } from '#src/backups/restore.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
@@ -162,7 +162,8 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
       keys: { clusterKey: KEY },
     };
     const chunks: Uint8Array[] = [];
-    for await (const chunk of backupChunks(replica.store, facts, () => Promise.resolve())) chunks.push(chunk.slice());
+    for await (const chunk of generateBackupChunks(replica.store, facts, () => Promise.resolve()))
+      chunks.push(chunk.slice());
     const bytes = Buffer.concat(chunks);
     const file = await openBackup({
       size: bytes.length,

@@ -3,7 +3,7 @@ import test, { type ExecutionContext } from 'ava';
 import { parseAllDocuments } from 'yaml';
 import type { KubeObject } from '#src/api/object.ts';
 import { findKindByName } from '#src/api/kinds.ts';
-import { backupChunks, openBackup } from '#src/backups/backup.ts';
+import { generateBackupChunks, openBackup } from '#src/backups/backup.ts';
 import {
   planRestore,
   readNamespaceBackup,
@@ -83,7 +83,8 @@ async function applied(plane: ControlPlane, text: string): Promise<void> {
 async function backedUp({ replica }: ControlPlane): Promise<Parameters<typeof openBackup>[0]> {
   const facts = { clusterId: 'c', node: 'n1', takenAtMs: 0, term: 1, voters: ['n1'], keys: { clusterKey: KEY } };
   const chunks: Uint8Array[] = [];
-  for await (const chunk of backupChunks(replica.store, facts, () => Promise.resolve())) chunks.push(chunk.slice());
+  for await (const chunk of generateBackupChunks(replica.store, facts, () => Promise.resolve()))
+    chunks.push(chunk.slice());
   const bytes = Buffer.concat(chunks);
   return { size: bytes.length, read: (offset, length) => Promise.resolve(bytes.subarray(offset, offset + length)) };
 }

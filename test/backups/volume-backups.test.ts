@@ -2,7 +2,7 @@
 import test from 'ava';
 import { createVolumeBackupService } from '#src/backups/volume-backups.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { createVolumeContent } from '#src/volumes/records/volume-content.ts';
+import { createVolumeContentClient } from '#src/volumes/records/volume-content.ts';
 import { byHand } from '../support/hand-clock.ts';
 
 test('a backup snapshot left unfinished by a crash is removed from a deleted volume, and a failure to remove it is reported', async (t) => {
@@ -17,7 +17,7 @@ test('a backup snapshot left unfinished by a crash is removed from a deleted vol
   const work = createVolumeBackupService({
     wire: { onRequest: () => undefined },
     ports: { clock },
-    content: createVolumeContent({ records, clock } as never),
+    content: createVolumeContentClient({ records, clock } as never),
     list: () => Promise.resolve([{ id: 'pvc-1', snapshots: 2 }]),
     coverage: () => Promise.resolve({ directories: [] }),
   } as never);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import { backupChunks } from '#src/backups/backup.ts';
+import { generateBackupChunks } from '#src/backups/backup.ts';
 import { createDirectoryBackupTarget } from '#src/backups/directory-target.ts';
 import { backupName, backupsToPrune, writeAndPruneBackups } from '#src/backups/write-and-prune.ts';
 import { createStore } from '#src/consensus/store/store.ts';
@@ -47,7 +47,7 @@ test('a backup directory never holds a partial backup under its final name, and 
   writeFileSync(join(directory, `${daysAgo(1)}.partial`), 'half');
   writeFileSync(join(directory, 'other.partial'), 'of somebody else');
   const facts = { clusterId: CLUSTER, node: 'a', takenAtMs: 0, term: 1, voters: ['a'], keys: { clusterKey: '00' } };
-  const chunks = () => backupChunks(createStore(), facts, () => Promise.resolve());
+  const chunks = () => generateBackupChunks(createStore(), facts, () => Promise.resolve());
   const common = { target, settings: { keep: 2 }, clusterId: CLUSTER };
   const kept = await writeAndPruneBackups({ ...common, now: steadyAt(NOW_MS), chunks: chunks() });
   t.is(kept.place, join(directory, daysAgo(0)));

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
 import { findUnmountedFstabEntry } from '#src/host/backup-disk.ts';
-import { BACKUP_WRITE_RPC, type BackupWriteRequest, serveBackups } from '#src/backups/writer.ts';
+import { BACKUP_WRITE_RPC, type BackupWriteRequest, serveBackupWriteRequests } from '#src/backups/writer.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 const FSTAB = `# /etc/fstab
@@ -34,7 +34,7 @@ async function written(place: { isOnDataDisk: boolean; unmounted?: string }, was
     onRequest: (method: string, given: typeof handle) => void (method === BACKUP_WRITE_RPC && (handle = given)),
   };
   const given = { wire: wire as unknown as Peers, placeOf: () => Promise.resolve(place) };
-  serveBackups({
+  serveBackupWriteRequests({
     clock: byHand().clock,
     ...given,
     openDirectory: () => ({}),

@@ -4,7 +4,7 @@ import {
   CLOCK_SKEW_MS,
   CLOCK_TRUSTED_AFTER_MS,
   expiryCutoffMs,
-  untilDueMs,
+  msUntilPeriodicWorkDue,
   watchClockJumps,
 } from '#src/base/stored-time.ts';
 import fc from '#test/support/fast-check.ts';
@@ -55,11 +55,11 @@ test('expiryCutoffMs trusts a long age only after the clock has been steady for 
   t.is(expiryCutoffMs(keptMs, read()), -Infinity);
 });
 
-test('untilDueMs never waits longer than the interval plus the allowed clock skew, for any stored time', (t) => {
+test('msUntilPeriodicWorkDue never waits longer than the interval plus the allowed clock skew, for any stored time', (t) => {
   t.notThrows(() =>
     fc.assert(
       fc.property(fc.integer(), fc.integer(), intervals, (atMs, nowMs, intervalMs) => {
-        const waitMs = untilDueMs(atMs, intervalMs, nowMs);
+        const waitMs = msUntilPeriodicWorkDue(atMs, intervalMs, nowMs);
         return waitMs >= 0 && waitMs <= intervalMs + CLOCK_SKEW_MS;
       }),
     ),

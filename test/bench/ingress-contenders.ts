@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { currentBundleFolder } from '#src/cli/joined.ts';
-import { COMPILE_CACHE, GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
+import { NODE_COMPILE_CACHE_DIRECTORY, GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
 import { LOW_MEMORY_V8_FLAGS } from '#src/drivers/companions.ts';
 import type { MessageFromIngressProxy, MessageToIngressProxy } from '#src/network/ingress/messages.ts';
 import { diffToRoutingTable, emptyKeyedRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
@@ -93,7 +93,7 @@ export async function startKontiki({ directory }: Pick<World, 'directory'>): Pro
     env: {
       ...process.env,
       ...GLIBC_MALLOC_SETTINGS,
-      NODE_COMPILE_CACHE: COMPILE_CACHE,
+      NODE_COMPILE_CACHE: NODE_COMPILE_CACHE_DIRECTORY,
       ...(joined && { KONTIKI_JOINED: joined }),
     },
   });

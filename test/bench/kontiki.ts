@@ -13,7 +13,7 @@ import {
   type ClusterTopology,
 } from '#src/cli/local/layout.ts';
 import { runningNodePid, spawnServer } from '#src/cli/local/processes.ts';
-import { clusterStatus } from '#src/cli/commands/status.ts';
+import { fetchClusterStatus } from '#src/cli/commands/status.ts';
 import type { ClientCredentials } from '#src/cluster/cluster.ts';
 import { connectWireClient } from '#src/consensus/wire/client-links.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -70,7 +70,7 @@ export async function startKontiki(
 
   async function leader(): Promise<string> {
     for (let tries = 0; tries < 600; tries += 1) {
-      const status = await clusterStatus(layout, shape);
+      const status = await fetchClusterStatus(layout, shape);
       if (status.leader !== null) return status.leader;
       await sleep(20);
     }
@@ -128,7 +128,7 @@ export async function startKontiki(
     launch: (node) => void spawnServer(layout, node),
     async untilReady() {
       for (let tries = 0; tries < 1500; tries += 1) {
-        const status = await clusterStatus(layout, shape);
+        const status = await fetchClusterStatus(layout, shape);
         if (status.leader !== null && status.nodes.every((node) => node.ready)) return;
         await sleep(20);
       }

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { clusterStatus } from '#src/cli/commands/status.ts';
+import { fetchClusterStatus } from '#src/cli/commands/status.ts';
 import { KUBERNETES_DEFAULT_TIMINGS } from '#src/node/settings/times.ts';
 import { findPrograms, startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { startKontiki } from './kontiki.ts';
@@ -95,7 +95,7 @@ async function kontikiPlane(
     kubeconfig: layout.kubeconfig,
     port: shape.sharedPort,
     pids: cluster.pids(),
-    term: async () => (await clusterStatus(layout, shape)).term ?? NaN,
+    term: async () => (await fetchClusterStatus(layout, shape)).term ?? NaN,
     ...(isProbed && { probes }),
     stop: cluster.close,
   };

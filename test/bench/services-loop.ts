@@ -10,7 +10,11 @@ import { IndexedObjectCache } from '#src/client/object-copy.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCidrMatcher } from '#src/drivers/dataplane/family.ts';
 import { ServiceNftTable } from '#src/drivers/dataplane/service-table.ts';
-import { computeServiceRules, createRemotePodPortsBuilder, remotePodPorts } from '#src/network/service-rules.ts';
+import {
+  computeServiceRules,
+  createRemotePodServicePortsBuilder,
+  remotePodsAsServicePorts,
+} from '#src/network/service-rules.ts';
 import { indexByNamespace } from '#src/client/indices.ts';
 import { runInTimeSlices, runToCompletion, TimeSlicer } from '#src/base/slices.ts';
 import { median, row, titles } from './load.ts';
@@ -85,11 +89,11 @@ async function table(services: Service[], slices: EndpointSlice[]): Promise<[num
 }
 
 function carried(slices: EndpointSlice[]): [number, number] {
-  const ports = createRemotePodPortsBuilder();
+  const ports = createRemotePodServicePortsBuilder();
   runToCompletion(ports.steps(slices, HOST));
   const changed = Array.from({ length: ROUNDS }, (_, round) => slices.with(round, slice(round)));
   return [
-    medianOf(() => remotePodPorts(slices, HOST)),
+    medianOf(() => remotePodsAsServicePorts(slices, HOST)),
     medianOf((round) => runToCompletion(ports.steps(changed[round]!, HOST))),
   ];
 }

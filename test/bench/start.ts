@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startCluster } from 'kontiki';
 import { parse } from 'yaml';
-import { anyFreePort } from '#src/cli/local/preflight.ts';
+import { findRandomFreeBasePort } from '#src/cli/local/preflight.ts';
 import { connect } from '#test/kubernetes/connection.ts';
 import { findPrograms, type Programs, startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { median, row } from './load.ts';
@@ -81,7 +81,7 @@ async function startApiServer(programs: Programs): ReturnType<Start> {
   const directory = mkdtempSync(join(tmpdir(), 'kt-bench-start-'));
   const remove = (): void => rmSync(directory, { recursive: true, force: true });
   try {
-    const port = await anyFreePort((first) => [0, 1, 2].map((above) => ({ port: first + above })));
+    const port = await findRandomFreeBasePort((first) => [0, 1, 2].map((above) => ({ port: first + above })));
     const plane = await startControlPlane(programs, directory, port, { isApiOnly: true, isLikeEnvtest: true });
     return { kubeconfig: plane.kubeconfig, stop: () => plane.stop().finally(remove) };
   } catch (error) {

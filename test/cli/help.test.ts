@@ -8,8 +8,8 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { main } from '#src/cli/cli.ts';
-import { commandHelp } from '#src/cli/help.ts';
-import { readFlags, textFlag } from '#src/cli/usage.ts';
+import { formatCommandHelp } from '#src/cli/help.ts';
+import { readFlags, readTextFlag } from '#src/cli/usage.ts';
 
 const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
 const directory = mkdtempSync(join(tmpdir(), 'kt-help-'));
@@ -31,9 +31,9 @@ async function kontiki(...args: string[]): Promise<{ code: number; text: string 
 
 test("a flag's default value is the one that its help text shows", (t) => {
   const table = { data: { type: 'string', value: 'DIR', default: 'here', meaning: 'where it lies' } } as const;
-  t.is(textFlag(readFlags([], table), 'data', 'elsewhere'), 'here');
+  t.is(readTextFlag(readFlags([], table), 'data', 'elsewhere'), 'here');
   t.regex(
-    commandHelp('look', 'looks', [{ names: '', flags: table }]),
+    formatCommandHelp('look', 'looks', [{ names: '', flags: table }]),
     /^ {2}--data DIR {2}where it lies \(default here\)$/m,
   );
 });

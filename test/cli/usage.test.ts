@@ -1,6 +1,14 @@
 /** Tests the parsing of command line flags. */
 import test from 'ava';
-import { hostFlag, integerFlag, portFlags, quoteShellWord, readFlags, textFlag, UsageError } from '#src/cli/usage.ts';
+import {
+  readHostFlag,
+  readIntegerFlag,
+  readPortFlags,
+  quoteShellWord,
+  readFlags,
+  readTextFlag,
+  UsageError,
+} from '#src/cli/usage.ts';
 
 const OPTIONS = {
   data: { type: 'string', meaning: 'a directory' },
@@ -24,26 +32,26 @@ for (const [title, args, message] of refusals)
   });
 
 test('repeating a flag with the same value is accepted', (t) => {
-  t.is(textFlag(read('--data', 'a', '--yes', '--data', 'a', '--yes'), 'data', ''), 'a');
+  t.is(readTextFlag(read('--data', 'a', '--yes', '--data', 'a', '--yes'), 'data', ''), 'a');
 });
 
 for (const value of ['1e3', '0x1BBB', '7.5', ' 7100', 'NaN', '65536', '99999999999999999999', '०१', '-1'])
   test(`--port=${value} is rejected as an invalid port`, (t) => {
     const flags = read(`--port=${value}`);
     const message = `--port is '${value}'; it must be a whole number from 1 to 65535`;
-    t.throws(() => integerFlag(flags, 'port', 6443, { min: 1, max: 65_535 }), { instanceOf: UsageError, message });
+    t.throws(() => readIntegerFlag(flags, 'port', 6443, { min: 1, max: 65_535 }), { instanceOf: UsageError, message });
   });
 
 test('the peer port defaults to the API port plus 1000, and --peer-port is required if that exceeds 65535', (t) => {
-  t.deepEqual(portFlags(read('--port', '7100')), { port: 7100, peerPort: 8100 });
-  t.deepEqual(portFlags(read('--port', '65000', '--peer-port', '7')), { port: 65_000, peerPort: 7 });
-  t.throws(() => portFlags(read('--port', '65000')), { message: /would be at 66000; add --peer-port/ });
+  t.deepEqual(readPortFlags(read('--port', '7100')), { port: 7100, peerPort: 8100 });
+  t.deepEqual(readPortFlags(read('--port', '65000', '--peer-port', '7')), { port: 65_000, peerPort: 7 });
+  t.throws(() => readPortFlags(read('--port', '65000')), { message: /would be at 66000; add --peer-port/ });
 });
 
 test('--host rejects values at which other nodes cannot reach this one', (t) => {
-  t.is(hostFlag(read('--host', 'a.example.org')), 'a.example.org');
+  t.is(readHostFlag(read('--host', 'a.example.org')), 'a.example.org');
   for (const host of ['0.0.0.0', '::1', 'http://a', 'a b'])
-    t.throws(() => hostFlag(read('--host', host)), { message: /at which the other nodes reach this one/ }, host);
+    t.throws(() => readHostFlag(read('--host', host)), { message: /at which the other nodes reach this one/ }, host);
 });
 
 test('quoteShellWord quotes a path for the shell only when needed', (t) => {

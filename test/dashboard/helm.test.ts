@@ -9,7 +9,12 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { createChartFetcher, parseChartRepositories, type ChartFetcher } from '#src/dashboard/charts.ts';
-import { HelmChartError, readChart, applyChartValues, type HelmChartFields } from '#src/dashboard/helm/chart.ts';
+import {
+  HelmChartError,
+  readHelmChartArchive,
+  applyChartValues,
+  type HelmChartFields,
+} from '#src/dashboard/helm/chart.ts';
 import { checkReleaseReproducible } from '#src/dashboard/helm/installed.ts';
 import { parseChartVersions } from '#src/dashboard/helm/repository.ts';
 import { renderChart, type HelmTargetCluster } from '#src/dashboard/helm/render.ts';
@@ -26,7 +31,7 @@ async function rendered(
   values: HelmChartFields = {},
   lookup: HelmTargetCluster['lookup'] = async () => ({}),
 ) {
-  const chart = await readChart(new Uint8Array(await archiveOf('any', files)));
+  const chart = await readHelmChartArchive(new Uint8Array(await archiveOf('any', files)));
   const prng = createPrng(3);
   return await renderChart({
     ...applyChartValues(chart, values),
@@ -74,7 +79,7 @@ test('in chart templates, randAlphaNum returns the requested length and uuidv4 a
 test('a Helm upgrade requires that the renderer reproduces the stored manifest, except for random and time-dependent values', async (t) => {
   const template =
     'a: {{ .Values.a | title }}\nb: {{ randAlpha 4 }}\nc: {{ now | date "2006" }}\nd: {{ .Release.IsInstall }}';
-  const next = await readChart(new Uint8Array(await archiveOf('boat', CHART)));
+  const next = await readHelmChartArchive(new Uint8Array(await archiveOf('boat', CHART)));
   const check = async (stored: string, description = 'Install complete'): Promise<void> => {
     const chart = { metadata: next.metadata, templates: [{ name: 'templates/a.yaml', data: btoa(template) }] };
     const manifest = `---\n# Source: boat/templates/a.yaml\n${stored}\n`;
@@ -122,7 +127,7 @@ for (const [title, template, why] of REFUSED)
 test('an archive that is not a valid chart is rejected, and so is a chart that lacks a subchart', async (t) => {
   const bytes = new Uint8Array(await archiveOf('boat', CHART));
   const why = async (archive: Uint8Array<ArrayBuffer>): Promise<string> =>
-    (await t.throwsAsync(readChart(archive), { instanceOf: HelmChartError }))?.message ?? '';
+    (await t.throwsAsync(readHelmChartArchive(archive), { instanceOf: HelmChartError }))?.message ?? '';
   t.regex(await why(new TextEncoder().encode('name: boat')), /not a chart archive; 'helm package'/);
   t.regex(await why(bytes.slice(0, 40)), /the archive is damaged/);
   t.regex(await why(new Uint8Array(await archiveOf('boat', { 'a.txt': '' }))), /no Chart\.yaml/);
@@ -131,7 +136,7 @@ test('an archive that is not a valid chart is rejected, and so is a chart that l
     /values\.yaml is not a map/,
   );
   const lacking = { 'Chart.yaml': 'name: boat\nversion: 1.0.0\ndependencies: [{ name: sail, version: 1.0.0 }]\n' };
-  const chart = await readChart(new Uint8Array(await archiveOf('boat', lacking)));
+  const chart = await readHelmChartArchive(new Uint8Array(await archiveOf('boat', lacking)));
   t.throws(() => applyChartValues(chart, {}), { instanceOf: HelmChartError, message: /lacks the chart sail/ });
 });
 

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { describeCommands } from '#src/cli/cli.ts';
-import { commandHelp } from '#src/cli/help.ts';
+import { formatCommandHelp } from '#src/cli/help.ts';
 import { AGENT_V8_FLAGS, GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { DEBIAN_SYSTEMD_UNIT } from '#src/cli/machine/unit.ts';
 import { KUBERNETES_DEFAULT_TIMINGS } from '#src/node/settings/config.ts';
@@ -102,7 +102,7 @@ test('every command and flag in a documentation example exists', async (t) => {
   for (const [command, flags] of used) {
     if (flags.size === 0) continue;
     const { summary = '', forms = [] } = commands.get(command) ?? {};
-    const usage = commandHelp(command, summary, forms);
+    const usage = formatCommandHelp(command, summary, forms);
     for (const [flag, page] of flags) t.true(usage.includes(flag), `${page}: 'kontiki ${command}' has no ${flag}`);
   }
 });

@@ -8,7 +8,7 @@ import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
 import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
 import { NGINX_ANNOTATION_RULES } from '#src/network/ingress/annotation-rules.ts';
-import { NGINX_ANNOTATION_PREFIX, routeHandlingFromAnnotations } from '#src/network/ingress/annotations.ts';
+import { NGINX_ANNOTATION_PREFIX, proxySettingsFromAnnotations } from '#src/network/ingress/annotations.ts';
 import { parseNodeConfig } from '#src/node/settings/config.ts';
 import { BUILTIN_METRIC_RULES } from '#src/telemetry/process/metrics.ts';
 
@@ -105,7 +105,7 @@ test('ingress.md lists every annotation that the Ingress proxy reads, and no oth
   for (const name of known) t.true(isListed(name), `${name} is missing`);
 
   const isUnknown = (name: string): boolean =>
-    routeHandlingFromAnnotations(
+    proxySettingsFromAnnotations(
       { metadata: { annotations: { [NGINX_ANNOTATION_PREFIX + name]: 'x' } } },
       () => undefined,
     ).problems.some(({ message }) => message.includes('is not supported'));

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { ownArchitecture } from '#src/drivers/engines/elf.ts';
-import { tarBytes, type TarEntry } from '#src/drivers/engines/tar.ts';
+import { buildTarArchive, type TarEntry } from '#src/drivers/engines/tar.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { hasDockerd } from '#test/support/dockerd.ts';
 import { kubectlPath, MAIN } from '#test/support/lab.ts';
@@ -27,7 +27,7 @@ async function boxImage(): Promise<Buffer> {
     type: 'link',
     target: 'busybox',
   }));
-  const layer = await tarBytes([file('bin/busybox', readFileSync(findProgram('busybox') ?? '')), ...links]);
+  const layer = await buildTarArchive([file('bin/busybox', readFileSync(findProgram('busybox') ?? '')), ...links]);
   const config = {
     architecture: ownArchitecture(),
     os: 'linux',
@@ -35,7 +35,7 @@ async function boxImage(): Promise<Buffer> {
     rootfs: { type: 'layers', diff_ids: [`sha256:${hash('sha256', layer)}`] },
   };
   const manifest = [{ Config: 'config.json', RepoTags: ['localhost/box:1'], Layers: ['layer.tar'] }];
-  return await tarBytes([
+  return await buildTarArchive([
     file('config.json', Buffer.from(JSON.stringify(config))),
     file('manifest.json', Buffer.from(JSON.stringify(manifest))),
     file('layer.tar', layer),

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { archiveMembershipFiles, prepareJoin } from '#src/cli/machine/anew.ts';
+import { archiveMembershipFiles, configureStoppedNodeToJoin } from '#src/cli/machine/anew.ts';
 import { canMakeNetns, type Lab, MAIN, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
@@ -79,7 +79,10 @@ needs('root, for namespaces', canMakeNetns())(
     // Simulate a supervisor that starts the node with other settings in the middle of `join --anew`.
     const others = join(lab.data, 'others.yaml');
     for (const path of [file, others]) writeFileSync(path, settings);
-    const undo = await prepareJoin({ directory, file }, 'server', { server: 'https://127.0.0.1:1', token: 'none' });
+    const undo = await configureStoppedNodeToJoin({ directory, file }, 'server', {
+      server: 'https://127.0.0.1:1',
+      token: 'none',
+    });
     archiveMembershipFiles(directory);
     const start = [process.execPath, MAIN, 'server', '--data', directory, '--config', others];
     t.regex((await lab.exec('timeout', '60', ...start)).stderr, /waiting to rejoin its cluster/);

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { parse } from 'yaml';
-import { prepareToJoin } from '#src/cli/local/rejoin.ts';
-import { writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
+import { configureEmptyNodeToJoin } from '#src/cli/local/rejoin.ts';
+import { writePrivateFileAtomically, writeFileIfAbsent } from '#src/host/cluster-files.ts';
 import { writeMissingSettings } from '#src/cli/local/first-start.ts';
 import { clusterFileLayoutOf, type ClusterTopology, readLocalTopology } from '#src/cli/local/layout.ts';
 import { parseNodeTimingSettings } from '#src/node/settings/config.ts';
@@ -29,10 +29,10 @@ test.serial(
     });
     mkdirSync(layout.data('n1'));
     writeFileSync(join(layout.data('n1'), 'join-token'), 'token\n');
-    t.true(await writeNewClusterFile(layout.shapeFile, JSON.stringify(shape)));
-    t.false(await writeNewClusterFile(layout.shapeFile, '{}'), 'of two first starts one wins');
+    t.true(await writeFileIfAbsent(layout.shapeFile, JSON.stringify(shape)));
+    t.false(await writeFileIfAbsent(layout.shapeFile, '{}'), 'of two first starts one wins');
     await writeMissingSettings(layout, shape, { times: parseNodeTimingSettings(undefined) });
-    await writeClusterFile(layout.kubeconfig, 'clusters: []\n');
+    await writePrivateFileAtomically(layout.kubeconfig, 'clusters: []\n');
     writeFileSync(layout.log('n1'), 'not synced');
     trace.cut();
     t.deepEqual(readLocalTopology(layout), shape);
@@ -45,7 +45,7 @@ test.serial(
     // atomically.
     writeFileSync(join(layout.data('n1'), 'identity.json'), '{}');
     writeFileSync(layout.pid('n1'), JSON.stringify({ pid: process.pid, started: startTime() }));
-    await prepareToJoin(layout, shape, shape.nodes[1]!);
+    await configureEmptyNodeToJoin(layout, shape, shape.nodes[1]!);
     trace.cut();
     t.like(parse(readFileSync(layout.settings('n2'), 'utf8')), { join: { server: 'https://127.0.0.1:7001' } });
   },

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { writeClusterFile } from '#src/host/cluster-files.ts';
+import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { runWithCodeCache, shippedCodeCachePath } from '#src/host/compiled.ts';
 
 interface Greeter {
@@ -20,7 +20,7 @@ test('runWithCodeCache uses the V8 code cache of an earlier run, and falls back 
   t.deepEqual(readdirSync(folder), ['greeter.cjs']);
   await first.keepCode(() => Promise.reject(new Error('a disk without space')));
   t.deepEqual(readdirSync(folder), ['greeter.cjs']);
-  await first.keepCode(writeClusterFile);
+  await first.keepCode(writePrivateFileAtomically);
   const [name = '', ...others] = readdirSync(folder).filter((one) => one.endsWith('.code'));
   t.deepEqual(others, []);
   const code = readFileSync(join(folder, name));

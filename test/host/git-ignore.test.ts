@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { makeClusterDirectory } from '#src/host/cluster-files.ts';
+import { createGitIgnoredDirectory } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { needs } from '#test/support/needs.ts';
 
@@ -23,7 +23,7 @@ function folder(t: ExecutionContext): string {
 
 withGit('git ignores the data directory, even in a repository that is initialized later', async (t) => {
   const project = folder(t);
-  await makeClusterDirectory(join(project, '.kontiki'));
+  await createGitIgnoredDirectory(join(project, '.kontiki'));
   await writeOutputFile(join(project, '.kontiki/kubeconfig'), 'key', { isSecret: true });
   git(project, 'init', '-q');
   await writeOutputFile(join(project, '.kontiki/n1.yaml'), 'token', { isSecret: true });
@@ -34,10 +34,10 @@ withGit('git ignores the data directory, even in a repository that is initialize
   );
 });
 
-withGit('makeClusterDirectory keeps a .gitignore that the user wrote', async (t) => {
+withGit('createGitIgnoredDirectory keeps a .gitignore that the user wrote', async (t) => {
   const data = folder(t);
   writeFileSync(join(data, '.gitignore'), 'mine\n');
-  await makeClusterDirectory(data);
+  await createGitIgnoredDirectory(data);
   t.is(readFileSync(join(data, '.gitignore'), 'utf8'), 'mine\n');
 });
 

@@ -1,7 +1,7 @@
 /** Tests that the kubeconfig in a node's directory tracks the cluster's members and preserves the user's edits. */
 import test from 'ava';
 import { parse } from 'yaml';
-import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
+import { formatKubeconfigText } from '#src/cluster/kubeconfig.ts';
 import {
   listKubeconfigContexts,
   listKubeconfigServers,
@@ -11,7 +11,7 @@ import {
 
 const own = '192.0.2.1:6443';
 /** The kubeconfig that the first node of a cluster starts with. */
-const born = kubeconfigText({
+const born = formatKubeconfigText({
   clusterName: 'kontiki',
   authorityPem: 'CA',
   certificatePem: 'CERTIFICATE'.repeat(40),

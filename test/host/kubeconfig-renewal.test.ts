@@ -3,12 +3,12 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
+import { formatKubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { parseKubeconfigAdmin } from '#src/host/kubeconfig-file.ts';
 import { createKubeconfigRenewal } from '#src/host/kubeconfig-renewal.ts';
 
 const textOf = (certificatePem: string): string =>
-  kubeconfigText({
+  formatKubeconfigText({
     clusterName: 'kontiki',
     authorityPem: 'CA',
     privateKeyPem: 'KEY',

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { readNodeIdentity, writeNodeIdentity, type StoredNodeIdentity, type NodeKeys } from '#src/cluster/identity.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import { readOperatorKey, withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
+import { readKeyEncryptionKey, withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
 
 const KEY = new Uint8Array(32).fill(3);
 const identity = { version: 1, clusterId: 'c', nodeName: 'n1' } as StoredNodeIdentity;
@@ -41,22 +41,22 @@ test('with an operator key, pki.json is encrypted on disk, and an existing plain
   await t.throwsAsync(other, { code: 'KEY_FILE', message: /this is another key/ });
 });
 
-test('readOperatorKey reads a key file or a systemd credential, and rejects a short or missing key without printing it', (t) => {
+test('readKeyEncryptionKey reads a key file or a systemd credential, and rejects a short or missing key without printing it', (t) => {
   const directory = directoryOf(t);
-  t.is(readOperatorKey({}), undefined);
-  t.is(readOperatorKey({ CREDENTIALS_DIRECTORY: directory }), undefined);
+  t.is(readKeyEncryptionKey({}), undefined);
+  t.is(readKeyEncryptionKey({ CREDENTIALS_DIRECTORY: directory }), undefined);
   const path = join(directory, 'kontiki-key');
   writeFileSync(path, `${'k'.repeat(44)}\n`);
-  const key = readOperatorKey({ CREDENTIALS_DIRECTORY: directory });
+  const key = readKeyEncryptionKey({ CREDENTIALS_DIRECTORY: directory });
   t.is(key?.length, 32);
-  t.deepEqual(readOperatorKey({ KONTIKI_KEY_FILE: path }), key);
+  t.deepEqual(readKeyEncryptionKey({ KONTIKI_KEY_FILE: path }), key);
   writeFileSync(path, 'hunter2');
-  const short = t.throws(() => readOperatorKey({ KONTIKI_KEY_FILE: path }), {
+  const short = t.throws(() => readKeyEncryptionKey({ KONTIKI_KEY_FILE: path }), {
     code: 'KEY_FILE',
     message: /less than 32/,
   });
   t.false(short?.message.includes('hunter2'));
-  t.throws(() => readOperatorKey({ KONTIKI_KEY_FILE: `${path}-none` }), {
+  t.throws(() => readKeyEncryptionKey({ KONTIKI_KEY_FILE: `${path}-none` }), {
     code: 'KEY_FILE',
     message: /cannot be read/,
   });

@@ -21,7 +21,7 @@ import { type FileHandle, open, readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { outputFlags, writeCommandOutputs } from '#src/cli/output-flags.ts';
+import { resolveOutputFlags, writeCommandOutputs } from '#src/cli/output-flags.ts';
 import { prepareOutputFile, writeOutputFile } from '#src/host/output-file.ts';
 import { isFault } from '#src/base/fault.ts';
 
@@ -96,7 +96,7 @@ test('writeOutputFile does not replace a device, and one full output does not st
   const before = lstatSync('/dev/full');
   await writeOutputFile('/dev/null', 'a');
   t.true(lstatSync('/dev/null').isCharacterDevice());
-  const outputs = await outputFlags(flagsOf({ csv: '/dev/full', json: at('json') }), ['csv', 'html', 'json']);
+  const outputs = await resolveOutputFlags(flagsOf({ csv: '/dev/full', json: at('json') }), ['csv', 'html', 'json']);
   t.false(await writeCommandOutputs(outputs, { csv: () => 'a', json: () => 'b' }));
   t.is(readFileSync(at('json'), 'utf8'), 'b');
   t.deepEqual([lstatSync('/dev/full').ino, lstatSync('/dev/full').mode], [before.ino, before.mode]);
@@ -110,10 +110,10 @@ test('writeOutputFile to a redirected /dev/stdout appends after what was already
   t.is(readFileSync(at('out'), 'utf8'), 'a table\ndata');
 });
 
-test('outputFlags rejects an unwritable path before the work starts, names the flag, and leaves no file behind', async (t) => {
+test('resolveOutputFlags rejects an unwritable path before the work starts, names the flag, and leaves no file behind', async (t) => {
   const at = room(t);
   const refused = (values: Record<string, string>, message: RegExp) =>
-    t.throwsAsync(outputFlags(flagsOf(values), ['csv', 'json']), { message });
+    t.throwsAsync(resolveOutputFlags(flagsOf(values), ['csv', 'json']), { message });
   await refused({ csv: at('none/x') }, /^--csv \S+none\/x cannot be written: ENOENT.*; name another place$/);
   await refused({ json: at('.') }, /^--json .* cannot be written: it is a directory/);
   writeFileSync(at('file'), 'old');

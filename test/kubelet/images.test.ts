@@ -16,7 +16,7 @@ import type { EnsuredImage, RegistryCredentials, Runtime } from '#src/base/ports
 import type { Client } from '#src/client/client.ts';
 import { createInstalledImageRecords } from '#src/drivers/engines/image-receipts.ts';
 import { createPulledImages } from '#src/drivers/engines/pulled-images.ts';
-import { tarBytes } from '#src/drivers/engines/tar.ts';
+import { buildTarArchive } from '#src/drivers/engines/tar.ts';
 import { createImageAccessControl } from '#src/drivers/image-access.ts';
 import { createImagePuller } from '#src/drivers/image-puller.ts';
 import { createClusterImageDistributor, fullName, isRegistryUnavailable } from '#src/kubelet/images.ts';
@@ -316,7 +316,7 @@ for (const [format, archive, name] of [
     t.is(b.idOf('app:1'), v1.digest);
   });
 
-const manifestOf = (content: string) => tarBytes([fileEntry('manifest.json', Buffer.from(content))]);
+const manifestOf = (content: string) => buildTarArchive([fileEntry('manifest.json', Buffer.from(content))]);
 for (const [flaw, archive, message] of [
   ['empty', Buffer.alloc(0), /neither manifest\.json nor index\.json/],
   ['no tar file', Buffer.from('junk'.repeat(200)), /must be a complete tar file/],

@@ -5,9 +5,9 @@ import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import {
   computeServiceRules,
-  createRemotePodPortsBuilder,
+  createRemotePodServicePortsBuilder,
   createServiceRulesBuilder,
-  remotePodPorts,
+  remotePodsAsServicePorts,
 } from '#src/network/service-rules.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { runToCompletion } from '#src/base/slices.ts';
@@ -187,7 +187,7 @@ test('podPorts follows changes to the Pods of other machines, and reuses the ent
       targetRef: { kind: 'Pod', namespace: 'd', name: pod, uid: pod },
     })),
   });
-  const follow = createRemotePodPortsBuilder();
+  const follow = createRemotePodServicePortsBuilder();
   const at = (slices: EndpointSlice[], host = HOST): DataplaneServicePort[] =>
     runToCompletion(follow.steps(slices, host));
   const first = slice('a', '1', '2');
@@ -199,7 +199,7 @@ test('podPorts follows changes to the Pods of other machines, and reuses the ent
   );
   const next = slice('b', '4');
   const now = at([first, next]);
-  t.deepEqual(now, remotePodPorts([first, next], HOST));
+  t.deepEqual(now, remotePodsAsServicePorts([first, next], HOST));
   t.is(now[0], before[0]);
   t.deepEqual(at([first, next], [{ name: 'n9', podCidr: '10.1.9.0/24', zone: 'z' }]), [], 'they are of this host');
 });

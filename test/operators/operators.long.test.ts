@@ -7,7 +7,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { anyFreePort } from '#src/cli/local/preflight.ts';
+import { findRandomFreeBasePort } from '#src/cli/local/preflight.ts';
 import { findPrograms, startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { kubectlPath, MAIN, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
@@ -91,7 +91,7 @@ async function onBoth(t: ExecutionContext, suite: Suite, command: string[]): Pro
   const ours = await resultsOf(t, suite, [...RUN, '--apply', CRDS, '--', ...command]);
   const directory = mkdtempSync(join(tmpdir(), 'kt-operators-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
-  const port = await anyFreePort((first) => [0, 1, 2].map((above) => ({ port: first + above })));
+  const port = await findRandomFreeBasePort((first) => [0, 1, 2].map((above) => ({ port: first + above })));
   const plane = await startControlPlane(findPrograms(), directory, port, { isApiOnly: true });
   t.teardown(() => plane.stop());
   const env = { KUBECONFIG: plane.kubeconfig, KUBECACHEDIR: directory };

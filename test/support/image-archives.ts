@@ -1,7 +1,7 @@
 /** Builds archives of an image with one file, in the Docker and OCI formats. */
 import { hash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
-import { tarBytes, type TarEntry } from '#src/drivers/engines/tar.ts';
+import { buildTarArchive, type TarEntry } from '#src/drivers/engines/tar.ts';
 
 const digestOf = (content: Buffer): string => `sha256:${hash('sha256', content)}`;
 const json = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
@@ -22,7 +22,7 @@ export interface TinyImage {
 
 /** Builds a tiny image. Images with the same `text` have the same digest. */
 export async function tinyImage(text: string): Promise<TinyImage> {
-  const layer = await tarBytes([fileEntry('version', Buffer.from(text))]);
+  const layer = await buildTarArchive([fileEntry('version', Buffer.from(text))]);
   const platform = { architecture: process.arch === 'arm64' ? 'arm64' : 'amd64', os: 'linux' };
   const config = json({
     ...platform,
@@ -32,7 +32,7 @@ export async function tinyImage(text: string): Promise<TinyImage> {
   return {
     digest: digestOf(config),
     docker: (...names) =>
-      tarBytes([
+      buildTarArchive([
         fileEntry('a/layer.tar', layer),
         { path: 'b/layer.tar', type: 'link', target: '../a/layer.tar' },
         fileEntry('config.json', config),
@@ -50,7 +50,7 @@ export async function tinyImage(text: string): Promise<TinyImage> {
       };
       const manifest = { ...blob(json({ config: blob(config), layers: [blob(gzipSync(layer))] })), platform };
       const index = { ...blob(json({ manifests: [attestation, manifest] })), annotations };
-      return tarBytes([fileEntry('./index.json', json({ manifests: [index] })), ...blobs]);
+      return buildTarArchive([fileEntry('./index.json', json({ manifests: [index] })), ...blobs]);
     },
   };
 }

@@ -16,7 +16,7 @@ import type {
   BackendPool,
   IngressCertificate,
   IngressRoute,
-  RouteHandling,
+  RouteProxySettings,
   RoutingListener,
   RoutingTable,
 } from '#src/network/ingress/route.ts';
@@ -104,7 +104,7 @@ export const listenerOf = (port: number, host = '', more: Partial<RoutingListene
   ...more,
 });
 
-export type Routes = Partial<Record<string, RouteHandling>>;
+export type Routes = Partial<Record<string, RouteProxySettings>>;
 
 export const portOf = (server: Server | ReturnType<typeof createTcp>): number => (server.address() as AddressInfo).port;
 

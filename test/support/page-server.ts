@@ -9,7 +9,7 @@ import { createOverviewSource } from '#src/dashboard/overview.ts';
 import { createDashboardSessions } from '#src/dashboard/sessions.ts';
 import { createStorageSummarizer } from '#src/dashboard/storage/storage.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
+import { createJwtSignatureVerifier } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createDashboardAssets } from '#src/host/dashboard-files.ts';
 import { realServer, type RealServer } from './real-server.ts';
@@ -65,7 +65,12 @@ export async function pageServer(
         }),
       };
     },
-    { tokens: keys, http, webKeys: createWebKeys(), ...(oidc !== undefined && { config: { outside: { oidc } } }) },
+    {
+      tokens: keys,
+      http,
+      webKeys: createJwtSignatureVerifier(),
+      ...(oidc !== undefined && { config: { outside: { oidc } } }),
+    },
   );
   const url = `https://127.0.0.1:${server.port}/ui/`;
   return {

@@ -8,7 +8,7 @@ import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { gzipSync } from 'node:zlib';
-import { tarBytes } from '#src/drivers/engines/tar.ts';
+import { buildTarArchive } from '#src/drivers/engines/tar.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 
 export const BASIC = '127.0.0.1:5000';
@@ -63,7 +63,7 @@ async function contentOf(): Promise<{ manifest: string; blobs: Map<string, Blob>
     blobs.set(digest, { type, bytes });
     return { mediaType: type, size: bytes.length, digest };
   };
-  const layer = await tarBytes([{ path: 'hello', type: 'file', content: Buffer.from('world'), mode: 0o644 }]);
+  const layer = await buildTarArchive([{ path: 'hello', type: 'file', content: Buffer.from('world'), mode: 0o644 }]);
   const config = {
     architecture: process.arch === 'arm64' ? 'arm64' : 'amd64',
     os: 'linux',

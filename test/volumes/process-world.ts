@@ -20,7 +20,7 @@ import { cleanUp, listMountPoints } from '#src/volumes/process/device.ts';
 import type { VolumeTlsCredentials } from '#src/base/ports/volume-network.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createVolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
-import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
+import { createVolumeContentClient, type VolumeContentClient } from '#src/volumes/records/volume-content.ts';
 import { SERVES, STORAGE_REPORT_TIMEOUT_MS } from '#src/volumes/records/controller.ts';
 import type { VolumeClusterClient } from '#src/volumes/records/messages.ts';
 import { memoryLog } from '../support/memory-log.ts';
@@ -119,7 +119,7 @@ export class VolumeNode {
   }
 
   /** The node's interface for operations on the content of volumes. */
-  get content(): VolumeContent {
+  get content(): VolumeContentClient {
     const cluster = {
       mark: () => '',
       ask: async (question: object) => await Promise.resolve(this.world.answer(question as never)),
@@ -130,7 +130,7 @@ export class VolumeNode {
       change: async (change: object) => await Promise.resolve(this.world.answer({ change })),
     };
     const process = createVolumeProcess(this.directory, 'this release');
-    return createVolumeContent({ process, cluster, records: records as never, clock: createClock() });
+    return createVolumeContentClient({ process, cluster, records: records as never, clock: createClock() });
   }
 
   path(...names: string[]): string {

@@ -13,7 +13,7 @@ import {
   SNAPSHOT_CONTENT_FINALIZER,
   SNAPSHOT_CREATING_ANNOTATION,
   SNAPSHOT_DELETING_ANNOTATION,
-  SNAPSHOT_DELETION_SECRET,
+  SNAPSHOT_DELETION_SECRET_PREFIX,
   VOLUME_SNAPSHOT_API_GROUP,
   VOLUME_SNAPSHOT_CLASSES,
   VOLUME_SNAPSHOT_CONTENTS,
@@ -313,8 +313,10 @@ async function remove(duty: VolumeSnapshotStepContext, content: VolumeSnapshotCo
         throw error;
       },
     );
-  const { [`${SNAPSHOT_DELETION_SECRET}-name`]: name = '', [`${SNAPSHOT_DELETION_SECRET}-namespace`]: namespace = '' } =
-    metadata.annotations ?? {};
+  const {
+    [`${SNAPSHOT_DELETION_SECRET_PREFIX}-name`]: name = '',
+    [`${SNAPSHOT_DELETION_SECRET_PREFIX}-namespace`]: namespace = '',
+  } = metadata.annotations ?? {};
   if (snapshotId !== undefined) {
     const request = { snapshotId, secrets: await readCsiSecret(context, { name, namespace }) };
     await callCsiController(context, { node, driver: spec.driver, method: 'DeleteSnapshot', request });

@@ -22,7 +22,7 @@ import {
   DEFAULT_SNAPSHOT_CLASS_ANNOTATION,
   VOLUME_SNAPSHOT_CLASSES,
   VOLUME_SNAPSHOT_CONTENTS,
-  SNAPSHOT_DELETION_SECRET,
+  SNAPSHOT_DELETION_SECRET_PREFIX,
   VOLUME_SNAPSHOT_API_GROUP,
   SNAPSHOT_BOUND_FINALIZER,
   SNAPSHOT_SOURCE_FINALIZER,
@@ -32,7 +32,7 @@ import {
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
 import { isClaimBound, LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
-import type { MetadataOnly } from '#src/client/cache.ts';
+import type { MetadataOnlyObject } from '#src/client/cache.ts';
 import type { EventInput } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -68,7 +68,7 @@ const keyFor = (subject: Subject, key: string): string => `${subject}:${key}`;
 export function createSnapshotController(context: ControllerContext): ControlLoop {
   const { informers, client } = context;
   const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
-  const names = new Map<Subject, Informer<MetadataOnly>>();
+  const names = new Map<Subject, Informer<MetadataOnlyObject>>();
   /** The key of each VolumeSnapshot, keyed by the name of its content. */
   const bound = new Map<string, string>();
   const enqueue = (subject: Subject, key: string): void => loop.enqueue(keyFor(subject, key));
@@ -283,8 +283,8 @@ async function makeContent(
   const secret = snapshotSecretOf(snapshotClass, content);
   if (secret !== undefined)
     content.metadata.annotations = {
-      [`${SNAPSHOT_DELETION_SECRET}-name`]: secret.name ?? '',
-      [`${SNAPSHOT_DELETION_SECRET}-namespace`]: secret.namespace ?? '',
+      [`${SNAPSHOT_DELETION_SECRET_PREFIX}-name`]: secret.name ?? '',
+      [`${SNAPSHOT_DELETION_SECRET_PREFIX}-namespace`]: secret.namespace ?? '',
     };
   const made = await context.write(term, { verb: 'create', resource: VOLUME_SNAPSHOT_CONTENTS, object: content });
   const message = `Waiting for a snapshot ${namespace}/${name} to be created by the CSI driver.`;

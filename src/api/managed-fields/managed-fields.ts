@@ -91,7 +91,7 @@ function setOf(...paths: string[][]): FieldSet {
  * to another manager. An empty list, or a list with one empty entry, clears managedFields. Returns undefined if the
  * write leaves managedFields unchanged, as with clients that do not know the field.
  */
-export function managedFieldsAsSent(sent: ManagedFieldsEntry[] | undefined): ManagedFieldsEntry[] | undefined {
+export function explicitlySetManagedFields(sent: ManagedFieldsEntry[] | undefined): ManagedFieldsEntry[] | undefined {
   if (sent === undefined) return undefined;
   if (sent.length === 0 || (sent.length === 1 && Object.keys(sent[0] ?? {}).length === 0)) return [];
   const isWhole = sent.every(({ apiVersion, fieldsType }) => (apiVersion ?? '') !== '' && fieldsType === 'FieldsV1');

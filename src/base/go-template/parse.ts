@@ -4,7 +4,7 @@
  * Source: text/template/parse of Go 1.25.
  */
 import type { TemplateFunctions } from './go.ts';
-import { unquote } from './quoted.ts';
+import { unquoteGoString } from './quoted.ts';
 import { GoTemplateError, type TemplateValue } from './values.ts';
 
 export type GoTemplateNode =
@@ -337,7 +337,7 @@ class PipelineReader {
 }
 
 function textOf(literal: string): string {
-  const found = unquote(literal);
+  const found = unquoteGoString(literal);
   if (found === undefined) throw new GoTemplateError(`${literal} is no text`);
   return found;
 }

@@ -4,7 +4,7 @@ const ESCAPES: Record<string, number> = { a: 7, b: 8, f: 12, n: 10, r: 13, t: 9,
 const ESCAPE = /\\(?:x([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([0-7]{3})|([abfnrtv\\'"]))/y;
 
 /** Returns the text between quotes, or undefined when the quotes do not match or an escape is unknown. */
-export function unquote(literal: string): string | undefined {
+export function unquoteGoString(literal: string): string | undefined {
   const quote = literal[0] ?? '';
   if (literal.length < 2 || !literal.endsWith(quote)) return undefined;
   const inner = literal.slice(1, -1);

@@ -23,7 +23,7 @@ import type { Http } from './http.ts';
 import type { Plugins } from './plugins.ts';
 import type { VolumeProcess } from './volume-process.ts';
 import type { Volumes } from './volumes.ts';
-import type { WebKeys } from './web-keys.ts';
+import type { JwtSignatureVerifier } from './web-keys.ts';
 
 /** All ports that a node is given. The composition root takes nothing else except its config. */
 export interface Ports {
@@ -57,7 +57,7 @@ export interface Ports {
    */
   lastingRelay?: RestartSafeRelay;
   /** The port for OpenID signing keys. If absent, this node cannot verify tokens of OpenID issuers. */
-  webKeys?: WebKeys;
+  webKeys?: JwtSignatureVerifier;
   /** The runner for user policies. If absent, this node cannot run them. */
   policies?: UserPolicyRunner;
 }

@@ -20,7 +20,7 @@ export type JwtSigningAlgorithm = (typeof JWT_SIGNING_ALGORITHMS)[number];
 /** One JSON Web Key from a key set. */
 export type JsonWebKeyData = Readonly<Record<string, unknown>>;
 
-export interface WebKeys {
+export interface JwtSignatureVerifier {
   /** Verifies the signature of a compact token, not its claims. A key that is malformed or does not fit the algorithm yields false. */
   verify(key: JsonWebKeyData, algorithm: JwtSigningAlgorithm, token: string): Promise<boolean>;
 }

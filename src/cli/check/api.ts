@@ -3,7 +3,7 @@
  */
 import { Fault, isFault } from '#src/base/fault.ts';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
-import { readWebSocket } from '#src/drivers/http/web-socket-client.ts';
+import { readAllWebSocketMessages } from '#src/drivers/http/web-socket-client.ts';
 import { nodesByReachability, readAdminCredentials } from '../local/admin.ts';
 import { type ClusterFileLayout, type ClusterTopology, nodeApiUrl, type TopologyNode } from '../local/layout.ts';
 
@@ -96,7 +96,7 @@ export async function openAdminApiClient(layout: ClusterFileLayout, shape: Clust
         bytesMax: ANSWER_BYTES_MAX,
       };
       const messages = await atServer((address) =>
-        readWebSocket({ ...options, url: `${address}${podPath}/exec?${query.toString()}` }),
+        readAllWebSocketMessages({ ...options, url: `${address}${podPath}/exec?${query.toString()}` }),
       );
       const channel = (wanted: number): string =>
         Buffer.concat(messages.filter(([first]) => first === wanted).map((one) => one.subarray(1))).toString();

@@ -1,7 +1,7 @@
 /** `kontiki access`: creates, lists and revokes kubeconfigs for administrators and for users with a role. */
 import { readFileSync } from 'node:fs';
 import type { ClientCertificateView } from '#src/cluster/access.ts';
-import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
+import { formatKubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { type KubeconfigAdminCredentials, listKubeconfigServers } from '#src/host/kubeconfig-file.ts';
 import { formatTextTable } from '../help.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
@@ -12,7 +12,7 @@ import {
   type ParsedFlags,
   readFlags,
   requireSubcommand,
-  textFlag,
+  readTextFlag,
   UsageError,
 } from '../usage.ts';
 import { parseValiditySeconds } from './token.ts';
@@ -45,10 +45,10 @@ export async function accessCommand(args: string[]): Promise<number> {
     task === 'list' ? 0 : 1,
   );
   const lifeSeconds =
-    task === 'create' ? parseValiditySeconds(textFlag(flags, 'for', ACCESS_CREATE_FLAGS.for.default)) : 0;
+    task === 'create' ? parseValiditySeconds(readTextFlag(flags, 'for', ACCESS_CREATE_FLAGS.for.default)) : 0;
   if (task === 'create' && lifeSeconds === 0)
     throw new UsageError("--for is '0'; a kubeconfig must expire, after at most 3650d");
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const shape = readClusterTopology(layout);
   const ask = (method: string, path: string, body: unknown = {}): Promise<unknown> =>
     requestIfSupported(layout, shape, { method, path, body, timeoutMs: TIMEOUT_MS });
@@ -64,7 +64,7 @@ export async function accessCommand(args: string[]): Promise<number> {
     gitExcludeStdoutFile();
     // Only the kubeconfig goes to standard output, for `> FILE`.
     process.stdout.write(
-      kubeconfigText({
+      formatKubeconfigText({
         clusterName: 'kontiki',
         ...made,
         ...(scope.namespace === undefined ? {} : { namespace: scope.namespace }),
@@ -115,7 +115,7 @@ async function warnOfProcesses(ask: (method: string, path: string) => Promise<un
 
 /** Reads the role and namespace from the flags. Faults: UsageError. */
 function scopeIn(flags: ParsedFlags): { role?: string; namespace?: string } {
-  const [role, namespace] = ['role', 'namespace'].map((name) => textFlag(flags, name, ''));
+  const [role, namespace] = ['role', 'namespace'].map((name) => readTextFlag(flags, name, ''));
   if (namespace && !role)
     throw new UsageError(`--role is missing: give the role for ${namespace}, such as view, edit or admin`);
   return { ...(role ? { role } : {}), ...(namespace ? { namespace } : {}) };

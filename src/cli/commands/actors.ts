@@ -3,7 +3,7 @@ import { describeLifecycleState, describeStateMachineDecision } from '#src/base/
 import { formatTransitionStep } from '#src/node/health/why/print.ts';
 import { noNodeRespondsFault, readAdminCredentials, sendRequestToNode } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, readTextFlag } from '../usage.ts';
 
 export const ACTORS_COMMAND_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 
@@ -22,7 +22,7 @@ interface ActorRow {
 
 export async function actorsCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, ACTORS_COMMAND_FLAGS);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
   const shape = readClusterTopology(layout);
   const credentials = readAdminCredentials(layout);
   const answers = await Promise.all(

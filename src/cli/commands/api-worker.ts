@@ -5,7 +5,7 @@
 import type { AcceptedConnection } from '#src/base/ports/http.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
+import { createJwtSignatureVerifier } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createUnixSocketForwarder } from '#src/drivers/http/unix-socket-forward.ts';
 import { createRandom } from '#src/drivers/random.ts';
@@ -23,7 +23,7 @@ export async function apiWorkerCommand(): Promise<number> {
       random: createRandom(),
       crypto: createCrypto(),
       http: createHttp(),
-      webKeys: createWebKeys(),
+      webKeys: createJwtSignatureVerifier(),
     },
     passage: createUnixSocketForwarder(),
     send(message) {

@@ -48,7 +48,7 @@ function isSameKey(path: string, key: string): boolean {
  * Reads the key for a backup from `given`, the file named by the operator, or from the default key file if `given` is
  * ''. Faults: BACKUP_KEY, KEY_FILE.
  */
-export function keyForBackup(backup: string, { clusterId, keyId }: BackupHeader, given: string): string {
+export function readKeyForBackup(backup: string, { clusterId, keyId }: BackupHeader, given: string): string {
   const path = given === '' ? `${backup}${SUFFIX}` : resolve(given);
   const where =
     `name it with --key FILE: 'snapshot save' wrote it to a file that ends with ${SUFFIX}, 'kontiki secrets key FILE' writes it ` +

@@ -19,7 +19,7 @@ import type { ScheduledBackupStatus } from '../local/backups.ts';
 import { abortOnInterrupt } from '../local/interruption.ts';
 import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
-import { DATA_FLAG, integerFlag, type ParsedFlags, textFlag, UsageError } from '../usage.ts';
+import { DATA_FLAG, readIntegerFlag, type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
 import { isBucketUrl, parseS3BackupSource, resolveBackupPath } from './restore-source.ts';
 import { fetchBackupKey } from './secrets.ts';
 
@@ -58,7 +58,7 @@ export async function scheduleBackups(
   backUpNow: (interrupted: AbortSignal) => Promise<ScheduledBackupStatus>,
 ): Promise<ScheduledBackupStatus> {
   const [place = ''] = flags.positionals;
-  const keyFile = textFlag(flags, 'key', '');
+  const keyFile = readTextFlag(flags, 'key', '');
   if (keyFile === '') throw new UsageError('--key FILE is required: without the key no backup can be restored');
   const bucket = isBucketUrl(place) ? parseS3BackupSource(place, 'the place') : undefined;
   const directory = bucket === undefined ? resolveBackupPath(place, 'the place') : '';
@@ -71,11 +71,11 @@ export async function scheduleBackups(
   const api = await openAdminApiClient(layout, shape);
   const path = `/apis/${CLUSTER_SETTINGS_RESOURCE.group}/${CLUSTER_SETTINGS_RESOURCE.version}/${CLUSTER_SETTINGS_RESOURCE.resource}/${CLUSTER_SETTINGS_NAME}`;
   const present = (await api.get<{ spec?: { backups?: Partial<BackupSettings> } }>(path)).spec?.backups;
-  const node = textFlag(flags, 'node', bucket === undefined ? (shape.nodes[0]?.name ?? '') : '');
+  const node = readTextFlag(flags, 'node', bucket === undefined ? (shape.nodes[0]?.name ?? '') : '');
   const secretKey = (name: string): { secret: string; key: string } => ({ secret: SECRET, key: name });
   const backups = {
-    schedule: textFlag(flags, 'at', present?.schedule ?? '0 3 * * *'),
-    ...(flags.values['keep'] !== undefined && { keep: integerFlag(flags, 'keep', 0, { min: 1, max: 10_000 }) }),
+    schedule: readTextFlag(flags, 'at', present?.schedule ?? '0 3 * * *'),
+    ...(flags.values['keep'] !== undefined && { keep: readIntegerFlag(flags, 'keep', 0, { min: 1, max: 10_000 }) }),
     // In a merge patch, null removes a field.
     node: node === '' ? null : node,
     directory: bucket === undefined ? directory : null,

@@ -6,7 +6,7 @@ import { formatTextTable } from '../help.ts';
 import { nodesByReachability, requestIfSupported } from '../local/admin.ts';
 import { describeBackups, fetchBackupStatus, type ScheduledBackupStatus } from '../local/backups.ts';
 import { clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, readTextFlag } from '../usage.ts';
 import { BACKUP_SCHEDULE_FLAGS, scheduleBackups } from './backup-schedule.ts';
 
 const ANSWER_MS = 60_000;
@@ -25,7 +25,7 @@ export async function backupCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
   const task = requireSubcommand(given, ['schedule', 'list', 'now']);
   const flags = task === 'schedule' ? readFlags(rest, BACKUP_SCHEDULE_FLAGS, 1) : readFlags(rest, BACKUP_FLAGS);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const isJson = flags.values['json'] === true;
   if (task === 'list') return await list(layout, isJson);
   return printOutcome(

@@ -7,7 +7,7 @@ import type { SelfSubjectAccessReview, SelfSubjectReview } from '#src/api/object
 import { isFault } from '#src/base/fault.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { type KubeconfigApiClient, kubeconfigPathsOf, openKubeconfig } from '../local/user-kubeconfig.ts';
-import { DATA_FLAG, type FlagTable, JSON_FLAG, readFlags, textFlag, UsageError } from '../usage.ts';
+import { DATA_FLAG, type FlagTable, JSON_FLAG, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { type NamedRole, type RbacCheckedAction, suggestRbacFix } from './missing-binding.ts';
 
 const ACCESS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
@@ -40,10 +40,10 @@ export const CAN_I_FLAGS = {
 export async function canICommand(args: string[]): Promise<number> {
   const flags = readFlags(args, CAN_I_FLAGS, 'any');
   const api = openKubeconfig(
-    ...(kubeconfigPathsOf(flags) ?? [clusterFileLayoutOf(textFlag(flags, 'data', '')).kubeconfig]),
+    ...(kubeconfigPathsOf(flags) ?? [clusterFileLayoutOf(readTextFlag(flags, 'data', '')).kubeconfig]),
   );
-  const asked = await questionOf(api, flags.positionals, textFlag(flags, 'namespace', api.namespace ?? 'default'));
-  const headers = impersonationHeaders(textFlag(flags, 'as', ''), textFlag(flags, 'as-group', ''));
+  const asked = await questionOf(api, flags.positionals, readTextFlag(flags, 'namespace', api.namespace ?? 'default'));
+  const headers = impersonationHeaders(readTextFlag(flags, 'as', ''), readTextFlag(flags, 'as-group', ''));
   const { status } = (await api.post(ACCESS, { spec: specOf(asked) }, headers)) as SelfSubjectAccessReview;
   const isAllowed = status?.allowed === true;
   const isAskedWhy = flags.values['why'] === true;

@@ -12,7 +12,7 @@ import {
   type ParsedFlags,
   readFlags,
   requireSubcommand,
-  textFlag,
+  readTextFlag,
   UsageError,
 } from '../usage.ts';
 
@@ -43,7 +43,7 @@ export async function certsCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
   const task = requireSubcommand(given, ['status', 'rotate']);
   const flags = task === 'rotate' ? readFlags(rest, CERTS_ROTATE_FLAGS, 'any') : readFlags(rest, CERTS_FLAGS);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const roots = task === 'rotate' ? rootsOf(flags) : [];
   const shape = readClusterTopology(layout);
   const ask: Ask = async (method, body = {}) =>

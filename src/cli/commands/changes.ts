@@ -5,7 +5,7 @@ import type { ChangedObject, HistoryDiffResponse } from '#src/dashboard/answers.
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
-import { choiceFlag, DATA_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
+import { readChoiceFlag, DATA_FLAG, readFlags, readTextFlag, type FlagTable } from '../usage.ts';
 
 const TIMEOUT_MS = 30_000;
 
@@ -22,14 +22,14 @@ export const CHANGES_COMMAND_FLAGS = {
 export async function changesCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, CHANGES_COMMAND_FLAGS);
   const { values } = flags;
-  const output = choiceFlag(flags, 'output', 'text', ['text', 'json']);
-  const query = new URLSearchParams({ since: textFlag(flags, 'since', CHANGES_COMMAND_FLAGS.since.default) });
+  const output = readChoiceFlag(flags, 'output', 'text', ['text', 'json']);
+  const query = new URLSearchParams({ since: readTextFlag(flags, 'since', CHANGES_COMMAND_FLAGS.since.default) });
   for (const name of ['until', 'namespace'] as const)
     if (typeof values[name] === 'string') query.set(name, values[name]);
   const path = `/ui/api/changed?${query.toString()}`;
   const { user } = resolveUserAndNamespace(flags);
   const found = (
-    user === undefined ? await queryCluster(textFlag(flags, 'data', '.kontiki'), path) : await user.get(path)
+    user === undefined ? await queryCluster(readTextFlag(flags, 'data', '.kontiki'), path) : await user.get(path)
   ) as HistoryDiffResponse;
   console.log(output === 'json' ? JSON.stringify(found, null, 2) : formatClusterChanges(found, values['all'] === true));
   return 0;

@@ -6,7 +6,7 @@ import { formatCheckReport } from '../check/results.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { withUserInvocation } from '../self.ts';
-import { DATA_FLAG, integerFlag, JSON_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
+import { DATA_FLAG, readIntegerFlag, JSON_FLAG, readFlags, readTextFlag, type FlagTable } from '../usage.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 /** The offset that is added to a signal's number to form the exit code of a process killed by that signal. */
@@ -26,8 +26,8 @@ export const CLUSTER_CHECK_FLAGS = {
 
 export async function clusterCheckCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, CLUSTER_CHECK_FLAGS);
-  const timeoutSeconds = integerFlag(flags, 'timeout', 0, { min: 1, max: 3600 });
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const timeoutSeconds = readIntegerFlag(flags, 'timeout', 0, { min: 1, max: 3600 });
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const shape = readClusterTopology(layout);
   // This first request fails with a helpful message if no node responds or there is no leader.
   await requestWithFailover(layout, shape, {

@@ -1,5 +1,5 @@
 /** `kontiki completion bash|zsh|fish`: prints the shell completion script for `kontiki`. */
-import { bashCompletion } from '../completion/bash.ts';
+import { buildBashCompletionScript } from '../completion/bash.ts';
 import {
   type CommandDescription,
   flagValueCompletion,
@@ -9,7 +9,7 @@ import {
   shellSingleQuote,
   subcommandNamesOf,
 } from '../completion/grammar.ts';
-import { zshCompletion } from '../completion/zsh.ts';
+import { buildZshCompletionScript } from '../completion/zsh.ts';
 import { readFlags, requireSubcommand } from '../usage.ts';
 
 const HEAD = `# Completion of kontiki for fish, made by 'kontiki completion fish'.
@@ -70,7 +70,7 @@ function offersOf(offer: ShellCompletionSource): string {
 /** Quotes a text for fish, which allows an escaped quote inside single quotes. */
 const quoted = (text: string): string => shellSingleQuote(text).replaceAll(`'\\''`, `\\'`);
 
-const SHELLS = { bash: bashCompletion, zsh: zshCompletion, fish: fishCompletion };
+const SHELLS = { bash: buildBashCompletionScript, zsh: buildZshCompletionScript, fish: fishCompletion };
 export type CompletionShell = keyof typeof SHELLS;
 
 export const completionScriptFor = (shell: CompletionShell, commands: readonly CommandDescription[]): string =>

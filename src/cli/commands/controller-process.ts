@@ -5,7 +5,7 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
+import { createJwtSignatureVerifier } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createUserPolicyRunner } from '#src/drivers/policies/policies.ts';
 import { createRandom } from '#src/drivers/random.ts';
@@ -24,7 +24,7 @@ export async function controllerProcessCommand(): Promise<number> {
       random: createRandom(),
       crypto: createCrypto(),
       http: createHttp(),
-      webKeys: createWebKeys(),
+      webKeys: createJwtSignatureVerifier(),
       policies: createUserPolicyRunner(),
     },
     send(message) {

@@ -17,11 +17,11 @@ import {
 import { formatDiagnosticLines, groupDiagnosticsByHosts, hasDiagnosticErrors } from '../machine/findings.ts';
 import { hasNodeIdentity, hasSupervisor, nodeStartAdvice } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
-import { DATA_FLAG, dataFlagSuffix, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
+import { DATA_FLAG, dataFlagSuffix, JSON_FLAG, readFlags, readTextFlag } from '../usage.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import { readSystemdUnitState } from '#src/host/supervisor.ts';
 import { diagnoseHealthReport } from '#src/node/health/findings.ts';
-import { clusterStatus, type ClusterStatus } from './status.ts';
+import { fetchClusterStatus, type ClusterStatus } from './status.ts';
 
 /** The timeout for examining all members. Several are examined in parallel, and each may take a few seconds. */
 const TIMEOUT_MS = 60_000;
@@ -38,7 +38,7 @@ export const DOCTOR_FLAGS = {
 
 export async function doctorCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, DOCTOR_FLAGS);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const { nodes, own } = await examined(layout);
   for (const finding of await bootFindings(layout)) (nodes[own] ??= []).push(finding);
   const all = Object.values(nodes).flat();
@@ -143,7 +143,7 @@ function withoutPathsTo(node: string, nodes: DoctorReport['nodes']): DoctorRepor
 }
 
 const agentProblems = async (layout: ClusterFileLayout, shape: ClusterTopology): Promise<ClusterStatus['health']> =>
-  (await clusterStatus(layout, shape)).health.filter(({ problems = [] }) => problems.length > 0);
+  (await fetchClusterStatus(layout, shape)).health.filter(({ problems = [] }) => problems.length > 0);
 
 /** Returns the last health status that this machine's nodes saved to disk, for use when no node responds. */
 function lastKnown({ directory }: ClusterFileLayout): DoctorReport['nodes'] {

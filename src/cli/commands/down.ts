@@ -15,7 +15,7 @@ import { removeNodeLeftovers } from '../local/leftovers.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
 import { withUserInvocation } from '../self.ts';
-import { DATA_FLAG, dataFlagSuffix, readFlags, textFlag } from '../usage.ts';
+import { DATA_FLAG, dataFlagSuffix, readFlags, readTextFlag } from '../usage.ts';
 import { exitStopsContainer } from './own-container.ts';
 
 export const NODE_STOP_GRACE_MS = 20_000;
@@ -31,7 +31,7 @@ export const DOWN_COMMAND_FLAGS = {
 
 export async function downCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, DOWN_COMMAND_FLAGS);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', ''));
   const keep = flags.values['keep'] === true;
   const isNode =
     hasSupervisor(layout.directory) ||

@@ -12,12 +12,12 @@ import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { startFederationWitness } from '#src/federation/witness.ts';
 import { type ParsedFlags } from '../usage.ts';
-import { makeClusterDirectory } from '#src/host/cluster-files.ts';
+import { createGitIgnoredDirectory } from '#src/host/cluster-files.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
 
 export async function runFederationWitness(flags: ParsedFlags, given: { data: string; as: string }): Promise<number> {
   const directory = resolve(given.data);
-  await makeClusterDirectory(directory);
+  await createGitIgnoredDirectory(directory);
   const { region, zone } = flags.values;
   const over = Promise.withResolvers<number>();
   const witness = await startFederationWitness({

@@ -16,7 +16,7 @@ import {
   type ParsedFlags,
   readFlags,
   requireSubcommand,
-  textFlag,
+  readTextFlag,
   UsageError,
 } from '../usage.ts';
 import { parseValiditySeconds } from './token.ts';
@@ -101,11 +101,11 @@ export async function federationCommand(args: string[]): Promise<number> {
   if (task === 'witness') {
     const flags = readFlags(rest, FEDERATION_WITNESS_FLAGS, 'optional');
     const { data, as } = FEDERATION_WITNESS_FLAGS;
-    const given = { data: textFlag(flags, 'data', data.default), as: textFlag(flags, 'as', as.default) };
+    const given = { data: readTextFlag(flags, 'data', data.default), as: readTextFlag(flags, 'as', as.default) };
     return await (await import('./federation-witness.ts')).runFederationWitness(flags, given);
   }
   const flags = flagsOf(task, rest);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const shape = readClusterTopology(layout);
   const isJson = flags.values['json'] === true;
   const ask: Ask = (what, body = {}) =>
@@ -119,7 +119,7 @@ export async function federationCommand(args: string[]): Promise<number> {
     console.error(withUserInvocation(LOOPBACK));
   if (task === 'status') return show((await ask('status')) as FederationStatus, isJson);
   if (task === 'invite') {
-    const lifeSeconds = parseValiditySeconds(textFlag(flags, 'for', INVITE_FLAGS.for.default));
+    const lifeSeconds = parseValiditySeconds(readTextFlag(flags, 'for', INVITE_FLAGS.for.default));
     const { token } = (await ask('invite', { lifeSeconds })) as { token: string };
     const [node] = await nodesByReachability(layout, shape);
     const invitation = `${token}@${node === undefined ? 'HOST:PORT' : nodeApiUrl(node).replace('https://', '')}`;

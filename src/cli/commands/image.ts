@@ -22,7 +22,7 @@ import {
   type ParsedFlags,
   readFlags,
   requireSubcommand,
-  textFlag,
+  readTextFlag,
   UsageError,
 } from '../usage.ts';
 
@@ -166,7 +166,7 @@ async function connect(flags: ParsedFlags, verb?: string): Promise<Connection> {
   const { user, namespace: usual } = resolveUserAndNamespace(flags);
   const named = flags.values['namespace'] as string | undefined;
   if (user === undefined) {
-    const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+    const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
     const [node] = await nodesByReachability(layout, readClusterTopology(layout));
     const own = { ...readAdminCredentials(layout), isInCluster: true };
     const open = ({ path, ...request }: LongRunningApiRequest) =>

@@ -20,7 +20,7 @@ import type { NodeSettingsFile } from '../machine/preflight.ts';
 import { readNodeSettingsFile } from '../machine/settings-file.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
 import { withUserInvocation } from '../self.ts';
-import { hostFlag, readFlags, textFlag, UsageError } from '../usage.ts';
+import { readHostFlag, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { localAddressTowards } from './own-address.ts';
 
 const API_PORT = 6443;
@@ -50,11 +50,11 @@ export async function joinCommand(args: string[]): Promise<number> {
       (name) => flags.values[name] !== undefined,
     );
     if (other !== undefined) throw new UsageError(`--${other} cannot be changed with --anew; leave it out`);
-    const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
+    const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', ''));
     return await rejoinCluster(layout, { server: `https://${host}:${port}`, token }, flags.values['agent'] === true);
   }
   const isGiven = flags.values['host'] !== undefined;
-  const routed = isGiven ? hostFlag(flags) : await localAddressTowards(host);
+  const routed = isGiven ? readHostFlag(flags) : await localAddressTowards(host);
   if (routed === undefined) throw new UsageError(`there is no route to ${host}; correct the address after the @`);
   const directory = chooseNodeDataDirectory(flags, supervisorPreferencesOf(flags, routed));
   // If the node lost its data disk, reuse the name and address from its surviving settings.

@@ -8,7 +8,7 @@ import { Fault } from '#src/base/fault.ts';
 import { readAdminCredentials, requestFailureReason } from '../local/admin.ts';
 import { type KubeconfigContextRef, listKubeconfigContexts, withCurrentContext } from '#src/host/kubeconfig-file.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
-import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
+import { DATA_FLAG, readFlags, readTextFlag } from '../usage.ts';
 import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 
 /** The probe timeout. It is short because a healthy node responds within milliseconds and a user is waiting. */
@@ -22,8 +22,8 @@ export const KUBECONFIG_FLAGS = {
 
 export async function kubeconfigCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, KUBECONFIG_FLAGS);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
-  const file = textFlag(flags, 'kubeconfig', layout.kubeconfig);
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', ''));
+  const file = readTextFlag(flags, 'kubeconfig', layout.kubeconfig);
   const credentials = readAdminCredentials({ ...layout, kubeconfig: file });
   const text = readFileSync(file, 'utf8');
   const contexts = listKubeconfigContexts(text);

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { API_ADDRESS_FILE, PEER_ADDRESS_FILE } from '#src/host/last-addresses.ts';
 import { isHostNameOrIpv4 } from '#src/node/settings/addresses.ts';
-import { hostFlag, type ParsedFlags, portFlags } from '../usage.ts';
+import { readHostFlag, type ParsedFlags, readPortFlags } from '../usage.ts';
 
 interface Place {
   host: string;
@@ -63,12 +63,12 @@ export function resolveNodeAddress(flags: ParsedFlags, data: string): { host: st
   const first = placeFromIdentity(data);
   const peer = last ?? first;
   const given = (name: string): boolean => flags.values[name] !== undefined;
-  const ports = portFlags(
+  const ports = readPortFlags(
     given('port') || api === undefined ? flags : { ...flags, values: { ...flags.values, port: String(api.port) } },
   );
   const isSamePort = api === undefined || ports.port === api.port;
   return {
-    host: given('host') ? hostFlag(flags) : ((last ?? movedTo(api) ?? first ?? api)?.host ?? hostFlag(flags)),
+    host: given('host') ? readHostFlag(flags) : ((last ?? movedTo(api) ?? first ?? api)?.host ?? readHostFlag(flags)),
     port: ports.port,
     peerPort: given('peer-port') || !isSamePort ? ports.peerPort : (peer?.port ?? ports.peerPort),
   };

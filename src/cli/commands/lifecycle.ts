@@ -1,5 +1,5 @@
 /** `kontiki start`, `stop` and `kill-leader`: starts, stops and kills single nodes of a local cluster. */
-import { nodeHasData, prepareToJoin } from '../local/rejoin.ts';
+import { nodeHasData, configureEmptyNodeToJoin } from '../local/rejoin.ts';
 import { NODE_STOP_GRACE_MS } from './down.ts';
 import {
   clusterFileLayoutOf,
@@ -13,8 +13,8 @@ import {
 import { stopNodeProcess, runningNodePid, spawnServer, waitFor, readNodeLogTail } from '../local/processes.ts';
 import { archiveMembershipFiles, readNodeIdentityFile } from '../machine/anew.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
-import { clusterStatus, removedNodeMessage } from './status.ts';
-import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
+import { fetchClusterStatus, removedNodeMessage } from './status.ts';
+import { DATA_FLAG, readFlags, readTextFlag } from '../usage.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
@@ -29,7 +29,7 @@ export const START_COMMAND_FLAGS = {
 
 export async function stopCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, NODE_LIFECYCLE_FLAGS, 1);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
   const node = requireTopologyNode(readLocalTopology(layout), flags.positionals[0] ?? '');
   const outcome = await stopNodeProcess(layout, node.name, NODE_STOP_GRACE_MS);
   console.log(
@@ -44,7 +44,7 @@ export async function stopCommand(args: string[]): Promise<number> {
 
 export async function startCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, START_COMMAND_FLAGS, 1);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
   const shape = readLocalTopology(layout);
   const node = requireTopologyNode(shape, flags.positionals[0] ?? '');
   const isAnew = flags.values['anew'] === true;
@@ -53,7 +53,7 @@ export async function startCommand(args: string[]): Promise<number> {
     console.log(`${node.name} is already running (pid ${running})`);
     return 0;
   }
-  const before = nodeHasData(layout, node) ? await clusterStatus(layout, shape) : undefined;
+  const before = nodeHasData(layout, node) ? await fetchClusterStatus(layout, shape) : undefined;
   const isRemoved = before?.nodes.some(({ name, removed }) => removed && name === node.name) === true;
   if (isRemoved && !isAnew)
     throw new Fault('CLI_REMOVED', `${node.name} was not started: ${removedNodeMessage(node.name)}`, 'never');
@@ -68,7 +68,7 @@ export async function startCommand(args: string[]): Promise<number> {
     await stopNodeProcess(layout, node.name, NODE_STOP_GRACE_MS);
     console.log(`the old membership data of ${node.name} is in ${archiveMembershipFiles(layout.data(node.name))}`);
   }
-  await prepareToJoin(layout, shape, node);
+  await configureEmptyNodeToJoin(layout, shape, node);
   const started = performance.now();
   const pid = await spawnServer(layout, node.name);
   /** The latest reason why the node is not ready, updated while this command waits. */
@@ -81,7 +81,7 @@ export async function startCommand(args: string[]): Promise<number> {
         'never',
       );
     }
-    const status = await clusterStatus(layout, shape);
+    const status = await fetchClusterStatus(layout, shape);
     const own = status.nodes.find((candidate) => candidate.name === node.name);
     unready = own?.unready ?? unready;
     return own?.ready ? true : undefined;
@@ -107,9 +107,9 @@ function isOfAnother(layout: ClusterFileLayout, shape: ClusterTopology, node: To
 
 export async function killLeaderCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, NODE_LIFECYCLE_FLAGS);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
   const shape = readLocalTopology(layout);
-  const before = await clusterStatus(layout, shape);
+  const before = await fetchClusterStatus(layout, shape);
   const leader = before.nodes.find((node) => node.name === before.leader);
   if (!leader || leader.pid === null) {
     throw new Fault(
@@ -128,7 +128,7 @@ export async function killLeaderCommand(args: string[]): Promise<number> {
     return 0;
   }
   const after = await waitFor('a new leader', START_DEADLINE_MS, async () => {
-    const status = await clusterStatus(layout, shape);
+    const status = await fetchClusterStatus(layout, shape);
     return status.leader !== null && status.leader !== leader.name ? status : undefined;
   }).catch((error: unknown) => {
     if (!isFault(error, 'CLI_TIMEOUT')) throw error;
@@ -148,7 +148,7 @@ const TIMEOUT_MS = 15_000;
  */
 export async function joinTokenCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, NODE_LIFECYCLE_FLAGS);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', ''));
   const request = { method: 'POST', path: '/cluster/v1/join-token', body: {}, timeoutMs: TIMEOUT_MS };
   const { token } = (await requestWithFailover(layout, readClusterTopology(layout), request)) as { token: string };
   // The token is the only output, for `> FILE`.

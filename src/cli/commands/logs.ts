@@ -9,7 +9,15 @@ import { LOG_QUERY_LINES_DEFAULT } from '#src/telemetry/log-query.ts';
 import { openStreamWithFailover, requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, textFlag, UsageError, type ParsedFlags, type FlagTable } from '../usage.ts';
+import {
+  DATA_FLAG,
+  JSON_FLAG,
+  readFlags,
+  readTextFlag,
+  UsageError,
+  type ParsedFlags,
+  type FlagTable,
+} from '../usage.ts';
 
 const TIMEOUT_MS = 35_000;
 
@@ -57,7 +65,8 @@ export async function logsCommand(args: string[]): Promise<number> {
   const path = typeof cluster === 'string' ? throughCluster(cluster, own) : own;
   const isJson = flags.values['json'] === true;
   const print = isJson ? (entry: object) => console.log(JSON.stringify(entry)) : printerOf(flags);
-  const layout = (): ReturnType<typeof clusterFileLayoutOf> => clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const layout = (): ReturnType<typeof clusterFileLayoutOf> =>
+    clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
   if (flags.values['follow'] === true) {
     if (flags.values['all-clusters'] === true)
       throw new UsageError('--follow works on one cluster only: use --cluster instead of --all-clusters');

@@ -21,7 +21,7 @@ import {
 } from '../local/layout.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
 import { withUserInvocation } from '../self.ts';
-import { DATA_FLAG, JSON_FLAG, type ParsedFlags, readFlags, requireSubcommand, textFlag } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, type ParsedFlags, readFlags, requireSubcommand, readTextFlag } from '../usage.ts';
 
 const CHANGE_TIMEOUT_MS = 20_000;
 export const MEMBER_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
@@ -65,7 +65,7 @@ export async function clusterVersionCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, MEMBER_FLAGS, 'optional');
   const [wanted] = flags.positionals;
   if (wanted !== undefined) return await change(flags, 'command-version', wanted);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
   const shape = readClusterTopology(layout);
   const { answers, troubles } = await fetchClusterStatusView(layout, shape);
   if (answers.size === 0) throw noNodeRespondsFault(layout, shape, whyOf(troubles));
@@ -86,7 +86,7 @@ export async function clusterVersionCommand(args: string[]): Promise<number> {
 const whyOf = (troubles: Map<string, string>): string[] => [...troubles].map(([name, why]) => `${name}: ${why}`);
 
 async function change(flags: ParsedFlags, action: MembershipAction, name: string): Promise<number> {
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
   const shape = readClusterTopology(layout);
   const answer = await requestWithFailover(layout, shape, {
     method: 'POST',
@@ -128,7 +128,7 @@ function leftBehind(node: string, count: number): string {
 
 async function list(args: string[]): Promise<number> {
   const flags = readFlags(args, MEMBER_FLAGS);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
   const shape = readClusterTopology(layout);
   const view = await fetchClusterStatusView(layout, shape);
   const rows = membersOf(layout, shape, view);

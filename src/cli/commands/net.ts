@@ -14,7 +14,15 @@ import { nodeProblemsAffecting, verdictWithNodeProblems } from '#src/node/health
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
-import { choiceFlag, DATA_FLAG, type FlagTable, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
+import {
+  readChoiceFlag,
+  DATA_FLAG,
+  type FlagTable,
+  readFlags,
+  requireSubcommand,
+  readTextFlag,
+  UsageError,
+} from '../usage.ts';
 import { type ApiGetter, explainClustersetFlow, isClustersetName } from './net-clusterset.ts';
 import { fetchAndExplainUrl, isUrl } from './net-url.ts';
 
@@ -51,9 +59,9 @@ export async function netCommand([given, ...rest]: string[]): Promise<number> {
     throw new UsageError(
       'give POD and one of SERVICE:PORT, POD:PORT or NAME.NAMESPACE.svc.clusterset.local:PORT; or one URL: https://shop.example/cart',
     );
-  const output = choiceFlag(flags, 'output', 'text', ['text', 'json']);
+  const output = readChoiceFlag(flags, 'output', 'text', ['text', 'json']);
   const { user, namespace } = resolveUserAndNamespace(flags);
-  const directory = textFlag(flags, 'data', '.kontiki');
+  const directory = readTextFlag(flags, 'data', '.kontiki');
   const get = user ? (path: string) => user.get(path) : (path: string) => queryCluster(directory, path);
   const verdict =
     to === undefined ? await fetchAndExplainUrl(get, from) : await explain(get, flowOf(from, to, namespace));

@@ -9,13 +9,13 @@ import { readSettingsFile, readTextFile } from '#src/host/user-files.ts';
 import type { CommandUsageForm } from '../help.ts';
 import {
   ADDRESS_FLAGS,
-  choiceFlag,
+  readChoiceFlag,
   CONTAINER_RUNTIME_CHOICES,
   type FlagTable,
-  integerFlag,
+  readIntegerFlag,
   type ParsedFlags,
   RUNTIME_FLAG,
-  textFlag,
+  readTextFlag,
   UsageError,
 } from '../usage.ts';
 import { inlineAuthSettingsFiles } from './access-files.ts';
@@ -90,7 +90,7 @@ export const NODE_USAGE_FORMS: readonly CommandUsageForm[] = [
 
 /** The settings that `kontiki server` was given, complete and not yet validated. Faults: UsageError, CONFIG_INVALID. */
 export function readNodeSettings(flags: ParsedFlags, data: string): unknown {
-  const file = textFlag(flags, 'config', '');
+  const file = readTextFlag(flags, 'config', '');
   return inlineSettingsFiles(file === '' ? settingsOfFlags(flags, data) : settingsOfFile(flags, file), flags, data);
 }
 
@@ -109,16 +109,16 @@ function settingsOfFile(flags: ParsedFlags, file: string): unknown {
 }
 
 function settingsOfFlags(flags: ParsedFlags, data: string): unknown {
-  if (textFlag(flags, 'name', '') === '') throw new UsageError('either --config FILE or --name NAME is needed');
+  if (readTextFlag(flags, 'name', '') === '') throw new UsageError('either --config FILE or --name NAME is needed');
   const { host, port, peerPort } = resolveNodeAddress(flags, data);
   const joining = joinOf(flags);
   return {
-    name: textFlag(flags, 'name', ''),
-    api: { host, port, sharedPort: integerFlag(flags, 'shared-port', 0, { min: 0, max: 65_535 }) },
+    name: readTextFlag(flags, 'name', ''),
+    api: { host, port, sharedPort: readIntegerFlag(flags, 'shared-port', 0, { min: 0, max: 65_535 }) },
     peer: { host, port: peerPort, advertise: `${host}:${peerPort}` },
-    runtime: choiceFlag(flags, 'runtime', 'auto', CONTAINER_RUNTIME_CHOICES),
+    runtime: readChoiceFlag(flags, 'runtime', 'auto', CONTAINER_RUNTIME_CHOICES),
     ...(joining === undefined ? {} : { join: joining }),
-    peers: parsePeersFlag(textFlag(flags, 'peers', '')),
+    peers: parsePeersFlag(readTextFlag(flags, 'peers', '')),
   };
 }
 
@@ -139,7 +139,7 @@ export function parsePeersFlag(given: string): Record<string, string> {
 
 function joinOf(flags: ParsedFlags): object | undefined {
   const [server, token, tokenFile] = ['join-server', 'join-token', 'join-token-file'].map((name) =>
-    textFlag(flags, name, ''),
+    readTextFlag(flags, name, ''),
   ) as [string, string, string];
   if (token !== '' && tokenFile !== '')
     throw new UsageError('--join-token and --join-token-file both give the token; leave out --join-token');
@@ -179,14 +179,14 @@ function withJoinToken(settings: unknown, data: string | undefined): unknown {
 /** Replaces `audit.policyFile`, or --audit-policy-file, by the policy in that file. */
 function withAuditPolicy(settings: unknown, flags: ParsedFlags): unknown {
   const given = settings as { audit?: { policyFile?: unknown } } | null;
-  const flag = textFlag(flags, 'audit-policy-file', '');
+  const flag = readTextFlag(flags, 'audit-policy-file', '');
   const file = flag || given?.audit?.policyFile;
   if (typeof file !== 'string' || file === '') return settings;
   const { policyFile: _read, ...audit } = given?.audit ?? {};
   const sizes = {
-    maxSizeMb: integerFlag(flags, 'audit-log-maxsize', -1, { min: -1, max: 10_000 }),
-    maxBackups: integerFlag(flags, 'audit-log-maxbackup', -1, { min: -1, max: 1000 }),
-    maxAgeDays: integerFlag(flags, 'audit-log-maxage', -1, { min: -1, max: 3650 }),
+    maxSizeMb: readIntegerFlag(flags, 'audit-log-maxsize', -1, { min: -1, max: 10_000 }),
+    maxBackups: readIntegerFlag(flags, 'audit-log-maxbackup', -1, { min: -1, max: 1000 }),
+    maxAgeDays: readIntegerFlag(flags, 'audit-log-maxage', -1, { min: -1, max: 3650 }),
   };
   const set = Object.fromEntries(Object.entries(sizes).filter(([, size]) => size >= 0));
   return {

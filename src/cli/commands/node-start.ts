@@ -9,7 +9,7 @@ import type { NodeProcessOptions } from '#src/host/world.ts';
 import { parseNodeConfig } from '#src/node/settings/config.ts';
 import { requireBootstrapAllowed } from '#src/node/membership/founding.ts';
 import { removeUsedJoinToken } from '../machine/used-token.ts';
-import { readFlags, textFlag, UsageError, type ParsedFlags } from '../usage.ts';
+import { readFlags, readTextFlag, UsageError, type ParsedFlags } from '../usage.ts';
 import { NODE_CONFIG_FILE_FLAGS, NODE_INLINE_FLAGS, readNodeSettings } from './node-settings.ts';
 
 /**
@@ -19,7 +19,7 @@ import { NODE_CONFIG_FILE_FLAGS, NODE_INLINE_FLAGS, readNodeSettings } from './n
 export async function readNodeStartOptions(args: string[], role?: 'agent'): Promise<NodeProcessOptions> {
   const flags = readFlags(args, { ...NODE_INLINE_FLAGS, ...NODE_CONFIG_FILE_FLAGS });
   hideToken(flags);
-  const data = textFlag(flags, 'data', '');
+  const data = readTextFlag(flags, 'data', '');
   if (data === '') throw new UsageError("--data DIR is required: this node's data directory");
   const config = parseNodeConfig(readNodeSettings(flags, data));
   // Reject an invalid start before anything is written to the directory, which may be a mount point. The node repeats
@@ -42,14 +42,14 @@ export async function readNodeStartOptions(args: string[], role?: 'agent'): Prom
   const places = {
     data,
     isAgent: (role ?? config.role) === 'agent',
-    settingsFile: textFlag(flags, 'config', ''),
-    tokenFile: textFlag(flags, 'join-token-file', ''),
+    settingsFile: readTextFlag(flags, 'config', ''),
+    tokenFile: readTextFlag(flags, 'join-token-file', ''),
   };
   return {
     data,
     config,
     ip,
-    logFile: textFlag(flags, 'log-file', ''),
+    logFile: readTextFlag(flags, 'log-file', ''),
     ...(config.join !== undefined && { joined: (log) => removeUsedJoinToken(places, log) }),
   };
 }

@@ -12,7 +12,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { readSystemdUnitState } from '#src/host/supervisor.ts';
-import { nodeAddressOf } from '#src/kubelet/addresses.ts';
+import { nodeIpInPodCidr } from '#src/kubelet/addresses.ts';
 import {
   type DataDirectoryState,
   inspectDataDirectory,
@@ -25,7 +25,7 @@ import {
   LOST_NODES_ADVICE,
   type OpenedDataDirectory,
   openStoppedNodeDirectory,
-  quietLog,
+  createErrorsOnlyLog,
 } from '../local/data-directory.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { readNodeIdentityFile } from '../machine/anew.ts';
@@ -33,7 +33,7 @@ import { findNodeDataDirectory } from '../machine/default-data.ts';
 import { hasNodeIdentity, nodeStartAdvice } from '../machine/machine.ts';
 import { findSupervisor, type Supervisor } from '../machine/supervisor.ts';
 import { withUserInvocation } from '../self.ts';
-import { JSON_FLAG, quoteShellWord, readFlags, textFlag, UsageError } from '../usage.ts';
+import { JSON_FLAG, quoteShellWord, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import {
   buildRecoveryReport,
   findRunningLeader,
@@ -77,7 +77,7 @@ export async function recoverCommand(args: string[]): Promise<number> {
   const named = flags.positionals.length > 0 ? flags.positionals : [findNodeDataDirectory() ?? []].flat();
   const directories = [...new Set(named.map(realPathOf))];
   if (directories.length === 0) throw new UsageError('name the surviving data directories');
-  const given = textFlag(flags, 'use', '');
+  const given = readTextFlag(flags, 'use', '');
   const use = given === '' ? undefined : realPathOf(given);
   if (use !== undefined && !directories.includes(use))
     throw new UsageError(`--use is '${given}'; it must be one of the given directories`);
@@ -209,7 +209,7 @@ async function beginFrom(
   // Make a backup copy first, because the next steps modify the original.
   copyDurably(path, copy);
   say(`copied to ${copy}`);
-  const ports = { log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() };
+  const ports = { log: createErrorsOnlyLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() };
   const fresh = await recoverAsNewCluster(best, held, ports);
   await removeOldNetwork(identity);
   say(
@@ -229,9 +229,9 @@ async function beginFrom(
  */
 async function removeOldNetwork({ clusterId, podCidr, ranges }: StoredNodeIdentity): Promise<void> {
   try {
-    const { dataplane } = await createDataplane({ log: quietLog() });
+    const { dataplane } = await createDataplane({ log: createErrorsOnlyLog() });
     const network = { clusterPodCidr: ranges.pods, serviceCidr: ranges.services };
-    await dataplane.prepareNode({ clusterId, podCidr, nodeIp: nodeAddressOf(podCidr), ...network });
+    await dataplane.prepareNode({ clusterId, podCidr, nodeIp: nodeIpInPodCidr(podCidr), ...network });
     await dataplane.removeAll();
   } catch (error) {
     const remedy = 'a reboot removes them';

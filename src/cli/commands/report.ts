@@ -1,10 +1,10 @@
 /** `kontiki report`: writes one archive for a bug report. It needs no running cluster. */
 import { gzipSync } from 'node:zlib';
-import { tarBytes, type TarEntry } from '#src/drivers/engines/tar.ts';
+import { buildTarArchive, type TarEntry } from '#src/drivers/engines/tar.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { collectBugReport } from '../report/contents.ts';
-import { DATA_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
+import { DATA_FLAG, readFlags, readTextFlag, type FlagTable } from '../usage.ts';
 
 const FOLDER = 'kontiki-report';
 
@@ -23,17 +23,20 @@ export async function bugReportCommand(args: string[]): Promise<number> {
   const time = new Date().toISOString().slice(0, 19).replaceAll(/[-:]/g, '');
   const [path = `${FOLDER}-${time}Z.tar.gz`] = flags.positionals;
   const output = await prepareOutputFile(path, { isSecret: true });
-  const { files, missing } = await collectBugReport(clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default)), {
-    settings: textFlag(flags, 'config', ''),
-    log: textFlag(flags, 'log-file', ''),
-  });
+  const { files, missing } = await collectBugReport(
+    clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default)),
+    {
+      settings: readTextFlag(flags, 'config', ''),
+      log: readTextFlag(flags, 'log-file', ''),
+    },
+  );
   const entries = [...files].map(([name, text]): TarEntry => ({
     path: `${FOLDER}/${name}`,
     type: 'file',
     content: Buffer.from(text),
     mode: 0o644,
   }));
-  const archive = gzipSync(await tarBytes(entries));
+  const archive = gzipSync(await buildTarArchive(entries));
   await output.write(archive);
   // The archive itself may be going to the standard output.
   const printLine = output.isPlain ? console.log : console.error;

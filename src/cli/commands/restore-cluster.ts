@@ -31,7 +31,7 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { makeClusterDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { createGitIgnoredDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
@@ -57,10 +57,10 @@ import { withUserInvocation } from '../self.ts';
 import {
   ADDRESS_FLAGS,
   dataFlagSuffix,
-  hostFlag,
+  readHostFlag,
   type ParsedFlags,
   readFlags,
-  textFlag,
+  readTextFlag,
   UsageError,
 } from '../usage.ts';
 import {
@@ -104,10 +104,12 @@ interface Loaded extends ClusterRestorePlan {
 
 export async function restoreCluster(args: string[]): Promise<number> {
   const flags = readFlags(args, RESTORE_CLUSTER_FLAGS);
-  const from = textFlag(flags, 'from', '');
+  const from = readTextFlag(flags, 'from', '');
   if (from === '') throw new UsageError('--cluster needs --from, the folder or bucket of the backups');
-  const source = parseBackupSource(from, textFlag(flags, 'backup', ''));
-  const layout = clusterFileLayoutOf(chooseNodeDataDirectory(flags, supervisorPreferencesOf(flags, hostFlag(flags))));
+  const source = parseBackupSource(from, readTextFlag(flags, 'backup', ''));
+  const layout = clusterFileLayoutOf(
+    chooseNodeDataDirectory(flags, supervisorPreferencesOf(flags, readHostFlag(flags))),
+  );
   const { directory } = layout;
   const begun = begunIn(directory);
   if (begun !== undefined) {
@@ -116,7 +118,7 @@ export async function restoreCluster(args: string[]): Promise<number> {
     console.log(`${directory} has the objects of ${begun}; its restore continues with the volumes and the final check`);
     if (flags.values['dry-run'] === true) return 0;
   } else {
-    const address = { host: hostFlag(flags), ...readPortAndRuntimeFlags(flags) };
+    const address = { host: readHostFlag(flags), ...readPortAndRuntimeFlags(flags) };
     const loaded = await loadBackup(source, flags);
     const node = { name: loaded.node, ...address };
     for (const line of describePlan(loaded, { ...node, directory })) console.log(line);
@@ -177,10 +179,10 @@ function targetOf({ place }: RestoreSource): BackupTarget {
 
 /** Loads the backup and plans the restore. Faults: BACKUP_*, RESTORE_UNCLEAR. */
 async function loadBackup(source: RestoreSource, flags: ParsedFlags): Promise<Loaded> {
-  const name = textFlag(flags, 'name', '');
+  const name = readTextFlag(flags, 'name', '');
   if (name !== '' && !isNodeName(name))
     throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME_REQUIREMENT_TEXT}`);
-  const { keys = [] } = readRestoreKeys(textFlag(flags, 'key', ''), textFlag(flags, 'from', ''));
+  const { keys = [] } = readRestoreKeys(readTextFlag(flags, 'key', ''), readTextFlag(flags, 'from', ''));
   const target = targetOf(source);
   const random = createRandom();
 
@@ -246,7 +248,7 @@ function describeFate(one: VolumeRestoreOutcome): [string, string] {
 
 async function prepare(directory: string, loaded: Loaded, node: RestoredNode): Promise<void> {
   const { backup, header, clusterKey, store, operations } = loaded;
-  await makeClusterDirectory(directory);
+  await createGitIgnoredDirectory(directory);
   await (await findSupervisor(directory))?.stop();
   // Detect a wrong address or a port in use before the address is written into certificates.
   await runHostPreflightChecks(directory, undefined, buildFirstNodeSettings(node));

@@ -16,7 +16,15 @@ import {
   type ClusterTopology,
 } from '../local/layout.ts';
 import { requestIfSupported } from '../local/admin.ts';
-import { DATA_FLAG, integerFlag, JSON_FLAG, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
+import {
+  DATA_FLAG,
+  readIntegerFlag,
+  JSON_FLAG,
+  type ParsedFlags,
+  readFlags,
+  readTextFlag,
+  UsageError,
+} from '../usage.ts';
 import { withUserInvocation } from '../self.ts';
 import { formatMebibytes, parseBackupSource, promptForConfirmation, readRestoreKeys } from './restore-source.ts';
 
@@ -56,12 +64,14 @@ export const RESTORE_NAMESPACE_FLAGS = {
 export async function restoreCommand(args: string[]): Promise<number> {
   if (args.includes('--cluster')) return await (await import('./restore-cluster.ts')).restoreCluster(args);
   const flags = readFlags(args, RESTORE_NAMESPACE_FLAGS, 1);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const shape = readClusterTopology(layout);
   const isJson = flags.values['json'] === true;
   const [namespace = ''] = flags.positionals;
   const local = localOf(flags);
-  const [as, from, backup, key] = (['as', 'from', 'backup', 'key'] as const).map((name) => textFlag(flags, name, ''));
+  const [as, from, backup, key] = (['as', 'from', 'backup', 'key'] as const).map((name) =>
+    readTextFlag(flags, name, ''),
+  );
   const request: RestoreRequest = {
     namespace,
     ...local,
@@ -112,7 +122,7 @@ function localOf(flags: ParsedFlags): Pick<RestoreRequest, 'undo' | 'forget'> | 
   const wrong = other ?? given(['as', 'from', 'backup', 'key', 'keep-new', 'keep-volumes'])[0];
   if (wrong !== undefined) throw new UsageError(`--${task} cannot be combined with --${wrong}`);
   if (task === 'forget') return { forget: true };
-  return { undo: integerFlag(flags, 'saved', 0, { min: 1, max: Number.MAX_SAFE_INTEGER }) || true };
+  return { undo: readIntegerFlag(flags, 'saved', 0, { min: 1, max: Number.MAX_SAFE_INTEGER }) || true };
 }
 
 const requestRestore = async (

@@ -6,15 +6,20 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { FORMER_INCARNATION_FILE } from '#src/cluster/identity.ts';
-import { writeClusterFile } from '#src/host/cluster-files.ts';
+import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { fetchAllNodeStatuses, requestWithFailover } from '../local/admin.ts';
 import { nodeApiUrl, clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
-import { type JoinTarget, MEMBERSHIP_FILES, prepareJoin, readNodeIdentityFile } from '../machine/anew.ts';
+import {
+  type JoinTarget,
+  MEMBERSHIP_FILES,
+  configureStoppedNodeToJoin,
+  readNodeIdentityFile,
+} from '../machine/anew.ts';
 import { removeJoinTokenFromSettings } from '../machine/settings-file.ts';
 import { startNode } from '../machine/start.ts';
 import { requireSupervisor, settingsFileOf, whileNodeStopped } from '../machine/supervisor.ts';
-import { NODE_DATA_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
+import { NODE_DATA_FLAG, readFlags, requireSubcommand, readTextFlag, UsageError } from '../usage.ts';
 import { parseJoinTarget, readJoinTarget } from './join.ts';
 import { checkJoinToken } from '#src/cluster/join.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -32,7 +37,7 @@ export async function nodeRoleCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
   const role = requireSubcommand(given, ['server', 'agent']);
   const flags = readFlags(rest, NODE_ROLE_FLAGS, 'optional');
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', ''));
   const identity = readNodeIdentityFile(layout);
   if ((identity.role ?? 'server') === role) throw new UsageError(`${identity.nodeName} is ${named(role)} already`);
   const supervisor = await requireSupervisor(layout.directory);
@@ -43,9 +48,9 @@ export async function nodeRoleCommand(args: string[]): Promise<number> {
   if (target !== undefined) await requireGoodToken(joining, role);
   if (role === 'agent') await endMembership(layout, identity.nodeName);
   await whileNodeStopped(supervisor, async () => {
-    await prepareJoin({ directory: layout.directory, file }, role, joining);
+    await configureStoppedNodeToJoin({ directory: layout.directory, file }, role, joining);
     if (role === 'server')
-      await writeClusterFile(join(layout.directory, FORMER_INCARNATION_FILE), `${identity.incarnation}\n`);
+      await writePrivateFileAtomically(join(layout.directory, FORMER_INCARNATION_FILE), `${identity.incarnation}\n`);
     for (const name of MEMBERSHIP_FILES) rmSync(join(layout.directory, name), { recursive: true, force: true });
   });
   await startNode(supervisor).catch((error: unknown) => {

@@ -11,7 +11,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { CommandUsageForm } from '../help.ts';
 import { launchCluster, type LaunchedCluster } from '../run/launch.cjs';
 import { processSessionIdOf } from '../run/proc-files.ts';
-import { listFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
+import { readRepeatedFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
 
 const LAUNCHER = fileURLToPath(new URL('../../kontiki.js', import.meta.url));
 /** The exit codes that shells use by convention. */
@@ -68,10 +68,11 @@ export async function runWithClusterCommand(args: string[]): Promise<number> {
 }
 
 function optionsOf(flags: ParsedFlags): object {
-  const names = (flag: string): string[] | undefined => listFlag(flags, flag)?.flatMap((list) => list.split(','));
-  const nodes = textFlag(flags, 'nodes', '');
+  const names = (flag: string): string[] | undefined =>
+    readRepeatedFlag(flags, flag)?.flatMap((list) => list.split(','));
+  const nodes = readTextFlag(flags, 'nodes', '');
   return {
-    apply: listFlag(flags, 'apply'),
+    apply: readRepeatedFlag(flags, 'apply'),
     nodes: /^\d+$/.test(nodes) ? Number(nodes) : nodes,
     pods: flags.values['pods'],
     without: names('without'),

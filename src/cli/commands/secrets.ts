@@ -11,7 +11,7 @@ import { formatTextTable } from '../help.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
 import { withUserInvocation } from '../self.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, readTextFlag } from '../usage.ts';
 
 const TIMEOUT_MS = 20_000;
 const PATH = '/cluster/v1/secrets';
@@ -27,7 +27,7 @@ export async function secretsCommand(args: string[]): Promise<number> {
   const task = requireSubcommand(given, TASKS);
   const flags = readFlags(rest, task === 'key' ? SECRETS_KEY_FLAGS : SECRETS_FLAGS, NAMING.includes(task) ? 1 : 0);
   const [name = ''] = flags.positionals;
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const isJson = flags.values['json'] === true;
   if (task === 'key') return await writeKey(layout, name);
   if (task === 'status') {

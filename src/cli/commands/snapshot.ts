@@ -11,7 +11,7 @@ import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { type OutputChunkWriter, prepareOutputFile } from '#src/host/output-file.ts';
 import { backupKeyId, formatBackupKeyFile, readBackupKey } from '#src/backups/backup-key.ts';
-import { backupChunks, openBackup, type VerifiedBackup } from '#src/backups/backup.ts';
+import { generateBackupChunks, openBackup, type VerifiedBackup } from '#src/backups/backup.ts';
 import { isNodeName, NODE_NAME_REQUIREMENT_TEXT } from '#src/node/settings/config.ts';
 import {
   certainCommitIndexOf,
@@ -34,17 +34,17 @@ import { KONTIKI_INVOCATION, withUserInvocation } from '../self.ts';
 import {
   ADDRESS_FLAGS,
   DATA_FLAG,
-  hostFlag,
+  readHostFlag,
   JSON_FLAG,
   type ParsedFlags,
-  portFlags,
+  readPortFlags,
   quoteShellWord,
   readFlags,
   requireSubcommand,
-  textFlag,
+  readTextFlag,
   UsageError,
 } from '../usage.ts';
-import { keyForBackup, saveBackupKey } from './backup-keys.ts';
+import { readKeyForBackup, saveBackupKey } from './backup-keys.ts';
 import { resolveBackupPath } from './restore-source.ts';
 import { fetchBackupKey } from './secrets.ts';
 
@@ -89,13 +89,13 @@ async function save(args: string[]): Promise<number> {
   // Refuse to overwrite only regular files; a pipe or a device has no content to lose.
   if (statSync(file, { throwIfNoEntry: false })?.isFile() === true)
     throw new Fault('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
-  const from = textFlag(flags, 'from', '');
+  const from = readTextFlag(flags, 'from', '');
   if (from !== '' && flags.values['data'] !== undefined)
     throw new UsageError('--data asks the running cluster, --from reads a stopped node; leave one of them out');
   if (!existsSync(dirname(file)))
     throw new Fault('CLI_NO_DIRECTORY', `${file} cannot be written: there is no directory ${dirname(file)}`, 'never');
   const isJson = flags.values['json'] === true;
-  const layout = from === '' ? clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki')) : undefined;
+  const layout = from === '' ? clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki')) : undefined;
   // The backup is readable only by its owner, and gets its final name only after it has been read back and verified.
   const output = await prepareOutputFile(file, { isSecret: true, check: (aside) => printSummary(aside, isJson, file) });
   let key: string | undefined;
@@ -206,7 +206,7 @@ async function saveOffline(directory: string, write: OutputChunkWriter): Promise
       voters: found.configuration?.voters ?? [],
       keys: opened.keys,
     };
-    for await (const chunk of backupChunks(store, facts, () => Promise.resolve())) write(chunk);
+    for await (const chunk of generateBackupChunks(store, facts, () => Promise.resolve())) write(chunk);
     const uncertain = lastLogEntryIdOf(found).index - committed;
     if (uncertain > 0)
       // This warning goes to stderr, so it is not part of the --json output.
@@ -287,7 +287,8 @@ async function rehearse(args: string[]): Promise<number> {
   const isJson = flags.values['json'] === true;
   const file = backupFileOf(flags);
   return await opening(file, (backup, bytes) => {
-    const clusterKey = backup.header.clusterKey ?? keyForBackup(file, backup.header, textFlag(flags, 'key', ''));
+    const clusterKey =
+      backup.header.clusterKey ?? readKeyForBackup(file, backup.header, readTextFlag(flags, 'key', ''));
     return rehearseBackup({ ...backup, header: { ...backup.header, clusterKey } }, bytes, isJson);
   });
 }
@@ -295,12 +296,12 @@ async function rehearse(args: string[]): Promise<number> {
 async function restore(args: string[]): Promise<number> {
   const flags = readFlags(args, SNAPSHOT_RESTORE_FLAGS, 1);
   const file = backupFileOf(flags);
-  const to = textFlag(flags, 'to', '');
-  const name = textFlag(flags, 'name', '');
+  const to = readTextFlag(flags, 'to', '');
+  const name = readTextFlag(flags, 'name', '');
   if (to === '' || name === '') throw new UsageError('--to DIR and --name NODE are required');
   if (!isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME_REQUIREMENT_TEXT}`);
-  const host = hostFlag(flags);
-  const { port, peerPort } = portFlags(flags);
+  const host = readHostFlag(flags);
+  const { port, peerPort } = readPortFlags(flags);
   const directory = resolve(to);
   if (pathExistsOrThrow(directory) && !statSync(directory).isDirectory())
     throw new Fault('CLI_NOT_EMPTY', `${directory} is a file; name a new directory`, 'never');
@@ -312,7 +313,7 @@ async function restore(args: string[]): Promise<number> {
     );
   }
   return await opening(file, async ({ header, body }) => {
-    const clusterKey = header.clusterKey ?? keyForBackup(file, header, textFlag(flags, 'key', ''));
+    const clusterKey = header.clusterKey ?? readKeyForBackup(file, header, readTextFlag(flags, 'key', ''));
     const store = await loadStoreFromBackup(body());
     const node = { name, host, port, peerPort, runtime: 'auto' } as const;
     const identity = await buildRestoredNode(directory, {

@@ -14,7 +14,7 @@ import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { formatTextTable } from '../help.ts';
 import { noNodeRespondsFault, readAdminCredentials, sendRequestToNode } from '../local/admin.ts';
 import { printAgentStatus, readAgentStatusFile } from '../local/agent-status.ts';
-import { describeBackups, duplicateSettingsLines, fetchBackupStatus } from '../local/backups.ts';
+import { describeBackups, fetchDuplicateSettingsLines, fetchBackupStatus } from '../local/backups.ts';
 import type { NamedHealthReport } from '../local/health-lines.ts';
 import {
   type ClusterFileLayout,
@@ -27,10 +27,10 @@ import { runningNodePid } from '../local/processes.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
 import { nodeStartAdvice } from '../machine/machine.ts';
 import { withUserInvocation } from '../self.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, readTextFlag } from '../usage.ts';
 import { fetchEvictionStatusLines } from './status-evictions.ts';
 import { fetchTunnelStatusLines } from './status-tunnels.ts';
-import { degradedVolumeLines } from './volume.ts';
+import { fetchDegradedVolumeLines } from './volume.ts';
 
 export const STATUS_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 
@@ -92,7 +92,7 @@ const ALERTS_SHOWN = 10;
  * Collects the cluster's status. The leader is the node that is reported for the newest term and that confirms its
  * leadership. The leader's view of the cluster is shown, whichever node was queried.
  */
-export async function clusterStatus(layout: ClusterFileLayout, shape: ClusterTopology): Promise<ClusterStatus> {
+export async function fetchClusterStatus(layout: ClusterFileLayout, shape: ClusterTopology): Promise<ClusterStatus> {
   const view = await fetchClusterStatusView(layout, shape);
   const { answers, leader, voice } = view;
   const own = shape.nodes.map(({ name }) => name);
@@ -300,11 +300,11 @@ function roleOf(answer: KontikiNodeStatus | undefined): string | undefined {
 
 export async function statusCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, STATUS_FLAGS);
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
   const agent = readAgentStatusFile(layout.directory);
   if (agent !== undefined) return printAgentStatus(agent, layout.directory, flags.values['json'] === true);
   const shape = readClusterTopology(layout);
-  const status = await clusterStatus(layout, shape);
+  const status = await fetchClusterStatus(layout, shape);
   const asked = informantOf(status);
   const [alerts, backups, volumes = [], settings = [], evictions = [], tunnels = []] =
     asked === undefined
@@ -312,8 +312,8 @@ export async function statusCommand(args: string[]): Promise<number> {
       : await Promise.all([
           firingAlerts(layout, shape, asked),
           fetchBackupStatus(layout, shape, asked),
-          degradedVolumeLines(layout, shape, asked),
-          duplicateSettingsLines(layout, shape, asked),
+          fetchDegradedVolumeLines(layout, shape, asked),
+          fetchDuplicateSettingsLines(layout, shape, asked),
           fetchEvictionStatusLines(layout, shape, asked),
           fetchTunnelStatusLines(layout, shape, asked),
         ]);

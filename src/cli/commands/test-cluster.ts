@@ -7,10 +7,10 @@ import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { writeClusterFile } from '#src/host/cluster-files.ts';
+import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import type { SaveCodeCache } from '#src/host/compiled.ts';
 import { applyInitialManifests } from '../run/apply.ts';
-import { CommandProcesses } from '../run/command-processes.ts';
+import { WrappedCommandProcesses } from '../run/command-processes.ts';
 import { startInMemoryTestCluster } from '../run/in-memory.ts';
 import { DIRECTORY_PREFIX, type Reply, type Request } from '../run/launch.cjs';
 import { parseTestClusterOptions, type TestClusterOptions } from '../run/options.ts';
@@ -27,7 +27,7 @@ export async function testClusterCommand(args: string[], keepCode?: SaveCodeCach
   const lines = input[Symbol.asyncIterator]();
   const request = firstRequest((await lines.next()).value as string | undefined);
   const { directory } = request;
-  const processes = new CommandProcesses(directory, request.session);
+  const processes = new WrappedCommandProcesses(directory, request.session);
   const over = new AbortController();
   let endedBy: string | undefined;
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
@@ -46,7 +46,7 @@ export async function testClusterCommand(args: string[], keepCode?: SaveCodeCach
   const nodes = join(directory, NODES);
   if (existsSync(nodes)) await (await import('../run/real-nodes.ts')).removeRealTestClusterNodes(nodes, options?.log);
   rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
-  if (options?.pods === 'pretended') await keepCode?.(writeClusterFile);
+  if (options?.pods === 'pretended') await keepCode?.(writePrivateFileAtomically);
   if (endedBy !== undefined) console.error(`stopped by ${endedBy}`);
   // Exit explicitly, because an in-memory cluster stops only when its process does.
   process.exit(endedBy === undefined ? 0 : 1);
@@ -90,7 +90,7 @@ async function start(directory: string, options: TestClusterOptions, signal: Abo
   const server = `https://127.0.0.1:${cluster.port}`;
   const kubeconfig = join(directory, 'kubeconfig');
   await Promise.all([
-    writeClusterFile(kubeconfig, kubeconfigOf(server, cluster.admin)),
+    writePrivateFileAtomically(kubeconfig, kubeconfigOf(server, cluster.admin)),
     applyInitialManifests(cluster.api, options.manifests),
   ]);
   const { authorityPem: ca, certificatePem: cert, privateKeyPem: key } = cluster.admin;

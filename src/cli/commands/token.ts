@@ -3,7 +3,15 @@ import { Fault } from '#src/base/fault.ts';
 import { formatTextTable } from '../help.ts';
 import { nodesByReachability, requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
-import { choiceFlag, DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
+import {
+  readChoiceFlag,
+  DATA_FLAG,
+  JSON_FLAG,
+  readFlags,
+  requireSubcommand,
+  readTextFlag,
+  UsageError,
+} from '../usage.ts';
 import type { JoinTokenView } from '#src/cluster/tokens.ts';
 import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 
@@ -39,7 +47,7 @@ export async function tokenCommand(args: string[]): Promise<number> {
     task === 'create' ? TOKEN_CREATE_FLAGS : TOKEN_COMMAND_FLAGS,
     task === 'withdraw' ? 1 : 0,
   );
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const shape = readClusterTopology(layout);
   const requestCluster = (method: string, path: string, body: unknown = {}): Promise<unknown> =>
     requestWithFailover(layout, shape, { method, path, body, timeoutMs: TIMEOUT_MS });
@@ -54,8 +62,8 @@ export async function tokenCommand(args: string[]): Promise<number> {
     if (isJson) console.log(JSON.stringify(tokens, null, 2));
     else console.log(formatTextTable([['ID', 'CREATED', 'EXPIRES', 'FOR', 'ROLE'], ...tokens.map(cellsOf)]));
   } else {
-    const lifeSeconds = parseValiditySeconds(textFlag(flags, 'for', TOKEN_CREATE_FLAGS.for.default));
-    const role = choiceFlag(flags, 'role', TOKEN_CREATE_FLAGS.role.default, ROLES);
+    const lifeSeconds = parseValiditySeconds(readTextFlag(flags, 'for', TOKEN_CREATE_FLAGS.for.default));
+    const role = readChoiceFlag(flags, 'role', TOKEN_CREATE_FLAGS.role.default, ROLES);
     const made = (await requestCluster('POST', PATH, {
       lifeSeconds,
       once: flags.values['once'] === true,

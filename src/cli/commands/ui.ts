@@ -6,12 +6,12 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { writeClusterFile } from '#src/host/cluster-files.ts';
+import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { Fault } from '#src/base/fault.ts';
 import { nodesByReachability, requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
 import { openKubeconfig } from '../local/user-kubeconfig.ts';
-import { DATA_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
+import { DATA_FLAG, readFlags, readTextFlag, type FlagTable } from '../usage.ts';
 
 const TIMEOUT_MS = 10_000;
 const LOGIN = { method: 'POST', path: '/ui/login', body: undefined, timeoutMs: TIMEOUT_MS };
@@ -34,7 +34,7 @@ export const UI_FLAGS = {
 export async function uiCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, UI_FLAGS);
   const kubeconfig = flags.values['kubeconfig'];
-  const data = textFlag(flags, 'data', '.kontiki');
+  const data = readTextFlag(flags, 'data', '.kontiki');
   if (flags.values['sign-out'] === true) return await signOut(data, kubeconfig);
   const { server, token } = typeof kubeconfig === 'string' ? await loginAs(kubeconfig) : await loginTo(data);
   const address = `${server}/ui/#login=${token}`;
@@ -81,6 +81,6 @@ async function openBrowser(address: string, data: string): Promise<void> {
   const hasDesktop = process.platform === 'darwin' || Boolean(process.env['DISPLAY'] ?? process.env['WAYLAND_DISPLAY']);
   if (opener === undefined || !hasDesktop) return;
   const door = join(clusterFileLayoutOf(data).directory, LOGIN_REDIRECT_FILE);
-  await writeClusterFile(door, `<!doctype html><meta http-equiv="refresh" content="0;url=${address}">\n`);
+  await writePrivateFileAtomically(door, `<!doctype html><meta http-equiv="refresh" content="0;url=${address}">\n`);
   spawn(opener, [pathToFileURL(door).href], { detached: true, stdio: 'ignore' }).unref();
 }

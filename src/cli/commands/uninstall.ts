@@ -14,7 +14,7 @@ import { INSTALLED_DATA_DIRECTORY } from '../machine/unit.ts';
 import { withUserInvocation } from '../self.ts';
 import { findUninstallItems } from '../uninstall/remains.ts';
 import { assessUninstallRisks, type UninstallMembership } from '../uninstall/risks.ts';
-import { NODE_DATA_FLAG, readFlags, textFlag, UsageError } from '../usage.ts';
+import { NODE_DATA_FLAG, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { stopNode } from './down.ts';
 import { promptForConfirmation } from './restore-source.ts';
 
@@ -30,7 +30,7 @@ export const UNINSTALL_FLAGS = {
 export async function uninstallCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, UNINSTALL_FLAGS);
   const isSet = (name: keyof typeof UNINSTALL_FLAGS): boolean => flags.values[name] === true;
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', ''));
   const { directory } = layout;
   if (process.getuid?.() !== 0) throw new Fault('CLI_FORBIDDEN', 'only root can uninstall a node', 'never');
   if (pathExistsOrThrow(layout.shapeFile) || pathExistsOrThrow(layout.containerFile))

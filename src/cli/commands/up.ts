@@ -10,16 +10,16 @@ import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import type { CommandUsageForm } from '../help.ts';
 import { reserveOutputForJson } from '../local/start-json.ts';
 import { waitForClusterDown } from '../local/down-notice.ts';
-import { choiceFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
+import { readChoiceFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { clusterFileLayoutOf, type ClusterFileLayout } from '../local/layout.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import { bringUpFirstHostNode, dataDirectoryForUpCommand } from '../machine/up-machine.ts';
 import { withUserInvocation } from '../self.ts';
 import { chooseNodeHostingMode, NODE_HOSTING_MODES, requireLinux } from '../container/placement.ts';
-import { LOCAL_DEFAULTS_FILE, readLocalClusterDefaults, upFlagsOf } from '../local/up-flags.ts';
+import { LOCAL_DEFAULTS_FILE, readLocalClusterDefaults, buildUpCommandFlags } from '../local/up-flags.ts';
 import {
-  clusterPortsFrom,
-  choosePort,
+  listLocalClusterPorts,
+  chooseClusterBasePort,
   topologyFromFlags,
   flagConflictError,
   nodeHostingModeOf,
@@ -30,23 +30,23 @@ import { requireClusterReplaceable, deleteLocalCluster } from '../local/replace-
 /** Returns the usage form of `kontiki up` for the help text. */
 export function upUsageForm(): CommandUsageForm {
   const defaults = readLocalClusterDefaults(LOCAL_DEFAULTS_FILE);
-  const ports = clusterPortsFrom(defaults.port, defaults.nodes).map(({ port, use }) => `  ${port}  ${use}`);
+  const ports = listLocalClusterPorts(defaults.port, defaults.nodes).map(({ port, use }) => `  ${port}  ${use}`);
   const ingress = localIngressPorts(defaults.port);
   if (ingress !== undefined) ports.push(`  ${ingress.http}  Ingresses, HTTP`, `  ${ingress.https}  Ingresses, HTTPS`);
-  return { names: '', flags: upFlagsOf(defaults), notes: [['ports, on 127.0.0.1:', ...ports].join('\n')] };
+  return { names: '', flags: buildUpCommandFlags(defaults), notes: [['ports, on 127.0.0.1:', ...ports].join('\n')] };
 }
 
 export async function upCommand(args: string[]): Promise<number> {
-  const builtIn = upFlagsOf(readLocalClusterDefaults(LOCAL_DEFAULTS_FILE));
-  const file = textFlag(readFlags(args, builtIn), 'config', '');
+  const builtIn = buildUpCommandFlags(readLocalClusterDefaults(LOCAL_DEFAULTS_FILE));
+  const file = readTextFlag(readFlags(args, builtIn), 'config', '');
   const defaults = readLocalClusterDefaults(file === '' ? LOCAL_DEFAULTS_FILE : file);
-  const flags = readFlags(args, upFlagsOf(defaults));
+  const flags = readFlags(args, buildUpCommandFlags(defaults));
   const layout = clusterFileLayoutOf(dataDirectoryForUpCommand(flags));
   if (pathExistsOrThrow(layout.directory) && !statSync(layout.directory).isDirectory())
     throw new UsageError(`--data is ${layout.directory}, which is a file; name a directory`);
-  await choosePort(layout, flags, defaults);
+  await chooseClusterBasePort(layout, flags, defaults);
   topologyFromFlags(flags, defaults);
-  const wanted = choiceFlag(flags, 'nodes-in', 'auto', NODE_HOSTING_MODES);
+  const wanted = readChoiceFlag(flags, 'nodes-in', 'auto', NODE_HOSTING_MODES);
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory)) {
     if (wanted === 'container' || pathExistsOrThrow(layout.containerFile))
       throw new UsageError('a node that other machines join runs on the machine, not in a container');

@@ -24,9 +24,9 @@ import { hasBackgroundNode, hasNodeIdentity, nodeStartAdvice } from '../machine/
 import { findSupervisor } from '../machine/supervisor.ts';
 import { fetchRestartSafety } from '../upgrade/health.ts';
 import { installedProgram, installRelease } from '../upgrade/installed.ts';
-import { downgradeCommands, showUpgradePlan } from '../upgrade/plan.ts';
+import { formatDowngradeCommands, showUpgradePlan } from '../upgrade/plan.ts';
 import { readRelease, type ReleaseFile } from '../upgrade/release-file.ts';
-import { DATA_FLAG, integerFlag, JSON_FLAG, NODE_DATA_FLAG, readFlags, textFlag } from '../usage.ts';
+import { DATA_FLAG, readIntegerFlag, JSON_FLAG, NODE_DATA_FLAG, readFlags, readTextFlag } from '../usage.ts';
 
 const COMMAND_MS = 300_000;
 const TRANSFER_MS = 20_000;
@@ -53,8 +53,8 @@ const printStep = (mark: string, text: string): void => console.log(`  ${mark} $
 export async function upgradeCommand(args: string[]): Promise<number> {
   if (args.includes('--plan')) return await plan(args);
   const flags = readFlags(args, UPGRADE_FLAGS, 1);
-  const waitMs = integerFlag(flags, 'wait', 120, { min: 1, max: 3600 }) * 1000;
-  const directory = textFlag(flags, 'data', DATA_FLAG.default);
+  const waitMs = readIntegerFlag(flags, 'wait', 120, { min: 1, max: 3600 }) * 1000;
+  const directory = readTextFlag(flags, 'data', DATA_FLAG.default);
   // The systemd unit may run a copy of the program rather than the executable that the user invoked.
   const [program, ...others] = systemdUnitsOfDirectory(directory)[0]?.program ?? [];
   const installed = installedProgram(others.length === 0 ? program : undefined);
@@ -111,7 +111,7 @@ async function plan(args: string[]): Promise<number> {
   const flags = readFlags(args, UPGRADE_PLAN_FLAGS, 'optional');
   const [file] = flags.positionals;
   const release = file === undefined ? undefined : await readRelease(resolve(file));
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   return await showUpgradePlan(layout, readClusterTopology(layout), { release, isJson: flags.values['json'] === true });
 }
 
@@ -164,7 +164,7 @@ export function requireReleaseCanReadRaftLog(
   const used = node?.replica.commandVersion ?? STORE_COMMAND_VERSIONS.max;
   if (release.commandVersionMax >= used) return;
   const message = `${release.version} reads command versions up to ${release.commandVersionMax}, and the data of this node has version ${used}`;
-  const remedy = `${downgradeCommands(used, release.commandVersionMax)} first; see 'Downgrade' in docs/repair.md`;
+  const remedy = `${formatDowngradeCommands(used, release.commandVersionMax)} first; see 'Downgrade' in docs/repair.md`;
   throw new Fault('CLI_DATA_FORMAT', `${message}; ${remedy}`, 'never');
 }
 

@@ -14,7 +14,7 @@ import {
 import { withUserInvocation } from '../self.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, readTextFlag, UsageError } from '../usage.ts';
 import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
 import { formatVolumeCopyMismatch, verifyVolumeCopies } from './volume-verify.ts';
 import type { VolumeCopyView, VolumeView } from '#src/volumes/record.ts';
@@ -46,7 +46,7 @@ const STILL_MS = 5 * 60_000;
 export async function volumeCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FORCE_FLAGS, 'any');
   const [task, claim = '', ...nodes] = flags.positionals;
-  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const shape = readClusterTopology(layout);
   const ask = async (body?: object): Promise<VolumesView> =>
     (await requestIfSupported(layout, shape, {
@@ -208,7 +208,7 @@ function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
  * Returns the lines of `kontiki status` about volumes that lack a copy or need a decision. `node` is the node to query:
  * the leader, or another node that responds.
  */
-export async function degradedVolumeLines(
+export async function fetchDegradedVolumeLines(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
   node: string,

@@ -22,7 +22,7 @@ import {
 import { withUserInvocation } from '../self.ts';
 import { findNodeDataDirectory } from '../machine/default-data.ts';
 import {
-  integerFlag,
+  readIntegerFlag,
   JSON_FLAG,
   type ParsedFlags,
   quoteShellWord,
@@ -55,8 +55,8 @@ function directoryIn({ positionals: [given] }: ParsedFlags): string {
 
 async function dump(args: string[]): Promise<number> {
   const flags = readFlags(args, WAL_DUMP_FLAGS, 'optional');
-  const from = integerFlag(flags, 'from', 0, { min: 0, max: Number.MAX_SAFE_INTEGER });
-  const limit = integerFlag(flags, 'limit', SHOWN_DEFAULT, { min: 1, max: Number.MAX_SAFE_INTEGER });
+  const from = readIntegerFlag(flags, 'from', 0, { min: 0, max: Number.MAX_SAFE_INTEGER });
+  const limit = readIntegerFlag(flags, 'limit', SHOWN_DEFAULT, { min: 1, max: Number.MAX_SAFE_INTEGER });
   const opened = await openStoppedNodeDirectory(directoryIn(flags));
   try {
     const log = await readStoppedNodeRaftLog(opened);

@@ -6,7 +6,7 @@ import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts
 import { formatWhyCommandOutput } from '#src/node/health/why/print.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
-import { choiceFlag, DATA_FLAG, readFlags, textFlag, UsageError, type FlagTable } from '../usage.ts';
+import { readChoiceFlag, DATA_FLAG, readFlags, readTextFlag, UsageError, type FlagTable } from '../usage.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
 
 const TIMEOUT_MS = 10_000;
@@ -21,11 +21,11 @@ export const WHY_COMMAND_FLAGS = {
 export async function whyCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, WHY_COMMAND_FLAGS, 'any');
   const { type, name } = targetOf(flags.positionals);
-  const output = choiceFlag(flags, 'output', 'text', ['text', 'json']);
+  const output = readChoiceFlag(flags, 'output', 'text', ['text', 'json']);
   const { user, namespace } = resolveUserAndNamespace(flags);
   const path = `/cluster/v1/why?${new URLSearchParams({ type, name, namespace }).toString()}`;
   const said =
-    user === undefined ? await queryCluster(textFlag(flags, 'data', '.kontiki'), path) : await user.get(path);
+    user === undefined ? await queryCluster(readTextFlag(flags, 'data', '.kontiki'), path) : await user.get(path);
   const explanation = said as CauseChainExplanation;
   console.log(output === 'json' ? JSON.stringify(explanation, null, 2) : formatWhyCommandOutput(explanation));
   return 0;

@@ -50,7 +50,7 @@ const TAIL = `  for ((i = from; i < COMP_CWORD; i++)); do
 complete -F _kontiki kontiki
 `;
 
-export function bashCompletion(commands: readonly CommandDescription[]): string {
+export function buildBashCompletionScript(commands: readonly CommandDescription[]): string {
   const names = [...commands.map(({ name }) => name), 'help'];
   return [
     BASH_HEAD,

@@ -24,7 +24,7 @@ if [[ \${funcstack[1]} = _kontiki ]]; then _kontiki "$@"; else compdef _kontiki 
 `;
 const ACTIONS = { directory: '_files -/', file: '_files', node: '_kontiki_nodes', nothing: ' ' };
 
-export function zshCompletion(commands: readonly CommandDescription[]): string {
+export function buildZshCompletionScript(commands: readonly CommandDescription[]): string {
   const entries = commands
     .map(({ name, summary }) => `    ${shellSingleQuote(`${escaped(name)}:${summary}`)}\n`)
     .join('');

@@ -4,7 +4,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { ExecSession } from '#src/base/ports/runtime.ts';
 import { callDockerEngine, type DockerEngine } from '#src/drivers/docker/engine.ts';
 import { startDockerExec } from '#src/drivers/docker/sessions.ts';
-import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
+import { type TarEntry, streamTarArchive } from '#src/drivers/engines/tar.ts';
 
 const PROXY_VARIABLE = /^(https?|no|all)_proxy$/i;
 const ERROR_LINES = 5;
@@ -68,7 +68,7 @@ export async function copyFilesToContainer(
   container: string,
   entries: TarEntry[],
 ): Promise<void> {
-  const archive = Readable.from(tarStream(entries), { objectMode: false });
+  const archive = Readable.from(streamTarArchive(entries), { objectMode: false });
   await callDockerEngine(
     engine,
     'copy files',

@@ -14,8 +14,13 @@ import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import { clusterFileLayoutOf, readNodeContainerInfo } from '../local/layout.ts';
 import { connectToContainerEngine } from './engine.ts';
 import { startProgramInContainer } from './exec.ts';
-import { updateKubeconfig } from './kubeconfig.ts';
-import { findNodeContainer, type NodeContainer, runningNodeContainerImage, TUNNEL_COMMAND } from './node-container.ts';
+import { updateKubeconfigCredentials } from './kubeconfig.ts';
+import {
+  findNodeContainer,
+  type NodeContainer,
+  runningNodeContainerImage,
+  NODE_CONTAINER_TUNNEL_COMMAND,
+} from './node-container.ts';
 import { type NodeContainerTunnel, openNodeContainerTunnel } from './tunnel.ts';
 
 const CONNECTIONS_MAX = 4096;
@@ -69,7 +74,7 @@ async function listen(server: Server, port: number): Promise<void> {
 }
 
 async function connect({ engine, name, directory }: NodeContainer): Promise<NodeContainerTunnel> {
-  const command = [TUNNEL_COMMAND, posix.join(directory, 'kubeconfig')];
+  const command = [NODE_CONTAINER_TUNNEL_COMMAND, posix.join(directory, 'kubeconfig')];
   const session = await startProgramInContainer(engine, name, { command, stdin: true });
   const readable = new PassThrough();
   const writable = new Writable({
@@ -84,7 +89,7 @@ async function connect({ engine, name, directory }: NodeContainer): Promise<Node
     .finally(() => readable.end());
   const opened = await openNodeContainerTunnel({ readable, writable }, (text) => {
     writing = writing
-      .then(() => updateKubeconfig(layout.kubeconfig, text))
+      .then(() => updateKubeconfigCredentials(layout.kubeconfig, text))
       .catch((error: unknown) => console.error(errorMessageOf(error)));
   });
   void opened.closed.then(() => session.closeStdin());

@@ -9,7 +9,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { awaitDockerStream, callDockerEngine, callDockerOrDefault } from '#src/drivers/docker/engine.ts';
 import { DOCKER_LOCK_HOLD_MS_MAX } from '#src/drivers/docker/engine-lock.ts';
 import { drainProgressStream, pullImage } from '#src/drivers/docker/pull.ts';
-import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
+import { type TarEntry, streamTarArchive } from '#src/drivers/engines/tar.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { currentBundleFolder, fileFingerprint, PROGRAM_ROOT } from '../joined.ts';
 import type { InspectedContainerEngine } from './engine.ts';
@@ -79,7 +79,7 @@ function baseFor(engine: InspectedContainerEngine): Base {
 }
 
 async function importImage(engine: InspectedContainerEngine, image: string, entries: TarEntry[]): Promise<void> {
-  const content = Readable.from(tarStream(entries), { objectMode: false });
+  const content = Readable.from(streamTarArchive(entries), { objectMode: false });
   const changes = [`LABEL ${MADE_BY}=${tagOf(PROGRAM_ROOT)}`];
   const importing = engine.streams.importImage(content, { repo: image, changes });
   await drainProgressStream(await awaitDockerStream(engine, 'import', importing, DOCKER_LOCK_HOLD_MS_MAX), image);

@@ -9,7 +9,7 @@ import { writeOutputFile } from '#src/host/output-file.ts';
  * Updates the user's kubeconfig. Only the credentials are replaced, because the user may have chosen a context or a
  * namespace.
  */
-export async function updateKubeconfig(file: string, inside: string): Promise<void> {
+export async function updateKubeconfigCredentials(file: string, inside: string): Promise<void> {
   if (!isNonEmptyFile(file)) return await writeOutputFile(file, inside, { isSecret: true });
   const own = readFileSync(file, 'utf8');
   const credentials = parseKubeconfigAdmin(inside);

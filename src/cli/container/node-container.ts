@@ -21,7 +21,7 @@ import { copyFilesToContainer, execAndCaptureOutput } from './exec.ts';
 /** The label on the container and the volume that records the user's data directory. */
 const DATA_LABEL = 'kontiki.data';
 /** The command in the image that runs the container's end of the port-forwarding tunnel. */
-export const TUNNEL_COMMAND = 'kontiki-tunnel';
+export const NODE_CONTAINER_TUNNEL_COMMAND = 'kontiki-tunnel';
 const AUTHORITIES = '/etc/kontiki/authorities.pem';
 const SOCKET = '/run/kontiki-engine.sock';
 /** The container's stop timeout, which is longer than the time that `kontiki down` waits for a node. */

@@ -12,7 +12,7 @@ import { buildCheckoutDashboard } from '#src/host/dashboard-files.ts';
 import { BUNDLE_CACHE_DIRECTORY, currentBundleFolder, PROGRAM_ROOT, RELEASE_BUNDLE_FOLDER } from '../joined.ts';
 import { quoteShellWord } from '../usage.ts';
 import { NODEJS_PATH_IN_IMAGE } from './machine-programs.ts';
-import { TUNNEL_COMMAND } from './node-container.ts';
+import { NODE_CONTAINER_TUNNEL_COMMAND } from './node-container.ts';
 
 const isCheckout = (): boolean => existsSync(join(PROGRAM_ROOT, 'src/main.ts'));
 const OF_CHECKOUT = ['src', 'actors', 'cluster-config', 'package.json', '.cache/descriptions.json', '.cache/manifests'];
@@ -35,7 +35,7 @@ export function programTarEntries(): TarEntry[] {
     ...own,
     ...(isRelease ? [] : dependencyTarEntries(isCheckout() ? PROGRAM_ROOT : dirname(PROGRAM_ROOT))),
     command('kontiki', new URL('../../main.ts', import.meta.url)),
-    command(TUNNEL_COMMAND, new URL('./tunnel-end.ts', import.meta.url)),
+    command(NODE_CONTAINER_TUNNEL_COMMAND, new URL('./tunnel-end.ts', import.meta.url)),
   ];
 }
 

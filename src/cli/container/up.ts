@@ -6,9 +6,9 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import { callDockerOrDefault } from '#src/drivers/docker/engine.ts';
 import {
   isNonEmptyFile,
-  makeClusterDirectory,
+  createGitIgnoredDirectory,
   pathExistsOrThrow,
-  writeNewClusterFile,
+  writeFileIfAbsent,
 } from '#src/host/cluster-files.ts';
 import {
   type ClusterFileLayout,
@@ -25,7 +25,7 @@ import { connectToContainerEngine, type InspectedContainerEngine } from './engin
 import { copyFilesToContainer, execAndCaptureOutput } from './exec.ts';
 import { ensurePortForwarder } from './forwarder.ts';
 import { nodeContainerImage } from './image.ts';
-import { updateKubeconfig } from './kubeconfig.ts';
+import { updateKubeconfigCredentials } from './kubeconfig.ts';
 import {
   createClusterDataVolume,
   findNodeContainer,
@@ -117,8 +117,8 @@ async function createCluster(
   layout: ClusterFileLayout,
   record: NodeContainerInfo,
 ): Promise<void> {
-  await makeClusterDirectory(layout.directory);
-  if (!(await writeNewClusterFile(layout.containerFile, `${JSON.stringify(record, null, 2)}\n`))) {
+  await createGitIgnoredDirectory(layout.directory);
+  if (!(await writeFileIfAbsent(layout.containerFile, `${JSON.stringify(record, null, 2)}\n`))) {
     const message = `another 'kontiki up' has just started a cluster in ${layout.directory}; wait for that one`;
     throw new Fault('CLI_STARTING', message, 'later');
   }
@@ -143,7 +143,7 @@ async function upInside(
   const kubeconfig = await execAndCaptureOutput(engine, name, {
     command: ['cat', posix.join(directory, 'kubeconfig')],
   });
-  await updateKubeconfig(layout.kubeconfig, kubeconfig.toString());
+  await updateKubeconfigCredentials(layout.kubeconfig, kubeconfig.toString());
   return 0;
 }
 

@@ -10,15 +10,15 @@ import { basename, dirname, join, relative, resolve } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { extract } from 'tar-stream';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { tarBytes, type TarEntry } from '#src/drivers/engines/tar.ts';
+import { buildTarArchive, type TarEntry } from '#src/drivers/engines/tar.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
-import { writeClusterFile } from '#src/host/cluster-files.ts';
+import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { ExperimentCampaign } from '#src/lab/campaign.ts';
 import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import type { ExperimentProvenance, ExperimentResults } from '#src/lab/results.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
-import { integerFlag, quoteShellWord, readFlags, textFlag, UsageError } from '../usage.ts';
+import { readIntegerFlag, quoteShellWord, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { loadExperimentFile } from './file.ts';
 import { runCampaignOnWorkers } from './workers.ts';
 import { readTextFile } from '#src/host/user-files.ts';
@@ -122,8 +122,8 @@ export async function labPackCommand(args: string[]): Promise<number> {
       .filter((file) => file !== origin.file)
       .map((file): TarEntry => ({ path: `${name}/${inside(file)}`, type: 'copy', source: file, mode: 0o644 })),
   ];
-  const output = textFlag(flags, 'output', `${name}.tar.gz`);
-  await (await prepareOutputFile(output)).write(gzipSync(await tarBytes(entries)));
+  const output = readTextFlag(flags, 'output', `${name}.tar.gz`);
+  await (await prepareOutputFile(output)).write(gzipSync(await buildTarArchive(entries)));
   console.log(
     `${output} has ${files.length} files and ${results.outcomes.length} runs; elsewhere: ${KONTIKI_INVOCATION} lab verify ${quoteShellWord(basename(output))}`,
   );
@@ -156,13 +156,13 @@ function resultsIn(bytes: Uint8Array, path: string): ExperimentResults {
 export async function labVerifyCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, LAB_VERIFY_FLAGS, 1);
   const [path = ''] = flags.positionals;
-  const count = integerFlag(flags, 'workers', 0, { min: 0, max: 256 });
+  const count = readIntegerFlag(flags, 'workers', 0, { min: 0, max: 256 });
   const directory = await mkdtemp(join(tmpdir(), 'kontiki-verify-'));
   try {
     const files = await unpacked(path);
     for (const [name, content] of files) {
       await mkdir(dirname(join(directory, name)), { recursive: true });
-      await writeClusterFile(join(directory, name), content);
+      await writePrivateFileAtomically(join(directory, name), content);
     }
     const recorded = [...files].find(([name]) => name.split('/').length === 2 && name.endsWith(`/${RESULTS}`));
     if (recorded === undefined) throw new UsageError(`${path} has no ${RESULTS}; archives are written by lab pack`);

@@ -34,10 +34,10 @@ import {
 import { createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
 import { BUILT_INS, type ControllerModule, ownController } from '#src/lab/sim/controllers/programs.ts';
 import { formatTextTable } from '../help.ts';
-import { outputFlags, writeCommandOutputs } from '../output-flags.ts';
+import { resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { runAsyncSimulation } from '../sim/event-loop.ts';
-import { integerFlag, type ParsedFlags, quoteShellWord, textFlag, UsageError } from '../usage.ts';
+import { readIntegerFlag, type ParsedFlags, quoteShellWord, readTextFlag, UsageError } from '../usage.ts';
 import { readExperimentFileText, resolveExperimentFile } from './file.ts';
 import { readLabFindingFile, type LabFindingFile, writeLabFindingFile } from './finding-files.ts';
 import { createRealControllerTarget } from './real-controller/lanes.ts';
@@ -81,19 +81,26 @@ type Result = JunitSuite & { seed: number };
 
 async function playAll(path: string, flags: ParsedFlags, signal: AbortSignal): Promise<ControllerOutcome> {
   const experiment = loadControllerExperiment(path);
-  const only = textFlag(flags, 'variant', '');
+  const only = readTextFlag(flags, 'variant', '');
   const variants = only === '' ? experiment.variants : [variantOf(experiment, only)];
-  const first = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
-  const seeds = Array.from({ length: integerFlag(flags, 'seeds', 1, { min: 1, max: 10_000 }) }, (_, at) => first + at);
+  const first = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
+  const seeds = Array.from(
+    { length: readIntegerFlag(flags, 'seeds', 1, { min: 1, max: 10_000 }) },
+    (_, at) => first + at,
+  );
   const nextShare = timeShares(flags, variants.length * seeds.length);
-  const outputs = await outputFlags(flags, ['json', 'junit']);
+  const outputs = await resolveOutputFlags(flags, ['json', 'junit']);
   const print = outputs.some(({ isStdout }) => isStdout) ? () => undefined : printLine;
   if (experiment.question !== '') print(`${experiment.question}\n`);
   const results: Result[] = [];
   await withTargets(experiment, { flags, signal }, async (trialOf) => {
     for (const variant of variants) {
       const title = titleOf(experiment, variant);
-      const report = findingReporter({ folder: textFlag(flags, 'findings', 'findings'), name: experiment.name, print });
+      const report = findingReporter({
+        folder: readTextFlag(flags, 'findings', 'findings'),
+        name: experiment.name,
+        print,
+      });
       for (const seed of seeds) {
         const startedMs = performance.now();
         const verdict = await runControllerTrial({
@@ -131,7 +138,7 @@ async function playAll(path: string, flags: ParsedFlags, signal: AbortSignal): P
  * trial its share of the remaining time.
  */
 function timeShares(flags: ParsedFlags, trials: number): () => Pick<ControllerTrial, 'isTimeUp'> {
-  const given = textFlag(flags, 'minutes', '');
+  const given = readTextFlag(flags, 'minutes', '');
   if (given === '') return () => ({});
   if (!/^\d*\.?\d+$/.test(given) || Number(given) === 0)
     throw new UsageError(`--minutes is '${given}'; it must be a number above 0, such as 10 or 0.5`);
@@ -247,8 +254,8 @@ async function withTargets<T>(
     if (controller.type === 'builtIn') return simulator(controller.name, signal);
     if (controller.type === 'module')
       return simulator(ownController(await moduleOf(controller.path), controller.env), signal);
-    const data = resolve(textFlag(flags, 'data', ''));
-    const port = flags.values['port'] === undefined ? 0 : integerFlag(flags, 'port', 0, { min: 0, max: 64_000 });
+    const data = resolve(readTextFlag(flags, 'data', ''));
+    const port = flags.values['port'] === undefined ? 0 : readIntegerFlag(flags, 'port', 0, { min: 0, max: 64_000 });
     const note = (text: string): void => void (flags.values['quiet'] === true || console.error(text));
     return (real ??= createRealControllerTarget(experiment, { data, port, lanes, note, signal }));
   };
@@ -279,7 +286,7 @@ function lanesOf({ pods, variants }: ControllerExperiment, flags: ParsedFlags): 
       '--workers is not for a controller in the simulator, which plays one run at a time; leave it out',
     );
   const standard = pods === 'real' ? 1 : Math.min(availableParallelism(), DEFAULT_LANES_MAX);
-  return integerFlag(flags, 'workers', standard, { min: 1, max: 64 });
+  return readIntegerFlag(flags, 'workers', standard, { min: 1, max: 64 });
 }
 
 function simulator(

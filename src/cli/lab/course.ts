@@ -5,8 +5,8 @@ import { basename, extname, join } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { formatTextTable } from '../help.ts';
-import { outputFlags, writeCommandOutputs } from '../output-flags.ts';
-import { integerFlag, quoteShellWord, readFlags, textFlag, UsageError } from '../usage.ts';
+import { resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
+import { readIntegerFlag, quoteShellWord, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { COURSE_EXERCISES, type CourseExercise, type ExerciseCheckResult } from './exercises.ts';
 
@@ -37,9 +37,9 @@ export async function labCourseCommand(args: string[]): Promise<number> {
     throw new UsageError(
       `'${name}' is not an exercise; the exercises are ${COURSE_EXERCISES.map((one) => one.name).join(', ')}`,
     );
-  const seed = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
-  const folder = textFlag(flags, 'grade', '');
-  if (folder !== '') return graded(exercise, folder, seed, await outputFlags(flags, ['csv']));
+  const seed = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
+  const folder = readTextFlag(flags, 'grade', '');
+  if (folder !== '') return graded(exercise, folder, seed, await resolveOutputFlags(flags, ['csv']));
   if (handIn === undefined) return begun(exercise, seed);
   if (!existsSync(handIn))
     throw new UsageError(`${handIn} does not exist; ${KONTIKI_INVOCATION} lab course ${name} writes a starter file`);
@@ -76,7 +76,7 @@ async function graded(
   exercise: CourseExercise,
   folder: string,
   seed: number,
-  outputs: Awaited<ReturnType<typeof outputFlags>>,
+  outputs: Awaited<ReturnType<typeof resolveOutputFlags>>,
 ): Promise<number> {
   const entries = await readdir(folder, { withFileTypes: true }).catch((error: unknown) => {
     throw new UsageError(`--grade ${folder} cannot be read: ${errorMessageOf(error)}`);

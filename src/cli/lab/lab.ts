@@ -24,15 +24,15 @@ import {
 } from '#src/lab/text.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { type CommandUsageForm, formatTextTable } from '../help.ts';
-import { type CommandOutput, outputFlags, writeCommandOutputs } from '../output-flags.ts';
+import { type CommandOutput, resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
 import {
-  choiceFlag,
-  integerFlag,
+  readChoiceFlag,
+  readIntegerFlag,
   type ParsedFlags,
   quoteShellWord,
   readFlags,
   requireSubcommand,
-  textFlag,
+  readTextFlag,
   UsageError,
 } from '../usage.ts';
 import {
@@ -158,7 +158,7 @@ export async function labCommand(args: string[]): Promise<number> {
 }
 
 async function stopCommand(args: string[]): Promise<number> {
-  const directory = textFlag(readFlags(args, { data: LAB_DATA }), 'data', '');
+  const directory = readTextFlag(readFlags(args, { data: LAB_DATA }), 'data', '');
   const wasThere = await stopExperiment(resolve(directory));
   const hadLanes = await stopParallelRunClusters(resolve(directory));
   console.log(
@@ -174,7 +174,7 @@ async function compareCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, RUN_FLAGS, 'any');
   const { positionals: paths } = flags;
   if (paths.length <= 1) return runCommand(args, { compares: true });
-  const outputs = await outputFlags(flags, OUTPUTS);
+  const outputs = await resolveOutputFlags(flags, OUTPUTS);
   const all = await Promise.all(
     paths.map(async (path) => ({ name: basename(path, '.json'), results: await resultsFrom(path) })),
   );
@@ -202,9 +202,9 @@ async function runCommand(args: string[], { compares }: { compares: boolean }): 
     throw new UsageError(`--${name} is for experiments on a controller, and ${path} has no field 'controller'`);
   const experiment = withSeeds(await loadExperimentFile(path), flags);
   const source = readTextFile(path);
-  const outputs = await outputFlags(flags, OUTPUTS);
+  const outputs = await resolveOutputFlags(flags, OUTPUTS);
   const figures = await figureFolder(flags);
-  const target = choiceFlag(flags, 'target', 'simulator', ['simulator', 'local']);
+  const target = readChoiceFlag(flags, 'target', 'simulator', ['simulator', 'local']);
   const origin = await recordExperimentProvenance(path, target);
   const end = new EarlyEnd();
   const results = { ...(await play(experiment, flags, end)), origin };
@@ -273,7 +273,7 @@ class EarlyEnd {
 }
 
 async function figureFolder(flags: ParsedFlags): Promise<string | undefined> {
-  const folder = textFlag(flags, 'figures', '');
+  const folder = readTextFlag(flags, 'figures', '');
   if (folder === '') return undefined;
   await mkdir(folder, { recursive: true }).catch((error: unknown) => {
     throw new UsageError(`--figures ${folder} cannot be made: ${errorMessageOf(error)}`);
@@ -296,19 +296,19 @@ function withSeeds(experiment: Experiment, flags: ParsedFlags): Experiment {
   return {
     ...experiment,
     seeds: {
-      first: integerFlag(flags, 'seed', first, { min: 0, max: 2 ** 31 }),
-      count: integerFlag(flags, 'seeds', count, { min: 1, max: 1_000_000 }),
+      first: readIntegerFlag(flags, 'seed', first, { min: 0, max: 2 ** 31 }),
+      count: readIntegerFlag(flags, 'seeds', count, { min: 1, max: 1_000_000 }),
     },
   };
 }
 
 async function play(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): Promise<ExperimentResults> {
-  if (choiceFlag(flags, 'target', 'simulator', ['simulator', 'local']) === 'local')
+  if (readChoiceFlag(flags, 'target', 'simulator', ['simulator', 'local']) === 'local')
     return playOnMachine(experiment, flags, end);
-  const percent = integerFlag(flags, 'precision', 0, { min: 0, max: 100 });
+  const percent = readIntegerFlag(flags, 'precision', 0, { min: 0, max: 100 });
   const campaign = new ExperimentCampaign(experiment, { precision: percent / 100 });
   campaign.requireRuns();
-  const count = integerFlag(flags, 'workers', 0, { min: 0, max: 256 });
+  const count = readIntegerFlag(flags, 'workers', 0, { min: 0, max: 256 });
   end.onEnd = () => {
     campaign.stop();
     process.stderr.write('ends after the runs that have begun; again: at once\n');
@@ -336,8 +336,8 @@ async function play(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): 
 
 async function playOnMachine(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): Promise<ExperimentResults> {
   const startedMs = performance.now();
-  const data = resolve(textFlag(flags, 'data', ''));
-  const port = integerFlag(flags, 'port', 0, { min: 1, max: 64_000 });
+  const data = resolve(readTextFlag(flags, 'data', ''));
+  const port = readIntegerFlag(flags, 'port', 0, { min: 1, max: 64_000 });
   const note = (text: string): void => void (flags.values['quiet'] === true || process.stderr.write(`${text}\n`));
   const outcomes = await runExperimentLocally(experiment, {
     data,

@@ -19,7 +19,7 @@ import type { TimedFault } from '#src/lab/chance.ts';
 import type { LabVariant } from '#src/lab/experiment.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import { Fault } from '#src/base/fault.ts';
-import { makeClusterDirectory, writeClusterFile } from '#src/host/cluster-files.ts';
+import { createGitIgnoredDirectory, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { waitForPendingRestarts } from './restarts.ts';
 import {
   clusterFileLayoutOf,
@@ -28,7 +28,7 @@ import {
   type ClusterTopology,
 } from '../local/layout.ts';
 import { runningNodePid, waitFor } from '../local/processes.ts';
-import { clusterStatus } from '../commands/status.ts';
+import { fetchClusterStatus } from '../commands/status.ts';
 
 const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
 const RESTART = fileURLToPath(new URL('./restart.ts', import.meta.url));
@@ -111,17 +111,17 @@ export class LocalLabCluster {
 
   async #prepare(config: object): Promise<void> {
     const { directory } = this.layout;
-    await makeClusterDirectory(directory);
+    await createGitIgnoredDirectory(directory);
     // Write the owner file first, so that the files of a failed start can be removed.
-    await writeClusterFile(
+    await writePrivateFileAtomically(
       join(directory, EXPERIMENT_OWNER_FILE),
       `made by kontiki lab, which removes it\n${this.#tried}\n`,
     );
-    await writeClusterFile(join(directory, CONFIG), JSON.stringify(config));
+    await writePrivateFileAtomically(join(directory, CONFIG), JSON.stringify(config));
   }
 
   async leader(): Promise<string | undefined> {
-    return (await clusterStatus(this.layout, this.shape)).leader ?? undefined;
+    return (await fetchClusterStatus(this.layout, this.shape)).leader ?? undefined;
   }
 
   /** Transfers leadership to the node, and resolves once it is the leader. */
@@ -217,7 +217,7 @@ export class LocalLabCluster {
       this.shape.nodes.map(async ({ name }) => {
         const left = (this.#leases.get(name) ?? []).filter(({ untilMs }) => untilMs > nowMs);
         this.#leases.set(name, left);
-        await writeClusterFile(join(this.layout.data(name), FAULT_LEASES_FILE), JSON.stringify(left));
+        await writePrivateFileAtomically(join(this.layout.data(name), FAULT_LEASES_FILE), JSON.stringify(left));
       }),
     );
   }

@@ -5,7 +5,7 @@
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { writeClusterFile } from '#src/host/cluster-files.ts';
+import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { processStartTimeOf, waitFor } from '../local/processes.ts';
 
 /** The name prefix of a marker file; the restart process's pid follows it. */
@@ -23,7 +23,7 @@ export async function restartUnlessStopped(
   if (!isOn()) return;
   const mark = join(directory, `${MARK}${process.pid}`);
   try {
-    await writeClusterFile(mark, processStartTimeOf(process.pid) ?? '');
+    await writePrivateFileAtomically(mark, processStartTimeOf(process.pid) ?? '');
   } catch {
     return; // The experiment and its directory are gone.
   }

@@ -10,9 +10,9 @@ import type { ConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
 import { RunTraceRecorder, type TraceTimeWindow } from '#src/lab/sim/lab/recorder.ts';
 import { renderTracePage } from '#src/lab/trace-page.ts';
 import { formatRunTrace, type RunTrace } from '#src/lab/trace.ts';
-import { outputFlags, writeCommandOutputs } from '../output-flags.ts';
+import { resolveOutputFlags, writeCommandOutputs } from '../output-flags.ts';
 import { parseConsensusCase, runConsensusCaseWithRules } from '../sim/consensus.ts';
-import { integerFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
+import { readIntegerFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { experimentPath, loadExperimentFile } from './file.ts';
 import { ExperimentRunner } from './player.ts';
 import { canViewTraceInteractively, viewTraceInteractively } from './trace-viewer.ts';
@@ -41,7 +41,7 @@ const SHOWN_MS = 500;
 export async function labTraceCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, LAB_TRACE_FLAGS, 1);
   const path = experimentPath(flags.positionals[0] ?? '');
-  const outputs = await outputFlags(flags, ['html', 'json']);
+  const outputs = await resolveOutputFlags(flags, ['html', 'json']);
   const trace = path.endsWith('.json')
     ? await fromFile(path, flags)
     : await ofExperiment(path, await loadExperimentFile(path), flags);
@@ -65,8 +65,8 @@ interface Recorded {
  * the time just before the failure.
  */
 async function shown(flags: ParsedFlags, play: (window: TraceTimeWindow) => Promise<Recorded>): Promise<RunTrace> {
-  const fromMs = integerFlag(flags, 'from', 0, { min: -DAY_MS, max: DAY_MS });
-  const toMs = integerFlag(flags, 'to', fromMs + SHOWN_MS, { min: fromMs, max: DAY_MS });
+  const fromMs = readIntegerFlag(flags, 'from', 0, { min: -DAY_MS, max: DAY_MS });
+  const toMs = readIntegerFlag(flags, 'to', fromMs + SHOWN_MS, { min: fromMs, max: DAY_MS });
   const { trace, failedMs } = await play({ fromMs, toMs });
   const isAsked = flags.values['from'] !== undefined || flags.values['to'] !== undefined;
   if (failedMs === undefined || failedMs <= toMs || isAsked) return trace;
@@ -87,7 +87,7 @@ async function fromFile(path: string, flags: ParsedFlags): Promise<RunTrace> {
   if (found?.format === 'kontiki-trace-1') return found as RunTrace;
   if (!Array.isArray(found?.experiment?.variants)) return ofCase(path, found, flags);
   const { experiment, cases = {} } = found;
-  const wanted = textFlag(flags, 'variant', Object.keys(cases)[0] ?? '');
+  const wanted = readTextFlag(flags, 'variant', Object.keys(cases)[0] ?? '');
   const smallest = flags.values['seed'] === undefined ? cases[wanted] : undefined;
   return smallest === undefined ? ofExperiment(path, experiment, flags) : ofCase(path, smallest.run, flags);
 }
@@ -121,13 +121,13 @@ async function ofHunt(path: string, played: ConsensusSimCase, flags: ParsedFlags
 
 async function ofExperiment(path: string, experiment: Experiment, flags: ParsedFlags): Promise<RunTrace> {
   const { variants, seeds, name } = experiment;
-  const wanted = textFlag(flags, 'variant', variants[0]?.name ?? '');
+  const wanted = readTextFlag(flags, 'variant', variants[0]?.name ?? '');
   const variant = variants.find((one) => one.name === wanted);
   if (variant === undefined)
     throw new UsageError(`--variant is '${wanted}'; it must be one of ${variants.map((one) => one.name).join(', ')}`);
   const { world } = worldAndVariantOf(experiment, variant);
   if (world.tier !== 'consensus') throw new UsageError(`${path} plays whole nodes; lab trace shows 'tier: consensus'`);
-  const seed = integerFlag(flags, 'seed', seeds.first, { min: 0, max: 2 ** 31 });
+  const seed = readIntegerFlag(flags, 'seed', seeds.first, { min: 0, max: 2 ** 31 });
   return ofRun(`${name}, ${variant.name}, seed ${seed}`, { world, variant, seed }, flags);
 }
 

@@ -58,7 +58,7 @@ export async function fetchBackupStatusRecord(
  * Returns a line for each section of the cluster's settings that is set in two places, saying which one takes effect.
  * `node` is the node to query.
  */
-export async function duplicateSettingsLines(
+export async function fetchDuplicateSettingsLines(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
   node: string,

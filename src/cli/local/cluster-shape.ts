@@ -2,12 +2,17 @@
 import { readdirSync } from 'node:fs';
 import { TEMP_FILE_SUFFIX } from '#src/base/ports/atomic-file.ts';
 import { Fault } from '#src/base/fault.ts';
-import { isNonEmptyFile, pathExistsOrThrow, writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
+import {
+  isNonEmptyFile,
+  pathExistsOrThrow,
+  writePrivateFileAtomically,
+  writeFileIfAbsent,
+} from '#src/host/cluster-files.ts';
 import { addressRangeSettings } from './range-flags.ts';
 import {
-  choiceFlag,
+  readChoiceFlag,
   CONTAINER_RUNTIME_CHOICES,
-  integerFlag,
+  readIntegerFlag,
   type ParsedFlags,
   PEER_PORT_OFFSET,
   UsageError,
@@ -19,13 +24,13 @@ import {
   type ClusterFileLayout,
   type ClusterTopology,
 } from './layout.ts';
-import { anyFreePort } from './preflight.ts';
+import { findRandomFreeBasePort } from './preflight.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import type { NodeHostingMode } from '../container/placement.ts';
 import { type LocalClusterDefaults, NODE_COUNT_RANGE, FIRST_PORT_RANGE } from './up-flags.ts';
 
 /** Lists the ports that a cluster of `count` nodes uses, starting at `port`. */
-export const clusterPortsFrom = (port: number, count: number): { port: number; use: string }[] => [
+export const listLocalClusterPorts = (port: number, count: number): { port: number; use: string }[] => [
   { port, use: 'API shared by all nodes' },
   ...Array.from({ length: count }, (_, i) => [
     { port: port + i + 1, use: `API of n${i + 1}` },
@@ -36,7 +41,7 @@ export const clusterPortsFrom = (port: number, count: number): { port: number; u
 /**
  * Replaces `--port 0` with the port of the existing cluster, or with a base port for which all needed ports are free.
  */
-export async function choosePort(
+export async function chooseClusterBasePort(
   layout: ClusterFileLayout,
   flags: ParsedFlags,
   defaults: LocalClusterDefaults,
@@ -45,22 +50,22 @@ export async function choosePort(
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory))
     throw new UsageError('--port 0 is for a local cluster; other machines need a fixed port to join');
   const isResumed = flags.values['fresh'] !== true && [layout.shapeFile, layout.containerFile].some(isNonEmptyFile);
-  const count = integerFlag(flags, 'nodes', defaults.nodes, NODE_COUNT_RANGE);
+  const count = readIntegerFlag(flags, 'nodes', defaults.nodes, NODE_COUNT_RANGE);
   const port = isResumed
     ? readClusterTopology(layout).sharedPort
-    : await anyFreePort((first) => clusterPortsFrom(first, count));
+    : await findRandomFreeBasePort((first) => listLocalClusterPorts(first, count));
   flags.values['port'] = String(port);
 }
 
 export function topologyFromFlags(flags: ParsedFlags, defaults: LocalClusterDefaults): ClusterTopology {
-  const count = integerFlag(flags, 'nodes', defaults.nodes, NODE_COUNT_RANGE);
-  const port = integerFlag(flags, 'port', defaults.port, FIRST_PORT_RANGE);
+  const count = readIntegerFlag(flags, 'nodes', defaults.nodes, NODE_COUNT_RANGE);
+  const port = readIntegerFlag(flags, 'port', defaults.port, FIRST_PORT_RANGE);
   // Validate the address ranges with the other flags, before --fresh deletes anything.
   addressRangeSettings(flags, { nodes: flags.values['host'] === undefined ? count : 1 });
   return {
     version: 1,
     sharedPort: port,
-    runtime: choiceFlag(flags, 'runtime', defaults.runtime, CONTAINER_RUNTIME_CHOICES),
+    runtime: readChoiceFlag(flags, 'runtime', defaults.runtime, CONTAINER_RUNTIME_CHOICES),
     nodes: Array.from({ length: count }, (_, i) => ({
       name: `n${i + 1}`,
       apiPort: port + i + 1,
@@ -139,8 +144,8 @@ export async function writeClusterTopology(layout: ClusterFileLayout, shape: Clu
   const text = `${JSON.stringify(shape, null, 2)}\n`;
   // An empty topology file is left over from a power failure; it does not mean that another command has just begun.
   if (pathExistsOrThrow(layout.shapeFile) && !isNonEmptyFile(layout.shapeFile))
-    await writeClusterFile(layout.shapeFile, text);
-  else if (!(await writeNewClusterFile(layout.shapeFile, text))) {
+    await writePrivateFileAtomically(layout.shapeFile, text);
+  else if (!(await writeFileIfAbsent(layout.shapeFile, text))) {
     const message = `another 'kontiki up' has just started a cluster in ${layout.directory}; wait for that one`;
     throw new Fault('CLI_STARTING', message, 'later');
   }

@@ -47,7 +47,7 @@ export interface OpenedDataDirectory extends StoppedNodeDirectory {
   disk: DataDirectory;
 }
 
-export const quietLog = (): Log => createLog({ level: 'error' }, 'tool');
+export const createErrorsOnlyLog = (): Log => createLog({ level: 'error' }, 'tool');
 
 /**
  * Opens and locks a data directory. Faults: CLI_NO_DIRECTORY, DISK_LOCKED if the node is running,
@@ -97,7 +97,7 @@ export async function openStoppedNodeDirectory(given: string): Promise<OpenedDat
   if (known === undefined) throw new Fault('CLI_NO_DIRECTORY', `${path} has no identity`, 'never');
   const place: WalContext = {
     disk,
-    log: quietLog(),
+    log: createErrorsOnlyLog(),
     directory: CONSENSUS_DIRECTORY,
     clusterId: known.identity.clusterId,
     nodeId: memberNameOf(known.identity),

@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { writeClusterFile } from '#src/host/cluster-files.ts';
+import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import type { ClusterFileLayout } from './layout.ts';
 
 /** The file that every `kontiki down` writes. It is hidden because it is not part of the cluster's data. */
@@ -11,7 +11,7 @@ const POLL_MS = 500;
 
 export async function writeClusterStoppedMarker({ directory }: ClusterFileLayout): Promise<void> {
   try {
-    await writeClusterFile(join(directory, NOTE), `${new Date().toISOString()}\n`);
+    await writePrivateFileAtomically(join(directory, NOTE), `${new Date().toISOString()}\n`);
   } catch {
     // The disk is full or belongs to another user. The nodes are stopped anyway.
   }

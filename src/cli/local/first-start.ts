@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { Fault } from '#src/base/fault.ts';
-import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
+import { formatKubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import type { NodeConfig, NodeTimingSettings } from '#src/node/settings/config.ts';
@@ -98,7 +98,7 @@ export async function startFirstNode(
   if (!isNonEmptyFile(layout.settings(first.name))) await writeSettings(layout, shape, first, common);
   await spawnServer(layout, first.name);
   const admin = JSON.parse(await waitForFile(layout, first.name, 'admin.json')) as AdminFile;
-  const text = kubeconfigText({
+  const text = formatKubeconfigText({
     ...admin,
     defaultServer: `https://127.0.0.1:${shape.sharedPort}`,
     nodes: shape.nodes.map((node) => ({ name: node.name, server: `https://127.0.0.1:${node.apiPort}` })),

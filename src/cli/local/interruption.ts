@@ -12,7 +12,7 @@ export function abortOnInterrupt(): AbortSignal {
   return controller.signal;
 }
 
-export async function unlessInterrupted<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+export async function runUnlessInterrupted<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
   const interrupted = new Promise<never>((_resolve, reject) => {
     const message = 'interrupted while the nodes were starting; they were stopped';
     signal.addEventListener('abort', () => reject(new Fault('CLI_INTERRUPTED', message, 'later')));

@@ -65,7 +65,7 @@ async function engineVersion(): Promise<string> {
  * Measures the p99 latency in ms of a 4 KB write plus fdatasync in the directory. Faults: CLI_DATA_DIRECTORY, whose
  * message names the directory and the remedy.
  */
-export function diskSyncP99(directory: string, rounds = 32): number {
+export function measureDiskSyncP99Ms(directory: string, rounds = 32): number {
   const file = join(directory, '.preflight');
   try {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
@@ -121,7 +121,7 @@ const PORT_STEP = 10;
 const PORT_TRIES_MAX = 100;
 
 /** Returns the next base port above `port` for which all needed ports are free. */
-export async function freePortFrom(
+export async function findNextFreeBasePort(
   port: number,
   max: number,
   needed: (port: number) => { port: number }[],
@@ -143,9 +143,9 @@ const CHOSEN_PORTS = { from: 10_000, to: 28_000 };
  * Finds a base port for which all needed ports are free. The search starts at a random port, since several clusters may
  * start at the same moment. Faults: CLI_PORT_TAKEN.
  */
-export async function anyFreePort(needed: (port: number) => { port: number }[]): Promise<number> {
+export async function findRandomFreeBasePort(needed: (port: number) => { port: number }[]): Promise<number> {
   const from = PORT_STEP * randomInt(CHOSEN_PORTS.from / PORT_STEP, CHOSEN_PORTS.to / PORT_STEP);
-  const port = await freePortFrom(from, Infinity, needed);
+  const port = await findNextFreeBasePort(from, Infinity, needed);
   if (port !== undefined) return port;
   const message = `no free ports were found from ${from} to ${from + PORT_TRIES_MAX * PORT_STEP}; name one with --port`;
   throw new Fault('CLI_PORT_TAKEN', message, 'later');

@@ -11,8 +11,8 @@ import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { releaseStartupDiskReserve } from '#src/drivers/disk/start-reserve.ts';
 import { signalUnlessGone } from '#src/drivers/system/process-identity.ts';
-import { writeClusterFile } from '#src/host/cluster-files.ts';
-import { BUNDLE_PATH_VARIABLE, currentBundleFolder, isAgentSettings } from '../joined.ts';
+import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
+import { BUNDLE_PATH_VARIABLE, currentBundleFolder, isAgentSettingsFile } from '../joined.ts';
 import type { ClusterFileLayout } from './layout.ts';
 
 /** The path of this program's entry module. */
@@ -54,7 +54,7 @@ export const GLIBC_MALLOC_SETTINGS = {
  * Node.js's default compile cache directory (`enableCompileCache`). Passing it in the environment makes it apply to the
  * entry module too; otherwise the type stripper is loaded just for that module, which adds 80 ms to startup.
  */
-export const COMPILE_CACHE = join(tmpdir(), 'node-compile-cache');
+export const NODE_COMPILE_CACHE_DIRECTORY = join(tmpdir(), 'node-compile-cache');
 
 interface PidRecord {
   pid: number;
@@ -122,7 +122,7 @@ export async function spawnServer(layout: ClusterFileLayout, node: string): Prom
   if (running !== undefined) return running;
   releaseStartupDiskReserve(layout.data(node));
   const log = openSync(layout.log(node), 'a', 0o600);
-  const isAgent = isAgentSettings(layout.settings(node));
+  const isAgent = isAgentSettingsFile(layout.settings(node));
   const child = spawn(
     process.execPath,
     [
@@ -141,7 +141,7 @@ export async function spawnServer(layout: ClusterFileLayout, node: string): Prom
       stdio: ['ignore', log, log],
       env: {
         ...GLIBC_MALLOC_SETTINGS,
-        NODE_COMPILE_CACHE: COMPILE_CACHE,
+        NODE_COMPILE_CACHE: NODE_COMPILE_CACHE_DIRECTORY,
         // Pass the bundle's location, because finding it would cost an agent a tenth of its memory.
         ...(isAgent ? { [BUNDLE_PATH_VARIABLE]: currentBundleFolder() } : {}),
         ...process.env,
@@ -153,7 +153,7 @@ export async function spawnServer(layout: ClusterFileLayout, node: string): Prom
   child.unref();
   const record: PidRecord = { pid: child.pid, started: processStartTimeOf(child.pid) ?? '' };
   try {
-    await writeClusterFile(layout.pid(node), JSON.stringify(record));
+    await writePrivateFileAtomically(layout.pid(node), JSON.stringify(record));
   } catch (error) {
     // Without its pid file the process could not be found again.
     child.kill('SIGKILL');

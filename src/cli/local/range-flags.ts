@@ -8,7 +8,7 @@ import {
   parseIpv4AddressRange,
 } from '#src/cluster/address-ranges.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
-import { type FlagTable, type ParsedFlags, textFlag, UsageError } from '../usage.ts';
+import { type FlagTable, type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
 
 export const ADDRESS_RANGE_FLAGS = {
   'pod-range': {
@@ -102,7 +102,7 @@ export async function addressRangeSettingsOnHost(
 }
 
 function rangeFlag(flags: ParsedFlags, flag: string): string {
-  const text = textFlag(flags, flag, '');
+  const text = readTextFlag(flags, flag, '');
   if (!RANGE.test(text))
     throw new UsageError(`--${flag} is '${text}'; it must be an IPv4 range from /8 to /24, such as 10.64.0.0/16`);
   const range = parseIpv4AddressRange(text);

@@ -40,7 +40,7 @@ export const nodeHasData = (layout: ClusterFileLayout, { name }: TopologyNode): 
  * Configures a node without data to join through a running node; does nothing for a node with data. Faults:
  * CLI_EMPTY_NODE if no running node can admit it.
  */
-export async function prepareToJoin(
+export async function configureEmptyNodeToJoin(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
   node: TopologyNode,

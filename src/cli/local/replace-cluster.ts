@@ -16,7 +16,7 @@ import { readNodeContainerInfo, readLocalTopology, type ClusterFileLayout, type 
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import type { NodeHostingMode } from '../container/placement.ts';
 import { subnetsOfHost } from '#src/drivers/dataplane/routed.ts';
-import { clusterPortsFrom, nodeHostingModeOf } from './cluster-shape.ts';
+import { listLocalClusterPorts, nodeHostingModeOf } from './cluster-shape.ts';
 import { requireClusterPortsFree, requireSuitableContainerEngine } from './start-checks.ts';
 
 /** Runs the checks of the new cluster's first start while the old cluster is still untouched. */
@@ -42,7 +42,7 @@ export async function requireClusterReplaceable(
     await requireSuitableContainerEngine(shape, true);
   }
   const held = await heldPorts(layout);
-  const needed = clusterPortsFrom(shape.sharedPort, nodes).filter(({ port }) => !held.includes(port));
+  const needed = listLocalClusterPorts(shape.sharedPort, nodes).filter(({ port }) => !held.includes(port));
   await requireClusterPortsFree(needed, { shape, isNew: true });
   if (placement === 'container') await (await import('../container/up.ts')).buildNodeContainerImage();
 }

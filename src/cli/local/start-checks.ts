@@ -5,13 +5,13 @@ import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 import {
   detectContainerEngine,
   type DetectedContainerEngine,
-  diskSyncP99,
-  freePortFrom,
+  measureDiskSyncP99Ms,
+  findNextFreeBasePort,
   requireFreePorts,
 } from './preflight.ts';
 import { printStatusLine } from './start-lines.ts';
 import { FIRST_PORT_RANGE } from './up-flags.ts';
-import { clusterPortsFrom } from './cluster-shape.ts';
+import { listLocalClusterPorts } from './cluster-shape.ts';
 
 /** Finds the container engine and checks that it suits the cluster's runtime. Faults: CLI_NO_ENGINE. */
 export async function requireSuitableContainerEngine(
@@ -43,7 +43,7 @@ export async function checkContainerEngineAndDisk(
         : engine.text;
   if (engine.forbidden && shape.runtime === 'auto')
     printStatusLine('!', 'docker', 'this user cannot open its socket (add the user to the group docker to use it)');
-  const sync = diskSyncP99(layout.directory);
+  const sync = measureDiskSyncP99Ms(layout.directory);
   printStatusLine('✔', 'preflight', `node ${process.versions.node} · ${runtime} · disk sync p99 ${sync.toFixed(1)} ms`);
 }
 
@@ -68,7 +68,9 @@ export async function requireClusterPortsFree(
   const instead = async (): Promise<string> => {
     if (!isNew) return 'since a cluster keeps the ports of its first start';
     const count = shape.nodes.length;
-    const free = await freePortFrom(shape.sharedPort, FIRST_PORT_RANGE.max, (port) => clusterPortsFrom(port, count));
+    const free = await findNextFreeBasePort(shape.sharedPort, FIRST_PORT_RANGE.max, (port) =>
+      listLocalClusterPorts(port, count),
+    );
     return free === undefined ? 'choose other ports with --port' : `or use --port ${free}, where all are free`;
   };
   await requireFreePorts(ports, instead);

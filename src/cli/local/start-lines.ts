@@ -11,7 +11,7 @@ export function printStatusLine(mark: string, name: string, text: string): void 
 }
 
 /** The Ingress ports that another program listens on. Only meaningful while no node of the cluster runs. */
-export async function takenIngressPorts({ sharedPort }: ClusterTopology): Promise<number[]> {
+export async function findOccupiedIngressPorts({ sharedPort }: ClusterTopology): Promise<number[]> {
   const ports = Object.values(localIngressPorts(sharedPort) ?? {});
   const taken = await Promise.all(ports.map((port) => isPortListening('127.0.0.1', port)));
   return ports.filter((_port, at) => taken[at]);

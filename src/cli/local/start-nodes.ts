@@ -2,9 +2,9 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeTimingSettings } from '#src/node/settings/config.ts';
-import { isNonEmptyFile, makeClusterDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { isNonEmptyFile, createGitIgnoredDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { addressRangeSettingsOnHost } from './range-flags.ts';
-import { nodeHasData, prepareToJoin, readLeaderTimings } from './rejoin.ts';
+import { nodeHasData, configureEmptyNodeToJoin, readLeaderTimings } from './rejoin.ts';
 import { NODE_STOP_GRACE_MS, stopAllNodes } from '../commands/down.ts';
 import { readNodeLogTail, runningNodePid, spawnServer, stopNodeProcess, waitFor } from './processes.ts';
 import {
@@ -17,10 +17,10 @@ import {
 import type { ParsedFlags } from '../usage.ts';
 import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 import { programFilePath, withUserInvocation } from '../self.ts';
-import { clusterStatus, removedNodeMessage, type ClusterStatus } from '../commands/status.ts';
+import { fetchClusterStatus, removedNodeMessage, type ClusterStatus } from '../commands/status.ts';
 import { printHealth } from './health-lines.ts';
-import { abortOnInterrupt, unlessInterrupted } from './interruption.ts';
-import { printIngressPorts, printNextSteps, printStatusLine, takenIngressPorts } from './start-lines.ts';
+import { abortOnInterrupt, runUnlessInterrupted } from './interruption.ts';
+import { printIngressPorts, printNextSteps, printStatusLine, findOccupiedIngressPorts } from './start-lines.ts';
 import { findNetworkTools } from '#src/drivers/dataplane/routed.ts';
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 import type { LocalClusterDefaults } from './up-flags.ts';
@@ -53,7 +53,7 @@ export async function bringUpClusterInContainer(
     flags,
     async checkPorts() {
       await requireClusterPortsFree(portsOfStoppedNodes(layout, shape), settled);
-      taken = await takenIngressPorts(shape);
+      taken = await findOccupiedIngressPorts(shape);
     },
   });
   if ('exitCode' in started) return started;
@@ -72,15 +72,15 @@ export async function bringUpClusterOnHost(
   const common = { ...defaults.common, ...(await addressRangeSettingsOnHost(flags, first)) };
   await checkContainerEngineAndDisk(layout, shape, isNew);
   await requireClusterPortsFree(portsOfStoppedNodes(layout, shape), { shape, isNew });
-  await makeClusterDirectory(layout.directory);
+  await createGitIgnoredDirectory(layout.directory);
   const started = performance.now();
   if (isNew || !isNonEmptyFile(layout.shapeFile)) await writeClusterTopology(layout, shape);
   const signal = abortOnInterrupt();
   const before = shape.nodes.map(({ name }) => name).filter((name) => runningNodePid(layout, name) !== undefined);
-  const taken = before.length === 0 ? await takenIngressPorts(shape) : [];
+  const taken = before.length === 0 ? await findOccupiedIngressPorts(shape) : [];
   let outcome: Started;
   try {
-    outcome = await unlessInterrupted(signal, () => startAll(layout, shape, { isNew, common, signal }));
+    outcome = await runUnlessInterrupted(signal, () => startAll(layout, shape, { isNew, common, signal }));
   } catch (error) {
     // Stop only the nodes that this command started. Nodes that were already running, and existing containers, keep
     // running.
@@ -119,7 +119,7 @@ async function startAll(
   const idle = shape.nodes.filter(({ name }) => runningNodePid(layout, name) === undefined);
   const known = shape.nodes.filter((node) => nodeHasData(layout, node)).map(({ name }) => name);
   for (const node of idle.toSorted((a, b) => Number(known.includes(b.name)) - Number(known.includes(a.name)))) {
-    await prepareToJoin(layout, shape, node);
+    await configureEmptyNodeToJoin(layout, shape, node);
     // Abort here if interrupted; an interrupted start stops the nodes that it has started.
     signal.throwIfAborted();
     await spawnServer(layout, node.name);
@@ -131,7 +131,7 @@ async function startAll(
     // the third node's disk is damaged.
     if (first !== undefined && (isNew || 2 * ended.length >= shape.nodes.length))
       requireNodeProcessRunning(layout, first);
-    const status = await clusterStatus(layout, shape);
+    const status = await fetchClusterStatus(layout, shape);
     const missing = new Map(
       ended.map((name) => [
         name,
@@ -167,7 +167,7 @@ async function printSummary(
   for (const [name, why] of missing) printStatusLine('!', name, withUserInvocation(why));
   printStatusLine('✔', 'api', `https://127.0.0.1:${shape.sharedPort} (any node) · ${ports}`);
   const isRunning = ({ name }: { name: string }): boolean => running.some((node) => node.name === name);
-  await printHealth(async () => (await clusterStatus(layout, shape)).health.filter(isRunning), printStatusLine);
+  await printHealth(async () => (await fetchClusterStatus(layout, shape)).health.filter(isRunning), printStatusLine);
   printStatusLine(
     ' ',
     'reached by',

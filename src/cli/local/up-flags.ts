@@ -6,11 +6,11 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { ADDRESS_RANGE_FLAGS } from './range-flags.ts';
 import type { CommonNodeSettings } from './first-start.ts';
 import {
-  choiceFlag,
+  readChoiceFlag,
   CONTAINER_RUNTIME_CHOICES,
   DATA_FLAG,
   type FlagTable,
-  integerFlag,
+  readIntegerFlag,
   type ParsedFlags,
   PEER_PORT_OFFSET,
   UsageError,
@@ -56,9 +56,9 @@ export function readLocalClusterDefaults(path: string): LocalClusterDefaults {
       positionals: [],
     };
     return {
-      nodes: integerFlag(given, 'nodes', 0, NODE_COUNT_RANGE),
-      port: integerFlag(given, 'port', 0, FIRST_PORT_RANGE),
-      runtime: choiceFlag(given, 'runtime', 'auto', CONTAINER_RUNTIME_CHOICES),
+      nodes: readIntegerFlag(given, 'nodes', 0, NODE_COUNT_RANGE),
+      port: readIntegerFlag(given, 'port', 0, FIRST_PORT_RANGE),
+      runtime: readChoiceFlag(given, 'runtime', 'auto', CONTAINER_RUNTIME_CHOICES),
       common: {
         times: parseNodeTimingSettings(isPart ? { ...(local['times'] as object), ...times } : times),
         ...(telemetry === undefined ? {} : { telemetry: parseTelemetrySettings(telemetry) }),
@@ -70,7 +70,7 @@ export function readLocalClusterDefaults(path: string): LocalClusterDefaults {
   }
 }
 
-export const upFlagsOf = ({ nodes, port, runtime }: LocalClusterDefaults): FlagTable => ({
+export const buildUpCommandFlags = ({ nodes, port, runtime }: LocalClusterDefaults): FlagTable => ({
   nodes: { type: 'string', value: 'COUNT', default: String(nodes), meaning: 'how many nodes, from 1 to 9' },
   data: {
     ...DATA_FLAG,

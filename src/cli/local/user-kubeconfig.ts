@@ -6,7 +6,7 @@ import { readTextFile, readYamlFile } from '#src/host/user-files.ts';
 import { fetchHttpBuffered, fetchHttpStreamed } from '#src/drivers/http/client.ts';
 import type { HttpOpenOptions, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { DATA_FLAG, textFlag, type ParsedFlags } from '../usage.ts';
+import { DATA_FLAG, readTextFlag, type ParsedFlags } from '../usage.ts';
 import { clusterFileLayoutOf } from './layout.ts';
 
 const TIMEOUT_MS = 10_000;
@@ -71,7 +71,7 @@ export function resolveUserAndNamespace(flags: ParsedFlags): {
   const isOwn = paths?.length === 1 && resolve(paths[0]!) === clusterFileLayoutOf(DATA_FLAG.find()).kubeconfig;
   return {
     user: isOwn && flags.values['kubeconfig'] === undefined ? undefined : user,
-    namespace: textFlag(flags, 'namespace', user?.namespace ?? 'default'),
+    namespace: readTextFlag(flags, 'namespace', user?.namespace ?? 'default'),
   };
 }
 

@@ -7,13 +7,13 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:f
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
-import { pathExistsOrThrow, writeClusterFile } from '#src/host/cluster-files.ts';
+import { pathExistsOrThrow, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import { AWAITS_JOIN_FILE, MAY_BOOTSTRAP_FILE } from '#src/node/membership/founding.ts';
 import type { ClusterFileLayout } from '../local/layout.ts';
 import { quoteShellWord } from '../usage.ts';
 import { NODE_IDENTITY_FILE } from './machine.ts';
-import { editSettings, removeJoinTokenFromSettings } from './settings-file.ts';
+import { editNodeSettingsFile, removeJoinTokenFromSettings } from './settings-file.ts';
 import { startNode } from './start.ts';
 import { findSupervisor, settingsFileOf, whileNodeStopped } from './supervisor.ts';
 
@@ -52,17 +52,17 @@ export function readNodeIdentityFile({ directory, shapeFile }: ClusterFileLayout
  * the directory can never bootstrap a new cluster. Returns a function that undoes the change. Faults: CONFIG_INVALID,
  * CLI_CANNOT_WRITE.
  */
-export async function prepareJoin(
+export async function configureStoppedNodeToJoin(
   { directory, file }: { directory: string; file: string },
   role: 'server' | 'agent',
   joining: JoinTarget,
 ): Promise<() => Promise<void>> {
-  const restoreSettings = await editSettings(file, (settings) => {
+  const restoreSettings = await editNodeSettingsFile(file, (settings) => {
     if (role === 'agent') settings.set('role', role);
     else settings.delete('role');
     settings.set('join', joining);
   });
-  await writeClusterFile(join(directory, AWAITS_JOIN_FILE), '');
+  await writePrivateFileAtomically(join(directory, AWAITS_JOIN_FILE), '');
   return async () => {
     rmSync(join(directory, AWAITS_JOIN_FILE), { force: true });
     await restoreSettings();
@@ -91,7 +91,7 @@ export async function rejoinCluster(layout: ClusterFileLayout, joining: JoinTarg
   if (supervisor === undefined) throw startedByHand(directory);
   const file = settingsFileOf(supervisor);
   const { undo, aside } = await whileNodeStopped(supervisor, async () => ({
-    undo: await prepareJoin({ directory, file }, asAgent ? 'agent' : (role ?? 'server'), joining),
+    undo: await configureStoppedNodeToJoin({ directory, file }, asAgent ? 'agent' : (role ?? 'server'), joining),
     aside: archiveMembershipFiles(directory),
   }));
   try {

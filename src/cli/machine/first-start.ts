@@ -5,7 +5,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { makeClusterDirectory, pathExistsOrThrow, writeClusterFile } from '#src/host/cluster-files.ts';
+import { createGitIgnoredDirectory, pathExistsOrThrow, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { MAY_BOOTSTRAP_FILE } from '#src/node/membership/founding.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
@@ -13,7 +13,7 @@ import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
 import { chooseSupervisor, type SupervisorPreferences } from './install.ts';
 import { hasNodeIdentity } from './machine.ts';
 import type { NodeSettingsFile } from './preflight.ts';
-import { applyFirstStartSettings, editSettings, removeJoinTokenFromSettings } from './settings-file.ts';
+import { applyFirstStartSettings, editNodeSettingsFile, removeJoinTokenFromSettings } from './settings-file.ts';
 import { checkHostBeforeStart, createStartupStatusPrinter, startNodeAndWait } from './start.ts';
 import { findSupervisor, settingsFileOf, whileNodeStopped } from './supervisor.ts';
 
@@ -34,7 +34,7 @@ export async function startNewNode(
   const choice = await chooseSupervisor(directory, wish);
   const { supervisor } = choice;
   const file = settingsFileOf(supervisor);
-  await makeClusterDirectory(directory);
+  await createGitIgnoredDirectory(directory);
   // Stop any existing node first: a node without data may be in a restart loop and holding the ports.
   await (await findSupervisor(directory))?.stop();
   await checkHostBeforeStart(directory, { first: settings }, line);
@@ -45,8 +45,8 @@ export async function startNewNode(
   try {
     undoSteps.push(await choice.install());
     await whileNodeStopped(supervisor, async () => {
-      undoSteps.push(await editSettings(file, (document) => applyFirstStartSettings(document, settings)));
-      if (settings.join === undefined) await writeClusterFile(permit, '');
+      undoSteps.push(await editNodeSettingsFile(file, (document) => applyFirstStartSettings(document, settings)));
+      if (settings.join === undefined) await writePrivateFileAtomically(permit, '');
       else rmSync(permit, { force: true });
     });
     address = await startNodeAndWait(supervisor, { line, why: choice.why, joinedThrough: settings.join?.server });

@@ -6,7 +6,7 @@ import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, renameSyn
 import { dirname, join, relative, resolve } from 'node:path';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
-import { writeClusterFile } from '#src/host/cluster-files.ts';
+import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { controlSystemdUnit, hasSystemd, readSystemdUnitState, reloadSystemdUnits } from '#src/host/supervisor.ts';
 import { PROGRAM_ROOT } from '../joined.ts';
 import { GLIBC_MALLOC_SETTINGS, PROGRAM_ENTRY_PATH, SERVER_V8_FLAGS } from '../local/processes.ts';
@@ -169,7 +169,7 @@ async function putFiles(files: ReadonlyMap<string, string | undefined>): Promise
       continue;
     }
     mkdirSync(dirname(path), { recursive: true });
-    await writeClusterFile(path, text);
+    await writePrivateFileAtomically(path, text);
     // Make the unit world-readable, because commands run by other users read it too.
     if (path !== INSTALLED_ENVIRONMENT_PATH) chmodSync(path, 0o644);
   }

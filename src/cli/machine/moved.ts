@@ -9,7 +9,7 @@ import { readTextFile } from '#src/host/user-files.ts';
 import { WILDCARD_LISTEN_ADDRESS } from '#src/node/settings/addresses.ts';
 import { UsageError } from '../usage.ts';
 import { chooseSupervisor, type SupervisorPreferences } from './install.ts';
-import { editSettings, readNodeSettingsFile, writeSettings } from './settings-file.ts';
+import { editNodeSettingsFile, readNodeSettingsFile, writeNodeSettingsFile } from './settings-file.ts';
 import { startNode } from './start.ts';
 import { settingsFileOf, type Supervisor, whileNodeStopped } from './supervisor.ts';
 
@@ -35,8 +35,8 @@ export async function startNodeAtAddress(
   const file = settingsFileOf(supervisor);
   if (isMoved || hasPeers || file !== presentFile)
     await whileNodeStopped(present, async () => {
-      if (file !== presentFile) await writeSettings(file, readTextFile(presentFile));
-      await editSettings(file, (settings) => {
+      if (file !== presentFile) await writeNodeSettingsFile(file, readTextFile(presentFile));
+      await editNodeSettingsFile(file, (settings) => {
         if (isMoved) setNodeAddress(settings, host);
         if (hasPeers) settings.set('peers', peers);
       });
@@ -45,7 +45,7 @@ export async function startNodeAtAddress(
   if (file !== presentFile) rmSync(presentFile);
   await startNode(supervisor, choice.why);
   // Remove the `peers` setting again: the cluster has stored the addresses by now, and tracks later changes itself.
-  if (hasPeers) await editSettings(file, (settings) => settings.delete('peers'));
+  if (hasPeers) await editNodeSettingsFile(file, (settings) => settings.delete('peers'));
 }
 
 /** Changes the node's address in its settings. The ports are kept, and so is a listener on all addresses. */

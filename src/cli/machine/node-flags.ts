@@ -4,14 +4,14 @@ import type { NodeConfig } from '#src/node/settings/config.ts';
 import { defaultNodeName } from '../commands/own-address.ts';
 import {
   ADDRESS_FLAGS,
-  choiceFlag,
+  readChoiceFlag,
   CONTAINER_RUNTIME_CHOICES,
   type FlagTable,
   NODE_DATA_FLAG,
   type ParsedFlags,
-  portFlags,
+  readPortFlags,
   RUNTIME_FLAG,
-  textFlag,
+  readTextFlag,
   UsageError,
 } from '../usage.ts';
 import { findNodeDataDirectory, LOCAL_CLUSTER_DIRECTORY } from './default-data.ts';
@@ -61,14 +61,14 @@ export function readPortAndRuntimeFlags(
   const values = { ...flags.values };
   for (const [name, value] of Object.entries(kept)) if (value !== undefined) values[name] ??= String(value);
   return {
-    ...portFlags({ ...flags, values }),
-    runtime: choiceFlag({ ...flags, values }, 'runtime', 'auto', CONTAINER_RUNTIME_CHOICES),
+    ...readPortFlags({ ...flags, values }),
+    runtime: readChoiceFlag({ ...flags, values }, 'runtime', 'auto', CONTAINER_RUNTIME_CHOICES),
   };
 }
 
 /** Returns the node's name from --name, the earlier settings, or the host name. Faults: UsageError. */
 export function readNodeNameFlag(flags: ParsedFlags, earlier: Partial<NodeSettingsFile>): string {
-  const name = textFlag(flags, 'name', earlier.name ?? defaultNodeName());
+  const name = readTextFlag(flags, 'name', earlier.name ?? defaultNodeName());
   if (name === '') throw new UsageError("this machine's host name is not a valid node name; give one with --name");
   return name;
 }

@@ -10,9 +10,9 @@ import { gitIgnoreDirectory } from '#src/host/git-ignore.ts';
 import { withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
 import { rebuildDataDirectory } from '#src/node/recovery/rebuild.ts';
-import { quietLog } from '../local/data-directory.ts';
+import { createErrorsOnlyLog } from '../local/data-directory.ts';
 import { backgroundNodeLayout, buildFirstNodeSettings } from './machine.ts';
-import { applyFirstStartSettings, editSettings } from './settings-file.ts';
+import { applyFirstStartSettings, editNodeSettingsFile } from './settings-file.ts';
 import { findSupervisor } from './supervisor.ts';
 
 export interface RestoredNode {
@@ -41,7 +41,7 @@ export async function buildRestoredNode(
   gitIgnoreDirectory(directory);
   try {
     const identity = await rebuildDataDirectory({
-      ports: { disk, log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() },
+      ports: { disk, log: createErrorsOnlyLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() },
       store,
       nodeName: name,
       peerAddress: `${host}:${peerPort}`,
@@ -53,7 +53,7 @@ export async function buildRestoredNode(
     });
     // Write the settings as `up --host` does, so that `kontiki up` can start this node too.
     const file = supervisor?.settings ?? backgroundNodeLayout(directory).settings('');
-    await editSettings(file, (settings) => applyFirstStartSettings(settings, buildFirstNodeSettings(node)));
+    await editNodeSettingsFile(file, (settings) => applyFirstStartSettings(settings, buildFirstNodeSettings(node)));
     return identity;
   } finally {
     await disk.unlock();

@@ -11,17 +11,20 @@ import type { NodeSettingsFile } from './preflight.ts';
 /**
  * Applies `change` to a settings file, and returns a function that undoes it. Faults: CONFIG_INVALID, CLI_CANNOT_WRITE.
  */
-export async function editSettings(file: string, change: (settings: Document) => void): Promise<() => Promise<void>> {
+export async function editNodeSettingsFile(
+  file: string,
+  change: (settings: Document) => void,
+): Promise<() => Promise<void>> {
   const before = pathExistsOrThrow(file) ? readTextFile(file) : undefined;
   const settings = before === undefined ? new Document() : readSettingsDocument(file).document;
   // The file shipped in the Debian package has only comments.
   if (settings.toJS() === null) settings.contents = settings.createNode({});
   change(settings);
-  await writeSettings(file, settings.toString());
-  return async () => (before === undefined ? rmSync(file, { force: true }) : await writeSettings(file, before));
+  await writeNodeSettingsFile(file, settings.toString());
+  return async () => (before === undefined ? rmSync(file, { force: true }) : await writeNodeSettingsFile(file, before));
 }
 
-export async function writeSettings(file: string, text: string): Promise<void> {
+export async function writeNodeSettingsFile(file: string, text: string): Promise<void> {
   mkdirSync(dirname(file), { recursive: true });
   // Restrict access first: the file may receive a join token, and the package installs it world-readable.
   if (pathExistsOrThrow(file)) chmodSync(file, 0o600);
@@ -45,7 +48,7 @@ export function applyFirstStartSettings(file: Document, settings: NodeSettingsFi
 export async function removeJoinTokenFromSettings(file: string): Promise<void> {
   const token = readNodeSettingsFile(file).join?.token;
   if (token !== undefined && token !== USED_JOIN_TOKEN_PLACEHOLDER)
-    await editSettings(file, (settings) => settings.setIn(['join', 'token'], USED_JOIN_TOKEN_PLACEHOLDER));
+    await editNodeSettingsFile(file, (settings) => settings.setIn(['join', 'token'], USED_JOIN_TOKEN_PLACEHOLDER));
 }
 
 /** Reads a settings file; the result is empty if the file does not exist. Faults: CONFIG_INVALID. */

@@ -4,7 +4,7 @@
  */
 import { parsePeersFlag } from '../commands/node-settings.ts';
 import { addressRangeSettingsOnHost } from '../local/range-flags.ts';
-import { hostFlag, type ParsedFlags, textFlag, UsageError } from '../usage.ts';
+import { readHostFlag, type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
 import { LOCAL_CLUSTER_DIRECTORY } from './default-data.ts';
 import { startNewNode } from './first-start.ts';
 import { buildFirstNodeSettings, hasNodeIdentity, hasSupervisor } from './machine.ts';
@@ -28,8 +28,8 @@ const LOCAL_FLAGS = ['nodes', 'config', 'keep'];
 export function dataDirectoryForUpCommand(flags: ParsedFlags): string {
   const { values } = flags;
   if (values['host'] !== undefined)
-    return chooseNodeDataDirectory(flags, supervisorPreferencesOf(flags, hostFlag(flags)));
-  const found = textFlag(flags, 'data', LOCAL_CLUSTER_DIRECTORY);
+    return chooseNodeDataDirectory(flags, supervisorPreferencesOf(flags, readHostFlag(flags)));
+  const found = readTextFlag(flags, 'data', LOCAL_CLUSTER_DIRECTORY);
   if (values['data'] !== undefined) return found;
   const isLocal = [...LOCAL_FLAGS, 'fresh', 'nodes-in', 'port', 'json'].some((name) => values[name] !== undefined);
   if (isLocal || found === LOCAL_CLUSTER_DIRECTORY) return LOCAL_CLUSTER_DIRECTORY;
@@ -48,9 +48,9 @@ export async function bringUpFirstHostNode(directory: string, flags: ParsedFlags
     (isFresh && (!hasHost || hasNodeIdentity(directory)) ? 'fresh' : undefined);
   if (local !== undefined)
     throw new UsageError(`--${local} is for a local cluster; leave it out for a node that others join`);
-  const peers = parsePeersFlag(textFlag(flags, 'peers', ''));
+  const peers = parsePeersFlag(readTextFlag(flags, 'peers', ''));
   const ranges = await addressRangeSettingsOnHost(flags, { nodes: 1, data: directory });
-  const wish = supervisorPreferencesOf(flags, hostFlag(flags));
+  const wish = supervisorPreferencesOf(flags, readHostFlag(flags));
   const supervisor = await findSupervisor(directory);
   if (supervisor !== undefined && !isFresh) {
     requireDataOrJoinToken(supervisor);
@@ -67,7 +67,7 @@ export async function bringUpFirstHostNode(directory: string, flags: ParsedFlags
     name: readNodeNameFlag(flags, earlier),
     host: wish.host,
     ...readPortAndRuntimeFlags(flags, earlier),
-    clientAddress: textFlag(flags, 'address-for-clients', ''),
+    clientAddress: readTextFlag(flags, 'address-for-clients', ''),
   });
   return await startNewNode(directory, { ...settings, ...ranges }, wish);
 }

@@ -23,7 +23,7 @@ import { findFlagValue } from '../machine/installed-units.ts';
 import { backgroundNodeLayout } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
 import { createRedactor, withoutSecretFields } from './redact.ts';
-import { readKeyFileSecrets, valuesOfSecrets } from './secret-values.ts';
+import { readKeyFileSecrets, fetchAllSecretValues } from './secret-values.ts';
 
 const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
 const LOG_BYTES = 2 * 1024 * 1024;
@@ -89,7 +89,7 @@ export async function collectBugReport(
     add('status.json', () => runJsonCommand('status')),
     add('doctor.json', () => runJsonCommand('doctor')),
     add('nodes.json', () => nodeObjects(layout)),
-    valuesOfSecrets(layout).then(
+    fetchAllSecretValues(layout).then(
       (values) => values.forEach((value) => secrets.push(value)),
       (error: unknown) => missing.push(`the scan of these files for Secret values: ${errorMessageOf(error)}`),
     ),

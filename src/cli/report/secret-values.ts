@@ -27,7 +27,7 @@ export function readKeyFileSecrets(directory: string): string[] {
 }
 
 /** Fetches the values of all Secrets, both plain and base64-encoded. Faults: those of `requestWithFailover`. */
-export async function valuesOfSecrets(layout: ClusterFileLayout): Promise<string[]> {
+export async function fetchAllSecretValues(layout: ClusterFileLayout): Promise<string[]> {
   const shape = readClusterTopology(layout);
   const values: string[] = [];
   let next = '';

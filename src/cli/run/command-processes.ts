@@ -15,7 +15,7 @@ const GRACE_MS = 2000;
 const END_MS_MAX = 10_000;
 const POLL_MS = 20;
 
-export class CommandProcesses {
+export class WrappedCommandProcesses {
   readonly #mark: string;
   readonly #session: string | undefined;
   #command: { pid: number; started: string | undefined } | undefined;

@@ -6,7 +6,7 @@ import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
-import { writeClusterFile } from '#src/host/cluster-files.ts';
+import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { readAdminCredentials } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology, readLocalTopology } from '../local/layout.ts';
 import type { TestClusterOptions } from './options.ts';
@@ -31,7 +31,7 @@ export async function startRealTestClusterNodes(
   signal: AbortSignal,
 ): Promise<StartedTestCluster> {
   const config = `${data}.json`;
-  await writeClusterFile(config, JSON.stringify({ ...CONFIG, nodes }));
+  await writePrivateFileAtomically(config, JSON.stringify({ ...CONFIG, nodes }));
   for (let attempt = 1; ; attempt += 1) {
     try {
       await kontiki(['up', '--detach', '--fresh', '--port', '0', '--config', config, '--data', data], signal);

@@ -8,7 +8,7 @@ import {
   randomConsensusSimCase,
   simulateConsensusCase,
 } from '#src/lab/sim/consensus/run.ts';
-import { withCurrentFaultNames } from '#src/lab/sim/consensus/faults.ts';
+import { withCanonicalFaultNames } from '#src/lab/sim/consensus/faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import { shrinkConsensusCase } from '#src/lab/sim/consensus/shrink.ts';
@@ -153,7 +153,7 @@ export function parseConsensusCase(read: unknown, name: string): ConsensusSimCas
     return type === 'object' ? !isObject(value) : typeof value !== type;
   });
   if (wrong !== undefined) throw new UsageError(`${name}: 'knobs.${wrong[0]}' is required and must be ${wrong[1]}`);
-  return withCurrentFaultNames(found as ConsensusSimCase);
+  return withCanonicalFaultNames(found as ConsensusSimCase);
 }
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;

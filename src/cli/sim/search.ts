@@ -15,9 +15,16 @@ import {
   type SimSearchOptions,
 } from '#src/lab/sim/search/search.ts';
 import type { SearchableSimWorld, SimCounterexample } from '#src/lab/sim/search/world.ts';
-import { outputFlags } from '../output-flags.ts';
+import { resolveOutputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
-import { choiceFlag, integerFlag, type ParsedFlags, quoteShellWord, textFlag, UsageError } from '../usage.ts';
+import {
+  readChoiceFlag,
+  readIntegerFlag,
+  type ParsedFlags,
+  quoteShellWord,
+  readTextFlag,
+  UsageError,
+} from '../usage.ts';
 import { BUILT_IN_CONSENSUS_CORE_NAME, parseConsensusCoreChoice } from './cores.ts';
 import { readSavedSimulationCase } from './saved-case.ts';
 import { runWithWatchdog, sendWatchdogHeartbeat } from './watchdog.ts';
@@ -89,11 +96,11 @@ const modulesOf = ({ rules, core }: CodeUnderTest): string[] =>
 
 async function searchWorlds(flags: ParsedFlags, code: CodeUnderTest): Promise<number> {
   const { values } = flags;
-  const seed = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
-  const minutes = integerFlag(flags, 'minutes', 1, { min: 1, max: 24 * 60 });
-  const seconds = integerFlag(flags, 'seconds', 60 * minutes, { min: 1, max: 24 * 3600 });
+  const seed = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
+  const minutes = readIntegerFlag(flags, 'minutes', 1, { min: 1, max: 24 * 60 });
+  const seconds = readIntegerFlag(flags, 'seconds', 60 * minutes, { min: 1, max: 24 * 3600 });
   const names = worldsOf(flags, code);
-  const [out] = await outputFlags(flags, ['json']);
+  const [out] = await resolveOutputFlags(flags, ['json']);
   const write: Write = async (value) => out?.write(`${JSON.stringify(value)}\n`);
   const print = out?.isStdout === true ? (): void => undefined : console.log;
   if (values['mutants'] === true) return huntMutants(names, { seed, seconds, print, write });
@@ -119,7 +126,7 @@ async function searchWorlds(flags: ParsedFlags, code: CodeUnderTest): Promise<nu
     print(
       out === undefined
         ? 'to save the case, add --json FILE'
-        : `again: ${KONTIKI_INVOCATION} sim --replay ${quoteShellWord(textFlag(flags, 'json', ''))}`,
+        : `again: ${KONTIKI_INVOCATION} sim --replay ${quoteShellWord(readTextFlag(flags, 'json', ''))}`,
     );
     return 1;
   }
@@ -178,9 +185,9 @@ const mutationsOf = (names: readonly string[]): string[] => [
 ];
 
 function codeOf(flags: ParsedFlags): CodeUnderTest {
-  const mutation = choiceFlag(flags, 'mutation', 'none', ['none', ...mutationsOf(Object.keys(SIM_SEARCH_WORLDS))]);
+  const mutation = readChoiceFlag(flags, 'mutation', 'none', ['none', ...mutationsOf(Object.keys(SIM_SEARCH_WORLDS))]);
   const given = <T>(name: string, read: (text: string) => T): T | undefined =>
-    flags.values[name] === undefined ? undefined : read(textFlag(flags, name, ''));
+    flags.values[name] === undefined ? undefined : read(readTextFlag(flags, name, ''));
   return {
     mutation: mutation === 'none' ? undefined : mutation,
     rules: given('rules', resolve),
@@ -194,7 +201,7 @@ function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
   const parts = Object.entries(code).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`]));
   if (able.length === 0) throw new UsageError(`no world takes ${parts.join(' and ')} together; leave one out`);
   if (flags.values['world'] === undefined) return able;
-  const name = choiceFlag(flags, 'world', '', SIM_WORLD_NAMES);
+  const name = readChoiceFlag(flags, 'world', '', SIM_WORLD_NAMES);
   // If no flag selects the code under test, any world is accepted. With such a flag the world must support it, which a
   // `WORLD/KIND` name never does.
   if (able.includes(name) || parts.length === 0) return [name];

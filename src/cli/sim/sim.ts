@@ -11,9 +11,9 @@ import { faultProfiles } from '#src/lab/sim/faults.ts';
 import { isPlantedSiteBug, PLANTED_SITE_BUGS } from '#src/lab/sim/sites/planted-bugs.ts';
 import { type MultiSiteSimResult, runMultiSiteSimulation } from '#src/lab/sim/sites/run.ts';
 import { missedCoverageMarks } from '#src/lab/sim/state-checks.ts';
-import { outputFlags } from '../output-flags.ts';
+import { resolveOutputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
-import { choiceFlag, integerFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
+import { readChoiceFlag, readIntegerFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { replayConsensusCaseFile, runConsensusSimulation, shrinkFirstFailingSeed } from './consensus.ts';
 import { parseConsensusCoreChoice } from './cores.ts';
 import { runAsyncSimulation, runFullNodeSimulation } from './event-loop.ts';
@@ -92,10 +92,10 @@ export async function simCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, SIM_FLAGS);
   if (hasSimSearchFlags(flags)) return simSearchCommand(flags);
   const wanted = wantedOf(flags);
-  const seed = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
-  const minutes = integerFlag(flags, 'minutes', 0, { min: 0, max: 24 * 60 });
+  const seed = readIntegerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
+  const minutes = readIntegerFlag(flags, 'minutes', 0, { min: 0, max: 24 * 60 });
   refuseMixtures(flags, wanted);
-  const [out] = await outputFlags(flags, ['json']);
+  const [out] = await resolveOutputFlags(flags, ['json']);
   const isStdout = out?.isStdout === true;
   const write = async (value: unknown): Promise<void> => {
     if (isStdout) console.log(JSON.stringify(value));
@@ -104,7 +104,7 @@ export async function simCommand(args: string[]): Promise<number> {
   if (flags.values['mutants'] === true) return findPlantedBugs({ minutes: minutes || 10, seed, write });
   if (typeof flags.values['faults'] === 'string') return replayConsensusCaseFile(flags.values['faults'], write);
   if (flags.values['shrink'] === true) {
-    const count = integerFlag(flags, 'seeds', 1, { min: 1, max: 2 ** 31 });
+    const count = readIntegerFlag(flags, 'seeds', 1, { min: 1, max: 2 ** 31 });
     return shrinkFirstFailingSeed({ first: seed, count }, wanted, write);
   }
   const totals = await runSeeds(flags, { wanted, seed, minutes, silent: isStdout });
@@ -126,7 +126,7 @@ async function runSeeds(
 ): Promise<SimTotals> {
   // If a time limit is given but no seed count, run as many seeds as the time allows.
   const most = minutes > 0 ? 2 ** 31 : 1;
-  const count = integerFlag(flags, 'seeds', most, { min: 1, max: 2 ** 31 });
+  const count = readIntegerFlag(flags, 'seeds', most, { min: 1, max: 2 ** 31 });
   const startedMs = performance.now();
   const totals = emptySimTotals(wanted);
   for (let at = seed; at < seed + count; at += 1) {
@@ -147,14 +147,14 @@ function runOne(seed: number, wanted: SimOptions): Promise<SimSeedOutcome> {
 }
 
 function wantedOf(flags: ParsedFlags): SimOptions {
-  const planted = choiceFlag(flags, 'mutation', 'none', mutations);
-  const nodes = integerFlag(flags, 'nodes', 0, { min: 0, max: 9 });
+  const planted = readChoiceFlag(flags, 'mutation', 'none', mutations);
+  const nodes = readIntegerFlag(flags, 'nodes', 0, { min: 0, max: 9 });
   return {
-    tier: choiceFlag(flags, 'tier', 'nodes', SIM_TIERS),
-    profile: choiceFlag(flags, 'profile', 'flaky', faultProfiles),
+    tier: readChoiceFlag(flags, 'tier', 'nodes', SIM_TIERS),
+    profile: readChoiceFlag(flags, 'profile', 'flaky', faultProfiles),
     nodes: nodes === 0 ? undefined : nodes,
-    ...(flags.values['core'] === undefined ? {} : { core: parseConsensusCoreChoice(textFlag(flags, 'core', '')) }),
-    writes: integerFlag(flags, 'writes', 200, { min: 1, max: 1_000_000 }),
+    ...(flags.values['core'] === undefined ? {} : { core: parseConsensusCoreChoice(readTextFlag(flags, 'core', '')) }),
+    writes: readIntegerFlag(flags, 'writes', 200, { min: 1, max: 1_000_000 }),
     ...(isPlantedSiteBug(planted)
       ? { mutation: 'none', mistake: planted }
       : { mutation: planted as ReplicaPlantedBug | 'none' }),

@@ -125,7 +125,7 @@ export function buildUpgradePlan(
 }
 
 /** Returns the commands that lower the command version, as described under 'Downgrade' in docs/repair.md. */
-export function downgradeCommands(now: number, to: number): string {
+export function formatDowngradeCommands(now: number, to: number): string {
   const isOpened = to < SEALED_VERSION && now >= SEALED_VERSION;
   return `${isOpened ? "'kontiki secrets off', and then " : ''}'kontiki cluster-version ${to}'`;
 }
@@ -137,12 +137,12 @@ function formatsOf(
   if (!isNew) return [`no format changes: the log has command version ${now}`];
   if (max < now)
     return [
-      `the log has command version ${now}, and ${version} reads up to ${max}: ${downgradeCommands(now, max)} must come first`,
+      `the log has command version ${now}, and ${version} reads up to ${max}: ${formatDowngradeCommands(now, max)} must come first`,
     ];
   if (max === now) return [`no format changes: the log stays at command version ${now}, and you can downgrade`];
   return [
     `the log goes from command version ${now} to ${max} automatically, when the last member runs ${version}`,
-    `until then any node can be downgraded; later only after ${downgradeCommands(max, now)}`,
+    `until then any node can be downgraded; later only after ${formatDowngradeCommands(max, now)}`,
   ];
 }
 

@@ -23,7 +23,7 @@ import {
   type WriteOptions,
   writingVerbs,
 } from '../client.ts';
-import { readWatch, stripManagedFields } from './watch-reader.ts';
+import { readWatchResponse, stripManagedFields } from './watch-reader.ts';
 
 export interface RemoteApiRequest {
   method: string;
@@ -99,7 +99,7 @@ export function createRemoteClient({ ask, identity }: { ask: SendRemoteApiReques
       const url = pathOf(resource, options) + queryOf(query);
       const answer = await ask({ method: 'GET', url, headers: headersOf(identity) });
       if (answer.status >= 300) throw refusalIn(answer.status, parseExactJson(await wholeOf(answer)));
-      return readWatch<T>(answer, { refusalIn, isLean: options.isLean });
+      return readWatchResponse<T>(answer, { refusalIn, isLean: options.isLean });
     },
     ...writingVerbs(write),
     requestToken: async ({ namespace, name }, request) => {

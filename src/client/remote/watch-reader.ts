@@ -16,7 +16,7 @@ interface Line {
   object: KubeObject & { code?: number };
 }
 
-export function readWatch<T extends KubeObject>(
+export function readWatchResponse<T extends KubeObject>(
   answer: HttpStreamingResponse,
   {
     refusalIn,

@@ -11,12 +11,12 @@ import {
   type FieldChecks,
   findInvalidField,
   isBytes,
-  isFlag,
-  isListOf,
-  isMapOf,
+  isBooleanValue,
+  boundedListCheck,
+  boundedMapCheck,
   isNonNegativeInteger,
-  isText,
-  matchesShape,
+  boundedStringCheck,
+  objectShapeCheck,
   oneOfCheck,
   optionalCheck,
 } from '#src/base/shape.ts';
@@ -67,27 +67,27 @@ const ENTRY: FieldChecks = {
 const RAFT: Readonly<Record<RaftMessage['type'], FieldChecks>> = {
   vote: {
     term: isNonNegativeInteger,
-    preVote: isFlag,
+    preVote: isBooleanValue,
     lastLogIndex: isNonNegativeInteger,
     lastLogTerm: isNonNegativeInteger,
-    transfer: isFlag,
+    transfer: isBooleanValue,
     commitIndex: optionalCheck(isNonNegativeInteger),
     inquiry: optionalCheck(isNonNegativeInteger),
   },
   voteReply: {
     term: isNonNegativeInteger,
-    preVote: isFlag,
-    granted: isFlag,
+    preVote: isBooleanValue,
+    granted: isBooleanValue,
     inquiry: optionalCheck(isNonNegativeInteger),
     lastLogIndex: optionalCheck(isNonNegativeInteger),
     lastLogTerm: optionalCheck(isNonNegativeInteger),
-    voters: optionalCheck(isListOf(isText(NAME_MAX), MEMBERS_MAX)),
+    voters: optionalCheck(boundedListCheck(boundedStringCheck(NAME_MAX), MEMBERS_MAX)),
   },
   missing: {
     term: isNonNegativeInteger,
     prevIndex: isNonNegativeInteger,
     prevTerm: isNonNegativeInteger,
-    entries: isListOf(matchesShape(ENTRY), ITEMS_MAX),
+    entries: boundedListCheck(objectShapeCheck(ENTRY), ITEMS_MAX),
     lastLogIndex: isNonNegativeInteger,
     lastLogTerm: isNonNegativeInteger,
   },
@@ -95,18 +95,18 @@ const RAFT: Readonly<Record<RaftMessage['type'], FieldChecks>> = {
     term: isNonNegativeInteger,
     prevIndex: isNonNegativeInteger,
     prevTerm: isNonNegativeInteger,
-    entries: isListOf(matchesShape(ENTRY), ITEMS_MAX),
+    entries: boundedListCheck(objectShapeCheck(ENTRY), ITEMS_MAX),
     commitIndex: isNonNegativeInteger,
     generation: optionalCheck(isNonNegativeInteger),
   },
   appendReply: {
     term: isNonNegativeInteger,
-    rejected: isFlag,
+    rejected: isBooleanValue,
     index: isNonNegativeInteger,
     hintIndex: isNonNegativeInteger,
     hintTerm: isNonNegativeInteger,
     generation: optionalCheck(isNonNegativeInteger),
-    impaired: optionalCheck(isFlag),
+    impaired: optionalCheck(isBooleanValue),
   },
   heartbeat: {
     term: isNonNegativeInteger,
@@ -115,49 +115,49 @@ const RAFT: Readonly<Record<RaftMessage['type'], FieldChecks>> = {
     context: isNonNegativeInteger,
     restTicks: optionalCheck(isNonNegativeInteger),
   },
-  heartbeatReply: { term: isNonNegativeInteger, context: isNonNegativeInteger, stalled: optionalCheck(isFlag) },
+  heartbeatReply: { term: isNonNegativeInteger, context: isNonNegativeInteger, stalled: optionalCheck(isBooleanValue) },
   timeoutNow: { term: isNonNegativeInteger },
   readIndex: { term: isNonNegativeInteger, id: isNonNegativeInteger },
   readIndexReply: { term: isNonNegativeInteger, id: isNonNegativeInteger, index: isNonNegativeInteger },
 };
 
 const CHECK: Readonly<Record<DivergenceCheckMessage['type'], FieldChecks>> = {
-  report: { index: isNonNegativeInteger, term: isNonNegativeInteger, hash: isText(HASH_MAX) },
+  report: { index: isNonNegativeInteger, term: isNonNegativeInteger, hash: boundedStringCheck(HASH_MAX) },
   diverged: {
     index: isNonNegativeInteger,
     term: isNonNegativeInteger,
-    hash: isText(HASH_MAX),
-    expected: isText(HASH_MAX),
+    hash: boundedStringCheck(HASH_MAX),
+    expected: boundedStringCheck(HASH_MAX),
   },
 };
 
 const RELEASE: FieldChecks = {
-  commands: matchesShape({ min: isNonNegativeInteger, max: isNonNegativeInteger }),
+  commands: objectShapeCheck({ min: isNonNegativeInteger, max: isNonNegativeInteger }),
   hold: optionalCheck(isNonNegativeInteger),
 };
 
 const PROPOSAL: FieldChecks = {
-  items: isListOf((item) => item instanceof Uint8Array && item.length > 0, ITEMS_MAX),
-  open: optionalCheck(isText(NAME_MAX)),
+  items: boundedListCheck((item) => item instanceof Uint8Array && item.length > 0, ITEMS_MAX),
+  open: optionalCheck(boundedStringCheck(NAME_MAX)),
   version: optionalCheck(oneOfCheck(1, 2)),
 };
 
-const NAMES = isListOf(isText(NAME_MAX), MEMBERS_MAX);
+const NAMES = boundedListCheck(boundedStringCheck(NAME_MAX), MEMBERS_MAX);
 const CONFIGURATION: FieldChecks = {
   voters: NAMES,
   votersOutgoing: NAMES,
   learners: NAMES,
-  addresses: isMapOf(isText(NAME_MAX + 6), MEMBERS_MAX),
-  reason: optionalCheck(isText(REASON_LENGTH_MAX)),
-  removed: optionalCheck(isListOf(isText(NAME_MAX), REMOVED_MAX)),
+  addresses: boundedMapCheck(boundedStringCheck(NAME_MAX + 6), MEMBERS_MAX),
+  reason: optionalCheck(boundedStringCheck(REASON_LENGTH_MAX)),
+  removed: optionalCheck(boundedListCheck(boundedStringCheck(NAME_MAX), REMOVED_MAX)),
 };
 
 const SNAPSHOT: FieldChecks = {
   term: isNonNegativeInteger,
-  meta: matchesShape({
+  meta: objectShapeCheck({
     index: isNonNegativeInteger,
     term: isNonNegativeInteger,
-    configuration: matchesShape(CONFIGURATION),
+    configuration: objectShapeCheck(CONFIGURATION),
     configurationIndex: isNonNegativeInteger,
   }),
   bytes: isNonNegativeInteger,

@@ -7,7 +7,7 @@ import type { BatchItemOutcome, StoreCommand, StoreKey, Transaction } from '#src
 import { type CommandVersionRange, decodeStoreCommand } from './codec.ts';
 import type { StoreCoverageMark } from './marks.ts';
 import type { StoreSnapshotReader } from './snapshot.ts';
-import { isDeletion, type StoreState } from './state.ts';
+import { isDeleteEvent, type StoreState } from './state.ts';
 import type { KeyVersion } from './version.ts';
 import { WatchHub } from './watch.ts';
 
@@ -24,7 +24,7 @@ export const STORE_SAFEGUARDS = {
   /** An entry's result must depend only on the entry and the state. */
   transactionsOf: (transactions: Transaction[]): Transaction[] => transactions,
   /** Compaction removes a key only when its newest version is a deletion. */
-  isGone: isDeletion,
+  isGone: isDeleteEvent,
   /** A restored state continues from the snapshot's revision, so that no revision is issued twice. */
   restore: (reader: StoreSnapshotReader): StoreState => reader.finish(),
   /** Watches receive every event, and a progress notification only after the events that it covers. */

@@ -127,7 +127,7 @@ export class StoreState {
    * Frees at most `limit` events below the compaction floor. Reads cannot observe pruning, so replicas may have pruned
    * to different points.
    */
-  prune(limit: number, isGone = isDeletion): void {
+  prune(limit: number, isGone = isDeleteEvent): void {
     for (let left = limit; left > 0 && this.pins === 0 && this.history.first < this.compactedRevision; left--) {
       const event = this.history.shift();
       this.historyBytes -= storeEventMemoryBytes(event);
@@ -148,7 +148,7 @@ export class StoreState {
   }
 }
 
-export const isDeletion = ({ type }: KeyVersionEvent): boolean => type === 'delete';
+export const isDeleteEvent = ({ type }: KeyVersionEvent): boolean => type === 'delete';
 
 export function emptyStoreState(): StoreState {
   return new StoreState({ revision: 0, compactedRevision: 0, historyFirst: 1 });

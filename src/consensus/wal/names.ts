@@ -2,7 +2,7 @@
 
 export const walEndMarkerFile = 'synced';
 export const walSpaceReserveFile = 'reserve';
-export const temporarySuffix = '.tmp';
+export const walTemporaryFileSuffix = '.tmp';
 
 const digits = 16;
 
@@ -42,7 +42,7 @@ export function parseRaftSnapshotFileName(name: string): { index: number; term: 
 }
 
 export function isSnapshotFileName(name: string): boolean {
-  return name.startsWith('snapshot-') && !name.endsWith(temporarySuffix);
+  return name.startsWith('snapshot-') && !name.endsWith(walTemporaryFileSuffix);
 }
 
 /** Returns the name of the file for a partly received snapshot, derived from the hash of the whole snapshot. */

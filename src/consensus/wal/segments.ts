@@ -22,7 +22,7 @@ import {
   isPartialSnapshotName,
   isSpareSegmentFileName,
   spareSegmentFileName,
-  temporarySuffix,
+  walTemporaryFileSuffix,
   unusedSpareSegmentSuffix,
   walEndMarkerFile,
   walSegmentFileName,
@@ -130,7 +130,7 @@ export class WalSegmentFiles {
   async start(names: string[]): Promise<void> {
     const unused = names.filter((name) => isSpareSegmentFileName(name) && name.endsWith(unusedSpareSegmentSuffix));
     for (const name of names) {
-      const isLeft = (isSpareSegmentFileName(name) && !unused.includes(name)) || name.endsWith(temporarySuffix);
+      const isLeft = (isSpareSegmentFileName(name) && !unused.includes(name)) || name.endsWith(walTemporaryFileSuffix);
       if (isLeft) await this.#place.disk.remove(this.#path(name));
     }
     for (const name of unused) await this.#takeOver(name);
@@ -375,7 +375,7 @@ export class WalSegmentFiles {
       const message = `what is free is needed for the snapshot that will shorten the log; the log goes on after it`;
       throw new Fault('DISK_FULL', message, 'later');
     }
-    const temporary = this.#path(name + temporarySuffix);
+    const temporary = this.#path(name + walTemporaryFileSuffix);
     await disk.remove(temporary);
     const file = await disk.open(temporary, { create: true });
     try {

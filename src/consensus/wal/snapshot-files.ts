@@ -2,7 +2,7 @@
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { WalSnapshotRecord } from './format.ts';
 import type { PartialSnapshot, SnapshotOffer, WalSnapshotReader } from './interface.ts';
-import { isPartialSnapshotName, partialSnapshotName, temporarySuffix } from './names.ts';
+import { isPartialSnapshotName, partialSnapshotName, walTemporaryFileSuffix } from './names.ts';
 import type { WalContext } from './safeguards.ts';
 import {
   readPartialSnapshotFile,
@@ -38,7 +38,7 @@ export class WalSnapshotFiles {
 
   async write(file: string, chunks: SnapshotChunks, offer: SnapshotOffer | undefined): Promise<SnapshotFileChecksums> {
     const { disk, directory } = this.#place;
-    const name = offer === undefined ? file + temporarySuffix : partialSnapshotName(offer.sha256);
+    const name = offer === undefined ? file + walTemporaryFileSuffix : partialSnapshotName(offer.sha256);
     const temporary = this.#path(name);
     // Remove partial files of other snapshots, which no leader will offer again once this snapshot exists.
     for (const other of await disk.list(directory))

@@ -24,17 +24,18 @@ export function failUnsupportedHelmFeature(what: string): never {
   throw new GoTemplateError(`the dashboard does not support ${what}`);
 }
 
-export function failTemplate(message: string): never {
+export function throwTemplateError(message: string): never {
   throw new GoTemplateError(message);
 }
 
 const wrong = (expected: string, value: TemplateValue): never =>
-  failTemplate(`expected ${expected}, got ${formatTemplateValue(value).slice(0, 80)}`);
+  throwTemplateError(`expected ${expected}, got ${formatTemplateValue(value).slice(0, 80)}`);
 
 export const typedTemplateFunction =
   <T extends unknown[]>(readers: [...Readers<T>], call: (...values: T) => TemplateValue): TemplateFunction =>
   (_, ...values) => {
-    if (values.length !== readers.length) failTemplate(`expected ${readers.length} arguments, got ${values.length}`);
+    if (values.length !== readers.length)
+      throwTemplateError(`expected ${readers.length} arguments, got ${values.length}`);
     return call(...(values.map((value, at) => (readers[at] as Reader<unknown>)(value)) as T));
   };
 
@@ -43,7 +44,7 @@ export const variadicTemplateFunction =
   <T>(least: number, read: Reader<T>, call: (values: T[]) => TemplateValue): TemplateFunction =>
   (_, ...values) =>
     values.length < least
-      ? failTemplate(`expected at least ${least} arguments, got ${values.length}`)
+      ? throwTemplateError(`expected at least ${least} arguments, got ${values.length}`)
       : call(values.map(read));
 
 export const anyArg: Reader<TemplateValue> = (value) => value;
@@ -95,7 +96,7 @@ export const checkTemplateItemCount = (count: number): number =>
   count > ITEMS_MAX
     ? failUnsupportedHelmFeature(`more than ${ITEMS_MAX} items`)
     : count < 0
-      ? failTemplate('the count is negative')
+      ? throwTemplateError('the count is negative')
       : count;
 
 const INT64_BITS = 64;

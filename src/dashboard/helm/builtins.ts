@@ -18,7 +18,7 @@ import {
   anyArg,
   binaryArg,
   compareGoStrings,
-  failTemplate,
+  throwTemplateError,
   failUnsupportedHelmFeature,
   GO_COLLECTION_TYPES,
   intArg,
@@ -33,13 +33,16 @@ import { encodeGoString, GoByteSlice } from './bytes.ts';
 function isEqual(a: TemplateValue, b: TemplateValue): boolean {
   if (a === undefined || b === undefined)
     return typeof (a ?? b) === 'object' ? failUnsupportedHelmFeature('this comparison') : a === b;
-  return typeof a === typeof b && typeof a !== 'object' ? a === b : failTemplate('incompatible types for comparison');
+  return typeof a === typeof b && typeof a !== 'object'
+    ? a === b
+    : throwTemplateError('incompatible types for comparison');
 }
 
 function order(a: TemplateValue, b: TemplateValue): number {
   if (typeof a === 'string' && typeof b === 'string') return compareGoStrings(stringArg(a), stringArg(b));
   const isNumber = (one: TemplateValue): one is number | bigint => typeof one === 'number' || typeof one === 'bigint';
-  if (!isNumber(a) || !isNumber(b) || typeof a !== typeof b) return failTemplate('incompatible types for comparison');
+  if (!isNumber(a) || !isNumber(b) || typeof a !== typeof b)
+    return throwTemplateError('incompatible types for comparison');
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
@@ -54,19 +57,19 @@ function itemOf(container: TemplateValue, key: TemplateValue): TemplateValue {
   if (!isTemplateList(content))
     return typeof content === 'string'
       ? failUnsupportedHelmFeature('an index into a string')
-      : failTemplate(`cannot index ${formatTemplateValue(content)}`);
+      : throwTemplateError(`cannot index ${formatTemplateValue(content)}`);
   return intArg(key) >= 0 && intArg(key) < content.length
     ? content[intArg(key)]
-    : failTemplate(`index out of range: ${intArg(key)}`);
+    : throwTemplateError(`index out of range: ${intArg(key)}`);
 }
 
 /** Sprig replaces Go's `slice` function with a version that accepts only lists. */
 function slice([all, from = 0n, to]: TemplateValue[]): TemplateValue {
-  if (!isTemplateList(all)) return failTemplate(`cannot slice ${formatTemplateValue(all)}`);
+  if (!isTemplateList(all)) return throwTemplateError(`cannot slice ${formatTemplateValue(all)}`);
   if (all.length === 0) return undefined;
   const start = intArg(from);
   const end = to === undefined ? all.length : intArg(to);
-  if (start < 0 || start > end || end > all.length) failTemplate('slice index out of range');
+  if (start < 0 || start > end || end > all.length) throwTemplateError('slice index out of range');
   const type = GO_COLLECTION_TYPES.get(all)?.type;
   return type === undefined ? all.slice(start, end) : withGoType(type, all.slice(start, end));
 }
@@ -134,7 +137,7 @@ export const GO_TEMPLATE_BUILTINS: TemplateFunctions = {
     if (typeof value === 'string') return BigInt(encodeGoString(value).length);
     return isTemplateList(value) || isTemplateMap(value)
       ? BigInt(Object.keys(value).length)
-      : failTemplate(`${formatTemplateValue(value)} has no length`);
+      : throwTemplateError(`${formatTemplateValue(value)} has no length`);
   }),
   index: variadicTemplateFunction(2, anyArg, ([value, ...keys]) => keys.reduce(itemOf, value)),
   slice: variadicTemplateFunction(1, anyArg, slice),

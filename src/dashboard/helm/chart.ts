@@ -36,7 +36,7 @@ const DEPTH_MAX = 10;
 const BLOCK = 512;
 
 /** Reads a chart from its archive. @throws HelmChartError if the archive contains no chart. */
-export async function readChart(archive: Uint8Array<ArrayBuffer>, depth = 0): Promise<HelmChart> {
+export async function readHelmChartArchive(archive: Uint8Array<ArrayBuffer>, depth = 0): Promise<HelmChart> {
   if (depth > DEPTH_MAX) throw new HelmChartError(`more than ${DEPTH_MAX} charts are inside each other`);
   const files = filesIn(await unpacked(archive)).map(({ name, data }) => ({
     name: name.replace(/^[^/]*\//, ''),
@@ -151,7 +151,7 @@ async function dependenciesIn(files: readonly ChartFile[], depth: number): Promi
     if (/^[_.]/.test(folder)) continue;
     const [first] = own;
     if (first?.name === `charts/${folder}`) {
-      if (folder.endsWith('.tgz')) charts.push(await readChart(first.data, depth + 1));
+      if (folder.endsWith('.tgz')) charts.push(await readHelmChartArchive(first.data, depth + 1));
       continue;
     }
     const start = `charts/${folder}/`.length;

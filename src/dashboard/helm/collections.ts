@@ -10,7 +10,7 @@ import {
 import {
   anyArg,
   compareGoStrings,
-  failTemplate,
+  throwTemplateError,
   GO_COLLECTION_TYPES,
   intArg,
   isNil,
@@ -152,7 +152,7 @@ export const SPRIG_COLLECTION_FUNCTIONS: TemplateFunctions = {
   merge: merging(false),
   mergeOverwrite: merging(true),
   deepCopy: typedTemplateFunction([anyArg], (value) =>
-    value === undefined ? failTemplate('cannot copy nil') : copied(value),
+    value === undefined ? throwTemplateError('cannot copy nil') : copied(value),
   ),
   deepEqual: typedTemplateFunction([anyArg, anyArg], isGoDeepEqual),
   dig: variadicTemplateFunction(3, anyArg, (given) => {

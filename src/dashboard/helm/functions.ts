@@ -20,7 +20,7 @@ import {
   boolArg,
   checkTemplateItemCount,
   compareGoStrings,
-  failTemplate,
+  throwTemplateError,
   failUnsupportedHelmFeature,
   GO_COLLECTION_TYPES,
   intArg,
@@ -155,9 +155,9 @@ const OTHERS: TemplateFunctions = {
   any: (_, ...values) => values.some(isTemplateTruthy),
   ternary: typedTemplateFunction([anyArg, anyArg, boolArg], (yes, no, isYes) => (isYes ? yes : no)),
   required: typedTemplateFunction([stringArg, anyArg], (why, one) =>
-    one === undefined || one === '' ? failTemplate(why) : one,
+    one === undefined || one === '' ? throwTemplateError(why) : one,
   ),
-  fail: typedTemplateFunction([stringArg], failTemplate),
+  fail: typedTemplateFunction([stringArg], throwTemplateError),
   include: (around, ...given) => typedTemplateFunction([binaryArg, anyArg], around.run)(around, ...given),
   toYaml: typedTemplateFunction([anyArg], toYaml),
   toJson: typedTemplateFunction([anyArg], (one) => jsonOf(one, {})),
@@ -197,7 +197,7 @@ const OTHERS: TemplateFunctions = {
   htmlDate: typedTemplateFunction([anyArg], (time) => dated('2006-01-02', time)),
   unixEpoch: typedTemplateFunction([anyArg], (time) => {
     const seconds = time instanceof GoStruct ? time.fields['Unix'] : undefined;
-    return typeof seconds === 'function' ? String(seconds() as bigint) : failTemplate('expected a time');
+    return typeof seconds === 'function' ? String(seconds() as bigint) : throwTemplateError('expected a time');
   }),
   // By default Helm does not resolve host names either.
   getHostByName: typedTemplateFunction([stringArg], (_host: string) => ''),

@@ -4,7 +4,7 @@ import {
   castToFloat64,
   castToInt64,
   checkTemplateItemCount,
-  failTemplate,
+  throwTemplateError,
   failUnsupportedHelmFeature,
   intArg,
   stringArg,
@@ -15,7 +15,7 @@ import {
   wrapToInt64,
 } from './arguments.ts';
 
-const divisor = (value: bigint): bigint => (value === 0n ? failTemplate('integer divide by zero') : value);
+const divisor = (value: bigint): bigint => (value === 0n ? throwTemplateError('integer divide by zero') : value);
 
 function until(from: number, to: number, step: number): bigint[] {
   if (step === 0 || (to - from) / step <= 0) return [];

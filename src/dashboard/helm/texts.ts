@@ -9,7 +9,7 @@ import {
   binaryArg,
   checkTemplateItemCount,
   compareGoStrings,
-  failTemplate,
+  throwTemplateError,
   failUnsupportedHelmFeature,
   GO_COLLECTION_TYPES,
   goStringSlice,
@@ -156,7 +156,9 @@ export const SPRIG_STRING_FUNCTIONS: TemplateFunctions = {
   substr: typedTemplateFunction([intArg, intArg, stringArg], (from, to, text) => {
     const { length } = encodeGoString(text);
     const [start, end] = from < 0 ? [0, to] : [from, to < 0 || to > length ? length : to];
-    return start > end || end > length ? failTemplate('slice bounds out of range') : bytesBetween(text, start, end);
+    return start > end || end > length
+      ? throwTemplateError('slice bounds out of range')
+      : bytesBetween(text, start, end);
   }),
   nospace: typedTemplateFunction([asciiArg], (text) => text.replaceAll(/\s/g, '')),
   trunc: typedTemplateFunction([intArg, stringArg], (count, text) =>

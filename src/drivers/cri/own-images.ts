@@ -9,7 +9,7 @@ import { importImages } from '../engines/ctr.ts';
 import { demoImageTarEntries, demoImageVersion, imageNameInContainerEngine } from '../engines/demo-image.ts';
 import { ownArchitecture } from '../engines/elf.ts';
 import { buildPauseImage } from '../engines/pause-image.ts';
-import { tarStream } from '../engines/tar.ts';
+import { streamTarArchive } from '../engines/tar.ts';
 
 /** Builds the image kontiki/demo from this program's own files. */
 export async function buildCriDemoImage(socketPath: string, log: Log): Promise<void> {
@@ -23,7 +23,7 @@ export async function buildCriDemoImage(socketPath: string, log: Log): Promise<v
         yield chunk;
       }
     };
-    await pipeline(hashed(tarStream(demoImageTarEntries())), createWriteStream(layer));
+    await pipeline(hashed(streamTarArchive(demoImageTarEntries())), createWriteStream(layer));
     await importImages(socketPath, demoArchive(layer, hash.digest('hex')));
     log.info('made the image kontiki/demo', { bytes: statSync(layer).size });
   } finally {
@@ -63,7 +63,7 @@ async function* demoArchive(layer: string, diffId: string): AsyncGenerator<Buffe
       Layers: ['layer.tar'],
     },
   ];
-  yield* tarStream([
+  yield* streamTarArchive([
     { path: 'config.json', type: 'file', content: config, mode: 0o644 },
     { path: 'manifest.json', type: 'file', content: Buffer.from(JSON.stringify(manifest)), mode: 0o644 },
     { path: 'layer.tar', type: 'copy', source: layer, mode: 0o644 },

@@ -2,13 +2,13 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ContainerUsage, RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import { cgroupUsage } from '../engines/cgroup.ts';
+import { readCgroupUsageOfProcess } from '../engines/cgroup.ts';
 import { isInCgroupOf } from '../engines/container-processes.ts';
 import { openCriLogFile } from '../engines/log-files.ts';
 import { readTerminationMessageFile } from '../engines/message-files.ts';
-import { withOomKill } from '../engines/oom-kills.ts';
+import { withOomKilledReason } from '../engines/oom-kills.ts';
 import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
-import { fileBytes } from '../volumes/volumes.ts';
+import { fileSizeOrZero } from '../volumes/volumes.ts';
 import type { CriEngine } from './client.ts';
 import { createCriLogRotation } from './log-rotation.ts';
 import { containerStateFromCri, type CriContainerStatus, ignoreCriNotFound } from './states.ts';
@@ -26,7 +26,7 @@ interface Bytes {
 
 /** Reads a container's resource usage from its cgroup, because the CRI does not report disk I/O or processes. */
 export const readContainerCgroupUsage = ({ id, pid = 0 }: RuntimeContainerState): ContainerUsage | undefined =>
-  isInCgroupOf(pid, id) ? cgroupUsage(pid, id) : undefined;
+  isInCgroupOf(pid, id) ? readCgroupUsageOfProcess(pid, id) : undefined;
 
 async function terminationMessageOf(
   status: CriContainerStatus,
@@ -77,7 +77,7 @@ export function createCriContainerReader(engine: CriEngine, log: Log): CriContai
         log.debug('a log grows on', { container: id, error: errorMessageOf(error) }),
       );
     if (state.state !== 'exited') return state;
-    const whole = { ...withOomKill(state), ...(await terminationMessageOf(status, state)) };
+    const whole = { ...withOomKilledReason(state), ...(await terminationMessageOf(status, state)) };
     over.set(id, whole);
     return whole;
   }
@@ -111,7 +111,7 @@ export function createCriContainerReader(engine: CriEngine, log: Log): CriContai
         { containerId: id },
       );
       const { status } = await engine.call<{ status: CriContainerStatus }>('ContainerStatus', { containerId: id });
-      return { writtenBytes: stats.writableLayer?.usedBytes?.value ?? 0, logBytes: fileBytes(status.logPath) };
+      return { writtenBytes: stats.writableLayer?.usedBytes?.value ?? 0, logBytes: fileSizeOrZero(status.logPath) };
     },
     forget: (id) => void over.delete(id),
   };

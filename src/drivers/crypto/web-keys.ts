@@ -1,13 +1,13 @@
 /**
- * Implements the WebKeys port with jose. The package is loaded when the first token arrives, since most clusters have
+ * Implements the JwtSignatureVerifier port with jose. The package is loaded when the first token arrives, since most clusters have
  * no OpenID issuer.
  */
-import type { WebKeys } from '#src/base/ports/web-keys.ts';
+import type { JwtSignatureVerifier } from '#src/base/ports/web-keys.ts';
 
 /** The JWK members that make up a public key (RFC 7518 §6). Like kube-apiserver, we ignore all other members. */
 const KEY_MEMBERS = ['kty', 'n', 'e', 'crv', 'x', 'y'];
 
-export function createWebKeys(): WebKeys {
+export function createJwtSignatureVerifier(): JwtSignatureVerifier {
   return {
     async verify(key, algorithm, token) {
       const { compactVerify, importJWK } = await import('jose');

@@ -34,7 +34,7 @@ import { createDualStackServiceRules } from './service-families.ts';
 import { createNetworkPolicyNftWriter } from './policy-program.ts';
 import { createFirewallWatch } from './firewall-watch.ts';
 import { clusterNftTableName } from './service-nftables.ts';
-import { selfTestService, testNetworkFromPod } from './self-test.ts';
+import { buildSelfTestService, testNetworkFromPod } from './self-test.ts';
 import { createSelfTestNetns, firstAddressOfCidr, lastAddressOfCidr, type SelfTestNetns } from './test-namespace.ts';
 import { createCrossNodeNetworkTest } from './crossing.ts';
 import { reportOrClearProblem, runReportingProblem } from '#src/base/problems.ts';
@@ -302,7 +302,7 @@ const PENDING = { services: WAITING, dns: WAITING };
  * release.
  */
 async function lacksSelfTest(nft: string, network: NodeNetwork): Promise<boolean> {
-  const { clusterIps, port } = selfTestService(network, network.podCidr);
+  const { clusterIps, port } = buildSelfTestService(network, network.podCidr);
   const table = ['ip', clusterNftTableName(network.clusterId)];
   const exists = (args: string[]): Promise<boolean> =>
     runSystemCommand(nft, args).then(

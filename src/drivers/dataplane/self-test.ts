@@ -30,7 +30,7 @@ const PORTS = 10_000;
  * The self-test Service of the node with this Pod CIDR. It uses the first address of the Service range, which no real
  * Service gets.
  */
-export function selfTestService({ serviceCidr }: NodeNetwork, podCidr: string): DataplaneServicePort {
+export function buildSelfTestService({ serviceCidr }: NodeNetwork, podCidr: string): DataplaneServicePort {
   const ip = firstAddressOfCidr(podCidr);
   const port = FIRST_PORT + (Math.floor(dottedQuadToNumber(ip) / 2 ** (32 - Number(podCidr.split('/')[1]))) % PORTS);
   return {
@@ -87,7 +87,7 @@ export async function testNetworkFromPod(
       dns: { result: 'not measured', detail: 'Pods have no network' },
     };
   }
-  const { clusterIps, port } = selfTestService(network, network.podCidr);
+  const { clusterIps, port } = buildSelfTestService(network, network.podCidr);
   const dns = request.dns === undefined ? [] : [request.dns.server, request.dns.name];
   const [nsenter, ...inside] = command;
   const args = [...inside, process.execPath, '-', clusterIps[0]!, String(port), ...dns];

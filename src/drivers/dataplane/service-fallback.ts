@@ -27,7 +27,7 @@ const STALE: ProblemKind = {
   remedy: 'Repair or reinstall nft; the rules are tried again every 30 s.',
 };
 
-export interface ServiceFallback {
+export interface FallbackServiceProxy {
   /** Starts or updates the fallback proxy. `cause` is the reason why the rules were rejected. */
   serve(
     network: NodeNetwork,
@@ -38,11 +38,11 @@ export interface ServiceFallback {
   end(network: NodeNetwork): Promise<void>;
 }
 
-export function createServiceFallback(
+export function createFallbackServiceProxy(
   tools: { ip: string; nft: string },
   log: Log,
   owns: () => boolean,
-): ServiceFallback {
+): FallbackServiceProxy {
   const listeners = createServiceListeners({ log, carrier: () => undefined });
   /**
    * Whether the local route exists. It starts as `unknown`, because an earlier owner of the data plane may have left

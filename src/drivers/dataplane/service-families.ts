@@ -11,8 +11,8 @@ import { clusterNetDevicePrefix } from './devices.ts';
 import { NFT_IPV4, NFT_IPV6, nodeNetworkForIpFamily } from './family.ts';
 import { readIpv6ProcTable } from './host-network.ts';
 import { hasIpv6Entries, removeClusterIpv6 } from './leftovers.ts';
-import { selfTestService } from './self-test.ts';
-import { createServiceFallback } from './service-fallback.ts';
+import { buildSelfTestService } from './self-test.ts';
+import { createFallbackServiceProxy } from './service-fallback.ts';
 import { createServiceTableWriter } from './service-program.ts';
 
 const NO_IPV6_RULES: ProblemKind = {
@@ -40,7 +40,7 @@ export function createDualStackServiceRules(
 ): ServiceFamilies {
   const ipv4 = createServiceTableWriter({ nft: tools.nft, log, family: NFT_IPV4 });
   const ipv6 = createServiceTableWriter({ nft: tools.nft, log, family: NFT_IPV6 });
-  const fallback = createServiceFallback(tools, log, owns);
+  const fallback = createFallbackServiceProxy(tools, log, owns);
   /** True if the last attempt to apply the IPv4 rules failed. */
   let hasFailed = false;
   /**
@@ -66,7 +66,8 @@ export function createDualStackServiceRules(
       isIpv6Over = false;
     },
     async apply(network, services, { nodeIps, podCidrs, hasPolicies, needPodSource = [] }) {
-      for (const range of podCidrs) if (!selfTests.has(range)) selfTests.set(range, selfTestService(network, range));
+      for (const range of podCidrs)
+        if (!selfTests.has(range)) selfTests.set(range, buildSelfTestService(network, range));
       const first = [
         ...services.filter(({ family }) => family !== 6),
         ...podCidrs.map((range) => selfTests.get(range)!),

@@ -6,7 +6,12 @@ import type { ContainerResources, ContainerSpec } from '#src/base/ports/runtime.
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { rejectMemoryLimitBelowUsage } from '../engines/cgroup.ts';
 import { createTerminationMessageFile } from '../engines/message-files.ts';
-import { hasCapSysResource, hasSeLinux, RUNTIME_DRIVER_LABELS, securityOptions } from '../engines/security.ts';
+import {
+  hasCapSysResource,
+  hasSeLinux,
+  RUNTIME_DRIVER_LABELS,
+  buildContainerSecurityOptions,
+} from '../engines/security.ts';
 import { makeMountPoints } from '../volumes/mount-points.ts';
 import { callDockerEngine, dockerEngineFault, dockerErrorMessage, dockerErrorStatus } from './engine.ts';
 import { volumeFoldersOf } from '../volumes/volumes.ts';
@@ -30,7 +35,7 @@ import {
   toDockerResourceLimits,
 } from './specs.ts';
 import { nodeProvidedFileMounts } from '../engines/mounts.ts';
-import { findUnpropagatedVolumeMount, mountedVolumes, readMountinfo } from './hidden-mounts.ts';
+import { findUnpropagatedVolumeMount, selectMountedVolumePaths, readMountinfo } from './hidden-mounts.ts';
 import { readDockerContainerUsage } from './usage.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -56,7 +61,7 @@ export async function createContainer(
   const directory = sandboxFilesDirectory(host, sandbox.podUid, sandbox.attempt);
   await checkRecursiveReadOnly(engine, spec.mounts);
   const enforced = await host.enforced();
-  const securityOpt = securityOptions(spec, enforced);
+  const securityOpt = buildContainerSecurityOptions(spec, enforced);
   const { supplementalGroups, notes } = await groupsOf(host, spec);
   const key = randomNameSuffix();
   const opened = await host.subPaths.open(spec.mounts, { podUid: sandbox.podUid, key });
@@ -89,7 +94,7 @@ export async function createContainer(
       ? await createSandboxlessContainer(host, lone, { spec, body })
       : (await callDockerEngine(engine, 'create container', engine.calls.createContainer(body))).id;
     host.subPaths.keepFor(id, key);
-    const volumes = mountedVolumes(
+    const volumes = selectMountedVolumePaths(
       opened.map(({ hostPath }) => hostPath),
       host.directory,
       readMountinfo('self'),

@@ -21,13 +21,13 @@ import type {
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
 import { isContainerProcess } from '../engines/container-processes.ts';
 import { dialSandbox, wrapConnectionInTls } from '../engines/dial.ts';
-import { withOomKill } from '../engines/oom-kills.ts';
+import { withOomKilledReason } from '../engines/oom-kills.ts';
 import type { ContainerEngine } from '../engines/pod-files.ts';
 import { hasCapSysResource } from '../engines/security.ts';
 import { readNetworkTraffic } from '../engines/traffic.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
 import { createSubPathMounts } from '../volumes/sub-path-mounts.ts';
-import { fileBytes } from '../volumes/volumes.ts';
+import { fileSizeOrZero } from '../volumes/volumes.ts';
 import {
   createContainer,
   removeDockerContainer,
@@ -258,7 +258,7 @@ async function placeOf(
 async function diskPartsOf(engine: DockerEngine, id: string): Promise<{ writtenBytes: number; logBytes: number }> {
   const container = engine.calls.getContainer(id) as unknown as Sized;
   const { SizeRw = 0, LogPath } = await callDockerEngine(engine, 'size', container.inspect({ size: true }));
-  return { writtenBytes: SizeRw, logBytes: fileBytes(LogPath) };
+  return { writtenBytes: SizeRw, logBytes: fileSizeOrZero(LogPath) };
 }
 
 /** The `size` option of inspect, which dockerode's types lack. */
@@ -310,7 +310,10 @@ function infoOf(version: string, network: DockerRuntimeOptions['network']): Runt
 }
 
 async function stateOf(host: DockerDriverState, info: ContainerInspectInfo): Promise<RuntimeContainerState> {
-  return await host.terminationMessages.add(info, withStartFailure(host, withOomKill(containerStateFromDocker(info))));
+  return await host.terminationMessages.add(
+    info,
+    withStartFailure(host, withOomKilledReason(containerStateFromDocker(info))),
+  );
 }
 
 async function listedContainer(

@@ -34,7 +34,7 @@ export function readMountinfo(pid: number | 'self'): string {
  * Selects the paths in the data directory at which the node has mounted a volume, and returns them relative to that
  * directory. Pure.
  */
-export function mountedVolumes(paths: readonly string[], directory: string, ownMountinfo: string): string[] {
+export function selectMountedVolumePaths(paths: readonly string[], directory: string, ownMountinfo: string): string[] {
   const points = new Set(mountsIn(ownMountinfo).flatMap(({ point, type }) => (type === 'tmpfs' ? [] : point)));
   return paths.flatMap((path) =>
     path.startsWith(`${directory}/`) && points.has(path) ? relative(directory, path) : [],

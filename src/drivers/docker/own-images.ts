@@ -10,7 +10,7 @@ import {
 } from '../engines/demo-image.ts';
 import { DEMO_IMAGE } from '../engines/demo-name.ts';
 import { buildPauseImage } from '../engines/pause-image.ts';
-import { tarStream } from '../engines/tar.ts';
+import { streamTarArchive } from '../engines/tar.ts';
 import { awaitDockerStream, callDockerEngine, type DockerEngine, dockerErrorMessage } from './engine.ts';
 import { DOCKER_LOCK_HOLD_MS_MAX, runOnceWithDockerLock } from './engine-lock.ts';
 import { drainProgressStream } from './pull.ts';
@@ -79,7 +79,7 @@ export function createBuiltInImages(
       done: () => look(DEMO_IMAGE),
       async work() {
         const begun = Date.now();
-        const content = Readable.from(tarStream(demoImageTarEntries()), { objectMode: false });
+        const content = Readable.from(streamTarArchive(demoImageTarEntries()), { objectMode: false });
         // The tag is part of the name, because Podman ignores a separate tag parameter.
         const repo = `${DEMO_IMAGE}:${demoImageVersion()}`;
         const importing = streams.importImage(content, { repo, changes: demoImageInstructions() });

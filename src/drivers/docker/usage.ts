@@ -1,7 +1,7 @@
 /** Reads the resource usage of a container, as the engine accounts for it. */
 import type { ContainerStats } from 'dockerode';
 import type { ContainerUsage } from '#src/base/ports/runtime.ts';
-import { cgroupUsage } from '../engines/cgroup.ts';
+import { readCgroupUsageOfProcess } from '../engines/cgroup.ts';
 import { isInCgroupOf } from '../engines/container-processes.ts';
 import { callDockerOrDefault } from './engine.ts';
 import { type DockerDriverState, inspectContainerCached } from './host.ts';
@@ -15,7 +15,7 @@ export async function readDockerContainerUsage(
   const pid = (await inspectContainerCached(host, containerId).catch(() => undefined))?.State.Pid ?? 0;
   // Yields to the event loop between containers, because the kernel sums a whole cgroup tree for some of these files.
   await new Promise((resolve) => setImmediate(resolve));
-  const found = isInCgroupOf(pid, containerId) ? cgroupUsage(pid, containerId) : undefined;
+  const found = isInCgroupOf(pid, containerId) ? readCgroupUsageOfProcess(pid, containerId) : undefined;
   if (found !== undefined) return found;
   // Without `one-shot` the engine takes two samples, a second apart.
   const asked = engine.calls.getContainer(containerId).stats({ stream: false, 'one-shot': true });

@@ -48,7 +48,11 @@ export function setContainerPidsLimit(pid: number | undefined, containerId: stri
  * Reads a container's usage from its cgroup; undefined if the container has exited or its cgroup is not visible from
  * here.
  */
-export function cgroupUsage(pid: number, containerId: string, read: Read = readFile): ContainerUsage | undefined {
+export function readCgroupUsageOfProcess(
+  pid: number,
+  containerId: string,
+  read: Read = readFile,
+): ContainerUsage | undefined {
   try {
     const groups = groupsOf(pid, containerId, read);
     const old = groups.get('memory');

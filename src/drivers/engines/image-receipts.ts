@@ -2,11 +2,15 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { InstalledImageRecord, InstalledImageRecords } from '#src/base/ports/runtime.ts';
-import { isText, matchesShape } from '#src/base/shape.ts';
+import { boundedStringCheck, objectShapeCheck } from '#src/base/shape.ts';
 import { readJsonFile, writeJsonFileAtomic } from '../system/json-files.ts';
 
 const FILE = 'image-receipts.json';
-const isReceipt = matchesShape({ loadedAt: isText(64), digest: isText(256), imageId: isText(256) });
+const isReceipt = objectShapeCheck({
+  loadedAt: boundedStringCheck(64),
+  digest: boundedStringCheck(256),
+  imageId: boundedStringCheck(256),
+});
 
 /**
  * Creates the store that records which images were installed from the cluster. `directory` is the node's `runtime`

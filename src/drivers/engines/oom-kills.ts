@@ -59,4 +59,4 @@ function* readKernelLog(): Generator<string> {
 }
 
 /** Sets the reason of an exited container to OOMKilled if the kernel log reports an OOM kill. */
-export const withOomKill = createOomKillDetector(readKernelLog);
+export const withOomKilledReason = createOomKillDetector(readKernelLog);

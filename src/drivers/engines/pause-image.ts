@@ -4,7 +4,7 @@
  */
 import { hash } from 'node:crypto';
 import { type Architecture, buildStaticElf, ownArchitecture } from './elf.ts';
-import { tarBytes } from './tar.ts';
+import { buildTarArchive } from './tar.ts';
 
 /** The machine code of pause-amd64.s: rt_sigprocmask, then rt_sigtimedwait and wait4 in a loop, then exit(0). */
 const AMD64 = Buffer.from(
@@ -56,7 +56,7 @@ export async function buildPauseImage(
   name?: string,
   architecture = ownArchitecture(),
 ): Promise<{ reference: string; archive: Buffer }> {
-  const layer = await tarBytes([
+  const layer = await buildTarArchive([
     { path: 'pause', type: 'file', content: buildStaticElf(CODE[architecture], architecture), mode: 0o755 },
   ]);
   const config = Buffer.from(
@@ -72,7 +72,7 @@ export async function buildPauseImage(
   const id = hash('sha256', config);
   const reference = name ?? `kontiki/pause:${id.slice(0, 12)}`;
   const manifest = [{ Config: `${id}.json`, RepoTags: [reference], Layers: ['layer.tar'] }];
-  const archive = await tarBytes([
+  const archive = await buildTarArchive([
     { path: `${id}.json`, type: 'file', content: config, mode: 0o644 },
     { path: 'layer.tar', type: 'file', content: layer, mode: 0o644 },
     { path: 'manifest.json', type: 'file', content: Buffer.from(JSON.stringify(manifest)), mode: 0o644 },

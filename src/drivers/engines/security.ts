@@ -30,7 +30,7 @@ export const hasSeLinux = (enforced: readonly string[]): boolean =>
  * Builds a container's security options. `enforced` is the engine's own list, such as `name=seccomp,profile=default`.
  * Faults: RUNTIME_UNSUPPORTED.
  */
-export function securityOptions(spec: Confined, enforced: readonly string[]): string[] {
+export function buildContainerSecurityOptions(spec: Confined, enforced: readonly string[]): string[] {
   return [
     ...(spec.noNewPrivileges ? ['no-new-privileges:true'] : []),
     ...profileOption('seccomp', spec.seccomp, enforced),

@@ -55,7 +55,7 @@ export async function ensureSelfTestImage(
 
 async function archiveOf(bash: string): Promise<AsyncIterable<Buffer>> {
   // tar.ts is loaded lazily, because the image is already present at most starts.
-  const { tarBytes, tarStream } = await import('./tar.ts');
+  const { buildTarArchive, streamTarArchive } = await import('./tar.ts');
   const linked = sharedLibrariesOf(bash);
   const loaded = linked.flatMap((path) => RESOLVER_LIBRARIES.map((name) => join(dirname(path), name)));
   const files = [...new Set([...linked, ...loaded])]
@@ -65,7 +65,7 @@ async function archiveOf(bash: string): Promise<AsyncIterable<Buffer>> {
   const directories = new Set(['etc']);
   for (const { path } of files)
     for (let above = dirname(path); above !== '.'; above = dirname(above)) directories.add(above);
-  const layer = await tarBytes([
+  const layer = await buildTarArchive([
     ...[...directories].toSorted().map((path): TarEntry => ({ path, type: 'directory' })),
     ...files,
   ]);
@@ -76,7 +76,7 @@ async function archiveOf(bash: string): Promise<AsyncIterable<Buffer>> {
     rootfs: { type: 'layers', diff_ids: [`sha256:${hash('sha256', layer)}`] },
   };
   const manifest = [{ Config: 'config.json', RepoTags: [`docker.io/${IMAGE}`], Layers: ['layer.tar'] }];
-  return tarStream([
+  return streamTarArchive([
     { path: 'config.json', type: 'file', content: Buffer.from(JSON.stringify(config)), mode: 0o644 },
     { path: 'manifest.json', type: 'file', content: Buffer.from(JSON.stringify(manifest)), mode: 0o644 },
     { path: 'layer.tar', type: 'file', content: layer, mode: 0o644 },

@@ -11,7 +11,7 @@ export type TarEntry =
   | { path: string; type: 'link'; target: string }
   | { path: string; type: 'directory'; mode?: number };
 
-export function tarStream(entries: TarEntry[]): AsyncIterable<Buffer> {
+export function streamTarArchive(entries: TarEntry[]): AsyncIterable<Buffer> {
   const archive = pack();
   fill(archive, entries).then(
     () => archive.finalize(),
@@ -53,6 +53,6 @@ const add = (archive: Pack, header: Parameters<Pack['entry']>[0], content?: Buff
   });
 
 /** Builds a whole archive in memory. */
-export async function tarBytes(entries: TarEntry[]): Promise<Buffer> {
-  return Buffer.concat(await Array.fromAsync(tarStream(entries)));
+export async function buildTarArchive(entries: TarEntry[]): Promise<Buffer> {
+  return Buffer.concat(await Array.fromAsync(streamTarArchive(entries)));
 }

@@ -20,7 +20,7 @@ export interface WebSocketRequest {
  * Returns all messages once the server has closed the WebSocket. Faults: HTTP_UNREACHABLE, HTTP_TIMEOUT,
  * HTTP_BODY_TOO_LARGE, HTTP_REFUSED.
  */
-export function readWebSocket(request: WebSocketRequest): Promise<Buffer[]> {
+export function readAllWebSocketMessages(request: WebSocketRequest): Promise<Buffer[]> {
   const { url, protocol, timeoutMs, bytesMax } = request;
   return new Promise((resolve, reject) => {
     const tls = { ca: request.authorityPem, cert: request.certificatePem, key: request.privateKeyPem };

@@ -15,7 +15,7 @@ import { readNetworkTraffic } from '../engines/traffic.ts';
 import { writeJsonFileAtomic } from '../system/json-files.ts';
 import { isSameProcessAlive } from '../system/process-identity.ts';
 import { openSubPath } from '../volumes/sub-path.ts';
-import { fileBytes } from '../volumes/volumes.ts';
+import { fileSizeOrZero } from '../volumes/volumes.ts';
 import { createProcessExitEvents } from './events.ts';
 import { type ContainerRecordFile, processRuntimeFiles } from './files.ts';
 import { hostProcessCommand, hostProcessEnvironment } from './launch.ts';
@@ -24,7 +24,7 @@ import { createProcessRuntimeRecords, type ProcessRuntimeRecords, signalContaine
 import { resolvConfWrapperArgs } from './resolv-conf.ts';
 import { createProcessSandboxes, newProcessRuntimeId } from './sandboxes.ts';
 import { attachToHostProcess, startHostProcessExec } from './sessions.ts';
-import { type ProcessRuntimeOptions, RESOLV_CONF, startShim } from './start.ts';
+import { type ProcessRuntimeOptions, RESOLV_CONF_FILE_NAME, startShim } from './start.ts';
 import { readProcessContainerState, readProcessSandboxState } from './state.ts';
 import { readProcessContainerUsage } from './usage.ts';
 import { createProcessVolumes, imagesUnsupportedFault } from './volumes.ts';
@@ -146,7 +146,7 @@ function containerCalls(
       return await readProcessContainerUsage(running);
     },
     // A container's processes can write anywhere on the host, so only its log is counted.
-    diskParts: (id) => Promise.resolve().then(() => ({ logBytes: fileBytes(files.container(id, 'log')) })),
+    diskParts: (id) => Promise.resolve().then(() => ({ logBytes: fileSizeOrZero(files.container(id, 'log')) })),
   };
 }
 
@@ -183,7 +183,7 @@ function sessionCalls(
           env: hostProcessEnvironment(file.spec, sandbox, options),
           cwd: file.spec.workingDir ?? '/',
           privileges: [
-            ...resolvConfWrapperArgs(sandbox.spec.dns, files.container(id, RESOLV_CONF)),
+            ...resolvConfWrapperArgs(sandbox.spec.dns, files.container(id, RESOLV_CONF_FILE_NAME)),
             ...setprivArguments(file.spec),
           ],
           netnsPath: readProcessSandboxState(sandbox).netnsPath,

@@ -30,7 +30,7 @@ const NO_SHIM: ExpiringProblemKind = {
 const SHIM = fileURLToPath(new URL('./shim.js', import.meta.url));
 const START_TIMEOUT_MS = 10_000;
 /** The name of a container's own resolv.conf in its directory. */
-export const RESOLV_CONF = 'resolv.conf';
+export const RESOLV_CONF_FILE_NAME = 'resolv.conf';
 
 /** Starts a container's shim, and resolves when the program runs or has run. Faults: RUNTIME_START_FAILED. */
 export async function startShim(
@@ -54,7 +54,7 @@ export async function startShim(
   });
   writeJsonFileAtomic(files.container(id, 'spec.json'), {
     argv: [
-      ...resolvConfWrapperArgs(sandbox.spec.dns, files.container(id, RESOLV_CONF)),
+      ...resolvConfWrapperArgs(sandbox.spec.dns, files.container(id, RESOLV_CONF_FILE_NAME)),
       ...setprivArguments(file.spec),
       ...(file.spec.tty ? wrapCommandInPty(command) : command),
     ],

@@ -177,7 +177,7 @@ function giveToUser(file: string, owner: number): void {
 }
 
 /** The size of a file; 0 if it is missing or not accessible to this user. */
-export function fileBytes(path: string | undefined): number {
+export function fileSizeOrZero(path: string | undefined): number {
   try {
     return path ? statSync(path).size : 0;
   } catch {

@@ -3,10 +3,10 @@
  * Services of other clusters. Pure.
  */
 import {
-  isListOf,
+  boundedListCheck,
   isNonNegativeInteger,
-  isText,
-  matchesShape,
+  boundedStringCheck,
+  objectShapeCheck,
   oneOfCheck,
   optionalCheck,
   type ValueCheck,
@@ -23,21 +23,23 @@ const HOST = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
 
 const isPortNumber: ValueCheck = (value) => isNonNegativeInteger(value) && Number(value) > 0 && Number(value) <= 65_535;
 const isHost: ValueCheck = (value) => typeof value === 'string' && HOST.test(value);
-const isPorts = isListOf(
-  matchesShape({
-    name: optionalCheck(isText(63)),
+const isPorts = boundedListCheck(
+  objectShapeCheck({
+    name: optionalCheck(boundedStringCheck(63)),
     protocol: oneOfCheck('TCP', 'UDP', 'SCTP'),
     port: isPortNumber,
-    appProtocol: optionalCheck(isText(253)),
+    appProtocol: optionalCheck(boundedStringCheck(253)),
   }),
   PORTS_MAX,
 );
-const isExport = matchesShape({
-  createdAt: isText(64),
+const isExport = objectShapeCheck({
+  createdAt: boundedStringCheck(64),
   type: oneOfCheck('ClusterSetIP', 'Headless'),
   ports: isPorts,
   ready: isNonNegativeInteger,
-  endpoints: optionalCheck(isListOf(matchesShape({ ports: isPorts, hosts: isListOf(isHost, HOSTS_MAX) }), HOSTS_MAX)),
+  endpoints: optionalCheck(
+    boundedListCheck(objectShapeCheck({ ports: isPorts, hosts: boundedListCheck(isHost, HOSTS_MAX) }), HOSTS_MAX),
+  ),
 });
 
 /** The valid exports of each Service, keyed by namespace/name and then by cluster. */

@@ -48,13 +48,13 @@ function endpointsOf(service: Service, slices: readonly EndpointSlice[]): Found[
 }
 
 /** The endpoints as they are published to other clusters: their host names, grouped by their ports. */
-export function publishedEndpoints(service: Service, slices: readonly EndpointSlice[]): ExportedEndpoints[] {
+export function headlessEndpointsToPublish(service: Service, slices: readonly EndpointSlice[]): ExportedEndpoints[] {
   const byPorts = Map.groupBy(endpointsOf(service, slices), ({ ports }) => JSON.stringify(ports));
   return [...byPorts.values()].map((same) => ({ ports: same[0]!.ports, hosts: same.map(({ host }) => host) }));
 }
 
 /** The local addresses and ports of a headless Service's endpoints, for the relays' table. */
-export function exportedEndpoints(
+export function headlessEndpointsForRelayTable(
   key: ServiceKey,
   service: Service,
   slices: readonly EndpointSlice[],

@@ -40,9 +40,9 @@ import {
 import {
   assignedClusterIp,
   serviceExportForEndpoint,
-  exportedEndpoints,
+  headlessEndpointsForRelayTable,
   remoteEndpoints,
-  publishedEndpoints,
+  headlessEndpointsToPublish,
   type RemoteEndpoint,
 } from './headless.ts';
 import {
@@ -305,7 +305,7 @@ class ServiceRounds {
       const isHeadless = service.spec?.clusterIP === 'None';
       const created = {
         createdAt: one.metadata?.creationTimestamp ?? '',
-        ...(isHeadless ? { endpoints: publishedEndpoints(service, this.#slicesOf(key)) } : {}),
+        ...(isHeadless ? { endpoints: headlessEndpointsToPublish(service, this.#slicesOf(key)) } : {}),
         ...(labels && { labels }),
         ...(annotations && { annotations }),
       };
@@ -480,7 +480,7 @@ class ServiceRounds {
       own.flatMap(([key]) => {
         const service = services.get(key);
         if (service?.spec?.clusterIP === 'None')
-          return Object.entries(exportedEndpoints(key, service, this.#slicesOf(key)));
+          return Object.entries(headlessEndpointsForRelayTable(key, service, this.#slicesOf(key)));
         const ip = assignedClusterIp(service);
         const of = (protocol: string): number[] =>
           (service?.spec?.ports ?? []).flatMap((one) => ((one.protocol ?? 'TCP') === protocol ? [one.port] : []));

@@ -26,7 +26,7 @@ import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import {
   clusterUserName,
-  type FederatedSender,
+  type RemoteClusterIdentity,
   federationGroupName,
   newNamespacesGroupName,
   ownerClusterGroupName,
@@ -42,11 +42,11 @@ import {
   type PropagatedObjectKey,
   propagatedObjectKeyOf,
   type PropagatedObjectRecord,
-  sameItems,
+  haveIdenticalItems,
   StableValue,
 } from './records.ts';
 import {
-  extraPermissionsOf,
+  permissionsRequiredBeyondWrite,
   type ReceivingClusterContext,
   type RequiredPermission,
   requiredPermissionsOf,
@@ -76,7 +76,10 @@ export interface OwnerConfirmationRequest {
   overrides: unknown[];
 }
 
-export const buildOwnerConfirmation = ({ object, overrides }: PropagatedObjectRecord): OwnerConfirmationRequest => ({
+export const buildOwnerConfirmationRequest = ({
+  object,
+  overrides,
+}: PropagatedObjectRecord): OwnerConfirmationRequest => ({
   object,
   overrides,
 });
@@ -118,7 +121,7 @@ export class PropagatedCopyAuthorizer {
   readonly #client: Client;
   readonly #federation: Federation;
   readonly #local: LocalObjectCache;
-  readonly #objects = new StableValue<KubeObject[]>(sameItems);
+  readonly #objects = new StableValue<KubeObject[]>(haveIdenticalItems);
   #rights: { of: KubeObject[]; rights: Rights } | undefined;
   readonly #authorized = new KeyedMemo<Promise<PropagatedCopyRejection | undefined>>();
   /** The clusters that have not responded in this reconciliation round. */
@@ -248,7 +251,7 @@ export class PropagatedCopyAuthorizer {
     const rights = this.#present();
     // Copied ServiceAccounts are not exempt from this check, because they may also have been granted permissions here.
     const here = this.#surroundings(rights, undefined, this.#federation.self);
-    const known = new Set(extraPermissionsOf(before, namespace, here).map(({ why }) => why));
+    const known = new Set(permissionsRequiredBeyondWrite(before, namespace, here).map(({ why }) => why));
     const update: RequiredPermission = {
       verb: 'create',
       group: kind.group,
@@ -258,7 +261,7 @@ export class PropagatedCopyAuthorizer {
     };
     const needs: RequiredPermission[] = [
       ...(isEditable ? [] : [update]),
-      ...extraPermissionsOf(after, namespace, here).filter(({ why }) => !known.has(why)),
+      ...permissionsRequiredBeyondWrite(after, namespace, here).filter(({ why }) => !known.has(why)),
       ...newlyNamed(before, after),
     ];
     const missing = await this.#missing(needs, this.#anybody(false));
@@ -275,7 +278,7 @@ export class PropagatedCopyAuthorizer {
    * according to the shared state. The groups omit `system:authenticated`, which contains only this cluster's own
    * users.
    */
-  #anybody(isNew: boolean, home?: ClusterName): FederatedSender {
+  #anybody(isNew: boolean, home?: ClusterName): RemoteClusterIdentity {
     const { name } = this.#federation;
     const own = home === undefined ? [] : [ownerClusterGroupName(name, home, this.#federation.certificateOf?.(home))];
     const groups = [federationGroupName(name), ...own, ...(isNew ? [newNamespacesGroupName(name)] : [])];
@@ -316,7 +319,7 @@ export class PropagatedCopyAuthorizer {
   /** The first required permission that the sender lacks. */
   async #missing(
     needs: readonly RequiredPermission[],
-    sender: FederatedSender,
+    sender: RemoteClusterIdentity,
   ): Promise<RequiredPermission | undefined> {
     for (const need of needs) if (!(await this.#isAllowed(need, sender))) return need;
     return undefined;
@@ -324,7 +327,7 @@ export class PropagatedCopyAuthorizer {
 
   #isAllowed(
     { why: _reported, ...resourceAttributes }: RequiredPermission,
-    { user, groups }: FederatedSender,
+    { user, groups }: RemoteClusterIdentity,
   ): Promise<boolean> {
     const spec = { user, groups, resourceAttributes };
     const key = JSON.stringify(spec);
@@ -343,9 +346,14 @@ export class PropagatedCopyAuthorizer {
     // An unreachable owner cluster is skipped, so that the reconciliation round does not wait for it once per object.
     if (this.#silent.has(home)) return false;
     try {
-      const answer = await this.#federation.ask(home, OWNER_CLUSTER_CONFIRM_PATH, buildOwnerConfirmation(record), {
-        timeoutMs: CONFIRM_MS,
-      });
+      const answer = await this.#federation.ask(
+        home,
+        OWNER_CLUSTER_CONFIRM_PATH,
+        buildOwnerConfirmationRequest(record),
+        {
+          timeoutMs: CONFIRM_MS,
+        },
+      );
       return (answer as { isMine?: unknown }).isMine === true;
     } catch (error) {
       if (isApiError(error)) throw error;
@@ -401,7 +409,7 @@ function accountOf(
  * Describes what a running Pod can access beyond its containers, if anything. Anyone who can exec into the Pod gets the
  * same access.
  */
-export async function describePodExtraAccess(client: Client, pod: Pod): Promise<string | undefined> {
+export async function describePodAccessBeyondContainers(client: Client, pod: Pod): Promise<string | undefined> {
   const { name = '', namespace = '' } = pod.metadata;
   const [bindings, clusterBindings] = await Promise.all([
     client.list(FEDERATION_ROLE_BINDINGS, { namespace }),
@@ -416,7 +424,7 @@ export async function describePodExtraAccess(client: Client, pod: Pod): Promise<
     [`${namespace}/${account}`, `${namespace}/`, '/'].some((key) => bound.has(key));
   const { nodeName: _placed, priorityClassName: _class, ...spec } = pod.spec ?? { containers: [] };
   const plain = { kind: 'Pod', metadata: { name, namespace }, spec } as KubeObject;
-  return extraPermissionsOf(plain, namespace, { hasRights, stored: undefined, home: '' })[0]?.why;
+  return permissionsRequiredBeyondWrite(plain, namespace, { hasRights, stored: undefined, home: '' })[0]?.why;
 }
 
 /** The command with which an administrator grants a missing permission. */
@@ -444,5 +452,5 @@ export function formatFederationAcceptCommand({
 }
 
 /** Handles an `OwnerConfirmationRequest`: returns true if it matches this cluster's own record of the object. */
-export const matchesOwnerConfirmation = (mine: PropagatedObjectRecord | undefined, asked: unknown): boolean =>
-  mine !== undefined && deepEqual(JSON.parse(JSON.stringify(buildOwnerConfirmation(mine))), asked);
+export const confirmsOwnObjectRecord = (mine: PropagatedObjectRecord | undefined, asked: unknown): boolean =>
+  mine !== undefined && deepEqual(JSON.parse(JSON.stringify(buildOwnerConfirmationRequest(mine))), asked);

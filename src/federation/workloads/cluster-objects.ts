@@ -4,7 +4,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { importedServiceName } from '#src/api/clusterset.ts';
-import { noPodsSpecPatch } from '#src/api/local-share.ts';
+import { buildRunNoPodsSpecPatch } from '#src/api/local-share.ts';
 import { deepEqual, formatTime, type KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS, ENDPOINT_SLICES, SECRETS, SERVICES, type ResourceRef } from '#src/api/resources.ts';
 import {
@@ -286,7 +286,7 @@ async function unmarkObjects(writer: LocalClusterWriter): Promise<void> {
     }
   }
   // Objects that were still waiting for a placement have no binding, and are found by their annotation.
-  for (const kind of writer.client.kinds().filter((one) => Object.keys(noPodsSpecPatch(one)).length > 0)) {
+  for (const kind of writer.client.kinds().filter((one) => Object.keys(buildRunNoPodsSpecPatch(one)).length > 0)) {
     for (const { metadata } of await allOf(writer, kind)) {
       if (metadata?.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] === undefined) continue;
       await unlessRefused(() =>

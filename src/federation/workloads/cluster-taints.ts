@@ -6,7 +6,7 @@
  *   taints/CLUSTER   the taints of a cluster
  */
 import { deepEqual, formatTime, type KubeObject } from '#src/api/object.ts';
-import { isListOf, isText, matchesShape, oneOfCheck, optionalCheck } from '#src/base/shape.ts';
+import { boundedListCheck, boundedStringCheck, objectShapeCheck, oneOfCheck, optionalCheck } from '#src/base/shape.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { ClusterTaint } from '../placement/member.ts';
@@ -31,13 +31,13 @@ interface TaintedObject extends KubeObject {
   spec?: { taints?: ClusterTaint[] };
 }
 
-const isTaints = matchesShape({
-  taints: isListOf(
-    matchesShape({
-      key: isText(317),
-      value: optionalCheck(isText(63)),
+const isTaints = objectShapeCheck({
+  taints: boundedListCheck(
+    objectShapeCheck({
+      key: boundedStringCheck(317),
+      value: optionalCheck(boundedStringCheck(63)),
       effect: oneOfCheck('NoSchedule', 'NoExecute'),
-      timeAdded: optionalCheck(isText(64)),
+      timeAdded: optionalCheck(boundedStringCheck(64)),
     }),
     TAINTS_MAX,
   ),

@@ -2,7 +2,7 @@
  * Computes the desired form of a propagated object in one cluster, with its share of the replicas and its overrides
  * applied.
  */
-import { noPodsSpecPatch } from '#src/api/local-share.ts';
+import { buildRunNoPodsSpecPatch } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { computeMergePatch } from '#src/api/patch/merge-patch.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
@@ -24,7 +24,7 @@ function formFor(
 ): KubeObject {
   const share = placement.shares[member.name] ?? placement.lost?.[member.name] ?? keptIn(placement, member.name);
   const { object, overrides } = record;
-  if (share === undefined) return withSpec(object, noPodsSpecPatch(object));
+  if (share === undefined) return withSpec(object, buildRunNoPodsSpecPatch(object));
   const total = Object.values(placement.shares).reduce((sum, { replicas }) => sum + replicas, 0);
   // The share is capped, because the federation's leader writes the placement and must not be able to assign more
   // replicas than the owner cluster asks for.

@@ -4,7 +4,7 @@
  */
 import { isPropagationSuspended } from '#src/api/policy-selection.ts';
 import { propagatedCopyEditsOf } from '#src/api/copy-changes.ts';
-import { localClusterView, noPodsSpecPatch } from '#src/api/local-share.ts';
+import { localClusterView, buildRunNoPodsSpecPatch } from '#src/api/local-share.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import {
   FEDERATION_LOCAL_SHARE_ANNOTATION,
@@ -303,7 +303,7 @@ function mayTakeOver({ object, policy }: PropagatedObjectRecord): boolean {
 /** Whether the object has not been started in its owner cluster. */
 const runsNothing = (object: KubeObject): boolean =>
   object.metadata?.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] ===
-  JSON.stringify({ spec: noPodsSpecPatch(object) });
+  JSON.stringify({ spec: buildRunNoPodsSpecPatch(object) });
 
 function marking(
   key: PropagatedObjectKey,

@@ -38,7 +38,7 @@ export function withLocallyAddedFields(form: KubeObject, stored: KubeObject): Ku
 }
 
 /** The merge patch that reduces a copy to its desired form; undefined if the copy has nothing extra. */
-export function excessFieldsPatch(kind: ApiKind, form: KubeObject, stored: KubeObject): object | undefined {
+export function patchToRemoveExtraCopyFields(kind: ApiKind, form: KubeObject, stored: KubeObject): object | undefined {
   if (!EDITABLE_PROPAGATED_KINDS.has(kind.kind)) return undefined;
   const given = deepCopy(form);
   applyDefaults(kind, given);

@@ -39,7 +39,7 @@ import {
 import {
   secretKeyHoldersOf,
   SecretRecordCipher,
-  secretIdentityOnly,
+  unencryptedPartOfSecret,
   type SecretEncryptionKey,
 } from './sealed-secrets.ts';
 import { LegacySecretKeys } from './secret-keys.ts';
@@ -236,7 +236,7 @@ export class FederationRecordEnvelope {
         ? record
         : {
             ...outside,
-            object: secretIdentityOnly(record.object),
+            object: unencryptedPartOfSecret(record.object),
             ...(this.#exchange.isWithheld(stored) && { isWithheld: true }),
           };
     this.#verified.set(stored, proven);

@@ -8,7 +8,7 @@ import { FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import { runInTimeSlices } from '#src/base/slices.ts';
 import { type ClusterName, FEDERATION_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
-import { matchesOwnerConfirmation, OWNER_CLUSTER_CONFIRM_PATH } from './acceptance.ts';
+import { confirmsOwnObjectRecord, OWNER_CLUSTER_CONFIRM_PATH } from './acceptance.ts';
 import { computePropagationAudience, type PropagationAudience } from './audience.ts';
 import type { LocalClusterWriter } from './default-access.ts';
 import {
@@ -74,7 +74,7 @@ export class FederatedObjectPublisher {
     // A Secret's content is confirmed only to clusters that may read it, because other clusters could use the response
     // to guess passwords.
     const mayKnow = object?.kind !== 'Secret' || this.#readers.get(key)?.includes(known.authorOf(from) ?? '') === true;
-    return { isMine: mayKnow && matchesOwnerConfirmation(this.#selected.get(key), asked), signs };
+    return { isMine: mayKnow && confirmsOwnObjectRecord(this.#selected.get(key), asked), signs };
   }
 
   /** The records of the objects that this cluster propagates, computed from its own store. */

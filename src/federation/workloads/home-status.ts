@@ -6,7 +6,7 @@ import { isPropagationSuspended } from '#src/api/policy-selection.ts';
 import { localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { untilExpiredMs, watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
+import { msUntilRetentionExpires, watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
 import type { LocalClusterWriter } from './default-access.ts';
 import { performPropagatedCopyStep, writeAggregatedStatus, writeResourceBinding } from './local-writes.ts';
 import {
@@ -130,7 +130,7 @@ function isTtlExpired({ kind, spec, status }: Finished, now: ClockReading): bool
   const end = status?.conditions?.find((one) => ['Complete', 'Failed'].includes(one.type) && one.status === 'True');
   return (
     end?.lastTransitionTime !== undefined &&
-    untilExpiredMs(Date.parse(end.lastTransitionTime), seconds * 1000, now) === 0
+    msUntilRetentionExpires(Date.parse(end.lastTransitionTime), seconds * 1000, now) === 0
   );
 }
 

@@ -10,7 +10,7 @@ import {
   apiVersionKindOf,
   type PropagatedObjectKey,
   propagatedObjectKeyOf,
-  sameItems,
+  haveIdenticalItems,
   StableValue,
 } from './records.ts';
 
@@ -32,8 +32,8 @@ export class LocalObjectCache {
   readonly #cache: ServerCache;
   readonly #changed: () => void;
   readonly #informers = new Map<ApiVersionKind, Informer<KubeObject>>();
-  readonly #policies = new StableValue<KubeObject[]>(sameItems);
-  readonly #overrides = new StableValue<KubeObject[]>(sameItems);
+  readonly #policies = new StableValue<KubeObject[]>(haveIdenticalItems);
+  readonly #overrides = new StableValue<KubeObject[]>(haveIdenticalItems);
   /** Maps each object that was listed without `apiVersion` and `kind` to a copy that has these fields. */
   readonly #typed = new WeakMap<KubeObject, KubeObject>();
 

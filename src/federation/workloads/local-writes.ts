@@ -15,7 +15,7 @@ import { KEEP_PROPAGATED_COPY_ANNOTATION } from './copies.ts';
 import { type LocalClusterWriter, namespaceHasLocalObjects, shareNamespace } from './default-access.ts';
 import {
   COPY_DESIRED_STATE_ANNOTATION,
-  excessFieldsPatch,
+  patchToRemoveExtraCopyFields,
   LOCAL_ADDITIONS_ANNOTATION,
   type PropagatedCopyStep,
   userEditOfCopy,
@@ -178,7 +178,7 @@ async function found(
  * older object with this name or of a reverted user change. Fields that the cluster then adds again are recorded, so
  * that the next leader does not mistake them for an edit to propagate.
  */
-export async function removeExcessFields(
+export async function removeExtraCopyFields(
   { client, term }: LocalClusterWriter,
   kind: ApiKind,
   { form, written }: { form: KubeObject; written: KubeObject },
@@ -188,7 +188,7 @@ export async function removeExcessFields(
   const change = async (body: KubeObject): Promise<KubeObject> =>
     await client.patch(kind, name, { type: 'merge', body: { ...body, metadata: { uid, ...body.metadata } } }, options);
   let stored = written;
-  const excess = excessFieldsPatch(kind, form, written);
+  const excess = patchToRemoveExtraCopyFields(kind, form, written);
   try {
     const exact = excess && (await unlessEdited(client, kind, { seen: written, body: excess }, change));
     if (excess !== undefined && exact === undefined) return written;

@@ -242,5 +242,5 @@ export class StableValue<T> {
   }
 }
 
-export const sameItems = <T>(a: readonly T[], b: readonly T[]): boolean =>
+export const haveIdenticalItems = <T>(a: readonly T[], b: readonly T[]): boolean =>
   a.length === b.length && a.every((one, i) => one === b[i]);

@@ -45,11 +45,11 @@ export function requiredPermissionsOf(
   const place = namespace === undefined ? {} : { namespace };
   if (object.kind === 'Namespace' && isPlain(object, here)) return [];
   const write: RequiredPermission = { verb: 'create', group, resource, name, ...place };
-  return [write, ...extraPermissionsOf(object, namespace ?? '', here)];
+  return [write, ...permissionsRequiredBeyondWrite(object, namespace ?? '', here)];
 }
 
 /** The permissions needed for what the object does, apart from writing it. */
-export function extraPermissionsOf(
+export function permissionsRequiredBeyondWrite(
   object: KubeObject,
   namespace: string,
   here: ReceivingClusterContext,

@@ -50,7 +50,7 @@ import { FederationRecordEnvelope } from './envelope.ts';
 import { FederatedObjectPublisher } from './home-objects.ts';
 import { OwnerClusterStatusWriter } from './home-status.ts';
 import { KARMADA_CLUSTER_TYPE, KARMADA_POLICY_TYPES, LocalObjectCache } from './local-objects.ts';
-import { performPropagatedCopyStep, removeExcessFields } from './local-writes.ts';
+import { performPropagatedCopyStep, removeExtraCopyFields } from './local-writes.ts';
 import { PropagationErrors } from './object-errors.ts';
 import { FederationSyncScheduler } from './round-scheduler.ts';
 import { ClusterPlacementPlanner } from './placements.ts';
@@ -501,7 +501,7 @@ export class PropagationSyncLoop {
       const written = await this.#errors.attempt(() => performPropagatedCopyStep(writer, resource, step));
       const kind = this.#kindOf(object);
       if (written === undefined || kind === undefined) return;
-      const exact = await removeExcessFields(writer, kind, { form: object, written });
+      const exact = await removeExtraCopyFields(writer, kind, { form: object, written });
       this.#written.set(step.key, versionOf(exact));
     } catch (error) {
       if (!this.#errors.isOfOne(error)) throw error;

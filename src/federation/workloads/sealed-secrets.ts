@@ -88,7 +88,7 @@ export class SecretRecordCipher {
     const hidden = JSON.stringify({ object, edits, refused, ...(hidesOverrides && { overrides }) });
     const text = this.#crypto.sealNow(key.bytes, new TextEncoder().encode(hidden), contextOf(objectKey)).toBase64();
     const sealed = { key: key.id, text };
-    return { ...open, overrides: hidesOverrides ? [] : overrides, object: secretIdentityOnly(object), sealed };
+    return { ...open, overrides: hidesOverrides ? [] : overrides, object: unencryptedPartOfSecret(object), sealed };
   }
 
   /** Decrypts a Secret's shared record. Throws if the key is wrong or the ciphertext is damaged. */
@@ -147,7 +147,7 @@ function xor(...parts: (Uint8Array | undefined)[]): Uint8Array | undefined {
 const contextOf = (key: PropagatedObjectKey): string => `federation/${key}`;
 
 /** The unencrypted part of a Secret (type, namespace and name), which every cluster needs in order to place it. */
-export const secretIdentityOnly = ({ apiVersion, kind, metadata = {} }: KubeObject): KubeObject => {
+export const unencryptedPartOfSecret = ({ apiVersion, kind, metadata = {} }: KubeObject): KubeObject => {
   const { name, namespace } = metadata;
   return { apiVersion, kind, metadata: { name, ...(namespace === undefined ? {} : { namespace }) } } as KubeObject;
 };

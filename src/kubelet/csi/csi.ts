@@ -8,7 +8,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
-import { findInvalidField, isText } from '#src/base/shape.ts';
+import { findInvalidField, boundedStringCheck } from '#src/base/shape.ts';
 import type { Client } from '#src/client/client.ts';
 import type { DraDeviceDrivers } from '../devices.ts';
 import { createCsiDriverRegistry } from './drivers.ts';
@@ -16,7 +16,7 @@ import { CSI_CALL_TIMEOUT_MS } from './mount-calls.ts';
 import { createCsiVolumes, type CsiVolumes } from './volumes.ts';
 
 const NAME_LENGTH_MAX = 256;
-const CALL = { driver: isText(NAME_LENGTH_MAX), method: isText(NAME_LENGTH_MAX) };
+const CALL = { driver: boundedStringCheck(NAME_LENGTH_MAX), method: boundedStringCheck(NAME_LENGTH_MAX) };
 /** The plug-in types that provide devices and not volumes. */
 const DEVICES = new Set(['DRAPlugin', 'DevicePlugin']);
 /** The CSI controller calls that the leader may make through this node. */
@@ -31,12 +31,12 @@ const CONTROLLER_CALLS = new Set([
   'ListSnapshots',
 ]);
 
-export interface Csi extends CsiVolumes {
+export interface KubeletCsiManager extends CsiVolumes {
   start(): void;
   stop(): void;
 }
 
-export function createCsi(options: {
+export function createKubeletCsiManager(options: {
   plugins: Plugins;
   client: Client;
   clock: Clock;
@@ -46,7 +46,7 @@ export function createCsi(options: {
   /** Device drivers, which register in the same way as CSI drivers. */
   devices: Pick<DraDeviceDrivers, 'register' | 'gone'>;
   changed: () => void;
-}): Csi {
+}): KubeletCsiManager {
   const { plugins, peers, devices } = options;
   const log = options.log.scope('csi');
   const drivers = createCsiDriverRegistry({ ...options, log });

@@ -10,7 +10,7 @@ import type { CsiVolume, ExpandedCsiVolume } from './mount-calls.ts';
 
 const INFO = 'csi.storage.k8s.io';
 
-export interface CsiReferences {
+export interface CsiObjectLookup {
   csiDriver(name: string): Promise<CSIDriver | undefined>;
   attachment(name: string): Promise<VolumeAttachment | undefined>;
   secretIn(namespace: string, name: string): Promise<Secret | undefined>;
@@ -22,7 +22,7 @@ export interface CsiReferences {
  */
 export async function csiVolumeOf(
   volume: PersistentVolume,
-  { pod, node, isReadOnly, references }: { pod: Pod; node: string; isReadOnly: boolean; references: CsiReferences },
+  { pod, node, isReadOnly, references }: { pod: Pod; node: string; isReadOnly: boolean; references: CsiObjectLookup },
 ): Promise<CsiVolume> {
   const { csi } = volume.spec ?? {};
   const name = volume.metadata.name ?? '';
@@ -64,7 +64,7 @@ export async function csiVolumeOf(
 export async function expandedCsiVolumeOf(
   volume: PersistentVolume,
   pod: Pod,
-  references: CsiReferences,
+  references: CsiObjectLookup,
 ): Promise<ExpandedCsiVolume> {
   return {
     podUid: pod.metadata.uid ?? '',
@@ -77,7 +77,7 @@ export async function expandedCsiVolumeOf(
 export async function inlineCsiVolumeOf(
   volume: Volume,
   pod: Pod,
-  references: CsiReferences,
+  references: CsiObjectLookup,
 ): Promise<CsiVolume | undefined> {
   const { csi, name } = volume;
   if (csi === undefined) return undefined;
@@ -128,7 +128,7 @@ function isForGroup(driver: CSIDriver | undefined, { spec }: PersistentVolume): 
 }
 
 async function secretData(
-  references: CsiReferences,
+  references: CsiObjectLookup,
   ref: SecretReference | undefined,
 ): Promise<Record<string, string>> {
   if (ref?.name === undefined) return {};

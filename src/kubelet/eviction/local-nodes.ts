@@ -4,11 +4,11 @@
  */
 import { fanOut } from '#src/base/fan-out.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { findInvalidField, isFlag, isText, matchesShape, oneOfCheck } from '#src/base/shape.ts';
+import { findInvalidField, isBooleanValue, boundedStringCheck, objectShapeCheck, oneOfCheck } from '#src/base/shape.ts';
 import { compareEvictionRanks, type EvictionRank, PRESSURE_RESOURCES, type PressureResource } from './pressure.ts';
 
 const METHOD = 'kubelet.shortage';
-const QUESTION = { bootId: isText(256), shortage: oneOfCheck(...PRESSURE_RESOURCES) };
+const QUESTION = { bootId: boundedStringCheck(256), shortage: oneOfCheck(...PRESSURE_RESOURCES) };
 const ANSWER_MS = 2000;
 /**
  * The number of checks after which a node stops waiting for another node that should have evicted a Pod but did not.
@@ -20,8 +20,8 @@ const YIELDS_MAX = 2;
  */
 const WAITS_MAX = 6;
 const isNumber = (value: unknown): boolean => typeof value === 'number';
-const isRank = matchesShape({ isOver: isFlag, priority: isNumber, excess: isNumber });
-const isBid = matchesShape({ rank: (value) => value === null || isRank(value), hasEvicted: isFlag });
+const isRank = objectShapeCheck({ isOver: isBooleanValue, priority: isNumber, excess: isNumber });
+const isBid = objectShapeCheck({ rank: (value) => value === null || isRank(value), hasEvicted: isBooleanValue });
 
 /** A node's response to another node on the same machine about a resource shortage that affects both. */
 export interface NodeEvictionProposal {

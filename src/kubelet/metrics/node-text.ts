@@ -4,8 +4,8 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
-import type { RuntimeView } from '../runtime-view.ts';
-import type { MeasuredPod, PodDiskUsageMeter, VolumeStats } from '../stats/disk-meter.ts';
+import type { ContainerRuntimeListing } from '../runtime-view.ts';
+import type { PodWithVolumePaths, PodDiskUsageMeter, VolumeStats } from '../stats/disk-meter.ts';
 import { pluginOfVolume } from './volume-plugin.ts';
 
 const SPACE: [string, string, (volume: VolumeStats) => number][] = [
@@ -17,7 +17,7 @@ const SPACE: [string, string, (volume: VolumeStats) => number][] = [
   ['inodes_used', 'Files in the volume', ({ space }) => space.inodes - space.inodesFree],
 ];
 
-function emitPods(metrics: Metrics, { sandboxes, containers }: RuntimeView): void {
+function emitPods(metrics: Metrics, { sandboxes, containers }: ContainerRuntimeListing): void {
   const running = sandboxes.filter(({ state }) => state === 'ready');
   metrics
     .gauge('kubelet_running_pods', 'Pods that have a running sandbox')
@@ -28,7 +28,7 @@ function emitPods(metrics: Metrics, { sandboxes, containers }: RuntimeView): voi
   for (const { state } of containers) states.add({ container_state: state });
 }
 
-function emitVolumes(metrics: Metrics, pods: readonly MeasuredPod[]): void {
+function emitVolumes(metrics: Metrics, pods: readonly PodWithVolumePaths[]): void {
   const volumes = metrics.gauge('volume_manager_total_volumes', 'Volumes that Pods want, and those that are mounted', [
     'plugin_name',
     'state',
@@ -56,8 +56,8 @@ function emitClaims(metrics: Metrics, found: { pod: Pod; volumes: VolumeStats[] 
 
 export interface KubeletGaugeSources {
   nodeName: string;
-  pods: readonly MeasuredPod[];
-  view: RuntimeView;
+  pods: readonly PodWithVolumePaths[];
+  view: ContainerRuntimeListing;
   disk: PodDiskUsageMeter;
 }
 

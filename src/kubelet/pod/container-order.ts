@@ -5,14 +5,14 @@
 import type { PodMachineEvent } from '#actors/pod/pod.ts';
 import { hasContainerSucceeded, isContainerInactive, isMainContainer, type TrackedContainer } from './tracked.ts';
 
-export interface ContainerSteps {
+export interface ContainerStartStopPlan {
   start?: TrackedContainer[];
   stop?: TrackedContainer[];
   event?: PodMachineEvent['type'] & ('INITIALIZED' | 'ALL_DONE' | 'STOPPED');
 }
 
 /** Plans the next steps. `phase` is the state of the Pod's state machine. */
-export function planContainerSteps(phase: string, containers: readonly TrackedContainer[]): ContainerSteps {
+export function planContainerSteps(phase: string, containers: readonly TrackedContainer[]): ContainerStartStopPlan {
   if (phase === 'terminating' || phase === 'expiring')
     return containers.every(isContainerInactive) ? { event: 'STOPPED' } : {};
   if (phase === 'initializing') return initSteps(containers);
@@ -25,7 +25,7 @@ export function planContainerSteps(phase: string, containers: readonly TrackedCo
 /**
  * The steps once the Pod's work has finished or failed. Sidecars live only as long as the containers that they serve.
  */
-function lastSteps(containers: readonly TrackedContainer[]): ContainerSteps {
+function lastSteps(containers: readonly TrackedContainer[]): ContainerStartStopPlan {
   const sidecars = containers.filter((tracked) => tracked.isSidecar && tracked.state.value !== 'done');
   if (sidecars.length === 0) return { event: 'ALL_DONE' };
   return { stop: sidecars.filter((tracked) => tracked.state.value !== 'stopping') };
@@ -35,7 +35,7 @@ function lastSteps(containers: readonly TrackedContainer[]): ContainerSteps {
  * Init containers run one after another. A sidecar lets the next one begin once it has started; if it exits later, it
  * is restarted and blocks no other container.
  */
-function initSteps(containers: readonly TrackedContainer[]): ContainerSteps {
+function initSteps(containers: readonly TrackedContainer[]): ContainerStartStopPlan {
   // In a new sandbox init containers do not run if all main containers are done.
   if (containers.filter(isMainContainer).every(({ state }) => state.value === 'done')) return { event: 'INITIALIZED' };
   const inOrder = containers.filter((candidate) => candidate.isInit);

@@ -3,13 +3,13 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { GrantedDevices } from '../device-plugins/allocations.ts';
-import { cdiDevicesOfContainer, type PodDevices } from '../devices.ts';
+import { cdiDevicesOfContainer, type DraDevicesByClaim } from '../devices.ts';
 import {
   buildContainerEnvironment,
   containerRuntimeResources,
   type DownwardApiValues,
   expandEnvReferences,
-  type PodReferences,
+  type PodReferenceLookup,
 } from '../spec/environment.ts';
 import type { ResolvedContainer } from '../spec/resolve.ts';
 import { type ContainerDefaults, oomScoreOf, resolveContainerSecurity } from '../spec/security.ts';
@@ -22,9 +22,9 @@ export interface ContainerSpecSources {
   spec: ResolvedContainer;
   attempt: number;
   facts: DownwardApiValues;
-  references: PodReferences;
+  references: PodReferenceLookup;
   volumes: () => Map<string, string>;
-  devices: () => Promise<PodDevices>;
+  devices: () => Promise<DraDevicesByClaim>;
   labels: Record<string, string>;
   /** The container whose process namespace this one shares; undefined if it has its own. */
   target: string | undefined;

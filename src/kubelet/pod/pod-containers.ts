@@ -7,7 +7,7 @@ import { formatGoDuration } from '#src/api/human-duration.ts';
 import type { Container, EphemeralContainer } from '#src/api/objects/container.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { RuntimeView } from '../runtime-view.ts';
+import type { ContainerRuntimeListing } from '../runtime-view.ts';
 import { resolveContainer } from '../spec/resolve.ts';
 import { mayStopContainerNow } from './container-order.ts';
 import { runLifecycleHook } from './hooks.ts';
@@ -62,7 +62,7 @@ export class PodContainers {
   }
 
   /** Updates the containers from a runtime listing, after a runtime event or a periodic resync. */
-  observe(seen: RuntimeView): void {
+  observe(seen: ContainerRuntimeListing): void {
     for (const tracked of this.#pod.containers) {
       // The engine may have created a container although its response was lost. That container would block a retry with
       // the same attempt number.

@@ -6,9 +6,9 @@ import { ipv6AddressFor } from '#src/api/dual-stack.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import { allocatableOf } from '../config.ts';
 import type { KubeletDependencies } from '../parts.ts';
-import type { DownwardApiValues, PodReferences } from '../spec/environment.ts';
+import type { DownwardApiValues, PodReferenceLookup } from '../spec/environment.ts';
 import { buildPodStatus, isSamePodStatus, type PodResizeView, type PodTerminationReason } from './status.ts';
-import { isPodInitialized, toContainerView, type TrackedContainer } from './tracked.ts';
+import { isPodInitialized, toContainerStatusInputs, type TrackedContainer } from './tracked.ts';
 
 /** Accessors for the Pod that the reports are about; they are called again for each report. */
 export interface PodReportSource {
@@ -58,7 +58,7 @@ export class PodStatusReporter {
     return { podIp: own, secondIp, hostIp, nodeName, allocatable };
   }
 
-  references(options?: { isLocal: boolean }): PodReferences {
+  references(options?: { isLocal: boolean }): PodReferenceLookup {
     return this.#kubelet.references(this.#subject.pod().metadata.namespace ?? '', options);
   }
 
@@ -75,7 +75,7 @@ export class PodStatusReporter {
       {
         pod,
         machine: seen.machine,
-        containers: seen.containers.map(toContainerView),
+        containers: seen.containers.map(toContainerStatusInputs),
         podIp: this.facts().podIp,
         secondIp: this.facts().secondIp,
         hostIp: this.#kubelet.config.hostIp,

@@ -4,9 +4,9 @@ import { pause } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { NO_DEVICES, type PodDevices } from '../devices.ts';
+import { NO_DRA_DEVICES, type DraDevicesByClaim } from '../devices.ts';
 import type { KubeletDependencies } from '../parts.ts';
-import { lostSandboxes, type RuntimeView } from '../runtime-view.ts';
+import { lostSandboxes, type ContainerRuntimeListing } from '../runtime-view.ts';
 import { findUnsupportedPodField } from '../spec/refused-fields.ts';
 import { requiredVolumeNames } from '../spec/resolve.ts';
 import { isStaticPod } from '../static-pods.ts';
@@ -62,14 +62,14 @@ export class PodSandbox {
   #retiredAtMs = -Infinity;
   #timer: Timer | undefined;
   #mounted: MountedVolumes = { paths: new Map(), written: new Map() };
-  #devices: PodDevices = NO_DEVICES;
+  #devices: DraDevicesByClaim = NO_DRA_DEVICES;
   readonly #tokens: PodTokens;
 
   /**
    * Creates the manager of one Pod's sandbox. `seen` holds the Pod's sandboxes and containers as the runtime lists
    * them.
    */
-  constructor(kubelet: KubeletDependencies, pod: PodWorkerContext, seen: RuntimeView) {
+  constructor(kubelet: KubeletDependencies, pod: PodWorkerContext, seen: ContainerRuntimeListing) {
     this.#kubelet = kubelet;
     this.#pod = pod;
     const [newest, ...others] = seen.sandboxes.toSorted(
@@ -113,8 +113,8 @@ export class PodSandbox {
    * The Pod's devices. After a restart of the node their driver may register only after the Pod is adopted, so they are
    * requested again if necessary.
    */
-  async devices(): Promise<PodDevices> {
-    if (this.#devices === NO_DEVICES) this.#devices = await this.#kubelet.devices.prepare(this.#pod.pod);
+  async devices(): Promise<DraDevicesByClaim> {
+    if (this.#devices === NO_DRA_DEVICES) this.#devices = await this.#kubelet.devices.prepare(this.#pod.pod);
     return this.#devices;
   }
 

@@ -20,7 +20,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { RuntimeView } from '../runtime-view.ts';
+import type { ContainerRuntimeListing } from '../runtime-view.ts';
 import { planContainerSteps } from './container-order.ts';
 import { DEADLINE_EXCEEDED, type PodDeadlineWatch, watchPodDeadline } from './deadline.ts';
 import { PodTransitionJournal } from './journal.ts';
@@ -29,7 +29,7 @@ import type { KubeletDependencies, ReservedResources } from '../parts.ts';
 import { PodStatusReporter } from './pod-reports.ts';
 import { PodTasks } from './pod-tasks.ts';
 import { type StorageLimitWatch, watchStorageLimits } from './size-limits.ts';
-import { describePodWorker, PodResize, type PodWorkerView } from './resize.ts';
+import { describePodWorker, PodResizer, type PodWorkerView } from './resize.ts';
 import {
   isPodInitialized,
   stopTrackingContainer,
@@ -62,7 +62,7 @@ export class PodWorker implements PodWorkerContext {
   readonly #sandbox: PodSandbox;
   readonly containers: TrackedContainer[] = [];
   readonly #parts: PodContainers;
-  readonly #resize: PodResize;
+  readonly #resize: PodResizer;
   readonly #deadline: PodDeadlineWatch;
   readonly #sizeLimits: StorageLimitWatch;
   readonly #journal: PodTransitionJournal;
@@ -78,7 +78,7 @@ export class PodWorker implements PodWorkerContext {
   #goneFromApi = false;
   #isWithdrawn = false;
 
-  constructor(kubelet: KubeletDependencies, pod: Pod, seen: RuntimeView) {
+  constructor(kubelet: KubeletDependencies, pod: Pod, seen: ContainerRuntimeListing) {
     this.#kubelet = kubelet;
     this.#pod = pod;
     this.uid = pod.metadata.uid ?? '';
@@ -92,7 +92,7 @@ export class PodWorker implements PodWorkerContext {
     this.isAdmitted = seen.sandboxes.length > 0 || pod.status?.startTime !== undefined;
     this.#parts = new PodContainers(kubelet, this, this.#sandbox);
     this.ending = new EarlyPodTermination(this, this.#parts);
-    this.#resize = new PodResize(kubelet, this);
+    this.#resize = new PodResizer(kubelet, this);
     this.#deadline = watchPodDeadline(
       kubelet.clock,
       () => this.#pod,
@@ -182,7 +182,7 @@ export class PodWorker implements PodWorkerContext {
   }
 
   /** Updates the Pod from a runtime listing, after a runtime event or a periodic resync. */
-  observe(seen: RuntimeView): void {
+  observe(seen: ContainerRuntimeListing): void {
     if (this.#closed) return;
     this.#parts.observe(seen);
     this.#heedPhase();

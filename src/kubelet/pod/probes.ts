@@ -9,7 +9,7 @@ import { runContainerCommand } from './run-command.ts';
 
 export type ProbeKind = 'startup' | 'liveness' | 'readiness';
 
-export interface ProbeReport {
+export interface ContainerProbeCallbacks {
   started(): void;
   ready(isReady: boolean): void;
   /** Called when the failure threshold is reached, so that the container must be stopped. */
@@ -50,7 +50,7 @@ interface Options {
   hasStarted?: boolean;
   /** True if the container was ready in an earlier process of this node. */
   isReady?: boolean;
-  report: ProbeReport;
+  report: ContainerProbeCallbacks;
 }
 
 async function runExec(options: Options, command: string[], timeoutMs: number): Promise<void> {

@@ -18,7 +18,7 @@ const RESOURCES = 'io.k8s.api.core.v1.ResourceRequirements';
 
 const counts = (tracked: TrackedContainer): boolean => isMainContainer(tracked) || tracked.isSidecar;
 
-export class PodResize {
+export class PodResizer {
   readonly #kubelet: KubeletDependencies;
   readonly #pod: PodWorkerContext;
   #pending: PodResizeView['pending'];

@@ -19,7 +19,7 @@ import { computePodPhase } from './phase.ts';
 
 const POD_MESSAGE_BYTES_MAX = 12 * 1024;
 
-export interface ContainerView {
+export interface ContainerStatusInputs {
   spec: Container;
   isInit: boolean;
   isSidecar: boolean;
@@ -52,10 +52,10 @@ export interface PodTerminationReason {
   isRejection?: boolean;
 }
 
-export interface PodView {
+export interface PodStatusInputs {
   pod: Pod;
   machine: string;
-  containers: ContainerView[];
+  containers: ContainerStatusInputs[];
   podIp: string | undefined;
   secondIp?: string | undefined;
   hostIp: string;
@@ -110,7 +110,7 @@ function withShortMessages(status: ContainerStatus, containerCount: number): Con
  * Builds a container's status. `scheme` is the runtime's name, which prefixes the container id (`docker://…`).
  * `hasInit` is true if the Pod has init containers, which the waiting reason shows until the container has started.
  */
-export function buildContainerStatus(view: ContainerView, scheme: string, hasInit: boolean): ContainerStatus {
+export function buildContainerStatus(view: ContainerStatusInputs, scheme: string, hasInit: boolean): ContainerStatus {
   const { spec, current, previous, machine } = view;
   const withScheme = (state: ApiContainerState): ApiContainerState =>
     state.terminated?.containerID
@@ -170,7 +170,7 @@ interface Wanted {
   message?: string;
 }
 
-function conditionsOf(view: PodView, phase: string): Wanted[] {
+function conditionsOf(view: PodStatusInputs, phase: string): Wanted[] {
   const main = view.containers.filter((c) => !c.isInit && !c.isEphemeral);
   const pendingInit = view.containers
     .filter((c) => c.isInit && !(c.isSidecar ? c.started : c.current?.state === 'exited' && c.current.exitCode === 0))
@@ -208,7 +208,7 @@ function conditionsOf(view: PodView, phase: string): Wanted[] {
 }
 
 /** The reason why a Pod is not ready although its containers are; undefined if it is ready. */
-function obstacleOf({ pod, isWithdrawn }: PodView): Omit<Wanted, 'type'> | undefined {
+function obstacleOf({ pod, isWithdrawn }: PodStatusInputs): Omit<Wanted, 'type'> | undefined {
   if (isWithdrawn === true) return { holds: false, reason: 'NodeShutdown', message: 'the node is shutting down' };
   const gates = unreadyGates(pod);
   return gates.length > 0 ? { holds: false, reason: 'ReadinessGatesNotReady', message: gates.join(', ') } : undefined;
@@ -243,7 +243,7 @@ function unreadyGates({ spec, status }: Pod): string[] {
   });
 }
 
-function mergeConditions(before: PodCondition[], wanted: Wanted[], view: PodView): PodCondition[] {
+function mergeConditions(before: PodCondition[], wanted: Wanted[], view: PodStatusInputs): PodCondition[] {
   const own = new Set([...wanted.map((w) => w.type), ...RESIZE_CONDITIONS]);
   const now = formatTime(view.nowMs);
   const generation = view.pod.metadata.generation;
@@ -270,11 +270,11 @@ const reasonAndMessage = ({
   message,
 }: PodTerminationReason): Pick<PodTerminationReason, 'reason' | 'message'> => ({ reason, message });
 
-export function buildPodStatus(view: PodView, scheme: string): PodStatus {
+export function buildPodStatus(view: PodStatusInputs, scheme: string): PodStatus {
   const before = view.pod.status ?? {};
   const phase = computePodPhase(view);
   const hasInit = view.containers.some((c) => c.isInit);
-  const statusOf = (c: ContainerView): ContainerStatus =>
+  const statusOf = (c: ContainerStatusInputs): ContainerStatus =>
     withShortMessages(buildContainerStatus(c, scheme, hasInit), view.containers.length);
   const init = view.containers.filter((c) => c.isInit).map(statusOf);
   const ephemeral = view.containers.filter((c) => c.isEphemeral).map((c) => ({ ...statusOf(c), ready: false }));

@@ -20,10 +20,10 @@ import type { ContainerStateTerminated, ContainerStatus, Pod } from '#src/api/ob
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import type { RuntimeView } from '../runtime-view.ts';
+import type { ContainerRuntimeListing } from '../runtime-view.ts';
 import { resolveContainer, type ResolvedContainer } from '../spec/resolve.ts';
 import type { ContainerProbes } from './probes.ts';
-import type { ContainerView } from './status.ts';
+import type { ContainerStatusInputs } from './status.ts';
 import type { ContainerStopper } from './stop-container.ts';
 import type { ContainerStopRecord } from './stop-record.ts';
 
@@ -68,7 +68,7 @@ export type ContainerRole = 'init' | 'main' | 'ephemeral';
 export interface ContainerTrackingInput {
   pod: Pod;
   sandboxId: string | undefined;
-  seen: RuntimeView;
+  seen: ContainerRuntimeListing;
   stops: Pick<ContainerStopRecord, 'of'>;
 }
 
@@ -300,7 +300,7 @@ export function isMainContainer(tracked: TrackedContainer): boolean {
   return !tracked.isInit && !tracked.isEphemeral;
 }
 
-export function toContainerView(tracked: TrackedContainer): ContainerView {
+export function toContainerStatusInputs(tracked: TrackedContainer): ContainerStatusInputs {
   const { attempt, reason, message, stopCause } = tracked.state.context;
   return {
     spec: tracked.spec,

@@ -6,12 +6,12 @@ import type { Service } from '#src/api/objects/service.ts';
 import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import type { ContainerResources } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { CsiReferences } from '../csi/volume-source.ts';
-import type { ClaimReferences } from '../volumes/claims.ts';
+import type { CsiObjectLookup } from '../csi/volume-source.ts';
+import type { VolumeClaimLookup } from '../volumes/claims.ts';
 import { valueInEnvFile } from './env-file.ts';
 
 /** Reads the objects that a Pod refers to; a missing object is undefined. */
-export interface PodReferences extends ClaimReferences, CsiReferences {
+export interface PodReferenceLookup extends VolumeClaimLookup, CsiObjectLookup {
   configMap(name: string): Promise<ConfigMap | undefined>;
   secret(name: string): Promise<Secret | undefined>;
   services(): Service[];
@@ -49,7 +49,7 @@ function valueOf(bytes: Uint8Array, source: string): Value {
 export interface EnvironmentSources {
   pod: Pod;
   facts: DownwardApiValues;
-  references: PodReferences;
+  references: PodReferenceLookup;
   /** Reads a file in one of the Pod's volumes; undefined if it does not exist. */
   readFile: (volume: string, path: string) => Promise<Uint8Array | undefined>;
 }

@@ -4,7 +4,7 @@ import { findTypeSchema } from '#src/api/facts/facts.ts';
 import {
   enforcedPodSecurityLevel,
   POD_SECURITY_LEVEL_ANNOTATION,
-  processRuntimeRejection,
+  processRuntimeRejectionMessage,
 } from '#src/api/isolation.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -18,7 +18,7 @@ const CORE = 'io.k8s.api.core.v1.';
 export function findUnsupportedPodField(pod: Pod, containers: RuntimeInfo['containers']): string | undefined {
   const level = containers === 'hostProcess' ? enforcedPodSecurityLevel(pod) : undefined;
   if (level !== undefined)
-    return `metadata.annotations[${POD_SECURITY_LEVEL_ANNOTATION}]: ${processRuntimeRejection(level)}`;
+    return `metadata.annotations[${POD_SECURITY_LEVEL_ANNOTATION}]: ${processRuntimeRejectionMessage(level)}`;
   return refusedIn(pod.spec, { type: 'PodSpec', path: 'spec', containers });
 }
 

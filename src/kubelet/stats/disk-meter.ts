@@ -105,7 +105,7 @@ export function createPodDiskUsageMeter({ runtime, volumes: places, clock }: Dis
   };
 }
 
-export interface MeasuredPod {
+export interface PodWithVolumePaths {
   pod: Pod;
   /** The paths of the volumes on this host, by name. */
   volumePaths: Map<string, string>;

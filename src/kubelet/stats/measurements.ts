@@ -3,7 +3,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { NodeUsageReport } from '#src/api/usage.ts';
 import type { ContainerUsage, InterfaceTraffic, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import type { HostFreeResources, PodDiskUsage } from './disk-meter.ts';
-import type { NodeOwnUsage } from './usage.ts';
+import type { NodeCpuAndMemoryUsage } from './usage.ts';
 
 export interface ContainerStats {
   state: RuntimeContainerState;
@@ -20,16 +20,16 @@ export interface PodStats {
 }
 
 /** The subset of a node's statistics for which history is recorded. */
-export interface MeasuredNode {
+export interface NodeHistoryStats {
   atMs: number;
   machine: { cpuMillis: number; memoryBytes: number };
-  own: NodeOwnUsage | undefined;
+  own: NodeCpuAndMemoryUsage | undefined;
   disk: HostFreeResources['disk'] | undefined;
   network: InterfaceTraffic[] | undefined;
   pods: PodStats[];
 }
 
-export interface NodeStats extends MeasuredNode {
+export interface NodeStats extends NodeHistoryStats {
   nodeName: string;
   startedAtMs: number;
   imageDisk: HostFreeResources['imageDisk'] | undefined;

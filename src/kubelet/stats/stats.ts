@@ -4,7 +4,7 @@
  * taken only on request.
  */
 import type { InterfaceTraffic, Runtime } from '#src/base/ports/runtime.ts';
-import type { HostFreeResources, MeasuredPod, PodDiskUsageMeter } from './disk-meter.ts';
+import type { HostFreeResources, PodWithVolumePaths, PodDiskUsageMeter } from './disk-meter.ts';
 import type { NodeStats, PodStats } from './measurements.ts';
 import { buildStatsSummary } from './summary.ts';
 import { formatCadvisorMetrics, formatResourceMetrics } from './text.ts';
@@ -14,7 +14,7 @@ export interface NodeStatsOptions {
   runtime: Pick<Runtime, 'traffic'>;
   meter: ResourceUsageMeter;
   disk: PodDiskUsageMeter;
-  pods: () => MeasuredPod[];
+  pods: () => PodWithVolumePaths[];
   nodeName: string;
   startedAtMs: number;
   machine: NodeStats['machine'];

@@ -7,7 +7,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
 import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import type { ContainerUsage, InterfaceTraffic } from '#src/base/ports/runtime.ts';
-import type { ContainerStats, MeasuredNode, NodeStats, PodStats } from './measurements.ts';
+import type { ContainerStats, NodeHistoryStats, NodeStats, PodStats } from './measurements.ts';
 
 type Labels = Record<string, string>;
 
@@ -193,7 +193,7 @@ export function formatCadvisorMetrics(stats: NodeStats): string {
   return text.toString();
 }
 
-export function emitCadvisorMetrics(stats: MeasuredNode, text: MetricSampleSink): void {
+export function emitCadvisorMetrics(stats: NodeHistoryStats, text: MetricSampleSink): void {
   const { own, machine, disk, network } = stats;
   const root = { ...NOBODY, id: '/' };
   if (own) {

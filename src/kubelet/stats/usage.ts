@@ -11,7 +11,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { ContainerUsage, Runtime, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 
 /** The resource usage of the machine, or of this program's share of it. */
-export interface NodeOwnUsage {
+export interface NodeCpuAndMemoryUsage {
   cpuMicros: number;
   memoryBytes: number;
   /** True if the measured usage includes that of containers. */
@@ -28,7 +28,7 @@ export const USAGE_WINDOW_MS_MAX = 60_000;
 export interface ResourceUsageSample {
   monotonicMs: number;
   wallMs: number;
-  own: NodeOwnUsage | undefined;
+  own: NodeCpuAndMemoryUsage | undefined;
   containers: (RuntimeContainerState & { used: ContainerUsage })[];
 }
 
@@ -42,7 +42,7 @@ export function createResourceUsageMeter(options: {
   runtime: Pick<Runtime, 'listContainers' | 'usage'>;
   clock: Clock;
   log: Log;
-  own?: (() => NodeOwnUsage) | undefined;
+  own?: (() => NodeCpuAndMemoryUsage) | undefined;
 }): ResourceUsageMeter {
   const { clock, runtime } = options;
   let last: ResourceUsageSample | undefined;

@@ -3,10 +3,10 @@ import { Fault } from '#src/base/fault.ts';
 import {
   type FieldChecks,
   findInvalidField,
-  isFlag,
-  isListOf,
+  isBooleanValue,
+  boundedListCheck,
   isNonNegativeInteger,
-  isText,
+  boundedStringCheck,
   oneOfCheck,
   optionalCheck,
 } from '#src/base/shape.ts';
@@ -52,7 +52,7 @@ interface Headers {
   dial: PodDialStreamHeader;
 }
 
-const NAME = isText(253);
+const NAME = boundedStringCheck(253);
 const PLACE = { namespace: NAME, pod: NAME };
 /** The maximum number of command arguments. A command line is already limited by the length of the request URL. */
 const WORDS_MAX = 65_536;
@@ -63,9 +63,9 @@ const SHAPES: Readonly<Record<keyof Headers, FieldChecks>> = {
   logs: {
     ...PLACE,
     container: NAME,
-    previous: optionalCheck(isFlag),
-    follow: optionalCheck(isFlag),
-    timestamps: optionalCheck(isFlag),
+    previous: optionalCheck(isBooleanValue),
+    follow: optionalCheck(isBooleanValue),
+    timestamps: optionalCheck(isBooleanValue),
     tailLines: optionalCheck(isNonNegativeInteger),
     sinceSeconds: optionalCheck(isNonNegativeInteger),
     sinceTime: optionalCheck((time) => typeof time === 'string' && !Number.isNaN(Date.parse(time))),
@@ -75,12 +75,12 @@ const SHAPES: Readonly<Record<keyof Headers, FieldChecks>> = {
   exec: {
     ...PLACE,
     container: NAME,
-    attach: isFlag,
-    command: isListOf(isText(WORD_MAX), WORDS_MAX),
-    stdin: isFlag,
-    tty: isFlag,
+    attach: isBooleanValue,
+    command: boundedListCheck(boundedStringCheck(WORD_MAX), WORDS_MAX),
+    stdin: isBooleanValue,
+    tty: isBooleanValue,
   },
-  dial: { ...PLACE, uid: NAME, port: (port) => typeof port === 'number', tls: optionalCheck(isFlag) },
+  dial: { ...PLACE, uid: NAME, port: (port) => typeof port === 'number', tls: optionalCheck(isBooleanValue) },
 };
 
 export function validateStreamHeader<T extends keyof Headers>(method: T, header: unknown): Headers[T] {

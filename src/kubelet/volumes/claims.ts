@@ -30,7 +30,7 @@ import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { CsiVolume } from '../csi/mount-calls.ts';
-import { type CsiReferences, csiVolumeOf, expandedCsiVolumeOf } from '../csi/volume-source.ts';
+import { type CsiObjectLookup, csiVolumeOf, expandedCsiVolumeOf } from '../csi/volume-source.ts';
 import type { CsiVolumes } from '../csi/volumes.ts';
 
 const NOT_REMOVED: ExpiringProblemKind = {
@@ -46,13 +46,13 @@ const REMOVE_RETRY_MS = 10_000;
 export interface ClaimMountContext {
   pod: Pod;
   nodeName: string;
-  references: ClaimReferences & CsiReferences;
+  references: VolumeClaimLookup & CsiObjectLookup;
   /** True if the Pod was already running before this node process started. */
   isRunning?: boolean;
   neighbours?: () => readonly { pod: Pod; volumePaths: ReadonlyMap<string, string> }[];
 }
 
-export interface ClaimReferences {
+export interface VolumeClaimLookup {
   claim(name: string): Promise<PersistentVolumeClaim | undefined>;
   volume(name: string): Promise<PersistentVolume | undefined>;
 }

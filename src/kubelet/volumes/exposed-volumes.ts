@@ -11,7 +11,7 @@ import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { createPodResourceSweeper } from '../devices.ts';
-import type { ClaimReferences } from './claims.ts';
+import type { VolumeClaimLookup } from './claims.ts';
 import { HOST_PATHS_INCOMPLETE_PROBLEM } from './node-host-folders.ts';
 
 const FOLDERS = /^\/var\/lib\/kubelet(\/pods)?\/?$/;
@@ -22,7 +22,7 @@ interface Note {
   target: string;
 }
 
-export interface ExposedVolumes {
+export interface BackupAgentVolumeMounts {
   /**
    * Mounts a Pod's volumes in the kubelet's folder. `paths` has each volume's path on this host. Resolves immediately
    * unless the Pod is a backup agent, which might not see mounts that are added after it starts. A failure is reported
@@ -47,12 +47,12 @@ export const isBackupAgent = ({ spec }: Pod): boolean =>
       ),
   );
 
-export function createExposedVolumes(options: {
+export function createBackupAgentVolumeMounts(options: {
   folder: PluginFolder | undefined;
   log: Log;
   pods: () => Pod[];
-  references: (namespace: string) => ClaimReferences;
-}): ExposedVolumes {
+  references: (namespace: string) => VolumeClaimLookup;
+}): BackupAgentVolumeMounts {
   const { folder, log, pods, references } = options;
   const inSequence = createPerKeyTaskQueue();
   /**
@@ -148,7 +148,7 @@ export function createExposedVolumes(options: {
  * Returns the path that Kubernetes' kubelet would give the volume; undefined if it has none, or its driver already
  * mounts it there.
  */
-async function kubeletPathOf(pod: Pod, volume: Volume, references: ClaimReferences): Promise<string | undefined> {
+async function kubeletPathOf(pod: Pod, volume: Volume, references: VolumeClaimLookup): Promise<string | undefined> {
   if (volume.emptyDir) return `kubernetes.io~empty-dir/${volume.name}`;
   const claimName = claimNameOf(pod, volume);
   const name = claimName === undefined ? undefined : (await references.claim(claimName))?.spec?.volumeName;

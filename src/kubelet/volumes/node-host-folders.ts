@@ -26,18 +26,18 @@ const plain = (path: string): string =>
     .filter((part) => part !== '' && part !== '.')
     .join('/')}`;
 
-export interface NodeHostFolders {
+export interface PerNodeHostPaths {
   /** Maps a Pod's hostPath to the path at which this node stores that folder. */
   pathOf(path: string): string;
   /** Returns a container's mounts plus the extra mounts that overlay them with this node's folders. */
   cover(mounts: ContainerMount[]): Promise<ContainerMount[]>;
 }
 
-export function createNodeHostFolders(options: {
+export function createPerNodeHostPaths(options: {
   pathOf: (path: string) => string;
   volumes: Pick<Volumes, 'openHostPath'>;
   log: Log;
-}): NodeHostFolders {
+}): PerNodeHostPaths {
   const { pathOf, volumes, log } = options;
   const reported = new Set<string>();
 

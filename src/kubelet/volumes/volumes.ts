@@ -20,12 +20,12 @@ import {
   downwardApiResource,
   type DownwardApiValues,
   findPodContainer,
-  type PodReferences,
+  type PodReferenceLookup,
 } from '../spec/environment.ts';
 import { memoryVolumeBytes, requiredVolumeNames } from '../spec/resolve.ts';
 import { openClaimVolume, reconcileMountedClaim } from './claims.ts';
 import { findLeftoverVolume } from './leftover-volumes.ts';
-import type { NodeHostFolders } from './node-host-folders.ts';
+import type { PerNodeHostPaths } from './node-host-folders.ts';
 import type { PodTokens } from './tokens.ts';
 
 export type VolumeFilesByPath = Record<string, VolumeFile>;
@@ -57,7 +57,7 @@ function select(
 async function configMapFiles(
   source: ConfigMapProjection,
   mode: number,
-  references: PodReferences,
+  references: PodReferenceLookup,
 ): Promise<VolumeFilesByPath> {
   const map = await references.configMap(source.name ?? '');
   if (!map) {
@@ -73,7 +73,7 @@ async function configMapFiles(
 async function secretFiles(
   source: SecretProjection,
   mode: number,
-  references: PodReferences,
+  references: PodReferenceLookup,
 ): Promise<VolumeFilesByPath> {
   const secret = await references.secret(source.name ?? '');
   if (!secret) {
@@ -151,13 +151,13 @@ function ownerOf({ spec }: Pod): { owner?: number } {
 /** The sources of the files in volumes. */
 export interface VolumeSources {
   facts: DownwardApiValues;
-  references: PodReferences;
+  references: PodReferenceLookup;
   tokens: PodTokens;
   client: Client;
   /** The volumes of CSI drivers; absent if there are no drivers here. */
   csi?: CsiVolumes | undefined;
   /** Maps hostPaths to this node's own folders. If absent, the Pod gets each hostPath unchanged. */
-  folders?: Pick<NodeHostFolders, 'pathOf'>;
+  folders?: Pick<PerNodeHostPaths, 'pathOf'>;
   /** Lists the Pods of this node with their mounted paths by volume name; absent if that information is unavailable. */
   neighbours?: () => readonly { pod: Pod; volumePaths: ReadonlyMap<string, string> }[];
   /** Makes an image available on this node for the Pod, according to the pull policy. */

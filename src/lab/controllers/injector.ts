@@ -6,7 +6,7 @@
 import { describeInterceptedWrite, describeWatchEvent, type PlannedControllerFault } from './faults.ts';
 import type { RecordedWatchEvent, RecordedWrite } from './trace.ts';
 import type { RandomNamePatterns } from './names.ts';
-import { isResourceInVerdict, type ObservedCluster } from './observed.ts';
+import { isResourceComparedBetweenRuns, type ObservedCluster } from './observed.ts';
 import type {
   ControllerInstance,
   ControllerRequestGate,
@@ -144,14 +144,16 @@ export class ControllerFaultInjector {
         const stale = this.#stale;
         // Only the initial list that fills a cache is stale. A controller that lists again gets a consistent response,
         // as the API guarantees.
-        if (stale === undefined || stale.listed.has(resource) || !isResourceInVerdict(resource)) return undefined;
+        if (stale === undefined || stale.listed.has(resource) || !isResourceComparedBetweenRuns(resource))
+          return undefined;
         stale.listed.add(resource);
         return stale.revision;
       },
       event: async (resource, change) => {
         if (change !== undefined && running.state === 'working') this.#noteEvent(resource, change);
         const hold = this.#hold;
-        const isHeld = hold !== undefined && isResourceInVerdict(resource) && (hold.resource ?? resource) === resource;
+        const isHeld =
+          hold !== undefined && isResourceComparedBetweenRuns(resource) && (hold.resource ?? resource) === resource;
         const fate = isHeld ? await hold.over.promise : 'deliver';
         return running.state === 'working' ? fate : await never();
       },
@@ -163,7 +165,7 @@ export class ControllerFaultInjector {
     request: InterceptedWrite,
   ): Promise<(answer: InterceptedWriteResponse) => ResponseDisposition> {
     const fateOf = (): ResponseDisposition => (running.state === 'working' ? 'deliver' : 'never');
-    if (!this.#isArmed || !isResourceInVerdict(request.resource)) return fateOf;
+    if (!this.#isArmed || !isResourceComparedBetweenRuns(request.resource)) return fateOf;
     const fault = this.#pending((names) => describeInterceptedWrite(request, names));
     const revision = Math.max(this.#revision, this.#setup.cluster.revision);
     let arrived: (() => void) | undefined;
@@ -221,7 +223,7 @@ export class ControllerFaultInjector {
     const { namespace, name, generateName, resourceVersion = '' } = object.metadata ?? {};
     this.#revision = Math.max(this.#revision, Number(resourceVersion));
     // Several watches may deliver the same event.
-    if (!this.#isArmed || !isResourceInVerdict(resource) || this.#seenVersions.has(resourceVersion)) return;
+    if (!this.#isArmed || !isResourceComparedBetweenRuns(resource) || this.#seenVersions.has(resourceVersion)) return;
     this.#seenVersions.add(resourceVersion);
     const event = { resource, type, namespace, name, generateName, step: this.#step };
     this.events.push(event);

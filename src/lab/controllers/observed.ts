@@ -6,7 +6,7 @@ export const TIMESTAMP_IN_TEXT = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:
 
 /** The kinds that are left out of verdicts, because they change constantly. */
 const UNJUDGED_KINDS = new Set(['Event', 'Lease']);
-export const isResourceInVerdict = (resource: string): boolean =>
+export const isResourceComparedBetweenRuns = (resource: string): boolean =>
   !/^(events|leases)(\.[a-z.]*k8s\.io)?$/.test(resource);
 
 /** The cluster at the end of a step. Its objects are shared and never changed. */

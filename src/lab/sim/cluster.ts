@@ -31,7 +31,7 @@ import { SimRunner } from './engine.ts';
 import { createSimHttp, type SimHttp } from './http.ts';
 import { createPrng, createSimRandom, type Prng } from './random.ts';
 import {
-  agentAsNode,
+  createAgentAsKontikiNode,
   simApiPort,
   describeSimNodes,
   isSimNodeReady,
@@ -310,7 +310,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
       dataplane,
       datagrams,
       stage: 'starting',
-      node: (config.role === 'agent' ? agentAsNode : createKontikiNode)({
+      node: (config.role === 'agent' ? createAgentAsKontikiNode : createKontikiNode)({
         ports: companions === undefined ? ports : { ...ports, companions },
         config,
         host: {

@@ -83,7 +83,7 @@ export function createSimAgent(world: SimWorld, index: number): SimNode {
 /**
  * Adapts an agent to the Node interface of a server. An agent has no Raft log to inspect and no credentials to issue.
  */
-export function agentAsNode(options: NodeOptions): KontikiNode {
+export function createAgentAsKontikiNode(options: NodeOptions): KontikiNode {
   const agent = createAgent(options);
   return {
     start: () => agent.start(),

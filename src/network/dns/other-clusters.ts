@@ -29,7 +29,7 @@ async function clusterAt(datagrams: Datagrams, target: DatagramTarget, zone: str
 }
 
 /** Returns true if nodes of this cluster answer at the target. Faults: DNS_OTHER_CLUSTER if another cluster answers. */
-export async function rejectOtherClusterDns(
+export async function probeDnsServerOwnership(
   datagrams: Datagrams,
   target: DatagramTarget,
   { zone, clusterId }: { zone: string; clusterId?: string },

@@ -7,7 +7,7 @@ import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
-import { rejectOtherClusterDns } from './other-clusters.ts';
+import { probeDnsServerOwnership } from './other-clusters.ts';
 import type { DnsResponder } from './respond.ts';
 
 export interface DnsConfig {
@@ -79,7 +79,7 @@ export function createNodeDnsServers(options: ServerOptions): NodeDnsServers {
   async function leaveToOther(ip: string): Promise<void> {
     const answeredMs = foreign.get(ip);
     if (answeredMs === undefined || !own.isOpen() || clock.monotonicMs() - answeredMs > LEFT_MS) return;
-    if (await rejectOtherClusterDns(datagrams, { host: ip, port: STANDARD_DNS_PORT }, config)) return;
+    if (await probeDnsServerOwnership(datagrams, { host: ip, port: STANDARD_DNS_PORT }, config)) return;
     const why = `${ip}:${STANDARD_DNS_PORT} is left to another cluster on this host, which may come back`;
     throw new Fault('DNS_LEFT', why, 'later');
   }
@@ -187,11 +187,11 @@ async function listen(
 ): Promise<DatagramServer> {
   const where = { host, port };
   await requireOwn(datagrams, host);
-  await rejectOtherClusterDns(datagrams, where, config);
+  await probeDnsServerOwnership(datagrams, where, config);
   const server = await datagrams.serve({ ...where, shared: true, handle });
   try {
     // Check again after binding, because two nodes may both have checked before either was listening.
-    await rejectOtherClusterDns(datagrams, where, config);
+    await probeDnsServerOwnership(datagrams, where, config);
   } catch (error) {
     await server.close();
     throw error;

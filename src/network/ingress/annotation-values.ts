@@ -1,7 +1,7 @@
 /** Readers for single annotation values. Each returns undefined when the value is not valid. */
 import { parseCidr } from '#src/api/cidr.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
-import type { RouteHandling } from './route.ts';
+import type { RouteProxySettings } from './route.ts';
 
 const UNITS: Readonly<Record<string, number>> = { '': 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
 const REDIRECTS = [301, 302, 303, 307, 308];
@@ -54,7 +54,7 @@ export function parseAddressRangeList(value: string): string[] | undefined {
   return all.every((one) => parseCidr(one) !== undefined) ? all : undefined;
 }
 
-export function redirectHandlingOf(location: string, status: number): RouteHandling | undefined {
+export function redirectProxySettingsOf(location: string, status: number): RouteProxySettings | undefined {
   if (!/^(?:https?:\/\/|\/)[!-~]*$/.test(location)) return undefined;
   return { redirect: { location, status: REDIRECTS.includes(status) ? status : 302 } };
 }

@@ -13,12 +13,12 @@ import {
   parseAnnotationBytes,
   parseAnnotationNumber,
   parseBasicAuthUsers,
-  redirectHandlingOf,
+  redirectProxySettingsOf,
   splitAnnotationList,
   validHeaderToken,
   validHeaderValue,
 } from './annotation-values.ts';
-import { ROUTE_RETRIES_MAX, type RouteRetryPolicy, type CorsSettings, type RouteHandling } from './route.ts';
+import { ROUTE_RETRIES_MAX, type RouteRetryPolicy, type CorsSettings, type RouteProxySettings } from './route.ts';
 import { isSnippetAnnotation, pathsBlockedBySnippet } from './snippets.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
@@ -68,7 +68,7 @@ const FOREIGN =
 const PROTECTING =
   /^(?:auth-tls-.*|enable-(?:modsecurity|owasp.*|global-auth)|modsecurity-.*|auth-snippet|proxy-ssl-(?:verify.*|secret))$/;
 
-type AnnotationReader = (value: string, context: IngressAnnotationContext) => RouteHandling | undefined;
+type AnnotationReader = (value: string, context: IngressAnnotationContext) => RouteProxySettings | undefined;
 
 const READERS: Readonly<Record<string, AnnotationReader>> = {
   'proxy-body-size': (value, { ignore }) => {
@@ -108,10 +108,10 @@ const READERS: Readonly<Record<string, AnnotationReader>> = {
   'proxy-next-upstream-tries': parseProxyNextUpstream,
   'proxy-next-upstream-timeout': parseProxyNextUpstream,
   'permanent-redirect': (value, { get, close }) =>
-    redirectHandlingOf(value, parseAnnotationNumber(get('permanent-redirect-code')) ?? 301) ??
+    redirectProxySettingsOf(value, parseAnnotationNumber(get('permanent-redirect-code')) ?? 301) ??
     close('permanent-redirect', 'a URL'),
   'temporal-redirect': (value, { get, close }) =>
-    redirectHandlingOf(value, parseAnnotationNumber(get('temporal-redirect-code')) ?? 302) ??
+    redirectProxySettingsOf(value, parseAnnotationNumber(get('temporal-redirect-code')) ?? 302) ??
     close('temporal-redirect', 'a URL'),
   'app-root': (value, { ignore }) =>
     validHeaderValue(value)?.startsWith('/') ? { appRoot: value } : ignore('app-root', 'a path'),
@@ -124,10 +124,10 @@ const READERS: Readonly<Record<string, AnnotationReader>> = {
   'enable-access-log': (value) => (parseAnnotationBool(value) === false ? { isUnlogged: true } : {}),
 };
 
-export function routeHandlingFromAnnotations(
+export function proxySettingsFromAnnotations(
   { metadata }: Ingress,
   secret: IngressAnnotationContext['secret'],
-): { handling: RouteHandling; problems: IngressAnnotationProblem[]; get: IngressAnnotationContext['get'] } {
+): { handling: RouteProxySettings; problems: IngressAnnotationProblem[]; get: IngressAnnotationContext['get'] } {
   const given = metadata.annotations ?? {};
   const get = (name: string): string | undefined => given[NGINX_ANNOTATION_PREFIX + name]?.trim();
   const problems: IngressAnnotationProblem[] = [];
@@ -147,7 +147,7 @@ export function routeHandlingFromAnnotations(
       closed ??= name;
     },
   };
-  let handling: RouteHandling = {};
+  let handling: RouteProxySettings = {};
   for (const key of Object.keys(given).toSorted()) {
     if (!key.startsWith(NGINX_ANNOTATION_PREFIX)) continue;
     const name = key.slice(NGINX_ANNOTATION_PREFIX.length);
@@ -201,7 +201,7 @@ function missingCompanionProblems(
 type TimeoutField = 'connectTimeoutMs' | 'readTimeoutMs' | 'sendTimeoutMs';
 
 function timeout(field: TimeoutField) {
-  return (value: string, { ignore }: IngressAnnotationContext): RouteHandling | undefined => {
+  return (value: string, { ignore }: IngressAnnotationContext): RouteProxySettings | undefined => {
     const seconds = parseAnnotationNumber(value.replace(/s$/, ''));
     const name = `proxy-${field.replace('TimeoutMs', '')}-timeout`;
     return seconds === undefined || seconds === 0 ? ignore(name, 'a number of seconds') : { [field]: seconds * 1000 };
@@ -209,7 +209,7 @@ function timeout(field: TimeoutField) {
 }
 
 function ranges(field: 'allow' | 'deny') {
-  return (value: string, { close, get, ignore }: IngressAnnotationContext): RouteHandling | undefined => {
+  return (value: string, { close, get, ignore }: IngressAnnotationContext): RouteProxySettings | undefined => {
     const all = parseAddressRangeList(value);
     const names = field === 'deny' ? ['denylist'] : ['allowlist', 'whitelist'];
     const name = `${names.find((one) => get(`${one}-source-range`) === value) ?? names[0]}-source-range`;
@@ -223,7 +223,10 @@ function ranges(field: 'allow' | 'deny') {
   };
 }
 
-function basicLogin(type: string, { get, secret, close, ignore }: IngressAnnotationContext): RouteHandling | undefined {
+function basicLogin(
+  type: string,
+  { get, secret, close, ignore }: IngressAnnotationContext,
+): RouteProxySettings | undefined {
   if (type !== 'basic') return close('auth-type', 'basic, the only kind of login that is supported');
   const name = get('auth-secret') ?? '';
   const found = secret(name);
@@ -244,7 +247,10 @@ function basicLogin(type: string, { get, secret, close, ignore }: IngressAnnotat
   };
 }
 
-function clientCertificates(name: string, { get, secret, close }: IngressAnnotationContext): RouteHandling | undefined {
+function clientCertificates(
+  name: string,
+  { get, secret, close }: IngressAnnotationContext,
+): RouteProxySettings | undefined {
   const mode = get('auth-tls-verify-client') ?? 'on';
   if (mode === 'off') return undefined;
   const found = secret(name);
@@ -262,7 +268,7 @@ function clientCertificates(name: string, { get, secret, close }: IngressAnnotat
   };
 }
 
-function externalAuth(url: string, { get, close }: IngressAnnotationContext): RouteHandling | undefined {
+function externalAuth(url: string, { get, close }: IngressAnnotationContext): RouteProxySettings | undefined {
   if (!/^https?:\/\/[^\s/]+/.test(url)) return close('auth-url', 'a URL');
   const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
   if ((isIpv4(host) || isIpv6(host)) && localAddressRangeOf(host) !== undefined)
@@ -304,7 +310,7 @@ function corsOf({ get }: IngressAnnotationContext): CorsSettings {
   };
 }
 
-function limits(_: string, { get, close }: IngressAnnotationContext): RouteHandling | undefined {
+function limits(_: string, { get, close }: IngressAnnotationContext): RouteProxySettings | undefined {
   const read = (name: string): number | undefined => {
     const value = get(name);
     return value === undefined ? undefined : (parseAnnotationNumber(value) ?? close(name, 'a number'));
@@ -332,7 +338,7 @@ const NEXT = /^(?:error|timeout|invalid_header|http_(?:403|404|429|500|502|503|5
 export function parseProxyNextUpstream(
   _: string,
   { get, ignore }: IngressAnnotationContext,
-): RouteHandling | undefined {
+): RouteProxySettings | undefined {
   const words = (get('proxy-next-upstream') ?? 'error timeout').split(/\s+/).filter((word) => word !== '');
   const bad = words.find((word) => !NEXT.test(word));
   if (bad !== undefined) return ignore('proxy-next-upstream', 'a list such as error timeout http_502');

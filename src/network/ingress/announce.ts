@@ -41,7 +41,7 @@ export function ingressStatusAddresses(nodes: readonly Node[]): IngressLoadBalan
 
 const REPAIR_MS = 60_000;
 
-export interface IngressPortAnnouncer {
+export interface IngressPortsAnnotationWriter {
   /** Sets the annotation to `text`; undefined removes it. */
   say(text: string | undefined): void;
   /** Re-checks the Node's annotation. Call this when the Node has changed. */
@@ -53,7 +53,7 @@ export interface IngressPortAnnouncer {
  * Creates an announcer that writes the ports of this node's proxy to its own Node object, and removes them when the
  * proxy has stopped.
  */
-export function createIngressPortAnnouncer(options: {
+export function createIngressPortsAnnotationWriter(options: {
   client: Client;
   clock: Clock;
   log: Log;
@@ -62,7 +62,7 @@ export function createIngressPortAnnouncer(options: {
   annotation: string;
   /** A description of what is announced, for the log. */
   what: string;
-}): IngressPortAnnouncer {
+}): IngressPortsAnnotationWriter {
   const { client, clock, log, nodes, nodeName, annotation, what } = options;
   let said: string | undefined;
   /**

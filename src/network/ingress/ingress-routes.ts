@@ -15,7 +15,7 @@ import {
   parseAnnotationNumber,
   splitAnnotationList,
 } from './annotation-values.ts';
-import { type IngressAnnotationProblem, NGINX_ANNOTATION_PREFIX, routeHandlingFromAnnotations } from './annotations.ts';
+import { type IngressAnnotationProblem, NGINX_ANNOTATION_PREFIX, proxySettingsFromAnnotations } from './annotations.ts';
 import { isCanaryIngress } from './canary.ts';
 import { normalizeIngressRulePath } from './path.ts';
 import { parseServiceDnsName, resolveBackendPool, type ServiceBackendPool, type ServiceLookup } from './pools.ts';
@@ -27,7 +27,7 @@ import type {
   IngressRoute,
   MutualTlsSettings,
   PathMatch,
-  RouteHandling,
+  RouteProxySettings,
 } from './route.ts';
 import { pathsBlockedBySnippet } from './snippets.ts';
 
@@ -53,7 +53,7 @@ export interface IngressRouteDraft {
 }
 
 export interface HostWideAccessRestriction {
-  handling: RouteHandling;
+  handling: RouteProxySettings;
   /** The message that is reported to competing Ingresses, after the host name. */
   message?: string;
 }
@@ -93,7 +93,7 @@ export function translateIngress(ingress: Ingress, facts: IngressReferences): Tr
     // read it.
     return outside === undefined || inside === namespace ? facts.secret(namespace, outside ?? inside) : undefined;
   };
-  const read = routeHandlingFromAnnotations(ingress, secret);
+  const read = proxySettingsFromAnnotations(ingress, secret);
   const { get } = read;
   problems.push(...read.problems);
   if (read.handling.external !== undefined)

@@ -9,7 +9,7 @@
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Acme, AcmeAccount } from '#src/base/ports/acme.ts';
-import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
+import type { MetadataOnlyObject, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
 import { createDebouncedApplier } from '#src/network/applier.ts';
@@ -23,7 +23,7 @@ import { type AcmeSecretStore, createAcmeSecretStore } from './acme/order-store.
 import { certificateRequesterOfIngress } from './acme/requesters.ts';
 import { type AcmeAuthoritySettings, parseAcmeSettings } from './acme/settings.ts';
 import { type DesiredCertificate, findDesiredCertificates, type RejectedCertificate } from './acme/wanted.ts';
-import { createIngressPortAnnouncer, INGRESS_PORTS_ANNOTATION } from './announce.ts';
+import { createIngressPortsAnnotationWriter, INGRESS_PORTS_ANNOTATION } from './announce.ts';
 import { createGatewayController } from './gateway/gateway.ts';
 import { createIngressStatusWriter } from './keeper.ts';
 import { RoutingTableChangeTracker } from './pending-changes.ts';
@@ -125,7 +125,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
       secrets,
       nodes: () => nodes.list(),
     });
-  const announcer = createIngressPortAnnouncer({
+  const announcer = createIngressPortsAnnotationWriter({
     client,
     clock,
     log,
@@ -294,7 +294,7 @@ function createCertificates(options: {
   log: Log;
   random: Random;
   nodes: () => readonly Node[];
-  secrets: Informer<MetadataOnly>;
+  secrets: Informer<MetadataOnlyObject>;
   onLeadership: (handle: (term: number | undefined) => void) => () => void;
 }): Certificates {
   const { acme, client, clock, secrets } = options;

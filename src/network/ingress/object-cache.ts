@@ -15,7 +15,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
-import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
+import type { MetadataOnlyObject, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { indexByService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
@@ -43,7 +43,7 @@ export interface IngressObjectCache {
   readonly services: Informer<Service>;
   readonly slices: Informer<EndpointSlice>;
   readonly nodes: Informer<Node>;
-  readonly secrets: Informer<MetadataOnly>;
+  readonly secrets: Informer<MetadataOnlyObject>;
   /** This controller's Ingresses and their translations into the table. */
   readonly sites: IngressRouteIndex;
   /** Starts the informers. Resolves when all objects have been listed. */

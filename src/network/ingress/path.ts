@@ -47,7 +47,7 @@ export const normalizeIngressRulePath = (path: string): string => urlPathInterpr
 const latin1Of = (text: string): string => Buffer.from(text).toString('latin1');
 
 /** Percent-encodes a decoded path for a request line, which may contain no space or line break. */
-export const encodeDecodedPath = (text: string): string =>
+export const percentEncodePath = (text: string): string =>
   text.replaceAll(
     /[^\w.~!$&'()*+,;=:@/-]/g,
     (letter) => `%${letter.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`,
@@ -56,20 +56,20 @@ export const encodeDecodedPath = (text: string): string =>
 /**
  * Encodes a path that an API user wrote. Its escapes are kept, and characters that are not valid in a path are encoded.
  */
-export const encodeUserWrittenPath = (text: string): string =>
+export const percentEncodePathKeepingEscapes = (text: string): string =>
   latin1Of(text)
     .split(/(%[0-9A-Fa-f]{2})/)
-    .map((part, i) => (i % 2 === 1 ? part : encodeDecodedPath(part)))
+    .map((part, i) => (i % 2 === 1 ? part : percentEncodePath(part)))
     .join('');
 
 /** Returns the path of a request after a Gateway API URLRewrite or RequestRedirect. */
 export function applyUrlPathRewrite(path: string, change: UrlPathRewrite): string {
-  const value = encodeUserWrittenPath(change.value);
+  const value = percentEncodePathKeepingEscapes(change.value);
   if (change.type === 'full') return value.startsWith('/') ? value : `/${value}`;
   const from = change.from.replace(/\/+$/, '');
   const rest =
     restBehind(path, from) ??
-    restBehind(urlPathInterpretations(path)?.[0] ?? '', normalizeIngressRulePath(from), encodeDecodedPath);
+    restBehind(urlPathInterpretations(path)?.[0] ?? '', normalizeIngressRulePath(from), percentEncodePath);
   // The route matched, but the request spells the prefix in a way that cannot be split off, so the path is left
   // unchanged.
   if (rest === undefined) return path;

@@ -68,7 +68,7 @@ export interface IngressRoute {
    * Gateway route.
    */
   backends: RouteBackend[];
-  handling: RouteHandling;
+  handling: RouteProxySettings;
 }
 
 export interface RouteBackend {
@@ -156,7 +156,7 @@ export interface MutualTlsSettings {
 }
 
 /** What the proxy does with a request before and while it forwards it. An empty object changes nothing. */
-export interface RouteHandling {
+export interface RouteProxySettings {
   /** Names an access restriction that the proxy cannot enforce. While it is set, the route rejects all requests. */
   closed?: string;
   /** Patterns of paths whose requests are rejected because their access restriction cannot be enforced. */

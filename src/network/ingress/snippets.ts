@@ -3,7 +3,7 @@
  * paths, though, so the proxy blocks those paths. Pure.
  */
 import { tryCompileRegexp } from '#src/base/re2.ts';
-import type { RouteHandling } from './route.ts';
+import type { RouteProxySettings } from './route.ts';
 
 /**
  * Matches directives that reject requests or require a login. `allow` alone rejects nobody, and `auth_request_set` only
@@ -24,7 +24,7 @@ export const isSnippetAnnotation = (annotation: string): boolean =>
 export function pathsBlockedBySnippet(
   annotation: string,
   snippet: string,
-): Pick<RouteHandling, 'closed' | 'closedPaths'> {
+): Pick<RouteProxySettings, 'closed' | 'closedPaths'> {
   const code = snippet.replaceAll(/(?<!\S)#.*$/gm, '');
   const closedPaths: string[] = [];
   const rest = code.replaceAll(LOCATION, (whole, sign: string | undefined, place: string, body: string) => {

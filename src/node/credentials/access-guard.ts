@@ -10,7 +10,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Http, HttpClientIdentity, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
 import { ACCESS_GROUP_PREFIX, type ClientCertificateRegistry } from '#src/cluster/access.ts';
 import type { DashboardUser } from '#src/server/registry/tokens/dashboard-tokens.ts';
-import { createOpenSessionTracker } from './open-sessions.ts';
+import { createSessionRequestTracker } from './open-sessions.ts';
 
 /** The minimum time between two records of a certificate's use, and so the precision of its last-used time. */
 const USE_NOTE_MS = 86_400_000;
@@ -54,7 +54,7 @@ export function createRevokedCertificateGuard(options: {
   const { http, clock, access } = options;
   const log = options.log.scope('access');
   const servers: HttpServer[] = [];
-  const sessions = createOpenSessionTracker({
+  const sessions = createSessionRequestTracker({
     isOver: (person) =>
       clock.wallMs() >= person.expiresMs ||
       (person.via !== undefined && access.isWithdrawn(person.via)) ||

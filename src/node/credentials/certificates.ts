@@ -18,7 +18,7 @@ import {
 } from '#src/cluster/pki.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
-import { authorityName, type CertificateReport } from '#src/cluster/rotation.ts';
+import { caCommonNameOf, type CertificateReport } from '#src/cluster/rotation.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { apiHostOf } from '../settings/config.ts';
@@ -27,7 +27,7 @@ import {
   certificateLifetimeMs,
   certificateRenewalTimeMs,
   DAY_MS,
-  decryptAndExtendRootCas,
+  decryptRootCasExtendingExpired,
   describeNodeCertificates,
   isCertificateRenewalDue,
   issueDueCertificates,
@@ -127,9 +127,9 @@ export function createNodeCertificates(
 
   /** Updates the keys to match the given encrypted trust roots, and issues the certificates that are due. */
   async function renew(sealed: string): Promise<void> {
-    const trust = await decryptAndExtendRootCas(options, sealed);
+    const trust = await decryptRootCasExtendingExpired(options, sealed);
     if (keys.sealedTrust !== undefined && sealed !== keys.sealedTrust) {
-      const mine = await decryptAndExtendRootCas(options, keys.sealedTrust);
+      const mine = await decryptRootCasExtendingExpired(options, keys.sealedTrust);
       if ((trust.changes ?? 0) < (mine.changes ?? 0)) {
         outdated = sealed;
         return;
@@ -157,7 +157,7 @@ export function createNodeCertificates(
     const { trust } = keys;
     const roots = [trust.peer, trust.client, trust.serving, trust.frontProxy].flatMap(splitPemBlocks);
     const trusts = [
-      ...roots.map((pem) => authorityName(crypto, pem)),
+      ...roots.map((pem) => caCommonNameOf(crypto, pem)),
       ...splitPemBlocks(trust.serviceAccount).map((pem) => crypto.describePublicKey(pem).keyId),
     ];
     const nextKey = keys.nextClusterKey === undefined ? {} : { nextKey: clusterKeyIdOf(keys.nextClusterKey) };
@@ -239,7 +239,7 @@ export function createNodeCertificates(
       if (sealed === undefined) throw new Error('the trust roots are not in the store yet');
       const leaf = await issueFrontProxyCertificate(
         crypto,
-        await decryptAndExtendRootCas(options, sealed),
+        await decryptRootCasExtendingExpired(options, sealed),
         lifeMs / DAY_MS,
       );
       frontProxy = {

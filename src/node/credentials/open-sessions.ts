@@ -25,7 +25,7 @@ interface Running {
   cut: () => void;
 }
 
-export function createOpenSessionTracker({ isOver }: { isOver: (person: DashboardUser) => boolean }): OpenSessions {
+export function createSessionRequestTracker({ isOver }: { isOver: (person: DashboardUser) => boolean }): OpenSessions {
   const running = new Set<Running>();
 
   const personOf = ({ headers }: HttpRequest): DashboardUser | undefined => {

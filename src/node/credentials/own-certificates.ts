@@ -61,7 +61,7 @@ export interface NodeCertificateContext {
  * Decrypts the trust roots. A root that expired while all nodes were off is extended: every node derives the same name
  * and key, so they can connect, and their leader then rotates it.
  */
-export async function decryptAndExtendRootCas(
+export async function decryptRootCasExtendingExpired(
   { ports: { crypto, clock }, own: { keys } }: NodeCertificateContext,
   sealed: string,
 ): Promise<TrustBundle> {
@@ -81,7 +81,7 @@ export async function ensureValidPeerCertificate(options: NodeCertificateContext
   const { crypto, clock } = ports;
   const { peer, sealedTrust } = own.keys;
   if (sealedTrust === undefined || clock.wallMs() < crypto.describeCertificate(peer.certificatePem).notAfterMs) return;
-  const trust = await decryptAndExtendRootCas(options, sealedTrust);
+  const trust = await decryptRootCasExtendingExpired(options, sealedTrust);
   const lifeDays = certificateLifetimeMs(config) / DAY_MS;
   own.keys.peer = await issuePeerCertificate(crypto, trust, memberNameOf(own.identity), lifeDays);
   own.keys.trust = toPublicTrustBundle(trust);

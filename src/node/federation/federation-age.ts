@@ -6,7 +6,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { BINDING_CURRENT_CONDITION } from '#src/api/well-known.ts';
+import { FEDERATION_BINDING_CURRENT_CONDITION } from '#src/api/well-known.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
@@ -100,7 +100,8 @@ class Age {
         .some((kind) => kind.group === resource.group && kind.resource === resource.resource);
       if (!isServed) return true;
       for (const binding of (await client.list<Binding>(resource)).items) {
-        const isReported = findCondition(binding.status?.conditions, BINDING_CURRENT_CONDITION) !== undefined;
+        const isReported =
+          findCondition(binding.status?.conditions, FEDERATION_BINDING_CURRENT_CONDITION) !== undefined;
         if (isReported === (sinceMs !== undefined)) continue;
         if (left === 0) return true;
         left -= 1;
@@ -116,11 +117,13 @@ class Age {
     binding: Binding,
     { sinceMs, term }: { sinceMs: number | undefined; term: number },
   ): Promise<void> {
-    const others = (binding.status?.conditions ?? []).filter(({ type }) => type !== BINDING_CURRENT_CONDITION);
+    const others = (binding.status?.conditions ?? []).filter(
+      ({ type }) => type !== FEDERATION_BINDING_CURRENT_CONDITION,
+    );
     const since = sinceMs === undefined ? '' : formatTime(sinceMs);
     const message = `no majority of the clusters has answered since ${since}: no new placements are made, and the status of other clusters dates from then`;
     const condition = {
-      type: BINDING_CURRENT_CONDITION,
+      type: FEDERATION_BINDING_CURRENT_CONDITION,
       status: 'False',
       reason: 'NoMajority',
       message,

@@ -26,7 +26,7 @@ import { decryptTrustBundle } from '#src/cluster/own-key.ts';
 import { issueAdminCertificate } from '#src/cluster/pki.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { anyRemoteUserGroupName, remoteUserName, remoteUsersGroupName } from '#src/federation/identities.ts';
-import { describePodExtraAccess } from '#src/federation/workloads/acceptance.ts';
+import { describePodAccessBeyondContainers } from '#src/federation/workloads/acceptance.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { apiAddressOf } from '../settings/config.ts';
@@ -167,7 +167,7 @@ export class FederationProxy implements RemoteClusterProxy {
     // to all remote users.
     const own = { ...identity, groups: isKnown ? ['system:authenticated'] : [] };
     if (await may(own, { verb, group: '', resource: 'pods', subresource, namespace, name })) return identity;
-    const reach = await describePodExtraAccess(client, await podOf(client, namespace, name));
+    const reach = await describePodAccessBeyondContainers(client, await podOf(client, namespace, name));
     if (reach === undefined) return identity;
     throw new Fault('FEDERATION_FORBIDDEN', `users of other clusters cannot exec into ${name}: ${reach}`, 'never');
   }

@@ -11,7 +11,7 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { FRONT_PROXY_NAME } from '#src/cluster/pki.ts';
+import { FRONT_PROXY_COMMON_NAME } from '#src/cluster/pki.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { publishAuthenticationConfigMap } from '#src/server/registry/authentication-config.ts';
 import {
@@ -84,7 +84,7 @@ export function createDefaultObjectsWriter(
     const { client, frontProxy, ended = [] } = own.keys.trust;
     await publishAuthenticationConfigMap(
       admin,
-      { client, frontProxy, frontProxyNames: [FRONT_PROXY_NAME], ended },
+      { client, frontProxy, frontProxyNames: [FRONT_PROXY_COMMON_NAME], ended },
       { term },
     );
   }

@@ -14,10 +14,10 @@ import type { PeerState } from '#src/base/ports/peers.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
 import {
   findInvalidField,
-  isListOf,
+  boundedListCheck,
   isNonNegativeInteger,
-  isText,
-  matchesShape,
+  boundedStringCheck,
+  objectShapeCheck,
   optionalCheck,
 } from '#src/base/shape.ts';
 import { buildAgentTrustReport, renewAgentKeysIfNeeded } from '#src/cluster/agent-keys.ts';
@@ -215,7 +215,7 @@ export function serveApiToAgents(
 }
 
 /** The validator for each string in a report. Most of a report is stored, so lengths are limited. */
-const TEXT = isText(512);
+const TEXT = boundedStringCheck(512);
 const REPORT = {
   incarnation: TEXT,
   run: TEXT,
@@ -223,9 +223,9 @@ const REPORT = {
   zone: TEXT,
   version: TEXT,
   boots: isNonNegativeInteger,
-  runs: isListOf(TEXT, 1024),
-  unready: optionalCheck(isText(4096)),
-  keys: matchesShape({ endsMs: (value) => typeof value === 'number', authority: TEXT, trustHash: TEXT }),
+  runs: boundedListCheck(TEXT, 1024),
+  unready: optionalCheck(boundedStringCheck(4096)),
+  keys: objectShapeCheck({ endsMs: (value) => typeof value === 'number', authority: TEXT, trustHash: TEXT }),
 };
 
 /** Validates an agent's report. Faults: AGENT_REPORT, CLUSTER_ADDRESS. */

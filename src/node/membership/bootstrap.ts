@@ -18,7 +18,7 @@ import {
   writeNodeIdentity,
 } from '#src/cluster/identity.ts';
 import { joinCluster } from '#src/cluster/join.ts';
-import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
+import { formatKubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { removeWal } from '#src/consensus/wal/repair.ts';
 import { apiHostOf, CONSENSUS_DIRECTORY, type NodeConfig } from '../settings/config.ts';
 import { AWAITS_JOIN_FILE, MAY_BOOTSTRAP_FILE, requireBootstrapAllowed } from './founding.ts';
@@ -214,7 +214,7 @@ export async function writeClusterAccessCredentials(
     await writeFileAtomic(
       disk,
       'kubeconfig',
-      kubeconfigText({ ...admin, defaultServer: `https://${server}`, nodes: [] }),
+      formatKubeconfigText({ ...admin, defaultServer: `https://${server}`, nodes: [] }),
     );
   await writeFileAtomic(disk, JOIN_TOKEN_FILE, `${joinToken}\n`);
   await writeFileAtomic(disk, 'admin.json', `${JSON.stringify(admin)}\n`);

@@ -11,7 +11,7 @@ import {
   type StoredNodeIdentity,
   type NodeStartHistory,
 } from '#src/cluster/identity.ts';
-import { nodeAddressOf } from '#src/kubelet/addresses.ts';
+import { nodeIpInPodCidr } from '#src/kubelet/addresses.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 import { createWire, type Wire, type WireOptions } from '#src/consensus/wire/wire.ts';
@@ -129,7 +129,7 @@ function nodeNetworkOf(
   return {
     clusterId,
     podCidr,
-    nodeIp: nodeAddressOf(podCidr),
+    nodeIp: nodeIpInPodCidr(podCidr),
     hostIp,
     clusterPodCidr: ranges.pods,
     serviceCidr: ranges.services,
@@ -142,7 +142,7 @@ function nodeNetworkOf(
 function secondNetwork({ pods, services }: Ipv6Ranges, podCidr: string): NonNullable<NodeNetwork['ipv6']> {
   return {
     podCidr: ipv6PodRangeFor(pods, podCidr),
-    nodeIp: ipv6AddressFor(pods, nodeAddressOf(podCidr)),
+    nodeIp: ipv6AddressFor(pods, nodeIpInPodCidr(podCidr)),
     clusterPodCidr: pods,
     serviceCidr: services,
   };

@@ -13,7 +13,7 @@ import { createServerCache, type ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import {
   createTrustBundle,
-  FRONT_PROXY_NAME,
+  FRONT_PROXY_COMMON_NAME,
   issueAdminCertificate,
   issueFrontProxyCertificate,
   issueServingCertificate,
@@ -78,7 +78,10 @@ export async function startMemoryCluster(options: MemoryClusterOptions): Promise
   const cache = createServerCache({ ...ports, client });
   startControllers(options, { registry, cache, trust });
   await createMissingObjects(client, (await options.manifests()).filter(isForTests), { isChecked: true });
-  await publishAuthenticationConfigMap(client, { ...toPublicTrustBundle(trust), frontProxyNames: [FRONT_PROXY_NAME] });
+  await publishAuthenticationConfigMap(client, {
+    ...toPublicTrustBundle(trust),
+    frontProxyNames: [FRONT_PROXY_COMMON_NAME],
+  });
   return { port, cache, admin: { ...(await admin), authorityPem: trust.serving.certificatePem } };
 }
 

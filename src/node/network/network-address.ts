@@ -5,7 +5,7 @@
  */
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
-import { nodeAddressOf } from '#src/kubelet/addresses.ts';
+import { nodeIpInPodCidr } from '#src/kubelet/addresses.ts';
 import { apiAddressOf, type NodeConfig } from '../settings/config.ts';
 import type { NodeOptions } from '../options.ts';
 
@@ -35,7 +35,7 @@ export function resolveNodeAddresses(
   podNetwork: RuntimeInfo['network'],
 ): NodeAddresses {
   const machine = host.ip ?? config.api.host;
-  const own = nodeAddressOf(podCidr);
+  const own = nodeIpInPodCidr(podCidr);
   // Pods in the container engine's network can reach the node only at its machine's addresses.
   const isEngines = podNetwork === 'bridge';
   // The API of a local cluster is not exposed to other machines.

@@ -10,7 +10,7 @@ import { isInFuture } from '#src/base/stored-time.ts';
 import { parseYamlBody } from '#src/server/apiserver/body.ts';
 import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
 import { VOLUME_REQUEST_RPC } from '#src/volumes/records/messages.ts';
-import { backupChunks } from '#src/backups/backup.ts';
+import { generateBackupChunks } from '#src/backups/backup.ts';
 import { backupKeyId } from '#src/backups/backup-key.ts';
 import type { ServerContext } from '../shared-parts.ts';
 import type { ServerVolumes } from '../storage/volumes.ts';
@@ -19,7 +19,7 @@ import { rehearseRestore, RESTORE_REHEARSAL_RPC } from '#src/backups/rehearsals.
 import { createRestoreService } from '#src/backups/restores.ts';
 import { createBackupSchedule, type BackupSchedule } from '#src/backups/schedule.ts';
 import { createVolumeBackupService } from '#src/backups/volume-backups.ts';
-import { serveBackups } from '#src/backups/writer.ts';
+import { serveBackupWriteRequests } from '#src/backups/writer.ts';
 import { createS3BackupTarget } from '#src/backups/s3-target.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import { defineClusterRoute, readJsonRequestBody } from '../routes/cluster-route.ts';
@@ -52,7 +52,7 @@ export function createServerBackups(ground: ServerContext, volumes: ServerVolume
     const { term, voters } = replica.members.status();
     const { clusterId } = own.identity;
     const facts = { clusterId, node: config.name, takenAtMs: clock.wallMs(), term, voters, keys: own.keys };
-    yield* backupChunks(replica.store, facts, () => pause(clock, REST_MS));
+    yield* generateBackupChunks(replica.store, facts, () => pause(clock, REST_MS));
   }
 
   const { clusterId } = own.identity;
@@ -83,7 +83,7 @@ export function createServerBackups(ground: ServerContext, volumes: ServerVolume
       return { clusterKey, keyId: backupKeyId(clusterKey) };
     },
   });
-  const targetOf = serveBackups({
+  const targetOf = serveBackupWriteRequests({
     wire,
     clock,
     ports,

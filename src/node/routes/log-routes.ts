@@ -26,7 +26,11 @@ import { type LogQuery, parseLogQuery } from '#src/telemetry/log-query.ts';
 import type { LogCursor, LogFilter, LogResponse } from '#src/telemetry/log-requests.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { StoredTraceSpan, TraceSearchRequest } from '#src/telemetry/traces/span.ts';
-import { createNamespaceHistoryFilter, UNFILTERED_HISTORY, type NamespaceHistoryFilter } from './own-history.ts';
+import {
+  createNamespaceIncarnationFilter,
+  ALL_NAMESPACE_INCARNATIONS,
+  type NamespaceIncarnationFilter,
+} from './own-history.ts';
 
 const PATH = '/telemetry/v1/logs';
 export const LOG_SEARCH_MS_MAX = 30_000;
@@ -76,12 +80,12 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
   async function historyFor(
     identity: Identity,
     namespaces: readonly string[] | undefined,
-  ): Promise<NamespaceHistoryFilter> {
-    if (namespaces === undefined) return UNFILTERED_HISTORY;
+  ): Promise<NamespaceIncarnationFilter> {
+    if (namespaces === undefined) return ALL_NAMESPACE_INCARNATIONS;
     const place = { subresource: 'log' };
     return await withWebhookAuthorization(registry, () => registry.verbsFor(identity).require(pods, 'get', place)).then(
-      () => UNFILTERED_HISTORY,
-      () => createNamespaceHistoryFilter(registry, registry.clientFor(SELF), namespaces),
+      () => ALL_NAMESPACE_INCARNATIONS,
+      () => createNamespaceIncarnationFilter(registry, registry.clientFor(SELF), namespaces),
     );
   }
 
@@ -186,7 +190,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
 }
 
 const ownAnswers = (
-  own: NamespaceHistoryFilter,
+  own: NamespaceIncarnationFilter,
   answers: readonly { node: string; answer: unknown }[],
 ): Promise<NodeLogResponse[]> =>
   Promise.all(answers.map(async ({ node, answer }) => ({ node, answer: await own.lines(answer as LogResponse) })));
@@ -208,7 +212,7 @@ async function followLogs(options: {
   clock: Clock;
   response: HttpResponse;
   filter: LogFilter;
-  own: NamespaceHistoryFilter;
+  own: NamespaceIncarnationFilter;
   nodes: readonly string[] | undefined;
   begin: { found: readonly NodeLogResponse[]; entries: readonly LogSearchEntry[]; away: readonly Away[] };
 }): Promise<void> {

@@ -9,7 +9,7 @@ import type { Registry } from '#src/server/registry/registry.ts';
 import type { LoggedContainerRun, LogResponse } from '#src/telemetry/log-requests.ts';
 import type { StoredTraceSpan } from '#src/telemetry/traces/span.ts';
 
-export interface NamespaceHistoryFilter {
+export interface NamespaceIncarnationFilter {
   /** All data of the current namespaces is from this time or later. */
   readonly sinceUs: number;
   lines(answer: LogResponse): Promise<LogResponse>;
@@ -17,18 +17,18 @@ export interface NamespaceHistoryFilter {
 }
 
 /** The filter that hides nothing, for a user with cluster-wide permission. */
-export const UNFILTERED_HISTORY: NamespaceHistoryFilter = {
+export const ALL_NAMESPACE_INCARNATIONS: NamespaceIncarnationFilter = {
   sinceUs: 0,
   lines: (answer) => Promise.resolve(answer),
   has: () => true,
 };
 
 /** Creates the filter for the given namespaces. `client` must be allowed to read all Pods. */
-export function createNamespaceHistoryFilter(
+export function createNamespaceIncarnationFilter(
   registry: Pick<Registry, 'lifeOf'>,
   client: Client,
   namespaces: readonly string[],
-): NamespaceHistoryFilter {
+): NamespaceIncarnationFilter {
   const lives = new Map(namespaces.map((name) => [name, registry.lifeOf(name)]));
 
   /** A namespace may be deleted and recreated while its logs are being followed. */

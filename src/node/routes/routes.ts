@@ -27,7 +27,7 @@ import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { TrustRotator } from '#src/cluster/rotator.ts';
 import { createCertificateRoutes } from './certificate-routes.ts';
-import { backupChunks, sendBackup } from '#src/backups/backup.ts';
+import { generateBackupChunks, sendBackup } from '#src/backups/backup.ts';
 import type { DoctorService } from '../health/examination.ts';
 import { reachablePeers } from '../membership/peer-liveness.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
@@ -152,7 +152,7 @@ async function answerBackup(response: HttpResponse, options: RouteOptions): Prom
   // A linearizable read comes first, so that the backup has all writes that were acknowledged before this request.
   await options.confirm();
   response.head(200, { 'content-type': 'application/octet-stream' });
-  const why = await sendBackup(response, backupChunks(options.store(), facts, rest), clock);
+  const why = await sendBackup(response, generateBackupChunks(options.store(), facts, rest), clock);
   if (why === undefined) options.backedUp();
   else log.scope('backup').warn('failed to send a complete backup', { why });
 }

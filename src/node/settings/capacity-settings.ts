@@ -6,7 +6,12 @@ import {
   quantityMilliValue,
   quantityWholeValue,
 } from '#src/api/quantity.ts';
-import { failSetting, integerSetting, mappingSetting, rejectUnknownSettings } from './setting-values.ts';
+import {
+  throwInvalidSetting,
+  requireIntegerSetting,
+  requireMappingSetting,
+  rejectUnknownSettings,
+} from './setting-values.ts';
 
 /** The default maximum number of Pods on a node, as in Kubernetes. */
 export const MAX_PODS_DEFAULT = 110;
@@ -23,23 +28,23 @@ export interface CpuAndMemory {
 }
 
 /** Parses the setting `maxPods`. Faults: CONFIG_INVALID. */
-export const parseMaxPods = (input: unknown): number => integerSetting(input, 'maxPods', 1, MAX_PODS_MOST);
+export const parseMaxPods = (input: unknown): number => requireIntegerSetting(input, 'maxPods', 1, MAX_PODS_MOST);
 
 /** Parses the setting `reserved`. Faults: CONFIG_INVALID. */
 export function parseReservedResources(input: unknown): CpuAndMemory {
-  const given = mappingSetting(input, 'reserved');
+  const given = requireMappingSetting(input, 'reserved');
   rejectUnknownSettings(given, 'reserved', ['cpu', 'memory']);
   const quantityOf = (name: string, want: string) => {
     const value = given[name] ?? 0;
     const text = typeof value === 'number' ? String(value) : value;
     if (typeof text !== 'string' || !isQuantity(text) || text.startsWith('-'))
-      failSetting(`reserved.${name}`, value, want);
+      throwInvalidSetting(`reserved.${name}`, value, want);
     return parseQuantity(text);
   };
   const memory = 'an amount of memory with its unit, such as 512Mi or 2Gi';
   const memoryBytes = quantityWholeValue(quantityOf('memory', memory));
   // Values below 1 MiB are rejected as mistakes: `512` would mean 512 bytes, and `512m` half a byte.
-  if (memoryBytes > 0 && memoryBytes < MIB) failSetting('reserved.memory', given['memory'], memory);
+  if (memoryBytes > 0 && memoryBytes < MIB) throwInvalidSetting('reserved.memory', given['memory'], memory);
   return { cpuMillis: quantityMilliValue(quantityOf('cpu', 'a number of cores, such as 1 or 500m')), memoryBytes };
 }
 
@@ -65,9 +70,13 @@ export function requireCapacityForPods(settings: Share, machine: CpuAndMemory): 
   const capacity = nodeCapacityOf(settings, machine);
   const { cpuMillis = 0, memoryBytes = 0 } = settings.reserved ?? {};
   if (cpuMillis > 0 && cpuMillis >= capacity.cpuMillis)
-    failSetting('reserved.cpu', `${cpuMillis}m`, `less than the ${capacity.cpuMillis}m that this node has`);
+    throwInvalidSetting('reserved.cpu', `${cpuMillis}m`, `less than the ${capacity.cpuMillis}m that this node has`);
   if (memoryBytes > 0 && memoryBytes >= capacity.memoryBytes) {
     const has = `${Math.floor(capacity.memoryBytes / MIB)}Mi`;
-    failSetting('reserved.memory', formatBinaryQuantity(memoryBytes), `less than the ${has} that this node has`);
+    throwInvalidSetting(
+      'reserved.memory',
+      formatBinaryQuantity(memoryBytes),
+      `less than the ${has} that this node has`,
+    );
   }
 }

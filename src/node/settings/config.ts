@@ -20,12 +20,12 @@ import { parseIngressSettings } from './ingress-settings.ts';
 import { parsePodSecuritySettings } from './pod-security-settings.ts';
 import { type DnsSettings, parseResolverAddress } from './resolvers.ts';
 import {
-  enumSetting,
-  failSetting,
-  integerSetting,
-  mappingSetting,
+  requireEnumSetting,
+  throwInvalidSetting,
+  requireIntegerSetting,
+  requireMappingSetting,
   rejectUnknownSettings,
-  textSetting,
+  requireTextSetting,
 } from './setting-values.ts';
 import { parseStoreSettings, type StoreSettings } from './store-settings.ts';
 import { type NodeTimingSettings, parseNodeTimingSettings } from './times.ts';
@@ -146,7 +146,7 @@ export function isNodeName(name: string): boolean {
 }
 
 function host(value: unknown, field: string): string {
-  if (!isHostNameOrIpv4(value)) failSetting(field, value, 'the name or IPv4 address of this host');
+  if (!isHostNameOrIpv4(value)) throwInvalidSetting(field, value, 'the name or IPv4 address of this host');
   return value;
 }
 
@@ -157,13 +157,13 @@ function host(value: unknown, field: string): string {
 function peerAddress(value: unknown, field: string, want: string): string {
   const [, name, port] = (typeof value === 'string' && PEER_ADDRESS.exec(value)) || [];
   if (name === undefined || name === WILDCARD_LISTEN_ADDRESS || Number(port) < 1 || Number(port) > 65_535)
-    failSetting(field, value, want);
+    throwInvalidSetting(field, value, want);
   return value as string;
 }
 
 /** Validates the settings from a configuration file or flags. Faults: CONFIG_INVALID. */
 export function parseNodeConfig(input: unknown): NodeConfig {
-  const given = mappingSetting(input, 'the configuration');
+  const given = requireMappingSetting(input, 'the configuration');
   rejectUnknownSettings(given, '', [
     'name',
     'role',
@@ -194,25 +194,25 @@ export function parseNodeConfig(input: unknown): NodeConfig {
     'telemetry',
     'certificates',
   ]);
-  const name = textSetting(given['name'], 'name');
-  if (!isNodeName(name)) failSetting('name', name, NODE_NAME_REQUIREMENT_TEXT);
-  const api = mappingSetting(given['api'], 'api');
+  const name = requireTextSetting(given['name'], 'name');
+  if (!isNodeName(name)) throwInvalidSetting('name', name, NODE_NAME_REQUIREMENT_TEXT);
+  const api = requireMappingSetting(given['api'], 'api');
   rejectUnknownSettings(api, 'api', ['host', 'port', 'sharedPort', 'workers', 'names']);
-  const peer = mappingSetting(given['peer'], 'peer');
+  const peer = requireMappingSetting(given['peer'], 'peer');
   rejectUnknownSettings(peer, 'peer', ['host', 'port', 'advertise']);
   const peerHost = host(peer['host'] ?? '127.0.0.1', 'peer.host');
-  const peerPort = integerSetting(peer['port'], 'peer.port', 1, 65_535);
-  const share = mappingSetting(given['hostShare'] ?? { index: 0, count: 1 }, 'hostShare');
+  const peerPort = requireIntegerSetting(peer['port'], 'peer.port', 1, 65_535);
+  const share = requireMappingSetting(given['hostShare'] ?? { index: 0, count: 1 }, 'hostShare');
   rejectUnknownSettings(share, 'hostShare', ['index', 'count']);
   const config: NodeConfig = {
     name,
     api: {
       host: host(api['host'] ?? '127.0.0.1', 'api.host'),
-      port: integerSetting(api['port'], 'api.port', 1, 65_535),
-      sharedPort: integerSetting(api['sharedPort'] ?? 0, 'api.sharedPort', 0, 65_535),
+      port: requireIntegerSetting(api['port'], 'api.port', 1, 65_535),
+      sharedPort: requireIntegerSetting(api['sharedPort'] ?? 0, 'api.sharedPort', 0, 65_535),
       ...(api['workers'] === undefined
         ? {}
-        : { workers: integerSetting(api['workers'], 'api.workers', 0, API_WORKERS_MAX) }),
+        : { workers: requireIntegerSetting(api['workers'], 'api.workers', 0, API_WORKERS_MAX) }),
       ...(api['names'] === undefined ? {} : { names: apiNamesOf(api['names']) }),
     },
     peer: {
@@ -224,10 +224,10 @@ export function parseNodeConfig(input: unknown): NodeConfig {
         'HOST:PORT at which the other nodes reach this one',
       ),
     },
-    runtime: enumSetting(given['runtime'] ?? 'auto', 'runtime', ['auto', 'docker', 'containerd', 'process']),
+    runtime: requireEnumSetting(given['runtime'] ?? 'auto', 'runtime', ['auto', 'docker', 'containerd', 'process']),
     hostShare: {
-      index: integerSetting(share['index'], 'hostShare.index', 0, 255),
-      count: integerSetting(share['count'], 'hostShare.count', 1, 256),
+      index: requireIntegerSetting(share['index'], 'hostShare.index', 0, 255),
+      count: requireIntegerSetting(share['count'], 'hostShare.count', 1, 256),
     },
     containers: containersOf(given['containers']),
     peers: peersOf(given['peers']),
@@ -235,34 +235,34 @@ export function parseNodeConfig(input: unknown): NodeConfig {
     network: networkOf(given['network']),
     labels: labelsOf(given['labels']),
     dns: dnsOf(given['dns']),
-    logLevel: enumSetting(given['logLevel'] ?? 'info', 'logLevel', ['debug', 'info', 'warn', 'error']),
+    logLevel: requireEnumSetting(given['logLevel'] ?? 'info', 'logLevel', ['debug', 'info', 'warn', 'error']),
   };
   const { port, sharedPort } = config.api;
-  if (peerPort === port) failSetting('peer.port', peerPort, 'another port than that of the API (api.port)');
+  if (peerPort === port) throwInvalidSetting('peer.port', peerPort, 'another port than that of the API (api.port)');
   if (sharedPort === port || sharedPort === peerPort)
-    failSetting('api.sharedPort', sharedPort, "another port than the node's own");
+    throwInvalidSetting('api.sharedPort', sharedPort, "another port than the node's own");
   if (given['join'] !== undefined) {
-    const join = mappingSetting(given['join'], 'join');
+    const join = requireMappingSetting(given['join'], 'join');
     rejectUnknownSettings(join, 'join', ['server', 'token'], ['tokenFile']);
     const server = join['server'];
     if (typeof server !== 'string' || !SERVER.test(server))
-      failSetting('join.server', server, 'https://HOST:PORT of the API of a node that runs');
-    config.join = { server: server.replace(/\/$/, ''), token: textSetting(join['token'], 'join.token') };
+      throwInvalidSetting('join.server', server, 'https://HOST:PORT of the API of a node that runs');
+    config.join = { server: server.replace(/\/$/, ''), token: requireTextSetting(join['token'], 'join.token') };
   }
-  const role = enumSetting(given['role'] ?? 'server', 'role', ['server', 'agent']);
+  const role = requireEnumSetting(given['role'] ?? 'server', 'role', ['server', 'agent']);
   if (role === 'agent') config.role = role;
   if (given['reserved'] !== undefined) config.reserved = parseReservedResources(given['reserved']);
   if (given['maxPods'] !== undefined) config.maxPods = parseMaxPods(given['maxPods']);
   if (given['store'] !== undefined) config.store = parseStoreSettings(given['store']);
   if (given['controllers'] !== undefined) config.controllers = parseControllerSettings(given['controllers']);
   if (given['scheduler'] !== undefined) config.scheduler = schedulerOf(given['scheduler']);
-  if (given['images'] !== undefined) config.images = parseImageVerification(given['images'], failSetting);
-  if (given['ingress'] !== undefined) config.ingress = parseIngressSettings(given['ingress'], failSetting);
+  if (given['images'] !== undefined) config.images = parseImageVerification(given['images'], throwInvalidSetting);
+  if (given['ingress'] !== undefined) config.ingress = parseIngressSettings(given['ingress'], throwInvalidSetting);
   if (given['audit'] !== undefined) config.audit = auditOf(given['audit']);
   if (given['podSecurity'] !== undefined)
-    config.podSecurity = parsePodSecuritySettings(given['podSecurity'], failSetting);
+    config.podSecurity = parsePodSecuritySettings(given['podSecurity'], throwInvalidSetting);
   if (given['authentication'] !== undefined || given['authorization'] !== undefined)
-    config.access = parseAuthSettings(given, failSetting);
+    config.access = parseAuthSettings(given, throwInvalidSetting);
   const telemetry = parseTelemetrySettings(given['telemetry']);
   if (telemetry !== false) config.telemetry = telemetry;
   if (given['ranges'] !== undefined) config.ranges = rangesOf(given['ranges']);
@@ -274,7 +274,7 @@ const API_NAMES_MAX = 100;
 
 function apiNamesOf(input: unknown): string[] {
   if (!Array.isArray(input) || input.length > API_NAMES_MAX)
-    failSetting(
+    throwInvalidSetting(
       'api.names',
       input,
       `a list of at most ${API_NAMES_MAX} names and addresses: [api.example.com, 192.0.2.10]`,
@@ -283,7 +283,7 @@ function apiNamesOf(input: unknown): string[] {
     const name = typeof value === 'string' ? value.toLowerCase().replace(/\.$/, '') : '';
     const isDnsName = /[^\d.]/.test(name) && dns1123SubdomainErrors(name.replace(/^\*\./, '')).length === 0;
     if (!isDnsName && !isIpv4(name) && !isIpv6(name))
-      failSetting(`api.names[${i}]`, value, 'a DNS name or an IP address, without https:// and without a port');
+      throwInvalidSetting(`api.names[${i}]`, value, 'a DNS name or an IP address, without https:// and without a port');
     return name;
   });
 }
@@ -291,9 +291,9 @@ function apiNamesOf(input: unknown): string[] {
 const YEAR_MINUTES = 365 * 24 * 60;
 
 function certificatesOf(input: unknown): NonNullable<NodeConfig['certificates']> {
-  const given = mappingSetting(input, 'certificates');
+  const given = requireMappingSetting(input, 'certificates');
   rejectUnknownSettings(given, 'certificates', ['lifeMinutes']);
-  return { lifeMinutes: integerSetting(given['lifeMinutes'], 'certificates.lifeMinutes', 1, YEAR_MINUTES) };
+  return { lifeMinutes: requireIntegerSetting(given['lifeMinutes'], 'certificates.lifeMinutes', 1, YEAR_MINUTES) };
 }
 
 /**
@@ -305,31 +305,32 @@ const PROCESSES_MAX = 16_384;
 const PROCESSES_OF_MACHINE_MAX = 4_194_304;
 
 function containersOf(input: unknown): ContainerDefaults {
-  const given = mappingSetting(input ?? {}, 'containers');
+  const given = requireMappingSetting(input ?? {}, 'containers');
   rejectUnknownSettings(given, 'containers', ['processesMax', 'seccompDefault']);
   const { processesMax = PROCESSES_MAX, seccompDefault = 'RuntimeDefault' } = given;
   return {
-    processesMax: integerSetting(processesMax, 'containers.processesMax', 100, PROCESSES_OF_MACHINE_MAX),
-    seccompDefault: enumSetting(seccompDefault, 'containers.seccompDefault', ['RuntimeDefault', 'Unconfined']),
+    processesMax: requireIntegerSetting(processesMax, 'containers.processesMax', 100, PROCESSES_OF_MACHINE_MAX),
+    seccompDefault: requireEnumSetting(seccompDefault, 'containers.seccompDefault', ['RuntimeDefault', 'Unconfined']),
   };
 }
 
 function peersOf(input: unknown): Record<string, string> {
   const peers: Record<string, string> = {};
-  for (const [name, address] of Object.entries(mappingSetting(input ?? {}, 'peers'))) {
+  for (const [name, address] of Object.entries(requireMappingSetting(input ?? {}, 'peers'))) {
     peers[name] = peerAddress(address, `peers.${name}`, 'HOST:PORT of the peer link of that node');
   }
   return peers;
 }
 
 function networkOf(input: unknown): NodeConfig['network'] {
-  const given = mappingSetting(input ?? {}, 'network');
+  const given = requireMappingSetting(input ?? {}, 'network');
   rejectUnknownSettings(given, 'network', ['tunnel', 'wireguardPort', 'loadBalancer', 'clientAddress', 'ipv6']);
   const ranges = given['loadBalancer'] ?? [];
   const want = 'a list of IPv4 addresses and ranges such as 192.0.2.10-192.0.2.20 or 192.0.2.64/28';
-  if (!Array.isArray(ranges)) failSetting('network.loadBalancer', ranges, want);
+  if (!Array.isArray(ranges)) throwInvalidSetting('network.loadBalancer', ranges, want);
   for (const [i, range] of ranges.entries())
-    if (typeof range !== 'string' || !parseAddressRange(range)) failSetting(`network.loadBalancer.${i}`, range, want);
+    if (typeof range !== 'string' || !parseAddressRange(range))
+      throwInvalidSetting(`network.loadBalancer.${i}`, range, want);
   const clients = given['clientAddress'];
   const isFree = (ip: string): boolean =>
     !isInAddressPool(
@@ -337,55 +338,55 @@ function networkOf(input: unknown): NodeConfig['network'] {
       ip,
     );
   if (clients !== undefined && (typeof clients !== 'string' || !isIpv4(clients) || !isFree(clients)))
-    failSetting(
+    throwInvalidSetting(
       'network.clientAddress',
       clients,
       'a free IPv4 address in the network of the servers, and none of network.loadBalancer',
     );
   return {
     ...(clients === undefined ? {} : { clientAddress: clients as string }),
-    tunnel: enumSetting(given['tunnel'] ?? 'auto', 'network.tunnel', ['auto', 'always', 'wireguard']),
+    tunnel: requireEnumSetting(given['tunnel'] ?? 'auto', 'network.tunnel', ['auto', 'always', 'wireguard']),
     ...(given['wireguardPort'] === undefined
       ? {}
-      : { wireguardPort: integerSetting(given['wireguardPort'], 'network.wireguardPort', 1, 65_535) }),
+      : { wireguardPort: requireIntegerSetting(given['wireguardPort'], 'network.wireguardPort', 1, 65_535) }),
     loadBalancer: ranges as string[],
     ...(given['ipv6'] === undefined ? {} : { ipv6: ipv6Of(given['ipv6']) }),
   };
 }
 
 function ipv6Of(input: unknown): Ipv6Ranges {
-  const given = mappingSetting(input, 'network.ipv6');
+  const given = requireMappingSetting(input, 'network.ipv6');
   rejectUnknownSettings(given, 'network.ipv6', ['pods', 'services']);
   for (const name of ['pods', 'services'] as const) {
     const want = ipv6RangeErrorMessage(name, given[name]);
-    if (want !== undefined) failSetting(`network.ipv6.${name}`, given[name], want);
+    if (want !== undefined) throwInvalidSetting(`network.ipv6.${name}`, given[name], want);
   }
   const { pods, services } = given as unknown as Ipv6Ranges;
   if (cidrsOverlap(pods, services))
-    failSetting('network.ipv6.services', services, `apart from the range of the Pods, ${pods}`);
+    throwInvalidSetting('network.ipv6.services', services, `apart from the range of the Pods, ${pods}`);
   return { pods, services };
 }
 
 function labelsOf(input: unknown): Record<string, string> {
   const labels: Record<string, string> = {};
-  for (const [key, value] of Object.entries(mappingSetting(input ?? {}, 'labels'))) {
+  for (const [key, value] of Object.entries(requireMappingSetting(input ?? {}, 'labels'))) {
     // Labels are validated here, because otherwise the API would keep rejecting the Node object and the node would
     // never become ready.
     const [wrong] = [
       ...qualifiedNameErrors(key),
       ...(typeof value === 'string' ? labelValueErrors(value) : ['must be text']),
     ];
-    if (wrong !== undefined) failSetting(`labels.${key}`, value, `a valid Kubernetes label: ${wrong}`);
+    if (wrong !== undefined) throwInvalidSetting(`labels.${key}`, value, `a valid Kubernetes label: ${wrong}`);
     labels[key] = value as string;
   }
   return labels;
 }
 
 function serversOf(value: unknown, field: string): string[] {
-  if (!Array.isArray(value)) failSetting(field, value, 'a list of DNS servers');
+  if (!Array.isArray(value)) throwInvalidSetting(field, value, 'a list of DNS servers');
   return value.map((server: unknown, i) => {
     if (typeof server !== 'string' || parseResolverAddress(server) === undefined)
-      failSetting(
+      throwInvalidSetting(
         `${field}[${i}]`,
         server,
         'the address of a DNS server, with a port if it is not 53: 10.0.0.2, [fd00::2]:5353',
@@ -395,13 +396,13 @@ function serversOf(value: unknown, field: string): string[] {
 }
 
 function dnsOf(input: unknown): DnsSettings {
-  const given = mappingSetting(input ?? {}, 'dns');
+  const given = requireMappingSetting(input ?? {}, 'dns');
   rejectUnknownSettings(given, 'dns', ['upstream', 'stubDomains']);
   const stubDomains: DnsSettings['stubDomains'] = {};
-  for (const [name, servers] of Object.entries(mappingSetting(given['stubDomains'] ?? {}, 'dns.stubDomains'))) {
+  for (const [name, servers] of Object.entries(requireMappingSetting(given['stubDomains'] ?? {}, 'dns.stubDomains'))) {
     const domain = name.toLowerCase().replace(/\.$/, '');
     const [wrong] = dns1123SubdomainErrors(domain);
-    if (wrong !== undefined) failSetting('dns.stubDomains', name, 'domains with a list of DNS servers each');
+    if (wrong !== undefined) throwInvalidSetting('dns.stubDomains', name, 'domains with a list of DNS servers each');
     stubDomains[domain] = serversOf(servers, `dns.stubDomains.${name}`);
   }
   const { upstream } = given;
@@ -410,31 +411,33 @@ function dnsOf(input: unknown): DnsSettings {
 
 /** Parses the setting `controllers`. Faults: CONFIG_INVALID. */
 export function parseControllerSettings(input: unknown): NonNullable<NodeConfig['controllers']> {
-  const given = mappingSetting(input, 'controllers');
+  const given = requireMappingSetting(input, 'controllers');
   rejectUnknownSettings(given, 'controllers', ['process']);
-  return { process: enumSetting(given['process'] ?? 'auto', 'controllers.process', ['auto', 'always', 'never']) };
+  return {
+    process: requireEnumSetting(given['process'] ?? 'auto', 'controllers.process', ['auto', 'always', 'never']),
+  };
 }
 
 function schedulerOf(input: unknown): NonNullable<NodeConfig['scheduler']> {
-  const given = mappingSetting(input, 'scheduler');
+  const given = requireMappingSetting(input, 'scheduler');
   rejectUnknownSettings(given, 'scheduler', ['policy', 'shadow', 'percentageOfNodesToScore', 'binPackingWeights']);
   const settings: NonNullable<NodeConfig['scheduler']> = {};
   for (const name of ['policy', 'shadow'] as const) {
     if (given[name] === undefined) continue;
-    const file = textSetting(given[name], `scheduler.${name}`);
+    const file = requireTextSetting(given[name], `scheduler.${name}`);
     if (!/\.[cm]?[jt]s$/.test(file))
-      failSetting(`scheduler.${name}`, file, 'the path of a TypeScript or JavaScript module');
+      throwInvalidSetting(`scheduler.${name}`, file, 'the path of a TypeScript or JavaScript module');
     settings[name] = file;
   }
   const { percentageOfNodesToScore: percentage, binPackingWeights: weights } = given;
   if (percentage !== undefined)
-    settings.percentageOfNodesToScore = integerSetting(percentage, 'scheduler.percentageOfNodesToScore', 0, 100);
+    settings.percentageOfNodesToScore = requireIntegerSetting(percentage, 'scheduler.percentageOfNodesToScore', 0, 100);
   if (weights !== undefined) {
-    const counted = Object.entries(mappingSetting(weights, 'scheduler.binPackingWeights')).map(
-      ([name, weight]) => [name, integerSetting(weight, `scheduler.binPackingWeights.${name}`, 0, 100)] as const,
+    const counted = Object.entries(requireMappingSetting(weights, 'scheduler.binPackingWeights')).map(
+      ([name, weight]) => [name, requireIntegerSetting(weight, `scheduler.binPackingWeights.${name}`, 0, 100)] as const,
     );
     if (!counted.some(([, weight]) => weight > 0))
-      failSetting(
+      throwInvalidSetting(
         'scheduler.binPackingWeights',
         weights,
         'resources with their weights, as { cpu: 1, nvidia.com/gpu: 10 }',
@@ -446,14 +449,14 @@ function schedulerOf(input: unknown): NonNullable<NodeConfig['scheduler']> {
 
 /** Parses the setting `audit`. The CLI has already read the policy file. */
 function auditOf(input: unknown): AuditSettings {
-  const given = mappingSetting(input, 'audit');
+  const given = requireMappingSetting(input, 'audit');
   rejectUnknownSettings(given, 'audit', ['policy', 'maxSizeMb', 'maxBackups', 'maxAgeDays'], ['policyFile']);
   const { maxSizeMb, maxBackups, maxAgeDays } = AUDIT_LOG_DEFAULTS;
   return {
     policy: parseAuditPolicy(given['policy']),
-    maxSizeMb: integerSetting(given['maxSizeMb'] ?? maxSizeMb, 'audit.maxSizeMb', 1, 10_000),
-    maxBackups: integerSetting(given['maxBackups'] ?? maxBackups, 'audit.maxBackups', 0, 1000),
-    maxAgeDays: integerSetting(given['maxAgeDays'] ?? maxAgeDays, 'audit.maxAgeDays', 0, 3650),
+    maxSizeMb: requireIntegerSetting(given['maxSizeMb'] ?? maxSizeMb, 'audit.maxSizeMb', 1, 10_000),
+    maxBackups: requireIntegerSetting(given['maxBackups'] ?? maxBackups, 'audit.maxBackups', 0, 1000),
+    maxAgeDays: requireIntegerSetting(given['maxAgeDays'] ?? maxAgeDays, 'audit.maxAgeDays', 0, 3650),
   };
 }
 
@@ -463,26 +466,26 @@ function auditOf(input: unknown): AuditSettings {
 export function parseTelemetrySettings(input: unknown): TelemetrySettings | false {
   if (input === false) return false;
   if (input !== undefined && !isRecord(input))
-    failSetting('telemetry', input, 'false, or a mapping of maxSizeMb, maxAgeHours and maxObjectsMb');
-  const given = mappingSetting(input ?? {}, 'telemetry');
+    throwInvalidSetting('telemetry', input, 'false, or a mapping of maxSizeMb, maxAgeHours and maxObjectsMb');
+  const given = requireMappingSetting(input ?? {}, 'telemetry');
   rejectUnknownSettings(given, 'telemetry', ['maxSizeMb', 'maxAgeHours', 'maxObjectsMb']);
   const { maxSizeMb, maxAgeHours, maxObjectsMb } = { ...TELEMETRY_DEFAULTS, ...given };
   return {
-    maxSizeMb: integerSetting(maxSizeMb, 'telemetry.maxSizeMb', 16, 1_000_000),
-    maxAgeHours: integerSetting(maxAgeHours, 'telemetry.maxAgeHours', 1, 24 * 366),
-    maxObjectsMb: integerSetting(maxObjectsMb, 'telemetry.maxObjectsMb', 0, 100_000),
+    maxSizeMb: requireIntegerSetting(maxSizeMb, 'telemetry.maxSizeMb', 16, 1_000_000),
+    maxAgeHours: requireIntegerSetting(maxAgeHours, 'telemetry.maxAgeHours', 1, 24 * 366),
+    maxObjectsMb: requireIntegerSetting(maxObjectsMb, 'telemetry.maxObjectsMb', 0, 100_000),
   };
 }
 
 const CIDR = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})\/(\d{1,2})$/;
 
 function rangesOf(input: unknown): { pods?: string; services?: string } {
-  const given = mappingSetting(input, 'ranges');
+  const given = requireMappingSetting(input, 'ranges');
   rejectUnknownSettings(given, 'ranges', ['pods', 'services']);
   const ranges: { pods?: string; services?: string } = {};
   for (const name of ['pods', 'services'] as const) {
     if (given[name] === undefined) continue;
-    const value = textSetting(given[name], `ranges.${name}`);
+    const value = requireTextSetting(given[name], `ranges.${name}`);
     const match = CIDR.exec(value);
     if (
       !match ||
@@ -490,7 +493,7 @@ function rangesOf(input: unknown): { pods?: string; services?: string } {
       Number(match[5]) > 24 ||
       Number(match[5]) < 8
     ) {
-      failSetting(`ranges.${name}`, value, 'an IPv4 range such as 10.64.0.0/16, from /8 to /24');
+      throwInvalidSetting(`ranges.${name}`, value, 'an IPv4 range such as 10.64.0.0/16, from /8 to /24');
     }
     ranges[name] = value;
   }

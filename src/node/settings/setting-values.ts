@@ -2,7 +2,7 @@
 import { isRecord } from '#src/base/is-record.ts';
 import { Fault } from '#src/base/fault.ts';
 
-export function failSetting(field: string, value: unknown, want: string): never {
+export function throwInvalidSetting(field: string, value: unknown, want: string): never {
   throw new Fault(
     'CONFIG_INVALID',
     `setting '${field}' is ${JSON.stringify(value) ?? 'missing'}; it must be ${want}`,
@@ -10,19 +10,19 @@ export function failSetting(field: string, value: unknown, want: string): never 
   );
 }
 
-export function mappingSetting(value: unknown, field: string): Record<string, unknown> {
-  if (!isRecord(value)) failSetting(field, value, 'a mapping');
+export function requireMappingSetting(value: unknown, field: string): Record<string, unknown> {
+  if (!isRecord(value)) throwInvalidSetting(field, value, 'a mapping');
   return value as Record<string, unknown>;
 }
 
-export function textSetting(value: unknown, field: string): string {
-  if (typeof value !== 'string' || value === '') failSetting(field, value, 'text');
+export function requireTextSetting(value: unknown, field: string): string {
+  if (typeof value !== 'string' || value === '') throwInvalidSetting(field, value, 'text');
   return value;
 }
 
-export function integerSetting(value: unknown, field: string, min: number, max: number): number {
+export function requireIntegerSetting(value: unknown, field: string, min: number, max: number): number {
   if (typeof value !== 'number' || !Number.isInteger(value) || value < min || value > max) {
-    failSetting(field, value, `a whole number from ${min} to ${max}`);
+    throwInvalidSetting(field, value, `a whole number from ${min} to ${max}`);
   }
   return value;
 }
@@ -40,11 +40,11 @@ export function rejectUnknownSettings(
   for (const name of Object.keys(value)) {
     if (names.includes(name)) continue;
     const all = [...names, ...files].join(', ');
-    failSetting(field === '' ? name : `${field}.${name}`, value[name], `left out; known settings here: ${all}`);
+    throwInvalidSetting(field === '' ? name : `${field}.${name}`, value[name], `left out; known settings here: ${all}`);
   }
 }
 
-export function enumSetting<T extends string>(value: unknown, field: string, choices: readonly T[]): T {
-  if (!choices.includes(value as T)) failSetting(field, value, `one of ${choices.join(', ')}`);
+export function requireEnumSetting<T extends string>(value: unknown, field: string, choices: readonly T[]): T {
+  if (!choices.includes(value as T)) throwInvalidSetting(field, value, `one of ${choices.join(', ')}`);
   return value as T;
 }

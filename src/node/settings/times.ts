@@ -1,6 +1,11 @@
 /** A node's timing settings: their defaults, and the constraints between them. */
 import { FEDERATION_TIMES, type FederationTimes } from '#src/federation/settings.ts';
-import { failSetting, integerSetting, mappingSetting, rejectUnknownSettings } from './setting-values.ts';
+import {
+  throwInvalidSetting,
+  requireIntegerSetting,
+  requireMappingSetting,
+  rejectUnknownSettings,
+} from './setting-values.ts';
 
 export interface NodeTimingSettings extends FederationTimes {
   heartbeatMs: number;
@@ -35,11 +40,11 @@ export const KUBERNETES_DEFAULT_TIMINGS: NodeTimingSettings = {
 
 /** Parses the setting `times`, with defaults for the values that are not given. Faults: CONFIG_INVALID. */
 export function parseNodeTimingSettings(input: unknown): NodeTimingSettings {
-  const given = mappingSetting(input ?? {}, 'times');
+  const given = requireMappingSetting(input ?? {}, 'times');
   rejectUnknownSettings(given, 'times', Object.keys(KUBERNETES_DEFAULT_TIMINGS));
   const times = { ...KUBERNETES_DEFAULT_TIMINGS };
   for (const name of Object.keys(times) as (keyof NodeTimingSettings)[]) {
-    if (given[name] !== undefined) times[name] = integerSetting(given[name], `times.${name}`, 10, 3_600_000);
+    if (given[name] !== undefined) times[name] = requireIntegerSetting(given[name], `times.${name}`, 10, 3_600_000);
   }
   /** If two timing settings conflict, the error names the setting that the user set, not the default. */
   const requireTimes = (
@@ -50,18 +55,18 @@ export function parseNodeTimingSettings(input: unknown): NodeTimingSettings {
   ): void => {
     if (times[long] >= factor * times[short]) return;
     if (given[long] === undefined && given[short] !== undefined)
-      failSetting(
+      throwInvalidSetting(
         `times.${short}`,
         times[short],
         `at most ${Math.floor(times[long] / factor)}, or ${long} longer: ${many}`,
       );
-    failSetting(`times.${long}`, times[long], `at least ${many} (${factor * times[short]})`);
+    throwInvalidSetting(`times.${long}`, times[long], `at least ${many} (${factor * times[short]})`);
   };
   requireTimes('electionMinMs', 'heartbeatMs', 3, 'three heartbeats');
   if (times.electionMaxMs <= times.electionMinMs) {
     if (given['electionMaxMs'] === undefined)
-      failSetting('times.electionMinMs', times.electionMinMs, `below electionMaxMs (${times.electionMaxMs})`);
-    failSetting('times.electionMaxMs', times.electionMaxMs, `above electionMinMs (${times.electionMinMs})`);
+      throwInvalidSetting('times.electionMinMs', times.electionMinMs, `below electionMaxMs (${times.electionMaxMs})`);
+    throwInvalidSetting('times.electionMaxMs', times.electionMaxMs, `above electionMinMs (${times.electionMinMs})`);
   }
   requireTimes('federationElectionMs', 'federationHeartbeatMs', 5, 'five heartbeats');
   requireTimes('nodeGraceMs', 'leaseRenewMs', 2, 'twice leaseRenewMs');

@@ -29,9 +29,9 @@ import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.t
 import type { VolumeCopiesSummary } from '#src/dashboard/storage/answer.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { findInvalidField, isText, optionalCheck } from '#src/base/shape.ts';
+import { findInvalidField, boundedStringCheck, optionalCheck } from '#src/base/shape.ts';
 import { createVolumeProcessSupervisor, type VolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
-import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
+import { createVolumeContentClient, type VolumeContentClient } from '#src/volumes/records/volume-content.ts';
 import { createVolumesController } from '#src/volumes/records/controller.ts';
 import { createVolumeRecords, type VolumesState } from '#src/volumes/records/records.ts';
 import {
@@ -63,7 +63,7 @@ const COPIES_DIFFER: ProblemKind = {
   afterMs: 0,
   expiresMs: 2.5 * MEND_MS,
 };
-const NAME = isText(512);
+const NAME = boundedStringCheck(512);
 const ORDER = {
   claim: NAME,
   add: optionalCheck(NAME),
@@ -100,7 +100,7 @@ export interface ServerVolumes {
    * Access to snapshots of replicated volumes, and to new volumes with given content. Undefined if this machine cannot
    * host volumes.
    */
-  readonly content: VolumeContent | undefined;
+  readonly content: VolumeContentClient | undefined;
   view(): Promise<VolumesView>;
   /**
    * Runs an operator's command. `asked` has `claim`, and a node name in one of `add`, `remove` (with `force`), `use`
@@ -373,7 +373,7 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
   });
   return {
     mark: () => cluster.mark(),
-    content: volumeProcess && createVolumeContent({ process: volumeProcess, cluster, records, clock }),
+    content: volumeProcess && createVolumeContentClient({ process: volumeProcess, cluster, records, clock }),
     start() {
       for (const copy of copies) copy.start();
       unsubscribe = replica.members.onLeadership((term) => (isLeading = term !== undefined));

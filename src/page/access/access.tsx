@@ -1,7 +1,7 @@
 /** Shows who may do something, and what a subject may do, based on the roles and bindings that the user may read. */
 import type { JSX } from 'preact';
 import { NoticeBox } from '../parts/notice.tsx';
-import { useStore } from '../parts/store.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { Tabs, ObjectLink } from '../parts/dialog.tsx';
 import { currentPageRoute, viewHref, navigateTo } from '../route.ts';
 import { useRoles } from './roles.ts';
@@ -41,7 +41,7 @@ const MASTERS = 'system:masters';
 
 /** Shows what a subject may do: each rule with the binding and the role that grant it. */
 function RightsOf({ roles, again }: { roles: RolesAndBindings | undefined; again: () => void }): JSX.Element {
-  const { query } = useStore(currentPageRoute);
+  const { query } = useObservableValue(currentPageRoute);
   const { kind = 'User', name = '', groups = '', ns = '' } = query;
   const subject = subjectIn(query);
   const others = groups.split(/[\s,]+/).filter((one) => one !== '');
@@ -111,7 +111,7 @@ function Known({ roles }: { roles: RolesAndBindings | undefined }): JSX.Element 
 }
 
 function SubjectForm({ roles }: { roles: RolesAndBindings | undefined }): JSX.Element {
-  const { query } = useStore(currentPageRoute);
+  const { query } = useObservableValue(currentPageRoute);
   const { kind = 'User', name = '', groups = '', ns = '' } = query;
   const change = (part: Record<string, string>): void =>
     navigateTo(viewHref('access/of', { kind, name, groups, ns, ...part }), { isSame: true });
@@ -236,7 +236,7 @@ const ONE_BY_ONE = ['read', 'get', 'update', 'patch', 'delete'];
  * permission.
  */
 function WhoMay({ roles }: { roles: RolesAndBindings | undefined }): JSX.Element {
-  const { query } = useStore(currentPageRoute);
+  const { query } = useObservableValue(currentPageRoute);
   const { verb = 'read', resource = 'secrets', group = '', ns = '', name = '' } = query;
   const kind = discoveredKindOf(group, resource.split('/')[0] ?? '');
   const isNamespace = group === '' && kind?.resource === 'namespaces' && ONE_BY_ONE.includes(verb);
@@ -289,7 +289,7 @@ type Asked = Record<'verb' | 'group' | 'resource' | 'ns' | 'name', string>;
 
 function QuestionForm({ asked }: { asked: Asked }): JSX.Element {
   const { verb, group, resource, ns, name } = asked;
-  const served = useStore(discoveredKinds);
+  const served = useObservableValue(discoveredKinds);
   const change = (part: Partial<Asked>): void =>
     navigateTo(viewHref('access', { ...asked, ...part }), { isSame: true });
   const choices = served.flatMap((kind) => [
@@ -377,7 +377,7 @@ const PARTS = [
 ] as const;
 
 export function RbacAccessView(): JSX.Element {
-  const { parts, query } = useStore(currentPageRoute);
+  const { parts, query } = useObservableValue(currentPageRoute);
   const { ns = '' } = query;
   const part = PARTS.find(({ id }) => id === parts[0]) ?? PARTS[0];
   const [count, setCount] = useState(0);

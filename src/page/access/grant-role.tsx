@@ -6,7 +6,7 @@ import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
 import type { ApiWriteStep, ApiWriteStepOutcome } from '../edit/steps.ts';
 import { UndoNotice } from '../object/undo-notice.tsx';
 import { LazyComponent } from '../parts/lazy.tsx';
-import { useStore } from '../parts/store.ts';
+import { useObservableValue } from '../parts/store.ts';
 import type { RbacNamedRef, RolesAndBindings } from './who-may.ts';
 
 /** The user-facing roles that every cluster has, each with a description of what it allows. */
@@ -24,7 +24,7 @@ export function GrantRoleForm(props: {
   given: () => void;
 }): JSX.Element | null {
   const { subject, namespace, roles, given } = props;
-  useStore(permissionsStore);
+  useObservableValue(permissionsStore);
   const [role, setRole] = useState('view');
   const [steps, setSteps] = useState<readonly ApiWriteStep[]>();
   const kind = discoveredKindOf(GROUP, namespace === '' ? 'clusterrolebindings' : 'rolebindings');

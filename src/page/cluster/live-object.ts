@@ -1,7 +1,7 @@
 /** A single complete object that is kept up to date. */
-import { waitForNewSession, waitOrReconnect } from './live-table.ts';
+import { waitForNewSession, waitForDelayOrReconnection } from './live-table.ts';
 import { apiPathForKind, type DiscoveredKind } from './kinds.ts';
-import { type PageObject } from './object.ts';
+import { type DashboardKubeObject } from './object.ts';
 import {
   ApiRejectionError,
   fetchClusterJson,
@@ -10,12 +10,12 @@ import {
   requestErrorMessage,
 } from './request.ts';
 
-export type { PageObject, PageOwnerReference } from './object.ts';
+export type { DashboardKubeObject, PageOwnerReference } from './object.ts';
 
 const RETRY_MS = 1_000;
 
 export class WatchedObject {
-  object: PageObject | undefined;
+  object: DashboardKubeObject | undefined;
   state: 'loading' | 'live' | 'lost' | 'deleted' | 'refused' = 'loading';
   problem = '';
   readonly #kind: DiscoveredKind;
@@ -38,7 +38,9 @@ export class WatchedObject {
     const { namespace, name } = this.#place;
     while (!signal.aborted) {
       try {
-        this.object = await fetchClusterJson<PageObject>(apiPathForKind(this.#kind, namespace, name), { signal });
+        this.object = await fetchClusterJson<DashboardKubeObject>(apiPathForKind(this.#kind, namespace, name), {
+          signal,
+        });
         this.#is('live');
         await this.#watch(this.object.metadata.resourceVersion ?? '', signal);
       } catch (error) {
@@ -48,14 +50,14 @@ export class WatchedObject {
         if (status === 404) this.#is(this.object === undefined ? 'refused' : 'deleted');
         else this.#is(status === 403 ? 'refused' : 'lost');
         if (status === 403 || status === 404) return;
-        await (status === 401 ? waitForNewSession(signal) : waitOrReconnect(RETRY_MS, signal));
+        await (status === 401 ? waitForNewSession(signal) : waitForDelayOrReconnection(RETRY_MS, signal));
       }
     }
   }
 
   async #watch(revision: string, signal: AbortSignal): Promise<void> {
     if (!this.#kind.verbs.includes('watch')) {
-      await waitOrReconnect(RETRY_MS * 10, signal);
+      await waitForDelayOrReconnection(RETRY_MS * 10, signal);
       return;
     }
     const { namespace, name } = this.#place;
@@ -63,7 +65,7 @@ export class WatchedObject {
     const path = `${apiPathForKind(this.#kind, namespace)}?watch=1&resourceVersion=${revision}${selector}`;
     for await (const lines of readResponseLines(await fetchFromCluster(path, { signal })))
       for (const line of lines) {
-        const { type, object } = JSON.parse(line) as { type: string; object: PageObject };
+        const { type, object } = JSON.parse(line) as { type: string; object: DashboardKubeObject };
         if (type === 'ERROR') return;
         this.object = object;
         this.#is(type === 'DELETED' ? 'deleted' : 'live');

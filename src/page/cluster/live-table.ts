@@ -138,14 +138,14 @@ export class LiveTable {
         const status = error instanceof ApiRejectionError ? error.status : 0;
         if (status === GONE || status === NOT_WATCHED) from = undefined;
         if (status === NOT_WATCHED) {
-          await waitOrReconnect(RETRY_MS_MAX, signal);
+          await waitForDelayOrReconnection(RETRY_MS_MAX, signal);
           continue;
         }
         this.problem = requestErrorMessage(error);
         this.state = status === 403 || status === 404 ? 'refused' : 'lost';
         this.#changed();
         if (this.state === 'refused') return;
-        await (status === 401 ? waitForNewSession(signal) : waitOrReconnect(backoff.fail(), signal));
+        await (status === 401 ? waitForNewSession(signal) : waitForDelayOrReconnection(backoff.fail(), signal));
       }
     }
   }
@@ -233,7 +233,7 @@ export function parseAgeCellMs(text = ''): number | undefined {
 const keyOf = ({ namespace = '', name = '' }: Metadata = {}): string => `${namespace}/${name}`;
 
 /** Waits for `ms`, or until the node is reachable again. */
-export function waitOrReconnect(ms: number, signal: AbortSignal): Promise<void> {
+export function waitForDelayOrReconnection(ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
       clearTimeout(timer);

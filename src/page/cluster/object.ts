@@ -11,7 +11,7 @@ export interface PageOwnerReference {
 }
 
 /** An object of any kind. Code that knows the kind reads the fields other than `metadata`. */
-export interface PageObject {
+export interface DashboardKubeObject {
   apiVersion?: string;
   kind?: string;
   metadata: {

@@ -2,27 +2,27 @@
 import type { JSX } from 'preact';
 import { fnvText } from '#src/base/fnv1a.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { formatByteSize } from '../parts/amounts.ts';
 import { decodeBase64Text } from './entries.ts';
 import { changedLines, type DiffLine } from './lines.ts';
 import { formatObjectAsYaml, withoutBookkeepingFields } from './yaml-text.ts';
 
 /** Removes the fields that every write changes, and the status, which controllers change at any time. */
-function withoutCounters({ status: _status, ...object }: PageObject): PageObject {
+function withoutCounters({ status: _status, ...object }: DashboardKubeObject): DashboardKubeObject {
   const {
     resourceVersion: _version,
     generation: _generation,
     ...metadata
-  } = object.metadata as PageObject['metadata'] & {
+  } = object.metadata as DashboardKubeObject['metadata'] & {
     generation?: number;
   };
   return { ...object, metadata };
 }
 
-export function diffObjectsAsYaml(before: PageObject, after: PageObject): DiffLine[] {
+export function diffObjectsAsYaml(before: DashboardKubeObject, after: DashboardKubeObject): DiffLine[] {
   const [old, now] = shownTogether(before, after).map((object) => withoutCounters(withoutBookkeepingFields(object)));
-  return changedLines(formatObjectAsYaml(old!), formatObjectAsYaml(inOrderOf(old, now) as PageObject));
+  return changedLines(formatObjectAsYaml(old!), formatObjectAsYaml(inOrderOf(old, now) as DashboardKubeObject));
 }
 
 /**
@@ -42,7 +42,7 @@ type Values = Record<string, string> | undefined;
  * Prepares Secrets and ConfigMaps for the diff. Only Secret values that change are shown, as text; binary values are
  * shown by their size.
  */
-function shownTogether(before: PageObject, after: PageObject): PageObject[] {
+function shownTogether(before: DashboardKubeObject, after: DashboardKubeObject): DashboardKubeObject[] {
   const isSecret = after.kind === 'Secret';
   // Helm's release records are not meant for users to read.
   const isRecord = String(after['type']).startsWith('helm.sh/');

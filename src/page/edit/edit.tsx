@@ -5,7 +5,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { fetchClusterJson, requestErrorMessage, type ApiRejectionError } from '../cluster/request.ts';
 import { isActionAllowed } from '../cluster/permissions.ts';
 import { NoticeBox } from '../parts/notice.tsx';
@@ -16,13 +16,13 @@ import { ApplyChangesDialog, ConflictNotice } from './change-dialog.tsx';
 import { findFieldRange, formatObjectAsYaml, formatYamlEditorError, parseEditorYaml } from './yaml-text.ts';
 
 interface Proposal {
-  object: PageObject;
+  object: DashboardKubeObject;
   /** The newest state of the object, with which the proposed one is compared. */
-  before: PageObject;
+  before: DashboardKubeObject;
   conflicts: string[];
 }
 
-export function EditTab({ kind, live }: { kind: DiscoveredKind; live: PageObject }): JSX.Element {
+export function EditTab({ kind, live }: { kind: DiscoveredKind; live: DashboardKubeObject }): JSX.Element {
   const place = useRef<HTMLDivElement>(null);
   const editor = useRef<YamlEditor>(undefined);
   /** The version of the object that the user started editing. */
@@ -66,7 +66,7 @@ export function EditTab({ kind, live }: { kind: DiscoveredKind; live: PageObject
     }
     const path = apiPathForKind(kind, namespace, name);
     try {
-      const newest = await fetchClusterJson<PageObject>(path);
+      const newest = await fetchClusterJson<DashboardKubeObject>(path);
       setProposal({ ...rebaseUserEdit({ base: base.current, mine: object, newest }), before: newest });
     } catch (error) {
       setProblem(requestErrorMessage(error));
@@ -89,7 +89,7 @@ export function EditTab({ kind, live }: { kind: DiscoveredKind; live: PageObject
     if (reason === 'Conflict') void propose();
   }
 
-  function done(result?: PageObject): void {
+  function done(result?: DashboardKubeObject): void {
     setProposal(undefined);
     if (result === undefined) return;
     base.current = result;
@@ -146,13 +146,13 @@ export function EditTab({ kind, live }: { kind: DiscoveredKind; live: PageObject
 }
 
 /** Whether the objects differ in more than their status, which changes all the time. */
-const isOther = ({ spec, metadata, ...a }: PageObject, b: PageObject): boolean =>
+const isOther = ({ spec, metadata, ...a }: DashboardKubeObject, b: DashboardKubeObject): boolean =>
   !isSameJsonValue(spec, b.spec) ||
   !isSameJsonValue(metadata.labels, b.metadata.labels) ||
   !isSameJsonValue(metadata.annotations, b.metadata.annotations) ||
   !isSameJsonValue(a['data'], b['data']);
 
-function managerOf({ metadata: { managedFields = [] } }: PageObject): string {
+function managerOf({ metadata: { managedFields = [] } }: DashboardKubeObject): string {
   const newest = managedFields
     .filter(({ subresource }) => subresource !== 'status')
     .toSorted((a, b) => ((a.time ?? '') < (b.time ?? '') ? 1 : -1))[0];

@@ -1,5 +1,5 @@
 /** Treats the entries of a ConfigMap or Secret as text files and binary files. Pure. */
-import type { PageObject } from '../cluster/object.ts';
+import type { DashboardKubeObject } from '../cluster/object.ts';
 
 export interface ConfigDataEntry {
   name: string;
@@ -10,11 +10,11 @@ export interface ConfigDataEntry {
 
 type Values = Record<string, string>;
 
-const valuesOf = (object: PageObject, field: 'data' | 'binaryData'): Values => (object[field] ?? {}) as Values;
+const valuesOf = (object: DashboardKubeObject, field: 'data' | 'binaryData'): Values => (object[field] ?? {}) as Values;
 
-const isSecret = ({ kind }: PageObject): boolean => kind === 'Secret';
+const isSecret = ({ kind }: DashboardKubeObject): boolean => kind === 'Secret';
 
-export function configDataEntriesOf(object: PageObject): ConfigDataEntry[] {
+export function configDataEntriesOf(object: DashboardKubeObject): ConfigDataEntry[] {
   const encoded = (values: Values): ConfigDataEntry[] =>
     Object.entries(values).map(([name, value]) => ({ name, text: decodeBase64Text(value), bytes: bytesIn(value) }));
   const data = valuesOf(object, 'data');
@@ -37,7 +37,7 @@ export function decodeBase64Text(base64: string): string | undefined {
   }
 }
 
-export function configEntryBytes(object: PageObject, name: string): Uint8Array<ArrayBuffer> {
+export function configEntryBytes(object: DashboardKubeObject, name: string): Uint8Array<ArrayBuffer> {
   const own = valuesOf(object, 'data')[name];
   if (own === undefined) return decodeBase64Value(valuesOf(object, 'binaryData')[name] ?? '');
   return isSecret(object) ? decodeBase64Value(own) : new TextEncoder().encode(own);
@@ -48,10 +48,10 @@ export function configEntryBytes(object: PageObject, name: string): Uint8Array<A
  * binary values in `binaryData`.
  */
 export function withConfigEntry(
-  object: PageObject,
+  object: DashboardKubeObject,
   name: string,
   bytes: Uint8Array<ArrayBuffer> | undefined,
-): PageObject {
+): DashboardKubeObject {
   const { [name]: _text, ...data } = valuesOf(object, 'data');
   const { [name]: _binary, ...binaryData } = valuesOf(object, 'binaryData');
   const base64 = bytes?.toBase64();

@@ -4,7 +4,7 @@ import { useEffect, useLayoutEffect, useRef, useState, useId, useMemo } from 'pr
 import { discoveredKindNamed, discoveredKindOf, type DiscoveredKind } from '../cluster/kinds.ts';
 import { FileButton } from '../parts/file-button.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
-import { useStore } from '../parts/store.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { Tabs } from '../parts/dialog.tsx';
 import { currentPageRoute, groupFromUrlPart, viewHref } from '../route.ts';
 import { ApplyChangesDialog } from './change-dialog.tsx';
@@ -21,12 +21,12 @@ import {
 import type { ApiWriteStep } from './steps.ts';
 import { parseAllDocuments } from 'yaml';
 import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { EDITOR_PARSE_OPTIONS, formatYamlEditorError, readEditedDocument, type YamlEditorError } from './yaml-text.ts';
 import { useNamespaces } from '../parts/namespace-select.tsx';
 
 export function NewObjectView(): JSX.Element {
-  const { query } = useStore(currentPageRoute);
+  const { query } = useObservableValue(currentPageRoute);
   const { group, resource, ns, form } = query;
   const hrefOf = (id: string): string => viewHref('new', { group, resource, ns, form: id });
   return (
@@ -50,7 +50,7 @@ export function NewObjectView(): JSX.Element {
 }
 
 function NewObjects({ form }: { form: ObjectForm | undefined }): JSX.Element {
-  const { query } = useStore(currentPageRoute);
+  const { query } = useObservableValue(currentPageRoute);
   const { group = '', resource = 'deployments', ns = '' } = query;
   const [kind] = useState(
     () => discoveredKindOf(groupFromUrlPart(group), resource) ?? discoveredKindOf('apps', 'deployments'),
@@ -205,7 +205,7 @@ function parseObjects(text: string, namespace: string): { steps: ApiWriteStep[];
     const complain = (message: string): void => void mistakes.push({ from, to: Math.max(from + 1, to), message });
     const read = readEditedDocument(document);
     mistakes.push(...read.mistakes);
-    const value = read.value as (PageObject & { items?: PageObject[] }) | null;
+    const value = read.value as (DashboardKubeObject & { items?: DashboardKubeObject[] }) | null;
     if (value === null) continue;
     for (const object of value.kind === 'List' && Array.isArray(value.items) ? value.items : [value]) {
       const { kind: name, apiVersion } = object ?? {};
@@ -224,12 +224,12 @@ function parseObjects(text: string, namespace: string): { steps: ApiWriteStep[];
   return { steps, mistakes };
 }
 
-function placed(kind: DiscoveredKind, object: PageObject, namespace: string): PageObject {
+function placed(kind: DiscoveredKind, object: DashboardKubeObject, namespace: string): DashboardKubeObject {
   const { namespace: own, ...metadata } = object.metadata;
   return { ...object, metadata: kind.isNamespaced ? { ...metadata, namespace: own ?? namespace } : metadata };
 }
 
-const stepOf = (kind: DiscoveredKind, object: PageObject): ApiWriteStep => {
+const stepOf = (kind: DiscoveredKind, object: DashboardKubeObject): ApiWriteStep => {
   const { namespace, name } = object.metadata;
   return { kind, namespace, name, does: { by: 'apply', object } };
 };
@@ -248,7 +248,7 @@ const createOnly = (step: ApiWriteStep): ApiWriteStep =>
 function claimChecks({ kind, namespace, name, does }: ApiWriteStep): ApiWriteStep[] {
   const claims = discoveredKindOf('', 'persistentvolumeclaims');
   if (kind.kind !== 'StatefulSet' || does.by !== 'apply' || claims === undefined) return [];
-  const templates = (does.object.spec?.['volumeClaimTemplates'] ?? []) as Partial<PageObject>[];
+  const templates = (does.object.spec?.['volumeClaimTemplates'] ?? []) as Partial<DashboardKubeObject>[];
   return templates.map(({ metadata }) => {
     const claim = `${metadata?.name}-${name}-0`;
     const taken = `The name is taken: the claim ${claim} still holds the data of an earlier ${name}. Use another name, or delete the claim.`;

@@ -3,7 +3,7 @@
  * dry run, and can be undone afterwards.
  */
 import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import {
   ApiRejectionError,
   fetchClusterJson,
@@ -35,18 +35,18 @@ export interface ApiWriteStep {
   /** The field manager; by default the dashboard's own. */
   manager?: string;
   /** Inspects the live object before the write. Returning a reason rejects the step, and `false` skips it. */
-  check?: (live: PageObject | undefined) => string | boolean;
+  check?: (live: DashboardKubeObject | undefined) => string | boolean;
   does:
-    | { by: 'apply'; object: PageObject }
+    | { by: 'apply'; object: DashboardKubeObject }
     | { by: 'merge' | 'json'; patch: object; subresource?: 'scale' }
     /** Replaces the whole object, which was derived from the version `before`. */
-    | { by: 'replace'; object: PageObject; before: PageObject }
+    | { by: 'replace'; object: DashboardKubeObject; before: DashboardKubeObject }
     /**
      * Reverts the object, keeping what others have changed since. With `isMade`, the object is recreated if it was
      * deleted.
      */
-    | { by: 'back'; before: PageObject; after: PageObject; isMade?: true }
-    | { by: 'create'; object: PageObject }
+    | { by: 'back'; before: DashboardKubeObject; after: DashboardKubeObject; isMade?: true }
+    | { by: 'create'; object: DashboardKubeObject }
     | { by: 'delete'; uid: string | undefined };
 }
 
@@ -61,8 +61,8 @@ export interface ApiWriteStepOutcome {
   state: 'new' | 'changed' | 'same' | 'gone' | 'waits' | 'refused' | 'conflict' | 'taken' | 'unknown' | 'skipped';
   lines: readonly DiffLine[];
   problem: string;
-  before?: PageObject;
-  after?: PageObject;
+  before?: DashboardKubeObject;
+  after?: DashboardKubeObject;
   refusal?: ApiRejectionError;
   /** For the state 'unknown': the information that a retry needs. */
   attempt?: Attempt;
@@ -73,7 +73,7 @@ interface Attempt {
   /** Whether a write was sent, and so may have taken effect. */
   isSent: boolean;
   /** The object before the first write. */
-  before?: PageObject | undefined;
+  before?: DashboardKubeObject | undefined;
 }
 
 export interface ApiWriteRunOptions {
@@ -160,13 +160,13 @@ async function write(
   step: ApiWriteStep,
   run: ApiWriteRunOptions,
   attempt: Attempt,
-): Promise<{ before?: PageObject | undefined; after?: PageObject | undefined }> {
+): Promise<{ before?: DashboardKubeObject | undefined; after?: DashboardKubeObject | undefined }> {
   const { kind, namespace, name, does } = step;
   const subresource = 'subresource' in does && does.subresource !== undefined ? `/${does.subresource}` : '';
   const path = apiPathForKind(kind, namespace, name) + subresource;
   // The object is not read before a create, so that creating needs no read permission.
   const isRead = does.by !== 'create' || attempt.isSent;
-  const live = isRead ? await fetchClusterJson<PageObject>(path).catch(noneIfMissing) : undefined;
+  const live = isRead ? await fetchClusterJson<DashboardKubeObject>(path).catch(noneIfMissing) : undefined;
   if (attempt.isSent && hasHappened(step, attempt.before, live))
     return { before: attempt.before, after: does.by === 'delete' ? undefined : live };
   const verdict = step.check?.(live) ?? true;
@@ -186,7 +186,11 @@ function noneIfMissing(error: unknown): undefined {
  * Whether an earlier delete, create or replace took effect. Patches and applies can simply be sent again, but these
  * three would be rejected the second time.
  */
-function hasHappened({ does }: ApiWriteStep, before: PageObject | undefined, live: PageObject | undefined): boolean {
+function hasHappened(
+  { does }: ApiWriteStep,
+  before: DashboardKubeObject | undefined,
+  live: DashboardKubeObject | undefined,
+): boolean {
   if (does.by === 'delete')
     return (
       live === undefined || live.metadata.uid !== before?.metadata.uid || live.metadata.deletionTimestamp !== undefined
@@ -211,10 +215,10 @@ function contains(stored: unknown, sent: unknown): boolean {
 async function send(
   { kind, namespace, name, manager = DASHBOARD_FIELD_MANAGER, does }: ApiWriteStep,
   { isTrial, isForced = false }: ApiWriteRunOptions,
-  { path, live }: { path: string; live: PageObject | undefined },
-): Promise<PageObject | undefined> {
+  { path, live }: { path: string; live: DashboardKubeObject | undefined },
+): Promise<DashboardKubeObject | undefined> {
   const query = `?fieldManager=${manager}${isTrial ? '&dryRun=All' : ''}`;
-  const create = async (body: PageObject): Promise<PageObject> =>
+  const create = async (body: DashboardKubeObject): Promise<DashboardKubeObject> =>
     await fetchClusterJson(apiPathForKind(kind, namespace) + query, { method: 'POST', body });
   switch (does.by) {
     case 'apply':
@@ -263,7 +267,7 @@ export function undoStepsFor(outcomes: readonly ApiWriteStepOutcome[]): ApiWrite
 }
 
 /** The kinds whose deletion also removes other objects or data, which recreating the object does not restore. */
-export const HIGH_IMPACT_KINDS = [
+export const IRREVERSIBLE_DELETION_KINDS = [
   'Namespace',
   'PersistentVolumeClaim',
   'PersistentVolume',
@@ -275,18 +279,18 @@ export const HIGH_IMPACT_KINDS = [
  * Whether a deleted object can be restored by Undo. Objects with a controller are excluded, since it recreates them
  * itself.
  */
-export const isDeletionUndoable = (kind: DiscoveredKind, { metadata }: PageObject): boolean =>
-  !HIGH_IMPACT_KINDS.includes(kind.kind) && !metadata.ownerReferences?.some(({ controller }) => controller);
+export const isDeletionUndoable = (kind: DiscoveredKind, { metadata }: DashboardKubeObject): boolean =>
+  !IRREVERSIBLE_DELETION_KINDS.includes(kind.kind) && !metadata.ownerReferences?.some(({ controller }) => controller);
 
 /** The labels by which a Job finds its Pods. The cluster generates new ones for each Job. */
 const OF_JOB = ['controller-uid', 'batch.kubernetes.io/controller-uid', 'job-name', 'batch.kubernetes.io/job-name'];
 
 /** Returns the object to recreate, without the fields that the cluster filled in for the old one. */
-function restored({ status: _status, ...object }: PageObject): PageObject {
+function restored({ status: _status, ...object }: DashboardKubeObject): DashboardKubeObject {
   const { name, namespace, labels, annotations, ownerReferences, finalizers } = object.metadata;
   // The round trip through JSON drops undefined fields.
   const kept = JSON.stringify({ name, namespace, labels, annotations, ownerReferences, finalizers });
-  const metadata = JSON.parse(kept) as PageObject['metadata'];
+  const metadata = JSON.parse(kept) as DashboardKubeObject['metadata'];
   const spec = structuredClone(object.spec);
   if (object.kind === 'Pod') delete spec?.['nodeName'];
   if (object.kind === 'Job' && spec?.['manualSelector'] !== true) {

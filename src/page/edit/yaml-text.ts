@@ -9,13 +9,13 @@ import {
   writeYamlDocument,
   YamlParseError,
 } from '#src/base/kubernetes-yaml.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 
 /** The annotation in which kubectl keeps a copy of the whole object. */
 export const KUBECTL_LAST_APPLIED_KEY = 'kubectl.kubernetes.io/last-applied-configuration';
 
 /** Removes fields that nobody edits. */
-export function withoutBookkeepingFields(object: PageObject): PageObject {
+export function withoutBookkeepingFields(object: DashboardKubeObject): DashboardKubeObject {
   const { managedFields: _managers, annotations = {}, ...metadata } = object.metadata;
   const { [KUBECTL_LAST_APPLIED_KEY]: _applied, ...others } = annotations;
   return { ...object, metadata: { ...metadata, ...(Object.keys(others).length === 0 ? {} : { annotations: others }) } };
@@ -25,7 +25,7 @@ export function withoutBookkeepingFields(object: PageObject): PageObject {
  * Formats an object as YAML. The first fields get a fixed order, since the API orders them differently in responses to
  * writes and to watches.
  */
-export function formatObjectAsYaml(object: PageObject): string {
+export function formatObjectAsYaml(object: DashboardKubeObject): string {
   const { apiVersion, kind, metadata, ...fields } = withoutBookkeepingFields(object);
   return writeYamlDocument({ apiVersion, kind, metadata, ...fields });
 }
@@ -42,7 +42,7 @@ export function formatYamlEditorError(text: string, { from, to, message }: YamlE
 }
 
 export interface ParsedEditorYaml {
-  object?: PageObject;
+  object?: DashboardKubeObject;
   mistakes: YamlEditorError[];
   document: Document;
 }
@@ -76,7 +76,7 @@ export function readEditedDocument(document: Document.Parsed): { value: unknown;
 export function parseEditorYaml(text: string): ParsedEditorYaml {
   const document = parseDocument(text, { ...EDITOR_PARSE_OPTIONS, lineCounter: new LineCounter() });
   const { value, mistakes } = readEditedDocument(document);
-  const object = value as PageObject | null;
+  const object = value as DashboardKubeObject | null;
   if (mistakes.length === 0 && (typeof object !== 'object' || object?.metadata?.name === undefined))
     mistakes.push({ from: 0, to: 1, message: 'metadata.name is missing' });
   return { document, mistakes, ...(mistakes.length === 0 && object !== null ? { object } : {}) };

@@ -6,7 +6,7 @@ import { sharedLiveTable } from '../cluster/live-table.ts';
 import { NamespaceSwitcher } from '../parts/namespace-select.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { StatusBadge } from '../parts/state.tsx';
-import { useRedraw, useStore } from '../parts/store.ts';
+import { useRerenderOnChange, useObservableValue } from '../parts/store.ts';
 import { LiveAge } from '../parts/time.tsx';
 import { VirtualizedTable, type DataTableColumn } from '../parts/table.tsx';
 import { currentPageRoute, viewHref } from '../route.ts';
@@ -15,7 +15,7 @@ import { HelmReleaseView } from './release-view.tsx';
 import { helmRevisionFromRow, statusToneOfHelmRelease, useHelmReleaseRecords, type HelmRevision } from './revisions.ts';
 
 export function HelmView(): JSX.Element {
-  const { parts, query } = useStore(currentPageRoute);
+  const { parts, query } = useObservableValue(currentPageRoute);
   const [place, name, tab = ''] = parts;
   const namespace = place ?? query['ns'] ?? '';
   const secrets = discoveredKindOf('', 'secrets');
@@ -23,7 +23,7 @@ export function HelmView(): JSX.Element {
     secrets === undefined ? '' : apiPathForKind(secrets, namespace),
     '&labelSelector=owner%3Dhelm',
   );
-  useRedraw((redraw) => table.onChange(redraw), [table]);
+  useRerenderOnChange((redraw) => table.onChange(redraw), [table]);
   const revisions = useMemo(
     () => table.rows.map(helmRevisionFromRow).toSorted((a, b) => b.version - a.version),
     [table, table.edition],

@@ -1,7 +1,7 @@
 /** The records that Helm keeps of its releases: one Secret for each revision, with JSON that is compressed and encoded twice. */
 import { isRecord } from '#src/base/is-record.ts';
 import type { HelmHook } from '#src/dashboard/helm/manifest.ts';
-import type { PageObject } from '../cluster/object.ts';
+import type { DashboardKubeObject } from '../cluster/object.ts';
 
 export const HELM_RELEASE_SECRET_TYPE = 'helm.sh/release.v1';
 const PREFIX = 'sh.helm.release.v1';
@@ -49,7 +49,7 @@ export async function decodeHelmRelease({ data }: { data?: Record<string, string
   return JSON.parse(new TextDecoder().decode(json)) as HelmRelease;
 }
 
-export async function encodeHelmReleaseSecret(release: HelmRelease, nowMs: number): Promise<PageObject> {
+export async function encodeHelmReleaseSecret(release: HelmRelease, nowMs: number): Promise<DashboardKubeObject> {
   const { name, namespace, version, info } = release;
   const packed = await through(new TextEncoder().encode(JSON.stringify(release)), new CompressionStream('gzip'));
   const labels = { name, owner: 'helm', status: info.status, version: String(version) };

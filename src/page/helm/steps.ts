@@ -1,7 +1,7 @@
 /** The objects of a Helm release, and the steps from one revision to another, performed as Helm does. */
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { discoveredKindNamed, discoveredKindOf } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/object.ts';
+import type { DashboardKubeObject } from '../cluster/object.ts';
 import type { ApiWriteStep } from '../edit/steps.ts';
 import { encodeHelmReleaseSecret, type HelmRelease } from './release.ts';
 
@@ -20,12 +20,12 @@ export const hasHelmHooks = ({ hooks }: HelmRelease, act: 'rollback' | 'upgrade'
  * listed in `unknown`.
  */
 export function helmReleaseObjects({ manifest = '', namespace }: HelmRelease): {
-  objects: PageObject[];
+  objects: DashboardKubeObject[];
   unknown: string[];
 } {
   const unknown: string[] = [];
-  const objects = readYamlDocuments(manifest).flatMap((document): PageObject[] => {
-    const object = structuredClone(document) as PageObject | null;
+  const objects = readYamlDocuments(manifest).flatMap((document): DashboardKubeObject[] => {
+    const object = structuredClone(document) as DashboardKubeObject | null;
     if (object?.kind === undefined || object.metadata === undefined) return [];
     const kind = discoveredKindNamed(object.kind, object.apiVersion);
     if (kind === undefined) {
@@ -38,11 +38,11 @@ export function helmReleaseObjects({ manifest = '', namespace }: HelmRelease): {
   return { objects, unknown };
 }
 
-const keyOf = ({ apiVersion = '', kind, metadata }: PageObject): string =>
+const keyOf = ({ apiVersion = '', kind, metadata }: DashboardKubeObject): string =>
   `${apiVersion.split('/').slice(0, -1).join()}/${kind}/${metadata.namespace}/${metadata.name}`;
 
 /** Adds the marks by which Helm recognizes a release's objects. Helm does not touch objects without them. */
-const marked = (object: PageObject, { name, namespace }: HelmRelease): PageObject => ({
+const marked = (object: DashboardKubeObject, { name, namespace }: HelmRelease): DashboardKubeObject => ({
   ...object,
   metadata: {
     ...object.metadata,
@@ -71,7 +71,7 @@ export async function helmReleaseWriteSteps(
     [now, ...deployed].flatMap((one) => helmReleaseObjects(one).objects).map((object) => [keyOf(object), object]),
   );
   const wanted = new Set(after.map(keyOf));
-  const placeOf = (object: PageObject) => ({
+  const placeOf = (object: DashboardKubeObject) => ({
     kind: discoveredKindNamed(object.kind ?? '', object.apiVersion)!,
     namespace: object.metadata.namespace,
     name: object.metadata.name,
@@ -116,13 +116,13 @@ export async function helmReleaseWriteSteps(
   ];
 }
 
-const isOwned = ({ metadata: { annotations } }: PageObject, { name, namespace }: HelmRelease): boolean =>
+const isOwned = ({ metadata: { annotations } }: DashboardKubeObject, { name, namespace }: HelmRelease): boolean =>
   annotations?.['meta.helm.sh/release-name'] === name && annotations['meta.helm.sh/release-namespace'] === namespace;
 
-const notOwned = ({ kind, metadata }: PageObject, { name }: HelmRelease): string =>
+const notOwned = ({ kind, metadata }: DashboardKubeObject, { name }: HelmRelease): string =>
   `${kind} ${metadata.name} already exists and does not belong to the release ${name}. Delete or rename it, or use helm upgrade --take-ownership.`;
 
-const emptied = ({ metadata: { name } }: PageObject): PageObject => ({ metadata: { name } });
+const emptied = ({ metadata: { name } }: DashboardKubeObject): DashboardKubeObject => ({ metadata: { name } });
 
 export const asRollbackRelease = (target: HelmRelease): HelmRelease => ({
   ...target,

@@ -6,7 +6,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import {
   HelmChartError,
-  readChart,
+  readHelmChartArchive,
   parseChartYaml,
   applyChartValues,
   type HelmChart,
@@ -42,7 +42,8 @@ export function HelmUpgradeDialog(props: {
   const [isBusy, setBusy] = useState(false);
   const [made, setMade] = useState<{ next: HelmRelease; change: HelmReleaseChange }>();
   useEffect(() => {
-    const read = async (): Promise<void> => setChart(await readChart(new Uint8Array(await archive.arrayBuffer())));
+    const read = async (): Promise<void> =>
+      setChart(await readHelmChartArchive(new Uint8Array(await archive.arrayBuffer())));
     read().catch((error: unknown) => setProblem(reasonOf(error)));
   }, []);
   const { name = '', version = '' } = chart?.metadata ?? {};

@@ -5,7 +5,7 @@ import { requestErrorMessage } from '../cluster/request.ts';
 import { CopyableCommand } from '../parts/command.tsx';
 import { FileButton } from '../parts/file-button.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
-import { ObservableValue, useStore } from '../parts/store.ts';
+import { ObservableValue, useObservableValue } from '../parts/store.ts';
 import { TextWithCommands } from '../object/why.tsx';
 import { parseLabFiles, type OpenedLabFile, type LabResultsView } from './opened.ts';
 import { EXPERIMENT_MEASURES } from '#src/lab/measures.ts';
@@ -33,7 +33,7 @@ const opened = new ObservableValue<OpenedLabFile | undefined>(undefined);
 const BYTES_MAX = 256 * 1024 * 1024;
 
 export function LaboratoryView(): JSX.Element {
-  const current = useStore(opened);
+  const current = useObservableValue(opened);
   const [problem, setProblem] = useState('');
   const count = useRef(0);
   const open = async (files: readonly File[]): Promise<void> => {

@@ -4,13 +4,13 @@ import { useRef, useMemo, useEffect, useState } from 'preact/hooks';
 import { NamespaceSelect, useNamespaces } from '../parts/namespace-select.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { useKeyboardShortcuts } from '../parts/keys.ts';
-import { useStore } from '../parts/store.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { currentPageRoute, navigateTo, viewHref } from '../route.ts';
 import { isFollowingLogs, logSearchPath } from './log-query.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { StatusIcon, type StatusTone } from '../parts/state.tsx';
 import { VirtualizedTable, type DataTableColumn } from '../parts/table.tsx';
-import { waitOrReconnect } from '../cluster/live-table.ts';
+import { waitForDelayOrReconnection } from '../cluster/live-table.ts';
 import {
   ApiRejectionError,
   fetchFromCluster,
@@ -37,7 +37,7 @@ const FIELDS: readonly { name: string; title: string; hint: string; help?: strin
 ];
 
 export function LogSearchView(): JSX.Element {
-  const { query } = useStore(currentPageRoute);
+  const { query } = useObservableValue(currentPageRoute);
   return (
     <div class="log-search">
       <header class="title">
@@ -260,7 +260,7 @@ function useFound(query: Readonly<Record<string, string>>): Found {
   const [found, setFound] = useState<Found>(NONE);
   const path = logSearchPath(query);
   const isFollowing = isFollowingLogs(query);
-  const session = useStore(sessionToken);
+  const session = useObservableValue(sessionToken);
   useEffect(() => {
     const work = new AbortController();
     const { signal } = work;
@@ -277,7 +277,7 @@ function useFound(query: Readonly<Record<string, string>>): Found {
           // An invalid query is not retried; a busy or unreachable node may respond later.
           if (error instanceof ApiRejectionError && error.status < 429) return;
         }
-        await waitOrReconnect(RETRY_MS, signal);
+        await waitForDelayOrReconnection(RETRY_MS, signal);
       }
     };
     void go();

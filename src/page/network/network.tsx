@@ -11,8 +11,8 @@ import type {
 } from '#src/dashboard/network/answer.ts';
 import { IncompleteViewNotice, NoticeBox } from '../parts/notice.tsx';
 import { NamespaceSwitcher } from '../parts/namespace-select.tsx';
-import { usePolled } from '../parts/polled.ts';
-import { useStore } from '../parts/store.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { Tabs, ObjectLink } from '../parts/dialog.tsx';
 import { currentPageRoute, viewHref } from '../route.ts';
 import { ReachabilityForm } from './reach.tsx';
@@ -46,7 +46,7 @@ const PARTS: readonly [Part, ...Part[]] = [
 ];
 
 export function NetworkView(): JSX.Element {
-  const { parts, query } = useStore(currentPageRoute);
+  const { parts, query } = useObservableValue(currentPageRoute);
   const { ns = '' } = query;
   const part = PARTS.find(({ id }) => id === parts[0]) ?? PARTS[0];
   const asked = new URLSearchParams({ namespace: ns, ...(part.id === 'policies' ? { talks: 'true' } : {}) });
@@ -74,7 +74,7 @@ export function NetworkView(): JSX.Element {
  * request.
  */
 function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JSX.Element {
-  const { value, problem } = usePolled<NetworkOverviewResponse>(path, EVERY_MS);
+  const { value, problem } = usePolledApiPath<NetworkOverviewResponse>(path, EVERY_MS);
   return (
     <>
       {problem !== '' && <NoticeBox tone="wait">{problem}</NoticeBox>}

@@ -3,15 +3,15 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { NetworkOverviewResponse, ReachabilityResponse } from '#src/dashboard/network/answer.ts';
 import { NoticeBox } from '../parts/notice.tsx';
-import { usePolled } from '../parts/polled.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
 import { StatusBadge } from '../parts/state.tsx';
-import { useStore } from '../parts/store.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { currentPageRoute, navigateTo, viewHref } from '../route.ts';
 
 const EVERY_MS = 10_000;
 
 export function ReachabilityForm({ now, namespace }: { now: NetworkOverviewResponse; namespace: string }): JSX.Element {
-  const { query } = useStore(currentPageRoute);
+  const { query } = useObservableValue(currentPageRoute);
   const { from = '', to = '', port = '' } = query;
   const { senders, receivers } = useMemo(() => placesIn(now), [now]);
   const isAsked = from !== '' && to !== '';
@@ -56,7 +56,7 @@ export function ReachabilityForm({ now, namespace }: { now: NetworkOverviewRespo
 }
 
 function Answer({ question }: { question: string }): JSX.Element {
-  const { value, problem } = usePolled<ReachabilityResponse>(`/ui/api/reach?${question}`, EVERY_MS);
+  const { value, problem } = usePolledApiPath<ReachabilityResponse>(`/ui/api/reach?${question}`, EVERY_MS);
   if (problem !== '') return <NoticeBox tone="wait">{problem}</NoticeBox>;
   return value === undefined ? <p class="soft">Checking …</p> : <Verdict reach={value} />;
 }

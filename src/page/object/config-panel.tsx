@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { fetchClusterJson, requestErrorMessage, type ApiRejectionError } from '../cluster/request.ts';
 import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
 import { ApplyChangesDialog, ConflictNotice } from '../edit/change-dialog.tsx';
@@ -19,7 +19,7 @@ import { formatByteSize } from '../parts/amounts.ts';
 import { saveBlobAsFile } from '../parts/save.ts';
 import { FileButton } from '../parts/file-button.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
-import { useStore } from '../parts/store.ts';
+import { useObservableValue } from '../parts/store.ts';
 
 /** Longer values are shown in full only on request, since a megabyte of text takes the browser a while. */
 const TEXT_CHARACTERS_MAX = 4_000;
@@ -28,16 +28,16 @@ const BYTES_MAX = 1024 * 1024;
 const FIELD_LINES = { min: 3, max: 24 };
 
 interface Proposal {
-  object: PageObject;
+  object: DashboardKubeObject;
   conflicts: string[];
-  before: PageObject;
+  before: DashboardKubeObject;
 }
 
-export function ConfigPanel({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element {
-  useStore(permissionsStore);
+export function ConfigPanel({ kind, object }: { kind: DiscoveredKind; object: DashboardKubeObject }): JSX.Element {
+  useObservableValue(permissionsStore);
   /** The object as it was when the user began to edit; `edited` is the user's version. */
   const base = useRef(object);
-  const [edited, setEdited] = useState<PageObject>();
+  const [edited, setEdited] = useState<DashboardKubeObject>();
   const [proposal, setProposal] = useState<Proposal>();
   const [problem, setProblem] = useState('');
   const { namespace = '', name } = object.metadata;
@@ -63,7 +63,7 @@ export function ConfigPanel({ kind, object }: { kind: DiscoveredKind; object: Pa
   const propose = async (): Promise<void> => {
     setProblem('');
     try {
-      const newest = await fetchClusterJson<PageObject>(apiPathForKind(kind, namespace, name));
+      const newest = await fetchClusterJson<DashboardKubeObject>(apiPathForKind(kind, namespace, name));
       setProposal({ ...rebaseUserEdit({ base: base.current, mine: shown, newest }), before: newest });
     } catch (error) {
       setProblem(requestErrorMessage(error));

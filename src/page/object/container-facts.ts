@@ -1,5 +1,5 @@
 /** Describes a container's command, variables, mounts and probes as text. Pure. */
-import type { PageObject } from '../cluster/object.ts';
+import type { DashboardKubeObject } from '../cluster/object.ts';
 
 /** The object that a variable or mount comes from. */
 export interface ValueSourceRef {
@@ -39,7 +39,7 @@ export interface ContainerProbeSpec extends Handler {
   initialDelaySeconds?: number;
 }
 
-export interface PageContainer {
+export interface DashboardContainerSpec {
   name: string;
   image?: string;
   command?: string[];
@@ -77,7 +77,7 @@ interface Volume {
 const quoted = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
 /** Returns the command as it could be typed into a shell; undefined if the image defines it. */
-export function formatContainerCommand({ command = [], args = [] }: PageContainer): string | undefined {
+export function formatContainerCommand({ command = [], args = [] }: DashboardContainerSpec): string | undefined {
   const words = [...command, ...args].map(quoted).join(' ');
   if (words === '') return undefined;
   return command.length === 0 ? `… ${words}` : words;
@@ -86,7 +86,7 @@ export function formatContainerCommand({ command = [], args = [] }: PageContaine
 /** The value of a variable as far as the Pod itself determines it, and where it comes from. */
 export function resolveEnvVariable(
   { name, value, valueFrom }: ContainerEnvVariable,
-  pod: PageObject,
+  pod: DashboardKubeObject,
 ): { name: string; value?: string; from?: ValueSourceRef | string } {
   const { configMapKeyRef, secretKeyRef, fieldRef, resourceFieldRef } = valueFrom ?? {};
   if (configMapKeyRef)
@@ -101,7 +101,7 @@ export function resolveEnvVariable(
 }
 
 /** Reads spec.nodeName, status.podIP or metadata.labels['app']. */
-function fieldIn(pod: PageObject, path: string): string | undefined {
+function fieldIn(pod: DashboardKubeObject, path: string): string | undefined {
   const [, map, key] = /^metadata\.(labels|annotations)\['(.+)'\]$/.exec(path) ?? [];
   if (key !== undefined) return pod.metadata[map as 'labels' | 'annotations']?.[key];
   const found = path
@@ -116,7 +116,10 @@ export interface MountDescription {
   notes: string;
 }
 
-export function describeMounts({ volumeMounts = [] }: PageContainer, volumes: readonly Volume[]): MountDescription[] {
+export function describeMounts(
+  { volumeMounts = [] }: DashboardContainerSpec,
+  volumes: readonly Volume[],
+): MountDescription[] {
   return volumeMounts.map(({ name, mountPath, subPath, readOnly }) => ({
     path: mountPath,
     from: sourceOf(volumes.find((volume) => volume.name === name)),
@@ -146,7 +149,7 @@ function checkOf({ httpGet, tcpSocket, grpc, exec }: Handler): string {
 }
 
 /** Describes each probe in one sentence. */
-export function describeProbes({ startupProbe, readinessProbe, livenessProbe }: PageContainer): string[] {
+export function describeProbes({ startupProbe, readinessProbe, livenessProbe }: DashboardContainerSpec): string[] {
   const rhythm = ({ periodSeconds = 10 }: ContainerProbeSpec): string => `every ${periodSeconds} s`;
   const times = ({ failureThreshold = 3 }: ContainerProbeSpec): string =>
     failureThreshold === 1 ? 'once' : `${failureThreshold} times in a row`;

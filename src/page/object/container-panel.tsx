@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { fetchClusterJson } from '../cluster/request.ts';
 import { formatByteSize } from '../parts/amounts.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
@@ -13,15 +13,15 @@ import {
   describeMounts,
   describeProbes,
   resolveEnvVariable,
-  type PageContainer,
+  type DashboardContainerSpec,
   type ValueSourceRef,
 } from './container-facts.ts';
 import { parseUsageQuantity, type ResourceMetricsResponse } from './usage.ts';
 
 /** Shows a container's details. `pod` is the Pod, or a workload's Pod template. */
 export function ContainerDetails(props: {
-  container: PageContainer;
-  pod: PageObject;
+  container: DashboardContainerSpec;
+  pod: DashboardKubeObject;
   namespace: string;
   top: ResourceMetricsResponse | undefined;
 }): JSX.Element {
@@ -93,7 +93,7 @@ const TIGHT = 0.85;
 function Amount(props: {
   title: string;
   of: 'cpu' | 'memory';
-  resources: PageContainer['resources'];
+  resources: DashboardContainerSpec['resources'];
   used: number | undefined;
   text: (amount: number) => string;
 }): JSX.Element | null {
@@ -141,7 +141,11 @@ type Variable = ReturnType<typeof resolveEnvVariable>;
 const NAMED = 4;
 
 /** Values from ConfigMaps are read when the user opens the list; those of Secrets are not read. */
-function Variables(props: { container: PageContainer; pod: PageObject; namespace: string }): JSX.Element | null {
+function Variables(props: {
+  container: DashboardContainerSpec;
+  pod: DashboardKubeObject;
+  namespace: string;
+}): JSX.Element | null {
   const {
     container: { env = [], envFrom = [] },
     pod,

@@ -1,8 +1,8 @@
 /** The Jobs of a CronJob, including those that were started by hand, which its status does not list. */
 import type { JSX } from 'preact';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { usePolled } from '../parts/polled.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
 import { StatusBadge } from '../parts/state.tsx';
 import { valueAtPath } from './facts.tsx';
 
@@ -10,8 +10,11 @@ const EVERY_MS = 3_000;
 
 export function useJobsOfCronJob({
   metadata: { namespace = '', uid },
-}: PageObject): { name: string; state: string }[] | undefined {
-  const { value } = usePolled<{ items: PageObject[] }>(`/apis/batch/v1/namespaces/${namespace}/jobs`, EVERY_MS);
+}: DashboardKubeObject): { name: string; state: string }[] | undefined {
+  const { value } = usePolledApiPath<{ items: DashboardKubeObject[] }>(
+    `/apis/batch/v1/namespaces/${namespace}/jobs`,
+    EVERY_MS,
+  );
   return value?.items
     .filter(({ metadata }) => metadata.ownerReferences?.some((owner) => owner.uid === uid))
     .map((job) => {
@@ -23,7 +26,7 @@ export function useJobsOfCronJob({
     });
 }
 
-export function JobsOfCronJob({ cronJob }: { cronJob: PageObject }): JSX.Element | null {
+export function JobsOfCronJob({ cronJob }: { cronJob: DashboardKubeObject }): JSX.Element | null {
   const jobs = useJobsOfCronJob(cronJob);
   if (jobs === undefined) return null;
   return (

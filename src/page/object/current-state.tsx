@@ -1,7 +1,7 @@
 /** The current state of an object: what it waits for, its main fields, its Pods, conditions and Events. */
 import type { JSX } from 'preact';
 import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { LazyComponent } from '../parts/lazy.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { StatusIcon } from '../parts/state.tsx';
@@ -15,12 +15,12 @@ import { podSelectorOf } from './pods-of.ts';
 import { hasUsageCharts } from './usage-queries.ts';
 import { CauseChainView } from './why.tsx';
 import type { OverviewResponse } from '#src/dashboard/answers.ts';
-import { usePolled } from '../parts/polled.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
 import { FreeCapacityCard } from '../views/overview.tsx';
 import { CopyableCommand } from '../parts/command.tsx';
 import { sharedLiveTable, type LiveTableRow } from '../cluster/live-table.ts';
 import { ageCellTimestampMs, cellTextAt, LAST_SEEN_COLUMN, LiveTableCell } from '../parts/cell.tsx';
-import { useRedraw } from '../parts/store.ts';
+import { useRerenderOnChange } from '../parts/store.ts';
 import { listHref } from '../route.ts';
 import { DataTable } from '../parts/table.tsx';
 
@@ -32,7 +32,7 @@ interface Condition {
   lastTransitionTime?: string;
 }
 
-export function CurrentStateTab({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element {
+export function CurrentStateTab({ kind, object }: { kind: DiscoveredKind; object: DashboardKubeObject }): JSX.Element {
   const { namespace = '', name, uid = '' } = object.metadata;
   const selector = podSelectorOf(object);
   const pods = discoveredKindOf('', 'pods');
@@ -96,7 +96,7 @@ export function CurrentStateTab({ kind, object }: { kind: DiscoveredKind; object
 /** Conditions that are good when their status is not True. */
 const INVERSE = /Pressure$|Unavailable$|Failure$|^Failed$|^Stalled$|^Disrupt/;
 
-function Conditions({ of }: { of: PageObject }): JSX.Element | null {
+function Conditions({ of }: { of: DashboardKubeObject }): JSX.Element | null {
   const conditions = of.status?.['conditions'];
   if (!Array.isArray(conditions) || conditions.length === 0) return null;
   return (
@@ -121,7 +121,7 @@ function Conditions({ of }: { of: PageObject }): JSX.Element | null {
   );
 }
 
-function Labels({ object }: { object: PageObject }): JSX.Element {
+function Labels({ object }: { object: DashboardKubeObject }): JSX.Element {
   const { labels = {}, annotations: all = {}, ownerReferences = [], namespace } = object.metadata;
   // This annotation is hidden because it is a copy of the whole object, and for a Secret it contains the values that
   // are shown only on request.
@@ -166,9 +166,9 @@ function Pairs({ title, pairs }: { title: string; pairs: Record<string, string> 
 const EVERY_MS = 5_000;
 
 /** The free capacity of a node, and its Pods. */
-function NodePanel({ node }: { node: PageObject }): JSX.Element {
+function NodePanel({ node }: { node: DashboardKubeObject }): JSX.Element {
   const { name } = node.metadata;
-  const { value } = usePolled<OverviewResponse>('/ui/api/overview', EVERY_MS);
+  const { value } = usePolledApiPath<OverviewResponse>('/ui/api/overview', EVERY_MS);
   const room = value?.room?.filter((one) => one.name === name) ?? [];
   const pods = discoveredKindOf('', 'pods');
   return (
@@ -196,7 +196,7 @@ interface Port {
 }
 
 /** The ports of a Service, and how to reach them. */
-function ServicePorts({ service }: { service: PageObject }): JSX.Element {
+function ServicePorts({ service }: { service: DashboardKubeObject }): JSX.Element {
   const { name, namespace = '' } = service.metadata;
   return (
     <section class="card">
@@ -232,7 +232,7 @@ function SmallTable(props: {
 }): JSX.Element | null {
   const { title, kind, path, query, columns, isNewestFirst = false } = props;
   const table = sharedLiveTable(path, query);
-  useRedraw((redraw) => table.onChange(redraw), [table]);
+  useRerenderOnChange((redraw) => table.onChange(redraw), [table]);
   const places = columns.map((name) => table.columns.findIndex((column) => column.name === name));
   const seenMs = (row: LiveTableRow): number =>
     ageCellTimestampMs(row, LAST_SEEN_COLUMN, cellTextAt(row, places[columns.indexOf(LAST_SEEN_COLUMN)] ?? -1)) ?? 0;

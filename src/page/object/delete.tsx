@@ -6,7 +6,7 @@ import type { DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageOwnerReference } from '../cluster/live-object.ts';
 import { fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
 import { ApplyChangesDialog } from '../edit/change-dialog.tsx';
-import { type ApiWriteStepOutcome, HIGH_IMPACT_KINDS } from '../edit/steps.ts';
+import { type ApiWriteStepOutcome, IRREVERSIBLE_DELETION_KINDS } from '../edit/steps.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { pluralizeKind } from '../parts/words.ts';
 
@@ -37,7 +37,7 @@ export function DeleteDialog(props: {
   const [along, setAlong] = useState<DeletePreview>();
   const [typed, setTyped] = useState('');
   const [problem, setProblem] = useState('');
-  const isHeavy = HIGH_IMPACT_KINDS.includes(kind.kind);
+  const isHeavy = IRREVERSIBLE_DELETION_KINDS.includes(kind.kind);
   const word = isOne ? (first?.name ?? '') : `delete ${objects.length}`;
   useEffect(() => {
     alongWith(kind, objects).then(setAlong, (error: unknown) => {

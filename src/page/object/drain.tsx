@@ -2,8 +2,8 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
-import { waitOrReconnect } from '../cluster/live-table.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
+import { waitForDelayOrReconnection } from '../cluster/live-table.ts';
 import { ApiRejectionError, fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
 import { formatCountWithNoun } from '../parts/amounts.ts';
 import { Dialog } from '../parts/dialog.tsx';
@@ -17,12 +17,12 @@ const GONE = 'evicted';
 const MIRROR = 'kubernetes.io/config.mirror';
 
 interface Fate {
-  pod: PageObject;
+  pod: DashboardKubeObject;
   /** The progress of the eviction; '' before it was requested. */
   state: string;
 }
 
-export function DrainDialog({ node, close }: { node: PageObject; close: () => void }): JSX.Element {
+export function DrainDialog({ node, close }: { node: DashboardKubeObject; close: () => void }): JSX.Element {
   const { name } = node.metadata;
   const [fates, setFates] = useState<readonly Fate[]>();
   const [problem, setProblem] = useState('');
@@ -54,7 +54,7 @@ export function DrainDialog({ node, close }: { node: PageObject; close: () => vo
     setRunning(false);
   }
 
-  async function evict(pod: PageObject): Promise<void> {
+  async function evict(pod: DashboardKubeObject): Promise<void> {
     const show = (state: string): void =>
       setFates((all) => all?.map((fate) => (fate.pod === pod ? { pod, state } : fate)));
     const pods = discoveredKindOf('', 'pods');
@@ -73,7 +73,7 @@ export function DrainDialog({ node, close }: { node: PageObject; close: () => vo
         show(status === 404 ? GONE : requestErrorMessage(error));
         // Status 429 means that the disruption budget allows no eviction at the moment.
         if (status !== 429) return;
-        await waitOrReconnect(AGAIN_MS, work.current.signal);
+        await waitForDelayOrReconnection(AGAIN_MS, work.current.signal);
       }
     }
   }
@@ -125,23 +125,27 @@ function saidOf(left: number, isRunning: boolean): string {
  * Waits until the Pod has terminated. The uid is compared, because a StatefulSet's Pod is recreated under the same
  * name.
  */
-async function untilGone({ metadata: { namespace, name, uid } }: PageObject, signal: AbortSignal): Promise<void> {
+async function untilGone(
+  { metadata: { namespace, name, uid } }: DashboardKubeObject,
+  signal: AbortSignal,
+): Promise<void> {
   const pods = discoveredKindOf('', 'pods');
   while (pods !== undefined && !signal.aborted) {
-    const now = await fetchClusterJson<PageObject>(apiPathForKind(pods, namespace, name), { signal });
+    const now = await fetchClusterJson<DashboardKubeObject>(apiPathForKind(pods, namespace, name), { signal });
     if (now.metadata.uid !== uid) return;
-    await waitOrReconnect(AGAIN_MS, signal);
+    await waitForDelayOrReconnection(AGAIN_MS, signal);
   }
 }
 
-async function podsOn(node: string): Promise<PageObject[]> {
+async function podsOn(node: string): Promise<DashboardKubeObject[]> {
   const pods = discoveredKindOf('', 'pods');
   if (pods === undefined) return [];
   const selector = encodeURIComponent(`spec.nodeName=${node}`);
-  return (await fetchClusterJson<{ items: PageObject[] }>(`${apiPathForKind(pods)}?fieldSelector=${selector}`)).items;
+  return (await fetchClusterJson<{ items: DashboardKubeObject[] }>(`${apiPathForKind(pods)}?fieldSelector=${selector}`))
+    .items;
 }
 
-function mayGo(pod: PageObject): boolean {
+function mayGo(pod: DashboardKubeObject): boolean {
   const { ownerReferences = [], annotations = {} } = pod.metadata;
   const isEnded = ['Succeeded', 'Failed'].includes(String(valueAtPath(pod, 'status', 'phase')));
   return !isEnded && !(MIRROR in annotations) && !ownerReferences.some(({ kind }) => kind === 'DaemonSet');

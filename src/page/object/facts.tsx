@@ -1,6 +1,6 @@
 /** The most important fields of each kind, with links to the objects that they name. */
 import type { ComponentChildren, JSX } from 'preact';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { LiveAge } from '../parts/time.tsx';
 
@@ -18,7 +18,7 @@ export function valueAtPath(object: unknown, ...path: (string | number)[]): unkn
 const text = (value: unknown): string | undefined =>
   typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : undefined;
 
-const BY_KIND: Record<string, (object: PageObject) => [string, ComponentChildren][]> = {
+const BY_KIND: Record<string, (object: DashboardKubeObject) => [string, ComponentChildren][]> = {
   Pod: (pod) => [
     ['Node', link('Node', pod, valueAtPath(pod, 'spec', 'nodeName'))],
     ['Pod IP', text(valueAtPath(pod, 'status', 'podIP'))],
@@ -85,7 +85,7 @@ const BY_KIND: Record<string, (object: PageObject) => [string, ComponentChildren
   ],
 };
 
-export function summarizeObjectFields(object: PageObject): Facts {
+export function summarizeObjectFields(object: DashboardKubeObject): Facts {
   const own = BY_KIND[object.kind ?? '']?.(object) ?? plainFacts(object);
   return own.filter(([, value]) => value !== undefined && value !== '');
 }
@@ -93,7 +93,7 @@ export function summarizeObjectFields(object: PageObject): Facts {
 const FACTS_MAX = 12;
 
 /** Returns the plain fields of an object whose kind this page does not know, such as a custom resource. */
-function plainFacts(object: PageObject): [string, ComponentChildren][] {
+function plainFacts(object: DashboardKubeObject): [string, ComponentChildren][] {
   const fields = [object.status, object.spec].flatMap((part) => Object.entries(part ?? {}));
   return fields
     .flatMap(([name, value]): [string, string][] => {
@@ -103,7 +103,7 @@ function plainFacts(object: PageObject): [string, ComponentChildren][] {
     .slice(0, FACTS_MAX);
 }
 
-function link(kind: string, { metadata: { namespace } }: PageObject, name: unknown): JSX.Element | undefined {
+function link(kind: string, { metadata: { namespace } }: DashboardKubeObject, name: unknown): JSX.Element | undefined {
   return typeof name === 'string' && name !== '' ? (
     <ObjectLink kind={kind} namespace={namespace} name={name} />
   ) : undefined;
@@ -112,7 +112,7 @@ function link(kind: string, { metadata: { namespace } }: PageObject, name: unkno
 const age = (time: unknown): JSX.Element | undefined =>
   typeof time === 'string' ? <LiveAge since={time} /> : undefined;
 
-function imagesOf(object: PageObject): string {
+function imagesOf(object: DashboardKubeObject): string {
   const containers = valueAtPath(object, 'spec', 'template', 'spec', 'containers');
   return Array.isArray(containers) ? containers.map((one) => text(valueAtPath(one, 'image')) ?? '').join(', ') : '';
 }

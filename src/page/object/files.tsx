@@ -5,7 +5,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { execAndCollectOutput, type PodContainerRef } from '../cluster/exec.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { requestErrorMessage } from '../cluster/request.ts';
 import { formatByteSize } from '../parts/amounts.ts';
 import { saveBlobAsFile } from '../parts/save.ts';
@@ -37,7 +37,7 @@ interface File {
   changedMs: number;
 }
 
-export function FilesTab({ object }: { object: PageObject }): JSX.Element {
+export function FilesTab({ object }: { object: DashboardKubeObject }): JSX.Element {
   const containers = allPodContainers(object);
   const [container, setContainer] = useState(containers[0]?.name ?? '');
   const [folder, setFolder] = useState('/');

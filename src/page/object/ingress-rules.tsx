@@ -1,6 +1,6 @@
 /** The hosts and paths of an Ingress, and the Services that they lead to. */
 import type { JSX } from 'preact';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 
@@ -21,7 +21,7 @@ interface Rule {
   backend: Backend;
 }
 
-export function IngressRules({ ingress }: { ingress: PageObject }): JSX.Element {
+export function IngressRules({ ingress }: { ingress: DashboardKubeObject }): JSX.Element {
   const { namespace } = ingress.metadata;
   const { rules = [], tls = [], defaultBackend } = (ingress.spec ?? {}) as Spec;
   const rows: Rule[] = rules.flatMap(({ host = '*', http }) =>

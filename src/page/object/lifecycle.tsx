@@ -9,7 +9,7 @@ import {
   describeStateMachineEvent,
 } from '#src/base/state-texts.ts';
 import type { DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { makeKeyboardScrollable } from '../parts/keyboard-scroll.ts';
 import { LiveAge } from '../parts/time.tsx';
 import { type CauseChainTransition, useCauseChain } from './why.tsx';
@@ -21,7 +21,7 @@ import { type CauseChainTransition, useCauseChain } from './why.tsx';
 export const hasLifecycleChart = ({ kind, group }: DiscoveredKind): boolean =>
   kind in lives && (!group.includes('.') || group.endsWith('.k8s.io'));
 
-export function LifecycleTab({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element {
+export function LifecycleTab({ kind, object }: { kind: DiscoveredKind; object: DashboardKubeObject }): JSX.Element {
   const { value } = useCauseChain(kind, object);
   const graph = lives[kind.kind];
   const link = value?.chain[0];

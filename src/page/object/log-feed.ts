@@ -3,7 +3,7 @@
  * connection.
  */
 import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
-import { waitOrReconnect } from '../cluster/live-table.ts';
+import { waitForDelayOrReconnection } from '../cluster/live-table.ts';
 import { ApiRejectionError, fetchFromCluster, readResponseLines, requestErrorMessage } from '../cluster/request.ts';
 import { detectLineLevel, stripTerminalCodes, type DetectedLogLevel } from './log-text.ts';
 
@@ -132,7 +132,7 @@ export function openLogFeed(
       }
       // A container that has not started yet, or is restarting, will have a log soon, so the request is retried.
       waitMs = reached.get(source) === before ? Math.min(waitMs * 1.5, RETRY_MS_MAX) : RETRY_MS;
-      await waitOrReconnect(waitMs, signal);
+      await waitForDelayOrReconnection(waitMs, signal);
     }
   }
 

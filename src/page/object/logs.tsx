@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { sharedLiveTable } from '../cluster/live-table.ts';
 import { requestErrorMessage } from '../cluster/request.ts';
 import { canSearchLogs } from '../logs/log-query.ts';
@@ -10,7 +10,7 @@ import { formatCountWithNoun } from '../parts/amounts.ts';
 import { useStickToBottom } from '../parts/at-end.ts';
 import { saveBlobAsFile } from '../parts/save.ts';
 import { NoticeBox } from '../parts/notice.tsx';
-import { useRedraw, useStore } from '../parts/store.ts';
+import { useRerenderOnChange, useObservableValue } from '../parts/store.ts';
 import { viewHref } from '../route.ts';
 import { valueAtPath } from './facts.tsx';
 import {
@@ -31,22 +31,22 @@ const SOURCES_MAX = 40;
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 const ALL = '*';
 
-export function LogsTab({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element {
+export function LogsTab({ kind, object }: { kind: DiscoveredKind; object: DashboardKubeObject }): JSX.Element {
   if (kind.kind === 'Pod') return <Logs pods={[object.metadata.name]} of={object} template={object} />;
   return <WorkloadLogs object={object} />;
 }
 
-function WorkloadLogs({ object }: { object: PageObject }): JSX.Element {
+function WorkloadLogs({ object }: { object: DashboardKubeObject }): JSX.Element {
   const pods = discoveredKindOf('', 'pods');
   const selector = encodeURIComponent(podSelectorOf(object) ?? '');
   const table = sharedLiveTable(
     pods === undefined ? '' : apiPathForKind(pods, object.metadata.namespace),
     `&labelSelector=${selector}`,
   );
-  useRedraw((redraw) => table.onChange(redraw), [table]);
+  useRerenderOnChange((redraw) => table.onChange(redraw), [table]);
   // The newest Pods come first, so that they are the ones read if there are too many.
   const names = table.rows.toSorted((a, b) => b.createdMs - a.createdMs).map(({ name }) => name);
-  const template = valueAtPath(object, 'spec', 'template') as PageObject | undefined;
+  const template = valueAtPath(object, 'spec', 'template') as DashboardKubeObject | undefined;
   if (names.length === 0) return <p class="soft">{table.state === 'loading' ? 'Loading …' : 'No Pods.'}</p>;
   return <Logs pods={names} of={object} template={template} />;
 }
@@ -59,7 +59,11 @@ const LEVELS: readonly { title: string; has: readonly (DetectedLogLevel | undefi
 ];
 
 /** Shows the logs of the given Pods. `template` is the Pod or a workload's Pod template; a Service has none. */
-function Logs(props: { pods: readonly string[]; of: PageObject; template: PageObject | undefined }): JSX.Element {
+function Logs(props: {
+  pods: readonly string[];
+  of: DashboardKubeObject;
+  template: DashboardKubeObject | undefined;
+}): JSX.Element {
   const { pods, of, template } = props;
   const { namespace = '', name, annotations } = of.metadata;
   const containers = template === undefined ? [] : allPodContainers(template).map((one) => one.name);
@@ -176,7 +180,7 @@ function Choice(props: {
 /** A link to the log search, which has the lines of deleted Pods if the cluster keeps logs. */
 function Older(props: { namespace: string; pod: string | undefined; labels: string | undefined }): JSX.Element | null {
   const { namespace: ns, pod, labels: labelSelector } = props;
-  if (!useStore(canSearchLogs)) return null;
+  if (!useObservableValue(canSearchLogs)) return null;
   return <a href={viewHref('logs', pod === undefined ? { ns, labelSelector } : { ns, pod })}>Older lines</a>;
 }
 

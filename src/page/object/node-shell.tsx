@@ -7,12 +7,12 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { openAttach } from '../cluster/exec.ts';
 import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
-import { waitOrReconnect } from '../cluster/live-table.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
+import { waitForDelayOrReconnection } from '../cluster/live-table.ts';
 import { ApiRejectionError, fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
 import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
 import { NoticeBox } from '../parts/notice.tsx';
-import { useStore } from '../parts/store.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { valueAtPath } from './facts.tsx';
 import { openTerminalSession } from './terminal.tsx';
 
@@ -29,13 +29,13 @@ const MOVE_MS = 60_000;
 /** The prefix of Kontiki's process runtime, whose containers are already host processes with the node's privileges. */
 const OWN_RUNTIME = 'kontiki-process:';
 
-const jobOn = (node: PageObject, image: string): PageObject => ({
+const jobOn = (node: DashboardKubeObject, image: string): DashboardKubeObject => ({
   apiVersion: 'batch/v1',
   kind: 'Job',
   metadata: {
     generateName: `shell-${node.metadata.name.slice(0, 40)}-`,
     namespace: NAMESPACE,
-  } as unknown as PageObject['metadata'],
+  } as unknown as DashboardKubeObject['metadata'],
   spec: {
     backoffLimit: 0,
     activeDeadlineSeconds: DEADLINE_SECONDS,
@@ -44,7 +44,7 @@ const jobOn = (node: PageObject, image: string): PageObject => ({
   },
 });
 
-function podSpec(node: PageObject, image: string): object {
+function podSpec(node: DashboardKubeObject, image: string): object {
   const isOnMachine = String(valueAtPath(node, 'status', 'nodeInfo', 'containerRuntimeVersion')).startsWith(
     OWN_RUNTIME,
   );
@@ -74,8 +74,8 @@ function podSpec(node: PageObject, image: string): object {
   };
 }
 
-export function NodeShellTab({ node }: { node: PageObject }): JSX.Element {
-  useStore(permissionsStore);
+export function NodeShellTab({ node }: { node: DashboardKubeObject }): JSX.Element {
+  useObservableValue(permissionsStore);
   const { name } = node.metadata;
   const [image, setImage] = useState(IMAGE);
   const [state, setState] = useState('');
@@ -164,7 +164,7 @@ export function NodeShellTab({ node }: { node: PageObject }): JSX.Element {
  * signal is aborted.
  */
 async function startedOn(
-  node: PageObject,
+  node: DashboardKubeObject,
   image: string,
   { signal, onState }: { signal: AbortSignal; onState: (state: string) => void },
 ): Promise<string> {
@@ -174,7 +174,7 @@ async function startedOn(
   // The Pod is tried as a dry run first, because a rejection during the Job controller's create would go unnoticed.
   const trial = { apiVersion: 'v1', kind: 'Pod', metadata: { generateName: 'shell-' }, spec: podSpec(node, image) };
   await fetchFromCluster(`${apiPathForKind(pods, NAMESPACE)}?dryRun=All`, { method: 'POST', body: trial, signal });
-  const job = await fetchClusterJson<PageObject>(apiPathForKind(jobs, NAMESPACE), {
+  const job = await fetchClusterJson<DashboardKubeObject>(apiPathForKind(jobs, NAMESPACE), {
     method: 'POST',
     body: jobOn(node, image),
   });
@@ -194,9 +194,9 @@ async function startedOn(
   if (signal.aborted) remove();
   signal.addEventListener('abort', remove, { once: true });
   const selector = encodeURIComponent(`job-name=${job.metadata.name}`);
-  let last: PageObject | undefined;
+  let last: DashboardKubeObject | undefined;
   while (!signal.aborted && Date.now() - beganMs < START_MS_MAX) {
-    const { items } = await fetchClusterJson<{ items: PageObject[] }>(
+    const { items } = await fetchClusterJson<{ items: DashboardKubeObject[] }>(
       `${apiPathForKind(pods, NAMESPACE)}?labelSelector=${selector}`,
       {
         signal,
@@ -209,7 +209,7 @@ async function startedOn(
     if (hasPodEnded || (pod === undefined && (await hasEnded(path, signal))))
       throw new Error(`The shell failed to start: ${await failureOf(job, last)}`);
     onState(pod === undefined ? 'Waiting for the Pod …' : (waitingIn(pod) ?? 'Starting …'));
-    await waitOrReconnect(POLL_MS, signal);
+    await waitForDelayOrReconnection(POLL_MS, signal);
   }
   throw new Error(`The shell did not start within ${START_MS_MAX / 60_000} minutes.`);
 }
@@ -217,7 +217,7 @@ async function startedOn(
 /** Whether the Job has ended. A missing Job counts as ended, because a failed Job is deleted at once. */
 async function hasEnded(path: string, signal: AbortSignal): Promise<boolean> {
   try {
-    const job = await fetchClusterJson<PageObject>(path, { signal });
+    const job = await fetchClusterJson<DashboardKubeObject>(path, { signal });
     const conditions = (valueAtPath(job, 'status', 'conditions') ?? []) as { type: string; status: string }[];
     return conditions.some(({ type, status }) => ['Failed', 'Complete'].includes(type) && status === 'True');
   } catch (error) {
@@ -227,7 +227,7 @@ async function hasEnded(path: string, signal: AbortSignal): Promise<boolean> {
 }
 
 /** Returns why the shell failed. The Job and its Pod have been deleted by now, but their Events remain. */
-async function failureOf(job: PageObject, pod: PageObject | undefined): Promise<string> {
+async function failureOf(job: DashboardKubeObject, pod: DashboardKubeObject | undefined): Promise<string> {
   const { items } = await fetchClusterJson<{ items: { message?: string; involvedObject: { name?: string } }[] }>(
     `/api/v1/namespaces/${NAMESPACE}/events?fieldSelector=type%3DWarning`,
   ).catch(() => ({ items: [] })); // The user may not be allowed to list Events.
@@ -239,7 +239,7 @@ async function failureOf(job: PageObject, pod: PageObject | undefined): Promise<
   return [...messages].join('; ') || (pod && waitingIn(pod)) || 'its Pod exited. Check that the image has a shell.';
 }
 
-function waitingIn(pod: PageObject): string | undefined {
+function waitingIn(pod: DashboardKubeObject): string | undefined {
   const [status] = (valueAtPath(pod, 'status', 'containerStatuses') ?? []) as {
     state?: { waiting?: { reason?: string; message?: string } };
   }[];

@@ -2,12 +2,12 @@
 import { Fragment, type JSX } from 'preact';
 import { useEffect, useReducer, useState } from 'preact/hooks';
 import { discoveredKindOf, discoveredKinds, type DiscoveredKind } from '../cluster/kinds.ts';
-import { type PageObject, WatchedObject } from '../cluster/live-object.ts';
+import { type DashboardKubeObject, WatchedObject } from '../cluster/live-object.ts';
 import { canSearchLogs, podLogsHref } from '../logs/log-query.ts';
 import { useKeyboardShortcuts } from '../parts/keys.ts';
 import { LazyComponent } from '../parts/lazy.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
-import { useStore } from '../parts/store.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { Tabs } from '../parts/dialog.tsx';
 import { LiveAge, pageClock } from '../parts/time.tsx';
 import { listHref, navigateTo, objectHref, viewHref } from '../route.ts';
@@ -29,10 +29,10 @@ export interface NamespacedObjectName {
 interface Tab {
   id: string;
   title: string;
-  show: (object: PageObject) => JSX.Element;
+  show: (object: DashboardKubeObject) => JSX.Element;
 }
 
-function tabsOf(kind: DiscoveredKind, object: PageObject): Tab[] {
+function tabsOf(kind: DiscoveredKind, object: DashboardKubeObject): Tab[] {
   const isPod = kind.kind === 'Pod' && kind.group === '';
   const common = { kind };
   return [
@@ -42,7 +42,7 @@ function tabsOf(kind: DiscoveredKind, object: PageObject): Tab[] {
           {
             id: 'logs',
             title: 'Logs',
-            show: (now: PageObject) => (
+            show: (now: DashboardKubeObject) => (
               <LazyComponent
                 load={async () => (await import('./logs.tsx')).LogsTab}
                 props={{ ...common, object: now }}
@@ -56,14 +56,14 @@ function tabsOf(kind: DiscoveredKind, object: PageObject): Tab[] {
           {
             id: 'terminal',
             title: 'Terminal',
-            show: (now: PageObject) => (
+            show: (now: DashboardKubeObject) => (
               <LazyComponent load={async () => (await import('./terminal.tsx')).TerminalTab} props={{ object: now }} />
             ),
           },
           {
             id: 'files',
             title: 'Files',
-            show: (now: PageObject) => (
+            show: (now: DashboardKubeObject) => (
               <LazyComponent load={async () => (await import('./files.tsx')).FilesTab} props={{ object: now }} />
             ),
           },
@@ -74,14 +74,20 @@ function tabsOf(kind: DiscoveredKind, object: PageObject): Tab[] {
           {
             id: 'shell',
             title: 'Shell',
-            show: (now: PageObject) => (
+            show: (now: DashboardKubeObject) => (
               <LazyComponent load={async () => (await import('./node-shell.tsx')).NodeShellTab} props={{ node: now }} />
             ),
           },
         ]
       : []),
     ...(hasLifecycleChart(kind)
-      ? [{ id: 'life', title: 'Lifecycle', show: (now: PageObject) => <LifecycleTab {...common} object={now} /> }]
+      ? [
+          {
+            id: 'life',
+            title: 'Lifecycle',
+            show: (now: DashboardKubeObject) => <LifecycleTab {...common} object={now} />,
+          },
+        ]
       : []),
     {
       id: 'yaml',
@@ -105,7 +111,7 @@ export function ObjectView({
   const live = useLive(kind, place);
   const { object, state, problem } = live ?? {};
   const tabs = object === undefined ? [] : tabsOf(kind, object);
-  const hasHistory = useStore(canSearchLogs) && kind.kind === 'Pod' && kind.group === '';
+  const hasHistory = useObservableValue(canSearchLogs) && kind.kind === 'Pod' && kind.group === '';
   // A deleted Pod has no log, so the link leads to the node's log history instead.
   const hrefOf = (id = ''): string =>
     id === 'logs' && state === 'deleted' && hasHistory ? podLogsHref(place) : objectHref(kind, place, id);
@@ -200,7 +206,7 @@ function NotFound(props: {
   isForLogs: boolean;
 }): JSX.Element {
   const { kind, place, logs, isForLogs } = props;
-  useStore(discoveredKinds);
+  useObservableValue(discoveredKinds);
   useEffect(() => {
     if (isForLogs && logs !== undefined) navigateTo(logs, { isSame: true });
   }, [isForLogs, logs]);
@@ -227,10 +233,10 @@ interface Button {
 }
 
 /** The actions for an object. Those that the user may not take are shown, but disabled. */
-function Actions({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element {
-  useStore(permissionsStore);
+function Actions({ kind, object }: { kind: DiscoveredKind; object: DashboardKubeObject }): JSX.Element {
+  useObservableValue(permissionsStore);
   // Permissions are refreshed periodically, even if the object does not change.
-  useStore(pageClock);
+  useObservableValue(pageClock);
   const [open, setOpen] = useState<Open>();
   const { namespace = '', name } = object.metadata;
   const close = (): void => setOpen(undefined);
@@ -299,7 +305,7 @@ function Actions({ kind, object }: { kind: DiscoveredKind; object: PageObject })
   );
 }
 
-function buttonsOf(kind: DiscoveredKind, object: PageObject): Button[] {
+function buttonsOf(kind: DiscoveredKind, object: DashboardKubeObject): Button[] {
   const buttons: Button[] = [];
   if (kind.subresources.includes('scale') && valueAtPath(object, 'spec', 'replicas') !== undefined)
     buttons.push({ title: 'Scale', open: { what: 'scale' }, needs: { verb: 'patch', subresource: 'scale' } });

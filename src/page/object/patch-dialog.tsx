@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { ApplyChangesDialog } from '../edit/change-dialog.tsx';
 import type { QuickPatchAction } from './patches.ts';
 
@@ -18,7 +18,7 @@ const DONE: Readonly<Record<string, string>> = {
 
 export function PatchDialog(props: {
   kind: DiscoveredKind;
-  object: PageObject;
+  object: DashboardKubeObject;
   patch: QuickPatchAction;
   close: () => void;
 }): JSX.Element {

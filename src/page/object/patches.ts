@@ -1,6 +1,6 @@
 /** Actions that make one small change to an object. */
 import type { DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { valueAtPath } from './facts.tsx';
 
 export interface QuickPatchAction {
@@ -14,7 +14,7 @@ export interface QuickPatchAction {
 /** The annotation by which `kubectl rollout restart` changes the template. */
 export const RESTARTED_AT_ANNOTATION = 'kubectl.kubernetes.io/restartedAt';
 
-export function quickPatchActionsFor({ group, kind }: DiscoveredKind, object: PageObject): QuickPatchAction[] {
+export function quickPatchActionsFor({ group, kind }: DiscoveredKind, object: DashboardKubeObject): QuickPatchAction[] {
   const patches: QuickPatchAction[] = [];
   if (group === 'apps' && ['Deployment', 'StatefulSet', 'DaemonSet'].includes(kind))
     patches.push({

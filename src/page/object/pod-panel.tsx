@@ -1,13 +1,13 @@
 /** The containers of a Pod or of a workload's Pod template: their state and configuration. */
 import type { JSX } from 'preact';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { CopyableCommand } from '../parts/command.tsx';
 import { LazyComponent } from '../parts/lazy.tsx';
-import { usePolled } from '../parts/polled.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
 import { StatusBadge } from '../parts/state.tsx';
 import { LiveAge } from '../parts/time.tsx';
 import { shortenStatusMessage } from '../parts/words.ts';
-import type { PageContainer } from './container-facts.ts';
+import type { DashboardContainerSpec } from './container-facts.ts';
 import { valueAtPath } from './facts.tsx';
 import { RESOURCE_METRICS_PATH, type ResourceMetricsResponse } from './usage.ts';
 import { OpenPortButton } from './open-port.tsx';
@@ -29,16 +29,16 @@ const ROLES: Readonly<Record<(typeof FIELDS)[number], string>> = {
   ephemeralContainers: 'ephemeral container',
 };
 
-export const allPodContainers = (pod: PageObject): PageContainer[] =>
-  FIELDS.flatMap((field) => (valueAtPath(pod, 'spec', field) ?? []) as PageContainer[]);
+export const allPodContainers = (pod: DashboardKubeObject): DashboardContainerSpec[] =>
+  FIELDS.flatMap((field) => (valueAtPath(pod, 'spec', field) ?? []) as DashboardContainerSpec[]);
 
-export function PodPanel({ pod }: { pod: PageObject }): JSX.Element {
+export function PodPanel({ pod }: { pod: DashboardKubeObject }): JSX.Element {
   const statuses = ['containerStatuses', 'initContainerStatuses', 'ephemeralContainerStatuses'].flatMap(
     (field) => (valueAtPath(pod, 'status', field) ?? []) as ContainerStatus[],
   );
   const { name: podName, namespace = '' } = pod.metadata;
   const isRunning = valueAtPath(pod, 'status', 'phase') === 'Running';
-  const top = usePolled<ResourceMetricsResponse>(
+  const top = usePolledApiPath<ResourceMetricsResponse>(
     isRunning ? `${RESOURCE_METRICS_PATH}/namespaces/${namespace}/pods/${podName}` : undefined,
     USED_EVERY_MS,
   );
@@ -80,11 +80,11 @@ export function PodPanel({ pod }: { pod: PageObject }): JSX.Element {
 }
 
 /** Shows a workload's Pod template. */
-export function PodTemplatePanel({ object }: { object: PageObject }): JSX.Element | null {
+export function PodTemplatePanel({ object }: { object: DashboardKubeObject }): JSX.Element | null {
   const template = (valueAtPath(object, 'spec', 'jobTemplate', 'spec', 'template') ??
-    valueAtPath(object, 'spec', 'template')) as PageObject | undefined;
+    valueAtPath(object, 'spec', 'template')) as DashboardKubeObject | undefined;
   if (template === undefined || allPodContainers(template).length === 0) return null;
-  const ports = ({ ports: own = [] }: PageContainer): string => own.map((one) => one.containerPort).join(', ');
+  const ports = ({ ports: own = [] }: DashboardContainerSpec): string => own.map((one) => one.containerPort).join(', ');
   return (
     <Containers template={template} namespace={object.metadata.namespace ?? ''} top={undefined}>
       {(container) => ({ more: ports(container) !== '' && <p class="soft">Ports: {ports(container)}</p> })}
@@ -93,10 +93,10 @@ export function PodTemplatePanel({ object }: { object: PageObject }): JSX.Elemen
 }
 
 function Containers(props: {
-  template: PageObject;
+  template: DashboardKubeObject;
   namespace: string;
   top: ResourceMetricsResponse | undefined;
-  children: (container: PageContainer) => { state?: JSX.Element; more?: JSX.Element | false };
+  children: (container: DashboardContainerSpec) => { state?: JSX.Element; more?: JSX.Element | false };
 }): JSX.Element {
   const { template, namespace, top, children } = props;
   return (
@@ -104,7 +104,7 @@ function Containers(props: {
       <h2>Containers</h2>
       <ul class="containers">
         {FIELDS.flatMap((field) =>
-          ((valueAtPath(template, 'spec', field) ?? []) as PageContainer[]).map((container) => {
+          ((valueAtPath(template, 'spec', field) ?? []) as DashboardContainerSpec[]).map((container) => {
             const { state, more } = children(container);
             const role = container.restartPolicy === 'Always' ? 'sidecar' : ROLES[field];
             return (

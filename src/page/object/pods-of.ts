@@ -1,5 +1,5 @@
 /** Finds the Pods that belong to an object, as a selector for a list. */
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 
 interface Selector {
   matchLabels?: Record<string, string>;
@@ -10,7 +10,7 @@ const WORKLOADS = ['Deployment', 'ReplicaSet', 'StatefulSet', 'DaemonSet', 'Job'
 const OPERATORS: Record<string, string> = { In: 'in', NotIn: 'notin' };
 
 /** Returns the label selector for an object's Pods; undefined if the object has no Pods. */
-export function podSelectorOf({ kind = '', spec }: PageObject): string | undefined {
+export function podSelectorOf({ kind = '', spec }: DashboardKubeObject): string | undefined {
   if (!WORKLOADS.includes(kind)) return undefined;
   const selector = spec?.['selector'] as Selector | Record<string, string> | undefined;
   if (selector === undefined) return undefined;

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { ApplyChangesDialog } from '../edit/change-dialog.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { useJobsOfCronJob } from './cron-jobs.tsx';
@@ -13,7 +13,7 @@ const PREFIX_CHARACTERS_MAX = 48;
 
 export function RunCronJobNowDialog(props: {
   jobs: DiscoveredKind;
-  cronJob: PageObject;
+  cronJob: DashboardKubeObject;
   close: () => void;
 }): JSX.Element {
   const { jobs, cronJob, close } = props;
@@ -39,9 +39,9 @@ export function RunCronJobNowDialog(props: {
   );
 }
 
-function jobOf(cronJob: PageObject): PageObject {
+function jobOf(cronJob: DashboardKubeObject): DashboardKubeObject {
   const { namespace, name, uid = '' } = cronJob.metadata;
-  const { metadata, spec } = valueAtPath(cronJob, 'spec', 'jobTemplate') as Partial<PageObject>;
+  const { metadata, spec } = valueAtPath(cronJob, 'spec', 'jobTemplate') as Partial<DashboardKubeObject>;
   const suffix = crypto.getRandomValues(new Uint8Array(3)).toHex();
   return {
     apiVersion: 'batch/v1',

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { requestErrorMessage } from '../cluster/request.ts';
 import { Dialog } from '../parts/dialog.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
@@ -11,7 +11,11 @@ import { scaleWorkload } from './last-change.ts';
 
 const REPLICAS_MAX = 2_147_483_647;
 
-export function ScaleDialog(props: { kind: DiscoveredKind; object: PageObject; close: () => void }): JSX.Element {
+export function ScaleDialog(props: {
+  kind: DiscoveredKind;
+  object: DashboardKubeObject;
+  close: () => void;
+}): JSX.Element {
   const { kind, object, close } = props;
   const { namespace, name, uid = '' } = object.metadata;
   const now = Number(valueAtPath(object, 'spec', 'replicas') ?? 1);

@@ -4,7 +4,7 @@ import { Terminal } from '@xterm/xterm';
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { EXEC_RESIZE_CHANNEL, EXEC_STATUS_CHANNEL, EXEC_STDIN_CHANNEL, openExec } from '../cluster/exec.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { styleNonce } from '../parts/nonce.ts';
 import { ContainerPicker } from './container-choice.tsx';
@@ -13,7 +13,7 @@ import { allPodContainers } from './pod-panel.tsx';
 const SHELL = 'command -v bash >/dev/null && exec bash; exec sh';
 const COMMAND = ['env', 'TERM=xterm-256color', 'sh', '-c', SHELL];
 
-export function TerminalTab({ object }: { object: PageObject }): JSX.Element {
+export function TerminalTab({ object }: { object: DashboardKubeObject }): JSX.Element {
   const containers = allPodContainers(object);
   const [container, setContainer] = useState(containers[0]?.name ?? '');
   const [run, setRun] = useState(1);

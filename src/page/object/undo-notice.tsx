@@ -5,7 +5,7 @@ import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
 import { requestErrorMessage } from '../cluster/request.ts';
 import { LazyComponent } from '../parts/lazy.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
-import { useStore } from '../parts/store.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { LiveAge, pageClock } from '../parts/time.tsx';
 import { lastUndoableChange, scaleWorkload, type LastUndoableChange } from './last-change.ts';
 
@@ -16,8 +16,8 @@ const OFFERED_MS = 15 * 60_000;
 type Place = { release: string; revision: number } | { kind: DiscoveredKind; uid?: string | undefined };
 
 export function UndoNotice(place: Place): JSX.Element | null {
-  const change = useStore(lastUndoableChange);
-  const nowMs = useStore(pageClock);
+  const change = useObservableValue(lastUndoableChange);
+  const nowMs = useObservableValue(pageClock);
   const [problem, setProblem] = useState('');
   const [taken, setTaken] = useState<LastUndoableChange>();
   const close = (): void => setTaken(undefined);

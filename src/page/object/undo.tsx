@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
 import { ApplyChangesDialog } from '../edit/change-dialog.tsx';
 import { Dialog } from '../parts/dialog.tsx';
@@ -13,16 +13,20 @@ import { valueAtPath } from './facts.tsx';
 const REVISION = 'deployment.kubernetes.io/revision';
 const HASH = 'pod-template-hash';
 
-export function RolloutUndoDialog(props: { kind: DiscoveredKind; object: PageObject; close: () => void }): JSX.Element {
+export function RolloutUndoDialog(props: {
+  kind: DiscoveredKind;
+  object: DashboardKubeObject;
+  close: () => void;
+}): JSX.Element {
   const { kind, object, close } = props;
-  const [versions, setVersions] = useState<readonly PageObject[]>();
-  const [chosen, setChosen] = useState<PageObject>();
+  const [versions, setVersions] = useState<readonly DashboardKubeObject[]>();
+  const [chosen, setChosen] = useState<DashboardKubeObject>();
   const [problem, setProblem] = useState('');
   const { namespace, name, uid } = object.metadata;
   useEffect(() => {
     const sets = discoveredKindOf('apps', 'replicasets');
     if (sets === undefined) return;
-    fetchClusterJson<{ items: PageObject[] }>(apiPathForKind(sets, namespace)).then(
+    fetchClusterJson<{ items: DashboardKubeObject[] }>(apiPathForKind(sets, namespace)).then(
       ({ items }) => {
         const own = items.filter(({ metadata }) => metadata.ownerReferences?.some((owner) => owner.uid === uid));
         setVersions(own.toSorted((a, b) => numberOf(b) - numberOf(a)).slice(1));
@@ -61,15 +65,15 @@ export function RolloutUndoDialog(props: { kind: DiscoveredKind; object: PageObj
   );
 }
 
-const numberOf = ({ metadata }: PageObject): number => Number(metadata.annotations?.[REVISION] ?? 0);
+const numberOf = ({ metadata }: DashboardKubeObject): number => Number(metadata.annotations?.[REVISION] ?? 0);
 
-const imagesOf = (set: PageObject): string =>
+const imagesOf = (set: DashboardKubeObject): string =>
   ((valueAtPath(set, 'spec', 'template', 'spec', 'containers') ?? []) as { image?: string }[])
     .map(({ image }) => image)
     .join(', ');
 
 /** Returns the template without the label that distinguishes revisions, since the Deployment sets it again. */
-function templateOf(set: PageObject): object {
+function templateOf(set: DashboardKubeObject): object {
   const template = structuredClone(valueAtPath(set, 'spec', 'template')) as {
     metadata?: { labels?: Record<string, string> };
   };

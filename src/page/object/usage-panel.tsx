@@ -2,14 +2,14 @@
 import uPlot from 'uplot';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { formatByteSize } from '../parts/amounts.ts';
 import { useResourceUsage } from './usage.ts';
 
 const HEIGHT = 76;
 const coresText = (cores: number): string => `${cores.toFixed(2)} cores`;
 
-export function UsagePanel({ object }: { object: PageObject }): JSX.Element | null {
+export function UsagePanel({ object }: { object: DashboardKubeObject }): JSX.Element | null {
   const usage = useResourceUsage(object);
   if (usage === undefined || usage.times.length === 0) return null;
   const { times, cores, bytes, hasHistory } = usage;

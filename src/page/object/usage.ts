@@ -3,7 +3,7 @@
  * begin when the page is opened (metrics.k8s.io, as in `kubectl top`).
  */
 import { useEffect, useState } from 'preact/hooks';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { fetchFromFirstAllowedBasePath, isForbiddenOrNotFound } from '../cluster/metrics.ts';
 import { ApiRejectionError, fetchClusterJson } from '../cluster/request.ts';
 import { podSelectorOf } from './pods-of.ts';
@@ -24,7 +24,7 @@ const EVERY_MS = 10_000;
 const SAMPLES_MAX = 360;
 export const RESOURCE_METRICS_PATH = '/apis/metrics.k8s.io/v1beta1';
 
-export function useResourceUsage(object: PageObject): UsageChartSeries | undefined {
+export function useResourceUsage(object: DashboardKubeObject): UsageChartSeries | undefined {
   const [usage, setUsage] = useState<UsageChartSeries>();
   const { uid } = object.metadata;
   useEffect(() => {
@@ -59,7 +59,7 @@ interface Answer {
   data?: { result?: { values?: [number, string][] }[] };
 }
 
-async function historyOf(object: PageObject): Promise<UsageChartSeries> {
+async function historyOf(object: DashboardKubeObject): Promise<UsageChartSeries> {
   const { roots, ...queries } = resourceUsageQueries(object);
   const end = Math.floor(Date.now() / 1000 / STEP_SECONDS) * STEP_SECONDS;
   const start = end - HOUR_SECONDS;
@@ -91,7 +91,7 @@ export interface ResourceMetricsResponse {
   items?: ResourceMetricsResponse[];
 }
 
-async function sampleOf(object: PageObject): Promise<Sample> {
+async function sampleOf(object: DashboardKubeObject): Promise<Sample> {
   const { name, namespace = '' } = object.metadata;
   const selector = podSelectorOf(object);
   const pods = `${RESOURCE_METRICS_PATH}/namespaces/${namespace}/pods`;

@@ -2,10 +2,10 @@
 import type { JSX } from 'preact';
 import { describeCauseChainLinkState } from '#src/base/state-texts.ts';
 import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { CopyableCommand } from '../parts/command.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { usePolled } from '../parts/polled.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
 import { StatusBadge, statusToneOf } from '../parts/state.tsx';
 import { isRedundantWarning, shortenStatusMessage } from '../parts/words.ts';
 import { useEffect, useState } from 'preact/hooks';
@@ -46,15 +46,21 @@ const EVERY_MS = 3_000;
 
 export function useCauseChain(
   { resource, group }: DiscoveredKind,
-  { metadata }: PageObject,
-): ReturnType<typeof usePolled<CauseChainResponse>> {
+  { metadata }: DashboardKubeObject,
+): ReturnType<typeof usePolledApiPath<CauseChainResponse>> {
   const type = group === '' ? resource : `${resource}.${group}`;
   const { name, namespace = '' } = metadata;
   const query = new URLSearchParams({ type, name, ...(namespace === '' ? {} : { namespace }) });
-  return usePolled<CauseChainResponse>(`/cluster/v1/why?${query.toString()}`, EVERY_MS);
+  return usePolledApiPath<CauseChainResponse>(`/cluster/v1/why?${query.toString()}`, EVERY_MS);
 }
 
-export function CauseChainView({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element | null {
+export function CauseChainView({
+  kind,
+  object,
+}: {
+  kind: DiscoveredKind;
+  object: DashboardKubeObject;
+}): JSX.Element | null {
   const { value } = useCauseChain(kind, object);
   const chain = value?.chain ?? [];
   const [first] = chain;

@@ -3,8 +3,8 @@ import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { sharedLiveTable } from '../cluster/live-table.ts';
 import { navigateTo } from '../route.ts';
-import { usePolled } from './polled.ts';
-import { useRedraw } from './store.ts';
+import { usePolledApiPath } from './polled.ts';
+import { useRerenderOnChange } from './store.ts';
 
 const NAMESPACES = '/api/v1/namespaces';
 const OWN_EVERY_MS = 60_000;
@@ -15,8 +15,11 @@ const OWN_EVERY_MS = 60_000;
  */
 export function useNamespaces(): { names: readonly string[]; own: readonly string[] | undefined } {
   const table = sharedLiveTable(NAMESPACES);
-  useRedraw((redraw) => table.onChange(redraw), [table]);
-  const own = usePolled<string[]>(table.state === 'refused' ? '/ui/api/namespaces' : undefined, OWN_EVERY_MS).value;
+  useRerenderOnChange((redraw) => table.onChange(redraw), [table]);
+  const own = usePolledApiPath<string[]>(
+    table.state === 'refused' ? '/ui/api/namespaces' : undefined,
+    OWN_EVERY_MS,
+  ).value;
   return { names: own ?? table.rows.map(({ name }) => name), own };
 }
 
@@ -56,7 +59,7 @@ export function NamespaceSwitcher(props: {
   const { chosen, hrefOf, of: { group, resource } = { group: '', resource: 'pods' } } = props;
   const { names, own } = useNamespaces();
   const path = `/ui/api/namespaces?${new URLSearchParams({ group, resource }).toString()}`;
-  const listed = usePolled<string[]>(own === undefined || chosen !== '' ? undefined : path, OWN_EVERY_MS).value;
+  const listed = usePolledApiPath<string[]>(own === undefined || chosen !== '' ? undefined : path, OWN_EVERY_MS).value;
   // A user who may not list Namespaces starts in the first namespace in which they can see something.
   const first = listed === undefined ? undefined : (listed[0] ?? own?.[0]);
   useEffect(() => {

@@ -1,7 +1,7 @@
 /** Repeats a request as long as its result is shown. */
 import { useEffect, useState } from 'preact/hooks';
 import { ApiRejectionError, fetchClusterJson, requestErrorMessage, sessionToken } from '../cluster/request.ts';
-import { useStore } from './store.ts';
+import { useObservableValue } from './store.ts';
 
 export interface PolledResult<T> {
   value: T | undefined;
@@ -10,9 +10,9 @@ export interface PolledResult<T> {
   isRefused: boolean;
 }
 
-export function usePolled<T>(path: string | undefined, everyMs: number): PolledResult<T> {
+export function usePolledApiPath<T>(path: string | undefined, everyMs: number): PolledResult<T> {
   const [answer, setAnswer] = useState<PolledResult<T>>({ value: undefined, problem: '', isRefused: false });
-  const session = useStore(sessionToken);
+  const session = useObservableValue(sessionToken);
   useEffect(() => {
     if (path === undefined) return undefined;
     const work = new AbortController();

@@ -27,7 +27,7 @@ export class ObservableValue<T> {
 }
 
 /** Returns the store's value, and re-renders the component when it changes. */
-export function useStore<T>(store: ObservableValue<T>): T {
+export function useObservableValue<T>(store: ObservableValue<T>): T {
   const [, redraw] = useReducer<number, void>((count) => count + 1, 0);
   const drawn = store.value;
   useEffect(() => {
@@ -43,7 +43,7 @@ export function useStore<T>(store: ObservableValue<T>): T {
  * Re-renders the component on each change of the source, and once at the start, since a change may have happened before
  * the first render.
  */
-export function useRedraw(follow: (redraw: () => void) => () => void, of: readonly unknown[]): void {
+export function useRerenderOnChange(follow: (redraw: () => void) => () => void, of: readonly unknown[]): void {
   const [, redraw] = useReducer<number, void>((count) => count + 1, 0);
   useEffect(() => {
     const end = follow(() => redraw());

@@ -1,6 +1,6 @@
 /** Shows times in everyday wording, with the exact time in the title. */
 import type { JSX } from 'preact';
-import { ObservableValue, useStore } from './store.ts';
+import { ObservableValue, useObservableValue } from './store.ts';
 
 const SECOND = 1000;
 const MINUTE = 60 * SECOND;
@@ -25,7 +25,7 @@ export function formatShortAge(sinceMs: number, nowMs: number): string {
 }
 
 export function LiveAge({ since }: { since: number | string | undefined }): JSX.Element | null {
-  const nowMs = useStore(pageClock);
+  const nowMs = useObservableValue(pageClock);
   const ms = typeof since === 'number' ? since : Date.parse(since ?? '');
   if (!Number.isFinite(ms)) return null;
   return (

@@ -4,7 +4,7 @@ import type { VolumeClaimSummary, VolumeSummary } from '#src/dashboard/storage/a
 import { formatByteSize } from '../parts/amounts.ts';
 import { shortenStatusMessage } from '../parts/words.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { usePolled } from '../parts/polled.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
 import { StatusBadge } from '../parts/state.tsx';
 import { type CauseChainResponse, TextWithCommands } from '../object/why.tsx';
 import { DataTable, type DataTableColumn } from '../parts/table.tsx';
@@ -108,7 +108,7 @@ export function VolumeClaimList(props: {
 /** Shows what a claim is waiting for, as `kontiki why` does. */
 function WaitsFor({ claim: { namespace, name } }: { claim: VolumeClaimSummary }): JSX.Element | null {
   const query = new URLSearchParams({ type: 'persistentvolumeclaims', namespace, name });
-  const { value } = usePolled<CauseChainResponse>(`/cluster/v1/why?${query.toString()}`, WHY_EVERY_MS);
+  const { value } = usePolledApiPath<CauseChainResponse>(`/cluster/v1/why?${query.toString()}`, WHY_EVERY_MS);
   const waits = value?.chain.findLast(({ waitsFor }) => waitsFor !== undefined);
   if (waits?.waitsFor === undefined) return null;
   return (

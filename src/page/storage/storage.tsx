@@ -9,8 +9,8 @@ import type {
 import { formatByteSize } from '../parts/amounts.ts';
 import { IncompleteViewNotice, NoticeBox } from '../parts/notice.tsx';
 import { NamespaceSwitcher } from '../parts/namespace-select.tsx';
-import { usePolled } from '../parts/polled.ts';
-import { useStore } from '../parts/store.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { Tabs, ObjectLink } from '../parts/dialog.tsx';
 import { currentPageRoute, viewHref } from '../route.ts';
 import { VolumeClaimList } from './claim-list.tsx';
@@ -43,7 +43,7 @@ const PARTS: readonly [Part, ...Part[]] = [
 ];
 
 export function StoragePageView(): JSX.Element {
-  const { parts, query } = useStore(currentPageRoute);
+  const { parts, query } = useObservableValue(currentPageRoute);
   const { ns = '' } = query;
   const part = PARTS.find(({ id }) => id === parts[0]) ?? PARTS[0];
   const path = `/ui/api/storage${ns === '' ? '' : `?namespace=${encodeURIComponent(ns)}`}`;
@@ -70,7 +70,7 @@ export function StoragePageView(): JSX.Element {
  * request.
  */
 function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JSX.Element {
-  const { value, problem } = usePolled<StorageOverviewResponse>(path, EVERY_MS);
+  const { value, problem } = usePolledApiPath<StorageOverviewResponse>(path, EVERY_MS);
   return (
     <>
       {problem !== '' && <NoticeBox tone="wait">{problem}</NoticeBox>}

@@ -1,7 +1,7 @@
 /** Shows the diff between an object's earlier version and its current one. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { requestErrorMessage } from '../cluster/request.ts';
 import { diffObjectsAsYaml, DiffView } from '../edit/difference.tsx';
 import type { DiffLine } from '../edit/lines.ts';
@@ -10,7 +10,7 @@ import { NoticeBox } from '../parts/notice.tsx';
 
 export function ObjectHistoryDiffDialog(props: {
   name: string;
-  read: () => Promise<[then: PageObject, now: PageObject]>;
+  read: () => Promise<[then: DashboardKubeObject, now: DashboardKubeObject]>;
   close: () => void;
 }): JSX.Element {
   const { name, read, close } = props;

@@ -6,7 +6,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ChangedField, ChangedObject, HistoryDiffResponse } from '#src/dashboard/answers.ts';
 import { discoveredKindOf } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { ApiRejectionError, fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
 import type { ApiWriteStep, ApiWriteStepOutcome } from '../edit/steps.ts';
 import { formatCountWithNoun } from '../parts/amounts.ts';
@@ -213,8 +213,13 @@ function Field({ field: { path, from, to } }: { field: ChangedField }): JSX.Elem
   );
 }
 
-const objectAt = async ({ group, resource, namespace, name }: ChangedObject, atMs: number): Promise<PageObject> =>
-  await fetchClusterJson<PageObject>(pastObjectPath({ group, resource, namespace: namespace ?? '', name, atMs }));
+const objectAt = async (
+  { group, resource, namespace, name }: ChangedObject,
+  atMs: number,
+): Promise<DashboardKubeObject> =>
+  await fetchClusterJson<DashboardKubeObject>(
+    pastObjectPath({ group, resource, namespace: namespace ?? '', name, atMs }),
+  );
 
 /**
  * The kinds that cannot be restored: deleting them removes other objects or data, and the values of Secrets are not

@@ -5,7 +5,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { discoveredKinds, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
-import type { PageObject } from '../cluster/live-object.ts';
+import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { TABLE_ACCEPT_HEADER, type LiveTableColumn, type TableResponse } from '../cluster/live-table.ts';
 import { ApiRejectionError, fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
 import { LazyComponent } from '../parts/lazy.tsx';
@@ -13,7 +13,7 @@ import { NoticeBox } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { pluralizeKind } from '../parts/words.ts';
 import { StatusBadge, statusToneOf } from '../parts/state.tsx';
-import { useStore } from '../parts/store.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { formatShortAge } from '../parts/time.tsx';
 import { comparePastAndCurrentRows, type ComparedTableRow, type RowChangeKind, type PastTableRow } from './compare.ts';
 import { type HistoryViewQuery, updateHistoryViewUrl } from './moment.ts';
@@ -64,7 +64,7 @@ export function PastObjectsPanel(props: {
 }): JSX.Element {
   const { query, atMs, revision, instead } = props;
   const [isLost, setLost] = useState(false);
-  const served = useStore(discoveredKinds);
+  const served = useObservableValue(discoveredKinds);
   const { kind: wanted = '|pods', ns = '' } = query;
   const choices = served.filter(({ verbs }) => verbs.includes('watch') && verbs.includes('list'));
   const kind = choices.find(({ group, resource }) => `${group}|${resource}` === wanted) ?? choices[0];
@@ -225,16 +225,21 @@ function rowsOf({ rows }: TableResponse): PastTableRow[] {
 async function bothVersions(
   { kind, revision, atMs }: Place,
   { namespace, name }: ComparedTableRow,
-): Promise<[PageObject, PageObject]> {
+): Promise<[DashboardKubeObject, DashboardKubeObject]> {
   if (revision === undefined) {
     const { group, resource } = kind;
     const at = (ms: number): string => pastObjectPath({ group, resource, namespace, name, atMs: ms });
-    return await Promise.all([fetchClusterJson<PageObject>(at(atMs)), fetchClusterJson<PageObject>(at(Date.now()))]);
+    return await Promise.all([
+      fetchClusterJson<DashboardKubeObject>(at(atMs)),
+      fetchClusterJson<DashboardKubeObject>(at(Date.now())),
+    ]);
   }
   const selector = `fieldSelector=${encodeURIComponent(`metadata.name=${name}`)}`;
   const [list, now] = await Promise.all([
-    fetchClusterJson<{ items: PageObject[] }>(`${apiPathForKind(kind, namespace)}?${selector}&${exactly(revision)}`),
-    fetchClusterJson<PageObject>(apiPathForKind(kind, namespace, name)),
+    fetchClusterJson<{ items: DashboardKubeObject[] }>(
+      `${apiPathForKind(kind, namespace)}?${selector}&${exactly(revision)}`,
+    ),
+    fetchClusterJson<DashboardKubeObject>(apiPathForKind(kind, namespace, name)),
   ]);
   const [then] = list.items;
   if (then === undefined) throw new Error('this version is no longer stored');

@@ -7,8 +7,8 @@ import type { JSX } from 'preact';
 import type { ReadableRevisionsResponse } from '#src/dashboard/answers.ts';
 import { formatCountWithNoun } from '../parts/amounts.ts';
 import { NamespaceSwitcher } from '../parts/namespace-select.tsx';
-import { usePolled } from '../parts/polled.ts';
-import { useStore } from '../parts/store.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { pageClock } from '../parts/time.tsx';
 import { currentPageRoute, viewHref } from '../route.ts';
 import { ClusterChangesPanel } from './differs.tsx';
@@ -39,12 +39,12 @@ const EVERY_MS = 5_000;
 const REST_MS = 300;
 
 export function ClusterHistoryView(): JSX.Element {
-  const { query } = useStore(currentPageRoute);
-  const nowMs = useStore(pageClock);
+  const { query } = useObservableValue(currentPageRoute);
+  const nowMs = useObservableValue(pageClock);
   const span = selectedTimeSpan(query);
   const atMs = selectedTimeMs(query);
   const settledMs = useDebouncedValue(atMs, REST_MS);
-  const { value: known } = usePolled<ReadableRevisionsResponse>('/ui/api/moments', EVERY_MS);
+  const { value: known } = usePolledApiPath<ReadableRevisionsResponse>('/ui/api/moments', EVERY_MS);
   const { ns = '' } = query;
   const course = useClusterTimeline(span, ns);
   // Revision times come from the node's clock, so its offset from the browser's clock is needed.

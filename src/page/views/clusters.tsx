@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { DashboardRemoteCluster, OverviewResponse } from '#src/dashboard/answers.ts';
 import { discoveredKindOf } from '../cluster/kinds.ts';
 import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
-import { waitOrReconnect } from '../cluster/live-table.ts';
+import { waitForDelayOrReconnection } from '../cluster/live-table.ts';
 import { fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
 import type { ApiWriteStep } from '../edit/steps.ts';
 import { formatCountWithNoun } from '../parts/amounts.ts';
@@ -13,7 +13,7 @@ import { LazyComponent } from '../parts/lazy.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 import { StatusBadge } from '../parts/state.tsx';
-import { useStore } from '../parts/store.ts';
+import { useObservableValue } from '../parts/store.ts';
 import { apiBasePathOf, clusterHref, objectHref, shownRemoteCluster } from '../route.ts';
 
 const AGAIN_MS = 15_000;
@@ -75,7 +75,7 @@ function useClusterSummaries(
         const found = await fetchClusterSummary(apiBasePathOf(cluster), signal).catch(requestErrorMessage);
         if (signal.aborted) return;
         setLooks((before) => new Map(before).set(keyOf(cluster), found));
-        await waitOrReconnect(AGAIN_MS, signal);
+        await waitForDelayOrReconnection(AGAIN_MS, signal);
       }
     };
     for (const cluster of [undefined, ...clusters]) void follow(cluster);
@@ -194,7 +194,7 @@ async function fetchClusterSummary(root: string, signal: AbortSignal): Promise<C
 }
 
 function Add({ added }: { added: () => void }): JSX.Element | null {
-  useStore(permissionsStore);
+  useObservableValue(permissionsStore);
   const [name, setName] = useState('');
   const [steps, setSteps] = useState<readonly ApiWriteStep[]>();
   const kind = discoveredKindOf('', 'secrets');

@@ -10,8 +10,8 @@ import { ageCellTimestampMs, cellTextAt, isStatusColumn, LAST_SEEN_COLUMN, LiveT
 import { useKeyboardShortcuts } from '../parts/keys.ts';
 import { NamespaceSwitcher } from '../parts/namespace-select.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
-import { usePolled } from '../parts/polled.ts';
-import { useRedraw, useStore } from '../parts/store.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
+import { useRerenderOnChange, useObservableValue } from '../parts/store.ts';
 import { type DataTableColumn, VirtualizedTable } from '../parts/table.tsx';
 import { pluralizeKind } from '../parts/words.ts';
 import { currentPageRoute, listHref, navigateTo, objectHref, viewHref } from '../route.ts';
@@ -28,10 +28,10 @@ const USED_WIDTH = 9;
 const SIGN_WIDTH = 3;
 
 export function ListView({ kind }: { kind: DiscoveredKind }): JSX.Element {
-  const { query } = useStore(currentPageRoute);
+  const { query } = useObservableValue(currentPageRoute);
   const namespace = kind.isNamespaced ? query['ns'] : undefined;
   const table = sharedLiveTable(apiPathForKind(kind, namespace));
-  useRedraw((redraw) => table.onChange(redraw), [table]);
+  useRerenderOnChange((redraw) => table.onChange(redraw), [table]);
   const [text, setText] = useState(query['q'] ?? '');
   const filter = useRef<HTMLInputElement>(null);
   useKeyboardShortcuts({ f: () => filter.current?.focus() }, []);
@@ -125,7 +125,7 @@ function Rows(props: {
   isWide: boolean;
 }): JSX.Element {
   const { kind, table, rows, isWide } = props;
-  const { query } = useStore(currentPageRoute);
+  const { query } = useObservableValue(currentPageRoute);
   const isEverywhere = kind.isNamespaced && !query['ns'];
   const own = useMemo(
     () => columnsOf(kind, table, { isEverywhere, isWide }),
@@ -272,7 +272,7 @@ interface Used {
 function useListUsage(kind: DiscoveredKind, namespace: string, rows: number): ReadonlyMap<string, Used> | undefined {
   const isMeasured = kind.group === '' && ['pods', 'nodes'].includes(kind.resource) && rows > 0 && rows <= ROWS_MAX;
   const place = namespace === '' ? '' : `namespaces/${encodeURIComponent(namespace)}/`;
-  const { value } = usePolled<ResourceMetricsResponse>(
+  const { value } = usePolledApiPath<ResourceMetricsResponse>(
     isMeasured ? `${RESOURCE_METRICS_PATH}/${place}${kind.resource}` : undefined,
     EVERY_MS,
   );

@@ -3,7 +3,7 @@ import type { ComponentChildren, JSX } from 'preact';
 import type { MembersResponse, MemberStatus, NodeCapacityUsage, OverviewResponse } from '#src/dashboard/answers.ts';
 import { formatCountWithNoun } from '../parts/amounts.ts';
 import { NoticeBox } from '../parts/notice.tsx';
-import { usePolled } from '../parts/polled.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
 import { StatusBadge } from '../parts/state.tsx';
 import { LiveAge } from '../parts/time.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
@@ -15,8 +15,8 @@ const SECOND_MS = 1_000;
 const DECISIONS_MAX = 12;
 
 export function MembersView(): JSX.Element {
-  const { value, problem, isRefused } = usePolled<MembersResponse>('/ui/api/members', EVERY_MS);
-  const objects = usePolled<OverviewResponse>('/ui/api/overview', ROOM_EVERY_MS);
+  const { value, problem, isRefused } = usePolledApiPath<MembersResponse>('/ui/api/members', EVERY_MS);
+  const objects = usePolledApiPath<OverviewResponse>('/ui/api/overview', ROOM_EVERY_MS);
   if (isRefused)
     return (
       <NoticeBox tone="wait">

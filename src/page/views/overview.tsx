@@ -12,7 +12,7 @@ import { formatByteSize, formatCountWithNoun, formatMillicoresAsCores } from '..
 import { shortenStatusMessage } from '../parts/words.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { usePolled } from '../parts/polled.ts';
+import { usePolledApiPath } from '../parts/polled.ts';
 import { StatusBadge, StatusIcon, type StatusTone } from '../parts/state.tsx';
 import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 import { LiveAge } from '../parts/time.tsx';
@@ -22,8 +22,8 @@ const EVERY_MS = 4_000;
 const ALERTS_EVERY_MS = 30_000;
 
 export function OverviewView(): JSX.Element {
-  const { value, problem } = usePolled<OverviewResponse>('/ui/api/overview', EVERY_MS);
-  const members = usePolled<MembersResponse>('/ui/api/members', EVERY_MS);
+  const { value, problem } = usePolledApiPath<OverviewResponse>('/ui/api/overview', EVERY_MS);
+  const members = usePolledApiPath<MembersResponse>('/ui/api/members', EVERY_MS);
   if (value === undefined) return problem === '' ? <p class="opening">Loading …</p> : <NoticeBox>{problem}</NoticeBox>;
   const { troubles, changes, counts, room, hidden } = value;
   // An unreachable member is soon reported through its Node object too, and is then shown only once.
@@ -156,7 +156,7 @@ interface Firing {
 
 /** The firing alerts, if the cluster keeps metrics and evaluates rules. */
 function Alerts(): JSX.Element | null {
-  const { value } = usePolled<Firing>('/prometheus/api/v1/alerts', ALERTS_EVERY_MS);
+  const { value } = usePolledApiPath<Firing>('/prometheus/api/v1/alerts', ALERTS_EVERY_MS);
   const firing = (value?.data?.alerts ?? []).filter(({ state }) => state === 'firing');
   if (firing.length === 0) return null;
   return (

@@ -6,7 +6,7 @@ import type { DiscoveredKind } from '../cluster/kinds.ts';
 import type { LiveTableRow } from '../cluster/live-table.ts';
 import { isActionAllowed, permissionsStore, type UserAction } from '../cluster/permissions.ts';
 import { LazyComponent } from '../parts/lazy.tsx';
-import { ObservableValue, useStore } from '../parts/store.ts';
+import { ObservableValue, useObservableValue } from '../parts/store.ts';
 import type { DataTableColumn } from '../parts/table.tsx';
 
 /** The maximum number of objects in one bulk change, since the page first sends a dry run for each. */
@@ -62,7 +62,7 @@ export function selectionColumn(chosen: RowSelection): DataTableColumn<LiveTable
 
 /** A checkbox that subscribes to the selection itself, so that a click re-renders only what it changes. */
 function Box({ chosen, row }: { chosen: RowSelection; row?: LiveTableRow }): JSX.Element {
-  const keys = useStore(chosen);
+  const keys = useObservableValue(chosen);
   const isAll = row === undefined;
   const is = isAll
     ? keys.size > 0 && chosen.shown.every((one) => keys.has(tableRowKeyOf(one)))
@@ -109,8 +109,8 @@ export function SelectionActionBar({
   chosen: RowSelection;
   rows: readonly LiveTableRow[];
 }): JSX.Element | null {
-  const keys = useStore(chosen);
-  useStore(permissionsStore);
+  const keys = useObservableValue(chosen);
+  useObservableValue(permissionsStore);
   const [open, setOpen] = useState<{ act: BulkAction; rows: readonly LiveTableRow[] }>();
   // Filtering is skipped if nothing is selected, because the list may have ten thousand rows and render ten times a
   // second.

@@ -39,7 +39,7 @@ import {
 } from './far-clusters.ts';
 import { pollFlowControlObjects } from './fairness/objects.ts';
 import { type ApiRequestGate, createApiRequestGate } from './gate.ts';
-import { createRemoteOpenApi } from './remote-openapi.ts';
+import { createAggregatedOpenApiDocuments } from './remote-openapi.ts';
 import type { ApiRequestTarget } from './request-path.ts';
 import type { NodeHttpRoute } from './route.ts';
 import { createNonResourceHandler, type NonResourcePathHandler, type NonResourcePathSettings } from './paths.ts';
@@ -130,7 +130,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       tokens: registry.tokens,
       kinds: () => options.registry.kinds.all(),
       remoteGroups: async () => [...(await discovery.groups()), ...computedApiDiscovery(options.computed)],
-      remoteOpenApi: createRemoteOpenApi(registry, clock),
+      remoteOpenApi: createAggregatedOpenApiDocuments(registry, clock),
       readinessChecks: options.readinessChecks ?? [],
       livenessChecks: options.livenessChecks ?? [],
     }),

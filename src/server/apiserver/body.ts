@@ -30,7 +30,7 @@ const PATCH_TYPES: Record<string, PatchType> = {
   'application/apply-patch+yaml': 'apply',
 };
 
-export interface ExpectedBody {
+export interface ExpectedRequestBodyType {
   apiVersion: string;
   kind: string;
   typeName: string;
@@ -126,7 +126,7 @@ export function parseYamlBody(bytes: Uint8Array): ParsedJson {
  */
 export async function readObjectBody(
   request: HttpRequest,
-  expected: ExpectedBody,
+  expected: ExpectedRequestBodyType,
   fieldValidation: FieldValidation,
 ): Promise<{ object: KubeObject; warnings: string[]; bodyBytes: number }> {
   const type = mediaTypeOf(request);
@@ -157,7 +157,7 @@ export async function readObjectBody(
 }
 
 /** Fills in the type of a custom resource from the URL; for other kinds the decoder does so. */
-function withKind(object: KubeObject, expected: ExpectedBody): KubeObject {
+function withKind(object: KubeObject, expected: ExpectedRequestBodyType): KubeObject {
   if (expected.custom === undefined) return object;
   return { ...object, apiVersion: expected.apiVersion, kind: expected.kind };
 }
@@ -173,12 +173,12 @@ const notAMap = (given: string): ApiError =>
   badRequest(`json: cannot unmarshal ${given} into Go value of type map[string]interface {}`);
 
 /** The Go name of the type that Kubernetes decodes into: `core.Pod`, `apps.Deployment`. */
-function internalType({ apiVersion, kind }: ExpectedBody): string {
+function internalType({ apiVersion, kind }: ExpectedRequestBodyType): string {
   const [group = ''] = apiVersion.includes('/') ? apiVersion.split(/[./]/) : ['core'];
   return `${group}.${kind}`;
 }
 
-function requireKind(object: KubeObject, expected: ExpectedBody): void {
+function requireKind(object: KubeObject, expected: ExpectedRequestBodyType): void {
   // The URL gives the type when the body has none.
   const apiVersion = object.apiVersion ?? expected.apiVersion;
   const kind = object.kind ?? expected.kind;

@@ -6,7 +6,7 @@ import { utf8 } from '#src/server/registry/bytes.ts';
 import type { PerRequestRegistryState } from '#src/server/registry/core.ts';
 import type { ExternalWaitTimer } from '#src/server/registry/waits.ts';
 import { toFailureStatus } from './status.ts';
-import { formatForClient } from './text-forms.ts';
+import { convertResponseForClient } from './text-forms.ts';
 
 /**
  * The maximum number of warnings in a response, and the maximum length of each, since clients limit the size of
@@ -99,7 +99,7 @@ export class ApiExchange {
   sendBytes(status: number, contentType: string, body: Uint8Array, headers?: ResponseHeaders): void {
     if (this.answered) return;
     this.#observer?.answered(status, contentType, body);
-    const shown = formatForClient(this, contentType, body);
+    const shown = convertResponseForClient(this, contentType, body);
     const all: ResponseHeaders = {
       'content-type': shown.contentType,
       'content-length': String(shown.body.length),

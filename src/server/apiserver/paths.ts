@@ -26,7 +26,7 @@ import type { ApiExchange } from './exchange.ts';
 import { HEALTH_ENDPOINTS, healthChecksFor, type HealthSettings, isHealthPath, sendHealth } from './health.ts';
 import { createOpenApiV2Builder } from './openapi-v2.ts';
 import { requirePresentation } from './present.ts';
-import type { RemoteOpenApi } from './remote-openapi.ts';
+import type { AggregatedOpenApiDocuments } from './remote-openapi.ts';
 
 export interface VersionInfo {
   major: string;
@@ -51,7 +51,7 @@ export interface NonResourcePathSettings extends HealthSettings {
   /** Returns the groups of aggregated API servers, in the form of aggregated discovery. */
   remoteGroups(): Promise<AggregatedApiGroup[]>;
   /** The OpenAPI v3 documents of those groups. */
-  remoteOpenApi: RemoteOpenApi;
+  remoteOpenApi: AggregatedOpenApiDocuments;
   describe?: FieldDescriptionLookup | undefined;
   /** The token signing keys, whose public halves are published; absent if the server issues no tokens. */
   tokens?: TokenKeys | undefined;

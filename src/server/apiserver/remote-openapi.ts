@@ -11,13 +11,16 @@ import { AGGREGATED_DISCOVERY_TTL_MS } from './aggregated.ts';
 
 const ROOT = '/openapi/v3';
 
-export interface RemoteOpenApi {
+export interface AggregatedOpenApiDocuments {
   /** The hashes of the documents by their paths, `apis/GROUP/VERSION`. */
   index(): Promise<ReadonlyMap<string, string>>;
   document(path: string): Promise<{ bytes: Uint8Array; hash: string } | undefined>;
 }
 
-export function createRemoteOpenApi({ aggregation, kinds }: Registry, clock: Clock): RemoteOpenApi {
+export function createAggregatedOpenApiDocuments(
+  { aggregation, kinds }: Registry,
+  clock: Clock,
+): AggregatedOpenApiDocuments {
   let known: { atMs: number; hashes: Promise<ReadonlyMap<string, string>> } | undefined;
 
   const services = (): Map<string, StoredApiService> => {

@@ -5,7 +5,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
 import { kindDeprecationWarning } from '#src/api/warnings.ts';
 import { scalePrinter } from '#src/api/tables/autoscaling.ts';
-import { type ExpectedBody, readDeleteBody, readObjectBody, readPatchBody } from './body.ts';
+import { type ExpectedRequestBodyType, readDeleteBody, readObjectBody, readPatchBody } from './body.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { waitForSharedTimeSlice } from '#src/base/shared-slices.ts';
@@ -220,7 +220,7 @@ function endingIn(error: unknown): RawWatch {
   return { next: async () => await Promise.reject(error), requestBookmark: nothing, cancel: nothing };
 }
 
-function expectedOf(kind: ApiKind, subresource?: Subresource): ExpectedBody {
+function expectedOf(kind: ApiKind, subresource?: Subresource): ExpectedRequestBodyType {
   if (subresource?.kind === undefined || subresource.typeName === undefined) return kind;
   const group = subresource.group ?? kind.group;
   const version = subresource.version ?? kind.version;

@@ -15,7 +15,7 @@ const REFORMED_BYTES_MAX = 512 * 1024;
 const INTERACTIVE_AGENTS = ['curl', 'Wget', 'Mozilla/5.0'];
 
 /** Converts a JSON response to the requested form: indented (`?pretty=true`, browsers, curl), YAML or protobuf. */
-export function formatForClient(
+export function convertResponseForClient(
   asked: { request: HttpRequest; query: URLSearchParams },
   contentType: string,
   body: Uint8Array,

@@ -13,7 +13,7 @@ import { utf8 } from './bytes.ts';
 
 const PLACE = { namespace: 'kube-system', name: 'extension-apiserver-authentication' };
 
-export interface AuthenticationTrust {
+export interface AuthenticationConfigMapData {
   /**
    * The CA of client certificates; `frontProxy` is the CA of the certificate that the API server presents to aggregated
    * servers.
@@ -26,7 +26,7 @@ export interface AuthenticationTrust {
   ended?: readonly string[];
 }
 
-function dataOf({ client, frontProxy, frontProxyNames }: AuthenticationTrust): Record<string, string> {
+function dataOf({ client, frontProxy, frontProxyNames }: AuthenticationConfigMapData): Record<string, string> {
   return {
     'client-ca-file': client,
     'requestheader-allowed-names': JSON.stringify(frontProxyNames),
@@ -63,7 +63,7 @@ function merged(
 
 export async function publishAuthenticationConfigMap(
   client: Client,
-  trust: AuthenticationTrust,
+  trust: AuthenticationConfigMapData,
   options: WriteOptions = {},
 ): Promise<void> {
   const own = dataOf(trust);

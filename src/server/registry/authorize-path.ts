@@ -1,6 +1,6 @@
 /** Authorizes non-resource paths: by roles with nonResourceURLs, with health checks open to everybody. */
 import { type AuthorizationGrant, NotPermittedError, type Rbac } from './authorization-queries.ts';
-import { hasUnlimitedAccess } from './authorize.ts';
+import { isSuperuser } from './authorize.ts';
 import { nonResourceUrlMatches, type PathAccessQuery } from './path-rules.ts';
 
 /**
@@ -22,7 +22,7 @@ export function findNonResourcePathGrant(
   rbac: Rbac | undefined,
 ): AuthorizationGrant | undefined {
   const { identity, verb, path } = question;
-  if (hasUnlimitedAccess(identity)) return { by: 'unlimited' };
+  if (isSuperuser(identity)) return { by: 'unlimited' };
   if (ALWAYS_ALLOWED.includes(path) && (verb === 'get' || verb === 'head')) return { by: 'path' };
   const held = rbac?.pathGrantOf(question);
   if (held !== undefined) return held;

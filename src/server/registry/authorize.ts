@@ -10,7 +10,7 @@ import { matchingNodeAuthorizerRule } from './node-authorizer.ts';
 import { qualifiedResourceName } from './refusals.ts';
 
 /** The users that may do everything. system:kube-controller-manager represents the leader's controllers. */
-export const UNLIMITED_USERS: readonly string[] = ['system:kube-controller-manager', 'system:apiserver'];
+export const SUPERUSER_NAMES: readonly string[] = ['system:kube-controller-manager', 'system:apiserver'];
 
 /** The reviews in which callers ask about themselves. They need no permission, only an authenticated user. */
 const SELF_REVIEWS: Record<string, readonly string[]> = {
@@ -32,12 +32,12 @@ export function nodeNameOfIdentity(identity: Identity): string | undefined {
  */
 export function restrictedNodeOf(identity: Identity): string | undefined {
   const node = nodeNameOfIdentity(identity);
-  return node === undefined || hasUnlimitedAccess(identity) ? undefined : node;
+  return node === undefined || isSuperuser(identity) ? undefined : node;
 }
 
 /** Whether the identity may do everything, regardless of roles and bindings. */
-export function hasUnlimitedAccess(identity: Identity): boolean {
-  return identity.groups.includes('system:masters') || UNLIMITED_USERS.includes(identity.user);
+export function isSuperuser(identity: Identity): boolean {
+  return identity.groups.includes('system:masters') || SUPERUSER_NAMES.includes(identity.user);
 }
 
 /** Whether the identity has built-in permissions that appear in no role. */
@@ -51,7 +51,7 @@ export function isRequestAuthorized(asked: AuthorizationAttributes): boolean {
 
 /** Returns the first grant that allows the request; undefined if nothing does. */
 export function findAuthorizationGrant(asked: AuthorizationAttributes): AuthorizationGrant | undefined {
-  if (hasUnlimitedAccess(asked.identity)) return { by: 'unlimited' };
+  if (isSuperuser(asked.identity)) return { by: 'unlimited' };
   const { rbac } = asked;
   return (
     reviewGrantOf(asked) ??

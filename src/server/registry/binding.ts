@@ -10,7 +10,7 @@ import { hasWebhooksOrPolicies, thenMaybeAsync } from './admission/admission.ts'
 import type { SubresourceBodyKind } from './admission/attributes.ts';
 import { topologyLabels } from './admission/pod-topology.ts';
 import { nodeNameOfIdentity } from './authorize.ts';
-import { type AdmittedBody, runAdmissionOnBody } from './body-admission.ts';
+import { type SubresourceAdmissionInput, runAdmissionOnBody } from './body-admission.ts';
 import type { RegistryCore } from './core.ts';
 import { objectStoreKey } from './keys.ts';
 import { managedFieldsWriterOf } from './managers.ts';
@@ -36,7 +36,12 @@ export function planPodBinding(core: RegistryCore, asked: RegistryWriteRequest, 
     if (known !== undefined) return known;
     const warnings: string[] = [];
     const object = bindingObject(what, labels);
-    const body: AdmittedBody = { operation: 'CREATE', body: BINDING, object, optionsKind: 'CreateOptions' };
+    const body: SubresourceAdmissionInput = {
+      operation: 'CREATE',
+      body: BINDING,
+      object,
+      optionsKind: 'CreateOptions',
+    };
     return thenMaybeAsync(runAdmissionOnBody(core, view, { asked, body, warnings }), () => {
       const admitted = admittedBinding(kind, what, object, core.clock.wallMs());
       const produce: ObjectUpdateSpec['produce'] = (current) => ({ object: bound(current, admitted), warnings });

@@ -6,14 +6,14 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { admissionOptionsOf, thenMaybeAsync } from './admission/admission.ts';
 import type { AdmissionAttributes, AdmissionOperation, SubresourceBodyKind } from './admission/attributes.ts';
-import { mutateByPolicies } from './admission/mutating-policies.ts';
+import { applyMutatingAdmissionPolicies } from './admission/mutating-policies.ts';
 import { runValidatingPolicies } from './admission/validating-policies.ts';
 import { callMutatingWebhooks, callValidatingWebhooks } from './admission/webhooks.ts';
 import { type RegistryCore, withConfirmedRejection } from './core.ts';
 import type { RegistryWriteRequest } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 
-export interface AdmittedBody {
+export interface SubresourceAdmissionInput {
   operation: AdmissionOperation;
   body: SubresourceBodyKind;
   /** Webhooks change this object in place. */
@@ -29,7 +29,7 @@ export interface AdmittedBody {
 export function runAdmissionOnBody(
   core: RegistryCore,
   view: StoreView,
-  { asked, body: sent, warnings }: { asked: RegistryWriteRequest; body: AdmittedBody; warnings: string[] },
+  { asked, body: sent, warnings }: { asked: RegistryWriteRequest; body: SubresourceAdmissionInput; warnings: string[] },
 ): void | Promise<void> {
   const { kind, namespace, name, subresource = '', identity } = asked;
   const { operation, body, object, old, optionsKind } = sent;
@@ -52,7 +52,7 @@ export function runAdmissionOnBody(
     warnings,
     annotations: core.annotations ?? {},
   };
-  const policies = mutateByPolicies(attributes);
+  const policies = applyMutatingAdmissionPolicies(attributes);
   return thenMaybeAsync(callMutatingWebhooks(attributes, policies.changed, policies.again), () => {
     sent.onMutated?.();
     runValidatingPolicies(attributes);
@@ -77,7 +77,7 @@ export async function admitConnect(
   await withConfirmedRejection(core, (view) => {
     // If admission runs again, it starts from the options as they were sent.
     connected = { options: { ...options }, warnings: [] };
-    const sent: AdmittedBody = { operation: 'CONNECT', body, object: connected.options };
+    const sent: SubresourceAdmissionInput = { operation: 'CONNECT', body, object: connected.options };
     return runAdmissionOnBody(core, view, { asked, body: sent, warnings: connected.warnings });
   });
   return connected;

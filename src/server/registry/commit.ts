@@ -12,7 +12,7 @@ import { convertPlanToStorageVersion, planWithWebhookConversions } from './conve
 import { awaitFreshStoreView, REGISTRY_WRITE_DEADLINE_MS, type RegistryCore, withConfirmedRejection } from './core.ts';
 import { LARGE_OBJECT_BYTES, yieldIfLargeWrite } from './large-writes.ts';
 import type { ApiWritePlan, ApiWritePlanner, RegistryWriteResult } from './plan.ts';
-import { isStoredForm } from './raw.ts';
+import { isServedAsStored } from './raw.ts';
 import { fencedWriteError, qualifiedResourceName } from './refusals.ts';
 
 /** How long, and how many times, a write that loses races is replanned. Its client may wait for a minute. */
@@ -298,7 +298,7 @@ function bytesOf({ resource, outcome, operations }: ApiWritePlan, resourceVersio
   const [put] = operations;
   if (put?.type !== 'put' || outcome === 'removed' || !('storedAs' in resource)) return undefined;
   const kind = resource as ApiKind;
-  if (!isStoredForm(kind) || kind.custom?.conversion !== undefined) return undefined;
+  if (!isServedAsStored(kind) || kind.custom?.conversion !== undefined) return undefined;
   const { head, tail } = put;
   const bytes = new Uint8Array(head.length + resourceVersion.length + tail.length);
   bytes.set(head);

@@ -11,7 +11,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import type { WebKeys } from '#src/base/ports/web-keys.ts';
+import type { JwtSignatureVerifier } from '#src/base/ports/web-keys.ts';
 import type { Proposer, StoreKey } from '#src/base/store/command.ts';
 import type { ReadFreshness, StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Rbac } from './authorization-queries.ts';
@@ -40,7 +40,7 @@ export interface RegistryPorts {
   /** Signs and verifies ServiceAccount tokens; absent if the server issues none. */
   tokens?: TokenKeys;
   /** Verifies tokens of an OpenID issuer. */
-  webKeys?: WebKeys | undefined;
+  webKeys?: JwtSignatureVerifier | undefined;
   /** Calls webhooks. Without it, a write that needs a webhook is rejected. */
   http?: Pick<Http, 'fetch' | 'open'>;
   /** Measures nodes for metrics.k8s.io; without it there are no measurements. */

@@ -12,7 +12,7 @@ import type { StoreView } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
 import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
 import { admissionOptionsOf, thenMaybeAsync } from './admission/admission.ts';
-import { requireOwnBoundPod } from './admission/node-restriction.ts';
+import { requirePodBoundToCallingNode } from './admission/node-restriction.ts';
 import type { RegistryCore } from './core.ts';
 import { encodeDraftAsWritePlan, isReadyForRemoval, planNoOpWrite } from './encode-draft.ts';
 import { isNamespaceKind, rejectProtectedNamespace } from './namespaces.ts';
@@ -49,7 +49,7 @@ export function planObjectDelete(core: RegistryCore, request: DeleteRequest): Ap
     const value = view.get(key);
     if (value === undefined) throw notFoundError(kind, name);
     const current = decodeObjectAsKind(kind, value);
-    requireOwnBoundPod(kind, request.identity, current);
+    requirePodBoundToCallingNode(kind, request.identity, current);
     checkPreconditions(request, current);
     const warnings = options.propagationPolicy === undefined && kind.resource === 'jobs' ? [PRESERVED] : [];
     const marked = mark(core, request, current);

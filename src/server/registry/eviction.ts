@@ -22,7 +22,7 @@ import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
 import { thenMaybeAsync } from './admission/admission.ts';
 import type { SubresourceBodyKind } from './admission/attributes.ts';
-import { type AdmittedBody, runAdmissionOnBody } from './body-admission.ts';
+import { type SubresourceAdmissionInput, runAdmissionOnBody } from './body-admission.ts';
 import { splitAroundRevision } from './bytes.ts';
 import type { RegistryCore } from './core.ts';
 import { planObjectDelete, type DeleteRequest } from './delete.ts';
@@ -48,7 +48,12 @@ export function planEviction(core: RegistryCore, asked: RegistryWriteRequest, se
   return (view) => {
     const eviction = structuredClone(sent);
     const warnings: string[] = [];
-    const body: AdmittedBody = { operation: 'CREATE', body: EVICTION, object: eviction, optionsKind: 'CreateOptions' };
+    const body: SubresourceAdmissionInput = {
+      operation: 'CREATE',
+      body: EVICTION,
+      object: eviction,
+      optionsKind: 'CreateOptions',
+    };
     return thenMaybeAsync(runAdmissionOnBody(core, view, { asked, body, warnings }), () => {
       const deletion: DeleteRequest = {
         ...asked,

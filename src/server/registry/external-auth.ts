@@ -13,7 +13,7 @@ import { createAuthorizationWebhook } from './webhook-authorizer.ts';
 import { INVALID_TOKEN_MESSAGE, invalidTokenResult } from './tokens/token-judge.ts';
 import type { TokenWebhookSettings, ExternalAuthSettings } from './config.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { WebKeys } from '#src/base/ports/web-keys.ts';
+import type { JwtSignatureVerifier } from '#src/base/ports/web-keys.ts';
 
 const WEBHOOK_DOWN: ExpiringProblemKind = {
   part: 'authentication',
@@ -23,7 +23,7 @@ const WEBHOOK_DOWN: ExpiringProblemKind = {
 
 export function createExternalAuth(
   { oidc, tokenWebhook, accessWebhook }: ExternalAuthSettings,
-  ports: { http?: Pick<Http, 'fetch'> | undefined; webKeys?: WebKeys | undefined; clock: Clock; log: Log },
+  ports: { http?: Pick<Http, 'fetch'> | undefined; webKeys?: JwtSignatureVerifier | undefined; clock: Clock; log: Log },
 ): { judges: TokenAuthenticator[]; access: AuthorizationWebhook | undefined } {
   if (oidc === undefined && tokenWebhook === undefined && accessWebhook === undefined)
     return { judges: [], access: undefined };

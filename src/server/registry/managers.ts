@@ -3,7 +3,7 @@ import {
   beginManagedFieldsUpdate,
   FIELD_MANAGER_LENGTH_MAX,
   type FieldManagerIdentity,
-  managedFieldsAsSent,
+  explicitlySetManagedFields,
 } from '#src/api/managed-fields/managed-fields.ts';
 import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -88,7 +88,7 @@ function managersOfChanged(draft: ApiWriteDraft<RegistryCoreSubset<'clock'>>, ol
   const before = old.metadata.managedFields;
   // A client may edit the managedFields entries directly, or clear them.
   const isEdited = draft.subresource === '' && !deepEqual(sentManagers, before);
-  const managedFields = (isEdited ? managedFieldsAsSent(sentManagers) : undefined) ?? before;
+  const managedFields = (isEdited ? explicitlySetManagedFields(sentManagers) : undefined) ?? before;
   if (saysTheSame(old, result)) return () => managedFields;
   const live = { ...old, metadata: withManagedFields(old.metadata, managedFields) };
   return beginManagedFieldsUpdate(kind, live, result, managedFieldsWriterOf(core, draft.identity, draft));

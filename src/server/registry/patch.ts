@@ -10,7 +10,7 @@ import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/bas
 import type { StoreView } from '#src/base/store/view.ts';
 import { admissionOptionsOf, thenMaybeAsync } from './admission/admission.ts';
 import { type ApiWriteDraft, isExternalWrite } from './admission/attributes.ts';
-import { requireOwnBoundPod } from './admission/node-restriction.ts';
+import { requirePodBoundToCallingNode } from './admission/node-restriction.ts';
 import type { RegistryCore } from './core.ts';
 import { objectStoreKey } from './keys.ts';
 import { yieldIfLargeWrite } from './large-writes.ts';
@@ -76,7 +76,7 @@ export function planObjectUpdate(
     // An object stored by an earlier release may lack the fields that are always written, and adding them must not
     // count as a change.
     if (kind.custom === undefined) addAlwaysSerializedFields(kind.typeName, old);
-    requireOwnBoundPod(kind, identity, old);
+    requirePodBoundToCallingNode(kind, identity, old);
     const bytes = Math.max(storedValueByteLength(value), options.bodyBytes ?? 0);
     return thenMaybeAsync(yieldIfLargeWrite(core.clock, bytes), () => {
       const produced = change.produce(old, view);

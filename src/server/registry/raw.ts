@@ -23,7 +23,7 @@ export interface RawObject {
   metadata(): Uint8Array;
 }
 
-export function isStoredForm(kind: ApiKind): boolean {
+export function isServedAsStored(kind: ApiKind): boolean {
   if (kind.custom !== undefined) return kind.custom.readsStored;
   return kind.storedAs.apiVersion === kind.apiVersion && kind.storedAs.kind === kind.kind;
 }
@@ -39,7 +39,7 @@ const { indexOf } = Buffer.prototype;
  * that an apply had removed: such a field is read as absent.
  */
 function isReady(kind: ApiKind, value: StoredValue): boolean {
-  if (!isStoredForm(kind)) return false;
+  if (!isServedAsStored(kind)) return false;
   const { bytes, revisionAt } = value;
   // In a custom resource any field may have such a null, and its schema says which nulls are allowed.
   if (kind.custom !== undefined) return indexOf.call(bytes, ANY_NULL) < 0;
@@ -51,7 +51,7 @@ function isReady(kind: ApiKind, value: StoredValue): boolean {
 export function decodeObjectAsKind(kind: ApiKind, value: StoredValue, isLean = false): NamedObject {
   // A custom resource may have a field of its own with the name managedFields.
   const stored = decodeStoredObject(value, isLean && kind.custom === undefined);
-  const isAsStored = kind.custom === undefined ? isStoredForm(kind) : isReady(kind, value);
+  const isAsStored = kind.custom === undefined ? isServedAsStored(kind) : isReady(kind, value);
   return isAsStored ? stored : (convertToVersion(kind, stored) as NamedObject);
 }
 
@@ -157,7 +157,7 @@ export class DecodedObjectCache {
   }
 
   peek(kind: ApiKind, value: StoredValue): NamedObject {
-    const as = isStoredForm(kind) ? 'stored' : kind;
+    const as = isServedAsStored(kind) ? 'stored' : kind;
     const known = this.#objects.get(value);
     const found = known?.find((one) => one.kind === as);
     if (found !== undefined) return found.object;

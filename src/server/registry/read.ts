@@ -14,7 +14,7 @@ import { awaitFreshStoreView, parseResourceVersion, type RegistryCore } from './
 import { keyAfter, objectKeyRange, objectStoreKey } from './keys.ts';
 import { checkListOptions } from './list-options.ts';
 import { decodeContinueToken, encodeContinueToken } from './list-token.ts';
-import { isStoredForm, type NamedObject, type RawObject, storedRawObject } from './raw.ts';
+import { isServedAsStored, type NamedObject, type RawObject, storedRawObject } from './raw.ts';
 import { badRequest, notFoundError, resourceExpiredError } from './refusals.ts';
 import { createRawBytesFieldMatcher, OBJECT_SUMMARY_FIELDS } from './skim-fields.ts';
 import { type ScannedLabels, scanStoredLabels } from './skim-metadata.ts';
@@ -75,9 +75,9 @@ export function parseObjectSelection(
   const isReady = kind.custom?.conversion === undefined;
   // The selector refers to fields of the requested version, so bytes stored in another version cannot be skimmed.
   const skimFields =
-    isReady && isStoredForm(kind) && !fields.everything ? createRawBytesFieldMatcher(fields) : undefined;
+    isReady && isServedAsStored(kind) && !fields.everything ? createRawBytesFieldMatcher(fields) : undefined;
   const isOutlined =
-    isReady && isStoredForm(kind) && fields.terms.every(({ path }) => OBJECT_SUMMARY_FIELDS.includes(path));
+    isReady && isServedAsStored(kind) && fields.terms.every(({ path }) => OBJECT_SUMMARY_FIELDS.includes(path));
   const matches = (object: NamedObject): boolean => labels.matches(object.metadata.labels) && fields.matches(object);
   return {
     everything: labels.everything && fields.everything,

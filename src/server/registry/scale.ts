@@ -8,7 +8,7 @@ import { invalidObjectError } from '#src/api/validation.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { hasWebhooksOrPolicies, thenMaybeAsync } from './admission/admission.ts';
 import type { SubresourceBodyKind } from './admission/attributes.ts';
-import { type AdmittedBody, runAdmissionOnBody } from './body-admission.ts';
+import { type SubresourceAdmissionInput, runAdmissionOnBody } from './body-admission.ts';
 import type { RegistryCore } from './core.ts';
 import { objectStoreKey } from './keys.ts';
 import { managedFieldsWriterOf } from './managers.ts';
@@ -147,7 +147,13 @@ export function planScaleWrite(
     const scale = toScaleSubresource(applyScaleToObject(kind, current, sent), kind);
     const old = toScaleSubresource(current, kind);
     scale.status = old.status;
-    const body: AdmittedBody = { operation: 'UPDATE', body: SCALE, object: scale, old, optionsKind: 'UpdateOptions' };
+    const body: SubresourceAdmissionInput = {
+      operation: 'UPDATE',
+      body: SCALE,
+      object: scale,
+      old,
+      optionsKind: 'UpdateOptions',
+    };
     if (hasWebhooksOrPolicies(core, view)) {
       showManagers(core, asked, { current, old, scale, isApply: how.isApply === true });
       body.onMutated = () => {

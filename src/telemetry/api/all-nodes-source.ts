@@ -3,7 +3,7 @@
  * such as those that only the current leader's node stores, are merged by timestamp.
  */
 import type { NodeTelemetryResponses } from '#src/telemetry/telemetry.ts';
-import { counterResetLosses } from '../series/losses.ts';
+import { fillValuesBeforeCounterResets } from '../series/losses.ts';
 import {
   ScratchBuffer,
   type SeriesLabelMatcher,
@@ -241,7 +241,7 @@ function appended(a: TimeSeries, b: TimeSeries): TimeSeries | undefined {
   const first = a.values;
   const second = b.values;
   const lossesOf = (series: TimeSeries, values: Float64Array): Float64Array =>
-    (series.counts && series.lossesIn?.(values, new ScratchBuffer())) ?? counterResetLosses(values);
+    (series.counts && series.lossesIn?.(values, new ScratchBuffer())) ?? fillValuesBeforeCounterResets(values);
   const losses = concatenated(lossesOf(a, first), lossesOf(b, second));
   const before = first.findLast((value) => value !== STALE_MARKER) ?? -Infinity;
   const next = second.findIndex((value) => value !== STALE_MARKER);

@@ -127,7 +127,7 @@ async function accessOf(
   isOutside: boolean,
 ): Promise<ScrapeCredentials> {
   const parts: string[] = [];
-  for (const place of credentials?.parts ?? []) parts.push(await readSecretLine(place, from));
+  for (const place of credentials?.parts ?? []) parts.push(await readSecretWithoutTrailingNewlines(place, from));
   const text = credentials?.type === 'Basic' ? Buffer.from(parts.join(':')).toString('base64') : parts.join('');
   const provesName = isOutside || credentials !== undefined || oauth2 !== undefined;
   return {
@@ -139,7 +139,7 @@ async function accessOf(
 }
 
 /** Reads a value without trailing line breaks. Files often end with one, and headers must not contain any. */
-export const readSecretLine = async (
+export const readSecretWithoutTrailingNewlines = async (
   place: SecretOrConfigMapKeyRef | undefined,
   { valueOf }: SecretValueResolver,
 ): Promise<string> => ((await valueOf(place)) ?? '').replace(/[\r\n]+$/, '');
@@ -172,8 +172,8 @@ async function oauth2Of(wanted: ScrapeOAuth2Refs, from: SecretValueResolver): Pr
     scopes,
     params,
     ...resolveServiceUrl(tokenUrl, from),
-    clientId: await readSecretLine(wanted.clientId, from),
-    clientSecret: await readSecretLine(wanted.clientSecret, from),
+    clientId: await readSecretWithoutTrailingNewlines(wanted.clientId, from),
+    clientSecret: await readSecretWithoutTrailingNewlines(wanted.clientSecret, from),
     tls: await tlsOf(wanted.tls, from, true),
     ...(serverName !== undefined && { serverName }),
     ...(proxy && { proxy: await proxyOf(proxy, from) }),
@@ -187,7 +187,7 @@ async function proxyOf(
   const headers: Record<string, string[]> = {};
   for (const [name, places] of Object.entries(connectHeaders)) {
     headers[name] = [];
-    for (const place of places) headers[name].push(await readSecretLine(place, from));
+    for (const place of places) headers[name].push(await readSecretWithoutTrailingNewlines(place, from));
   }
   return {
     ...(url !== undefined && { url, ...resolveServiceUrl(url, from) }),

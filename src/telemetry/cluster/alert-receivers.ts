@@ -6,7 +6,12 @@ import { isApiError } from '#src/api/api-error.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { AlertDestination } from '#src/telemetry/notify/destinations.ts';
 import { type KeySelector, parseScrapeAccessRefs, type ScrapeAuthFields } from './access-fields.ts';
-import { readSecretLine, resolveScrapeAccess, resolveServiceUrl, type SecretValueResolver } from './access.ts';
+import {
+  readSecretWithoutTrailingNewlines,
+  resolveScrapeAccess,
+  resolveServiceUrl,
+  type SecretValueResolver,
+} from './access.ts';
 
 interface HttpConfig extends ScrapeAuthFields {
   /** The older name of `proxyUrl`. */
@@ -100,7 +105,10 @@ export async function readAlertReceiver(given: AlertReceiverSpec, place: Place):
 
 const secretOf = async (from: KeySelector | undefined, { namespace, from: values }: Place): Promise<string> =>
   from?.key
-    ? await readSecretLine({ kind: 'Secret', namespace, name: from.name ?? '', key: from.key, optional: false }, values)
+    ? await readSecretWithoutTrailingNewlines(
+        { kind: 'Secret', namespace, name: from.name ?? '', key: from.key, optional: false },
+        values,
+      )
     : '';
 
 async function posted(

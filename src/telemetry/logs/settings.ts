@@ -2,9 +2,9 @@
 import { parse } from 'yaml';
 import {
   invalidFieldError,
-  isListOf,
-  isText,
-  matchesShape,
+  boundedListCheck,
+  boundedStringCheck,
+  objectShapeCheck,
   optionalCheck,
   type SettingsFields,
   validateSettingsFields,
@@ -45,7 +45,7 @@ export interface TelemetryLogSettings {
   };
 }
 
-const TEXT = isText(4096);
+const TEXT = boundedStringCheck(4096);
 const isForward: ValueCheck = (value) => typeof value === 'string' && /^(tcp|tls):\/\/[^/:]+(:\d+)?$/.test(value);
 const isPort: ValueCheck = (value) => Number.isInteger(value) && Number(value) > 0 && Number(value) < 65_536;
 const isNameLike: ValueCheck = (value) => typeof value === 'string' && /^[\w.-]{1,100}$/.test(value);
@@ -54,7 +54,7 @@ const NAME_WANTED = 'letters, digits, dots and dashes';
 const PORT: SettingsFields[string] = [optionalCheck(isPort), 'a port, from 1 to 65535'];
 const COMMON: SettingsFields = {
   name: [optionalCheck(isNameLike), NAME_WANTED],
-  namespaces: [optionalCheck(isListOf(TEXT, 1000)), 'a list of namespaces'],
+  namespaces: [optionalCheck(boundedListCheck(TEXT, 1000)), 'a list of namespaces'],
   ...SERVER_SETTING_FIELDS,
 };
 const SEND: Record<string, SettingsFields> = {
@@ -74,9 +74,9 @@ const SEND: Record<string, SettingsFields> = {
 };
 const SEND_MAX = 10;
 const TOP: SettingsFields = {
-  leaveOut: [optionalCheck(isListOf(TEXT, 50)), 'a list of at most 50 regular expressions'],
-  send: [optionalCheck(isListOf(() => true, SEND_MAX)), `a list, of at most ${SEND_MAX} receivers`],
-  receive: [optionalCheck(matchesShape({})), 'a mapping with forward or otlp'],
+  leaveOut: [optionalCheck(boundedListCheck(TEXT, 50)), 'a list of at most 50 regular expressions'],
+  send: [optionalCheck(boundedListCheck(() => true, SEND_MAX)), `a list, of at most ${SEND_MAX} receivers`],
+  receive: [optionalCheck(objectShapeCheck({})), 'a mapping with forward or otlp'],
 };
 const RECEIVE = {
   forward: { port: PORT, sharedKey: PASSWORD_SETTING_FIELD },
@@ -89,12 +89,12 @@ export function parseLogSettings(text: string): TelemetryLogSettings {
   validateSettingsFields('', value, TOP);
   const { send = [], receive = {} } = value;
   for (const [at, one] of send.entries()) {
-    const kind = Object.keys(SEND).find((name) => matchesShape({})(one) && Object.hasOwn(one, name));
+    const kind = Object.keys(SEND).find((name) => objectShapeCheck({})(one) && Object.hasOwn(one, name));
     if (kind === undefined)
       throw invalidFieldError(`send[${at}]`, one, `a mapping with one of ${Object.keys(SEND).join(', ')}`);
     validateSettingsFields(`send[${at}]`, one, SEND[kind]!);
   }
-  const isMapping = optionalCheck(matchesShape({}));
+  const isMapping = optionalCheck(objectShapeCheck({}));
   validateSettingsFields('receive', receive, { forward: [isMapping, 'a mapping'], otlp: [isMapping, 'a mapping'] });
   for (const name of ['forward', 'otlp'] as const)
     validateSettingsFields(`receive.${name}`, receive[name] ?? {}, RECEIVE[name]);

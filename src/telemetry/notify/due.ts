@@ -2,7 +2,7 @@
 import { type Alert, alertKey } from '../rules/alerts.ts';
 import type { SeriesLabels } from '../series/series.ts';
 import type { AlertMessage } from './forms.ts';
-import { isDueAgain } from '#src/base/stored-time.ts';
+import { isPeriodicWorkDue } from '#src/base/stored-time.ts';
 
 /** The repeat interval for alerts that still fire. */
 export const ALERT_REPEAT_INTERVAL_MS = 4 * 3_600_000;
@@ -37,7 +37,7 @@ export function nextAlertMessage(
     return (
       !isReported(alert, notified) ||
       last?.activeAtMs !== alert.activeAtMs ||
-      isDueAgain(last.reportedMs, repeatMs, nowMs)
+      isPeriodicWorkDue(last.reportedMs, repeatMs, nowMs)
     );
   });
   return isNews || resolved.length > 0 ? { firing, resolved } : undefined;

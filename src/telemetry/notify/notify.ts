@@ -17,7 +17,7 @@ import {
   resolvedSettingText,
   type WebhookReceiverSettings,
 } from '#src/telemetry/settings-object.ts';
-import { untilDueMs } from '#src/base/stored-time.ts';
+import { msUntilPeriodicWorkDue } from '#src/base/stored-time.ts';
 import type { Alert } from '../rules/alerts.ts';
 import type { SeriesLabels } from '../series/series.ts';
 import {
@@ -148,7 +148,7 @@ export function createAlertNotifier(options: {
       if (posts.get(keyOf(receiver)) === post)
         post.timer = clock.after(waitMs, () => void notifyAlertmanager(post, receiver));
     };
-    const waitMs = untilDueMs(post.sentMs, resendMs, nowMs);
+    const waitMs = msUntilPeriodicWorkDue(post.sentMs, resendMs, nowMs);
     if (waitMs > 0 && news === post.news) {
       again(waitMs);
       return;

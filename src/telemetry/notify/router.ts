@@ -21,7 +21,7 @@ import {
 } from './routing.ts';
 import { isInAlertTimeIntervals } from './times.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { untilDueMs } from '#src/base/stored-time.ts';
+import { msUntilPeriodicWorkDue } from '#src/base/stored-time.ts';
 
 const TOO_MANY_GROUPS: ExpiringProblemKind = {
   part: 'alert-delivery',
@@ -121,7 +121,8 @@ export function createAlertRouter(options: {
       nextAlertMessage(alerts, notified, nowMs, route.repeatMs) === undefined
     )
       return;
-    const waitMs = sentMs === undefined ? route.groupWaitMs : untilDueMs(sentMs, route.groupIntervalMs, nowMs);
+    const waitMs =
+      sentMs === undefined ? route.groupWaitMs : msUntilPeriodicWorkDue(sentMs, route.groupIntervalMs, nowMs);
     group.timer = clock.after(waitMs, () => void send(group));
   }
 

@@ -1,6 +1,6 @@
 /** Evaluates calls of the PromQL functions that return a vector. */
 import { type PromqlContext, warnIfInvalidQuantile } from './context.ts';
-import { createRateExtrapolator, EXTRAPOLATED_FUNCTIONS, type SeriesFunction } from './extrapolate.ts';
+import { createRateExtrapolator, EXTRAPOLATED_FUNCTIONS, type PerSeriesRangeEvaluator } from './extrapolate.ts';
 import { bucketFraction, bucketQuantile, mapHistograms } from './histogram.ts';
 import { labelJoin, labelReplace, sortByLabels } from './label-functions.ts';
 import {
@@ -151,7 +151,7 @@ export async function streamRangeFunction(
 function byWindow(
   compute: RangeFunction,
   { reading, grid, scalars }: { reading: SelectorWindows; grid: QueryStepGrid; scalars: readonly Float64Array[] },
-): SeriesFunction {
+): PerSeriesRangeEvaluator {
   const { startMs, stepMs } = grid;
   const none = new Float64Array();
   const window: SampleWindow = {

@@ -90,7 +90,11 @@ function sumAfter(numbers: Float64Array, from: number, last: number): number {
  * Computes all steps of one series. A step without a result is `ABSENT_SAMPLE_VALUE`. The result is written to the buffer `room` if
  * one is given.
  */
-export type SeriesFunction = (series: SeriesSamples, windows: WindowIndexRanges, room?: Float64Array) => Float64Array;
+export type PerSeriesRangeEvaluator = (
+  series: SeriesSamples,
+  windows: WindowIndexRanges,
+  room?: Float64Array,
+) => Float64Array;
 
 export interface RateExtrapolationMode {
   isCounter: boolean;
@@ -107,7 +111,7 @@ export const EXTRAPOLATED_FUNCTIONS: ReadonlyMap<string, RateExtrapolationMode> 
 export function createRateExtrapolator(
   { isCounter, isRate }: RateExtrapolationMode,
   reading: SelectorWindows,
-): SeriesFunction {
+): PerSeriesRangeEvaluator {
   let known: { windows: WindowIndexRanges; stretch: ExtrapolationFactors } | undefined;
   const seconds = isRate ? reading.rangeMs / 1000 : 1;
   return ({ times, values, counts, losses = NONE }, windows, room) => {

@@ -1,5 +1,5 @@
 /** Reads the data of selectors and subqueries, finding the samples for each query step. */
-import { counterResetLosses } from '../series/losses.ts';
+import { fillValuesBeforeCounterResets } from '../series/losses.ts';
 import { ScratchBuffer, type SeriesLabels, STALE_MARKER, type TimeSeries } from '../series/series.ts';
 import type { PromqlContext, PromqlQueryBounds } from './context.ts';
 import { PromqlQueryError } from './problems.ts';
@@ -198,7 +198,7 @@ export function decodeSeriesSamples(
     needs === 'all' || !(falls || counts !== undefined)
       ? undefined
       : ((counts && series.lossesIn?.(values, lossesRoom)) ??
-        counterResetLosses(values, lossesRoom.take(values.length)));
+        fillValuesBeforeCounterResets(values, lossesRoom.take(values.length)));
   const samples = { labels, unnamed, times, values, falls, counts, losses };
   return markers ? withoutMarkers(samples) : samples;
 }

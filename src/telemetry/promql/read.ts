@@ -6,7 +6,7 @@
  */
 import type { SyntaxNode, Tree } from '@lezer/common';
 import { parser } from '@prometheus-io/lezer-promql';
-import { unquote } from '#src/base/go-template/quoted.ts';
+import { unquoteGoString } from '#src/base/go-template/quoted.ts';
 import { compileSeriesLabelMatcher, SeriesSelectorError } from '../series/matchers.ts';
 import type { SeriesLabelMatcher } from '../series/series.ts';
 import { checkPromqlNode } from './check.ts';
@@ -172,7 +172,7 @@ class Reader {
   }
 
   #string(node: SyntaxNode): string {
-    const value = unquote(this.#of(node));
+    const value = unquoteGoString(this.#of(node));
     return (
       value ?? this.#fail(node, `the string ${this.#of(node).slice(0, 40)} is not terminated, or has an unknown escape`)
     );

@@ -4,7 +4,7 @@
  * Source: Prometheus 3, rules/alerting.go.
  */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { isDueAgain, isInFuture } from '#src/base/stored-time.ts';
+import { isPeriodicWorkDue, isInFuture } from '#src/base/stored-time.ts';
 import type { MetricSample, SeriesLabels } from '../series/series.ts';
 import type { AlertTemplateData } from './alert-texts.ts';
 import type { PrometheusRule } from './groups.ts';
@@ -98,10 +98,10 @@ export function alertsAfterEvaluation<E>(
   for (const [key, alert] of before) {
     if (next.has(key) || alert.state === 'pending') continue;
     const { keepFiringSinceMs = nowMs } = alert;
-    if (alert.state === 'firing' && !isDueAgain(keepFiringSinceMs, rule.keepFiringForMs, nowMs))
+    if (alert.state === 'firing' && !isPeriodicWorkDue(keepFiringSinceMs, rule.keepFiringForMs, nowMs))
       next.set(key, { ...alert, keepFiringSinceMs });
     else if (alert.state === 'firing') next.set(key, { ...alert, state: 'resolved', resolvedAtMs: nowMs });
-    else if (!isDueAgain(alert.resolvedAtMs ?? 0, RESOLVED_ALERT_RESEND_MS, nowMs)) next.set(key, alert);
+    else if (!isPeriodicWorkDue(alert.resolvedAtMs ?? 0, RESOLVED_ALERT_RESEND_MS, nowMs)) next.set(key, alert);
   }
   return next;
 }

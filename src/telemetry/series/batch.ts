@@ -4,7 +4,7 @@
  * series.
  */
 import {
-  NON_DECREASING_DECIMALS,
+  NON_DECREASING_FINITE_MARKER,
   NON_DECREASING_FIELD,
   SERIES_OFFSET_FIELD_COUNT,
   type SeriesOffsets,
@@ -79,7 +79,7 @@ class Addition {
     const entry = place * SERIES_OFFSET_FIELD_COUNT;
     for (const { entries } of blocks)
       if (
-        entries[entry + NON_DECREASING_FIELD] !== NON_DECREASING_DECIMALS &&
+        entries[entry + NON_DECREASING_FIELD] !== NON_DECREASING_FINITE_MARKER &&
         (entries[entry + VALUES_OFFSET_FIELD] ?? -1) >= 0
       )
         return false;

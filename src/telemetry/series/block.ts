@@ -172,7 +172,7 @@ export const [VALUES_OFFSET_FIELD, TIME_COLUMN_FIELD, NON_DECREASING_FIELD, RESE
  * The value of the `NON_DECREASING_FIELD` field for values that only rise and are integers or decimals, and therefore finite. It is 1
  * for other rising values, and 0 for values that fall.
  */
-export const NON_DECREASING_DECIMALS = 2;
+export const NON_DECREASING_FINITE_MARKER = 2;
 
 /**
  * The multiplier in the time column cache's key, which combines a millisecond timestamp and a column length in one safe
@@ -260,7 +260,7 @@ export function findSeriesOffsets<C extends BlockTimeColumn>(
     if (place < 0) continue;
     entries[entry + VALUES_OFFSET_FIELD] = place + start;
     if (entries[entry + NON_DECREASING_FIELD] === 1 && isDecimalColumnEncoding(data[place + start] ?? 0))
-      entries[entry + NON_DECREASING_FIELD] = NON_DECREASING_DECIMALS;
+      entries[entry + NON_DECREASING_FIELD] = NON_DECREASING_FINITE_MARKER;
     entries[entry + RESET_LOSSES_OFFSET_FIELD] = (entries[entry + RESET_LOSSES_OFFSET_FIELD] ?? 0) + start;
   }
   const isUniform = found === ids.length && different === 0;

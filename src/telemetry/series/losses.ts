@@ -5,7 +5,7 @@ import { STALE_MARKER } from './series.ts';
  * Fills `losses` with one entry per value: the previous value if the counter was reset there, otherwise 0. Staleness
  * markers are ignored.
  */
-export function counterResetLosses(
+export function fillValuesBeforeCounterResets(
   values: Float64Array,
   losses: Float64Array = new Float64Array(values.length),
 ): Float64Array {

@@ -1,7 +1,7 @@
 /** Stores the last day's spans in a separate database. */
 import { rmSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
-import { fairShare } from '#src/telemetry/fair-share.ts';
+import { fairShareSizeLimit } from '#src/telemetry/fair-share.ts';
 import type { StoredTraceSpan, TraceSearchRequest, TraceSpan } from './span.ts';
 import { expiryCutoffMs, type ClockReading } from '#src/base/stored-time.ts';
 
@@ -74,7 +74,7 @@ function shrink(database: DatabaseSync, partKept: number): void {
     .prepare('SELECT namespace, count(*) AS spans, sum(octet_length(span)) AS bytes FROM spans GROUP BY namespace')
     .all() as { namespace: string; spans: number; bytes: number }[];
   const sizes = users.map(({ bytes }) => bytes);
-  const share = fairShare(sizes, sizes.reduce((sum, bytes) => sum + bytes, 0) * partKept);
+  const share = fairShareSizeLimit(sizes, sizes.reduce((sum, bytes) => sum + bytes, 0) * partKept);
   const removeOldest = database.prepare(
     'DELETE FROM spans WHERE (trace, id) IN (SELECT trace, id FROM spans WHERE namespace = ? ORDER BY at_ms LIMIT ?)',
   );

@@ -6,7 +6,7 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
+import { nodeWritesOrStoresVolume, type VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 
 /**
@@ -63,7 +63,7 @@ export class AgentVolumeAccess {
     if (waiting !== undefined) {
       // The oldest message is dropped, because the newest ones belong to the newest link.
       if (waiting.push(message) > MESSAGES_MAX) waiting.shift()!.refuse();
-    } else if ((record !== undefined && hostsVolume(record, node)) || this.#isAllowed(node, id, agent))
+    } else if ((record !== undefined && nodeWritesOrStoresVolume(record, node)) || this.#isAllowed(node, id, agent))
       message.deliver();
     else if (agent.waiting.size >= VOLUMES_MAX) message.refuse();
     else {
@@ -101,7 +101,7 @@ export class AgentVolumeAccess {
         ),
       );
       const record = this.#recordOf(id);
-      isAllowed = record !== undefined && hostsVolume(record, node) ? true : (answer ?? undefined);
+      isAllowed = record !== undefined && nodeWritesOrStoresVolume(record, node) ? true : (answer ?? undefined);
       if (isAllowed !== undefined || this.#clock.monotonicMs() >= untilMs) break;
     }
     this.#problems.ended('agents', key);

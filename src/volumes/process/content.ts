@@ -8,7 +8,7 @@ import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import {
   cloneSourceSnapshotName,
-  hostsVolume,
+  nodeWritesOrStoresVolume,
   type VolumeRecord,
   type VolumeSnapshotRecord,
 } from '#src/volumes/record.ts';
@@ -59,7 +59,7 @@ export const createVolumeContentHandler = (process: VolumesProcess, agent: strin
 async function refuseAgent(process: VolumesProcess, agent: string, asked: VolumeContentRequest): Promise<void> {
   const { look, make: making, read: reading, into } = asked;
   const isRead = reading !== undefined && look === undefined && making === undefined;
-  if (isRead && hostsVolume(await process.newest(reading.volume), agent)) return;
+  if (isRead && nodeWritesOrStoresVolume(await process.newest(reading.volume), agent)) return;
   const from = (making ?? reading)?.volume;
   const source = from === undefined || into === undefined ? undefined : (await process.newest(into)).source;
   if (from === undefined || source?.volume !== from || !(await process.agentsMay('sources')))

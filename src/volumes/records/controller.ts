@@ -3,7 +3,7 @@ import { fanOut } from '#src/base/fan-out.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { hostsVolume, isVolumeVerifyPending, type VolumeRecord } from '#src/volumes/record.ts';
+import { nodeWritesOrStoresVolume, isVolumeVerifyPending, type VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeRecords, VolumesState } from './records.ts';
 import { VOLUME_COPIES_MAX, auditVolumeRecord, isVolumeFromBeforeRestore } from './lineage.ts';
 import {
@@ -138,7 +138,7 @@ export function createVolumesController(options: {
       right === 'sources'
         ? areAgentsNeeded(state)
         : options.isAttached(right.id, right.node) ||
-          state.records.some((one) => one.id === right.id && hostsVolume(one, right.node));
+          state.records.some((one) => one.id === right.id && nodeWritesOrStoresVolume(one, right.node));
     return holds(records.local()) || holds(await records.confirmed());
   }
 

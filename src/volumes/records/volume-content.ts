@@ -17,7 +17,7 @@ const READY_MS = 30_000;
 const POLL_MS = 250;
 const ATTEMPTS_MAX = 5;
 
-export interface VolumeContent {
+export interface VolumeContentClient {
   /**
    * Takes a crash-consistent snapshot at one moment during the call, with all earlier writes. Repeating a name returns the
    * existing snapshot.
@@ -41,12 +41,12 @@ export interface VolumeContent {
   list(volume: string): Promise<VolumeSnapshotRecord[]>;
 }
 
-export function createVolumeContent(options: {
+export function createVolumeContentClient(options: {
   process: VolumeProcess;
   cluster: VolumeClusterClient;
   records: VolumeRecords;
   clock: Clock;
-}): VolumeContent {
+}): VolumeContentClient {
   const { process, cluster, records, clock } = options;
 
   async function resultOf(asked: object, given?: AsyncIterable<VolumeExtent>): Promise<unknown> {

@@ -29,7 +29,7 @@ import {
   isCopyAheadOfWriter,
   isCopyRolledBack,
   newestVolumeCopy,
-  provenInSyncSinceMark,
+  resyncStartMarkOfCopy,
   UNKNOWN_COPY_SYNC_MARK,
 } from './proof.ts';
 import { extendRegionMarks } from './snapshot-chain.ts';
@@ -157,7 +157,7 @@ export function handleReconnectedVolumeCopy(
  */
 function planResync(core: VolumeWriterCore, peer: VolumeCopyPeer, welcome: VolumeCopyHandshake): void {
   const entry = core.entryOf(peer);
-  const proven = provenInSyncSinceMark(entry, welcome, core.safe);
+  const proven = resyncStartMarkOfCopy(entry, welcome, core.safe);
   const since = core.safe.isEmpty(welcome.even) || peer.isUnproven === true ? UNKNOWN_COPY_SYNC_MARK : proven;
   const own = core.safe.marksOfReturned(welcome.marks);
   peer.isUnproven = false;

@@ -81,7 +81,7 @@ export function isCopyAheadOfWriter(
 }
 
 /** Returns the mark from which an out-of-sync copy must be resynced, based on the state that its files prove. */
-export function provenInSyncSinceMark(entry: VolumeCopy, welcome: VolumeCopyHandshake, safe: VolumeSafeguards): number {
+export function resyncStartMarkOfCopy(entry: VolumeCopy, welcome: VolumeCopyHandshake, safe: VolumeSafeguards): number {
   const { since = UNKNOWN_COPY_SYNC_MARK, continuedFrom = Infinity } = entry;
   return safe.isProven(welcome.even >= since && welcome.even <= continuedFrom) ? since : UNKNOWN_COPY_SYNC_MARK;
 }

@@ -20,7 +20,7 @@ import {
 } from './home-channel.ts';
 import type { FileServerProcess, SharedVolumePorts, SharedVolumesHost } from './ports.ts';
 import { encodeSharedVolumeFrame, SHARED_VOLUME_FRAME } from './protocol.ts';
-import { waitAtMostMs } from './within.ts';
+import { waitForWorkOrTimeout } from './within.ts';
 
 const START_MS = 20_000;
 const UNSTAGE_RETRY_MS = 5000;
@@ -345,12 +345,12 @@ async function finish(clock: Clock, running: RunningHome): Promise<void> {
   running.finished = resolve;
   if (child.hasExited) return;
   writeFileServerPipeFrame(child.pipe, '', Buffer.of(FILE_SERVER_FRAME_FINISH));
-  await waitAtMostMs(clock, FINISH_MS, Promise.race([promise, child.exited]));
+  await waitForWorkOrTimeout(clock, FINISH_MS, Promise.race([promise, child.exited]));
 }
 
 async function endOf(clock: Clock, { child }: RunningHome): Promise<void> {
   if (child.hasExited) return;
   child.kill();
   // The killed process may be blocked in the kernel, waiting for the volume's data.
-  await waitAtMostMs(clock, START_MS, child.exited);
+  await waitForWorkOrTimeout(clock, START_MS, child.exited);
 }

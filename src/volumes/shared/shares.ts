@@ -17,7 +17,7 @@ import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from './limits.ts';
 import { SharedVolumeMount, type SharedVolumeMountState } from './mount.ts';
 import type { FuseConnection, SharedVolumePorts, SharedVolumesHost, StoredMounts } from './ports.ts';
 import { encodeSharedVolumeFrame, SHARED_VOLUME_FRAME } from './protocol.ts';
-import { waitAtMostMs } from './within.ts';
+import { waitForWorkOrTimeout } from './within.ts';
 
 const TICK_MS = 1000;
 /** A shared volume's file server that is unresponsive for this long is considered dead. */
@@ -375,7 +375,7 @@ export class SharedVolumeManager {
     used.homeSinceMs = this.#clock.monotonicMs();
     // The cluster rejects this takeover while other nodes still reach the shared volume's current file server. This
     // node may itself be replaced before the volume is mounted.
-    await waitAtMostMs(this.#clock, SILENT_MS, this.#homes.start(used.id, record));
+    await waitForWorkOrTimeout(this.#clock, SILENT_MS, this.#homes.start(used.id, record));
     if (!this.#homes.isRunning(used.id)) return;
     used.home = node;
     this.#greet(used);

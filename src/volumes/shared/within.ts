@@ -2,7 +2,7 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 
 /** Waits for the work, but no longer than `ms`. */
-export async function waitAtMostMs(clock: Clock, ms: number, work: Promise<unknown>): Promise<void> {
+export async function waitForWorkOrTimeout(clock: Clock, ms: number, work: Promise<unknown>): Promise<void> {
   const late = Promise.withResolvers<void>();
   const timer = clock.after(ms, late.resolve);
   await Promise.race([work, late.promise]).finally(() => timer.cancel());

@@ -8,7 +8,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import { backupChunks } from '#src/backups/backup.ts';
+import { generateBackupChunks } from '#src/backups/backup.ts';
 import { writeAndPruneBackups } from '#src/backups/write-and-prune.ts';
 import { encodeS3Component, signS3Request } from '#src/backups/s3-signature.ts';
 import { createS3BackupTarget } from '#src/backups/s3-target.ts';
@@ -69,7 +69,7 @@ const targetOf = ({
 
 const chunks = (): AsyncIterable<Uint8Array> => {
   const facts = { clusterId: CLUSTER, node: 'a', takenAtMs: 0, term: 1, voters: ['a'], keys: { clusterKey: '00' } };
-  return backupChunks(createStore(), facts, () => Promise.resolve());
+  return generateBackupChunks(createStore(), facts, () => Promise.resolve());
 };
 
 test.serial(

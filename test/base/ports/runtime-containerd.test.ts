@@ -12,7 +12,7 @@ import { prepareCriEngine } from '#src/drivers/cri/prepare.ts';
 import { createCriLogRotation } from '#src/drivers/cri/log-rotation.ts';
 import { containerdSnapshotterDirectory } from '#src/drivers/docker/image-directory.ts';
 import { ensureSelfTestImage } from '#src/drivers/engines/self-test-image.ts';
-import { tarBytes, type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
+import { buildTarArchive, type TarEntry, streamTarArchive } from '#src/drivers/engines/tar.ts';
 import { hasContainerd, startContainerd } from '#test/support/containerd.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
@@ -134,7 +134,7 @@ onContainerd(
 /** Builds an image archive with one file and a custom stop signal. */
 async function tinyImage(name: string): Promise<AsyncIterable<Uint8Array>> {
   const file = (path: string, content: Buffer): TarEntry => ({ path, type: 'file', content, mode: 0o644 });
-  const layer = await tarBytes([file('hello', Buffer.from('world'))]);
+  const layer = await buildTarArchive([file('hello', Buffer.from('world'))]);
   const config = {
     architecture: process.arch === 'arm64' ? 'arm64' : 'amd64',
     os: 'linux',
@@ -142,7 +142,7 @@ async function tinyImage(name: string): Promise<AsyncIterable<Uint8Array>> {
     rootfs: { type: 'layers', diff_ids: [`sha256:${hash('sha256', layer)}`] },
   };
   const manifest = [{ Config: 'config.json', RepoTags: [name], Layers: ['layer.tar'] }];
-  return tarStream([
+  return streamTarArchive([
     file('config.json', Buffer.from(JSON.stringify(config))),
     file('manifest.json', Buffer.from(JSON.stringify(manifest))),
     file('layer.tar', layer),

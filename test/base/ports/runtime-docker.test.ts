@@ -27,8 +27,12 @@ import { isDemoImage } from '#src/drivers/engines/demo-name.ts';
 import { containerStateFromDocker } from '#src/drivers/docker/states.ts';
 import { dockerOutputStream, parseJsonLines } from '#src/drivers/docker/streams.ts';
 import { buildPauseImage } from '#src/drivers/engines/pause-image.ts';
-import { RUNTIME_DRIVER_LABELS, securityOptions, withoutDriverLabels } from '#src/drivers/engines/security.ts';
-import { tarBytes } from '#src/drivers/engines/tar.ts';
+import {
+  RUNTIME_DRIVER_LABELS,
+  buildContainerSecurityOptions,
+  withoutDriverLabels,
+} from '#src/drivers/engines/security.ts';
+import { buildTarArchive } from '#src/drivers/engines/tar.ts';
 import { containerSpec, sandboxSpec, textOf } from './contracts/runtime.ts';
 
 function frame(stream: 1 | 2, text: string): Buffer {
@@ -194,8 +198,8 @@ test('docker: buildDockerContainerRequest joins the sandbox and translates comma
 test("docker: with SELinux, containers get their requested labels and the node's own mounts are relabelled", (t) => {
   const enforced = ['name=seccomp,profile=default', 'name=selinux'];
   const seLinux = { type: 'svirt_t', level: 's0:c1,c2', user: '' };
-  t.deepEqual(securityOptions({ seLinux }, enforced), ['label=type:svirt_t', 'label=level:s0:c1,c2']);
-  t.deepEqual(securityOptions({ seLinux }, []), [], 'no meaning elsewhere');
+  t.deepEqual(buildContainerSecurityOptions({ seLinux }, enforced), ['label=type:svirt_t', 'label=level:s0:c1,c2']);
+  t.deepEqual(buildContainerSecurityOptions({ seLinux }, []), [], 'no meaning elsewhere');
   const mounts = [
     { volume: 'own', hostPath: '/data/v', containerPath: '/v', readOnly: true, isOwn: true },
     { volume: 'of-host', hostPath: '/srv', containerPath: '/srv', readOnly: false, isOwn: false },
@@ -340,9 +344,9 @@ test('the sandbox image is reproducible, so every node builds the same small arc
   t.true(first.archive.length < 8192);
 });
 
-test('tar can list the directories, symlinks and long paths of an archive written by tarBytes', async (t) => {
+test('tar can list the directories, symlinks and long paths of an archive written by buildTarArchive', async (t) => {
   const long = `${'directory/'.repeat(14)}file`;
-  const archive = await tarBytes([
+  const archive = await buildTarArchive([
     { path: 'tmp', type: 'directory', mode: 0o1777 },
     { path: 'bin/sh', type: 'link', target: 'busybox' },
     { path: long, type: 'file', content: Buffer.from('hello'), mode: 0o644 },

@@ -25,7 +25,7 @@ import { runOnceWithDockerLock } from '#src/drivers/docker/engine-lock.ts';
 import { createPrivilegedFileHelper } from '#src/drivers/docker/root-helper.ts';
 import { isContainerProcess, killContainerProcess } from '#src/drivers/engines/container-processes.ts';
 import { startDockerExec } from '#src/drivers/docker/sessions.ts';
-import { securityOptions } from '#src/drivers/engines/security.ts';
+import { buildContainerSecurityOptions } from '#src/drivers/engines/security.ts';
 import { createProber } from '#src/drivers/probes/probes.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import { makeImage } from '#test/support/images.ts';
@@ -291,19 +291,21 @@ onDocker(
 test('docker: a security profile that the engine cannot enforce is rejected, not silently dropped', (t) => {
   const seccomp = ['name=seccomp,profile=default'];
   const wanted = { seccomp: { type: 'RuntimeDefault' }, appArmor: { type: 'Unconfined' } } as const;
-  t.deepEqual(securityOptions({ ...wanted, noNewPrivileges: true }, seccomp), [
+  t.deepEqual(buildContainerSecurityOptions({ ...wanted, noNewPrivileges: true }, seccomp), [
     'no-new-privileges:true',
     'apparmor=unconfined',
   ]);
   const refusal = { code: 'RUNTIME_UNSUPPORTED', message: /does not enforce apparmor profiles/ };
-  t.throws(() => securityOptions({ appArmor: { type: 'RuntimeDefault' } }, seccomp), refusal);
+  t.throws(() => buildContainerSecurityOptions({ appArmor: { type: 'RuntimeDefault' } }, seccomp), refusal);
   const appArmor = { type: 'Localhost', profile: 'mine' } as const;
-  t.throws(() => securityOptions({ appArmor }, seccomp), refusal);
-  t.deepEqual(securityOptions({ appArmor }, ['name=apparmor']), ['apparmor=mine']);
+  t.throws(() => buildContainerSecurityOptions({ appArmor }, seccomp), refusal);
+  t.deepEqual(buildContainerSecurityOptions({ appArmor }, ['name=apparmor']), ['apparmor=mine']);
   const own = { seccomp: { type: 'Localhost', profile: 'no/such.json' } } as const;
-  t.throws(() => securityOptions(own, seccomp), { message: /cannot load seccomp profile .*no\/such\.json/ });
+  t.throws(() => buildContainerSecurityOptions(own, seccomp), {
+    message: /cannot load seccomp profile .*no\/such\.json/,
+  });
   const outside = { seccomp: { type: 'Localhost', profile: '../../../etc/x.json' } } as const;
-  t.throws(() => securityOptions(outside, seccomp), { message: /is not below/ });
+  t.throws(() => buildContainerSecurityOptions(outside, seccomp), { message: /is not below/ });
 });
 
 async function listen(

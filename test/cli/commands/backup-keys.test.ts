@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { keyForBackup, saveBackupKey } from '#src/cli/commands/backup-keys.ts';
+import { readKeyForBackup, saveBackupKey } from '#src/cli/commands/backup-keys.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
 import { writeNodeKeys, type NodeKeys } from '#src/cluster/identity.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -18,7 +18,7 @@ const directory = mkdtempSync(join(tmpdir(), 'kt-backup-keys-'));
 test.after.always(() => rmSync(directory, { recursive: true }));
 
 test.serial(
-  "keyForBackup reads the key from a member's pki.json, also when that is encrypted with the operator's key file",
+  "readKeyForBackup reads the key from a member's pki.json, also when that is encrypted with the operator's key file",
   async (t) => {
     const path = join(directory, 'pki.json');
     const keyFile = join(directory, 'operator');
@@ -27,12 +27,12 @@ test.serial(
     t.teardown(() => delete process.env['KONTIKI_KEY_FILE']);
     await writeNodeKeys(withEncryptedKeyFiles(createDisk(directory), createCrypto()), { clusterKey: KEY } as NodeKeys);
     t.false(readFileSync(path, 'latin1').includes(KEY));
-    t.is(keyForBackup('backup', header, path), KEY);
+    t.is(readKeyForBackup('backup', header, path), KEY);
     const later = { clusterKey: 'ef'.repeat(32), formerClusterKeys: ['cd'.repeat(32), KEY] } as NodeKeys;
     await writeNodeKeys(withEncryptedKeyFiles(createDisk(directory), createCrypto()), later);
-    t.is(keyForBackup('backup', header, path), KEY, 'also when the cluster has had another key since');
+    t.is(readKeyForBackup('backup', header, path), KEY, 'also when the cluster has had another key since');
     delete process.env['KONTIKI_KEY_FILE'];
-    t.throws(() => keyForBackup('backup', header, path), {
+    t.throws(() => readKeyForBackup('backup', header, path), {
       code: 'KEY_FILE',
       message: /is locked .* KONTIKI_KEY_FILE/,
     });
@@ -44,10 +44,10 @@ test('saveBackupKey writes the key with mode 0600, accepts the same key again, a
   const path = await saveBackupKey(backup, formatBackupKeyFile({ clusterId: 'c', clusterKey: KEY }));
   t.is(statSync(path).mode & 0o777, 0o600);
   t.is(await saveBackupKey(backup, formatBackupKeyFile({ clusterId: 'restored', clusterKey: KEY })), path);
-  t.is(keyForBackup(backup, header, ''), KEY);
+  t.is(readKeyForBackup(backup, header, ''), KEY);
   const other = formatBackupKeyFile({ clusterId: 'c', clusterKey: 'cd'.repeat(32) });
   await t.throwsAsync(saveBackupKey(backup, other), { code: 'CLI_FILE_EXISTS', message: /the backup is saved, but/ });
-  t.is(keyForBackup(backup, header, ''), KEY);
+  t.is(readKeyForBackup(backup, header, ''), KEY);
 });
 
 test("the backup status mentions that scheduled backups need the cluster's key", (t) => {

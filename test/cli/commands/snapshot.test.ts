@@ -6,7 +6,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
+import { formatKubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { createTrustBundle, issueAdminCertificate } from '#src/cluster/pki.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { eventually, MAIN } from '#test/support/lab.ts';
@@ -23,7 +23,12 @@ test('interrupting a backup with Ctrl-C while the node does not respond leaves n
   const crypto = createCrypto();
   const trust = await createTrustBundle(crypto);
   const admin = { ...(await issueAdminCertificate(crypto, trust)), authorityPem: trust.serving.certificatePem };
-  const text = kubeconfigText({ ...admin, clusterName: 'kontiki', defaultServer: 'https://127.0.0.1:1', nodes: [] });
+  const text = formatKubeconfigText({
+    ...admin,
+    clusterName: 'kontiki',
+    defaultServer: 'https://127.0.0.1:1',
+    nodes: [],
+  });
   writeFileSync(join(directory, 'kubeconfig'), text);
   writeFileSync(join(directory, 'cluster.json'), JSON.stringify({ nodes: [{ name: 'n1', apiPort, peerPort: 1 }] }));
 

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { diskSyncP99, freePortFrom, requireFreePorts } from '#src/cli/local/preflight.ts';
+import { measureDiskSyncP99Ms, findNextFreeBasePort, requireFreePorts } from '#src/cli/local/preflight.ts';
 import { needs } from '#test/support/needs.ts';
 
 const FULL = '/dev/full';
@@ -14,7 +14,7 @@ needs(FULL, existsSync(FULL))('the preflight check reports a full disk and leave
   const directory = mkdtempSync(join(tmpdir(), 'kt-full-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   symlinkSync(FULL, join(directory, '.preflight'));
-  t.throws(() => diskSyncP99(directory), { code: 'CLI_DATA_DIRECTORY', message: /ENOSPC.*; free some space/ });
+  t.throws(() => measureDiskSyncP99Ms(directory), { code: 'CLI_DATA_DIRECTORY', message: /ENOSPC.*; free some space/ });
   t.deepEqual(readdirSync(directory), []);
 });
 
@@ -26,14 +26,14 @@ test('the preflight check names a port in use, and suggests a base port whose wh
     const needed = (from: number): { port: number }[] => [{ port: from }, { port: from + 1 }];
     // The search for a free base port goes in steps of ten, and its candidate just below `port` would need the occupied
     // port.
-    const free = (await freePortFrom(port - 11, 65_000, needed)) ?? 0;
+    const free = (await findNextFreeBasePort(port - 11, 65_000, needed)) ?? 0;
     t.true(free > port && (free - port + 11) % 10 === 0, `${free} instead of ${port}`);
     const instead = (): Promise<string> => Promise.resolve(`or use --port ${free}`);
     await t.throwsAsync(requireFreePorts([{ port, use: 'API of n1' }], instead), {
       code: 'CLI_PORT_TAKEN',
       message: `port ${port} (API of n1) is in use by another process; stop it, or use --port ${free}`,
     });
-    t.is(await freePortFrom(port - 11, port, needed), undefined, 'none up to there');
+    t.is(await findNextFreeBasePort(port - 11, port, needed), undefined, 'none up to there');
   } finally {
     server.close();
   }

@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import {
   HelmChartError,
-  readChart,
+  readHelmChartArchive,
   applyChartValues,
   type HelmChart,
   type HelmChartFields,
@@ -206,7 +206,7 @@ const FILES: ChartFiles = {
 };
 
 const chartOf = async (files: ChartFiles): Promise<HelmChart> =>
-  await readChart(new Uint8Array(await archiveOf('c', files)));
+  await readHelmChartArchive(new Uint8Array(await archiveOf('c', files)));
 
 /** Renders a chart with the dashboard's renderer. Returns undefined if the renderer rejects it. */
 async function ours(chart: HelmChart, values: HelmChartFields = {}): Promise<string | undefined> {

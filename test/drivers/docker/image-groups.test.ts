@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
 import { createDockerRuntime } from '#src/drivers/docker/docker.ts';
-import { tarBytes, type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
+import { buildTarArchive, type TarEntry, streamTarArchive } from '#src/drivers/engines/tar.ts';
 import { containerSpec, ended, logOptions, NODE, sandboxSpec, textOf } from '#test/base/ports/contracts/runtime.ts';
 import { hasEngine } from '#test/support/engine.ts';
 import { fileEntry } from '#test/support/image-archives.ts';
@@ -28,7 +28,7 @@ async function imageWith(t: ExecutionContext, files: TarEntry[]) {
     await runtime.removeImage?.(image);
     rmSync(directory, { recursive: true, force: true });
   });
-  const layer = await tarBytes([{ path: 'id', type: 'copy', source: realpathSync(busybox ?? '') }, ...files]);
+  const layer = await buildTarArchive([{ path: 'id', type: 'copy', source: realpathSync(busybox ?? '') }, ...files]);
   const config = {
     architecture: process.arch === 'arm64' ? 'arm64' : 'amd64',
     os: 'linux',
@@ -36,7 +36,7 @@ async function imageWith(t: ExecutionContext, files: TarEntry[]) {
     rootfs: { type: 'layers', diff_ids: [`sha256:${hash('sha256', layer)}`] },
   };
   await runtime.loadImages(
-    tarStream([
+    streamTarArchive([
       fileEntry('layer.tar', layer),
       file('config.json', JSON.stringify(config)),
       file('manifest.json', JSON.stringify([{ Config: 'config.json', RepoTags: [image], Layers: ['layer.tar'] }])),

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { isSameDisk } from '#src/host/free-resources.ts';
-import { createImageDirectoryCache } from '#src/host/image-directory.ts';
+import { createEngineImagePathCache } from '#src/host/image-directory.ts';
 import type { NodeEvictionProposal } from '#src/kubelet/eviction/local-nodes.ts';
 import { detectResourcePressure, evictionOrder, needsImageCleanup } from '#src/kubelet/eviction/pressure.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
@@ -158,7 +158,7 @@ test("the engine's image directory is queried at intervals, and a hanging query 
     () => Promise.resolve('/var/lib/docker'),
     () => new Promise(() => undefined),
   ];
-  const directory = createImageDirectoryCache(
+  const directory = createEngineImagePathCache(
     clock,
     () => answers.shift()?.() ?? Promise.resolve('more than expected'),
   );

@@ -2,7 +2,7 @@
 import test from 'ava';
 
 import type { Pod } from '#src/api/objects/pod.ts';
-import { cgroupUsage, rejectMemoryLimitBelowUsage } from '#src/drivers/engines/cgroup.ts';
+import { readCgroupUsageOfProcess, rejectMemoryLimitBelowUsage } from '#src/drivers/engines/cgroup.ts';
 import { parseProcNetDev } from '#src/drivers/engines/traffic.ts';
 import type { NodeStats } from '#src/kubelet/stats/measurements.ts';
 import { buildStatsSummary } from '#src/kubelet/stats/summary.ts';
@@ -172,7 +172,7 @@ test('summaryOf builds the stats summary and omits unmeasured values instead of 
   t.deepEqual(Object.keys(bare.node), ['nodeName', 'startTime']);
 });
 
-test("cgroupUsage reads a container's usage from cgroup v1 and cgroup v2 files", (t) => {
+test("readCgroupUsageOfProcess reads a container's usage from cgroup v1 and cgroup v2 files", (t) => {
   const files =
     (all: Record<string, string>) =>
     (path: string): string => {
@@ -207,8 +207,8 @@ test("cgroupUsage reads a container's usage from cgroup v1 and cgroup v2 files",
     processes: 4,
     throttled: { periods: 9, waits: 2, waitMicros: 5000 },
   };
-  t.deepEqual(cgroupUsage(7, 'a', old), used);
-  t.is(cgroupUsage(8, 'a', old), undefined);
+  t.deepEqual(readCgroupUsageOfProcess(7, 'a', old), used);
+  t.is(readCgroupUsageOfProcess(8, 'a', old), undefined);
 
   // The file contents are in the format of Linux 6.1.
   const place = '/sys/fs/cgroup/system.slice/docker-a.scope';
@@ -239,8 +239,8 @@ test("cgroupUsage reads a container's usage from cgroup v1 and cgroup v2 files",
     processes: 1,
     throttled: { periods: 23, waits: 17, waitMicros: 1_231_491 },
   };
-  t.deepEqual(cgroupUsage(7, 'a', unified), found);
-  t.deepEqual(cgroupUsage(9, 'a', unified), found, 'with a systemd of its own');
+  t.deepEqual(readCgroupUsageOfProcess(7, 'a', unified), found);
+  t.deepEqual(readCgroupUsageOfProcess(9, 'a', unified), found, 'with a systemd of its own');
 
   t.notThrows(() => rejectMemoryLimitBelowUsage(found, { memoryBytes: 1 << 20 }));
   t.notThrows(() => rejectMemoryLimitBelowUsage(found, {}));

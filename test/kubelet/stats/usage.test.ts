@@ -6,7 +6,7 @@ import {
   USAGE_CACHE_MS,
   USAGE_SAMPLE_GAP_MS,
   USAGE_WINDOW_MS_MAX,
-  type NodeOwnUsage,
+  type NodeCpuAndMemoryUsage,
 } from '#src/kubelet/stats/usage.ts';
 import type { SandboxSpec } from '#src/base/ports/runtime.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
@@ -15,7 +15,7 @@ import { createSimRuntimeHost, exitSimContainer } from '#src/lab/sim/runtime-hos
 import { createSimRuntime } from '#src/lab/sim/runtime.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 
-async function bench(own?: () => NodeOwnUsage) {
+async function bench(own?: () => NodeCpuAndMemoryUsage) {
   const world = createSimWorld();
   const clock = world.clock();
   const host = createSimRuntimeHost(world);
@@ -76,7 +76,7 @@ test('usage of a container that started between two samples counts from its star
 
 test("a node's usage is that of its process plus its containers, or that of the whole machine", async (t) => {
   for (const isWhole of [false, true]) {
-    const own = (): NodeOwnUsage => ({ cpuMicros: b.clock.monotonicMs() * 100, memoryBytes: 1000, isWhole });
+    const own = (): NodeCpuAndMemoryUsage => ({ cpuMicros: b.clock.monotonicMs() * 100, memoryBytes: 1000, isWhole });
     const b = await bench(own);
     await settle(b.world, b.start('p1', 'main'));
     const { node } = await b.ask();

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
-import { createExposedVolumes } from '#src/kubelet/volumes/exposed-volumes.ts';
+import { createBackupAgentVolumeMounts } from '#src/kubelet/volumes/exposed-volumes.ts';
 import { memoryPlugins } from '#test/support/csi-driver.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
@@ -52,7 +52,7 @@ function lab(pods: Pod[]) {
     volume: (name: string) => Promise.resolve({ metadata: {}, spec: sources[name.slice(3)] ?? {} }),
   });
   /** Starts a new incarnation of the node. */
-  const boot = () => createExposedVolumes({ folder, log: memoryLog(), pods: () => pods, references });
+  const boot = () => createBackupAgentVolumeMounts({ folder, log: memoryLog(), pods: () => pods, references });
   return { mounts, boot };
 }
 

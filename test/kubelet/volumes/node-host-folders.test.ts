@@ -1,6 +1,6 @@
 /** Tests of what a Pod sees when it mounts host directories that belong to its node. */
 import test from 'ava';
-import { createNodeHostFolders } from '#src/kubelet/volumes/node-host-folders.ts';
+import { createPerNodeHostPaths } from '#src/kubelet/volumes/node-host-folders.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
@@ -18,7 +18,7 @@ const mount = (hostPath: string, containerPath: string, more: Partial<ContainerM
 });
 
 async function covered(mounts: ContainerMount[], openHostPath = () => Promise.resolve()): Promise<string[]> {
-  const folders = createNodeHostFolders({
+  const folders = createPerNodeHostPaths({
     pathOf: (path) => OWN[path] ?? path,
     volumes: { openHostPath },
     log: memoryLog(),

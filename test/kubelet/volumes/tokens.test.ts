@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { PodReferences } from '#src/kubelet/spec/environment.ts';
+import type { PodReferenceLookup } from '#src/kubelet/spec/environment.ts';
 import { createPodTokens } from '#src/kubelet/volumes/tokens.ts';
 import { mountVolumes, type VolumeSources } from '#src/kubelet/volumes/volumes.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
@@ -113,7 +113,7 @@ test('a projected volume contains all its sources, and is rewritten only when on
   let writes = 0;
   const volumes: Volumes = { ...sim, write: async (volume) => ((writes += 1), await sim.write(volume)) };
   const data = { 'ca.crt': 'one' };
-  const references: PodReferences = {
+  const references: PodReferenceLookup = {
     configMap: async () => ({ metadata: {}, data: { ...data, more: 'x' } }),
     secret: async () => ({ metadata: {}, data: { pass: btoa('word') } }),
     services: () => [],

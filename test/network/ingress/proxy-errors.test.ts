@@ -6,10 +6,10 @@ import { parseProxyNextUpstream } from '#src/network/ingress/annotations.ts';
 import test from 'ava';
 import { isLocalAddress } from '#src/drivers/trust.ts';
 import { createExternalNameCache } from '#src/network/ingress/process/external-names.ts';
-import { buildRouteRetryPolicy, type RouteHandling, type BackendPool } from '#src/network/ingress/route.ts';
+import { buildRouteRetryPolicy, type RouteProxySettings, type BackendPool } from '#src/network/ingress/route.ts';
 import { echo, get, pod, poolOf, proxyLab, rawPod, routeOf, say, seen } from '#test/support/ingress-proxy.ts';
 
-const annotated = (annotations: Record<string, string>): RouteHandling =>
+const annotated = (annotations: Record<string, string>): RouteProxySettings =>
   parseProxyNextUpstream('', {
     get: (name) => annotations[name],
     secret: () => undefined,
@@ -19,7 +19,7 @@ const annotated = (annotations: Record<string, string>): RouteHandling =>
     close: () => undefined,
   }) ?? {};
 
-const RETRIES: [title: string, handling: RouteHandling, want: string][] = [
+const RETRIES: [title: string, handling: RouteProxySettings, want: string][] = [
   ['by default', {}, '503 1'],
   ['proxy-next-upstream: error http_503', annotated({ 'proxy-next-upstream': 'error http_503' }), '200 2'],
   ['proxy-next-upstream: http_502', annotated({ 'proxy-next-upstream': 'http_502' }), '503 1'],

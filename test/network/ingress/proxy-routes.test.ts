@@ -3,7 +3,12 @@
  * CORS.
  */
 import test, { type ExecutionContext } from 'ava';
-import type { IngressRoute, RouteBackend, RouteHandling, RouteMatchCondition } from '#src/network/ingress/route.ts';
+import type {
+  IngressRoute,
+  RouteBackend,
+  RouteProxySettings,
+  RouteMatchCondition,
+} from '#src/network/ingress/route.ts';
 import {
   echo,
   get,
@@ -116,7 +121,7 @@ for (const [from, value, path, want] of PATHS)
     t.is(seen(await say(http, get(path))).url, want);
   });
 
-const REDIRECTS: [to: Omit<NonNullable<RouteHandling['redirectTo']>, 'status'>, want: string][] = [
+const REDIRECTS: [to: Omit<NonNullable<RouteProxySettings['redirectTo']>, 'status'>, want: string][] = [
   [{ host: 'y.example' }, 'http://y.example:8080/foo/a?b'],
   [{ scheme: 'https' }, 'https://x.example/foo/a?b'],
   [{ scheme: 'https', port: 8443 }, 'https://x.example:8443/foo/a?b'],
@@ -267,7 +272,7 @@ test('when the proxy gets two routing tables concurrently, the later one wins', 
 
 test('requests with identical headers on one connection each get the header changes of their own route', async (t) => {
   const { http, use } = await lab(t);
-  const handlings: [path: string, handling: RouteHandling][] = [
+  const handlings: [path: string, handling: RouteProxySettings][] = [
     ['/plain', {}],
     ['/host', { upstreamHost: 'inside' }],
     ['/login', { basic: { realm: 'R', users: { a: '{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=' } } }],

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { connect as connectSecurely, type ConnectionOptions } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import type { MutualTlsSettings, RouteHandling } from '#src/network/ingress/route.ts';
+import type { MutualTlsSettings, RouteProxySettings } from '#src/network/ingress/route.ts';
 import {
   certificate,
   echo,
@@ -40,7 +40,7 @@ async function clientOf(commonName: string) {
   return { authoritiesPem: authority.certificatePem, shown: { cert, key: privateKeyPem } };
 }
 
-async function lab(t: ExecutionContext, handling: RouteHandling, trust: Omit<MutualTlsSettings, 'names' | 'id'>) {
+async function lab(t: ExecutionContext, handling: RouteProxySettings, trust: Omit<MutualTlsSettings, 'names' | 'id'>) {
   const proxy = await proxyLab(t);
   const clients = handling.clients ?? { trust: 'default/ca', mode: 'on' };
   await proxy.use({

@@ -1,7 +1,7 @@
 /** Tests that the requests of a dashboard session are closed when the session ends. */
 import test from 'ava';
 import type { HttpRequest, HttpResponse, HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
-import { createOpenSessionTracker } from '#src/node/credentials/open-sessions.ts';
+import { createSessionRequestTracker } from '#src/node/credentials/open-sessions.ts';
 import { issueDashboardToken } from '#src/server/registry/tokens/dashboard-tokens.ts';
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 import { byHand } from '#test/support/hand-clock.ts';
@@ -17,7 +17,7 @@ async function sessionOf(via: string, id: string): Promise<string> {
 
 test("a dashboard session's watches and shells are closed when its kubeconfig is revoked", async (t) => {
   const withdrawn = new Set<string>();
-  const sessions = createOpenSessionTracker({ isOver: ({ via = '' }) => withdrawn.has(via) });
+  const sessions = createSessionRequestTracker({ isOver: ({ via = '' }) => withdrawn.has(via) });
   const cut: string[] = [];
   const answer = (name: string): HttpResponse =>
     ({ abort: () => void cut.push(name), onClose: () => undefined }) as unknown as HttpResponse;

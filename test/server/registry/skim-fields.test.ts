@@ -14,7 +14,7 @@ import {
   type FieldSelectorTerm,
 } from '#src/api/selectors.ts';
 import { decodeStoredObject, splitAroundRevision } from '#src/server/registry/bytes.ts';
-import { isStoredForm, storedRawObject } from '#src/server/registry/raw.ts';
+import { isServedAsStored, storedRawObject } from '#src/server/registry/raw.ts';
 import { parseObjectSelection } from '#src/server/registry/read.ts';
 import { createRawBytesFieldMatcher } from '#src/server/registry/skim-fields.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
@@ -44,7 +44,7 @@ const fieldsOf = (kind: ApiKind): string[] => [
   ...(kind.namespaced ? ['metadata.namespace'] : []),
 ];
 
-for (const kind of BUILT_IN_KINDS.filter((one) => one.verbs.includes('list') && isStoredForm(one))) {
+for (const kind of BUILT_IN_KINDS.filter((one) => one.verbs.includes('list') && isServedAsStored(one))) {
   test(`${kind.apiVersion} ${kind.kind}: a field selector on stored bytes matches the same objects as on decoded ones`, (t) => {
     const objects = fc.sample(arbitraryObject(kind.typeName), { numRuns: 12, seed: 11 });
     const meta = (object: Json): Json => ({ ...(object['metadata'] as Json | undefined), name: 'a', namespace: 'b' });

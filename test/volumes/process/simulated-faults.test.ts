@@ -24,7 +24,7 @@ import type { SimVolumeMachine } from '#src/lab/sim/volumes/process/node.ts';
 import { PAGES_PER_REGION } from '#src/lab/sim/volumes/process/pod.ts';
 import type { VolumeProcessSimSetup } from '#src/lab/sim/volumes/process/setup.ts';
 import {
-  damageVolumeCopyHead,
+  runUnreadableCopyScenario,
   discardQuarantinedVolumeCopies,
   moveSimPodTo,
 } from '#src/lab/sim/volumes/process/stories.ts';
@@ -256,7 +256,7 @@ story('the copies of a volume that is deleted while it is still served are remov
 });
 
 story('a copy that was discarded does not come back after a power cut', async ({ sim, claim }) => {
-  await damageVolumeCopyHead(sim, claim);
+  await runUnreadableCopyScenario(sim, claim);
   await discardQuarantinedVolumeCopies(sim, claim);
   sim.isCalm = false;
   sim.nodes.forEach(reboot);

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { appendFileSync, closeSync, openSync, readFileSync } from 'node:fs';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { writeClusterFile } from '#src/host/cluster-files.ts';
+import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
 import type { ControllerProgram } from './program.ts';
 
@@ -48,7 +48,7 @@ export class ControllerCommandProcess implements ControllerProgram {
       users: [{ name, user: { token } }],
       contexts: [{ name, context: { cluster: name, user: name, namespace: 'default' } }],
     };
-    await writeClusterFile(this.#setup.kubeconfig, JSON.stringify(config));
+    await writePrivateFileAtomically(this.#setup.kubeconfig, JSON.stringify(config));
     this.#spawn();
   }
 

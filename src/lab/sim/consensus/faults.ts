@@ -3,7 +3,7 @@
  * fault is recorded, so that a run can be repeated without some of them.
  * Read next: fault-draw.ts (choosing the next fault), network-faults.ts, machine-faults.ts.
  */
-import { currentFaultName, type InjectedFaultKind } from '#src/lab/faults.ts';
+import { canonicalFaultName, type InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { RaftGroupFaultGenerator } from './fault-draw.ts';
 import type { RaftGroupProcess } from './group-state.ts';
@@ -350,18 +350,18 @@ class LostWrites {
 }
 
 /** Updates the fault names in a saved simulator run to the current names. */
-export function withCurrentFaultNames<T extends { faults?: RecordedSimFault[]; knobs: { weights: object } }>(
+export function withCanonicalFaultNames<T extends { faults?: RecordedSimFault[]; knobs: { weights: object } }>(
   found: T,
 ): T {
   const { faults, knobs } = found;
   const weights = Object.fromEntries(
-    Object.entries(knobs.weights).map(([kind, weight]) => [currentFaultName(kind), weight]),
+    Object.entries(knobs.weights).map(([kind, weight]) => [canonicalFaultName(kind), weight]),
   );
   return {
     ...found,
     knobs: { ...knobs, weights },
     ...(faults === undefined
       ? {}
-      : { faults: faults.map((fault) => ({ ...fault, kind: currentFaultName(fault.kind) as InjectedFaultKind })) }),
+      : { faults: faults.map((fault) => ({ ...fault, kind: canonicalFaultName(fault.kind) as InjectedFaultKind })) }),
   };
 }

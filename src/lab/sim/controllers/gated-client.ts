@@ -4,7 +4,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { resourceName, type ResourceRef } from '#src/api/resources.ts';
+import { groupQualifiedResourceName, type ResourceRef } from '#src/api/resources.ts';
 import { assert, Fault } from '#src/base/fault.ts';
 import {
   type Client,
@@ -62,14 +62,14 @@ export function createGatedClient(client: Client, { gate, travel, by, onWatch }:
     requestToken: (...asked) => read(() => client.requestToken(...asked)),
     list: (resource, options = {}) =>
       read(() => {
-        const resourceVersion = options.continue ? undefined : gate.listAt(resourceName(resource));
+        const resourceVersion = options.continue ? undefined : gate.listAt(groupQualifiedResourceName(resource));
         const at = resourceVersion === undefined ? {} : { resourceVersion, resourceVersionMatch: 'Exact' };
         return client.list(resource, { ...options, ...at });
       }),
     async watch<T extends KubeObject>(resource: ResourceRef, options: WatchOptions) {
       const watch = await read(() => client.watch<T>(resource, options));
       onWatch(watch);
-      return gatedWatch(watch, resourceName(resource), gate);
+      return gatedWatch(watch, groupQualifiedResourceName(resource), gate);
     },
     batch: (writes, options) =>
       options?.dryRun === true
@@ -138,7 +138,7 @@ function requestOf(write: Write): InterceptedWrite {
   const metadata = 'object' in write ? write.object.metadata : undefined;
   return {
     verb: write.verb,
-    resource: resourceName(write.resource),
+    resource: groupQualifiedResourceName(write.resource),
     subresource: 'subresource' in write ? write.subresource : undefined,
     namespace: namespace ?? metadata?.namespace,
     name: ('name' in write ? write.name : undefined) ?? metadata?.name,

@@ -4,7 +4,7 @@ import type { SimCluster } from '../cluster.ts';
 import type { SimNode } from '../node.ts';
 
 /** The nodes of a cluster, or of several. */
-export interface PodHosts {
+export interface PodMeterNodes {
   readonly world: SimWorld;
   readonly nodes: readonly SimNode[];
   /** Checks that run after every event. */
@@ -13,7 +13,7 @@ export interface PodHosts {
   isCutOff(node: SimNode): boolean;
 }
 
-export const podHostsOfCluster = ({ world, nodes, checks, network }: SimCluster): PodHosts => ({
+export const podHostsOfCluster = ({ world, nodes, checks, network }: SimCluster): PodMeterNodes => ({
   world,
   nodes,
   checks,
@@ -23,7 +23,7 @@ export const podHostsOfCluster = ({ world, nodes, checks, network }: SimCluster)
 
 /** Counts running Pods. Pods on an isolated node are excluded, because nobody can reach them. */
 export class RunningPodMeter {
-  readonly #hosts: PodHosts;
+  readonly #hosts: PodMeterNodes;
   readonly #wanted: number;
   /** The duration of each episode in which Pods were missing. */
   readonly replacedMs: number[] = [];
@@ -45,7 +45,7 @@ export class RunningPodMeter {
   #missing = 0;
   #isOn = false;
 
-  constructor(hosts: PodHosts, wanted: number) {
+  constructor(hosts: PodMeterNodes, wanted: number) {
     this.#hosts = hosts;
     this.#wanted = wanted;
   }

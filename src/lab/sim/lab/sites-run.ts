@@ -14,7 +14,7 @@ import { beginSiteFault, type SiteFaultKind } from '../sites/site-faults.ts';
 import { type SimSite, SimSites } from '../sites/sites.ts';
 import { createEventTraceHash } from '../state-checks.ts';
 import { endingOfFullNodeRun } from './nodes-run.ts';
-import { type PodHosts, RunningPodMeter } from './running-pods.ts';
+import { type PodMeterNodes, RunningPodMeter } from './running-pods.ts';
 
 const SETTLED_MS = 60_000;
 const DYNAMIC = { weightPreference: { dynamicWeight: 'AvailableReplicas' } };
@@ -95,7 +95,7 @@ export async function runFederationExperiment(run: ExperimentRun, host: SitesHos
   };
 }
 
-const hostsIn = (sites: SimSites, isolated: ReadonlySet<SimSite>): PodHosts => {
+const hostsIn = (sites: SimSites, isolated: ReadonlySet<SimSite>): PodMeterNodes => {
   const siteOf = new Map(sites.all.flatMap((site) => site.cluster.nodes.map((node) => [node, site] as const)));
   return {
     world: sites.world,

@@ -5,7 +5,7 @@
 import { isRecord } from '#src/base/is-record.ts';
 import {
   isNonNegativeInteger,
-  isFlag,
+  isBooleanValue,
   validateSettingsFields,
   invalidFieldError,
   type ValueCheck,
@@ -41,7 +41,7 @@ export const createSimCaseValidator =
     if (!check(value)) throw invalidFieldError(place, value, want);
   };
 
-export const booleanValidator = createSimCaseValidator(isFlag, 'true or false');
+export const booleanValidator = createSimCaseValidator(isBooleanValue, 'true or false');
 export const stringValidator = createSimCaseValidator((value) => typeof value === 'string', 'a text');
 export const numberValidator = createSimCaseValidator(Number.isFinite, 'a number');
 export const nonNegativeValidator = createSimCaseValidator(

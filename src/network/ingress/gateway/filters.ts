@@ -4,7 +4,7 @@ import {
   type CorsSettings,
   type HeaderChange,
   type RouteBackend,
-  type RouteHandling,
+  type RouteProxySettings,
   type UrlPathRewrite,
 } from '../route.ts';
 import type { BackendReference, HeaderModifier, PathModifier, RouteFilter, RouteRule } from './objects.ts';
@@ -32,9 +32,9 @@ export function unsupportedRouteRuleFeature({
   return inner && `a backendRef cannot have a filter of type ${inner.type}: give it to the rule`;
 }
 
-export function handlingFromRouteRule(rule: RouteRule<unknown>, filtering: Filtering): RouteHandling {
+export function proxySettingsFromRouteRule(rule: RouteRule<unknown>, filtering: Filtering): RouteProxySettings {
   const { retry } = rule;
-  const handling: RouteHandling = {
+  const handling: RouteProxySettings = {
     bodyBytesMax: 0,
     ...timeoutsOf(rule),
     ...(retry === undefined ? {} : { retry: buildRouteRetryPolicy(retry, durationMs(retry.backoff ?? '')) }),
@@ -54,7 +54,11 @@ export function backendHeaderChanges({
   };
 }
 
-function effectOf(filter: RouteFilter, handling: RouteHandling, { prefix, mirrorTo }: Filtering): RouteHandling {
+function effectOf(
+  filter: RouteFilter,
+  handling: RouteProxySettings,
+  { prefix, mirrorTo }: Filtering,
+): RouteProxySettings {
   const { requestHeaderModifier, responseHeaderModifier, requestRedirect, urlRewrite, requestMirror, cors } = filter;
   if (requestHeaderModifier) return { requestHeaders: changeOf(requestHeaderModifier) };
   if (responseHeaderModifier) return { responseHeaders: changeOf(responseHeaderModifier) };
@@ -127,7 +131,7 @@ function durationMs(text: string): number {
   );
 }
 
-function timeoutsOf({ timeouts }: RouteRule<unknown>): RouteHandling {
+function timeoutsOf({ timeouts }: RouteRule<unknown>): RouteProxySettings {
   const { request, backendRequest } = timeouts ?? {};
   const [requestMs, tryMs] = [request, backendRequest].map((text) =>
     text === undefined ? undefined : Math.min(durationMs(text), UNLIMITED_MS),

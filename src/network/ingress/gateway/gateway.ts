@@ -11,7 +11,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { CONFIG_MAPS, SECRETS } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
+import type { MetadataOnlyObject, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -44,7 +44,7 @@ import { createGatewayReconciler } from './keeper.ts';
 import { createReferencedObjectReader } from './reader.ts';
 import { createGatewayObjectCache, GATEWAY_ROUTE_RESOURCES } from './object-cache.ts';
 import { buildGatewayRoutingTable, type GatewayRoutingTable } from './table.ts';
-import { createIngressPortAnnouncer } from '../announce.ts';
+import { createIngressPortsAnnotationWriter } from '../announce.ts';
 
 /** Only root may open ports below 1024. Without root the proxy adds 10 000 to such a port, as for Ingresses. */
 const PRIVILEGED = { below: 1024, more: 10_000 };
@@ -77,7 +77,7 @@ export function createGatewayController(options: {
   nodes: Informer<Node>;
   services: Informer<Service>;
   slices: Informer<EndpointSlice>;
-  secrets: Informer<MetadataOnly>;
+  secrets: Informer<MetadataOnlyObject>;
   /** Called when the table may have to be rebuilt. */
   changed: () => void;
   onLeadership: (handle: (term: number | undefined) => void) => () => void;
@@ -323,7 +323,7 @@ function createOpenPorts(options: {
 }): OpenPorts {
   const { nodes } = options;
   const what = 'the ports that this node has for Gateways';
-  const announcer = createIngressPortAnnouncer({ ...options, annotation: GATEWAY_PORTS_ANNOTATION, what });
+  const announcer = createIngressPortsAnnotationWriter({ ...options, annotation: GATEWAY_PORTS_ANNOTATION, what });
   let wanted: readonly number[] = [];
   let problems: Readonly<Record<string, string>> = {};
   let opened: string | undefined;

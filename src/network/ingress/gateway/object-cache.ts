@@ -6,7 +6,7 @@
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS, NAMESPACES, type ResourceRef } from '#src/api/resources.ts';
-import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
+import type { MetadataOnlyObject, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { ChangeType } from '#src/client/object-copy.ts';
@@ -108,7 +108,7 @@ export function createGatewayObjectCache(options: {
       options.onNamespace(one.now.metadata.name ?? '');
   });
   const rest = [...routes, listenerSets, policies, ...grants, namespaces];
-  let configMaps: Informer<MetadataOnly> | undefined;
+  let configMaps: Informer<MetadataOnlyObject> | undefined;
   let isStopped = false;
 
   const ours = (): Gateway[] => {

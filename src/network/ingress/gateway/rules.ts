@@ -1,11 +1,11 @@
 /** Turns Gateway routes, and the listeners that accept them, into routes of the table, sorted by precedence. Pure. */
 import { tryCompileRegexp } from '#src/base/re2.ts';
 import { zeroPaddedSortKey } from '../parts.ts';
-import type { IngressRoute, RouteBackend, RouteHandling } from '../route.ts';
+import type { IngressRoute, RouteBackend, RouteProxySettings } from '../route.ts';
 import type { RouteAttachment } from './attach.ts';
 import type { BackendReferenceContext, GatewayBackendPools } from './backends.ts';
 import type { GatewayRejection } from './facts.ts';
-import { backendHeaderChanges, handlingFromRouteRule, unsupportedRouteRuleFeature } from './filters.ts';
+import { backendHeaderChanges, proxySettingsFromRouteRule, unsupportedRouteRuleFeature } from './filters.ts';
 import { type GatewayListenerState, isListenerServed } from './listeners.ts';
 import { type RankedRouteMatch, rankGrpcMatch, rankHttpMatch } from './matches.ts';
 import { type AnyGatewayRoute, gatewayObjectKey, type RouteRule } from './objects.ts';
@@ -60,7 +60,7 @@ export function translateRouteRules(
 interface Parts {
   matches: RankedRouteMatch[];
   backends: RouteBackend[];
-  handlingFor: (match: RankedRouteMatch) => RouteHandling;
+  handlingFor: (match: RankedRouteMatch) => RouteProxySettings;
 }
 
 function partsOf(rule: RouteRule<unknown>, asking: BackendReferenceContext, backends: GatewayBackendPools): Parts {
@@ -80,7 +80,7 @@ function partsOf(rule: RouteRule<unknown>, asking: BackendReferenceContext, back
     matches: matchesOf(asking.route, rule),
     backends: all.filter(({ weight }) => weight > 0),
     handlingFor: ({ path }) => ({
-      ...handlingFromRouteRule(rule, {
+      ...proxySettingsFromRouteRule(rule, {
         prefix: path.type === 'prefix' ? path.value : '',
         mirrorTo: (reference) => mirrors.get(reference) ?? '',
       }),

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { HttpHeaderField } from '#src/network/ingress/head.ts';
 import type { KeyedRoutingTable } from '#src/network/ingress/parts.ts';
-import { encodeDecodedPath } from '#src/network/ingress/path.ts';
+import { percentEncodePath } from '#src/network/ingress/path.ts';
 import type { BackendPool, CookieAffinity, IngressRoute, RouteBackend } from '#src/network/ingress/route.ts';
 import { headerField } from './downstream.ts';
 import { coarseClock } from './pod-link.ts';
@@ -233,7 +233,7 @@ export function buildAffinityCookie(
  * special character are used.
  */
 function directoryOf({ path: { type, value } }: IngressRoute): string {
-  if (type !== 'regex') return encodeDecodedPath(value).replace(/\/[^/]*;.*$/, '') || '/';
+  if (type !== 'regex') return percentEncodePath(value).replace(/\/[^/]*;.*$/, '') || '/';
   const text = value.replaceAll(/^\^|\\(?=[./-])/g, '');
   const [plain = ''] = /^[\w/.~%-]*/.exec(text) ?? [];
   // `/app(/|$)(.*)` covers the segment `app` as a whole; `/app.*` also covers `/apple`.

@@ -4,7 +4,7 @@
  * same connection gets 421.
  */
 import type { TLSSocket } from 'node:tls';
-import type { MutualTlsSettings, RouteHandling } from '#src/network/ingress/route.ts';
+import type { MutualTlsSettings, RouteProxySettings } from '#src/network/ingress/route.ts';
 import type { LocalProxyReply } from './answers.ts';
 import { type ClientCertificateInfo, type ConnectionOrigin, headerField, type ProxyRequest } from './downstream.ts';
 import { redirectTo } from './redirects.ts';
@@ -41,7 +41,7 @@ function isDeeper(socket: TLSSocket, depth: number): boolean {
 
 /** Returns the response for a client that the route rejects; undefined if the client may pass. */
 export function checkClientCertificate(
-  { clients }: RouteHandling,
+  { clients }: RouteProxySettings,
   { client }: ConnectionOrigin,
 ): LocalProxyReply | undefined {
   if (clients === undefined) return undefined;
@@ -52,7 +52,7 @@ export function checkClientCertificate(
   return refuse(clients, verdict);
 }
 
-function refuse({ errorPage }: NonNullable<RouteHandling['clients']>, why: string): LocalProxyReply {
+function refuse({ errorPage }: NonNullable<RouteProxySettings['clients']>, why: string): LocalProxyReply {
   if (errorPage !== undefined) return { ...redirectTo(errorPage, 302), why: `the client's certificate: ${why}` };
   return { status: 400, text: '400: this site needs a certificate of yours', why: `the client's certificate: ${why}` };
 }
@@ -60,7 +60,11 @@ function refuse({ errorPage }: NonNullable<RouteHandling['clients']>, why: strin
 const OURS = /^ssl-client-(?:verify|subject-dn|issuer-dn|cert)$/;
 
 /** Returns the request without the fields that only the proxy may set, and the client information for the Pod. */
-export function withClientCertHeaders(request: ProxyRequest, { clients }: RouteHandling, { client }: ConnectionOrigin) {
+export function withClientCertHeaders(
+  request: ProxyRequest,
+  { clients }: RouteProxySettings,
+  { client }: ConnectionOrigin,
+) {
   if (clients === undefined) return { request, headers: [] };
   const certificateHeaders = [
     headerField('ssl-client-verify', client?.verdict ?? 'NONE'),

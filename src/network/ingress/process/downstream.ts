@@ -1,6 +1,6 @@
 /** The client of a request, over HTTP/1 or HTTP/2, and the request in flight. Each side signals backpressure to the other. */
 import type { HttpBodyLength, HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
-import type { RouteHandling } from '#src/network/ingress/route.ts';
+import type { RouteProxySettings } from '#src/network/ingress/route.ts';
 
 export interface ProxyRequest {
   method: string;
@@ -78,7 +78,7 @@ export interface RequestFieldMemo {
   /** The parts of an access log line that depend on the fields. */
   logged?: { browser: string; trace: string };
   /** The fields that were built for the Pod. */
-  sent?: { handling: RouteHandling; port: number; host: string; fields: OutgoingHeaderFields };
+  sent?: { handling: RouteProxySettings; port: number; host: string; fields: OutgoingHeaderFields };
 }
 
 export interface DownstreamClient {

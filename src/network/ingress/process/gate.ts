@@ -10,7 +10,7 @@ import {
   ACME_CHALLENGE_PATH,
   type ClientRateLimits,
   type IngressRoute,
-  type RouteHandling,
+  type RouteProxySettings,
 } from '#src/network/ingress/route.ts';
 import type { LocalProxyReply } from './answers.ts';
 import { type DownstreamClient, headerField, type ProxyRequest } from './downstream.ts';
@@ -20,7 +20,7 @@ import type { ExternalAuthCheck } from './external-login.ts';
 import { requestBodyBytesMaxOf } from './forward.ts';
 import type { BasicAuthChecker } from './logins.ts';
 import type { ClientRateLimiter } from './rate-limits.ts';
-import { gatewayRedirect, redirectTo, redirectToHttps, redirectToRewriteTarget } from './redirects.ts';
+import { buildGatewayRedirectReply, redirectTo, redirectToHttps, redirectToRewriteTarget } from './redirects.ts';
 import type { ProxyAccessDecision, ProxyAccessGranted } from './access-decision.ts';
 
 export const isLocalProxyReply = (verdict: ProxyAccessDecision): verdict is LocalProxyReply => 'status' in verdict;
@@ -65,18 +65,18 @@ export function createIngressRequestGate(options: {
     return known.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
   }
 
-  function isAllowed({ allow, deny }: RouteHandling, address: string): boolean {
+  function isAllowed({ allow, deny }: RouteProxySettings, address: string): boolean {
     if (deny !== undefined && has(deny, address)) return false;
     return allow === undefined || allow.length === 0 || has(allow, address);
   }
 
-  function isClosedPath({ closedPaths }: RouteHandling, { target }: ProxyRequest): boolean {
+  function isClosedPath({ closedPaths }: RouteProxySettings, { target }: ProxyRequest): boolean {
     const readings = closedPaths === undefined ? [] : (urlPathInterpretations(target.split('?')[0] ?? '') ?? []);
     return readings.some((path) => closedPaths?.some((pattern) => compile(pattern)(path) !== undefined));
   }
 
   async function login(
-    handling: RouteHandling,
+    handling: RouteProxySettings,
     request: ProxyRequest,
     asker: DownstreamClient,
   ): Promise<ProxyAccessDecision> {
@@ -114,7 +114,7 @@ export function createIngressRequestGate(options: {
       return { status: 204, fields: corsResponseFields(handling.cors, request, route.listener !== undefined) };
     if (handling.redirect !== undefined) return redirectTo(handling.redirect.location, handling.redirect.status);
     if (handling.redirectTo !== undefined)
-      return gatewayRedirect(handling.redirectTo, request, { ...asker.origin, port });
+      return buildGatewayRedirectReply(handling.redirectTo, request, { ...asker.origin, port });
     if (handling.appRoot !== undefined && /^\/(?:\?|$)/.test(target)) return redirectTo(handling.appRoot, 302);
     const elsewhere = redirectToRewriteTarget(handling, request, asker, compile);
     if (elsewhere !== undefined) return elsewhere;

@@ -37,7 +37,7 @@ import type { IngressPorts } from './listen.ts';
 import { createBasicAuthChecker } from './logins.ts';
 import { createRequestMirror } from './mirrored-requests.ts';
 import { createPassthroughForwarder, type PassthroughLogEntry } from './passthrough.ts';
-import { podRequestFor } from './pod-request.ts';
+import { buildUpstreamPodRequest } from './pod-request.ts';
 import type { PodConnectionPool } from './pods.ts';
 import type { ClientRateLimiter } from './rate-limits.ts';
 import { ArraySet } from './array-set.ts';
@@ -165,7 +165,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
         asker,
         route,
         beganMs,
-        sent: podRequestFor(known.request, facts),
+        sent: buildUpstreamPodRequest(known.request, facts),
         sticky: affinity === undefined ? NONE : cookiesOf(request, affinity.cookie),
         fields: verdict.toClient,
         done(outcome) {

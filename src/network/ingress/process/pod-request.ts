@@ -4,8 +4,8 @@
 import { type HttpHeaderField, isHopByHopField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
 import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
-import { applyUrlPathRewrite, encodeDecodedPath, urlPathInterpretations } from '#src/network/ingress/path.ts';
-import { isAbsoluteRewriteUrl, type RouteHandling, type HeaderChange } from '#src/network/ingress/route.ts';
+import { applyUrlPathRewrite, percentEncodePath, urlPathInterpretations } from '#src/network/ingress/path.ts';
+import { isAbsoluteRewriteUrl, type RouteProxySettings, type HeaderChange } from '#src/network/ingress/route.ts';
 import { type ConnectionOrigin, headerField, type ProxyRequest, type RequestFieldMemo } from './downstream.ts';
 import type { UpstreamPodRequest } from './pod-link.ts';
 
@@ -24,14 +24,14 @@ interface Facts {
   memo: RequestFieldMemo;
   /** The port that the client used. */
   port: number;
-  handling: RouteHandling;
+  handling: RouteProxySettings;
   id: string;
   /** Header fields returned by the external authentication service. */
   more: readonly HttpHeaderField[];
   compile: (pattern: string) => CompiledRoutePattern;
 }
 
-export function podRequestFor(request: ProxyRequest, facts: Facts): UpstreamPodRequest {
+export function buildUpstreamPodRequest(request: ProxyRequest, facts: Facts): UpstreamPodRequest {
   const { memo, port, handling, id, more, compile } = facts;
   const { method, authority, host, length, upgrade, takesTrailers = false } = request;
   let { sent } = memo;
@@ -69,9 +69,9 @@ export function applyRequestHeaderChange(request: UpstreamPodRequest, change: He
 }
 
 /** The memo key for all routes that do not change header fields, so that these routes share one memo entry. */
-const UNCHANGED: RouteHandling = {};
+const UNCHANGED: RouteProxySettings = {};
 
-const changesFields = ({ upstreamHost, external, basic, forwardedPrefix }: RouteHandling): boolean =>
+const changesFields = ({ upstreamHost, external, basic, forwardedPrefix }: RouteProxySettings): boolean =>
   upstreamHost !== undefined || external !== undefined || basic !== undefined || forwardedPrefix !== undefined;
 
 function fieldsFor(request: ProxyRequest, { origin, port, handling, more }: Facts): OutgoingHeaderFields {
@@ -108,7 +108,7 @@ function fieldsFor(request: ProxyRequest, { origin, port, handling, more }: Fact
  */
 export function upstreamTargetFor(
   target: string,
-  handling: RouteHandling,
+  handling: RouteProxySettings,
   compile: (pattern: string) => CompiledRoutePattern,
 ): string {
   const { rewrite, pathChange } = handling;
@@ -123,12 +123,12 @@ export function upstreamTargetFor(
 /** Replaces the whole path, as nginx does. */
 function rewritten(
   path: string,
-  { pattern, replacement }: NonNullable<RouteHandling['rewrite']>,
+  { pattern, replacement }: NonNullable<RouteProxySettings['rewrite']>,
   compile: (pattern: string) => CompiledRoutePattern,
 ): string {
   const fits = compile(pattern);
   // The path is first matched as it was written, since some names contain an encoded slash.
-  const groups = fits(path) ?? fits(urlPathInterpretations(path)?.[0] ?? path)?.map(encodeDecodedPath);
+  const groups = fits(path) ?? fits(urlPathInterpretations(path)?.[0] ?? path)?.map(percentEncodePath);
   if (groups === undefined) return path;
   const replaced = replacement.replaceAll(/\$(\d)/g, (_, digit: string) => groups[Number(digit)] ?? '');
   return replaced.startsWith('/') || isAbsoluteRewriteUrl(replaced) ? replaced : `/${replaced}`;

@@ -1,7 +1,7 @@
 /** Builds redirect responses. */
 import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
 import { applyUrlPathRewrite } from '#src/network/ingress/path.ts';
-import { isAbsoluteRewriteUrl, type RouteHandling } from '#src/network/ingress/route.ts';
+import { isAbsoluteRewriteUrl, type RouteProxySettings } from '#src/network/ingress/route.ts';
 import type { LocalProxyReply } from './answers.ts';
 import { type ConnectionOrigin, type DownstreamClient, headerField, type ProxyRequest } from './downstream.ts';
 import { upstreamTargetFor } from './pod-request.ts';
@@ -25,7 +25,7 @@ export function redirectToHttps(request: ProxyRequest, { forwarded }: Connection
 
 /** Redirects if the `rewrite-target` annotation is an absolute URL, as nginx does. Otherwise returns undefined. */
 export function redirectToRewriteTarget(
-  { rewrite }: RouteHandling,
+  { rewrite }: RouteProxySettings,
   request: ProxyRequest,
   asker: DownstreamClient,
   compile: (pattern: string) => CompiledRoutePattern,
@@ -38,8 +38,8 @@ export function redirectToRewriteTarget(
 /**
  * Builds the response for a Gateway API RequestRedirect filter. `port` is the port that clients of the listener use.
  */
-export function gatewayRedirect(
-  { scheme, host, port, path, status }: NonNullable<RouteHandling['redirectTo']>,
+export function buildGatewayRedirectReply(
+  { scheme, host, port, path, status }: NonNullable<RouteProxySettings['redirectTo']>,
   request: ProxyRequest,
   origin: Pick<ConnectionOrigin, 'isSecure' | 'port' | 'forwarded'>,
 ): LocalProxyReply {

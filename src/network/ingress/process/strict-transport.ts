@@ -1,6 +1,6 @@
 /** Adds `Strict-Transport-Security` to responses (RFC 6797), as ingress-nginx does for hosts with a certificate. */
 import { OutgoingHeaderFields } from '#src/network/ingress/head.ts';
-import type { RouteHandling } from '#src/network/ingress/route.ts';
+import type { RouteProxySettings } from '#src/network/ingress/route.ts';
 import { type ConnectionOrigin, headerField } from './downstream.ts';
 
 const NAME = 'strict-transport-security';
@@ -16,7 +16,7 @@ const made = new WeakMap<OutgoingHeaderFields, { value: string; fields: Outgoing
  */
 export function withHstsHeader(
   fields: OutgoingHeaderFields,
-  { strictTransport }: RouteHandling,
+  { strictTransport }: RouteProxySettings,
   { isSecure }: Pick<ConnectionOrigin, 'isSecure'>,
 ): OutgoingHeaderFields {
   if (strictTransport === undefined || !isSecure) return fields;

@@ -3,7 +3,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
-import { BINDING_CURRENT_CONDITION, FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
+import { FEDERATION_BINDING_CURRENT_CONDITION, FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import type { ExplanationSources } from './finding.ts';
 import type { CauseChainExplanation, CauseChainLink, ExplainedObject, ExplainerObjectReader } from './read-objects.ts';
 
@@ -38,7 +38,7 @@ export async function explainFederatedObject(
   if (binding === 'none') return { elsewhere: unplaced(named), chain: [] };
   if (binding === undefined) return undefined;
   const clusters = (binding.spec.clusters ?? []).map((one) => one.name).join(', ');
-  const current = findCondition(binding.status?.conditions, BINDING_CURRENT_CONDITION);
+  const current = findCondition(binding.status?.conditions, FEDERATION_BINDING_CURRENT_CONDITION);
   const old = current?.status === 'False' ? current.message : undefined;
   const link: CauseChainLink = {
     kind: kind.kind,

@@ -3,7 +3,7 @@ import {
   ACME_CHALLENGE_PATH,
   type ClientRateLimits,
   isAbsoluteRewriteUrl,
-  type RouteHandling,
+  type RouteProxySettings,
 } from '#src/network/ingress/route.ts';
 
 interface Handled {
@@ -16,7 +16,7 @@ interface Handled {
   isSentToTls: boolean;
 }
 
-export function explainRouteHandling(url: URL, handling: RouteHandling): Handled {
+export function explainRouteHandling(url: URL, handling: RouteProxySettings): Handled {
   const steps: string[] = [];
   const isSentToTls =
     handling.httpsOnly === true && url.protocol === 'http:' && !url.pathname.startsWith(ACME_CHALLENGE_PATH);

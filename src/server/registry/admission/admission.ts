@@ -26,7 +26,7 @@ import { crdNamesPlugin } from './definition-names.ts';
 import { endpointAddressesPlugin } from './endpoint-addresses.ts';
 import { federationAdmissionPlugin } from './federation.ts';
 import { limitRangerPlugin } from './limit-ranger.ts';
-import { mutateByPolicies } from './mutating-policies.ts';
+import { applyMutatingAdmissionPolicies } from './mutating-policies.ts';
 import { nodeRestrictionPlugin } from './node-restriction.ts';
 import { clusterSettingsPlugin } from './own-settings.ts';
 import { podResizePlugin } from './pod-resize.ts';
@@ -107,7 +107,7 @@ export function runMutatingAdmission(attributes: AdmissionAttributes): Promise<v
     for (const plugin of PLUGINS) plugin.mutate?.(attributes);
   };
   plugins();
-  const policies = mutateByPolicies(attributes);
+  const policies = applyMutatingAdmissionPolicies(attributes);
   return callMutatingWebhooks(attributes, policies.changed, () => {
     plugins();
     policies.again();

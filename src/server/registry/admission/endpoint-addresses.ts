@@ -4,7 +4,7 @@ import type { Endpoints, EndpointSlice } from '#src/api/objects/service.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
-import { UNLIMITED_USERS } from '../authorize.ts';
+import { SUPERUSER_NAMES } from '../authorize.ts';
 import type { AdmissionPlugin } from './attributes.ts';
 
 type Found = [field: string, ip: string][];
@@ -32,7 +32,7 @@ export const endpointAddressesPlugin: AdmissionPlugin = {
   validate({ kind, name, identity, object, old }) {
     const addressesOf = kind.custom === undefined ? ADDRESSES_OF[kind.resource] : undefined;
     if (addressesOf === undefined || object === undefined) return undefined;
-    if (UNLIMITED_USERS.includes(identity.user)) return undefined;
+    if (SUPERUSER_NAMES.includes(identity.user)) return undefined;
     const before = new Set(old === undefined ? [] : addressesOf(old).map(([, ip]) => ip));
     const causes = new ValidationCauses();
     for (const [field, ip] of addressesOf(object)) {

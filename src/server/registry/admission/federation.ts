@@ -10,7 +10,7 @@ import {
   type PropagationPolicySelectors,
 } from '#src/api/policy-selection.ts';
 import { EDITABLE_PROPAGATED_KINDS, nextPropagatedEditsAnnotation } from '#src/api/copy-changes.ts';
-import { localClusterView, noPodsSpecPatch } from '#src/api/local-share.ts';
+import { localClusterView, buildRunNoPodsSpecPatch } from '#src/api/local-share.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { computeMergePatch } from '#src/api/patch/merge-patch.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
@@ -39,7 +39,7 @@ export const federationAdmissionPlugin: AdmissionPlugin = {
     if (object === undefined || subresource === 'status') return;
     if (operation === 'CREATE') {
       if (subresource === '' && kind.custom === undefined && waitsForPlacement(attributes, object))
-        annotate(object, FEDERATION_LOCAL_SHARE_ANNOTATION, JSON.stringify({ spec: noPodsSpecPatch(object) }));
+        annotate(object, FEDERATION_LOCAL_SHARE_ANNOTATION, JSON.stringify({ spec: buildRunNoPodsSpecPatch(object) }));
     } else if (old !== undefined) {
       const manager = options['fieldManager'];
       if (manager !== FEDERATION_FIELD_MANAGER) keepMarks(attributes, object, old);
@@ -93,7 +93,7 @@ function requireOwnNamespace({ kind, name, namespace, object, old }: AdmissionAt
  */
 function isHeld(attributes: AdmissionAttributes, object: NamedObject, old: NamedObject): boolean {
   const { core, view } = attributes;
-  if (core.isFederated?.(view) !== true || Object.keys(noPodsSpecPatch(object)).length === 0) return false;
+  if (core.isFederated?.(view) !== true || Object.keys(buildRunNoPodsSpecPatch(object)).length === 0) return false;
   if (object.metadata.labels?.[OWNER_CLUSTER_LABEL] !== undefined) return false;
   const [before, now] = [old, object].map((one) => (one as { spec?: unknown }).spec);
   if (deepEqual(before, now)) return false;
@@ -144,7 +144,7 @@ function keepMarks({ core, view }: AdmissionAttributes, object: NamedObject, old
 function waitsForPlacement(attributes: AdmissionAttributes, object: NamedObject): boolean {
   const { core, view } = attributes;
   const { labels, annotations } = object.metadata;
-  if (core.isFederated?.(view) !== true || Object.keys(noPodsSpecPatch(object)).length === 0) return false;
+  if (core.isFederated?.(view) !== true || Object.keys(buildRunNoPodsSpecPatch(object)).length === 0) return false;
   if (labels?.[OWNER_CLUSTER_LABEL] !== undefined || annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] !== undefined)
     return false;
   return policyFor(attributes, object) !== undefined;

@@ -60,7 +60,10 @@ class MutationFailed extends Error {}
  * called after later plugins and webhooks: it reinvokes, in order, the policies with reinvocationPolicy IfNeeded that
  * have not seen the object in its current form. @throws ApiError 422.
  */
-export function mutateByPolicies(attributes: AdmissionAttributes): { changed: boolean; again: () => void } {
+export function applyMutatingAdmissionPolicies(attributes: AdmissionAttributes): {
+  changed: boolean;
+  again: () => void;
+} {
   const { object } = attributes;
   // A deletion has no new object to change.
   const invocations = object === undefined ? [] : invocationsOf(attributes);

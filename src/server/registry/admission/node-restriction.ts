@@ -132,7 +132,7 @@ function checkNode(node: string, write: AdmissionAttributes): string | undefined
 }
 
 /**
- * Checks a Pod write. For updates and deletes, `requireOwnBoundPod` has already checked that the Pod is bound to this
+ * Checks a Pod write. For updates and deletes, `requirePodBoundToCallingNode` has already checked that the Pod is bound to this
  * node.
  */
 function checkPod(node: string, write: AdmissionAttributes): string | undefined {
@@ -220,7 +220,7 @@ function firstChange(before: unknown, after: unknown, allowed: ReadonlySet<strin
 }
 
 /** A node may change or delete only Pods that are bound to it. @throws ApiError 403. */
-export function requireOwnBoundPod(kind: ApiKind, identity: Identity, object: NamedObject): void {
+export function requirePodBoundToCallingNode(kind: ApiKind, identity: Identity, object: NamedObject): void {
   const node = nodeNameOfIdentity(identity);
   if (node === undefined || !isPodKind(kind)) return;
   const bound = (object as Pod).spec?.nodeName;

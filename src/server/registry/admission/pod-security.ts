@@ -5,7 +5,7 @@
 import {
   enforcedPodSecurityLevel,
   POD_SECURITY_LEVEL_ANNOTATION,
-  processRuntimeRejection,
+  processRuntimeRejectionMessage,
   usesProcessRuntime,
 } from '#src/api/isolation.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
@@ -112,7 +112,8 @@ function requireIsolatingNode({ core, view, kind, name }: AdmissionAttributes, p
     return items.length > 0 && items.every(({ value }) => usesProcessRuntime(core.decoded.peek(NODES, value) as Node));
   };
   // One node is checked before all nodes are listed, because in most clusters the first node is enough to decide.
-  if (haveNoContainers(1) && haveNoContainers(0)) throw forbiddenError(kind, name, processRuntimeRejection(level));
+  if (haveNoContainers(1) && haveNoContainers(0))
+    throw forbiddenError(kind, name, processRuntimeRejectionMessage(level));
 }
 
 /** Returns the mutable parts of a Pod that matter for PodSecurity. Scheduling gates and tolerations do not. */

@@ -2,7 +2,7 @@
 import { deepEqual } from '#src/api/object.ts';
 import type { CertificateSigningRequest } from '#src/api/objects/access.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
-import { isRequestAuthorized, UNLIMITED_USERS } from '../authorize.ts';
+import { isRequestAuthorized, SUPERUSER_NAMES } from '../authorize.ts';
 import { forbiddenError } from '../refusals.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
 
@@ -53,6 +53,6 @@ function restrictSubject({ kind, name }: AdmissionAttributes, { spec }: Certific
   if (names === undefined) return;
   if (names.organizations.includes('system:masters'))
     throw forbiddenError(kind, name, `use of ${CLIENT} signer with system:masters group is not allowed`);
-  if (UNLIMITED_USERS.includes(names.commonName))
+  if (SUPERUSER_NAMES.includes(names.commonName))
     throw forbiddenError(kind, name, `use of ${CLIENT} signer with user ${names.commonName} is not allowed`);
 }

@@ -4,7 +4,7 @@
  * apiserver/plugin/pkg/authenticator/token/oidc.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { JsonWebKeyData, JwtSigningAlgorithm, WebKeys } from '#src/base/ports/web-keys.ts';
+import type { JsonWebKeyData, JwtSigningAlgorithm, JwtSignatureVerifier } from '#src/base/ports/web-keys.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { OidcSettings } from '../config.ts';
 import type { OidcIssuerKeys } from './issuer-keys.ts';
@@ -22,7 +22,7 @@ const RESERVED = 'system:';
 
 export function createOidcAuthenticator(
   settings: OidcSettings,
-  { keys, webKeys, clock }: { keys: OidcIssuerKeys; webKeys: WebKeys; clock: Clock },
+  { keys, webKeys, clock }: { keys: OidcIssuerKeys; webKeys: JwtSignatureVerifier; clock: Clock },
 ): TokenAuthenticator {
   return async (token, asked) => {
     const jwt = decodeJwt(token, settings.signingAlgorithms);

@@ -7,7 +7,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { requireNodeMayRequestToken } from '../admission/node-restriction.ts';
-import { type AdmittedBody, runAdmissionOnBody } from '../body-admission.ts';
+import { type SubresourceAdmissionInput, runAdmissionOnBody } from '../body-admission.ts';
 import { type RegistryCore, withConfirmedRejection } from '../core.ts';
 import type { RegistryWriteRequest } from '../plan.ts';
 import type { NamedObject } from '../raw.ts';
@@ -53,7 +53,12 @@ export async function requestToken(
   const warnings: string[] = [];
   const { wanted, found } = await withConfirmedRejection(core, async (view) => {
     const request = prepared(asked);
-    const body: AdmittedBody = { operation: 'CREATE', body: TYPE, object: request, optionsKind: 'CreateOptions' };
+    const body: SubresourceAdmissionInput = {
+      operation: 'CREATE',
+      body: TYPE,
+      object: request,
+      optionsKind: 'CreateOptions',
+    };
     await runAdmissionOnBody(core, view, { asked, body, warnings });
     validate(request);
     requireNodeMayRequestToken(core, view, { ...asked, request });

@@ -1,7 +1,7 @@
 /** Sends lines to Elasticsearch and OpenSearch by `_bulk`. Each line has an id of its own, so a line that arrives twice is stored once. */
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
-  classifyLogPost,
+  runLogPostAndClassify,
   isRetriableLogStatus,
   type LogDestination,
   type LogHttpTarget,
@@ -23,7 +23,7 @@ interface Item {
 export function createElasticsearchDestination(target: LogHttpTarget, index = INDEX_DEFAULT): LogDestination {
   return {
     send: (lines) =>
-      classifyLogPost(
+      runLogPostAndClassify(
         lines,
         () =>
           postLogBatch(target, `/${encodeURIComponent(index)}/_bulk`, {

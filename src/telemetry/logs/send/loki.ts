@@ -1,5 +1,5 @@
 /** Sends lines to Grafana Loki by `POST /loki/api/v1/push` as JSON. The labels are few, since each new combination costs Loki a stream. */
-import { classifyLogPost, type LogDestination, type LogHttpTarget, postLogBatch } from './outcome.ts';
+import { runLogPostAndClassify, type LogDestination, type LogHttpTarget, postLogBatch } from './outcome.ts';
 import { outgoingLineNanos, outgoingLineText, type OutgoingLogLine } from './sent-line.ts';
 
 /** The status for lines that Loki's operator has blocked. They were not accepted, and must not be sent again. */
@@ -9,7 +9,7 @@ const APP_LABELS = ['app.kubernetes.io/name', 'app'];
 export function createLokiDestination(target: LogHttpTarget): LogDestination {
   return {
     send: (lines) =>
-      classifyLogPost(
+      runLogPostAndClassify(
         lines,
         () =>
           postLogBatch(target, '/loki/api/v1/push', {

@@ -5,7 +5,7 @@
 import { protobufFields, ProtobufWriter } from '#src/base/protobuf.ts';
 import type { Run } from '../store/history.ts';
 import {
-  classifyLogPost,
+  runLogPostAndClassify,
   type LogDestination,
   type LogHttpTarget,
   type LogPostResponse,
@@ -17,7 +17,7 @@ import { outgoingLineNanos, outgoingLineText, type OutgoingLogLine } from './sen
 export function createOtlpLogDestination(target: LogHttpTarget): LogDestination {
   return {
     send: (lines) =>
-      classifyLogPost(
+      runLogPostAndClassify(
         lines,
         () => postLogBatch(target, '/v1/logs', { type: 'application/x-protobuf', body: encodeOtlpLogsRequest(lines) }),
         judge,

@@ -109,7 +109,7 @@ export function postLogBatch(
 }
 
 /** Runs a request and maps its HTTP status to an outcome for all of its lines. */
-export async function classifyLogPost(
+export async function runLogPostAndClassify(
   lines: readonly OutgoingLogLine[],
   act: () => Promise<LogPostResponse>,
   /** Called for a status of 2xx. */

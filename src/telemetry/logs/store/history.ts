@@ -9,7 +9,7 @@ import { statSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { expiryCutoffMs, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
+import { expiryCutoffMs, isPeriodicWorkDue, type ClockReading } from '#src/base/stored-time.ts';
 import type { ContainerLogLine, ContainerRun, EpochMicros } from '../line.ts';
 import {
   completeLogSegment,
@@ -248,7 +248,7 @@ class StoredHistory implements LogHistory {
     const now = this.#options.now();
     if (
       this.isFileFull() ||
-      (this.#holders === 0 && isDueAgain(this.#begunMs, limits.ageMsMax / LOG_FILE_COUNT, now.nowMs))
+      (this.#holders === 0 && isPeriodicWorkDue(this.#begunMs, limits.ageMsMax / LOG_FILE_COUNT, now.nowMs))
     ) {
       this.#segment = this.#successorOf(this.#segment);
       this.#begunMs = now.nowMs;

@@ -1,7 +1,7 @@
 /**
  * Determines which namespaces and Pods use the space of the log history, and whose lines are deleted when it is full.
  */
-import { fairShare } from '#src/telemetry/fair-share.ts';
+import { fairShareSizeLimit } from '#src/telemetry/fair-share.ts';
 import type { LogSegment } from './segment.ts';
 
 /** The disk space that one container run uses in one log history file. */
@@ -43,7 +43,7 @@ export function logSegmentUsage(segment: LogSegment): ContainerRunLogUsage[] {
 /** Returns the consumers above their fair share of `budget`, largest first. */
 export function findHeavyLogConsumers(runs: readonly ContainerRunLogUsage[], budget: number): HeavyLogConsumer[] {
   const namespaces = Map.groupBy(runs, ({ namespace }) => namespace);
-  const share = fairShare(namespaces.values().map(bytesOf), budget);
+  const share = fairShareSizeLimit(namespaces.values().map(bytesOf), budget);
   return [...namespaces]
     .flatMap(([namespace, own]): HeavyLogConsumer[] => {
       const bytes = bytesOf(own);

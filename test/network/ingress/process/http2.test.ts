@@ -16,7 +16,7 @@ import {
 } from 'node:http2';
 import { connect as connectTcp, type AddressInfo, type Server } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import type { BackendPool, BackendTlsTrust, RouteHandling } from '#src/network/ingress/route.ts';
+import type { BackendPool, BackendTlsTrust, RouteProxySettings } from '#src/network/ingress/route.ts';
 import {
   echo,
   freePort,
@@ -88,7 +88,7 @@ async function wholeOf(stream: ClientHttp2Stream): Promise<Whole> {
   return { headers, body, trailers, isBare: (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0 };
 }
 
-async function lab(t: ExecutionContext, pool: BackendPool, handling: RouteHandling = {}) {
+async function lab(t: ExecutionContext, pool: BackendPool, handling: RouteProxySettings = {}) {
   const proxy = await proxyLab(t);
   await proxy.use({ pools: { pods: pool }, routes: [routeOf('/', 'pods', { handling })] });
   return { ...proxy, session: await client(t, proxy.http) };

@@ -12,7 +12,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { IngressProxySettings } from '#src/network/ingress/messages.ts';
 import { parseProxyProtocolHeader } from '#src/network/ingress/process/proxy-protocol.ts';
 import { createIngressProxy } from '#src/network/ingress/process/proxy.ts';
-import type { BackendPool, RouteHandling, RoutingTable } from '#src/network/ingress/route.ts';
+import type { BackendPool, RouteProxySettings, RoutingTable } from '#src/network/ingress/route.ts';
 import { CHROMIUM, launchBrowser } from '#test/support/dashboard.ts';
 import { needs } from '#test/support/needs.ts';
 import {
@@ -184,7 +184,7 @@ test("a request that a trusted balancer marks as HTTPS is served by the Gateway'
   t.is(seen(await say(plain, get('/a', 'X-Forwarded-Proto: https'))).url, '/a');
 });
 
-const GUARDED: [title: string, handling: RouteHandling, fields: string[], want: RegExp][] = [
+const GUARDED: [title: string, handling: RouteProxySettings, fields: string[], want: RegExp][] = [
   [
     'a request that arrived over HTTPS is not redirected',
     { httpsOnly: true },
@@ -229,7 +229,7 @@ for (const [title, handling, fields, want] of GUARDED)
 needs('Chromium', CHROMIUM !== undefined)(
   'behind a TLS-terminating balancer, a browser gets no redirect loop and one sticky Pod per Service, and its streams close with it',
   async (t) => {
-    const handling: RouteHandling = { httpsOnly: true, affinity: { cookie: 'C' } };
+    const handling: RouteProxySettings = { httpsOnly: true, affinity: { cookie: 'C' } };
     const left = Promise.withResolvers<void>();
     const podsOf = async (name: string): Promise<BackendPool> =>
       poolOf(

@@ -9,7 +9,7 @@ import { createServer as createSecureServer, request as requestSecurely } from '
 import { connect } from 'node:net';
 import { connect as connectSecurely, type TLSSocket } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
-import type { IngressCertificate, RouteHandling } from '#src/network/ingress/route.ts';
+import type { IngressCertificate, RouteProxySettings } from '#src/network/ingress/route.ts';
 import {
   certificate,
   echo,
@@ -322,7 +322,7 @@ test('the proxy passes a large response body intact to a client that reads slowl
   t.true(bytes > size && bytes < size + 500);
 });
 
-const HANDLED: [title: string, handling: RouteHandling, text: string, want: RegExp][] = [
+const HANDLED: [title: string, handling: RouteProxySettings, text: string, want: RegExp][] = [
   [
     'rewrite-target',
     { rewrite: { pattern: '/app(/|$)(.*)', replacement: '/$2' } },
@@ -545,7 +545,7 @@ test("auth-url cannot target the proxy's own machine, by address or by name", as
     response.end();
   });
   const hosts = [HOST, 'localhost', '2130706433', '[::ffff:127.0.0.1]'];
-  const routes = hosts.map((host, i): [string, RouteHandling] => [
+  const routes = hosts.map((host, i): [string, RouteProxySettings] => [
     `/${i}`,
     { external: { url: `http://${host}:${port}/`, method: 'GET', responseHeaders: [] } },
   ]);
@@ -559,7 +559,7 @@ test('auth-url may name a Service or a path on the same host, without the node r
   const judge = await pod(t, (request, response) => {
     response.writeHead(request.headers.cookie === 'k=1' ? 200 : 401, { 'X-Host': request.headers.host }).end();
   });
-  const handling = (url: string, pool?: string): RouteHandling => ({
+  const handling = (url: string, pool?: string): RouteProxySettings => ({
     external: { url, method: 'GET', responseHeaders: ['x-host'], ...(pool === undefined ? {} : { pool }) },
   });
   await use({

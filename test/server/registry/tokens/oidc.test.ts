@@ -1,7 +1,7 @@
 /** Tests of OIDC tokens. The issuer is a loopback server that the test runs. */
 import { constants, createPublicKey, generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
-import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
+import { createJwtSignatureVerifier } from '#src/drivers/crypto/web-keys.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import {
   createOidcIssuerKeys,
@@ -57,7 +57,7 @@ async function bench(t: ExecutionContext, more: Partial<OidcSettings> = {}) {
     ...more,
   };
   const keys = createOidcIssuerKeys({ ...settings, http: issuer.http, clock, log: createSimLog(clock) });
-  const judge = createOidcAuthenticator(settings, { keys, webKeys: createWebKeys(), clock });
+  const judge = createOidcAuthenticator(settings, { keys, webKeys: createJwtSignatureVerifier(), clock });
   const claims = (own: object = {}): object => ({
     iss: issuer.url,
     aud: 'kontiki',

@@ -67,7 +67,7 @@ function ofForks({ views }: RaftCoreSimGroup): SimStateSummary {
 }
 
 /** Returns true if one log has a configuration where another log has a different entry. */
-export function hasContestedConfiguration(views: readonly RaftSimMemberView[]): boolean {
+export function logsDisagreeOnConfiguration(views: readonly RaftSimMemberView[]): boolean {
   return views.some(({ log }) =>
     log.some((name, at) => name.includes('{') && views.some((other) => (other.log[at] ?? name) !== name)),
   );
@@ -85,7 +85,7 @@ function ofConfigurations({ views, history }: RaftCoreSimGroup): SimStateSummary
   // While the entries of the newest term are on only a few members, it matters which of those members fail.
   const term = `${history.leaders.length - 1}`;
   const isFresh = 2 * views.filter(({ log }) => log.at(-1)?.startsWith(term)).length <= views.length;
-  const worth = hasContestedConfiguration(views) ? (isFresh ? 1024 : 32) : isPending ? 16 : 1;
+  const worth = logsDisagreeOnConfiguration(views) ? (isFresh ? 1024 : 32) : isPending ? 16 : 1;
   return { name: parts.sort().join('|'), worth };
 }
 

@@ -12,7 +12,7 @@ import { setupAllowsHubTopology } from './healing.ts';
 import { isReplacedLeader } from './late-reads.ts';
 import type { RaftSimMemberView } from './member.ts';
 import type { RaftSimHealStep, RaftSimMemberAction, RaftSimStep } from './setup.ts';
-import { hasContestedConfiguration } from './sketch.ts';
+import { logsDisagreeOnConfiguration } from './sketch.ts';
 
 const HEAL_CHANCE = 0.08;
 /**
@@ -41,7 +41,7 @@ export function* generateRandomRaftSimSteps(group: RaftCoreSimGroup, prng: Prng)
   const kinds = group.kinds.filter((kind) => RAFT_SIM_ACTION_KINDS[kind].weight > 0 && prng.chance(0.65));
   // Some walks end immediately if the logs disagree on a configuration entry. That state lasts only a few messages, and
   // liveness is checked only at the end of a walk.
-  const isBrief = hasContestedConfiguration(group.views) && prng.chance(0.3);
+  const isBrief = logsDisagreeOnConfiguration(group.views) && prng.chance(0.3);
   for (let spells = isBrief ? 0 : 1 + prng.below(4); spells > 0; spells -= 1) {
     const weather = new RandomWalkNetworkConditions(ids, prng, HOLDABLE);
     // A leader may commit before its own disk has the entry.

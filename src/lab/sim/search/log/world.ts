@@ -12,7 +12,7 @@ import {
   isSnapshotFileName,
   isSpareSegmentFileName,
   raftSnapshotFileName,
-  temporarySuffix,
+  walTemporaryFileSuffix,
   walSpaceReserveFile,
 } from '#src/consensus/wal/names.ts';
 import { writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
@@ -525,7 +525,7 @@ class LogUser implements ModelTestedComponent<Kind> {
     const names = await machine.value(machine.disk.list(SIM_WAL_DIRECTORY));
     const count = (isOfKind: (name: string) => boolean): number => names.filter(isOfKind).length;
     const isTidy =
-      count((name) => name.endsWith(temporarySuffix)) === 0 &&
+      count((name) => name.endsWith(walTemporaryFileSuffix)) === 0 &&
       count(isSnapshotFileName) <= 1 &&
       count(isPartialSnapshotName) <= 1 &&
       count(isSpareSegmentFileName) <= SPARES_MAX &&

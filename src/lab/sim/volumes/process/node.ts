@@ -12,7 +12,7 @@ import { VolumesProcess } from '#src/volumes/process/process.ts';
 import type { VolumeClusterClient } from '#src/volumes/records/messages.ts';
 import { createVolumeProcessSupervisor, type VolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
 import type { VolumeRecords } from '#src/volumes/records/records.ts';
-import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
+import { createVolumeContentClient, type VolumeContentClient } from '#src/volumes/records/volume-content.ts';
 import type { SimWorld } from '../../clock.ts';
 import { createSimLog, type SimLog } from '../../log.ts';
 import type { Prng } from '../../random.ts';
@@ -70,7 +70,7 @@ export interface RunningVolumeProcess {
 export interface RunningVolumeNode {
   life: SimProcessIncarnation;
   client: VolumeProcessSupervisor;
-  content: VolumeContent;
+  content: VolumeContentClient;
   port: VolumeProcess;
   log: SimLog;
 }
@@ -125,7 +125,7 @@ export class SimVolumeMachine {
       port: this.#sim.setup.hasFixedPorts ? PORT : 0,
       certificates: () => ({ ca: '', cert: this.name, key: '' }),
     });
-    const content = createVolumeContent({ process: port, cluster, records: this.#sim.records, clock });
+    const content = createVolumeContentClient({ process: port, cluster, records: this.#sim.records, clock });
     this.running = { life, client, content, port, log };
     client.start();
   }

@@ -216,7 +216,10 @@ async function verify(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<voi
 }
 
 /** Scenario: a copy that is behind and cannot be opened is set aside and rebuilt. */
-export async function damageVolumeCopyHead(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<SimVolumeMachine> {
+export async function runUnreadableCopyScenario(
+  sim: VolumeProcessSim,
+  claim: SimVolumeClaim,
+): Promise<SimVolumeMachine> {
   await replicate(sim, claim);
   const [victim, other] = holdersOf(sim, claim) as [SimVolumeMachine, SimVolumeMachine];
   await moveSimPodTo(sim, claim, other);
@@ -236,7 +239,7 @@ export async function damageVolumeCopyHead(sim: VolumeProcessSim, claim: SimVolu
 }
 
 async function damageAndDiscard(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
-  const victim = await damageVolumeCopyHead(sim, claim);
+  const victim = await runUnreadableCopyScenario(sim, claim);
   if (sim.prng.chance(0.6)) return await discardQuarantinedVolumeCopies(sim, claim);
   // A set-aside copy must be deleted together with its volume.
   await createSimClaim(sim);
