@@ -91,8 +91,8 @@ export interface PreparedRestore {
   plan: RestorePlan;
   /**
    * Runs the restore and returns the failures; [] if there were none. `say` is called with a progress message for each
-   * step. `wait` runs after the last step of a restore or undo, and `--forget` is blocked until it ends. Faults:
-   * RESTORE_CHANGED, RESTORE_STUCK, RESTORE_RUNNING, RESTORE_REPLACED.
+   * step. `wait` runs after the last step of a restore or undo, for example to wait for the Pods. Until it returns,
+   * `kontiki restore --forget` is blocked. Faults: RESTORE_CHANGED, RESTORE_STUCK, RESTORE_RUNNING, RESTORE_REPLACED.
    */
   run(say: (step: string) => void, wait?: () => Promise<void>): Promise<string[]>;
 }

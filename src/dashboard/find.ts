@@ -7,7 +7,7 @@ import type { Identity } from '#src/client/client.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { objectKeyRange } from '#src/server/registry/keys.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { createListPermissionCheck, listPermissionCheckWithWebhook } from './listing.ts';
+import { createListPermissionCheck, createListPermissionCheckWithWebhook } from './listing.ts';
 import { type ObjectSearchResult } from './answers.ts';
 
 const FOUND_MAX = 60;
@@ -51,7 +51,7 @@ export async function listReadableNamespaces(
   const names = [...namesOf(namespaces, view())].map(([, name]) => name);
   if (registry.webhook !== undefined)
     await Promise.all(
-      names.slice(0, ASKED_MAX).map((name) => listPermissionCheckWithWebhook(registry, identity, kind, name)),
+      names.slice(0, ASKED_MAX).map((name) => createListPermissionCheckWithWebhook(registry, identity, kind, name)),
     );
   const may = createListPermissionCheck(registry, identity, kind);
   if (listed !== undefined) return names.filter((name) => may(name));
@@ -106,7 +106,7 @@ export function createObjectSearch(of: { registry: Registry; clock: Clock; view:
       // too many requests.
       const isAsked = FIRST.includes(kind.resource);
       const may = isAsked
-        ? await listPermissionCheckWithWebhook(registry, identity, kind)
+        ? await createListPermissionCheckWithWebhook(registry, identity, kind)
         : createListPermissionCheck(registry, identity, kind);
       for (const [namespace, name] of namesOf(kind, view())) {
         const rank = rankOf(kind, { namespace, name, words });

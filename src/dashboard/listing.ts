@@ -8,7 +8,7 @@ import type { Registry } from '#src/server/registry/registry.ts';
  * Like `createListPermissionCheck`, but first queries the authorization webhook for all namespaces and, if that is denied, for
  * the given namespace.
  */
-export async function listPermissionCheckWithWebhook(
+export async function createListPermissionCheckWithWebhook(
   registry: Registry,
   identity: Identity,
   kind: ApiKind,

@@ -33,7 +33,7 @@ import {
   createCertificateReader,
   type ServedCertificate,
 } from './certificates.ts';
-import { listPermissionCheckWithWebhook } from './listing.ts';
+import { createListPermissionCheckWithWebhook } from './listing.ts';
 import { createPrivilegedLister, DASHBOARD_SERVER_IDENTITY } from './lists.ts';
 import { type OverviewResponse, type NodeCapacityUsage, type RecentClusterChange } from './answers.ts';
 import {
@@ -285,7 +285,9 @@ export function createOverviewSource(of: {
       Object.entries(RESOURCES).map(async ([name, resource]) => {
         const kind = findKindByResource(resource);
         const may =
-          kind === undefined ? () => false : await listPermissionCheckWithWebhook(registry, identity, kind, namespace);
+          kind === undefined
+            ? () => false
+            : await createListPermissionCheckWithWebhook(registry, identity, kind, namespace);
         return { name, resource, may };
       }),
     );
@@ -308,7 +310,7 @@ export function createOverviewSource(of: {
       .all()
       .find(({ group, resource }) => group === GATEWAY_API_GROUP && resource === GATEWAYS.resource);
     if (kind === undefined) return [];
-    const may = await listPermissionCheckWithWebhook(registry, identity, kind);
+    const may = await createListPermissionCheckWithWebhook(registry, identity, kind);
     return (await createPrivilegedLister(registry).read<Gateway>(GATEWAYS)).filter(({ metadata }) =>
       may(metadata.namespace),
     );

@@ -48,8 +48,8 @@ export async function loadFreshModuleExport(path: string | undefined): Promise<u
 }
 
 /**
- * A resolve hook that adds the same cache-busting query to the files that a marked module imports. Packages and
- * Kontiki's own files keep no state of a run, and are not marked.
+ * A resolve hook that passes a module's cache-busting query (`mark`) on to the files that it imports, so that each run
+ * loads them afresh. Packages and Kontiki's own files keep no state of a run, and stay cached.
  */
 function marking(mark: string): ResolveHookSync {
   const program = new URL('../', import.meta.url).href;

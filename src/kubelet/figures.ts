@@ -1,5 +1,6 @@
 /**
- * The values of the kubelet's metrics pages without the text format, for the metrics history, which reads them often.
+ * Provides the kubelet's metrics as structured values, so that the metrics history need not render and parse
+ * Prometheus text on every read.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { MetricSampleSnapshot } from '#src/base/metrics.ts';

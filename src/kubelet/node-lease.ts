@@ -102,8 +102,8 @@ export function createNodeLeaseRenewalLoop(options: {
 
 /**
  * The delay until the next renewal. Nodes of one machine share a clock and renew at the same moments, so that their
- * writes share frames and syncs, and the leader's heartbeats can be rare in between. Nodes on different machines do
- * not, because renewing all at once would delay other writes.
+ * writes are batched into the same Raft messages and fsyncs, and the leader can send fewer heartbeats in between. Nodes
+ * on different machines are not aligned, because a burst of renewals would delay other writes.
  */
 export function nextLeaseRenewalDelayMs(
   { leaseRenewMs, isOneOfMany }: Pick<KubeletConfig, 'leaseRenewMs' | 'isOneOfMany'>,

@@ -5,7 +5,7 @@ import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { RAFT_PROPOSE_RPC } from '#src/consensus/replica/writes/leader-batch.ts';
-import { encodeBatchItem } from '#src/consensus/store/codec.ts';
+import { encodeTransactionBatchItem } from '#src/consensus/store/codec.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { sharedStateWriteViolation, withSharedStateWriteChecks } from '#src/federation/ownership.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -101,7 +101,7 @@ test("the federation leader rejects a proposal that writes another cluster's rec
   const taken: unknown[] = [];
   peers.onRequest(RAFT_PROPOSE_RPC, async (_from, payload) => await Promise.resolve(taken.push(payload)));
   const propose = (operation: StoreOperation): Promise<unknown> => {
-    const item = encodeBatchItem({
+    const item = encodeTransactionBatchItem({
       session: 's',
       sequence: 1,
       transactions: [{ conditions: [], operations: [operation] }],

@@ -232,7 +232,7 @@ test("a container's log lines are read in order across log history files, even p
   history.close();
 });
 
-test('a damaged log file loses only its own lines, and reading resumes after the earlier files', async (t) => {
+test('a damaged log file loses only its own lines, and log collection resumes from the position in the last intact file', async (t) => {
   const world = createWorld(t, { bytesMax: 1 << 30, ageMsMax: 8 * HOUR_MS });
   const history = world.open();
   const source = sourceIn(history);

@@ -58,7 +58,7 @@ export function commandVersionNeeded(transactions: readonly Transaction[]): Stor
 }
 
 /** Encode one batch item, to be joined by `joinBatchItems`. */
-export function encodeBatchItem(item: TransactionBatchItem): Uint8Array {
+export function encodeTransactionBatchItem(item: TransactionBatchItem): Uint8Array {
   const writer = new ByteWriter(sizeHint(item.transactions));
   writeItem(writer, item);
   return writer.take();
@@ -133,7 +133,7 @@ export function joinBatchItems(items: readonly Uint8Array[], version: StoreComma
 }
 
 export function encodeStoreCommand(command: StoreCommand): Uint8Array {
-  if (command.type === 'batch') return joinBatchItems(command.items.map(encodeBatchItem), command.version);
+  if (command.type === 'batch') return joinBatchItems(command.items.map(encodeTransactionBatchItem), command.version);
   const writer = new ByteWriter();
   switch (command.type) {
     case 'openSession':
@@ -202,7 +202,7 @@ export function decodeStoreCommand(
       const items: TransactionBatchItem[] = [];
       while (reader.remaining > 0) {
         const length = reader.u32();
-        items.push(decodeBatchItem(reader.raw(length), version));
+        items.push(decodeTransactionBatchItem(reader.raw(length), version));
       }
       return { version, type: 'batch', items };
     }
@@ -219,7 +219,7 @@ export function decodeStoreCommand(
   }
 }
 
-export function decodeBatchItem(
+export function decodeTransactionBatchItem(
   bytes: Uint8Array,
   version: StoreCommandVersion = STORE_COMMAND_VERSIONS.max as StoreCommandVersion,
 ): TransactionBatchItem {

@@ -30,7 +30,7 @@ import type {
   ObjectsAtTimeResponse,
   PreviousObjectVersion,
 } from '#src/telemetry/object-requests.ts';
-import { createListPermissionCheck, listPermissionCheckWithWebhook } from '../listing.ts';
+import { createListPermissionCheck, createListPermissionCheckWithWebhook } from '../listing.ts';
 import { type ChangedObject, type HistoryDiffResponse, type ChangedField } from '../answers.ts';
 import { redactSecretValues } from './recorder.ts';
 import type { NamespaceIncarnation } from '#src/server/registry/namespace-life.ts';
@@ -123,7 +123,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
       if (namespace !== '' && !kind.namespaced) continue;
       const isAsked = registry.webhook !== undefined && asked++ < ASKED_MAX;
       const may = await (isAsked
-        ? listPermissionCheckWithWebhook(registry, identity, kind, namespace)
+        ? createListPermissionCheckWithWebhook(registry, identity, kind, namespace)
         : createListPermissionCheck(registry, identity, kind));
       if (namespace !== '') {
         if (may(namespace)) ranges.push(objectKeyRange(kind, namespace));

@@ -77,7 +77,7 @@ export function unreportedCopyChanges(
  * Adds a cluster's edit report to an object's shared record. If `edit` is absent, the changes to the copy had no
  * effect; their id is still written, since the record that was read may be out of date.
  */
-export function withReportedEdit(
+export function addClusterEditToPropagatedRecord(
   record: PropagatedObjectRecord,
   { author, id }: CopyEditAuthorship,
   edit: object | undefined,

@@ -25,7 +25,12 @@ import type { PlacementCluster } from '../placement/member.ts';
 import { policyAdmitsCluster, type KnownFederationMembers, type PropagationAudience } from './audience.ts';
 import { isPlacedInCluster } from './copies.ts';
 import type { LocalClusterWriter } from './default-access.ts';
-import { readEditAuthorship, withEditAuthorship, withoutEditAuthorship, withReportedEdit } from './edit-log.ts';
+import {
+  readEditAuthorship,
+  withEditAuthorship,
+  withoutEditAuthorship,
+  addClusterEditToPropagatedRecord,
+} from './edit-log.ts';
 import type { CopyEditToReport } from './edits.ts';
 import { SecretKeyExchange } from './key-exchange.ts';
 import { KnownClusters } from './known-clusters.ts';
@@ -340,7 +345,7 @@ export class FederationRecordEnvelope {
     const { stored, whole, key } = this.#readings.get(record)!;
     const stamp = { author: this.author, id };
     const signature = change && (await this.#signatures.sign(editSigningPayload(objectKey, record, change, stamp)));
-    const next = withReportedEdit(
+    const next = addClusterEditToPropagatedRecord(
       whole,
       stamp,
       change && withEditAuthorship(change, { ...stamp, signature: signature! }),

@@ -15,7 +15,7 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { RelayedProblemMessage } from '#src/base/problem-relay.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
-import { decodeBatchItem } from '#src/consensus/store/codec.ts';
+import { decodeTransactionBatchItem } from '#src/consensus/store/codec.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { createWorkerStateFeed, type WorkerStateFeed } from '../api-workers/feed.ts';
 import type { HelperProcessKeys } from '../api-workers/companion-registry.ts';
@@ -187,7 +187,7 @@ export function createControllerProcessLink(
   }
 
   async function propose(item: Uint8Array, deadlineMs: number): Promise<ControllerProposalResult> {
-    const proposal = options.proposer.propose(decodeBatchItem(item).transactions, { deadlineMs });
+    const proposal = options.proposer.propose(decodeTransactionBatchItem(item).transactions, { deadlineMs });
     proposals.add(proposal);
     try {
       const results = await proposal;

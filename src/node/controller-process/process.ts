@@ -11,7 +11,7 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { createServerCache } from '#src/client/cache.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
-import { encodeBatchItem } from '#src/consensus/store/codec.ts';
+import { encodeTransactionBatchItem } from '#src/consensus/store/codec.ts';
 import { WorkerStoreReader } from '../api-workers/feed.ts';
 import { createHelperProcessRegistry, withEmptyPeerKey } from '../api-workers/companion-registry.ts';
 import {
@@ -117,7 +117,7 @@ function managerOf(
   const proposer: Proposer = {
     async propose(transactions, { deadlineMs }) {
       const { results, revision, busyMs } = await propose(
-        encodeBatchItem({ session: '', sequence: 0, transactions }),
+        encodeTransactionBatchItem({ session: '', sequence: 0, transactions }),
         deadlineMs,
       );
       serverBusyMs = busyMs;

@@ -431,7 +431,7 @@ async function serveInTurn(
       if (exchange.answered || exchange.response.closed) return;
     } else if (isWrite && exchange.request.headers['content-length'] === undefined)
       exchange.request = withLargeBodyAdmission(exchange.request, () => admitLarge(API_BODY_BYTES_MAX));
-    // Administrators skip the body reader, because they have their own seats.
+    // Administrators bypass the limits on buffered request bodies, so other users' uploads cannot lock them out.
     if (isServedHere && !exchange.identity.groups.includes('system:masters'))
       exchange.request = await state.bodyReader.take(exchange.identity.user, exchange.request);
     // A watch occupies its priority-and-fairness seat only while it starts; other streams need no seat.

@@ -1,6 +1,6 @@
 /** Checks that a replica and its log keep working when another member sends invalid requests or responses. */
 import test from 'ava';
-import { encodeBatchItem } from '#src/consensus/store/codec.ts';
+import { encodeTransactionBatchItem } from '#src/consensus/store/codec.ts';
 import { PROPOSER_SEQUENCE_MAX } from '#src/consensus/store/sessions.ts';
 import { Cluster, put } from './cluster.ts';
 
@@ -11,15 +11,17 @@ test('a leader rejects an undecodable proposal before it enters the log', async 
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const [follower] = await cluster.followers();
-  const whole = encodeBatchItem({ session: 's', sequence: 1, transactions: [put('a')] });
+  const whole = encodeTransactionBatchItem({ session: 's', sequence: 1, transactions: [put('a')] });
   const lease = { conditions: [], operations: [{ type: 'keepAlive' as const, lease: 'l' }] };
   const messages = [
     { items: [new Uint8Array(4)] },
     { items: [whole, whole.subarray(1)] },
     { items: [whole.with(whole.length - 12, 0xff)] },
     { items: [Buffer.concat([whole, Uint8Array.of(0)])] },
-    { items: [encodeBatchItem({ session: 's', sequence: 1, transactions: [lease] })], version: 1 },
-    { items: [encodeBatchItem({ session: 's', sequence: PROPOSER_SEQUENCE_MAX, transactions: [put('a')] })] },
+    { items: [encodeTransactionBatchItem({ session: 's', sequence: 1, transactions: [lease] })], version: 1 },
+    {
+      items: [encodeTransactionBatchItem({ session: 's', sequence: PROPOSER_SEQUENCE_MAX, transactions: [put('a')] })],
+    },
   ];
   for (const message of messages) {
     await t.throwsAsync(cluster.settle(follower!.net.request(leader.id, 'replica.propose', message, TIMEOUT)), {

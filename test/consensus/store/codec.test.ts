@@ -7,8 +7,8 @@ import fc, { runs } from '#test/support/fast-check.ts';
 import {
   checkEncodedBatchItem,
   commandVersionNeeded,
-  decodeBatchItem,
-  encodeBatchItem,
+  decodeTransactionBatchItem,
+  encodeTransactionBatchItem,
   encodeStoreCommand,
 } from '#src/consensus/store/codec.ts';
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
@@ -55,12 +55,12 @@ test('property: a corrupted proposal batch passes validation exactly when every 
   let broken = 0;
   fc.assert(
     fc.property(transactions, fc.array(change, { maxLength: 3 }), fc.nat(3), (list, changes, cut) => {
-      const bytes = encodeBatchItem({ session: 's', sequence: 7, transactions: list });
+      const bytes = encodeTransactionBatchItem({ session: 's', sequence: 7, transactions: list });
       for (const { at, to } of changes) bytes[at % bytes.length] = to;
       const item = bytes.subarray(0, bytes.length - cut);
       for (const version of [1, 2] as const) {
-        const decodes = succeeds(() => decodeBatchItem(item, version));
-        const isLate = decodes && decodeBatchItem(item, version).sequence >= PROPOSER_SEQUENCE_MAX;
+        const decodes = succeeds(() => decodeTransactionBatchItem(item, version));
+        const isLate = decodes && decodeTransactionBatchItem(item, version).sequence >= PROPOSER_SEQUENCE_MAX;
         t.is(
           succeeds(() => checkEncodedBatchItem(item, version)),
           decodes && !isLate,

@@ -78,7 +78,7 @@ test("replaying a run's recorded faults reproduces the same trace", async (t) =>
   }
 });
 
-test('with the rule `completes`, a majority that is connected only through one member makes progress', async (t) => {
+test('if voters send a candidate its missing entries (rule `completes`), a majority that is connected only through one member makes progress', async (t) => {
   const drawn = randomConsensusSimCase({ seed: 4, profile: 'hostile', safetyMs: 3000 });
   const { violations, marks } = await runConsensusCaseWithRules(drawn, { completes: () => true });
   t.deepEqual(violations, []);

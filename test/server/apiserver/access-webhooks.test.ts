@@ -4,7 +4,7 @@ import { findKindByResource } from '#src/api/kinds.ts';
 import { PODS } from '#src/api/resources.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { listReadableNamespaces } from '#src/dashboard/find.ts';
-import { listPermissionCheckWithWebhook } from '#src/dashboard/listing.ts';
+import { createListPermissionCheckWithWebhook } from '#src/dashboard/listing.ts';
 import { createUserScopedLister } from '#src/dashboard/lists.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import type { RegistryConfig } from '#src/server/registry/registry.ts';
@@ -126,7 +126,8 @@ test('the dashboard shows what the authorization webhook allows, even before any
   t.deepEqual([await lists.read(PODS), lists.hidden], [[], []]);
   const pods = findKindByResource(PODS);
   t.truthy(pods);
-  const listing = pods && (await listPermissionCheckWithWebhook(registry, { ...identity, uid: '2' }, pods, 'default'));
+  const listing =
+    pods && (await createListPermissionCheckWithWebhook(registry, { ...identity, uid: '2' }, pods, 'default'));
   t.deepEqual([listing?.('default'), listing?.('kube-system'), listing?.()], [true, false, false]);
   const members = () => Promise.resolve({ by: 'n1', nodes: [], silent: {}, survival: null });
   const page = createDashboard({ registry, random: createSimRandom(createPrng(1)), members } as never);

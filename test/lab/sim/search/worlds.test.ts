@@ -132,7 +132,7 @@ test("the simulator's search checks liveness with the leader down, and with the 
 const caseOf = (name: string): SimCounterexample<RaftSimSetup, RaftSimStep> =>
   JSON.parse(readFileSync(new URL(`cases/${name}.json`, import.meta.url), 'utf8')) as never;
 
-test('replaying a saved simulation skips adding a member that the setup lacks, and lists only the members that really stay down', async (t) => {
+test('a replay skips adding a member that the setup lacks, and describes members as staying down only if the rest form a quorum', async (t) => {
   const { setup, steps } = caseOf('learner-ahead-of-voters');
   const at = steps.findIndex((step) => step.do === 'change');
   const adding = (id: string): RaftSimStep[] => [

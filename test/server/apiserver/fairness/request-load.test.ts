@@ -31,7 +31,7 @@ test('a client in a hot loop is reported with its account, its object and a comm
   t.is(load.culprit(), undefined);
 });
 
-test('a user who patches many objects is reported with the resource but no object name', (t) => {
+test('the report of the largest API load names the user and resource, but no object, if the user patches many objects', (t) => {
   const { load, note } = counted();
   for (let at = 0; at < 1000; at += 1) note('jane', 'PATCH', `${MAPS}/m${at % 50}`);
   t.is(load.culprit(), 'the largest API load comes from user jane (patch configmaps in namespace shop)');
