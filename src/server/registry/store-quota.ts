@@ -97,9 +97,10 @@ export class StoreQuota {
       bytes = 0;
       for (const [at, plan] of plans.entries()) {
         const growth = Math.max(0, growthOf(plan, view));
-        const fits = growth === 0 || usedBytes + bytes + growth <= ceilingOf({ plan, growth, writer, view }, limit);
-        if (fits) bytes += growth;
-        else refused.set(at, refusalOf(plan, usedBytes + bytes, limit));
+        const excessBytes =
+          growth === 0 ? 0 : usedBytes + bytes + growth - ceilingOf({ plan, growth, writer, view }, limit);
+        if (excessBytes <= 0) bytes += growth;
+        else refused.set(at, refusalOf(plan, { usedBytes: usedBytes + bytes, excessBytes }, limit));
       }
       refusals = refused;
     }
@@ -185,10 +186,15 @@ function isClusterItself({ identity, isRestored }: Writer): boolean {
   return user.startsWith('system:') && !isOthers && isRestored !== true;
 }
 
-function refusalOf(plan: ApiWritePlan, usedBytes: number, { quotaBytes }: StoreLimit): ApiError {
+function refusalOf(
+  plan: ApiWritePlan,
+  { usedBytes, excessBytes }: { usedBytes: number; excessBytes: number },
+  { quotaBytes }: StoreLimit,
+): ApiError {
   const message =
     `${qualifiedResourceName(plan.resource)} "${plan.name}" was not written: the cluster's store has no room for it ` +
-    `(${formatWholeMebibytes(usedBytes)} of its quota of ${formatWholeMebibytes(quotaBytes)} are used). Delete objects, or raise the quota; ` +
+    `(${formatWholeMebibytes(usedBytes)} of its quota of ${formatWholeMebibytes(quotaBytes)} are used). ` +
+    `Delete at least ${Math.ceil(excessBytes / 1024)} KiB of objects, or raise the quota; ` +
     "'kontiki status' shows how, and what takes the most room";
   const details = { name: plan.name, group: plan.resource.group, kind: plan.resource.resource };
   return new ApiError(507, 'InsufficientStorage', message, { details });

@@ -46,6 +46,7 @@ test('a full store rejects a new object with its size, the quota and a remedy, a
   t.true(replica.store.storedBytes <= QUOTA_BYTES + 100 && replica.store.storedBytes > QUOTA_BYTES - 1000);
   const error = await t.throwsAsync<ApiError>(run(admin.create(CONFIG_MAPS, mapOf('more', 10_000))), REFUSED);
   t.regex(error.message, /^configmaps "more" was not written: .* of its quota of .*'kontiki status'/);
+  t.regex(error.message, /Delete at least 1[01] KiB of objects/);
   await run(admin.delete(CONFIG_MAPS, 'o0', HERE));
   await t.notThrowsAsync(run(admin.create(CONFIG_MAPS, mapOf('more', 10_000))));
 });
