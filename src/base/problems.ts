@@ -90,7 +90,7 @@ function sanitizeCause(cause: string): string {
     .slice(0, 2 * CAUSE_LENGTH_MAX)
     .replaceAll(/[\s\p{Cc}]+/gu, ' ')
     .replaceAll(/(:\/\/)[^/@ ]+@/g, '$1')
-    .replaceAll(/(:\/\/[^? ]+)\?[^ ]+/g, '$1')
+    .replaceAll(/(:\/\/[^? ]+)\?[^ ]*?(?="?:?( |$))/g, '$1')
     .trim();
   return line.length > CAUSE_LENGTH_MAX ? `${line.slice(0, CAUSE_LENGTH_MAX)}…` : line;
 }

@@ -92,7 +92,9 @@ export function normalizeUrlPath(url: string): string {
 
 /** Describes a failed webhook call. A timeout uses Go's wording, because clients match on it. */
 export function describeWebhookFailure(error: unknown): string {
-  return isFault(error, 'HTTP_TIMEOUT') ? 'context deadline exceeded' : errorMessageOf(error);
+  if (isFault(error, 'HTTP_TIMEOUT')) return 'context deadline exceeded';
+  // The HTTP client's messages begin with the URL, which the caller's message already has.
+  return errorMessageOf(error).replace(/^https?:\/\/\S+: /, '');
 }
 
 function failed(url: string, why: string, cause?: unknown): Fault {

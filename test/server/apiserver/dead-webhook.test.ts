@@ -3,7 +3,9 @@ import type { Http } from '#src/base/ports/http.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 
 test('writes rejected because a webhook is down cause one log line without a stack, and a health problem that names the webhook', async (t) => {
-  const http = { fetch: () => Promise.reject(new Error('connection refused')) } as unknown as Http;
+  // The real HTTP client also puts the URL before the reason.
+  const fetch = (request: { url: string }) => Promise.reject(new Error(`${request.url}: connection refused`));
+  const http = { fetch } as unknown as Http;
   const f = await serverFixture(undefined, { http });
   const webhook = {
     name: 'dead.example.com',
@@ -27,5 +29,8 @@ test('writes rejected because a webhook is down cause one log line without a sta
     f.log.lines.filter(({ level }) => level === 'warn' || level === 'error').map(({ message }) => message),
     ['a webhook failed and the writes that it checks are refused'],
   );
-  t.regex(f.log.problems.list()[0]?.cause ?? '', /^webhook dead\.example\.com: .*connection refused/);
+  t.regex(
+    f.log.problems.list()[0]?.cause ?? '',
+    /^webhook dead\.example\.com: .*Post "https:\/\/127\.0\.0\.1:1\/": connection refused$/,
+  );
 });
