@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 
 /** The maximum number of concurrent programs; further ones wait for a free shell. */
-const SHELLS_MAX = 4;
+export const SHELL_POOL_SIZE_MAX = 4;
 /** The maximum number of programs that wait for a shell, enough for several per Pod on a full node. */
 export const SHELL_QUEUE_MAX = 1_000;
 
@@ -168,7 +168,7 @@ export async function runInShell(
   input: ShellCommandInput,
   limits: ShellCommandLimits,
 ): Promise<ShellCommandResult> {
-  if (running < SHELLS_MAX) running += 1;
+  if (running < SHELL_POOL_SIZE_MAX) running += 1;
   else if (waiting.length >= SHELL_QUEUE_MAX)
     throw new Error(`it was not started: ${SHELL_QUEUE_MAX} programs wait for their turn already; try again later`);
   else await new Promise<void>((resolve) => waiting.push(resolve));

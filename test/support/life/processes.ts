@@ -4,12 +4,14 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { connect } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { SHELL_POOL_SIZE_MAX } from '#src/drivers/system/shells.ts';
 import { eventually } from '../lab.ts';
 
 const INSPECTOR = 'http://127.0.0.1:9229/json/list';
 /** The number of samples. The smallest is used, because a process may be in the middle of a request. */
 const SAMPLES = 4;
 const SAMPLE_MS = 400;
+const PIPES_PER_SHELL = 4;
 
 export interface NodeProcess {
   pid: number;
@@ -94,8 +96,11 @@ async function ask(pid: number, question: Question): Promise<ProcessUse> {
   const socket = connect(socketOf(pid));
   socket.write(JSON.stringify(question));
   const inside = (await json(socket)) as Pick<ProcessUse, 'heapKb' | 'buffersKb' | 'timers'>;
-  const children = childCommandsOf(pid).length;
-  return { ...inside, descriptors: descriptorsOf(pid).length, children };
+  const children = childCommandsOf(pid);
+  // The shell pool grows to its limit whenever enough commands happen to overlap, so only shells beyond the limit count.
+  const pooled = Math.min(SHELL_POOL_SIZE_MAX, children.filter((line) => /^\d+ \/bin\/sh $/.test(line)).length);
+  const descriptors = descriptorsOf(pid).length - PIPES_PER_SHELL * pooled;
+  return { ...inside, descriptors, children: children.length - pooled };
 }
 
 const serving = new Set<number>();
