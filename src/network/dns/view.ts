@@ -2,6 +2,7 @@
  * The objects from which DNS records are built: the Services, EndpointSlices, Namespaces and Pods in the node's cache,
  * indexed by name and by address.
  */
+import { isIpv4 } from '#src/api/names.ts';
 import { parseCidr } from '#src/api/cidr.ts';
 import type { PodNetworkView } from '#src/api/network-pod.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -33,7 +34,7 @@ export interface DnsView {
 
 /** Returns the canonical form of an IP address; undefined if the text is not an address. */
 export function canonicalIpKey(ip: string): string | undefined {
-  if (!ip.includes(':')) return parseCidr(`${ip}/32`) && ip;
+  if (!ip.includes(':')) return isIpv4(ip) ? ip : undefined;
   return parseCidr(`${ip}/128`)?.address.toString(16).padStart(32, '0');
 }
 

@@ -189,6 +189,13 @@ const MIRRORED: readonly ResourceRef[] = [
 const NAMED: readonly ResourceRef[] = [resources.CONFIG_MAPS, resources.SECRETS];
 /** How long changes are batched before they are sent. */
 const GATHER_MS = 1000;
+/**
+ * The longer wait while more objects change than fit into one message. Series are sampled less often than this, and in
+ * a rollout most states of a Pod are over by then, so that they never have to be turned into series.
+ */
+const BUSY_GATHER_MS = 5000;
+/** In such times all objects are sent again at most this often, because a rollout may cross the series limit many times. */
+const BUSY_RESEND_MS = 60_000;
 /** The maximum number of changes in one message. The telemetry process handles this many in a few milliseconds. */
 const CHANGES_MAX = 200;
 const TELL_MS_MAX = 30_000;
@@ -219,12 +226,20 @@ function createMirror(options: {
   /** The changes that have not been sent yet, or undefined while this node is not the leader. */
   let unsent: Unsent | undefined;
   let removals: (() => void)[] = [];
+  let gatherMs = GATHER_MS;
   const sending = createLoop({
     clock,
     pauseMs: Infinity,
     retryMs: GATHER_MS,
     async run() {
-      while (unsent !== undefined && isLeft(unsent)) await sendSome(unsent);
+      const from = unsent;
+      if (from === undefined) return;
+      // Objects that change meanwhile wait for the next iteration, which their change has requested.
+      const messages = Math.max(1, Math.ceil(from.changes.size / CHANGES_MAX));
+      gatherMs = messages > 1 ? BUSY_GATHER_MS : GATHER_MS;
+      for (let sent = 0; sent < messages && from === unsent; sent += 1) await sendSome(from);
+      // Even without further changes, one quiet iteration follows, in which the process may ask for all objects.
+      if (messages > 1) sending.soon(gatherMs);
     },
     failed: (error) =>
       log.debug('the state of the cluster was not accepted; sending it again', { error: errorMessageOf(error) }),
@@ -245,7 +260,8 @@ function createMirror(options: {
       const answer = (await send(batch, { timeoutMs: TELL_MS_MAX })) as { wantsAll?: boolean } | null | undefined;
       from.isFirst = false;
       // The telemetry process has capacity again for the objects that it omitted, so it requests all objects again.
-      if (answer?.wantsAll === true && from === unsent && !isLeft(from)) lead(true);
+      const mayResend = gatherMs === GATHER_MS || clock.monotonicMs() - from.sinceMs >= BUSY_RESEND_MS;
+      if (answer?.wantsAll === true && from === unsent && !isLeft(from) && mayResend) lead(true);
     } catch (error) {
       // The process may be busy. An object that has changed again meanwhile is sent in its newest version.
       for (const [key, change] of some) if (!from.changes.has(key)) from.changes.set(key, change);
@@ -257,14 +273,14 @@ function createMirror(options: {
     end();
     if (!leads) return;
     const changes: Unsent['changes'] = new Map();
-    unsent = { isFirst: true, changes };
+    unsent = { isFirst: true, sinceMs: clock.monotonicMs(), changes };
     for (const view of views) {
       const { resource } = view.resource;
       removals.push(
         view.onChange((type, object) => {
           const key = objectCacheKey(object);
           changes.set(`${resource}/${key}`, { resource, key, ...(type === 'DELETED' ? {} : { object }) });
-          sending.soon(GATHER_MS);
+          sending.soon(gatherMs);
         }),
       );
     }
@@ -293,6 +309,8 @@ function createMirror(options: {
 interface Unsent {
   /** True until the telemetry process has discarded the objects that it was sent earlier. */
   isFirst: boolean;
+  /** When all objects were queued. */
+  sinceMs: number;
   /** The newest change of each object. */
   changes: Map<string, KubeStateObjectChange>;
 }

@@ -282,8 +282,13 @@ export class KubeStateMetrics {
   }
 
   #labelsOf(metric: string, own: SeriesLabels): SeriesLabels {
-    const all = Object.entries({ ...this.#common, ...own, __name__: metric });
-    return Object.fromEntries(all.filter(([, value]) => value !== ''));
+    // Plain loops, because this runs for some 25 series of each new Pod, and `Object.fromEntries` is slow.
+    const labels: Record<string, string> = {};
+    for (const name in this.#common)
+      if (!(name in own) && this.#common[name] !== '') labels[name] = this.#common[name]!;
+    for (const name in own) if (own[name] !== '') labels[name] = own[name]!;
+    labels['__name__'] = metric;
+    return labels;
   }
 }
 

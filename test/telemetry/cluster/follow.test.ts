@@ -23,7 +23,7 @@ async function lab() {
   const random = createSimRandom(createPrng(3));
   const views: TelemetryClusterView[] = [];
   const objects = new Map<string, KubeObject>();
-  const process = { isBusy: false, wantsAll: false };
+  const process = { isBusy: false, wantsAll: false, changes: 0 };
   let handle: (term: number | undefined) => void = () => undefined;
   const follower = followClusterForTelemetry({
     clock,
@@ -43,6 +43,7 @@ async function lab() {
       else {
         const { isFirst, changes } = body as { isFirst: boolean; changes: KubeStateObjectChange[] };
         if (isFirst) objects.clear();
+        process.changes += changes.length;
         for (const { resource, key, object } of changes)
           if (object === undefined) objects.delete(`${resource}/${key}`);
           else objects.set(`${resource}/${key}`, object);
@@ -130,6 +131,33 @@ test('objects that a busy telemetry process rejects are sent again later in thei
   await c.pass(3000);
   t.is(c.objects.get('namespaces/c')?.metadata?.labels?.['color'], 'blue');
   t.true(c.objects.has('namespaces/b'), 'nothing is forgotten');
+});
+
+test('while many objects keep changing, the telemetry process gets few of their states, and always the last', async (t) => {
+  const c = await lab();
+  const names = Array.from({ length: 250 }, (_, at) => `m${at}`);
+  const place = { resource: core('configmaps'), namespace: 'default' };
+  const writeAll = (verb: 'create' | 'update', round: number) =>
+    c.run(
+      c.admin.batch(
+        names.map((name) => ({ verb, ...place, name, object: { metadata: { name, finalizers: [`a.b/r${round}`] } } })),
+      ),
+    );
+  c.lead(1);
+  await writeAll('create', 0);
+  for (let round = 1; round <= 10; round += 1) {
+    await c.pass(1100);
+    await writeAll('update', round);
+  }
+  c.process.wantsAll = true;
+  await c.pass(6000);
+  t.true(c.process.changes < 5 * names.length, `${c.process.changes} changes were sent`);
+  for (const name of names) t.deepEqual(c.objects.get(`configmaps/default/${name}`)?.metadata?.finalizers, ['a.b/r10']);
+
+  c.objects.clear();
+  c.process.wantsAll = true;
+  await c.pass(8000);
+  t.true(c.objects.size > names.length, 'a request for all objects is followed once the changes have ended');
 });
 
 test("telemetry settings reach the process with Secret values resolved, and rules reach only the leader's process", async (t) => {
