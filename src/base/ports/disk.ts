@@ -14,7 +14,7 @@ export interface DiskFile {
   write(offset: number, chunks: Uint8Array[]): Promise<void>;
   /** fdatasync: all completed writes are durable when it resolves. */
   sync(): Promise<void>;
-  /** Up to `length` bytes; fewer at the end of the file. */
+  /** Up to `length` bytes; fewer at the end of the file. The caller owns the whole buffer behind them. */
   read(offset: number, length: number): Promise<Uint8Array>;
   truncate(size: number): Promise<void>;
   close(): Promise<void>;

@@ -1,5 +1,6 @@
 /** Manages the snapshot files next to the log. Each is written under a temporary name, verified, and then renamed. */
 import { Fault, isFault } from '#src/base/fault.ts';
+import { freeBuffer } from '#src/base/free-buffer.ts';
 import type { WalSnapshotRecord } from './format.ts';
 import type { PartialSnapshot, SnapshotOffer, WalSnapshotReader } from './interface.ts';
 import { isPartialSnapshotName, partialSnapshotName, walTemporaryFileSuffix } from './names.ts';
@@ -54,7 +55,7 @@ export class WalSnapshotFiles {
         throw mismatch(offer, facts);
       // Read the file back and verify its checksums, as a later start will. A snapshot from a leader has also been
       // compared with its hash above.
-      for await (const block of readSnapshotFile(disk, temporary, facts)) void block;
+      for await (const block of readSnapshotFile(disk, temporary, facts)) freeBuffer(block);
       await this.#finding(() => disk.rename(temporary, this.#path(file)));
       await disk.syncDirectory(directory);
       return facts;

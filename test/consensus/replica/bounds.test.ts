@@ -111,6 +111,20 @@ test('a replica saves a snapshot when it becomes idle after heavy writes, so tha
   t.is(saved(leader).length, 1, 'once');
 });
 
+test('a replica that is deleting large values is not idle, and saves its snapshot afterwards', async (t) => {
+  const cluster = await new Cluster({ voters: ['n1'] }).up();
+  const leader = await cluster.leader();
+  await write(cluster, leader, 10, 1_000_000);
+  for (let at = 0; at < 10; at += 1) {
+    const operations = [{ type: 'delete' as const, key: `k${at}` }];
+    await cluster.settle(leader.replica.writes.propose([{ conditions: [], operations }], WAIT));
+    await cluster.run(500);
+  }
+  t.deepEqual(saved(leader), []);
+  await cluster.run(4000);
+  t.is(saved(leader).length, 1);
+});
+
 test('a follower with a hung disk does not accumulate an unbounded queue of append replies', async (t) => {
   const cluster = await new Cluster({ settings: { diskHangMs: 500 } }).up();
   const { replica } = await cluster.leader();

@@ -3,6 +3,7 @@
  * when the disk has little space for more log, or when the replica is idle.
  */
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { freeBuffer } from '#src/base/free-buffer.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 import type { NodeId, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
@@ -156,9 +157,12 @@ export class StateSnapshotter {
    */
   tick(nowMs: number): void {
     if (nowMs - this.#lookedAt < SNAPSHOT_IDLE_MS || this.#isStopped) return;
-    const written = this.#bytesSince - this.#lookedBytes;
+    // The store's count includes deleted values, whose log entries are short. A snapshot in the middle of a large
+    // deletion would compete with it, and save what is about to go.
+    const { writtenBytes } = this.#parts.store;
+    const written = writtenBytes - this.#lookedBytes;
     this.#lookedAt = nowMs;
-    this.#lookedBytes = this.#bytesSince;
+    this.#lookedBytes = writtenBytes;
     const worth = Math.max(SNAPSHOT_IDLE_BYTES, SNAPSHOT_IDLE_FRACTION * this.#lastBytes);
     if (written < 0 || written >= IDLE_REPLICA_WRITTEN_BYTES_MAX || this.#bytesSince < worth) return;
     this.#earlier = undefined;
@@ -211,6 +215,8 @@ export class StateSnapshotter {
       if (this.#isStopped) throw new Fault('REPLICA_STOPPED', 'this replica stopped', 'later');
       bytes += chunk.length;
       yield chunk;
+      // The log asks for the next chunk only after it has written this one.
+      freeBuffer(chunk);
       await new Promise<void>((resolve) => {
         if (restMs === 0) this.#parts.clock.soon(resolve);
         else this.#parts.clock.after(restMs, resolve);

@@ -3,6 +3,7 @@
  * with the simulator.
  */
 import type { ExecutionContext, TestFn } from 'ava';
+import { freeBuffer } from '#src/base/free-buffer.ts';
 
 import type { Disk } from '#src/base/ports/disk.ts';
 
@@ -46,7 +47,11 @@ export function diskContract(
   withDisk('positional writes of several chunks are read back', async (t, disk) => {
     const file = await disk.open('a', { create: true });
     await file.write(3, [text('de'), new Uint8Array(0), text('fgh')]);
-    await file.write(0, [text('abc')]);
+    // The disk keeps neither the buffers that it has written nor those that it has returned.
+    const written = text('abc');
+    await file.write(0, [written]);
+    freeBuffer(written);
+    freeBuffer(await file.read(0, 8));
     await file.sync();
     t.is(read(await file.read(0, 100)), 'abcdefgh');
     t.is(read(await file.read(2, 3)), 'cde');
