@@ -23,6 +23,7 @@ import {
   indexByOwner,
   indexBySelector,
   indexByService,
+  indexByType,
   indexByVolumeSource,
 } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
@@ -111,7 +112,6 @@ function collectedKinds(): ApiKind[] {
 const byAccount = ({ metadata }: Secret) => [
   `${metadata.namespace}/${metadata.annotations?.[SERVICE_ACCOUNT_NAME_ANNOTATION] ?? ''}`,
 ];
-const byType = ({ type }: Secret) => [type ?? ''];
 
 /**
  * Creates the informers. `reads` lists additional resources that controllers need. `cache` is the node's shared cache;
@@ -162,7 +162,7 @@ export function createInformers(
   });
   const tokenSecrets = cache.whole<Secret>(resources.SECRETS, {
     indices: { [BY_SERVICE_ACCOUNT_INDEX]: byAccount },
-    only: { index: byType, key: SERVICE_ACCOUNT_TOKEN_TYPE },
+    only: { index: indexByType, key: SERVICE_ACCOUNT_TOKEN_TYPE },
   });
   // CustomResourceDefinitions determine which custom kinds exist, and APIServices determine where remote API groups are
   // served.

@@ -8,6 +8,7 @@ import { uniqueKindsByStorage } from '#actors/controllers/custom-informers.ts';
 import { BATCH_WRITES_MAX } from '#actors/controllers/write-batches.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
+import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import { groupQualifiedResourceName } from '#src/api/resources.ts';
 import type { Client, Write } from '#src/client/client.ts';
 
@@ -66,7 +67,7 @@ export async function deleteNamespaceContent(sweeping: Sweeping): Promise<KindSw
       if (failures.length < FAILURES_MAX && error.reason !== 'Expired') failures.push(error.message);
     }
     // Objects without finalizers are gone now. Count those that remain.
-    const left = await client.list(kind, { namespace, limit: 1 }).catch((error: unknown) => {
+    const left = await client.list(kind, { namespace, limit: 1, metadataOnly: {} }).catch((error: unknown) => {
       if (!isApiError(error)) throw error;
       if (failures.length < FAILURES_MAX && !failures.includes(error.message)) failures.push(error.message);
     });
@@ -89,11 +90,7 @@ async function deleteAll(
   let refusal: unknown;
   let next: string | undefined;
   do {
-    const page = await client.list(kind, {
-      namespace,
-      limit: NAMESPACE_SWEEP_PAGE_SIZE,
-      ...(next === undefined ? {} : { continue: next }),
-    });
+    const page = await listPage(kind, { client, namespace, next });
     for (const finalizer of page.items.flatMap(({ metadata }) => metadata?.finalizers ?? [])) {
       if (!OF_POLICIES.has(finalizer)) finalizers[finalizer] = (finalizers[finalizer] ?? 0) + 1;
     }
@@ -114,6 +111,24 @@ async function deleteAll(
     next = page.metadata.continue === '' ? undefined : page.metadata.continue;
   } while (next !== undefined);
   if (refusal !== undefined) throw refusal;
+}
+
+/**
+ * Lists one page. Deleting large objects pushes the list's revision out of the history; the list then continues from the
+ * newest state, which misses nothing, because a terminating namespace accepts no new objects.
+ */
+async function listPage(
+  kind: ApiKind,
+  { client, namespace, next }: Pick<Sweeping, 'client' | 'namespace'> & { next: string | undefined },
+): Promise<ObjectList<KubeObject>> {
+  const options = { namespace, limit: NAMESPACE_SWEEP_PAGE_SIZE, metadataOnly: {} };
+  try {
+    return await client.list(kind, next === undefined ? options : { ...options, continue: next });
+  } catch (error) {
+    const rest = isApiError(error, 'Expired') ? error.listMeta?.continue : undefined;
+    if (rest === undefined) throw error;
+    return await client.list(kind, { ...options, continue: rest });
+  }
 }
 
 const isPods = ({ group, resource }: ApiKind): boolean => group === '' && resource === 'pods';

@@ -25,9 +25,10 @@ import {
   SERVICES,
   type ResourceRef,
 } from '#src/api/resources.ts';
-import type { Client } from './client.ts';
-import { indexByNodeName } from './indices.ts';
+import type { Client, ListOptions } from './client.ts';
+import { indexByNodeName, indexByType } from './indices.ts';
 import { createHandlerErrorLogger, createInformer, type Informer } from './informer.ts';
+import { stripToCoreMetadata } from './metadata-only.ts';
 import { type ChangeHandler, IndexedObjectCache, type IndexFunction, namespacedCacheKey } from './object-copy.ts';
 
 type NotHeld = 'only metadata is held: ask the cache for whole()';
@@ -141,7 +142,11 @@ class Source {
     this.resource = resource;
     this.#end = end;
     this.copy = new IndexedObjectCache(createHandlerErrorLogger({ ...setup, resource }));
-    const options = { isLean: true, keep: (object: KubeObject) => this.#keep(object) };
+    const options = {
+      isLean: true,
+      metadataOnly: () => this.#metadataOnly(),
+      keep: (object: KubeObject) => this.#keep(object),
+    };
     this.informer = createInformer({ ...setup, resource, options, copy: this.copy });
   }
 
@@ -165,9 +170,15 @@ class Source {
     this.#end();
   }
 
+  /** Any index other than the type needs the whole object to decide whether it is held. */
+  #metadataOnly(): ListOptions['metadataOnly'] {
+    if (this.#whole === 'all' || this.#whole.some(({ index }) => index !== indexByType)) return undefined;
+    return { exceptTypes: this.#whole.map(({ key }) => key) };
+  }
+
   #keep(object: KubeObject): KubeObject {
     const isWhole = this.#whole === 'all' || this.#whole.some((only) => isIn(object, only));
-    return isWhole ? withoutManagedFields(object) : metadataOnly(object);
+    return isWhole ? withoutManagedFields(object) : stripToCoreMetadata(object);
   }
 }
 
@@ -274,21 +285,4 @@ function withoutManagedFields(object: KubeObject): KubeObject {
   if (object.metadata?.managedFields === undefined) return object;
   const { managedFields: _theirs, ...metadata } = object.metadata;
   return { ...object, metadata };
-}
-
-/**
- * Strips an object down to its metadata. Creation time and type are kept because the metrics of Secrets report them.
- */
-function metadataOnly({ apiVersion, kind, metadata = {}, type }: KubeObject & { type?: unknown }): KubeObject {
-  const { name, namespace, uid, resourceVersion, ownerReferences, finalizers } = metadata;
-  const { creationTimestamp, deletionTimestamp } = metadata;
-  const times = { creationTimestamp, deletionTimestamp };
-  const kept = { name, namespace, uid, resourceVersion, ownerReferences, finalizers, ...times };
-  const set = Object.fromEntries(Object.entries(kept).filter(([, value]) => value !== undefined));
-  return {
-    ...(apiVersion === undefined ? {} : { apiVersion }),
-    ...(kind === undefined ? {} : { kind }),
-    ...(typeof type === 'string' ? { type } : {}),
-    metadata: set,
-  };
 }

@@ -46,6 +46,11 @@ export interface ListOptions {
   resourceVersionMatch?: string;
   /** Omits managedFields, which make up half of each object. Available only to in-process callers. */
   isLean?: boolean;
+  /**
+   * Allows objects to arrive with only their core metadata (metadata-only.ts), except Secrets of these types. In the
+   * registry's process, their content is then neither decrypted nor parsed.
+   */
+  metadataOnly?: { exceptTypes?: readonly string[] } | undefined;
   /** Requests initial events in a watch. A list request with this option is rejected. */
   sendInitialEvents?: boolean;
 }

@@ -23,6 +23,9 @@ export const indexByController = (object: KubeObject): string[] => [
 
 export const indexByNamespace = ({ metadata }: KubeObject): string[] => [metadata?.namespace ?? ''];
 
+/** Indexes a Secret by its type. */
+export const indexByType = ({ type }: KubeObject & { type?: string }): string[] => [type ?? ''];
+
 /** Indexes an unbound claim by its data source, as `snapshot/NAMESPACE/NAME` or `claim/NAMESPACE/NAME`. */
 export const indexByVolumeSource = (claim: PersistentVolumeClaim): string[] => {
   const source = ['Bound', 'Lost'].includes(claim.status?.phase ?? '') ? undefined : claimDataSourceOf(claim);

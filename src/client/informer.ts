@@ -13,7 +13,7 @@ import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import type { Client, ObjectWatch } from './client.ts';
+import type { Client, ListOptions, ObjectWatch } from './client.ts';
 import {
   type ChangeHandler,
   IndexedObjectCache,
@@ -46,6 +46,8 @@ export interface InformerOptions<T extends KubeObject> {
   indices?: Record<string, IndexFunction<T>>;
   /** Allows objects to arrive without managedFields, where omitting them is cheap. */
   isLean?: boolean;
+  /** Returns the option of this name for each list and watch. */
+  metadataOnly?: () => ListOptions['metadataOnly'];
   /** Returns the part of an object that is kept in memory. It must keep the metadata. */
   keep?: (object: T) => T;
 }
@@ -361,5 +363,6 @@ function selectionOf<T extends KubeObject>(options: InformerOptions<T> | undefin
     ...(options?.labelSelector === undefined ? {} : { labelSelector: options.labelSelector }),
     ...(options?.fieldSelector === undefined ? {} : { fieldSelector: options.fieldSelector }),
     ...(options?.isLean === true ? { isLean: true } : {}),
+    ...(options?.metadataOnly === undefined ? {} : { metadataOnly: options.metadataOnly() }),
   };
 }

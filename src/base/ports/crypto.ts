@@ -101,7 +101,8 @@ export interface Crypto {
    * them.
    */
   sealNow(key: Uint8Array, plain: Uint8Array, context: string): Uint8Array;
-  openNow(key: Uint8Array, sealed: Uint8Array, context: string): Uint8Array;
+  /** With `into`, which must be at least as long as `sealed`, the result is a view of that memory. */
+  openNow(key: Uint8Array, sealed: Uint8Array, context: string, into?: Uint8Array): Uint8Array;
   /** An ECDSA signature with P-256 and SHA-256 as JSON Web Tokens carry it: r ‖ s, 64 bytes (RFC 7518 §3.4). */
   sign(privateKeyPem: string, bytes: Uint8Array): Promise<Uint8Array>;
   /**

@@ -285,7 +285,7 @@ function seal(input: { key: Uint8Array; plain: Uint8Array; context: string; nonc
   return sealed;
 }
 
-function unseal(key: Uint8Array, sealed: Uint8Array, context: string): Uint8Array {
+function unseal(key: Uint8Array, sealed: Uint8Array, context: string, into?: Uint8Array): Uint8Array {
   const nonce = sealed.subarray(0, nonceBytes);
   const text = sealed.subarray(nonceBytes, Math.max(nonceBytes, sealed.length - tagBytes));
   const tag = sealed.subarray(sealed.length - tagBytes);
@@ -293,7 +293,9 @@ function unseal(key: Uint8Array, sealed: Uint8Array, context: string): Uint8Arra
     const message = `the sealed bytes of ${context} do not open: another key, another context, or damage`;
     throw new Fault('SEAL_BROKEN', message, 'never');
   }
-  return mask(text, key, nonce);
+  const plain = mask(text, key, nonce);
+  into?.set(plain);
+  return into?.subarray(0, plain.length) ?? plain;
 }
 
 function mask(bytes: Uint8Array, key: Uint8Array, nonce: Uint8Array): Uint8Array {

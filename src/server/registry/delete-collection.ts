@@ -2,7 +2,6 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { ObjectMeta } from '#src/api/object.ts';
-import { parseExactJson } from '#src/base/exact-integers.ts';
 import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import type { DeleteOptions, Identity, ListOptions } from '#src/client/client.ts';
@@ -10,7 +9,7 @@ import { commitWrites, CONCURRENT_DELETIONS_MAX } from './commit.ts';
 import { listConvertedObjects } from './conversion.ts';
 import type { RegistryCore } from './core.ts';
 import { planObjectDelete } from './delete.ts';
-import type { RawObject } from './raw.ts';
+import { decodeCoreMetadata, type RawObject } from './raw.ts';
 
 /** The number of objects deleted in one proposal. */
 const DELETE_LOT_OBJECTS = 128;
@@ -30,7 +29,7 @@ export async function deleteCollection(
   const { kind, identity, options } = what;
   const found = await listConvertedObjects(core, kind, what.selection);
   const deleteLot = async (raws: readonly RawObject[]): Promise<RawObject[]> => {
-    const lot = await metadataOf(core, raws);
+    const lot = await metadataOf(core, kind, raws);
     const planners = lot.map(({ namespace, name = '', uid }) =>
       // The uid precondition protects a new object with the same name.
       planObjectDelete(core, {
@@ -64,11 +63,11 @@ export async function deleteCollection(
   return { items: deleted, revision: found.revision };
 }
 
-async function metadataOf(core: RegistryCore, raws: readonly RawObject[]): Promise<ObjectMeta[]> {
+async function metadataOf(core: RegistryCore, kind: ApiKind, raws: readonly RawObject[]): Promise<ObjectMeta[]> {
   const slices = new SharedTimeSlicer(core.clock, DELETE_SLICE_BYTES);
   const found: ObjectMeta[] = [];
   for (const raw of raws) {
-    found.push(parseExactJson(raw.metadata()) as ObjectMeta);
+    found.push(decodeCoreMetadata(kind, raw).metadata ?? {});
     if (slices.isOver(storedValueByteLength(raw.value))) await slices.next();
   }
   return found;

@@ -1,12 +1,13 @@
 /** Implements `Client` inside the process of the registry: the same verbs, with objects instead of bytes. */
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { TimeSlicer } from '#src/base/slices.ts';
+import { TIME_SLICE_MS, TimeSlicer } from '#src/base/slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import { writingVerbs, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '#src/client/client.ts';
 import type { RegistryCore } from './core.ts';
 import { LARGE_OBJECT_BYTES } from './large-writes.ts';
-import type { RawObject } from './raw.ts';
+import { decodeCoreMetadata, type RawObject } from './raw.ts';
 import { requireKind } from './served-kinds.ts';
 import type { RegistryVerbs } from './verbs.ts';
 import type { RawWatch, RawWatchEvent } from './watch.ts';
@@ -39,11 +40,12 @@ export function inProcessClient(core: RegistryCore, verbs: RegistryVerbs): Clien
           ...(list.continue === undefined ? {} : { continue: list.continue }),
           ...(list.remainingItemCount === undefined ? {} : { remainingItemCount: list.remainingItemCount }),
         },
-        items: await decodeInSlices<T>(core, list.items, options.isLean),
+        items: await decodeInSlices<T>(core, list.items, decoderOf(kind, options)),
       } satisfies ObjectList<T>;
     },
     async watch<T extends KubeObject>(resource: ResourceRef, options: Parameters<Client['watch']>[1]) {
-      return objectWatch<T>(core, await verbs.watch(requireKind(core, resource), options), options.isLean);
+      const kind = requireKind(core, resource);
+      return objectWatch<T>(core, await verbs.watch(kind, options), decoderOf(kind, options));
     },
     ...writingVerbs(async (write, options) => (await verbs.write(write, options)).object),
     async requestToken(account, request) {
@@ -55,39 +57,56 @@ export function inProcessClient(core: RegistryCore, verbs: RegistryVerbs): Clien
   };
 }
 
+type Decode = (raw: RawObject) => KubeObject;
+
+function decoderOf(kind: ApiKind, { isLean, metadataOnly }: ListOptions): Decode {
+  if (metadataOnly === undefined) return (raw) => raw.object(isLean);
+  const { exceptTypes = [] } = metadataOnly;
+  return (raw) => {
+    const stripped = decodeCoreMetadata(kind, raw);
+    return exceptTypes.includes(stripped.type ?? '') ? raw.object(isLean) : stripped;
+  };
+}
+
+/**
+ * The time that a watch's reader gets in one event-loop turn. It is twice the slice of a writer, so that writers do not
+ * outrun the node's cache.
+ */
+const WATCH_SLICE_MS = 2 * TIME_SLICE_MS;
+
 /** The number of bytes decoded before yielding to other work. */
 const DECODE_SLICE_BYTES = 1024 * 1024;
 
 async function decodeInSlices<T extends KubeObject>(
   core: RegistryCore,
   raws: readonly RawObject[],
-  isLean: boolean | undefined,
+  decode: Decode,
 ): Promise<T[]> {
   const objects: T[] = [];
   const slices = new TimeSlicer(core.clock, DECODE_SLICE_BYTES);
   for (const raw of raws) {
-    objects.push(raw.object(isLean) as KubeObject as T);
+    objects.push(decode(raw) as T);
     if (slices.isOver(storedValueByteLength(raw.value))) await slices.next();
   }
   return objects;
 }
 
-function objectWatch<T extends KubeObject>(
-  core: RegistryCore,
-  raw: RawWatch,
-  isLean: boolean | undefined,
-): ObjectWatch<T> {
+function objectWatch<T extends KubeObject>(core: RegistryCore, raw: RawWatch, decode: Decode): ObjectWatch<T> {
   const waiting: RawWatchEvent[] = [];
+  const slices = new TimeSlicer(core.clock, Infinity, { lengthMs: WATCH_SLICE_MS });
   return {
     async next() {
-      if (waiting.length === 0) waiting.push(...((await raw.next()) ?? []));
+      if (waiting.length === 0) {
+        waiting.push(...((await raw.next()) ?? []));
+        slices.restart();
+      }
       const event = waiting.shift();
       if (event === undefined) return undefined;
       // The watch yields to the event loop directly, without joining the queue that lists use. Waiting behind a hundred
       // lists would make the node's cache fall behind the retained history.
-      if (event.type !== 'BOOKMARK' && storedValueByteLength(event.object.value) >= LARGE_OBJECT_BYTES)
-        await new Promise<void>((resolve) => core.clock.soon(resolve));
-      return objectEvent<T>(event, isLean);
+      const isLarge = event.type !== 'BOOKMARK' && storedValueByteLength(event.object.value) >= LARGE_OBJECT_BYTES;
+      if (isLarge || slices.isOver(0)) await slices.next();
+      return objectEvent<T>(event, decode);
     },
     requestBookmark: () => {
       raw.requestBookmark();
@@ -98,9 +117,9 @@ function objectWatch<T extends KubeObject>(
   };
 }
 
-function objectEvent<T extends KubeObject>(event: RawWatchEvent, isLean: boolean | undefined): WatchEvent<T> {
+function objectEvent<T extends KubeObject>(event: RawWatchEvent, decode: Decode): WatchEvent<T> {
   if (event.type === 'BOOKMARK') {
     return { type: 'BOOKMARK', resourceVersion: String(event.revision), initialEventsEnd: event.initialEventsEnd };
   }
-  return { type: event.type, object: event.object.object(isLean) as KubeObject as T };
+  return { type: event.type, object: decode(event.object) as T };
 }

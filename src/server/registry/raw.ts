@@ -1,10 +1,11 @@
 /** Stored values as the API shows them: the stored bytes themselves when the requested version is the stored one. */
 import { convertToVersion } from '#src/api/convert.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
-import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
+import { deepCopy, type KubeObject, type ObjectMeta } from '#src/api/object.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
+import { stripToCoreMetadata } from '#src/client/metadata-only.ts';
 import { decodeStoredObject, utf8 } from './bytes.ts';
 import { scanMetadataBytes, type ScannedLabels, scanStoredLabels } from './skim-metadata.ts';
 
@@ -57,6 +58,17 @@ export function decodeObjectAsKind(kind: ApiKind, value: StoredValue, isLean = f
 
 export function storedRawObject(kind: ApiKind, value: StoredValue): RawObject {
   return new StoredRaw(kind, value);
+}
+
+/** Decodes an object's core metadata, and the type of a Secret, without reading its content where that is possible. */
+export function decodeCoreMetadata({ apiVersion, kind }: ApiKind, raw: RawObject): KubeObject & { type?: string } {
+  const outline = raw.value.outline?.members as NamedObject | undefined;
+  if (outline !== undefined) {
+    const metadata = { ...outline.metadata, resourceVersion: String(raw.revision) };
+    return deepCopy(stripToCoreMetadata({ ...outline, apiVersion, kind, metadata }));
+  }
+  if (kind === 'Secret') return stripToCoreMetadata(raw.object(true));
+  return stripToCoreMetadata({ apiVersion, kind, metadata: parseExactJson(raw.metadata()) as ObjectMeta });
 }
 
 /** Wraps an object that was computed for this request and is not stored. */

@@ -7,6 +7,7 @@ import {
   selectorFieldPaths,
 } from '#src/api/selectors.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
+import { CORE_METADATA_FIELDS } from '#src/client/metadata-only.ts';
 import { jsonStringEnd, jsonValueEnd } from './skim-metadata.ts';
 
 const decoder = new TextDecoder();
@@ -53,14 +54,15 @@ export function createRawBytesFieldMatcher(fields: FieldMatcher): RawBytesFieldM
   };
 }
 
-/** The fields that `scanObjectSummary` reads besides the labels. A Secret cannot be selected by any others. */
+/** The selectable fields that `scanObjectSummary` reads. A Secret cannot be selected by any others. */
 export const OBJECT_SUMMARY_FIELDS: readonly string[] = ['metadata.name', 'metadata.namespace', 'type'];
 const OUTLINE: Wanted = new Map();
 for (const path of [...OBJECT_SUMMARY_FIELDS, 'metadata.labels']) want(OUTLINE, path.split('.'));
+for (const name of CORE_METADATA_FIELDS) want(OUTLINE, ['metadata', name]);
 
 /**
- * Returns the object with only its labels and `OBJECT_SUMMARY_FIELDS`; undefined if the bytes are not in the form that we
- * write.
+ * Returns the object with only its labels, `OBJECT_SUMMARY_FIELDS` and `CORE_METADATA_FIELDS`; undefined if the bytes
+ * are not in the form that we write.
  */
 export function scanObjectSummary(bytes: Uint8Array): object | undefined {
   return project({ bytes: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), at: 0 }, OUTLINE);

@@ -3,10 +3,16 @@
  * applied at once.
  */
 import test from 'ava';
+import { deleteNamespaceContent } from '#actors/namespace/namespace-content.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { SECRETS } from '#src/api/resources.ts';
-import type { ListOptions } from '#src/client/client.ts';
+import { CONFIG_MAPS, SECRETS } from '#src/api/resources.ts';
+import { createServerCache } from '#src/client/cache.ts';
+import type { ListOptions, Write } from '#src/client/client.ts';
+import { indexByType } from '#src/client/indices.ts';
+import { stripToCoreMetadata } from '#src/client/metadata-only.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { WRITE_BATCH_BYTES_MAX } from '#src/server/registry/commit.ts';
 import { LIST_PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
@@ -21,9 +27,9 @@ const RELEASES = 24;
 async function withReleases() {
   const real = createCrypto();
   const decrypted = { count: 0 };
-  const openNow: typeof real.openNow = (key, sealed, context) => {
+  const openNow: typeof real.openNow = (key, sealed, ...rest) => {
     if (sealed.length > RELEASE_BYTES) decrypted.count += 1;
-    return real.openNow(key, sealed, context);
+    return real.openNow(key, sealed, ...rest);
   };
   const f = sealedFixture({ crypto: { ...real, openNow } });
   await f.begin();
@@ -98,4 +104,50 @@ test.serial('a batch and a deletecollection remove large objects in proposals of
   t.is(items.filter(({ bytes }) => bytes.length > RELEASE_BYTES).length, RELEASES / 2);
   t.deepEqual((await run(admin.list(SECRETS, HERE))).items, []);
   t.is(Math.max(...sizes), Math.ceil(WRITE_BATCH_BYTES_MAX / RELEASE_BYTES));
+});
+
+test("the node's cache reads only the Secrets of the type that it holds whole", async (t) => {
+  const { run, runFor, admin, clock, decrypted } = await withReleases();
+  const held = { metadata: { name: 'held', ...HERE }, type: 'held', data: { a: 'AAAA' } };
+  await run(admin.create(SECRETS, held));
+  await run(admin.list(SECRETS, { labelSelector: 'none' }));
+  const log = createSimLog(clock, () => undefined);
+  const cache = createServerCache({ client: admin, clock, log, random: createSimRandom(createPrng(1)) });
+  const whole = cache.whole(SECRETS, { only: { index: indexByType, key: 'held' } });
+  const all = cache.metadata(SECRETS);
+  decrypted.count = 0;
+  all.start();
+  await run(all.synced());
+  t.is(decrypted.count, 0);
+  t.is(all.list().length, RELEASES + 1);
+  t.like(whole.get('default', 'held'), held);
+
+  await run(admin.update(SECRETS, { ...held, data: { a: 'BBBB' } }));
+  await run(admin.delete(SECRETS, 'r0', HERE));
+  await runFor(100);
+  t.like(whole.get('default', 'held'), { data: { a: 'BBBB' } });
+  t.is(all.get('default', 'r0'), undefined);
+});
+
+for (const resource of [SECRETS, CONFIG_MAPS])
+  test(`a metadata-only list of ${resource.resource} has the same core metadata as a full list`, async (t) => {
+    const { run, admin, begin } = sealedFixture();
+    await begin();
+    const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name: 'p', uid: 'u', controller: true }];
+    const metadata = { name: 'a', ...HERE, ownerReferences, finalizers: ['a.b/c'], annotations: { uid: '"type":"x"' } };
+    await run(admin.create(resource, { metadata, data: { type: 'AAAA' } }));
+    await run(admin.delete(resource, 'a', HERE));
+    const { items } = await run(admin.list(resource, { ...HERE, metadataOnly: {} }));
+    t.deepEqual(items, [stripToCoreMetadata(await run(admin.get(resource, 'a', HERE)))]);
+    t.truthy(items[0]?.metadata?.deletionTimestamp);
+  });
+
+test('one sweep empties a namespace, although its deletions push its list out of the history', async (t) => {
+  const { run, admin, replica } = await withReleases();
+  async function write(writes: readonly Write[]): Promise<void> {
+    await admin.batch([...writes]);
+    replica.compact(replica.store.revision);
+  }
+  const swept = await run(deleteNamespaceContent({ client: admin, ...HERE, write }));
+  t.deepEqual([swept.remaining, swept.failures], [{}, []]);
 });

@@ -3,9 +3,9 @@
  * that cannot be decrypted is reported by name, and left out of lists and watches so that the other objects can still
  * be read.
  *
- * The first reader of a value, usually the node's cache, decrypts it and leaves an outline: its length, name and
- * labels. Later readers decrypt it only when they read its bytes. So a list that selects by label pays only for what it
- * returns, and keeps nothing in plaintext.
+ * The first reader of a value, usually the node's cache, decrypts it and leaves an outline: its length, type and
+ * most of its metadata. It is decrypted again only when its bytes are read. So a list that selects by label pays only
+ * for what it returns, and keeps nothing in plaintext.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -15,7 +15,13 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { EncryptedValueSummary, StoredValue, StoreEvent, StoreKey } from '#src/base/store/command.ts';
 import { scanObjectSummary } from '../skim-fields.ts';
 import { encryptedKeyPrefixes, type Keyring } from './keyring.ts';
-import { type DataEncryptionKey, dataKeyIdOf, decryptStoredValue, isEncryptedValue } from './encrypted-value.ts';
+import {
+  type DataEncryptionKey,
+  dataKeyIdOf,
+  decryptWithoutRevision,
+  decryptStoredValue,
+  isEncryptedValue,
+} from './encrypted-value.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { KeyRange, StoreRangeOptions, StoreRangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
 
@@ -48,13 +54,16 @@ class OutlinedValue implements StoredValue {
   readonly outline: EncryptedValueSummary;
   readonly #decrypt: () => StoredValue;
 
-  constructor(decrypt: () => StoredValue) {
-    const { bytes, revisionAt, revisionLength, modRevision, createRevision } = decrypt();
+  constructor(
+    { revisionLength, modRevision, createRevision }: StoredValue,
+    { bytes, revisionAt }: ReturnType<typeof decryptWithoutRevision>,
+    decrypt: () => StoredValue,
+  ) {
     this.revisionAt = revisionAt;
     this.revisionLength = revisionLength;
     this.modRevision = modRevision;
     this.createRevision = createRevision;
-    this.outline = { byteLength: bytes.length, members: scanObjectSummary(bytes) };
+    this.outline = { byteLength: bytes.length + revisionLength, members: scanObjectSummary(bytes) };
     this.#decrypt = decrypt;
   }
 
@@ -63,21 +72,32 @@ class OutlinedValue implements StoredValue {
   }
 }
 
+/**
+ * Decrypts every value into the same memory, so each result is valid only until the next call. The memory grows with the
+ * largest value, which the limit on proposals bounds.
+ */
+function withReusedPlaintext(crypto: Crypto): Pick<Crypto, 'openNow'> {
+  let memory = new Uint8Array(0);
+  return {
+    openNow(key, sealed, context) {
+      if (memory.length < sealed.length) memory = new Uint8Array(sealed.length);
+      return crypto.openNow(key, sealed, context, memory);
+    },
+  };
+}
+
 export class ValueDecrypter {
-  readonly #crypto: Crypto;
+  readonly #crypto: Pick<Crypto, 'openNow'>;
   readonly #keyring: Keyring;
   readonly #log: Log;
   readonly #opened = new BoundedCache<StoredValue, StoredValue>({ bytesMax: OPENED_BYTES_MAX });
   /** Values that were reported as unreadable. */
   readonly #reported = new BoundedCache<string, true>({ bytesMax: MIB });
-  /**
-   * The outline (length, name and labels) of each encrypted value. The map is weak, so an entry is freed with its
-   * value.
-   */
+  /** The outline of each encrypted value. The map is weak, so an entry is freed with its value. */
   readonly #outlined = new WeakMap<StoredValue, OutlinedValue>();
 
   constructor(of: { crypto: Crypto; keyring: Keyring; log: Log }) {
-    this.#crypto = of.crypto;
+    this.#crypto = withReusedPlaintext(of.crypto);
     this.#keyring = of.keyring;
     this.#log = of.log;
   }
@@ -98,7 +118,8 @@ export class ValueDecrypter {
     try {
       const by = this.#keyring.find(view, id);
       if (by === undefined) return this.#report(key, value, `its key ${id} is not there`);
-      const outlined = new OutlinedValue(() => this.#decrypted(by, key, value));
+      const plain = decryptWithoutRevision(this.#crypto, by, key, value);
+      const outlined = new OutlinedValue(value, plain, () => this.#decrypted(by, key, value));
       this.#outlined.set(value, outlined);
       return outlined;
     } catch (error) {

@@ -55,17 +55,16 @@ export function encryptRevisionSplitValue(
   return { head: named, tail: crypto.sealNow(by.secret, plain, valueContextOf(by.id, key)) };
 }
 
-/** Decrypts a value into its two halves. Faults: SEAL_BROKEN. */
-export function decryptToRevisionSplitValue(
+/** Decrypts a value. `bytes` lacks the digits of the revision, which belong at `revisionAt`. Faults: SEAL_BROKEN. */
+export function decryptWithoutRevision(
   crypto: Pick<Crypto, 'openNow'>,
   by: DataEncryptionKey,
   key: StoreKey,
   value: StoredValue,
-): RevisionSplitValue {
+): Pick<StoredValue, 'bytes' | 'revisionAt'> {
   const sealed = value.bytes.subarray(value.revisionAt + value.revisionLength);
   const plain = crypto.openNow(by.secret, sealed, valueContextOf(by.id, key));
-  const headEnd = LENGTH_BYTES + new DataView(plain.buffer, plain.byteOffset).getUint32(0);
-  return { head: plain.subarray(LENGTH_BYTES, headEnd), tail: plain.subarray(headEnd) };
+  return { bytes: plain.subarray(LENGTH_BYTES), revisionAt: new DataView(plain.buffer, plain.byteOffset).getUint32(0) };
 }
 
 /** Returns the value as it would be stored in plaintext. Faults: SEAL_BROKEN. */
@@ -75,7 +74,9 @@ export function decryptStoredValue(
   key: StoreKey,
   value: StoredValue,
 ): StoredValue {
-  const { head, tail } = decryptToRevisionSplitValue(crypto, by, key, value);
+  const plain = decryptWithoutRevision(crypto, by, key, value);
+  const head = plain.bytes.subarray(0, plain.revisionAt);
+  const tail = plain.bytes.subarray(plain.revisionAt);
   const { revisionAt, revisionLength, modRevision, createRevision } = value;
   const bytes = new Uint8Array(head.length + revisionLength + tail.length);
   bytes.set(head, 0);

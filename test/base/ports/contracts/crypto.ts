@@ -199,6 +199,19 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.throws(() => crypto.openNow(key, damaged, 'keys/peers'), broken);
   });
 
+  test(`${name}: a long text opens into the given memory, and damage at its end is detected`, (t) => {
+    const { crypto } = make();
+    const key = new Uint8Array(32).fill(3);
+    const plain = Uint8Array.from({ length: 100_001 }, (_, at) => at % 251);
+    const sealed = crypto.sealNow(key, plain, 'a');
+    const into = new Uint8Array(sealed.length);
+    const opened = crypto.openNow(key, sealed, 'a', into);
+    t.true(opened.buffer === into.buffer);
+    t.is(Buffer.compare(opened, plain), 0);
+    sealed[plain.length] = sealed[plain.length]! ^ 1;
+    t.throws(() => crypto.openNow(key, sealed, 'a', into), { code: 'SEAL_BROKEN' });
+  });
+
   test(`${name}: sha256 matches the FIPS 180-4 vector, and equal compares byte arrays`, (t) => {
     const { crypto } = make();
     const digest = crypto.sha256(new TextEncoder().encode('abc'));
