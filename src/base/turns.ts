@@ -56,13 +56,14 @@ export class EventLoopTurnQueue {
 
 /**
  * Returns a function that waits for a later event-loop turn. In each turn at most `perTurn` callers resume, and only
- * until they have used one time slice. Each clock represents one thread, and has its own queue.
+ * until they have used one time slice. Flows are served round-robin. Each clock represents one thread, and has its own
+ * queue.
  */
-export function createEventLoopTurnQueue(perTurn: number): (clock: Clock) => Promise<void> {
+export function createEventLoopTurnQueue(perTurn: number): (clock: Clock, flow?: string) => Promise<void> {
   const queues = new WeakMap<Clock, FairEventLoopQueue>();
-  return (clock) => {
+  return (clock, flow = '') => {
     const queue = queues.get(clock) ?? new FairEventLoopQueue(clock, perTurn);
     queues.set(clock, queue);
-    return queue.wait('');
+    return queue.wait(flow);
   };
 }

@@ -5,8 +5,9 @@
  */
 import { lookup, type LookupAddress } from 'node:dns';
 import { isIP, type LookupFunction } from 'node:net';
-import { checkServerIdentity, getCACertificates, setDefaultCACertificates, type ConnectionOptions } from 'node:tls';
+import { checkServerIdentity, type ConnectionOptions } from 'node:tls';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
+import { trustMachineAuthorities } from './machine-authorities.ts';
 
 export interface TlsTrust {
   /**
@@ -20,7 +21,7 @@ export interface TlsTrust {
 
 /** The TLS trust options for `tls.connect`, `https.request` and `createSecureContext`. */
 export function tlsTrustOptions({ authorityPem, serverName }: TlsTrust): ConnectionOptions {
-  if (authorityPem === undefined) trustMachine();
+  if (authorityPem === undefined) trustMachineAuthorities();
   return {
     ...(authorityPem === undefined ? {} : { ca: authorityPem, allowPartialTrustChain: true }),
     ...(serverName === undefined ? {} : tlsServerNameOptions(serverName)),
@@ -34,19 +35,6 @@ export function tlsTrustOptions({ authorityPem, serverName }: TlsTrust): Connect
 export function tlsServerNameOptions(serverName: string): ConnectionOptions {
   if (isIP(serverName) === 0) return { servername: serverName };
   return { servername: '', checkServerIdentity: (_, certificate) => checkServerIdentity(serverName, certificate) };
-}
-
-let isMachineTrusted = false;
-
-/**
- * Adds the machine's certificate authorities to Node's bundled list. Reading them takes about 50 ms, so it is deferred
- * to the first connection that needs them.
- */
-function trustMachine(): void {
-  if (isMachineTrusted) return;
-  isMachineTrusted = true;
-  const own = getCACertificates('system');
-  if (own.length > 0) setDefaultCACertificates([...new Set([...getCACertificates('default'), ...own])]);
 }
 
 /**

@@ -196,6 +196,11 @@ export interface HttpFetchOptions {
   isOutside?: boolean;
   /** True if the URL names a node, Pod or Service of this cluster, so that the machine's HTTP proxy is never used. */
   isInCluster?: boolean;
+  /**
+   * True if the server may get the request twice. It can then use an idle connection from an earlier request, and is
+   * sent again if the server has just closed that.
+   */
+  isRepeatable?: boolean;
   timeoutMs: number;
   bodyBytesMax: number;
 }
@@ -206,7 +211,7 @@ export interface HttpFetchResult {
   body: Uint8Array;
 }
 
-export interface HttpOpenOptions extends Omit<HttpFetchOptions, 'body' | 'bodyBytesMax'> {
+export interface HttpOpenOptions extends Omit<HttpFetchOptions, 'body' | 'bodyBytesMax' | 'isRepeatable'> {
   /** A streamed request body. It is sent with chunked encoding unless there is a `content-length` header. */
   body?: AsyncIterable<Uint8Array>;
 }

@@ -59,7 +59,7 @@ export type EgressRequestOptions = Omit<RequestOptions, 'lookup' | 'headers' | '
   Pick<ConnectionOptions, 'secureContext'> & { headers?: Record<string, string | string[] | number> };
 
 /** Creates keep-alive connection pools for requests that need no proxy. */
-export function createEgressAgents(options: ConstructorParameters<typeof Agent>[0]): {
+export function createEgressAgents(options: ConstructorParameters<typeof SecureAgent>[0]): {
   plain: Agent;
   secure: SecureAgent;
 } {

@@ -1,5 +1,4 @@
 /** The client side of the Http port, over node:https. A response is either buffered within limits or streamed. */
-import { EventEmitter } from 'node:events';
 import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -12,22 +11,28 @@ import type {
   HttpOpenOptions,
   HttpStreamingResponse,
 } from '#src/base/ports/http.ts';
-import { createEgressAgents, type EgressRoute, sendEgressRequest } from '../egress/egress.ts';
+import { type EgressRoute, sendEgressRequest } from '../egress/egress.ts';
 import { tlsServerNameOptions, tlsTrustOptions } from '../trust.ts';
+import { ConnectionPool } from './connection-pool.ts';
 import { readRequestHeaders } from './headers.ts';
 import { rawStreamFromSocket } from './upgraded-connections.ts';
 
 type Identified = Omit<HttpOpenOptions, 'body'>;
 
-/** The connection pools, keyed by TLS context, because Node's own pool keys ignore the context's certificates. */
-const kept = new WeakMap<SecureContext, Agent>();
+/** The connections of a pool that is dropped from here close when they have been idle for a while. */
+const pools = new BoundedCache<string, ConnectionPool>({ bytesMax: 16 * MIB });
+/** An estimate for a pool with one connection. */
+const POOL_BYTES = 32 * 1024;
 
-function keptFor(context: SecureContext): Agent {
-  const known = kept.get(context);
+/** Requests share a pool only if they verify the server alike, which Node's own pool keys do not ensure. */
+function poolOf(options: HttpFetchOptions): ConnectionPool {
+  const { url, serverName, isOutside, headers } = options;
+  const name = JSON.stringify([new URL(url).host, headers?.['host'], serverName, isOutside]) + contextNameOf(options);
+  const known = pools.get(name);
   if (known !== undefined) return known;
-  const agent = createEgressAgents({ keepAlive: true, maxFreeSockets: 1 }).secure;
-  kept.set(context, agent);
-  return agent;
+  const pool = new ConnectionPool();
+  pools.set(name, pool, POOL_BYTES);
+  return pool;
 }
 
 /**
@@ -36,69 +41,68 @@ function keptFor(context: SecureContext): Agent {
  */
 export function fetchHttpBuffered(options: HttpFetchOptions, { isKept = false } = {}): Promise<HttpFetchResult> {
   return new Promise((resolve, reject) => {
-    const events = new EventEmitter();
-    const sent = sendEgressRequest(
-      new URL(options.url),
-      {
-        method: options.method,
-        headers: { ...options.headers, ...(options.body ? { 'content-length': String(options.body.length) } : {}) },
-        agent: isKept && options.url.startsWith('https:') ? keptFor(contextOf(options)) : false,
-        ...trustOf(options),
-      },
-      routeOf(options),
-    );
-    sent.once('response', (response) => {
-      const chunks: Buffer[] = [];
-      let size = 0;
-      response.on('data', (chunk: Buffer) => {
-        size += chunk.length;
-        chunks.push(chunk);
-        if (size > options.bodyBytesMax) {
-          events.emit(
-            'done',
-            new Fault(
-              'HTTP_BODY_TOO_LARGE',
-              `${options.url} answered more than ${options.bodyBytesMax} bytes`,
-              'never',
-            ),
-          );
-        }
-      });
-      response.on('error', (error) => events.emit('done', faultOf(error, options.url)));
-      response.on('end', () =>
-        events.emit('done', undefined, {
-          status: response.statusCode ?? 0,
-          headers: readRequestHeaders(response),
-          body: Buffer.concat(chunks),
-        }),
-      );
-    });
+    const { url, method, body, timeoutMs, isRepeatable = false } = options;
+    const headers = { ...options.headers, ...(body ? { 'content-length': String(body.length) } : {}) };
+    const pool = (isKept || isRepeatable) && url.startsWith('https:') ? poolOf(options) : undefined;
+    let sent: ClientRequest | undefined;
+    let leaveQueue: (() => void) | undefined;
+    let isOver = false;
     const timer = setTimeout(
-      () =>
-        events.emit(
-          'done',
-          new Fault('HTTP_TIMEOUT', `${options.url} did not answer within ${options.timeoutMs} ms`, 'later'),
-        ),
-      options.timeoutMs,
+      () => fail(new Fault('HTTP_TIMEOUT', `${url} did not answer within ${timeoutMs} ms`, 'later')),
+      timeoutMs,
     );
-    events.once('done', (fault: Fault | undefined, result: HttpFetchResult | undefined) => {
+    function fail(error: Error): void {
+      isOver = true;
       clearTimeout(timer);
-      if (fault || !isKept) sent.destroy();
-      if (fault || !result) reject(fault ?? new Fault('HTTP_UNREACHABLE', `${options.url}: no answer`, 'later'));
-      else resolve(result);
-    });
-    sent.on('error', (error: NodeJS.ErrnoException) => {
-      // Ignore errors after the request has finished, for example by its deadline. Our own abort would look like a
-      // connection closed by the server.
-      if (events.listenerCount('done') === 0) return;
-      // The server closed the keep-alive connection just as the request was sent.
-      const isStale = sent.reusedSocket && error.code === 'ECONNRESET' && options.method === 'GET';
-      if (!isStale) return void events.emit('done', faultOf(error, options.url));
+      leaveQueue?.();
+      sent?.destroy();
+      reject(error);
+    }
+    function succeed(result: HttpFetchResult): void {
+      isOver = true;
       clearTimeout(timer);
-      events.removeAllListeners();
-      resolve(fetchHttpBuffered(options));
+      if (pool === undefined) sent?.destroy();
+      resolve(result);
+    }
+    function send(agent: Agent | false): ClientRequest | undefined {
+      try {
+        sent = sendEgressRequest(new URL(url), { method, headers, agent, ...trustOf(options) }, routeOf(options));
+      } catch (error) {
+        fail(error as Error);
+        return undefined;
+      }
+      let mayBeStale = sent.reusedSocket && (isRepeatable || method === 'GET');
+      sent.once('response', (response) => {
+        mayBeStale = false;
+        readResponse(response, options).then(succeed, fail);
+      });
+      sent.on('error', (error: NodeJS.ErrnoException) => {
+        // Our own abort, for example at the deadline, would look like a connection closed by the server.
+        if (isOver) return;
+        // The server closed the idle connection just as the request was sent. It is sent once more, on a new one.
+        if (mayBeStale && (error.code === 'ECONNRESET' || error.code === 'EPIPE')) send(false);
+        else fail(faultOf(error, url));
+      });
+      return sent.end(body);
+    }
+    if (pool === undefined) send(false);
+    else leaveQueue = pool.enqueue(() => send(pool.agent));
+  });
+}
+
+function readResponse(response: IncomingMessage, { url, bodyBytesMax }: HttpFetchOptions): Promise<HttpFetchResult> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = [];
+    let size = 0;
+    response.on('data', (chunk: Buffer) => {
+      size += chunk.length;
+      if (size <= bodyBytesMax) chunks.push(chunk);
+      else reject(new Fault('HTTP_BODY_TOO_LARGE', `${url} answered more than ${bodyBytesMax} bytes`, 'never'));
     });
-    sent.end(options.body);
+    response.on('error', (error) => reject(faultOf(error, url)));
+    response.on('end', () =>
+      resolve({ status: response.statusCode ?? 0, headers: readRequestHeaders(response), body: Buffer.concat(chunks) }),
+    );
   });
 }
 
@@ -178,8 +182,12 @@ function faultOf(error: NodeJS.ErrnoException, url: string): Fault {
 const CONTEXTS_MAX = 64;
 const contexts = new BoundedCache<string, SecureContext>({ bytesMax: 64 * MIB, entriesMax: CONTEXTS_MAX });
 
-function contextOf({ authorityPem, systemAuthorities, certificatePem, privateKeyPem }: Identified): SecureContext {
-  const name = JSON.stringify([authorityPem, systemAuthorities, certificatePem, privateKeyPem]);
+const contextNameOf = ({ authorityPem, systemAuthorities, certificatePem, privateKeyPem }: Identified): string =>
+  JSON.stringify([authorityPem, systemAuthorities, certificatePem, privateKeyPem]);
+
+function contextOf(options: Identified): SecureContext {
+  const { authorityPem, systemAuthorities, certificatePem, privateKeyPem } = options;
+  const name = contextNameOf(options);
   const known = contexts.get(name);
   if (known !== undefined) return known;
   const own = certificatePem === undefined ? {} : { cert: certificatePem, key: privateKeyPem };

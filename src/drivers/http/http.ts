@@ -13,6 +13,7 @@ import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { WebSocketServer } from 'ws';
 import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Http, HttpServeOptions, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
+import { preloadMachineAuthorities } from '../machine-authorities.ts';
 import { fetchHttpBuffered, fetchHttpStreamed } from './client.ts';
 import { serveHttp2Streams } from './http2-streams.ts';
 import { endIdleConnections, HTTP_IDLE_TIMEOUTS, type HttpIdleTimeouts, TCP_KEEPALIVE_MS } from './idle-connections.ts';
@@ -55,10 +56,28 @@ function connectionsMax(): number {
   }
 }
 
+let lastRequestMs = -Infinity;
+
+/** The time since a request last reached any server of this process. */
+export const msSinceLastHttpRequest = (): number => performance.now() - lastRequestMs;
+
 /** Creates the real implementation of the Http port. */
 export function createHttp(times: HttpIdleTimeouts = HTTP_IDLE_TIMEOUTS): Http {
-  return { serve: async (options) => await serve(options, times), fetch: fetchHttpBuffered, open: fetchHttpStreamed };
+  return {
+    serve: async (options) => await serve(options, times),
+    async fetch(options) {
+      if (needsMachineAuthorities(options)) await preloadMachineAuthorities();
+      return await fetchHttpBuffered(options);
+    },
+    async open(options) {
+      if (needsMachineAuthorities(options)) await preloadMachineAuthorities();
+      return await fetchHttpStreamed(options);
+    },
+  };
 }
+
+const needsMachineAuthorities = ({ url, systemAuthorities }: { url: string; systemAuthorities?: boolean }): boolean =>
+  systemAuthorities === true && url.startsWith('https:');
 
 const secureOptions = (identity: HttpServerIdentity): SecureContextOptions => ({
   cert: identity.certificatePem,
@@ -126,6 +145,7 @@ async function serve(options: HttpServeOptions, times: HttpIdleTimeouts): Promis
   let active = 0;
   const began = (): (() => void) => {
     active += 1;
+    lastRequestMs = performance.now();
     return () => void (active -= 1);
   };
   const onHttp1 = (request: IncomingMessage, response: ServerResponse): void => {

@@ -8,6 +8,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
+import { createEventLoopTurnQueue } from '#src/base/turns.ts';
 import type { RawWatch, RawWatchEvent } from '#src/server/registry/watch.ts';
 import type { ApiExchange } from './exchange.ts';
 import { joinBytePieces, LIST_CHUNK_BYTES, STALLED_CLIENT_TIMEOUT_MS } from './list-response.ts';
@@ -25,6 +26,16 @@ import { toApiError, toFailureStatus } from './status.ts';
 export const WATCH_BUFFERED_BYTES_MAX = 16 * 1024 * 1024;
 /** The size of the cache of frames that other watches of the same event can reuse. */
 const FRAMES_BYTES_MAX = 16 * MIB;
+
+/**
+ * Chunks from this size on wait in a queue. Watches are woken about a hundred at a time, and writing a large object to
+ * each of them in one event-loop turn would hold up everything else.
+ */
+const LARGE_CHUNK_BYTES = 32 * 1024;
+/** The queue also limits a turn's time, but does not see that of HTTP/2, which encrypts the chunks afterwards. */
+export const LARGE_WATCH_CHUNKS_PER_TURN_MAX = 8;
+/** The queue is bounded by the number of watches. */
+const waitToWriteLargeChunk = createEventLoopTurnQueue(LARGE_WATCH_CHUNKS_PER_TURN_MAX);
 
 const FRAME_END = utf8('}\n');
 const FRAME_START = {
@@ -117,9 +128,12 @@ async function pump(exchange: ApiExchange, clock: Clock, watch: RawWatch, encode
       waiting.push(frame);
       const isOver = slices.isOver(frame.length);
       if (!isOver && at < events.length - 1) continue;
+      const isLarge = waiting.reduce((sum, { length }) => sum + length, 0) >= LARGE_CHUNK_BYTES;
+      if (isLarge) await waitToWriteLargeChunk(clock, exchange.identity.user);
       if (!(await writeFrames(exchange, clock, joinBytePieces(waiting)))) return;
       waiting = [];
-      if (isOver) await slices.next();
+      if (isLarge) slices.restart();
+      else if (isOver) await slices.next();
     }
   }
 }

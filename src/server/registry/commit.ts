@@ -14,6 +14,7 @@ import { LARGE_OBJECT_BYTES, yieldIfLargeWrite } from './large-writes.ts';
 import type { ApiWritePlan, ApiWritePlanner, RegistryWriteResult } from './plan.ts';
 import { isServedAsStored } from './raw.ts';
 import { fencedWriteError, qualifiedResourceName } from './refusals.ts';
+import { yieldBeforeResuming } from './resumed-writes.ts';
 
 /** How long, and how many times, a write that loses races is replanned. Its client may wait for a minute. */
 export const WRITE_CONTENTION_MS_MAX = 30_000;
@@ -71,6 +72,8 @@ export async function commitWrites(
   try {
     for (let attempt = 0; attempt < WRITE_ATTEMPTS_MAX && waiting.length > 0; attempt += 1) {
       if (attempt > 0 && core.clock.monotonicMs() >= endMs) break;
+      const turn = attempt > 0 ? yieldBeforeResuming(core.clock, options.identity?.user ?? '') : undefined;
+      if (turn !== undefined) await turn;
       lost.clear();
       const batch: Batch = { planners, waiting, plansAtOnce, options, done, next: 0, planned: [] };
       while (batch.next < waiting.length || batch.planned.length > 0) {

@@ -93,7 +93,9 @@ export interface RegistryCore extends RegistryPorts {
 export type RegistryCoreSubset<Part extends keyof RegistryCore> = Pick<RegistryCore, Part>;
 
 /** The dependencies of a webhook call. It reads the local state, and cannot wait for a confirmed read. */
-export type WebhookContext = RegistryCoreSubset<'http' | 'random' | 'waits'> & { reader: Pick<StoreReader, 'local'> };
+export type WebhookContext = RegistryCoreSubset<'clock' | 'http' | 'random' | 'waits'> & {
+  reader: Pick<StoreReader, 'local'>;
+};
 
 /** The dependencies of admission: its plugins, policies and webhooks. */
 export type AdmissionContext = WebhookContext &

@@ -20,6 +20,7 @@ export async function sendWebhookReview(
   const answer = await http.fetch({
     method: 'POST',
     url: normalizeUrlPath(url),
+    isRepeatable: true,
     headers: {
       'content-type': 'application/json',
       accept: 'application/json',

@@ -8,6 +8,7 @@ import { parseStrictJson } from '#src/base/strict-json.ts';
 import { decodeStoredObject, utf8 } from './bytes.ts';
 import type { WebhookContext } from './core.ts';
 import { objectKeyRange, objectStoreKey } from './keys.ts';
+import { yieldBeforeResuming } from './resumed-writes.ts';
 import { mayMatchLabelSelector } from './skim-metadata.ts';
 
 export interface WebhookTarget {
@@ -60,6 +61,8 @@ export async function postToWebhook(
     const answering = http.fetch({
       method: 'POST',
       url: asked(url),
+      // Webhooks must tolerate a second call, which a write that loses a race also makes.
+      isRepeatable: true,
       isInCluster: target.service !== undefined,
       headers: { 'content-type': 'application/json', accept: 'application/json', host: new URL(shown).host },
       body: utf8(JSON.stringify(body)),
@@ -73,6 +76,8 @@ export async function postToWebhook(
     return answer.body;
   } catch (error) {
     throw failed(shown, describeWebhookFailure(error), error);
+  } finally {
+    await yieldBeforeResuming(core.clock, shown);
   }
 }
 
