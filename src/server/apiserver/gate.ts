@@ -450,7 +450,9 @@ async function serveInTurn(
     const { route } = target;
     if (route.type === 'path')
       await requireAny(options.registry, exchange.identity, [{ verb: info.verb, path: route.path }]);
+    const beganMs = ownTimeMs(options.clock, exchange);
     await withWebhookAuthorization(options.registry, () => api.answer(exchange, target));
+    if (isWrite && large === undefined) state.largeWrites.noteSmallWrite(ownTimeMs(options.clock, exchange) - beganMs);
   } finally {
     timer?.cancel();
     seat?.release();
@@ -462,6 +464,9 @@ async function serveInTurn(
     notifyEnd(state);
   }
 }
+
+/** A clock that stands still while the request waits for other servers. */
+const ownTimeMs = (clock: Clock, { waits }: ApiExchange): number => clock.monotonicMs() - (waits?.totalMs ?? 0);
 
 const notifyEnd = ({ settling }: GateState): void => settling?.();
 

@@ -23,6 +23,11 @@ export const LARGE_WRITE_TOTAL_BYTES_MAX = 32 * MIB;
  */
 export const QUEUED_WRITE_USER_BYTES_MAX = 64 * MIB;
 const WAITING_BYTES_MAX = 128 * MIB;
+/** A small write that takes longer than this, without its webhooks, slows down bursts of large writes. */
+export const SMALL_WRITE_TARGET_MS = 50;
+/** How long one slow small write has that effect. */
+export const LARGE_WRITE_THROTTLE_MS = 2000;
+const PAUSE_MS_MAX = 250;
 
 interface User {
   servedBytes: number;
@@ -36,6 +41,7 @@ export class LargeWriteLimiter {
   readonly #users = new Map<string, User>();
   #servedBytes = 0;
   #waitingBytes = 0;
+  #throttledUntilMs = -Infinity;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -51,10 +57,6 @@ export class LargeWriteLimiter {
       return Promise.reject(tooManyRequestsError());
     this.#users.set(name, user);
     return new Promise((resolve, reject) => {
-      const release = (): void => {
-        this.#count(user, { served: -bytes, waiting: 0 });
-        this.#serve();
-      };
       const giveUp = (): void => {
         user.waiting.splice(user.waiting.indexOf(write), 1);
         this.#count(user, { served: 0, waiting: -bytes });
@@ -64,12 +66,36 @@ export class LargeWriteLimiter {
       const write = {
         bytes,
         timer: this.#clock.after(FAIRNESS_QUEUE_WAIT_MS_MAX, giveUp),
-        start: () => resolve(release),
+        start: () => resolve(this.#releaseOf(user, bytes)),
       };
       user.waiting.push(write);
       this.#count(user, { served: 0, waiting: bytes });
       this.#serve();
     });
+  }
+
+  noteSmallWrite(tookMs: number): void {
+    if (tookMs > SMALL_WRITE_TARGET_MS) this.#throttledUntilMs = this.#clock.monotonicMs() + LARGE_WRITE_THROTTLE_MS;
+  }
+
+  /**
+   * Returns the function that ends a write which starts now. Even one large write at a time keeps the servers' threads
+   * busy, and a small write then waits at each of its steps. So while small writes are slow, the next write of a burst
+   * waits as long as this thread has worked during the previous one. The burst keeps at least half of its rate.
+   */
+  #releaseOf(user: User, bytes: number): () => void {
+    const busyMs = (): number => this.#clock.busyMs?.() ?? 0;
+    const busyBeforeMs = busyMs();
+    const release = (): void => {
+      this.#count(user, { served: -bytes, waiting: 0 });
+      this.#serve();
+    };
+    return () => {
+      const isThrottled = user.waiting.length > 0 && this.#clock.monotonicMs() < this.#throttledUntilMs;
+      const pauseMs = isThrottled ? Math.min(busyMs() - busyBeforeMs, PAUSE_MS_MAX) : 0;
+      if (pauseMs > 0) this.#clock.after(pauseMs, release);
+      else release();
+    };
   }
 
   #count(user: User, { served, waiting }: { served: number; waiting: number }): void {

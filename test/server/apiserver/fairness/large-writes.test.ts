@@ -3,12 +3,15 @@
  * other requests.
  */
 import test from 'ava';
+import { pause } from '#src/base/loop.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { FAIRNESS_QUEUE_WAIT_MS_MAX } from '#src/server/apiserver/fairness/fairness.ts';
 import {
   LARGE_WRITE_TOTAL_BYTES_MAX,
   LARGE_WRITE_USER_BYTES_MAX,
+  LARGE_WRITE_THROTTLE_MS,
   LargeWriteLimiter,
+  SMALL_WRITE_TARGET_MS,
   QUEUED_WRITE_USER_BYTES_MAX,
 } from '#src/server/apiserver/fairness/large-writes.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
@@ -81,4 +84,27 @@ test('a create without Content-Length waits only if its body is large, and frees
   t.is(large.status, 0);
   await runFor(f.world, FAIRNESS_QUEUE_WAIT_MS_MAX);
   t.is(large.status, 429);
+});
+
+test('a burst of large writes leaves the thread half of its time, but only while small writes are slow', async (t) => {
+  const f = await serverFixture();
+  f.clock.busyMs = () => f.clock.monotonicMs();
+  const commitMs = 2 * SMALL_WRITE_TARGET_MS;
+  const propose = f.replica.proposer.propose.bind(f.replica.proposer);
+  f.replica.proposer.propose = (...given) => pause(f.clock, commitMs).then(() => propose(...given));
+  const create = (bytes: number) => {
+    const body = JSON.stringify({ metadata: { generateName: 'm' }, data: { a: 'x'.repeat(bytes) } });
+    return f.open({ method: 'POST', url: MAPS, body, headers: { 'content-length': String(body.length) } }).done;
+  };
+  /** Returns the time of three large writes, in units of one commit. */
+  async function timeBurst(): Promise<number> {
+    const beganMs = f.clock.monotonicMs();
+    await f.run(Promise.all([600_000, 600_000, 600_000].map(create)));
+    return Math.round((f.clock.monotonicMs() - beganMs) / commitMs);
+  }
+  t.is(await timeBurst(), 3);
+  await f.run(create(10));
+  t.is(await timeBurst(), 5);
+  await runFor(f.world, LARGE_WRITE_THROTTLE_MS);
+  t.is(await timeBurst(), 3);
 });
