@@ -9,6 +9,7 @@ import { availableParallelism, loadavg } from 'node:os';
 import { resolve } from 'node:path';
 import { createAcme } from '#src/drivers/acme/acme.ts';
 import { createHelperProcesses } from '#src/drivers/companions.ts';
+import { msSinceLastHttpRequest } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createUserPolicyRunner } from '#src/drivers/policies/policies.ts';
 import { apiAddressOf } from '#src/node/settings/config.ts';
@@ -34,6 +35,12 @@ const SETTLED_SECONDS = 8;
 
 /** Whether the machine's load is low, so that nothing waits long for a CPU. */
 const isCalm = (): boolean => loadavg()[0]! < availableParallelism();
+
+/**
+ * Whether requests arrive so often that one would probably have to wait for a pause. Dozens of requests a second use so
+ * little processor time that the process still counts as idle.
+ */
+const hasClients = (): boolean => msSinceLastHttpRequest() < 1000;
 
 /** Whether this node leads other voters, which would elect another leader if it paused for too long. */
 function isFollowed(node: Pick<KontikiNode, 'inspect'>): boolean {
@@ -72,7 +79,7 @@ export async function runServerProcess(options: NodeProcessOptions): Promise<nev
       async started() {
         keepProblemsFileUpdated(data, log);
         disableBytecodeFlushing();
-        startIdleGc(() => isCalm() || !isFollowed(node));
+        startIdleGc(() => !hasClients() && (isCalm() || !isFollowed(node)));
         await options.joined?.(log);
         await saveNodeAddresses(data, config, log);
         keepKubeconfigUpdated({ data, own: node.status().clients ?? apiAddressOf(config), node, log });
