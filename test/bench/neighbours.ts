@@ -15,6 +15,8 @@ import { type Mistake, MISTAKES, type Neighbour } from './neighbour-mistakes.ts'
 import { onPlane, type Plane, SIDES } from './planes.ts';
 import { familyOf, memoryOf } from './processes.ts';
 
+/** Both control planes answer before they have started all their parts, which is not what is measured here. */
+const SETTLE_MS = 5000;
 const MEMORY_LOOK_MS = 200;
 const REFUSED_PAUSE_MS = 200;
 const PROBE_MS_MAX = 30_000;
@@ -80,6 +82,7 @@ async function measure(
       if (!isServed) await sleep(REFUSED_PAUSE_MS);
     },
   };
+  await sleep(SETTLE_MS);
   await mistake.prepare?.(neighbour);
   if (answers.refused > 0) throw new Error(`${answers.refused} requests of the preparation were refused`);
   answers = { served: 0, refused: 0 };
