@@ -416,7 +416,7 @@ async function serveInTurn(
   /** The admission of a large write. It may still be pending when a body of unknown length has failed. */
   let large: Promise<() => void> | undefined;
   const admitLarge = (bytes: number): Promise<unknown> => {
-    large ??= state.largeWrites.admit(exchange.identity.user, bytes);
+    large ??= state.largeWrites.admit(exchange.identity.user, bytes, exchange.waits);
     return exchange.waits?.during(large) ?? large;
   };
   try {

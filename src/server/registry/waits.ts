@@ -27,6 +27,10 @@ export class ExternalWaitTimer {
     }
   }
 
+  get isWaiting(): boolean {
+    return this.#open > 0;
+  }
+
   get totalMs(): number {
     return this.#passedMs + (this.#open === 0 ? 0 : this.#clock.monotonicMs() - this.#sinceMs);
   }

@@ -3,8 +3,10 @@
  * several times while it is processed, would exhaust a small server's memory. A large write waits here before its body
  * is read and before it asks for a seat, so small writes never wait behind it. Administrators are not exempt.
  */
+import { ApiError } from '#src/api/api-error.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
+import type { ExternalWaitTimer } from '#src/server/registry/waits.ts';
 import { FAIRNESS_QUEUE_WAIT_MS_MAX, tooManyRequestsError } from './fairness.ts';
 
 const MIB = 1024 * 1024;
@@ -12,6 +14,12 @@ const MIB = 1024 * 1024;
 export const LARGE_WRITE_BYTES = 32 * 1024;
 /** The maximum total size of one user's large writes in progress. One write is always allowed. */
 export const LARGE_WRITE_USER_BYTES_MAX = MIB;
+/**
+ * The same limit, including the writes that wait for a slow webhook. Those hold memory but cost no time, and would
+ * otherwise block the user's writes that no webhook concerns.
+ */
+export const STALLED_WRITE_USER_BYTES_MAX = 4 * MIB;
+export const STALLED_WRITE_CHECK_MS = 250;
 /**
  * The maximum total size of all users' large writes in progress. It is large enough that a few users whose clients or
  * webhooks hang cannot use all of it.
@@ -29,8 +37,12 @@ export const SMALL_WRITE_TARGET_MS = 50;
 export const LARGE_WRITE_THROTTLE_MS = 2000;
 const PAUSE_MS_MAX = 250;
 
+type Waits = Pick<ExternalWaitTimer, 'isWaiting'>;
+
 interface User {
   servedBytes: number;
+  /** The part of `servedBytes` whose writes were found waiting for a webhook. */
+  stalledBytes: number;
   waitingBytes: number;
   waiting: { bytes: number; timer: Timer; start: () => void }[];
 }
@@ -51,22 +63,22 @@ export class LargeWriteLimiter {
    * Waits until a write may start, and resolves with the function to call once when it has finished. @throws ApiError
    * 429.
    */
-  admit(name: string, bytes: number): Promise<() => void> {
-    const user = this.#users.get(name) ?? { servedBytes: 0, waitingBytes: 0, waiting: [] };
+  admit(name: string, bytes: number, waits?: Waits): Promise<() => void> {
+    const user = this.#users.get(name) ?? { servedBytes: 0, stalledBytes: 0, waitingBytes: 0, waiting: [] };
     if (user.waitingBytes + bytes > QUEUED_WRITE_USER_BYTES_MAX || this.#waitingBytes + bytes > WAITING_BYTES_MAX)
-      return Promise.reject(tooManyRequestsError());
+      return Promise.reject(tooManyLargeWrites(user));
     this.#users.set(name, user);
     return new Promise((resolve, reject) => {
       const giveUp = (): void => {
         user.waiting.splice(user.waiting.indexOf(write), 1);
         this.#count(user, { served: 0, waiting: -bytes });
-        reject(tooManyRequestsError());
+        reject(tooManyLargeWrites(user));
         this.#serve();
       };
       const write = {
         bytes,
         timer: this.#clock.after(FAIRNESS_QUEUE_WAIT_MS_MAX, giveUp),
-        start: () => resolve(this.#releaseOf(user, bytes)),
+        start: () => resolve(this.#releaseOf(user, bytes, waits)),
       };
       user.waiting.push(write);
       this.#count(user, { served: 0, waiting: bytes });
@@ -83,10 +95,12 @@ export class LargeWriteLimiter {
    * busy, and a small write then waits at each of its steps. So while small writes are slow, the next write of a burst
    * waits as long as this thread has worked during the previous one. The burst keeps at least half of its rate.
    */
-  #releaseOf(user: User, bytes: number): () => void {
+  #releaseOf(user: User, bytes: number, waits: Waits | undefined): () => void {
     const busyMs = (): number => this.#clock.busyMs?.() ?? 0;
     const busyBeforeMs = busyMs();
+    const endStall = waits && this.#watchForStall(user, bytes, waits);
     const release = (): void => {
+      endStall?.();
       this.#count(user, { served: -bytes, waiting: 0 });
       this.#serve();
     };
@@ -95,6 +109,22 @@ export class LargeWriteLimiter {
       const pauseMs = isThrottled ? Math.min(busyMs() - busyBeforeMs, PAUSE_MS_MAX) : 0;
       if (pauseMs > 0) this.#clock.after(pauseMs, release);
       else release();
+    };
+  }
+
+  /** Counts a write as stalled once it is found waiting, until the returned function is called. */
+  #watchForStall(user: User, bytes: number, waits: Waits): () => void {
+    let timer: Timer | undefined;
+    const check = (): void => {
+      timer = waits.isWaiting ? undefined : this.#clock.after(STALLED_WRITE_CHECK_MS, check);
+      if (timer !== undefined) return;
+      user.stalledBytes += bytes;
+      this.#serve();
+    };
+    timer = this.#clock.after(STALLED_WRITE_CHECK_MS, check);
+    return () => {
+      if (timer === undefined) user.stalledBytes -= bytes;
+      else timer.cancel();
     };
   }
 
@@ -116,8 +146,7 @@ export class LargeWriteLimiter {
         if (user.servedBytes === 0) this.#users.delete(name);
         continue;
       }
-      const hasShare = user.servedBytes === 0 || user.servedBytes + write.bytes <= LARGE_WRITE_USER_BYTES_MAX;
-      if (!hasShare || this.#servedBytes >= LARGE_WRITE_TOTAL_BYTES_MAX) continue;
+      if (!hasShare(user, write.bytes) || this.#servedBytes >= LARGE_WRITE_TOTAL_BYTES_MAX) continue;
       user.waiting.shift();
       write.timer.cancel();
       this.#count(user, { served: write.bytes, waiting: -write.bytes });
@@ -126,6 +155,21 @@ export class LargeWriteLimiter {
       write.start();
     }
   }
+}
+
+function hasShare({ servedBytes, stalledBytes }: User, bytes: number): boolean {
+  if (servedBytes > 0 && servedBytes + bytes > STALLED_WRITE_USER_BYTES_MAX) return false;
+  const workingBytes = servedBytes - stalledBytes;
+  return workingBytes === 0 || workingBytes + bytes <= LARGE_WRITE_USER_BYTES_MAX;
+}
+
+function tooManyLargeWrites({ stalledBytes }: User): ApiError {
+  const { status, reason, message, details = {} } = tooManyRequestsError();
+  const why =
+    stalledBytes > 0 ? 'are waiting; check for a slow admission webhook' : 'have not finished; send fewer at once';
+  return new ApiError(status, reason, `${message}: earlier writes of ${LARGE_WRITE_BYTES / 1024} KiB or more ${why}`, {
+    details,
+  });
 }
 
 /**

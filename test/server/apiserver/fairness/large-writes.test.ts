@@ -12,6 +12,8 @@ import {
   LARGE_WRITE_THROTTLE_MS,
   LargeWriteLimiter,
   SMALL_WRITE_TARGET_MS,
+  STALLED_WRITE_CHECK_MS,
+  STALLED_WRITE_USER_BYTES_MAX,
   QUEUED_WRITE_USER_BYTES_MAX,
 } from '#src/server/apiserver/fairness/large-writes.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
@@ -107,4 +109,23 @@ test('a burst of large writes leaves the thread half of its time, but only while
   t.is(await timeBurst(), 5);
   await runFor(f.world, LARGE_WRITE_THROTTLE_MS);
   t.is(await timeBurst(), 3);
+});
+
+test("large writes that wait for a webhook let the user's next ones start, up to a limit whose error says why", async (t) => {
+  const world = createSimWorld();
+  const writes = new LargeWriteLimiter(world.clock());
+  const count = STALLED_WRITE_USER_BYTES_MAX / MIB;
+  const started: (() => void)[] = [];
+  const write = (isWaiting: boolean) => writes.admit('a', MIB, { isWaiting }).then((release) => started.push(release));
+  for (let at = 0; at < count; at += 1) void write(true);
+  const refused = t.throwsAsync(write(true), { message: /slow admission webhook/ });
+  await runFor(world, count * STALLED_WRITE_CHECK_MS);
+  t.is(started.length, count);
+  await runFor(world, FAIRNESS_QUEUE_WAIT_MS_MAX);
+  await refused;
+
+  for (let at = 0; at < 2; at += 1) void write(false);
+  for (const release of started.splice(0)) release();
+  await runFor(world, count * STALLED_WRITE_CHECK_MS);
+  t.is(started.length, 1, 'writes that do not wait have the usual share');
 });
