@@ -61,7 +61,18 @@ export function createIngressMetrics(): IngressMetrics {
   let current: ReadonlySet<string> | undefined;
   let routes: Routes | undefined;
 
+  function prune(): boolean {
+    if (routes === undefined || current !== undefined) return false;
+    current = labelsIn(routes);
+    const before = byLabels.size;
+    for (const labels of byLabels.keys()) if (!current.has(labels)) byLabels.delete(labels);
+    byRoute = new WeakMap();
+    return byLabels.size < before;
+  }
+
   function tallyOf(route: IngressRoute | undefined, pool: string): Tally {
+    // Deleted Ingresses must not hold places until the next regular pruning. This costs one pass after each change.
+    if (byLabels.size >= PLACES_MAX) prune();
     let byPool = route === undefined ? nowhere : byRoute.get(route);
     if (byPool === undefined && route !== undefined) byRoute.set(route, (byPool = new Map()));
     const known = byPool?.get(pool);
@@ -96,14 +107,7 @@ export function createIngressMetrics(): IngressMetrics {
       routes = table;
       current = undefined;
     },
-    prune() {
-      if (routes === undefined || current !== undefined) return false;
-      current = labelsIn(routes);
-      const before = byLabels.size;
-      for (const labels of byLabels.keys()) if (!current.has(labels)) byLabels.delete(labels);
-      byRoute = new WeakMap();
-      return byLabels.size < before;
-    },
+    prune,
     isCurrent(line) {
       const labels = /namespace=".*service="[^"]*"/.exec(line)?.[0];
       return labels === undefined || current?.has(labels) !== false;

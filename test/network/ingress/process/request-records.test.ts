@@ -115,3 +115,17 @@ test('after more than 1,000 Ingresses were created and deleted, a new one gets i
     'ingress="preview-1100",service="web",method="GET",status="200"} 1',
   ]);
 });
+
+test('a new Ingress takes the place of deleted ones from its first request, before they are pruned', (t) => {
+  const tallies = createIngressMetrics();
+  const routeNamed = (name: string): IngressRoute => {
+    const route = routeOf('/', 'pods');
+    return { ...route, from: { ...route.from, name } };
+  };
+  const request = { pool: '', method: 'GET', status: 503, bytesOut: 0, durationMs: 1 };
+  for (let at = 0; at < 1000; at += 1) tallies.count({ ...request, route: routeNamed(`preview-${at}`) });
+  const route = routeNamed('shop');
+  tallies.use({ routes: new Map([['shop', route]]), pools: new Map() });
+  tallies.count({ ...request, route });
+  t.deepEqual(new Set(tallies.text(0).match(/ingress="[^"]*"/g)), new Set(['ingress="shop"']));
+});
