@@ -5,6 +5,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { isFault } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import type { StoreKey, Transaction, TransactionCondition, TransactionResult } from '#src/base/store/command.ts';
 import type { Identity, WriteOptions } from '#src/client/client.ts';
@@ -76,7 +77,8 @@ export async function commitWrites(
       if (turn !== undefined) await turn;
       lost.clear();
       const batch: Batch = { planners, waiting, plansAtOnce, options, done, next: 0, planned: [] };
-      while (batch.next < waiting.length || batch.planned.length > 0) {
+      while (hasMoreParts(batch)) {
+        const busyBeforeMs = planners.length > 1 ? core.clock.busyMs?.() : undefined;
         const part = await planPart(core, batch);
         const { transactions, results } = await proposePart(core, part, batch);
         part.forEach(([i, plan], at) => {
@@ -85,6 +87,7 @@ export async function commitWrites(
         });
         const key = planners.length === 1 && endTurn === undefined ? lostKey(transactions[0], results[0]) : undefined;
         if (key !== undefined && lost.size > 0) endTurn = await core.contention.turn(key);
+        if (busyBeforeMs !== undefined && hasMoreParts(batch)) await pauseAfterLargeRemovals(core, part, busyBeforeMs);
       }
       waiting = [...lost.keys()];
     }
@@ -92,6 +95,20 @@ export async function commitWrites(
     endTurn?.();
   }
   return done.map((committed, i) => committed ?? lostRace(lost.get(i)));
+}
+
+const hasMoreParts = ({ next, waiting, planned }: Batch): boolean => next < waiting.length || planned.length > 0;
+
+const REMOVAL_PAUSE_MS_MAX = 100;
+
+/**
+ * Waits as long as the thread has worked since `busyBeforeMs`, if the part removed large objects. A removal is short in
+ * the log, so no limit on proposals slows it down, but every server copies and checks the whole value.
+ */
+function pauseAfterLargeRemovals({ clock }: RegistryCore, part: Part, busyBeforeMs: number): Promise<void> | undefined {
+  if (!part.some(([, { removedBytes = 0 }]) => removedBytes >= LARGE_OBJECT_BYTES)) return undefined;
+  const workedMs = (clock.busyMs?.() ?? 0) - busyBeforeMs;
+  return workedMs > 0 ? pause(clock, Math.min(workedMs, REMOVAL_PAUSE_MS_MAX)) : undefined;
 }
 
 /** Returns the key whose condition failed. */

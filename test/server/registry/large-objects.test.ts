@@ -151,3 +151,18 @@ test('one sweep empties a namespace, although its deletions push its list out of
   const swept = await run(deleteNamespaceContent({ client: admin, ...HERE, write }));
   t.deepEqual([swept.remaining, swept.failures], [{}, []]);
 });
+
+test('a batch that removes large objects pauses between its proposals for as long as it has worked', async (t) => {
+  const { run, admin, replica, clock } = await withReleases();
+  const proposedMs: number[] = [];
+  clock.busyMs = () => 30 * proposedMs.length;
+  const propose = replica.proposer.propose.bind(replica.proposer);
+  replica.proposer.propose = (...given) => {
+    proposedMs.push(clock.monotonicMs());
+    return propose(...given);
+  };
+  await run(
+    admin.batch(['r0', 'r1', 'r2', 'r3'].map((name) => ({ verb: 'delete', resource: SECRETS, name, ...HERE }))),
+  );
+  t.is(Math.round(proposedMs[1]! - proposedMs[0]!), 30);
+});
