@@ -10,6 +10,7 @@ import { createJobPodFinalizerRemover } from '#actors/job/job-pods.ts';
 import type { KindLifecycle } from '#actors/life.ts';
 import { createAttributesClassProtector } from '#actors/volume-claim/attributes-classes.ts';
 import { createEphemeralVolumeController } from '#actors/volume-claim/ephemeral-claims.ts';
+import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -188,7 +189,8 @@ export function createControllers(setup: ControllersSetup): Controllers {
   const log = setup.log.scope('controllers');
   const informers = createInformers(
     { client, clock, log, random, cache: setup.cache },
-    defined.flatMap(([, { reads }]) => reads),
+    // Controllers that a caller adds may read `informers.configMaps` without naming them, as in earlier releases.
+    defined.flatMap(([name, { reads }]) => (name === 'more' ? [...reads, CONFIG_MAPS] : reads)),
   );
   const recorders = new Map<string, EventRecorder>();
   const config = { ...DEFAULT_CONTROLLER_CONFIG, ...setup.config };

@@ -44,7 +44,10 @@ export interface Informers {
   readonly replicationControllers: Informer<ReplicationController>;
   readonly deployments: Informer<Deployment>;
   readonly leases: Informer<Lease>;
+  /** All ConfigMaps, which is a second copy of them in memory. Only for a controller that has them in its `reads`. */
   readonly configMaps: Informer<ConfigMap>;
+  /** The ConfigMaps with the name `ROOT_CA_CONFIG_MAP`. */
+  readonly rootCaMaps: Informer<ConfigMap>;
   readonly serviceAccounts: Informer<ServiceAccount>;
   /** The Secrets that hold a ServiceAccount token. Of other Secrets only the metadata is cached. */
   readonly tokenSecrets: Informer<Secret>;
@@ -89,6 +92,7 @@ const READ_WHOLE = [
   resources.RESOURCE_CLAIM_TEMPLATES,
   resources.CSI_DRIVERS,
 ];
+export const ROOT_CA_CONFIG_MAP = 'kube-root-ca.crt';
 const EVERY_INDEX = {
   [BY_OWNER_INDEX]: indexByOwner,
   [BY_CONTROLLER_INDEX]: indexByController,
@@ -150,7 +154,6 @@ export function createInformers(
     replicationControllers: hold<ReplicationController>(resources.REPLICATION_CONTROLLERS, EVERY_INDEX),
     deployments: hold<Deployment>(resources.DEPLOYMENTS, { [BY_NAMESPACE_INDEX]: indexByNamespace }),
     leases: hold<Lease>(resources.LEASES),
-    configMaps: hold<ConfigMap>(resources.CONFIG_MAPS),
     serviceAccounts: hold<ServiceAccount>(resources.SERVICE_ACCOUNTS, { [BY_NAMESPACE_INDEX]: indexByNamespace }),
     disruptionBudgets: hold<PodDisruptionBudget>(resources.DISRUPTION_BUDGETS, {
       [BY_NAMESPACE_INDEX]: indexByNamespace,
@@ -164,6 +167,9 @@ export function createInformers(
     indices: { [BY_SERVICE_ACCOUNT_INDEX]: byAccount },
     only: { index: indexByType, key: SERVICE_ACCOUNT_TOKEN_TYPE },
   });
+  const rootCaMaps = cache.whole<ConfigMap>(resources.CONFIG_MAPS, {
+    only: { index: ({ metadata }) => (metadata.name === ROOT_CA_CONFIG_MAP ? ['ca'] : []), key: 'ca' },
+  });
   // CustomResourceDefinitions determine which custom kinds exist, and APIServices determine where remote API groups are
   // served.
   const definitions = hold(resources.CUSTOM_RESOURCE_DEFINITIONS);
@@ -173,9 +179,13 @@ export function createInformers(
   const byName = new Map(collected.map(({ kind, informer }) => [resources.groupQualifiedResourceName(kind), informer]));
   const custom = createCustomInformers({ client: setup.client, cache, definitions });
   const metadataOf = (resource: ResourceRef) => byName.get(resources.groupQualifiedResourceName(resource));
-  const all = [...whole.values(), tokenSecrets, ...byName.values()];
+  const all = [...whole.values(), tokenSecrets, rootCaMaps, ...byName.values()];
   return {
     ...main,
+    get configMaps() {
+      return this.whole<ConfigMap>(resources.CONFIG_MAPS);
+    },
+    rootCaMaps,
     tokenSecrets,
     collected,
     custom,

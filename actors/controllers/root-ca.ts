@@ -8,26 +8,26 @@ import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
+import { ROOT_CA_CONFIG_MAP } from './informers.ts';
 
-const CA_MAP = 'kube-root-ca.crt';
 const NOTE = 'Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints.';
 
 export function publishRootCa(context: ControllerContext): ControlLoop {
   const { informers, client, config } = context;
-  const { namespaces, configMaps } = informers;
+  const { namespaces, rootCaMaps } = informers;
   const loop = createKeyedLoop(context, {
     name: 'root-ca-cert-publisher',
     keys: () => namespaces.list().map(objectCacheKey),
     async handle(namespace, term) {
       const isEnding = namespaces.get(undefined, namespace)?.metadata.deletionTimestamp !== undefined;
-      const before = configMaps.get(namespace, CA_MAP);
+      const before = rootCaMaps.get(namespace, ROOT_CA_CONFIG_MAP);
       const data = { 'ca.crt': config.rootCa };
       if (isEnding || config.rootCa === '' || deepEqual(before?.data, data)) return;
       if (before !== undefined) {
         await client.update<ConfigMap>(CONFIG_MAPS, { ...before, data }, { term });
         return;
       }
-      const metadata = { name: CA_MAP, namespace, annotations: { 'kubernetes.io/description': NOTE } };
+      const metadata = { name: ROOT_CA_CONFIG_MAP, namespace, annotations: { 'kubernetes.io/description': NOTE } };
       const map: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data };
       await client.create(CONFIG_MAPS, map, { term, namespace });
     },
@@ -37,8 +37,8 @@ export function publishRootCa(context: ControllerContext): ControlLoop {
   namespaces.onChange((type, namespace) => {
     if (type !== 'DELETED') loop.enqueue(objectCacheKey(namespace));
   });
-  configMaps.onChange((type, { metadata }) => {
-    if (type !== 'ADDED' && metadata.name === CA_MAP) loop.enqueue(metadata.namespace ?? '');
+  rootCaMaps.onChange((type, { metadata }) => {
+    if (type !== 'ADDED') loop.enqueue(metadata.namespace ?? '');
   });
   return loop;
 }

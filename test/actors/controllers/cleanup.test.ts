@@ -615,3 +615,17 @@ for (const [isHeard, lifeMs] of [
     await plane.pass(2000);
     t.is(await count(plane, PODS), 0);
   });
+
+test('informers cache the data of no ConfigMap but those with the root CA', async (t) => {
+  const plane = await controlPlane();
+  const informers = createInformers({ ...plane, client: plane.admin, random: createSimRandom(createPrng(5)) });
+  informers.start();
+  const names = ['dashboards', 'kube-root-ca.crt'];
+  for (const name of names)
+    await plane.run(plane.admin.create(CONFIG_MAPS, { ...configMap(name, []), data: { a: 'b' } }));
+  await plane.pass(1000);
+  t.deepEqual(
+    names.map((name) => 'data' in informers.metadata(CONFIG_MAPS)!.get('default', name)!),
+    [false, true],
+  );
+});
