@@ -51,6 +51,7 @@ export function telemetryLab(
           on.ended('killed');
         };
         const process = createTelemetryProcess({
+          memoryBytesMax: Infinity,
           clock,
           directory,
           parts: options.parts(nodeName),

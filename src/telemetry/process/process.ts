@@ -56,8 +56,10 @@ export function createTelemetryProcess(options: {
   ended: () => void;
   /** The subsystems to host. By default, those for the node's role. */
   parts?: typeof SERVER_TELEMETRY_SUBSYSTEMS;
+  /** The limit on the memory of the whole process, for a caller whose process also does unrelated work. */
+  memoryBytesMax?: number;
 }): TelemetryProcess {
-  const { clock, directory, send, ended } = options;
+  const { clock, directory, send, ended, memoryBytesMax = MEMORY_BYTES_MAX } = options;
   const open: TelemetrySubsystem[] = [];
   const questions: Record<string, TelemetryRpcHandler> = { 'self-test': () => testWrite(directory) };
   /** Resolves when the subsystems are open. Requests that arrive earlier wait for it. */
@@ -114,7 +116,7 @@ export function createTelemetryProcess(options: {
   function checkMemory(): void {
     if (isOver) return;
     const bytes = process.memoryUsage.rss();
-    if (bytes > MEMORY_BYTES_MAX) throw new Error(`it took ${bytes >> 20} MB of memory`);
+    if (bytes > memoryBytesMax) throw new Error(`it took ${bytes >> 20} MB of memory`);
     clock.after(MEMORY_POLL_MS, checkMemory);
   }
 

@@ -48,6 +48,7 @@ test('OTLP log records are found by a log search, except for lines that are conf
     'logs.pods': [],
   };
   const process: TelemetryProcess = createTelemetryProcess({
+    memoryBytesMax: Infinity,
     clock: hand.clock,
     directory,
     parts: { logs: createLogSubsystem, traces: createTraceSubsystem },
