@@ -48,7 +48,7 @@ export interface ListOptions {
   isLean?: boolean;
   /**
    * Allows objects to arrive with only their core metadata (metadata-only.ts), except Secrets of these types. In the
-   * registry's process, their content is then neither decrypted nor parsed.
+   * registry's process, their content is then usually not parsed.
    */
   metadataOnly?: { exceptTypes?: readonly string[] } | undefined;
   /** Requests initial events in a watch. A list request with this option is rejected. */

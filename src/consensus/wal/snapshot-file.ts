@@ -27,6 +27,7 @@ const usualBlockBytes = 256 * 1024;
 /** The number of reads that are in flight while the caller processes a block. */
 const readsAhead = 2;
 
+/** A consumer must be done with each chunk before it asks for the next, because the producer may then free it. */
 export type SnapshotChunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 /**
  * Runs work that needs disk space, and frees space for it if the disk is full. Even a new directory entry needs space.

@@ -6,7 +6,7 @@ import type { Agent, ClientRequest } from 'node:http';
 import type { TLSSocket } from 'node:tls';
 import { createEgressAgents } from '../egress/egress.ts';
 
-/** The maximum number of connections that are being opened. A server that hangs gets no more than these. */
+/** The maximum number of connections that are being opened. Established connections do not count. */
 export const POOL_HANDSHAKES_MAX = 8;
 const IDLE_CONNECTIONS_MAX = 32;
 /** Shorter than the time after which routers forget a connection. */

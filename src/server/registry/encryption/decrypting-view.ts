@@ -5,7 +5,7 @@
  *
  * The first reader of a value, usually the node's cache, decrypts it and leaves an outline: its length, type and
  * most of its metadata. It is decrypted again only when its bytes are read. So a list that selects by label pays only
- * for what it returns, and keeps nothing in plaintext.
+ * for what it returns, and caches none of the other values in plaintext.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
