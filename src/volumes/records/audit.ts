@@ -6,7 +6,6 @@
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { cloneSourceSnapshotName, type VolumeRecord } from '#src/volumes/record.ts';
-import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
 import {
   auditVolumeRecord,
   isVolumeFromBeforeRestore,
@@ -153,18 +152,17 @@ export function correctVolumeRecord(
   record: VolumeRecord,
   rooms: NodeStorageReports,
   cluster: string,
-  safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
 ): VolumeRecord | undefined {
   const facts = reportedCopyMetadata(record, rooms);
   const isLate = nodesYetToReportVolume(record, rooms).length > 0;
   // A node that runs an earlier release would not switch its volume copy to a new epoch.
   const isMixed = record.copies.some(({ node }) => isOfEarlierRelease(node, rooms));
   if (isVolumeFromBeforeRestore(record, cluster) && !isMixed)
-    return isLate ? undefined : reconcileRestoredVolumeRecord(record, facts, cluster, safe);
+    return isLate ? undefined : reconcileRestoredVolumeRecord(record, facts, cluster);
   // All writers are stopped first, so that the copies no longer change.
   if (!isMixed && isVolumeRecordStale(record, facts, cluster)) return { ...record, cluster: OUTDATED };
   if (record.cluster === undefined && isLate) return undefined;
-  const { discarded = [], ...rest } = auditVolumeRecord(record, facts, safe);
+  const { discarded = [], ...rest } = auditVolumeRecord(record, facts);
   const isLeft = ({ node, name }: (typeof discarded)[number]): boolean => {
     const state = rooms.get(node)?.states[record.id];
     return state === undefined ? !rooms.has(node) : state.setAside?.some((one) => one.name === name) === true;

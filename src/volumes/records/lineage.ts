@@ -13,7 +13,7 @@
 import { isBackupSnapshot, type VolumeCopy, type VolumeLineage, type VolumeRecord } from '#src/volumes/record.ts';
 import { firstSyncMarkOfGeneration } from '#src/volumes/replication/messages.ts';
 import { isCopyInStepWithSource, UNKNOWN_COPY_SYNC_MARK } from '#src/volumes/replication/proof.ts';
-import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
+import { VOLUME_SAFEGUARDS } from '#src/volumes/replication/safeguards.ts';
 
 export const VOLUME_COPIES_MAX = 3;
 /**
@@ -75,12 +75,7 @@ function historyOf({ lineage = FIRST, even }: VolumeCopyMetadata): VolumeLineage
  * Whether all of a copy's flushed writes are part of the volume's recorded history. If not, the copy must be set aside.
  * `record` must belong to the current cluster.
  */
-export function isCopyWithinLineage(
-  facts: VolumeCopyMetadata,
-  record: VolumeRecord,
-  node: string,
-  safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
-): boolean {
+export function isCopyWithinLineage(facts: VolumeCopyMetadata, record: VolumeRecord, node: string): boolean {
   if (facts.even === 0) return true;
   const { lineage = FIRST } = record;
   const epochs = epochsOf(lineage);
@@ -94,7 +89,7 @@ export function isCopyWithinLineage(
   // A copy with a higher generation than its epoch has reached is rejected, because its marks would be mistaken for
   // that generation's writes.
   const newest = epoch === lineage.epoch ? record.generation : lineage.generation;
-  return safe.isKnown(isContained && facts.generation <= newest);
+  return VOLUME_SAFEGUARDS.isKnown(isContained && facts.generation <= newest);
 }
 
 /** Whether a volume's copies are newer than its record, although the record names the current cluster or no cluster. */
@@ -120,7 +115,6 @@ export function reconcileRestoredVolumeRecord(
   record: VolumeRecord,
   facts: CopyMetadataByNode,
   cluster: string,
-  safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
 ): VolumeRecord | undefined {
   const { epoch } = record.lineage ?? FIRST;
   // A volume that still has to be filled is cleared first, so the current content of its copies is ignored.
@@ -145,7 +139,7 @@ export function reconcileRestoredVolumeRecord(
     basis === undefined
       ? record.copies.map(({ node }) => node)
       : written.flatMap(([node, copy]) => (isSame(copy) ? [node] : []));
-  const bytes = safe.sizeOf(record.bytes, Math.max(0, ...[...facts.values()].map((copy) => copy.bytes)));
+  const bytes = VOLUME_SAFEGUARDS.sizeOf(record.bytes, Math.max(0, ...[...facts.values()].map((copy) => copy.bytes)));
   const generation = Math.max(record.generation, ...[...facts.values()].map((copy) => copy.generation));
   const copies = copiesWith(record, whole);
   return { ...nextEpoch({ ...record, cluster, generation }, basis), bytes, copies };
@@ -222,18 +216,14 @@ export function volumeRecordForOrphanCopies(id: string, facts: CopyMetadataByNod
  * Corrects a record from what the nodes found on their disks. An empty or outdated copy is not in sync, and a snapshot
  * is listed on the nodes that have its files. All `facts` must have been collected under this revision of the record.
  */
-export function auditVolumeRecord(
-  record: VolumeRecord,
-  facts: CopyMetadataByNode,
-  safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
-): VolumeRecord {
+export function auditVolumeRecord(record: VolumeRecord, facts: CopyMetadataByNode): VolumeRecord {
   const whole = record.copies.filter(({ state }) => state === 'whole');
   const evenOf = ({ node }: VolumeCopy): number | undefined => facts.get(node)?.even;
   const [newest] = whole
     .flatMap(({ node }) => facts.get(node) ?? [])
     .toSorted((a, b) => b.even - a.even || Number(a.isMoved === true) - Number(b.isMoved === true));
   const isEmpty = (copy: VolumeCopy): boolean =>
-    safe.isFoundEmpty(evenOf(copy) === 0 && record.formatted === true && copy.from === undefined);
+    VOLUME_SAFEGUARDS.isFoundEmpty(evenOf(copy) === 0 && record.formatted === true && copy.from === undefined);
   // While there is a writer, only the writer may mark copies as behind, because it decides which copies a flush waits
   // for. The last in-sync copies are never marked as behind, even if their files are missing. The record would
   // otherwise name no copy that has the data, and an administrator may still put the files back. Such copies are only
@@ -242,7 +232,8 @@ export function auditVolumeRecord(
   const copies = record.copies.map((copy): VolumeCopy => {
     const own = facts.get(copy.node);
     if (copy.state !== 'whole' || own === undefined) return copy;
-    const isProven = own === newest || own.even === 0 || safe.isProven(isCopyInStepWithSource(own, newest!));
+    const isProven =
+      own === newest || own.even === 0 || VOLUME_SAFEGUARDS.isProven(isCopyInStepWithSource(own, newest!));
     if (mayDemote && (isEmpty(copy) || !isProven))
       return { node: copy.node, state: 'behind', since: UNKNOWN_COPY_SYNC_MARK };
     if (mayDemote && own.even > 0 && own.even < newest!.even)

@@ -11,7 +11,7 @@ import {
   type VolumeRecord,
   type VolumeView,
 } from '#src/volumes/record.ts';
-import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
+import { VOLUME_SAFEGUARDS } from '#src/volumes/replication/safeguards.ts';
 import {
   auditVolumeRecord,
   isCopyWithinLineage,
@@ -71,13 +71,12 @@ export function buildVolumeView(
   stored: VolumeRecord,
   rooms: NodeStorageReports,
   cluster: string | undefined,
-  safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
 ): VolumeView {
   const isUncompared = isVolumeFromBeforeRestore(stored, cluster);
   const facts = reportedCopyMetadata(stored, rooms);
-  const record = isUncompared ? withEmptyCopies(stored, facts) : auditVolumeRecord(stored, facts, safe);
+  const record = isUncompared ? withEmptyCopies(stored, facts) : auditVolumeRecord(stored, facts);
   const { id, bytes, wanted, generation, writer, snapshots } = record;
-  const confirmed = isUncompared ? [] : safe.confirmed(confirmedVolumeCopies(record, rooms), record);
+  const confirmed = isUncompared ? [] : VOLUME_SAFEGUARDS.confirmed(confirmedVolumeCopies(record, rooms), record);
   const written = rooms.get(writer ?? '')?.states[id];
   const lostSnapshots = snapshots.filter(({ id: name, nodes }) => nodes?.length === 0 && !isBackupSnapshot(name));
   const setAside = listQuarantinedCopies(record, rooms);

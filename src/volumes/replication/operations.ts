@@ -310,7 +310,7 @@ export function settleVolumeFlushes(core: VolumeWriterCore, nowMs: number): void
  * writes. marks-and-resync.ts starts the mark.
  */
 function lacksMark(core: VolumeWriterCore, { request }: VolumeWriterOperation): boolean {
-  if (request === undefined || core.safe.mustHaveDurableMark(core.durableMark >= core.durableMarkNeeded)) return false;
+  if (request === undefined || core.durableMark >= core.durableMarkNeeded) return false;
   core.isDue = true;
   return true;
 }

@@ -65,11 +65,6 @@ export const VOLUME_SAFEGUARDS = {
   isProven: (isProven: boolean): boolean => isProven,
   /** While a resynced copy is rejoining, all writes must wait for it, even before the record lists it as in sync. */
   countsWhileJoining: (): boolean => true,
-  /**
-   * After a copy is excluded, a flush is answered only once a new mark is durable. Otherwise nothing on the disks would
-   * show which copies have the flushed writes.
-   */
-  mustHaveDurableMark: (hasDurableMark: boolean): boolean => hasDurableMark,
 
   // ── the record and the bytes (../records/lineage.ts) ────────────────────────────────────────
 
@@ -130,7 +125,6 @@ export const VOLUME_PLANTED_BUGS = Object.keys(MISTAKES) as readonly VolumePlant
 
 /** Planted bugs that only an operator's actions reveal. */
 const RECORD_MISTAKES = {
-  'flush-under-the-old-mark': { mustHaveDurableMark: () => true },
   'unknown-writes-overwritten': { isKnown: () => true },
   'recorded-size-believed': { sizeOf: (recorded) => recorded },
   'idle-empty-copy-stays-whole': { isFoundEmpty: () => false },

@@ -76,6 +76,7 @@ export class Volume {
   /** Nodes that are never asked for a proof, as if they ran an earlier release. */
   readonly earlier = new Set<string>();
   readonly answers = new Map<number, VolumeWriterResponse>();
+  beforeAnswer: () => void = () => undefined;
   changes = 0;
   #next = 1;
 
@@ -162,6 +163,7 @@ export class Volume {
   pump(): void {
     for (;;) {
       const { messages, answers, change } = this.writer.take();
+      if (answers.length > 0) this.beforeAnswer();
       for (const answer of answers) this.answers.set(answer.request, answer);
       if (messages.length === 0 && change === undefined) return;
       for (const { to, message } of messages) if (this.copies.has(to) && !this.down.has(to)) this.#deliver(to, message);

@@ -76,6 +76,23 @@ test('flushes wait for an unresponsive volume copy until the volume record marks
   t.is(Buffer.compare(disk.data, volume.disks.get('a')!.data), 0);
 });
 
+test('a flush that one copy has missed is acknowledged only when the disks show which copy is newer', (t) => {
+  const volume = new Volume('a', 'b');
+  volume.open('a');
+  volume.ask('write', 5, [1]);
+  volume.pass(20_000);
+  volume.down.add('b');
+  volume.ask('write', 5, [2]);
+  t.is(volume.ask('flush'), undefined);
+  const a = volume.disks.get('a')!;
+  const b = volume.disks.get('b')!;
+  let isNewerAtAnswer = false;
+  volume.beforeAnswer = () => (isNewerAtAnswer = a.head!.even > b.head!.even);
+  volume.pass(2 * VOLUME_COPY_UNRESPONSIVE_MS);
+  t.deepEqual(volume.answers.get(3), { request: 3 });
+  t.true(isNewerAtAnswer);
+});
+
 test("a cleanly closed volume is taken over at once, and an open one only after its writer's lease has expired", (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');

@@ -91,7 +91,8 @@ export class SimVolume extends SimRunner {
     this.#regions = regions;
     this.#safeguards = safeguards;
     for (const name of nodes) {
-      this.nodes.set(name, { name, disk: this.newDisk(name), process: undefined, hasCluster: true, endedMs: 0 });
+      const disk = new SimVolumeCopyDisk(regions, prng.fork(name), safeguards);
+      this.nodes.set(name, { name, disk, process: undefined, hasCluster: true, endedMs: 0 });
       this.start(name);
     }
   }
@@ -106,20 +107,6 @@ export class SimVolume extends SimRunner {
   }
 
   // ── nodes ───────────────────────────────────────────────────────────────────────────────────
-
-  protected newDisk(name: string): SimVolumeCopyDisk {
-    return new SimVolumeCopyDisk(this.#regions, this.#prng.fork(name), this.#safeguards);
-  }
-
-  /** Returns false if the node denies a writer of this generation access to its copy. */
-  protected admits(_name: string, _generation: number): boolean {
-    return true;
-  }
-
-  /** Returns true if no writer may continue with this volume record. */
-  protected isAbandoned(_record: WriterVolumeRecord): boolean {
-    return false;
-  }
 
   start(name: string): void {
     const node = this.nodes.get(name)!;
@@ -171,7 +158,7 @@ export class SimVolume extends SimRunner {
     const { revision, ...record } = this.record;
     this.#withCluster(this.nodes.get(name)!, () => {
       const next = { ...record, generation: record.generation + 1, writer: name, formatted: this.isUsed };
-      if (!this.change(revision!, next)) return;
+      if (!this.#change(revision!, next)) return;
       const committed = this.record;
       const { process } = this.nodes.get(name)!;
       if (process === undefined) return;
@@ -201,7 +188,7 @@ export class SimVolume extends SimRunner {
     this.#asked.add(change.to);
     this.#withCluster(node, () => {
       this.#asked.delete(change.to);
-      this.change(change.revision, change.to);
+      this.#change(change.revision, change.to);
     });
   }
 
@@ -225,10 +212,10 @@ export class SimVolume extends SimRunner {
 
   /** Changes the volume record on behalf of a party other than the writer. */
   edit(fields: Partial<WriterVolumeRecord>): void {
-    this.change(this.record.revision!, { ...this.record, ...fields });
+    this.#change(this.record.revision!, { ...this.record, ...fields });
   }
 
-  protected change(revision: number, to: WriterVolumeRecord): boolean {
+  #change(revision: number, to: WriterVolumeRecord): boolean {
     if (this.record.revision !== revision) return false;
     this.log(`record ${revision + 1}: writer ${to.generation} on ${to.writer}, ${JSON.stringify(to.copies)}`);
     this.record = { ...to, revision: revision + 1 };
@@ -243,9 +230,7 @@ export class SimVolume extends SimRunner {
       this.#withCluster(node, () => {
         if (node.process === undefined) return;
         if (record.revision! >= (node.record?.revision ?? 0)) node.record = record;
-        this.act(node, node.process, (writer, nowMs) =>
-          this.isAbandoned(record) ? writer.abandon() : writer.learn(record, nowMs),
-        );
+        this.act(node, node.process, (writer, nowMs) => writer.learn(record, nowMs));
       });
     }
   }
@@ -281,7 +266,6 @@ export class SimVolume extends SimRunner {
     const { to, names } = link;
     this.#carry(link, 0, () => {
       to.clock.run(() => {
-        if (!this.admits(copy, message.generation)) return;
         to.copy.receive(names[0], message, to.clock.monotonicMs());
         this.#serve(link);
       });

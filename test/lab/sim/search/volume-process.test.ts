@@ -6,12 +6,20 @@ import test from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { replaySimCase } from '#src/lab/sim/search/finding.ts';
+import type { GuaranteeViolation } from '#src/lab/sim/search/world.ts';
 import { createVolumeProcessSimWorld } from '#src/lab/sim/volumes/process/run.ts';
 import {
   VOLUME_SCENARIO_NAMES,
   type VolumeProcessSimSetup,
   type VolumeProcessSimStep,
+  type VolumeScenarioName,
 } from '#src/lab/sim/volumes/process/setup.ts';
+import {
+  VOLUME_RECORD_PLANTED_BUGS,
+  VOLUME_SAFEGUARDS,
+  volumeSafeguardsWithBug,
+  type VolumeRecordPlantedBug,
+} from '#src/volumes/replication/safeguards.ts';
 
 const SETUP: VolumeProcessSimSetup = {
   kind: 'process',
@@ -26,13 +34,35 @@ const SETUP: VolumeProcessSimSetup = {
   actions: [],
 };
 
+async function violationIn(story: VolumeScenarioName, seed = SETUP.seed): Promise<GuaranteeViolation | undefined> {
+  const world = createVolumeProcessSimWorld(createSimHost);
+  return (await replaySimCase(world, { setup: { ...SETUP, seed }, steps: [{ do: 'story', story }] })).broken;
+}
+
 for (const story of VOLUME_SCENARIO_NAMES)
   test.serial(`the simulated volume process scenario ${story} violates no guarantee`, async (t) => {
-    const { broken } = await replaySimCase(createVolumeProcessSimWorld(createSimHost), {
-      setup: SETUP,
-      steps: [{ do: 'story', story }],
-    });
-    t.is(broken, undefined);
+    t.is(await violationIn(story), undefined);
+  });
+
+/** The scenario that exposes each planted bug in the handling of volume records. */
+const SHOWN_BY: Record<VolumeRecordPlantedBug, VolumeScenarioName> = {
+  'unknown-writes-overwritten': 'fork',
+  'recorded-size-believed': 'restore',
+  'idle-empty-copy-stays-whole': 'all-files-lost',
+  'whole-without-confirmation': 'lost-files',
+};
+const SEEDS_MAX = 30;
+
+for (const bug of VOLUME_RECORD_PLANTED_BUGS)
+  test.serial(`the scenario ${SHOWN_BY[bug]} finds the planted bug ${bug}, and passes without it`, async (t) => {
+    const correct = volumeSafeguardsWithBug();
+    for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
+      // The volume process runs unchanged, so it has no parameter through which a bug could be planted.
+      Object.assign(VOLUME_SAFEGUARDS, volumeSafeguardsWithBug(bug));
+      const found = await violationIn(SHOWN_BY[bug], seed).finally(() => Object.assign(VOLUME_SAFEGUARDS, correct));
+      if (found !== undefined) return void t.is(await violationIn(SHOWN_BY[bug], seed), undefined);
+    }
+    t.fail(`not found in ${SEEDS_MAX} runs`);
   });
 
 test.serial(
