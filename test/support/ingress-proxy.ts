@@ -8,6 +8,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { connect, createServer as createTcp, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { MessageFromIngressProxy, MessageToIngressProxy } from '#src/network/ingress/messages.ts';
@@ -33,6 +34,8 @@ export interface ProxyLab {
   take: (message: MessageToIngressProxy) => Promise<void>;
   /** Resolves once the proxy has sent a matching message, including one sent earlier. */
   heard: (isWanted: (message: MessageFromIngressProxy) => boolean) => Promise<void>;
+  /** Enforces the proxy's deadlines as if `ms` had passed, and returns the number of its open connections. */
+  skipTime: (ms: number) => number;
   use: (table: Partial<RoutingTable>) => Promise<void>;
   /** Resolves with the matching lines of the access log, once there are `count` of them. */
   logged: (line: RegExp, count: number) => Promise<string[]>;
@@ -59,6 +62,7 @@ export async function proxyLab(t: ExecutionContext): Promise<ProxyLab> {
     ...ports,
     told,
     ended,
+    skipTime: (ms) => proxy.skipTime(ms),
     take: (message) => proxy.take(message),
     async heard(isWanted) {
       while (!told.some(isWanted)) await new Promise<void>((resolve) => waiting.push(resolve));
@@ -127,6 +131,17 @@ export async function rawPod(t: ExecutionContext, answer: (socket: Socket) => vo
   await once(server, 'listening');
   t.teardown(() => server.close());
   return portOf(server);
+}
+
+/** Polls until `look` returns a truthy value, and returns that. Throws after 30 s. */
+export async function until<T>(look: () => T | Promise<T>): Promise<Exclude<NonNullable<T>, false>> {
+  const deadlineMs = performance.now() + 30_000;
+  while (performance.now() < deadlineMs) {
+    const found = await look();
+    if (found) return found as Exclude<NonNullable<T>, false>;
+    await sleep(2);
+  }
+  throw new Error(`this did not come true: ${look.toString()}`);
 }
 
 /** Returns a port that was free a moment ago. */

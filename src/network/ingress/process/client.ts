@@ -21,6 +21,7 @@ import {
   type RequestFieldMemo,
 } from './downstream.ts';
 import { Http1BodyReader } from './body.ts';
+import { CLIENT_IDLE_MS_MAX, CLIENT_STALL_MS_MAX } from './client-deadlines.ts';
 import type { ReadForwardedOrigin } from './forwarded.ts';
 import { ResponseWriter } from './response-writer.ts';
 import { coarseClock } from './pod-link.ts';
@@ -30,8 +31,6 @@ import type { ArraySetMember } from './array-set.ts';
 export const REQUEST_HEAD_BYTES_MAX = 32_768;
 /** The longest time from the first byte of a head to its end. */
 const HEAD_MS_MAX = 30_000;
-/** The longest idle time between two requests. */
-const IDLE_MS_MAX = 75_000;
 /**
  * The time between the last response and closing the connection. A client that is still sending would lose the response
  * if the connection closed immediately.
@@ -65,7 +64,8 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
   readonly #onHttp2: Http1ConnectionOptions['onHttp2'];
   readonly #readOrigin: ReadForwardedOrigin | undefined;
   readonly #isSecure: boolean;
-  #state: 'head' | 'body' | 'answer' | 'tunnel' | 'closing' = 'head';
+  /** In `flushing` the response is complete, but a part of it still waits in the socket's queue. */
+  #state: 'head' | 'body' | 'answer' | 'flushing' | 'tunnel' | 'closing' = 'head';
   #rest: Buffer = EMPTY;
   #isTaking = false;
   #head: Http1RequestHead | undefined;
@@ -82,7 +82,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
 
   constructor(socket: Socket, { handle, origin, isNew, readOrigin, onHttp2 }: Http1ConnectionOptions) {
     this.#socket = socket;
-    this.#outbox = new ResponseWriter(socket);
+    this.#outbox = new ResponseWriter(socket, () => this.#progressed());
     this.#handle = handle;
     this.#onHttp2 = onHttp2;
     this.#readOrigin = readOrigin;
@@ -92,10 +92,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     socket.setNoDelay(true);
     if (isNew && !origin.isSecure) readIntoSharedBuffer(socket, (bytes) => this.#takeLent(bytes));
     else socket.on('data', (chunk: Buffer) => this.take(chunk));
-    socket.on('drain', () => {
-      this.#outbox.settle();
-      this.#exchange?.drained();
-    });
+    socket.on('drain', () => this.#exchange?.drained());
     socket.on('end', () => this.#ended());
     socket.on('error', () => socket.destroy());
     socket.on('close', () => this.#leave());
@@ -103,7 +100,6 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
 
   /** Enforces the connection's timeouts. Called every second. */
   check(nowMs: number): void {
-    this.#outbox.settle();
     if (nowMs < this.#dueMs || this.#exchange !== undefined) return;
     if (this.#state === 'head' && this.#rest.length > 0)
       this.#refuse({ status: 408, why: 'timed out reading the request headers' });
@@ -133,7 +129,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     this.#hasBegun = true;
     let text = `HTTP/1.1 ${status} ${reason ?? REASONS[status] ?? ''}\r\n${fields.text}`;
     if (upgrade !== undefined) {
-      this.#socket.write(`${text}Connection: upgrade\r\nUpgrade: ${upgrade}\r\n\r\n`, 'latin1');
+      this.#outbox.sendHead(`${text}Connection: upgrade\r\nUpgrade: ${upgrade}\r\n\r\n`);
       this.#state = 'tunnel';
       this.#body = new Http1BodyReader('open', (slice) => this.#exchange?.body(slice));
       if (this.#rest.length > 0) this.take(EMPTY);
@@ -173,8 +169,17 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
       this.#close();
       return;
     }
+    this.#state = 'flushing';
+    this.#progressed();
+  }
+
+  /** Takes the next request once the last response has left, so that a client that reads nothing costs one response. */
+  #progressed(): void {
+    if (this.#state !== 'flushing') return;
+    this.#dueMs = coarseClock.nowMs + CLIENT_STALL_MS_MAX;
+    if (!this.#outbox.isEmpty) return;
     this.#state = 'head';
-    this.#dueMs = coarseClock.nowMs + IDLE_MS_MAX;
+    this.#dueMs = coarseClock.nowMs + CLIENT_IDLE_MS_MAX;
     this.#socket.resume();
     if (!this.#isTaking && this.#rest.length > 0) this.take(EMPTY);
   }
@@ -189,7 +194,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
 
   inform(status: number, fields: OutgoingHeaderFields): void {
     if (this.#head?.isHttp10 === true || this.#hasBegun) return;
-    this.#socket.write(`HTTP/1.1 ${status} ${REASONS[status] ?? ''}\r\n${fields.text}\r\n`, 'latin1');
+    this.#outbox.sendHead(`HTTP/1.1 ${status} ${REASONS[status] ?? ''}\r\n${fields.text}\r\n`);
   }
 
   pause(): void {
@@ -201,7 +206,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
   }
 
   goOn(): void {
-    if (this.#head?.expectsContinue === true && !this.#hasBegun) this.#socket.write('HTTP/1.1 100 Continue\r\n\r\n');
+    if (this.#head?.expectsContinue === true && !this.#hasBegun) this.#outbox.sendHead('HTTP/1.1 100 Continue\r\n\r\n');
   }
 
   /**
@@ -229,7 +234,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
       this.#rest = EMPTY;
       return false;
     }
-    if (this.#state === 'answer') {
+    if (this.#state === 'answer' || this.#state === 'flushing') {
       // The remaining bytes belong to the next request. They wait, and if there are many, reading is paused.
       if (this.#rest.length > REQUEST_HEAD_BYTES_MAX) this.#socket.pause();
       return false;

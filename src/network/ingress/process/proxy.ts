@@ -20,6 +20,7 @@ import type { ProxyWorkerPool } from './workers.ts';
 import { createProxyPortSet } from './listeners.ts';
 import type { IngressPorts, InheritedSockets } from './listen.ts';
 import { type LocalhostRelay, relayFromLocalhost } from './localhost-relay.ts';
+import { coarseClock } from './pod-link.ts';
 import { createClientRateLimiter } from './rate-limits.ts';
 import { createProxyServer } from './serving.ts';
 
@@ -36,6 +37,8 @@ export interface IngressProxy {
   take(message: MessageToIngressProxy): Promise<void>;
   /** Called when the node has exited without stopping this proxy, and will probably be restarted. */
   nodeExited(): void;
+  /** Enforces the deadlines as if `ms` had passed, and returns the number of open connections. For tests. */
+  skipTime(ms: number): number;
   /** Opens the given ports, for tests. Port 0 means any free port. */
   listenOn(
     ports: IngressPorts,
@@ -163,6 +166,11 @@ export function createIngressProxy(
       // The localhost relay is closed, because the other nodes of a local cluster share its ports and have an
       // up-to-date routing table.
       relay?.close();
+    },
+    skipTime(ms) {
+      serving.checkDeadlines(coarseClock.nowMs + ms);
+      serving.notes.flush();
+      return serving.clients.size;
     },
     async listenOn(wanted, host, settings = {}) {
       serving.heed(settings, true);

@@ -16,6 +16,7 @@ const free: Buffer[] = [];
 
 export class ResponseWriter {
   readonly #socket: Socket;
+  readonly #onWritten: (error?: Error | null) => void;
   /** The buffers that the socket may still be reading from. */
   #lent: readonly Buffer[] = NONE;
   /** The response head, held back so that it is sent together with the first bytes of the body. */
@@ -27,8 +28,25 @@ export class ResponseWriter {
    */
   #chunk: Buffer | undefined;
 
-  constructor(socket: Socket) {
+  /** `onProgress` is called whenever the socket has handed a write to the kernel. */
+  constructor(socket: Socket, onProgress: () => void) {
     this.#socket = socket;
+    this.#onWritten = (error) => {
+      // Node also reports the writes that were cancelled by closing the socket as done.
+      if (error || socket.destroyed) return;
+      this.#settle();
+      onProgress();
+    };
+  }
+
+  /** Whether the kernel has everything that was sent. */
+  get isEmpty(): boolean {
+    return this.#socket.writableLength === 0;
+  }
+
+  /** Sends a head that no body of known framing follows: an informational response, or a switch of protocols. */
+  sendHead(head: string): void {
+    this.#put(head);
   }
 
   /** Starts a response with the given head. */
@@ -42,7 +60,7 @@ export class ResponseWriter {
     const before = this.#head;
     this.#head = '';
     if (!this.#isChunked) return this.#send(before, slice, false);
-    const isTaken = this.#chunk === undefined || this.#socket.write(this.#chunk);
+    const isTaken = this.#chunk === undefined || this.#put(this.#chunk);
     this.#chunk = slice.length <= WRITE_COALESCE_BYTES_MAX ? encodeHttpChunk(before, slice) : undefined;
     return this.#chunk === undefined ? this.#send(before, slice, true) : isTaken;
   }
@@ -51,10 +69,10 @@ export class ResponseWriter {
   flush(): boolean {
     const chunk = this.#chunk;
     this.#chunk = undefined;
-    if (chunk !== undefined) return this.#socket.write(chunk);
+    if (chunk !== undefined) return this.#put(chunk);
     const text = this.#head;
     this.#head = '';
-    return text === '' || this.#socket.write(text, 'latin1');
+    return text === '' || this.#put(text);
   }
 
   /** Ends the response. */
@@ -64,8 +82,12 @@ export class ResponseWriter {
     this.#head = '';
     this.#chunk = undefined;
     this.#isChunked = false;
-    if (chunk !== undefined) this.#socket.write(Buffer.concat([chunk, Buffer.from(text)]));
-    else if (text !== '') this.#socket.write(text, 'latin1');
+    if (chunk !== undefined) this.#put(Buffer.concat([chunk, Buffer.from(text)]));
+    else if (text !== '') this.#put(text);
+  }
+
+  #put(data: Buffer | string): boolean {
+    return this.#socket.write(data, 'latin1', this.#onWritten);
   }
 
   #send(before: string, slice: Buffer, isChunk: boolean): boolean {
@@ -74,30 +96,21 @@ export class ResponseWriter {
       const whole = Buffer.allocUnsafe(before.length + slice.length);
       if (before !== '') whole.write(before, 0, 'latin1');
       slice.copy(whole, before.length);
-      return socket.write(whole);
+      return this.#put(whole);
     }
     const copy = this.#copyOf(slice);
-    if (before === '' && !isChunk) {
-      const isTaken = socket.write(copy);
-      this.settle();
-      return isTaken;
-    }
+    if (before === '' && !isChunk) return this.#put(copy);
     socket.cork();
-    socket.write(isChunk ? `${before}${slice.length.toString(16)}\r\n` : before, 'latin1');
-    const isTaken = socket.write(copy);
-    if (isChunk) socket.write('\r\n');
+    this.#put(isChunk ? `${before}${slice.length.toString(16)}\r\n` : before);
+    this.#put(copy);
+    if (isChunk) this.#put('\r\n');
     socket.uncork();
-    this.settle();
-    return isTaken;
+    return !socket.writableNeedDrain;
   }
 
-  /**
-   * Returns the buffers to the free list if the socket has written everything. Call this periodically, and when the
-   * socket drains.
-   */
-  settle(): void {
-    // If a socket was closed during its last write, the kernel may still read from its buffers, so they are not reused.
-    if (this.#lent === NONE || this.#socket.writableLength > 0 || this.#socket.destroyed) return;
+  /** Returns the buffers to the free list if the socket has written everything. */
+  #settle(): void {
+    if (this.#lent === NONE || !this.isEmpty) return;
     for (const copy of this.#lent) if (free.length < COPIES_MAX) free.push(copy);
     this.#lent = NONE;
   }

@@ -49,6 +49,8 @@ export interface ProxyServer<D extends ProxyPortSet> {
    * has taken over the ports.
    */
   end(isHandedOver?: boolean): void;
+  /** Enforces the deadlines of connections and requests as of `nowMs`. The server calls this itself every second. */
+  checkDeadlines(nowMs: number): void;
   /** After a handover: closes idle connections now. */
   stopDraining(): void;
 }
@@ -111,8 +113,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     // does not trigger Pod and client timeouts.
     coarseClock.nowMs = Math.min(performance.now(), coarseClock.nowMs + 2 * PROXY_TICK_MS);
     if (hasNames) names.check(held.pools.values(), performance.now());
-    clients.check(coarseClock.nowMs);
-    handler.check(coarseClock.nowMs);
+    checkDeadlines(coarseClock.nowMs);
     doors.check();
     notes.flush();
     ticks += 1;
@@ -120,6 +121,11 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     if (ticks % DOUBTS_EVERY_TICKS === 0) reportDoubts();
     options.onTick();
   }, PROXY_TICK_MS);
+
+  function checkDeadlines(nowMs: number): void {
+    clients.check(nowMs);
+    handler.check(nowMs);
+  }
 
   async function apply(change: RoutingTableChange): Promise<void> {
     await patterns.prepare(Object.values(change.routes ?? {}));
@@ -160,6 +166,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     notes,
     clients,
     held,
+    checkDeadlines,
     /**
      * Applies routing table changes in order. A change may have to wait for modules to load, and a later change must
      * not overtake it.
