@@ -8,6 +8,7 @@ import {
   type Http1RequestHead,
   type HttpHeadParseError,
   isHttpHeadParseError,
+  type HttpHeaderField,
   OutgoingHeaderFields,
   RequestHeadReader,
 } from '#src/network/ingress/head.ts';
@@ -16,12 +17,19 @@ import {
   type DownstreamClient,
   type HandleProxyRequest,
   headerField,
+  type OnResponseSent,
   type ProxyExchange,
   type ProxyResponseHead,
   type RequestFieldMemo,
 } from './downstream.ts';
 import { Http1BodyReader } from './body.ts';
-import { CLIENT_IDLE_MS_MAX, CLIENT_STALL_MS_MAX } from './client-deadlines.ts';
+import {
+  CLIENT_IDLE_MS_MAX,
+  CLIENT_LEFT,
+  CLIENT_STALL_MS_MAX,
+  CLIENT_STALLED,
+  lingerDeadlineMs,
+} from './client-deadlines.ts';
 import type { ReadForwardedOrigin } from './forwarded.ts';
 import { ResponseWriter } from './response-writer.ts';
 import { coarseClock } from './pod-link.ts';
@@ -31,11 +39,6 @@ import type { ArraySetMember } from './array-set.ts';
 export const REQUEST_HEAD_BYTES_MAX = 32_768;
 /** The longest time from the first byte of a head to its end. */
 const HEAD_MS_MAX = 30_000;
-/**
- * The time between the last response and closing the connection. A client that is still sending would lose the response
- * if the connection closed immediately.
- */
-const LINGER_MS_MAX = 2000;
 const EMPTY = Buffer.alloc(0);
 const LF = 10;
 const CR = 13;
@@ -64,13 +67,17 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
   readonly #onHttp2: Http1ConnectionOptions['onHttp2'];
   readonly #readOrigin: ReadForwardedOrigin | undefined;
   readonly #isSecure: boolean;
-  /** In `flushing` the response is complete, but a part of it still waits in the socket's queue. */
-  #state: 'head' | 'body' | 'answer' | 'flushing' | 'tunnel' | 'closing' = 'head';
+  /**
+   * In `flushing` the response is complete, but a part of it still waits in the socket's queue; `closing` is the same for
+   * the last response. In `lingering` all has left, and the client is to close its side. `ended` expects nothing more.
+   */
+  #state: 'head' | 'body' | 'answer' | 'tunnel' | 'flushing' | 'closing' | 'lingering' | 'ended' = 'head';
   #rest: Buffer = EMPTY;
   #isTaking = false;
   #head: Http1RequestHead | undefined;
   #body = new Http1BodyReader(0, () => undefined);
   #exchange: ProxyExchange | undefined;
+  #onSent: OnResponseSent | undefined;
   #isLast = false;
   #isDraining = false;
   #hasBegun = false;
@@ -79,6 +86,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
   #hasServed = false;
   /** The time at which the connection is closed if nothing arrives. */
   #dueMs: number;
+  #lingersSinceMs = 0;
 
   constructor(socket: Socket, { handle, origin, isNew, readOrigin, onHttp2 }: Http1ConnectionOptions) {
     this.#socket = socket;
@@ -103,13 +111,19 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     if (nowMs < this.#dueMs || this.#exchange !== undefined) return;
     if (this.#state === 'head' && this.#rest.length > 0)
       this.#refuse({ status: 408, why: 'timed out reading the request headers' });
-    else this.#socket.destroy();
+    else if (this.#outbox.isEmpty) this.#socket.destroy();
+    else {
+      this.#reportSent(CLIENT_STALLED);
+      this.#abort();
+    }
   }
 
   /** Closes the connection after the request that is under way. */
   finish(): void {
     this.#isLast = true;
-    if (this.#exchange === undefined && this.#rest.length === 0) this.#socket.end();
+    if (this.#state !== 'head' || this.#rest.length > 0) return;
+    this.#state = 'ended';
+    this.#socket.end();
   }
 
   /**
@@ -120,8 +134,9 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     this.#isDraining = true;
   }
 
+  /** Whether the client could lose a response if the process exited now. */
   get isBusy(): boolean {
-    return this.#exchange !== undefined;
+    return this.#state !== 'head' && this.#state !== 'ended';
   }
 
   begin({ status, reason, fields, length, upgrade }: ProxyResponseHead): void {
@@ -155,37 +170,52 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     return this.#outbox.flush();
   }
 
-  end(): void {
-    if (this.#state === 'tunnel') {
-      this.#exchange = undefined;
-      this.#close();
-      return;
-    }
+  end(_?: readonly HttpHeaderField[], onSent?: OnResponseSent): void {
     this.#outbox.end();
     this.#exchange = undefined;
-    const wasRead = this.#state === 'answer';
+    this.#onSent = onSent;
     this.#hasBegun = false;
-    if (this.#isLast || !wasRead) {
-      this.#close();
-      return;
+    if (this.#socket.destroyed) this.#reportSent(CLIENT_LEFT);
+    else if (this.#isLast || this.#state !== 'answer') this.#close();
+    else {
+      this.#state = 'flushing';
+      this.#progressed();
     }
-    this.#state = 'flushing';
-    this.#progressed();
   }
 
   /** Takes the next request once the last response has left, so that a client that reads nothing costs one response. */
   #progressed(): void {
-    if (this.#state !== 'flushing') return;
-    this.#dueMs = coarseClock.nowMs + CLIENT_STALL_MS_MAX;
+    if (this.#state !== 'flushing' && this.#state !== 'closing') return;
+    const { nowMs } = coarseClock;
+    this.#dueMs = nowMs + CLIENT_STALL_MS_MAX;
     if (!this.#outbox.isEmpty) return;
+    this.#reportSent();
+    if (this.#state === 'closing') {
+      this.#state = 'lingering';
+      this.#lingersSinceMs = nowMs;
+      this.#dueMs = lingerDeadlineMs(nowMs, nowMs);
+      return;
+    }
     this.#state = 'head';
-    this.#dueMs = coarseClock.nowMs + CLIENT_IDLE_MS_MAX;
+    this.#dueMs = nowMs + CLIENT_IDLE_MS_MAX;
     this.#socket.resume();
     if (!this.#isTaking && this.#rest.length > 0) this.take(EMPTY);
   }
 
+  #reportSent(cutBecause?: string): void {
+    const onSent = this.#onSent;
+    this.#onSent = undefined;
+    onSent?.(cutBecause);
+  }
+
   break(): void {
     this.#exchange = undefined;
+    // The protocol in a tunnel marks its own end, and the Pod's last bytes may say why it ended.
+    if (this.#state === 'tunnel') this.#close();
+    else this.#abort();
+  }
+
+  #abort(): void {
     // If the response is delimited by closing the connection, only a TCP reset can signal that it was truncated. With
     // TLS, the missing close_notify signals that.
     if (this.#isOpenEnded && !this.#isSecure) this.#socket.resetAndDestroy();
@@ -230,7 +260,8 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
   /** Handles a part of the received bytes. Returns false if the rest must wait. */
   #step(): boolean {
     if (this.#state === 'head') return this.#takeHead();
-    if (this.#state === 'closing') {
+    if (this.#state === 'closing' || this.#state === 'lingering' || this.#state === 'ended') {
+      if (this.#state === 'lingering') this.#dueMs = lingerDeadlineMs(this.#lingersSinceMs, coarseClock.nowMs);
       this.#rest = EMPTY;
       return false;
     }
@@ -302,7 +333,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
   #becomeHttp2(): void {
     const bytes = Buffer.from(this.#rest);
     this.#rest = EMPTY;
-    this.#state = 'closing';
+    this.#state = 'ended';
     for (const event of ['data', 'drain', 'end', 'error', 'close']) this.#socket.removeAllListeners(event);
     this.#socket.pause();
     this.#onHttp2(this.#socket, bytes);
@@ -326,9 +357,9 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
   #close(): void {
     this.#state = 'closing';
     this.#rest = EMPTY;
-    this.#dueMs = coarseClock.nowMs + LINGER_MS_MAX;
     this.#socket.end();
     this.#socket.resume();
+    this.#progressed();
   }
 
   #ended(): void {
@@ -336,13 +367,14 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     // The client has disconnected. A client that half-closes while waiting for its response cannot be told apart, and
     // is dropped too, as in nginx.
     else if (this.#exchange !== undefined) this.#socket.destroy();
-    else this.#socket.end();
+    else this.#close();
   }
 
   #leave(): void {
     const exchange = this.#exchange;
     this.#exchange = undefined;
     exchange?.gone();
+    this.#reportSent(CLIENT_LEFT);
   }
 }
 

@@ -81,6 +81,9 @@ export interface RequestFieldMemo {
   sent?: { handling: RouteProxySettings; port: number; host: string; fields: OutgoingHeaderFields };
 }
 
+/** `cutBecause` is set if a part of the response was not sent. */
+export type OnResponseSent = (cutBecause?: string) => void;
+
 export interface DownstreamClient {
   readonly origin: ConnectionOrigin;
   readonly memo: RequestFieldMemo;
@@ -92,7 +95,8 @@ export interface DownstreamClient {
   write(slice: Buffer): boolean;
   /** Sends what was written without waiting for more. Returns false as `write` does. */
   flush(): boolean;
-  end(trailers?: readonly HttpHeaderField[]): void;
+  /** Ends the response. `onSent` is called once, when it has left the proxy or never will. */
+  end(trailers?: readonly HttpHeaderField[], onSent?: OnResponseSent): void;
   /** Sends an informational response, such as 103 Early Hints. The final response follows. */
   inform(status: number, fields: OutgoingHeaderFields): void;
   /** Aborts a response that has begun and cannot be finished, so that the client notices. */

@@ -84,8 +84,9 @@ export class CustomErrorPageExchange implements DownstreamClient, ProxyExchange 
     return this.#page !== undefined || this.#asker.flush();
   }
 
-  end(...trailers: Parameters<DownstreamClient['end']>): void {
-    if (this.#page === undefined) this.#asker.end(...trailers);
+  end(...[trailers, onSent]: Parameters<DownstreamClient['end']>): void {
+    if (this.#page === undefined) this.#asker.end(trailers, onSent);
+    else onSent?.();
   }
 
   inform(status: number, fields: OutgoingHeaderFields): void {

@@ -9,6 +9,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { sendLocalReply } from './answers.ts';
 import type { DownstreamClient, ProxyExchange, ProxyRequest, ProxyResponseHead } from './downstream.ts';
 import { buildAffinityCookie, type PodBalancer, type PodBalancerChoice } from './balance.ts';
+import { CLIENT_LEFT, CLIENT_STALL_MS_MAX, CLIENT_STALLED } from './client-deadlines.ts';
 import type { MirroredRequest, RequestMirror } from './mirrored-requests.ts';
 import {
   coarseClock,
@@ -67,6 +68,7 @@ export interface ProxyForwardOutcome {
   endpoint: string;
   bytesIn: number;
   bytesOut: number;
+  /** Why the proxy answered itself or asked another Pod; or, after `cut: `, why the response is incomplete. */
   why?: string;
 }
 
@@ -120,6 +122,8 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   /** The request for the Pod. */
   #sent: UpstreamPodRequest;
   #informed = 0;
+  /** True while the Pod is not read, because the client's queue is full. */
+  #waitsForClient = false;
   /**
    * True if a slow Pod was abandoned only because other Pods are ready. If they all refuse, the slow Pod may be tried
    * again.
@@ -211,13 +215,17 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   }
 
   drained(): void {
+    this.#waitsForClient = false;
+    this.#sinceMs = coarseClock.nowMs;
     this.#link?.resume();
   }
 
   gone(): void {
     if (this.#state === 'over') return;
     this.#outcome.status ||= 499;
+    if (this.#state === 'answering') this.#outcome.why = `cut: ${CLIENT_LEFT}`;
     this.#finish(false);
+    this.#order.done(this.#outcome);
   }
 
   // The following methods are called from the Pod's side.
@@ -273,18 +281,25 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   slice(slice: Buffer): void {
     this.#sinceMs = coarseClock.nowMs;
     this.#outcome.bytesOut += slice.length;
-    if (!this.#order.asker.write(slice)) this.#link?.pause();
+    if (!this.#order.asker.write(slice)) this.#waitForClient();
   }
 
   pausing(): void {
-    if (!this.#order.asker.flush()) this.#link?.pause();
+    if (!this.#order.asker.flush()) this.#waitForClient();
+  }
+
+  #waitForClient(): void {
+    this.#waitsForClient = true;
+    this.#link?.pause();
   }
 
   done(trailers?: readonly HttpHeaderField[]): void {
     if (this.#state === 'over') return;
-    const { asker } = this.#order;
     this.#finish(this.#isBodyDone);
-    asker.end(trailers);
+    this.#order.asker.end(trailers, (cutBecause) => {
+      if (cutBecause !== undefined) this.#outcome.why = `cut: ${cutBecause}`;
+      this.#order.done(this.#outcome);
+    });
   }
 
   failed(why: string): void {
@@ -312,6 +327,12 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     const isConnecting = this.#link?.isConnected === false;
     const pauseMs = Math.max(readTimeoutMs ?? 0, sendTimeoutMs ?? 0);
     const usualMs = this.#state === 'tunnel' || isGrpc === true ? STREAM_PAUSE_MS_DEFAULT : PAUSE_MS_DEFAULT;
+    if (this.#waitsForClient) {
+      // The Pod is not silent but held back, so a short `proxy-read-timeout` does not apply.
+      const stallMs = Math.max(CLIENT_STALL_MS_MAX, pauseMs || usualMs);
+      if (nowMs - this.#sinceMs > stallMs + PROXY_TICK_MS) this.#refuse(504, CLIENT_STALLED);
+      return;
+    }
     const silenceMs = this.#state === 'tunnel' && this.#isBodyDone ? FAREWELL_MS_MAX : pauseMs || usualMs;
     const mostMs = isConnecting ? (connectTimeoutMs ?? CONNECT_MS_DEFAULT) : silenceMs;
     if (isConnecting && this.#choice !== undefined && nowMs - this.#sinceMs > SLOW_CONNECT_MS + PROXY_TICK_MS) {
@@ -435,9 +456,10 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     if (this.#state === 'over') return;
     const { asker, request, route } = this.#order;
     const hasBegun = this.#state === 'answering' || this.#state === 'tunnel';
-    this.#outcome.why = why;
+    this.#outcome.why = hasBegun ? `cut: ${why}` : why;
     if (!hasBegun) this.#outcome.status = status;
     this.#finish(false);
+    this.#order.done(this.#outcome);
     if (hasBegun) asker.break();
     else sendLocalReply(asker, request, { status }, route.handling.isGrpc);
   }
@@ -452,6 +474,5 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     const link = this.#link;
     this.#link = undefined;
     link?.release(mayServe);
-    this.#order.done(this.#outcome);
   }
 }

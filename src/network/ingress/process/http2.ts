@@ -14,10 +14,12 @@ import {
   type HttpHeaderField,
 } from '#src/network/ingress/head.ts';
 import { fromHttp2Headers, sendLocalReply, toHttp2Headers } from './answers.ts';
+import { CLIENT_LEFT } from './client-deadlines.ts';
 import type {
   ConnectionOrigin,
   DownstreamClient,
   HandleProxyRequest,
+  OnResponseSent,
   ProxyExchange,
   ProxyResponseHead,
   RequestFieldMemo,
@@ -75,7 +77,10 @@ class Stream implements DownstreamClient {
     return true;
   }
 
-  end(trailers: readonly HttpHeaderField[] = []): void {
+  end(trailers: readonly HttpHeaderField[] = [], onSent?: OnResponseSent): void {
+    const stream = this.#stream;
+    if (stream.destroyed) onSent?.(stream.writableFinished ? undefined : CLIENT_LEFT);
+    else stream.once('close', () => onSent?.(stream.writableFinished ? undefined : CLIENT_LEFT));
     if (this.#isGone()) return;
     this.#trailers = trailers;
     if (!this.#stream.writableEnded) this.#stream.end();
