@@ -2,7 +2,7 @@
  * `kontiki upgrade FILE`: installs another release on this machine's node, and rolls back if the node does not become
  * ready. The node's containers keep running. The command starts and finishes only while the cluster can tolerate the
  * loss of one more voter, so that an operator can upgrade machine by machine.
- * Read next: upgrade/health.ts (what is checked), upgrade/installed.ts (how the program is replaced), upgrade/plan.ts
+ * Read next: upgrade/guard.ts (what is checked), upgrade/installed.ts (how the program is replaced), upgrade/plan.ts
  * (`--plan`).
  */
 import { execFile } from 'node:child_process';
@@ -15,21 +15,19 @@ import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readDecryptedKeyFile } from '#src/host/locked-keys.ts';
 import { restartSystemdUnit } from '#src/host/supervisor.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
-import { readAdminCredentials, requestWithFailover, sendRequestToNode } from '../local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
 import { type ClusterFileLayout, clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
-import { processStartTimeOf, waitFor } from '../local/processes.ts';
+import { waitFor } from '../local/processes.ts';
 import { systemdUnitsOfDirectory } from '../machine/installed-units.ts';
 import { hasBackgroundNode, hasNodeIdentity, nodeStartAdvice } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
-import { fetchRestartSafety } from '../upgrade/health.ts';
+import { observeOwnNode, prepareServerRestart, waitForHealthyCluster, waitForOwnNode } from '../upgrade/guard.ts';
 import { installedProgram, installRelease } from '../upgrade/installed.ts';
 import { formatDowngradeCommands, showUpgradePlan } from '../upgrade/plan.ts';
 import { readRelease, type ReleaseFile } from '../upgrade/release-file.ts';
 import { DATA_FLAG, readIntegerFlag, JSON_FLAG, NODE_DATA_FLAG, readFlags, readTextFlag } from '../usage.ts';
 
 const COMMAND_MS = 300_000;
-const TRANSFER_MS = 20_000;
 
 export const UPGRADE_FLAGS = {
   data: NODE_DATA_FLAG,
@@ -61,25 +59,19 @@ export async function upgradeCommand(args: string[]): Promise<number> {
   const layout = clusterFileLayoutOf(directoryIn(directory));
   const release = await readRelease(resolve(flags.positionals[0] ?? ''));
   const isAgent = readAgentStatusFile(layout.directory) !== undefined;
-  const before = await runningNode(layout);
-  const server = before?.role === 'server' ? before.status : undefined;
+  const guard = { layout, waitMs, isForced: flags.values['force'] === true, printStep };
+  const before = await waitForOwnNode(guard);
+  const server = before.state === 'server' ? before.status : undefined;
   // An agent has no Raft log, so its command version needs no check.
   if (!isAgent) requireReleaseCanReadRaftLog(release, server);
   const restart = await restarterOf(layout, installed.file);
-  const isForced = flags.values['force'] === true;
-  const formerly = before?.status.version;
+  const formerly = before.status?.version;
   printStep(
     '✔',
     `${release.version} is intact and runs here${formerly === undefined ? '' : `; the node has ${formerly}`}`,
   );
 
-  if (server !== undefined) {
-    if (!isForced) await untilHealthy(layout, waitMs, 'nothing was changed');
-    await handOver(layout, server).catch((error: unknown) => {
-      if (!isForced) throw error;
-      printStep('!', errorMessageOf(error));
-    });
-  }
+  if (server !== undefined) await prepareServerRestart(guard, server);
   const goBack = await installRelease(installed, release);
   const beganMs = performance.now();
   try {
@@ -102,7 +94,11 @@ export async function upgradeCommand(args: string[]): Promise<number> {
     printStep('✔', 'a server answers this agent: continue with the next machine');
     return 0;
   }
-  if (!isForced) await untilHealthy(layout, waitMs, 'leave the other machines as they are until that is fixed');
+  if (guard.isForced) {
+    printStep('!', "--force skips the check of the cluster's health: see 'kontiki status' before the next machine");
+    return 0;
+  }
+  await waitForHealthyCluster(guard, 'leave the other machines as they are until that is fixed');
   printStep('✔', 'the cluster is healthy: continue with the next machine');
   return 0;
 }
@@ -113,36 +109,6 @@ async function plan(args: string[]): Promise<number> {
   const release = file === undefined ? undefined : await readRelease(resolve(file));
   const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   return await showUpgradePlan(layout, readClusterTopology(layout), { release, isJson: flags.values['json'] === true });
-}
-
-/**
- * Waits until the cluster is healthy. Faults: CLI_UNHEALTHY, which says what is wrong and what that means for the
- * upgrade.
- */
-async function untilHealthy(layout: ClusterFileLayout, waitMs: number, meaning: string): Promise<void> {
-  let last: string | undefined;
-  try {
-    await waitFor('good health', waitMs, async () => {
-      const { trouble } = await fetchRestartSafety(layout, readClusterTopology(layout));
-      if (trouble !== undefined && trouble !== last) printStep('…', `waiting: ${trouble}`);
-      last = trouble;
-      return trouble === undefined ? true : undefined;
-    });
-  } catch (error) {
-    throw new Fault('CLI_UNHEALTHY', `${last ?? errorMessageOf(error)}; ${meaning}`, 'later', error);
-  }
-}
-
-/** Transfers leadership to another voter before this node stops, so that no write waits for an election. */
-async function handOver(layout: ClusterFileLayout, { replica, name }: KontikiNodeStatus): Promise<void> {
-  const shape = readClusterTopology(layout);
-  const { leader, voters } = await fetchRestartSafety(layout, shape);
-  if (leader !== replica.self || voters < 2) return;
-  const request = { method: 'POST', path: '/cluster/v1/members', body: { action: 'transfer', name: '' } };
-  const { message } = (await requestWithFailover(layout, shape, { ...request, timeoutMs: TRANSFER_MS })) as {
-    message: string;
-  };
-  printStep('✔', `${name} hands over leadership: ${message}`);
 }
 
 function directoryIn(directory: string): string {
@@ -207,7 +173,7 @@ async function untilReady(layout: ClusterFileLayout, version: string | undefined
   let last = 'it does not answer';
   try {
     await waitFor('the restart', waitMs, async () => {
-      const status = (await runningNode(layout))?.status;
+      const { status } = await observeOwnNode(layout);
       const running = status?.version ?? version;
       if (status !== undefined) last = status.unready ?? `it still runs ${running}`;
       return status?.ready === true && (version === undefined || running === version) ? true : undefined;
@@ -215,24 +181,4 @@ async function untilReady(layout: ClusterFileLayout, version: string | undefined
   } catch (error) {
     throw new Fault('CLI_TIMEOUT', `${errorMessageOf(error)}: ${last}`, 'later', error);
   }
-}
-
-type Running =
-  | { role: 'server'; status: KontikiNodeStatus }
-  /** Agents of earlier releases do not report their version. */
-  | { role: 'agent'; status: { ready: boolean; unready?: string; version?: string } };
-
-/**
- * Returns the status of this machine's node, or undefined if it is not running or does not respond. A server is queried
- * through its API; an agent's status is read from a file, since an agent has no permission to query the cluster.
- */
-async function runningNode(layout: ClusterFileLayout): Promise<Running | undefined> {
-  const agent = readAgentStatusFile(layout.directory);
-  // The status file remains after the agent exits, so check that its process is still running.
-  if (agent !== undefined)
-    return processStartTimeOf(agent.pid) === undefined ? undefined : { role: 'agent', status: agent };
-  const [own] = readClusterTopology(layout).nodes;
-  const answer =
-    own && (await sendRequestToNode(readAdminCredentials(layout), own, { method: 'GET', path: '/cluster/v1/status' }));
-  return answer === undefined ? undefined : { role: 'server', status: answer as KontikiNodeStatus };
 }

@@ -26,12 +26,18 @@ export function assessRestartSafety({
   voice,
   answers,
   silent,
-}: Pick<ClusterStatusView, 'leader' | 'voice' | 'answers' | 'silent'>): RestartSafety {
+  older,
+}: Pick<ClusterStatusView, 'leader' | 'voice' | 'answers' | 'silent' | 'older'>): RestartSafety {
   const named = voice?.replica.leader;
   const voters = voice?.replica.voters.length ?? 0;
-  if (leader === undefined)
-    // If a node names a leader, that leader runs an older release and does not report its view of the members.
-    return named === undefined ? { voters, trouble: 'the cluster has no leader' } : { voters, leader: named };
+  if (voice === undefined) return { voters, trouble: 'no node answers' };
+  if (named === undefined) return { voters, trouble: 'the cluster has no leader' };
+  if (leader === undefined) {
+    // A leader of an older release does not report its view of the members, so only their answers can be counted.
+    const unheard = older.includes(named) ? voice.replica.voters.filter((id) => id in silent) : [named];
+    if (unheard.length === 0) return { voters, leader: named };
+    return { voters, trouble: `no answer from ${unheard.join(', ')}` };
+  }
   const troubles = describeVoterProblems(leader.replica, [...answers.values()], Object.keys(silent));
   const known = { leader: leader.replica.self, voters };
   const spare = tolerableVoterLosses(leader.replica, troubles);

@@ -87,7 +87,7 @@ function releaseIn(kubeletVersion: string): string {
 const RANKS: readonly UpgradePlanNode['role'][] = ['agent', 'standby', 'voter', 'leader'];
 
 export function buildUpgradePlan(
-  view: Pick<ClusterStatusView, 'answers' | 'leader' | 'voice' | 'silent'>,
+  view: Pick<ClusterStatusView, 'answers' | 'leader' | 'voice' | 'silent' | 'older'>,
   of: { target: Target; findings: DoctorReport['nodes']; machines: readonly { name: string; release: string }[] },
 ): UpgradePlan {
   const { target, findings, machines } = of;

@@ -7,7 +7,7 @@ import { buildUpgradePlan } from '#src/cli/upgrade/plan.ts';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 
-type Seen = Pick<ClusterStatusView, 'answers' | 'leader' | 'voice' | 'silent'>;
+type Seen = Pick<ClusterStatusView, 'answers' | 'leader' | 'voice' | 'silent' | 'older'>;
 
 /**
  * Builds a view of a cluster led by its first voter. `silent` members do not respond, and `behind` members lack log
@@ -36,7 +36,13 @@ function seen(of: {
   };
   const answers = new Map(all.filter((id) => !silent.includes(id)).map((id) => [id, statusOf(id)]));
   const leader = answers.get(voters[0] ?? '');
-  return { answers, leader, voice: leader, silent: Object.fromEntries(silent.map((id) => [id, 'no answer'])) };
+  return {
+    answers,
+    leader,
+    voice: leader,
+    older: [],
+    silent: Object.fromEntries(silent.map((id) => [id, 'no answer'])),
+  };
 }
 
 const healths: [title: string, of: Parameters<typeof seen>[0], want: RegExp | undefined][] = [
