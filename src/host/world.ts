@@ -30,7 +30,7 @@ import { type CpuAndMemory, requireCapacityForPods } from '#src/node/settings/ca
 import type { NodeConfig } from '#src/node/settings/config.ts';
 import type { HostUsage } from '#src/node/node.ts';
 import type { HostInfo, NodeOptions } from '#src/node/options.ts';
-import { createBackupDiskInspector } from './backup-disk.ts';
+import { createBackupDiskInspector, openBackupDirectory } from './backup-disk.ts';
 import { findProgramCommit, programReleaseId } from './commit.ts';
 import type { SaveCodeCache } from './compiled.ts';
 import { createCredentialProviders } from './credential-providers.ts';
@@ -141,7 +141,7 @@ function hostFacts({ data, ip }: NodeProcessOptions, imageDirectory: () => Promi
     ...hostIpsForEngineNetwork(),
     forwardedPorts: forwardedPodPorts(),
     usage: hostUsage,
-    openDirectory: createDisk,
+    openDirectory: openBackupDirectory,
     compression: COMPRESSION,
     archives: TAR_ARCHIVES,
     placeOf: createBackupDiskInspector(data),

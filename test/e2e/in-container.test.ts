@@ -2,7 +2,7 @@
  * Tests `kontiki up` as an ordinary user with a Docker engine: the nodes run in a container, and all features are
  * available.
  */
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { ClusterCheckReport } from '#src/cli/check/results.ts';
@@ -56,6 +56,17 @@ async function tour(t: ExecutionContext, lab: Lab): Promise<string> {
   return started;
 }
 
+/** Checks that a scheduled backup is on the computer, and that the user can open it. */
+async function backUpToFolder(t: ExecutionContext, lab: Lab): Promise<void> {
+  const folder = fileOf(lab, 'backups');
+  const key = fileOf(lab, 'cluster.key');
+  const output = succeeded(t, await lab.kontiki('backup', 'schedule', folder, '--key', key));
+  const [file = ''] = /\/\S+\.backup/.exec(output) ?? [];
+  t.is(dirname(file), folder);
+  t.is(statSync(file).uid, statSync(key).uid);
+  succeeded(t, await lab.tool('snapshot', 'verify', file));
+}
+
 async function down(t: ExecutionContext, lab: Lab): Promise<void> {
   succeeded(t, await lab.kontiki('down'));
   t.deepEqual(await containersOf(lab), []);
@@ -71,6 +82,7 @@ needs('root (to become nobody), network namespaces, kubectl and a Docker engine'
     const lab = await createLab({ ...USER, nodes: 1 });
     try {
       await tour(t, lab);
+      await backUpToFolder(t, lab);
       await down(t, lab);
     } finally {
       if (existsSync(clusterFileLayoutOf(lab.data).containerFile)) {

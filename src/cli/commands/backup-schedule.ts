@@ -1,5 +1,5 @@
 /** `kontiki backup schedule PLACE --key FILE`: sets up scheduled backups and saves the key that a restore will need. */
-import { statSync } from 'node:fs';
+import { mkdirSync, statSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
 import { readBackupKey } from '#src/backups/backup-key.ts';
 import { type BackupSettings, checkBackupSettings } from '#src/backups/settings.ts';
@@ -97,6 +97,9 @@ export async function scheduleBackups(
       `${place} is a file; name a folder for the backups, or a bucket as https://HOST/BUCKET/PREFIX/`,
     );
 
+  const isInContainer = bucket === undefined && pathExistsOrThrow(layout.containerFile);
+  if (isInContainer) mkdirSync(directory, { recursive: true, mode: 0o700 });
+
   await saveKey(keyFile, key);
   const first = await withScheduleRollback(place, async (undoSteps, interrupted) => {
     if (bucket !== undefined) undoSteps.push(await storeCredentials(api, bucket.place));
@@ -104,6 +107,8 @@ export async function scheduleBackups(
     await api.text('PATCH', path, { spec: { backups } });
     const outcome = await backUpNow(interrupted);
     if (outcome.error !== undefined) throw new Error(outcome.error);
+    if (isInContainer && !pathExistsOrThrow(outcome.place ?? ''))
+      throw new Error('the nodes run in a container, whose engine has another folder of this name than this computer');
     return outcome;
   });
   const writer = node === '' ? 'the leader' : node;
