@@ -597,7 +597,8 @@ const sized = {
 };
 const binding = (name: string): Json => ({ roleRef: { kind: 'ClusterRole', name }, subjects: [] });
 
-const bound = { ...claim({}), status: { phase: 'Bound' } };
+const bound = { ...claim({}), status: { phase: 'Bound', capacity: { storage: '1Gi' } } };
+const oversized = { ...bound, spec: claim({ resources: { requests: { storage: '20Ti' } } }).spec };
 const CLAIM_IS_SETTLED =
   'spec: Forbidden: spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims';
 
@@ -632,7 +633,15 @@ const updates: [string, string, Json, Json, string[]][] = [
     'PersistentVolumeClaim',
     bound,
     claim({ resources: { requests: { storage: '1Mi' } } }),
-    ['spec.resources.requests.storage: Forbidden: field can not be less than previous value'],
+    ['spec.resources.requests.storage: Forbidden: field can not be less than status.capacity'],
+  ],
+  ['v1', 'PersistentVolumeClaim', oversized, claim({ resources: { requests: { storage: '20Gi' } } }), []],
+  [
+    'v1',
+    'PersistentVolumeClaim',
+    oversized,
+    claim({ resources: { requests: { storage: '1Gi' } } }),
+    ['spec.resources.requests.storage: Forbidden: field can not be less than status.capacity'],
   ],
   ['v1', 'PersistentVolumeClaim', claim({}), claim({ accessModes: ['ReadOnlyMany'] }), [CLAIM_IS_SETTLED]],
   [

@@ -97,9 +97,11 @@ export function validateClaimUpdate(
   const size = after.resources?.requests?.['storage'] ?? '0';
   const oldSize = before.resources?.requests?.['storage'];
   if (oldSize === undefined || !isQuantity(size) || !isQuantity(oldSize)) return;
-  if (compareQuantity(parseQuantity(size), parseQuantity(oldSize)) < 0) {
-    causes.forbidden('spec.resources.requests.storage', 'field can not be less than previous value');
-  }
+  // A request may be lowered to take back an expansion that has failed, but must stay above the capacity (KEP-1790).
+  const capacity = current.status?.capacity?.['storage'] ?? '0';
+  const isLowered = compareQuantity(parseQuantity(size), parseQuantity(oldSize)) < 0;
+  if (isLowered && compareQuantity(parseQuantity(size), parseQuantity(capacity)) <= 0)
+    causes.forbidden('spec.resources.requests.storage', 'field can not be less than status.capacity');
 }
 
 const sourceOf = (spec: object): unknown[] =>

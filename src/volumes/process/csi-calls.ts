@@ -11,6 +11,7 @@ import {
   type VolumeRecord,
   type VolumeSnapshotRecord,
 } from '#src/volumes/record.ts';
+import { checkVolumeSize } from '#src/volumes/records/space.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { SHARED_MOUNT_OPTIONS } from '#src/volumes/shared/shares.ts';
 import { dropVolumeSnapshot, fillVolumeFromSource, lostVolumeSnapshotFault, takeVolumeSnapshot } from './content.ts';
@@ -107,6 +108,7 @@ function bytesOf(range: CsiRequest['capacityRange'], least = 0): number {
     refuse(`a volume of ${range.requiredBytes} bytes cannot begin with the content of one that has ${least}`);
   const wanted = Math.max(range?.requiredBytes || least || BYTES_DEFAULT, BYTES_MIN);
   const bytes = Math.ceil(wanted / VOLUME_REGION_BYTES) * VOLUME_REGION_BYTES;
+  if (bytes > least) checkVolumeSize(bytes);
   const limit = range?.limitBytes ?? 0;
   if (limit > 0 && bytes > limit)
     refuse(`a volume of ${wanted} bytes takes ${bytes}, and at most ${limit} are allowed`);

@@ -28,16 +28,19 @@ import {
   RUNNING_VOLUME_WRITER_STATES,
   type NodeStorageReports,
 } from './reports.ts';
+import { checkVolumeGrowth, claimableBytes, noRoomForVolumeFault, uncommittedBytes } from './space.ts';
 
 export { RUNNING_VOLUME_WRITER_STATES as SERVES };
 
 export const STORAGE_REPORT_TIMEOUT_MS = 2000;
-const GIBIBYTE = 1024 ** 3;
+
+type NewVolume = Extract<VolumeClusterRequest, { create: object }>['create'];
+type RecordChange = Extract<VolumeClusterRequest, { change: object }>['change'];
 
 export interface VolumesController extends Omit<VolumeRecordAudit, 'beforeWriter'> {
   /**
    * Handles a request from the node `node`. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED, VOLUME_CHANGE, VOLUME_NO_NODE,
-   * VOLUME_ROOM, and VOLUME_RIGHTS for an agent.
+   * VOLUME_ROOM, VOLUME_TOO_LARGE, and VOLUME_RIGHTS for an agent.
    */
   answer(node: string, question: VolumeClusterRequest): Promise<unknown>;
   /** Replaces copies on nodes that have been unreachable for a long time. Runs on the leader. */
@@ -79,12 +82,38 @@ export function createVolumesController(options: {
     return new Map(answers.map(({ node, answer }) => [node, answer as NodeStorageReport]));
   }
 
-  const placesOf = (found: NodeStorageReports): VolumeCopyCandidateNode[] =>
-    [...found].map(([node, { freeBytes }]) => ({ node, freeBytes, zone: zoneOf(node) }));
+  const placesOf = (found: NodeStorageReports, spaceOf = uncommittedBytes): VolumeCopyCandidateNode[] =>
+    [...found].map(([node, report]) => ({
+      node,
+      freeBytes: spaceOf(node, records.local().records, report),
+      zone: zoneOf(node),
+    }));
   const { beforeWriter, ...audit } = createVolumeRecordAudit({ records, cluster, rooms, log });
 
-  async function create(asked: Extract<VolumeClusterRequest, { create: object }>['create']): Promise<VolumeRecord> {
-    const { id, bytes, copies, node, source, shared } = asked;
+  let lastAllocation: Promise<unknown> = Promise.resolve();
+  /** Runs the changes that take space one at a time, so that claims that arrive together do not count on the same space. */
+  function allocate(change: () => Promise<VolumeRecord>): Promise<VolumeRecord> {
+    const allocation = lastAllocation.then(change);
+    lastAllocation = allocation.catch(() => undefined);
+    return allocation;
+  }
+
+  async function change(asked: RecordChange): Promise<VolumeRecord> {
+    const { id, revision, to } = asked;
+    const cached = records.localRecord(id);
+    const before =
+      cached?.revision === revision ? cached : (await records.confirmed()).records.find((one) => one.id === id);
+    // The store rejects a change that is based on another revision.
+    if (before?.revision !== revision || to.bytes <= before.bytes) return await records.change(asked);
+    const reports = await rooms(before.copies.map(({ node }) => node));
+    return await allocate(async () => {
+      checkVolumeGrowth(before, to.bytes, { records: records.local().records, reports });
+      return await records.change(asked);
+    });
+  }
+
+  async function create(asked: NewVolume): Promise<VolumeRecord> {
+    const { id, bytes, copies } = asked;
     if (
       !Number.isSafeInteger(bytes) ||
       bytes <= 0 ||
@@ -97,10 +126,16 @@ export function createVolumesController(options: {
     const there = known.find((one) => one.id === id);
     if (there !== undefined) return there;
     const found = await rooms();
+    return await allocate(async () => await records.create(placeVolume(asked, found)));
+  }
+
+  function placeVolume(asked: NewVolume, found: NodeStorageReports): VolumeRecord {
+    const { id, bytes, copies, node, source, shared } = asked;
     // Nodes may already have copies if the volume was created after the state from which the cluster was restored. The
     // record then gets no cluster id, so that it is compared with the copies.
     const isKnown = [...found.values()].some(({ states }) => (states[id]?.copy?.even ?? 0) > 0);
-    const all = placesOf(found);
+    const isRestore = source !== undefined && source.volume === undefined;
+    const all = placesOf(found, isRestore ? uncommittedBytes : claimableBytes);
     const chosen = chooseNodesForVolumeCopies(all, { bytes, count: copies, first: node });
     if (all.length === 0) {
       const lacks = [...records.local().places].flatMap(([name, { missing }]) =>
@@ -109,12 +144,8 @@ export function createVolumesController(options: {
       const why = lacks.join('; ') || 'no node answers';
       throw new Fault('VOLUME_NO_NODE', `no node can host replicated volumes: ${why}`, 'later');
     }
-    if (chosen.length === 0) {
-      const free = all.map((one) => `${one.node} has ${Math.max(0, one.freeBytes / GIBIBYTE).toFixed(1)} GiB`);
-      const size = `${(bytes / GIBIBYTE).toFixed(1)} GiB`;
-      throw new Fault('VOLUME_ROOM', `no node has room for ${size}: ${free.join(', ')}`, 'later');
-    }
-    const record: VolumeRecord = {
+    if (chosen.length === 0) throw noRoomForVolumeFault(bytes, all);
+    return {
       id,
       bytes,
       wanted: copies,
@@ -125,7 +156,6 @@ export function createVolumesController(options: {
       ...(shared === true && { shared }),
       ...(cluster !== undefined && !isKnown && { cluster }),
     };
-    return await records.create(record);
   }
 
   /** Whether no server can host volumes, so that agents must create, fill and delete them. */
@@ -166,7 +196,7 @@ export function createVolumesController(options: {
    * Rejects the takeover of a shared volume whose file server is still serving. The requesting node cannot reach that
    * server, but other nodes may.
    */
-  async function checkHome({ id, to }: Extract<VolumeClusterRequest, { change: object }>['change']): Promise<void> {
+  async function checkHome({ id, to }: RecordChange): Promise<void> {
     const before = records.localRecord(id);
     const home = before?.writer;
     if (
@@ -194,7 +224,7 @@ export function createVolumesController(options: {
       if ('change' in question) {
         await checkHome(question.change);
         await beforeWriter(question.change.id, question.change.to);
-        return await records.change(question.change);
+        return await change(question.change);
       }
       if ('create' in question) return await create(question.create);
       if ('remove' in question) return await records.remove(question.remove);

@@ -84,6 +84,9 @@ export interface QuarantinedCopyReport {
 export interface NodeStorageReport {
   /** Whether the report describes the files of the node's copies. Nodes of earlier releases do not report them. */
   reportsCopies?: boolean;
+  /** The free space of the disk, including that of removed copies. Nodes of earlier releases do not report it. */
+  diskFreeBytes?: number;
+  /** The free space that remains when the copies that this node knows of are full. */
   freeBytes: number;
   states: Record<string, VolumeCopyReport>;
 }

@@ -17,7 +17,7 @@ export const VOLUME_COPY_REPLACE_DELAY_MS = 600_000;
 /** A node whose volume process can host copies. */
 export interface VolumeCopyCandidateNode {
   node: string;
-  /** The free space of its disk, minus what its other copies may still grow to. */
+  /** The free space of its disk, minus what its other copies may still need (space.ts). */
   freeBytes: number;
   zone?: string | undefined;
 }

@@ -19,6 +19,7 @@ import {
   type VolumeClusterClient,
 } from './messages.ts';
 import { applyVolumeProblemReport, type VolumeProblemReport } from './process-problems.ts';
+import { unwrittenCopyBytes } from './space.ts';
 import type { ProblemKind, ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const PROCESS_DIES: ExpiringProblemKind = {
@@ -319,11 +320,9 @@ export function createVolumeProcessSupervisor(options: {
       link = undefined;
     },
     room() {
-      let freeBytes = options.process.freeBytes();
-      // Space that copies may still grow into is not free.
-      for (const { id, bytes, copies } of records)
-        if (copies.some(({ node }) => node === nodeName)) freeBytes -= Math.max(0, bytes - (states?.[id]?.used ?? 0));
-      for (const { removed = 0 } of Object.values(states ?? {})) freeBytes += removed;
+      let diskFreeBytes = options.process.freeBytes();
+      for (const { removed = 0 } of Object.values(states ?? {})) diskFreeBytes += removed;
+      const freeBytes = diskFreeBytes - unwrittenCopyBytes(nodeName, records, states ?? {});
       // Confirm that the files still exist. The process checks them only every few seconds, and another copy may be
       // removed because of this report. A hung process confirms nothing, so that another node may take over its shared
       // volumes.
@@ -333,7 +332,7 @@ export function createVolumeProcessSupervisor(options: {
           copy === undefined || (copy.even > 0 && !options.process.hasCopy(id)) ? rest : { ...rest, copy },
         ],
       );
-      return { freeBytes, states: Object.fromEntries(confirmed), reportsCopies: isOwnRelease };
+      return { diskFreeBytes, freeBytes, states: Object.fromEntries(confirmed), reportsCopies: isOwnRelease };
     },
   };
 }

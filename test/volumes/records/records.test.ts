@@ -247,6 +247,7 @@ function cluster(rooms: Record<string, number>, states: Record<string, NodeStora
     async request(node: string): Promise<unknown> {
       if (rooms[node] === undefined) throw new Fault('WIRE_UNREACHABLE', 'away', 'later');
       return await Promise.resolve({
+        diskFreeBytes: rooms[node] * GB,
         freeBytes: rooms[node] * GB,
         states: states[node] ?? {},
         reportsCopies: node in states,
@@ -314,6 +315,46 @@ test('when no server can store volumes, an agent still cannot take over or delet
   await t.notThrowsAsync(change({ generation: 1, writer: 'agent2' }));
 });
 
+/** Starts a cluster with these GiB of free space on each node. */
+async function clusterWithSpace(free: Record<string, number>) {
+  const { keeper, records } = cluster(free);
+  for (const node of Object.keys(free)) await keeper.answer(node, { place: { address: '192.0.2.1:1' } });
+  const create = (id: string, gibibytes: number, more = {}) =>
+    keeper.answer('a', { create: { id, bytes: gibibytes * GB, copies: 2, ...more } });
+  const grow = (id: string, gibibytes: number) => {
+    const record = records.localRecord(id)!;
+    return keeper.answer('a', { change: { id, revision: record.revision!, to: { ...record, bytes: gibibytes * GB } } });
+  };
+  return { records, create, grow };
+}
+
+test('a volume grows only up to the maximum size, and only if every copy is known to have room', async (t) => {
+  const free: Record<string, number> = { a: 12_000, b: 6 };
+  const { records, create, grow } = await clusterWithSpace(free);
+  const created = await create('pvc-1', 1);
+  await t.throwsAsync(grow('pvc-1', 20 * 1024), { code: 'VOLUME_TOO_LARGE', message: /at most 8T/ });
+  await t.throwsAsync(grow('pvc-1', 5.5), { code: 'VOLUME_ROOM', message: /to 5\.5 GiB: b has room for 5\.0 GiB\./ });
+  delete free['b'];
+  await t.throwsAsync(grow('pvc-1', 2), { code: 'VOLUME_ROOM', message: /b does not answer/ });
+  t.deepEqual(records.localRecord('pvc-1'), created);
+  free['b'] = 6;
+  t.like(await grow('pvc-1', 4), { bytes: 4 * GB });
+});
+
+test('claims that are created or grown at the same time do not get the same space', async (t) => {
+  const { create, grow } = await clusterWithSpace({ a: 12, b: 12 });
+  const outcomes = async (changes: Promise<unknown>[]) =>
+    (await Promise.allSettled(changes)).map(({ status }) => status);
+  t.deepEqual(await outcomes([create('x', 4), create('y', 4), create('z', 4)]), ['fulfilled', 'fulfilled', 'rejected']);
+  t.deepEqual(await outcomes([grow('x', 5.5), grow('y', 5.5)]), ['fulfilled', 'rejected']);
+});
+
+test('a new claim must leave room for snapshots, but a restored volume may use that room', async (t) => {
+  const { create } = await clusterWithSpace({ a: 6, b: 6 });
+  await t.throwsAsync(create('pvc-1', 5.5), { message: 'no node has room for 5.5 GiB: a has 5.0 GiB, b has 5.0 GiB' });
+  t.like(await create('pvc-1', 5.5, { source: {} }), { bytes: 5.5 * GB });
+});
+
 test('a shared volume gets another file server only when the cluster cannot reach the current one', async (t) => {
   const rooms: Record<string, number> = { a: 5, b: 9 };
   const states: Record<string, NodeStorageReport['states']> = { a: { 'pvc-1': { state: 'serving' } } };
@@ -363,7 +404,7 @@ test('a volume record is created only once, can be changed only from its latest 
   const big = { create: { id: 'pvc-2', bytes: 20 * GB, copies: 1 } };
   t.regex(
     (await t.throwsAsync(keeper.answer('a', big))).message,
-    /no node has room for 20\.0 GiB: a has 5\.0 GiB, b has 9\.0 GiB/,
+    /no node has room for 20\.0 GiB: a has 4\.2 GiB, b has 7\.5 GiB/,
   );
 });
 

@@ -110,9 +110,10 @@ function addService(usage: QuotaUsage, { spec }: Service): void {
 
 type Claim = NamedObject & PersistentVolumeClaim;
 
-function addClaim(usage: QuotaUsage, { spec, metadata }: Claim): void {
-  const asked = spec?.resources?.requests?.['storage'];
-  const units = asked === undefined ? 0 : toQuotaUnits('requests.storage', parseQuantity(asked));
+function addClaim(usage: QuotaUsage, { spec, metadata, status }: Claim): void {
+  // A request can be lowered after the volume has begun to grow, so the larger size counts (KEP-1790).
+  const sizes = [spec?.resources?.requests?.['storage'], status?.allocatedResources?.['storage']];
+  const units = Math.max(...sizes.map((size) => toQuotaUnits('requests.storage', parseQuantity(size ?? '0'))));
   usage.set('requests.storage', units);
   const className = metadata.annotations?.[BETA_STORAGE_CLASS_ANNOTATION] ?? spec?.storageClassName ?? '';
   if (className === '') return;

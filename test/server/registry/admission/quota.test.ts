@@ -211,3 +211,14 @@ test('ResourceQuotas beyond the limit of one recount round are counted in later 
   for (const _ of names) await f.run(f.registry.quotas.round());
   t.is(f.replica.counts.confirmed, confirmed, 'nothing is due again');
 });
+
+test('a claim whose request was lowered still counts with the size that its volume has begun to grow to', async (t) => {
+  const f = await apiFixture();
+  await quota(f, { 'requests.storage': '10Gi' });
+  const claims = core('persistentvolumeclaims');
+  const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '2Gi' } } };
+  const claim = await f.run(f.admin.create(claims, object('v1', 'PersistentVolumeClaim', 'c', { spec })));
+  const status = { allocatedResources: { storage: '8Gi' } };
+  await f.run(f.admin.update(claims, { ...claim, status }, { subresource: 'status' }));
+  t.deepEqual(await used(f), { 'requests.storage': '8Gi' });
+});

@@ -60,6 +60,7 @@ async function badCalls(sim: VolumeProcessSim, { id: volumeId, capability }: Sim
     ['VOLUME_UNKNOWN', from('missing')],
     ['VOLUME_UNKNOWN', from(volumeId, `${volumeId}@missing`)],
     ['VOLUME_REFUSED', size(2 ** 40)],
+    ['VOLUME_TOO_LARGE', size(2 ** 43)],
     ['VOLUME_REFUSED', { name: 'a/b' }],
   ];
   for (const [code, request] of creations) {
@@ -70,6 +71,8 @@ async function badCalls(sim: VolumeProcessSim, { id: volumeId, capability }: Sim
   }
   const paths = { stagingTargetPath: '/staging/bad', targetPath: '/pods/bad', volumeCapability: capability };
   const calls: [string, string, Partial<CsiRequest>][] = [
+    ['VOLUME_REFUSED', 'Controller/ControllerExpandVolume', { volumeId, ...size(2 ** 40) }],
+    ['VOLUME_TOO_LARGE', 'Controller/ControllerExpandVolume', { volumeId, ...size(20 * 2 ** 40) }],
     ['VOLUME_IN_USE', 'Controller/ControllerPublishVolume', { volumeId, nodeId: 'n2' }],
     ['VOLUME_IN_USE', 'Node/NodeStageVolume', { volumeId, ...paths }],
     ['VOLUME_UNSTAGED', 'Node/NodePublishVolume', { volumeId, ...paths }],
