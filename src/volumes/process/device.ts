@@ -8,6 +8,7 @@ import { mkdir, readFile, rmdir, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
+import { canExt4Grow, ext4Bytes, isExt4 } from './ext4.ts';
 import { FILE_SYSTEM_FORMATTERS } from './formats.ts';
 import { FUSE_DISK_FILE_NAME } from './fuse.ts';
 
@@ -145,13 +146,6 @@ export async function format(device: string, type: string): Promise<void> {
   await FILE_SYSTEM_FORMATTERS[type]!(device, runVolumeCommand);
 }
 
-const EXT4_MAGIC = 0xef53;
-
-/** Reads the size of an ext4 file system from its superblock (linux/fs/ext4/ext4.h), which is in the first block. */
-const ext4Bytes = (first: Buffer): number =>
-  (first.readUInt32LE(1024 + 4) + first.readUInt32LE(1024 + 0x150) * 2 ** 32) *
-  2 ** (10 + first.readUInt32LE(1024 + 24));
-
 /**
  * Grows the file system to the device's size, if that was not possible while it was mounted. `first` is the device's first
  * block.
@@ -159,13 +153,13 @@ const ext4Bytes = (first: Buffer): number =>
 export async function growUnmounted(device: string, type: string, first: Buffer, bytes: number): Promise<void> {
   // If the device is smaller than the file system, e2fsck would treat the missing part as damage and record that in the
   // superblock.
-  if (type === 'ext4' && first.readUInt16LE(1024 + 0x38) === EXT4_MAGIC && ext4Bytes(first) > bytes)
+  if (type === 'ext4' && isExt4(first) && ext4Bytes(first) > bytes)
     throw new Fault(
       'VOLUME_SMALL',
       `the file system has ${ext4Bytes(first)} bytes and its volume only ${bytes}: enlarge the claim to that size`,
       'later',
     );
-  if (type !== 'ext4' || ext4Bytes(first) >= bytes) return;
+  if (type !== 'ext4' || !isExt4(first) || !canExt4Grow(first, bytes)) return;
   await runVolumeCommand('e2fsck', ['-f', '-p', device], [0, 1], FILE_SYSTEM_MS);
   await runVolumeCommand('resize2fs', [device], [0], FILE_SYSTEM_MS);
 }

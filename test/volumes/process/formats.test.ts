@@ -3,11 +3,12 @@
  * and e2fsck older than 1.47.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, mkdtempSync, openSync, readSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { format, runVolumeCommand } from '#src/volumes/process/device.ts';
+import { canExt4Grow, ext4Bytes } from '#src/volumes/process/ext4.ts';
 import {
   EXT4_FEATURES,
   FILE_SYSTEM_FORMATTERS,
@@ -83,5 +84,36 @@ needs('xfsprogs', existsSync('/sbin/mkfs.xfs'))(
     t.true(isFormatInterrupted(first(), 'xfs'));
     await format(disk, 'xfs');
     t.false(isFormatInterrupted(first(), 'xfs'));
+  },
+);
+
+function firstBlockOf(disk: string): Buffer {
+  const first = Buffer.alloc(4096);
+  const descriptor = openSync(disk, 'r');
+  readSync(descriptor, first);
+  closeSync(descriptor);
+  return first;
+}
+
+withExt4(
+  'a file system counts as growable exactly if resize2fs enlarges it, so one of 20G is not checked at each mount',
+  async (t) => {
+    const MiB = 2 ** 20;
+    // 20G is 19,074 MiB. At 1,152 MiB begins block group 9, which has a backup of the superblock.
+    for (const sizes of [
+      [19_074, 19_074, 19_075, 19_076],
+      [1024, 1025, 1026, 1027, 1152, 1153, 1154, 1155, 1156],
+      [16, 16, 17, 128, 129, 133, 137, 140],
+    ]) {
+      const disk = diskOf(t, sizes[0]! * MiB);
+      await format(disk, 'ext4');
+      for (const size of sizes.slice(1)) {
+        truncateSync(disk, size * MiB);
+        const before = firstBlockOf(disk);
+        await runVolumeCommand('resize2fs', ['-f', disk]);
+        t.is(canExt4Grow(before, size * MiB), ext4Bytes(firstBlockOf(disk)) > ext4Bytes(before), `to ${size} MiB`);
+        t.false(canExt4Grow(firstBlockOf(disk), size * MiB), `again at ${size} MiB`);
+      }
+    }
   },
 );
