@@ -201,7 +201,8 @@ export async function grow(
 
 /** Flushes the kernel's cache for a device, or for the file system that is mounted at `path`. */
 export async function syncDevice(of: { device: string } | { path: string }): Promise<void> {
-  await runVolumeCommand('sync', 'device' in of ? [of.device] : ['-f', of.path]);
+  // Without -d, the sync of uutils (Ubuntu since 25.10) ignores the device and flushes the whole machine.
+  await runVolumeCommand('sync', 'device' in of ? ['-d', of.device] : ['-f', of.path]);
 }
 
 /** Discards the blocks that the file system does not use, so that copies free their space. Small ranges are skipped. */
