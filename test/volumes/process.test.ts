@@ -29,6 +29,7 @@ import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp, trim } from '#src/volumes/process/device.ts';
 import { releaseReadBuffer, VolumeCopyFiles } from '#src/volumes/process/copy-files.ts';
 import { FuseRequestBuffers } from '#src/volumes/process/fuse.ts';
+import { trimVolume } from '#src/volumes/process/trim.ts';
 import { RemovedVolumeCopies } from '#src/volumes/process/removed-copies.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import test from 'ava';
@@ -178,7 +179,7 @@ real('a volume is created, mounted, written, expanded and mounted again with its
     // Blocks become free only once the journal has recorded them, which may take another commit.
     for (let look = 0; look < 10 && used() > usedBefore - 32 * MB; look += 1) {
       await sync(path);
-      await trim(path);
+      await trim(path, { offset: 0, length: 64 * MB });
     }
     await until('the room of the deleted file', () => used() < usedBefore - 32 * MB);
     const capacityRange = { requiredBytes: 128 * MB };
@@ -192,6 +193,35 @@ real('a volume is created, mounted, written, expanded and mounted again with its
     t.is(readFileSync(join(await node!.publish('grown'), 'a'), 'utf8'), 'hello');
     t.true(bytes() > 100 * MB, `${bytes()}`);
     await node!.withdraw('grown');
+  }),
+);
+
+real('a volume with a snapshot is trimmed in slices, and the next backup frees the space of a deleted file', (t) =>
+  inWorld(t, ['n1'], async (node) => {
+    // The last MiB is beyond the end of the file system.
+    await create(node!, 'backed-up', 1, 1025 * MB);
+    const path = await node!.publish('backed-up');
+    await sh(path, 'dd if=/dev/urandom of=large bs=1M count=40 conv=fsync status=none');
+    const usedMiB = (): number => {
+      const { used = 0, cuts = {} } = node!.state['backed-up'] ?? {};
+      return Object.values(cuts).reduce((sum, bytes) => sum + bytes, used) / MB;
+    };
+    await node!.content.snapshot('backed-up', 'backup-1');
+    await until('the report of the file', () => usedMiB() > 40);
+    await sh(path, 'rm large && sync -f .');
+    let flushes = 0;
+    await trimVolume(machine.kernel, {
+      path,
+      bytes: 1025 * MB,
+      hasSnapshots: () => true,
+      isMounted: () => true,
+      flush: () => sync(path).then(() => (flushes += 1)),
+    });
+    t.is(flushes, 8, 'one after each block group');
+    await node!.content.snapshot('backed-up', 'backup-2');
+    await node!.content.drop('backed-up', 'backup-1');
+    await until('the space of the deleted file', () => usedMiB() < 8);
+    await node!.withdraw('backed-up');
   }),
 );
 

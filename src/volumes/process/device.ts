@@ -205,9 +205,19 @@ export async function syncDevice(of: { device: string } | { path: string }): Pro
   await runVolumeCommand('sync', 'device' in of ? ['-d', of.device] : ['-f', of.path]);
 }
 
-/** Discards the blocks that the file system does not use, so that copies free their space. Small ranges are skipped. */
-export async function trim(path: string): Promise<void> {
-  await runVolumeCommand('fstrim', ['--minimum', '1M', path]);
+/**
+ * Discards the unused blocks in a range of the file system, and returns how many bytes that were. Small gaps are
+ * skipped. The range may lie beyond the end of a file system that has not been grown yet.
+ */
+export async function trim(path: string, { offset, length }: { offset: number; length: number }): Promise<number> {
+  const range = ['--offset', String(offset), '--length', String(length)];
+  const output = await runVolumeCommand('fstrim', ['--verbose', '--minimum', '1M', ...range, path]).catch(
+    (error: unknown) => {
+      if (offset === 0 || !errorMessageOf(error).includes('Invalid argument')) throw error;
+      return '';
+    },
+  );
+  return Number(/\((\d+) bytes\)/.exec(output)?.[1] ?? 0);
 }
 
 /**

@@ -16,6 +16,7 @@ import type { VolumeKernel, VolumeProcessPorts } from './machine.ts';
 import { type StagedVolume, StagedVolumeList } from './mounts.ts';
 import type { NodeVolumeCopies } from './own-copies.ts';
 import { ServedVolume } from './served-volume.ts';
+import { trimVolume } from './trim.ts';
 import { VOLUME_WRITER_TICK_MS } from '#src/volumes/replication/messages.ts';
 import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import type { InheritedVolume } from './handover.ts';
@@ -226,11 +227,20 @@ export class VolumeWriters {
   }
 
   async #trim(): Promise<void> {
-    // Volumes with a snapshot are not trimmed, because trimming would only move the data into the snapshot.
-    const hasSnapshot = (id: string): boolean => (this.#host.records.get(id)?.snapshots.length ?? 0) > 0;
-    for (const { id, path, type } of this.mounts.all)
-      if (type !== '' && this.served.get(id)?.device !== undefined && !hasSnapshot(id))
-        await this.#kernel.trim(path).catch((error: unknown) => this.#host.log(errorMessageOf(error)));
+    const failures = new Map<string, string>();
+    for (const { id, path, type, flags } of this.mounts.all) {
+      const served = this.served.get(id);
+      if (served?.device === undefined || type === '' || flags.includes('ro')) continue;
+      const isMounted = (): boolean => this.served.get(id) === served && this.#kernel.isMounted(path);
+      await trimVolume(this.#kernel, {
+        path,
+        bytes: this.#host.records.get(id)?.bytes ?? 0,
+        hasSnapshots: () => (this.#host.records.get(id)?.snapshots.length ?? 0) > 0,
+        isMounted,
+        flush: () => served.volume.flush(),
+      }).catch((error: unknown) => isMounted() && failures.set(id, errorMessageOf(error)));
+    }
+    this.#host.problems.replace('trim', failures);
   }
 
   #probeLater(): void {

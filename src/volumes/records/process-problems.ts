@@ -18,6 +18,12 @@ const KINDS = {
     effect: 'Pods have less space than their claim says.',
     afterMs: 30_000,
   },
+  trim: {
+    part,
+    effect: 'Deleted files of this volume keep their space on the nodes.',
+    // Volumes are trimmed once an hour, so this is the second failure in a row.
+    afterMs: 1.5 * 3_600_000,
+  },
   snapshots: {
     part,
     effect: 'The copy on this node lacks a snapshot, which is lost with the other copies.',

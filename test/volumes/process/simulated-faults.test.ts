@@ -66,7 +66,7 @@ function story(title: string, play: (scene: Scene) => Promise<void>, agents = 0)
       await play({ sim, claim, n1, n2 });
       await settleAndCheckVolumes(sim);
     };
-    await sim.play(() => sim.settled('the story', sim.sleep(0).then(run), 3_600_000));
+    await sim.play(() => sim.settled('the story', sim.sleep(0).then(run), 7_200_000));
     t.deepEqual(sim.violations, []);
   });
 }
@@ -276,3 +276,10 @@ story(
     await fenced.act(true);
   },
 );
+
+story('a volume is trimmed within an hour although it has the snapshot of a backup', async ({ sim, claim, n1 }) => {
+  sim.expect(!claim.isBlock, 'the claim has no file system');
+  await takeSimClaimSnapshot(sim, claim, true);
+  await sim.sleep(3_600_000);
+  sim.expectEqual('the number of trims', n1.kernel.trims.length, 1);
+});
