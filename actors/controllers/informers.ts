@@ -87,6 +87,7 @@ export const BY_CONTROLLER_INDEX = 'controller';
 const READ_WHOLE = [
   resources.API_SERVICES,
   resources.CLUSTER_ROLES,
+  resources.CLUSTER_ROLE_BINDINGS,
   resources.FLOW_SCHEMAS,
   resources.STATEFUL_SETS,
   resources.RESOURCE_CLAIM_TEMPLATES,

@@ -6,7 +6,7 @@ import type { ReconcileWakeSource } from '#actors/controllers/wakes.ts';
 import { BOUND_BY_CONTROLLER_ANNOTATION } from '#actors/persistent-volume/plan.ts';
 import { VOLUME_CLAIM_STATES, type VolumeClaimState } from '#actors/volume-claim/life.ts';
 import { buildLocalPathVolume, localPathRejectionReason } from '#actors/volume-claim/local-path.ts';
-import { RESIZE_PENDING_CONDITION, volumeMountCapability } from '#src/api/csi-volumes.ts';
+import { CSI_SIDECARS_ANNOTATION } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import {
@@ -23,32 +23,35 @@ import {
   volumeRefersToClaim,
   waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
-import { findCondition, formatTime, withCondition, deepEqual } from '#src/api/object.ts';
-import { parseQuantity, quantityWholeValue, compareQuantity } from '#src/api/quantity.ts';
+import { findCondition, deepEqual } from '#src/api/object.ts';
+import { parseQuantity, compareQuantity } from '#src/api/quantity.ts';
 import { claimDataSourceOf, VOLUME_SNAPSHOTS } from '#src/api/snapshots.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import {
-  callCsiController,
-  watchCsiDrivers,
-  isResourceExhausted,
-  chooseCsiDriverNode,
-  readCsiSecret,
-  volumeCapabilityOnNode,
-} from '#actors/controllers/csi/calls.ts';
+import { watchCsiDrivers, isResourceExhausted, chooseCsiDriverNode } from '#actors/controllers/csi/calls.ts';
 import { nodeTopologyRequirements, provisionCsiVolume } from '#actors/controllers/csi/create-volume.ts';
+import { expandCsiVolume } from '#actors/controllers/csi/expand-volume.ts';
+import { isHandledByCsiSidecar } from '#actors/controllers/csi/sidecars.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
 import { BY_NAMESPACE_INDEX, BY_VOLUME_SOURCE_INDEX, type Informers } from '#actors/controllers/informers.ts';
-import { CSI_NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import {
+  CSI_NODES,
+  PERSISTENT_VOLUMES,
+  STORAGE_CLASSES,
+  VOLUME_ATTACHMENTS,
+  VOLUME_CLAIMS,
+} from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { PlannedEvent, ReconcilePlan } from '../plan.ts';
+import type { PlannedEvent, ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
 import { defaultStorageClassName, hasUnsetStorageClass } from '#src/api/default-class.ts';
 import { namespacedCacheKey, objectCacheKey } from '#src/client/object-copy.ts';
 
 const BIND_COMPLETED = 'pv.kubernetes.io/bind-completed';
 const PROVISIONER = 'volume.kubernetes.io/storage-provisioner';
+/** The age from which a claim that waits for a driver's sidecar gets advice. */
+const SIDECAR_ANSWER_MS = 30_000;
 
 export interface VolumeClaimInput {
   claim: PersistentVolumeClaim;
@@ -65,7 +68,12 @@ export interface VolumeClaimInput {
    * The nodes through which the CSI driver is called to create and expand volumes, if no sidecar does so. Undefined if
    * another provisioner, or no provisioner, is responsible.
    */
-  maker?: { readonly create?: string | undefined; readonly expand?: string | undefined };
+  maker?: {
+    readonly create?: string | undefined;
+    readonly expand?: string | undefined;
+    /** True if Kontiki could create the volume, but leaves that to the driver's sidecar. */
+    readonly isLeftToSidecar?: boolean;
+  };
   /** True if scheduled Pods use the claim. This matters when the claim is being deleted. */
   isUsed: boolean;
   /** The name of a Pod that uses the claim and has no node yet. */
@@ -93,7 +101,7 @@ type ClaimPlan = ReconcilePlan<ClaimIntent, VolumeClaimState>;
  * Plans a PersistentVolumeClaim: finds or provisions a volume, and binds the two to each other. Pure. After
  * kubernetes/pkg/controller/volume/persistentvolume, 1.36.
  */
-export function planVolumeClaim(facts: VolumeClaimInput): ClaimPlan {
+export function planVolumeClaim(facts: VolumeClaimInput, { nowMs }: ReconcilePlanContext): ClaimPlan {
   const { claim, volume, isUsed } = facts;
   const { metadata, spec = {} } = claim;
   const isProtected = (metadata.finalizers ?? []).includes(PVC_PROTECTION_FINALIZER);
@@ -104,7 +112,7 @@ export function planVolumeClaim(facts: VolumeClaimInput): ClaimPlan {
   if (!isProtected) return { state, intents: [{ kind: 'protectClaim' }] };
   if ((spec.volumeName ?? '') === '') {
     // A claim propagated from another cluster carries that cluster's annotations, but needs its own volume.
-    if (!isComplete || metadata.labels?.[OWNER_CLUSTER_LABEL] !== undefined) return planUnbound(facts);
+    if (!isComplete || metadata.labels?.[OWNER_CLUSTER_LABEL] !== undefined) return planUnbound(facts, nowMs);
     const message = `Bound claim has lost reference to PersistentVolume. Set spec.volumeName, or remove the annotation ${BIND_COMPLETED} to get a new, empty volume.`;
     return lost(claim, 'ClaimLost', message);
   }
@@ -136,15 +144,10 @@ export function planVolumeClaim(facts: VolumeClaimInput): ClaimPlan {
   return { state: 'bound', intents: [], notes, status: deepEqual(status, claim.status) ? undefined : status };
 }
 
-function planUnbound({
-  claim,
-  volumes,
-  storageClass,
-  defaultClass,
-  node,
-  maker,
-  waitingPod,
-}: VolumeClaimInput): ClaimPlan {
+function planUnbound(
+  { claim, volumes, storageClass, defaultClass, node, maker, waitingPod }: VolumeClaimInput,
+  nowMs: number,
+): ClaimPlan {
   const kept = volumes.find((one) => isVolumeReservedFor(one, claim));
   if (kept !== undefined) return { state: 'binding', intents: [{ kind: 'bindClaim', volume: kept }] };
   const chosen = claim.metadata.annotations?.[SELECTED_NODE_ANNOTATION];
@@ -181,7 +184,8 @@ function planUnbound({
     );
   if (provisioner !== LOCAL_PATH_DRIVER && maker?.create !== undefined)
     return { state: 'binding', intents: [{ kind: 'createVolume', node: maker.create, storageClass }] };
-  if (provisioner !== LOCAL_PATH_DRIVER) return planForeign(claim, provisioner);
+  if (provisioner !== LOCAL_PATH_DRIVER)
+    return planForeign(claim, { provisioner, isLeftToSidecar: maker?.isLeftToSidecar === true, nowMs });
   const why = localPathRejectionReason(claim, node);
   if (why !== undefined || node === undefined)
     return pending(warning('ProvisioningFailed', `failed to provision volume with StorageClass "${name}": ${why}`));
@@ -195,13 +199,23 @@ function wantsMore(claim: PersistentVolumeClaim, volume: PersistentVolume): bool
 }
 
 /** Plans a claim whose volume an external provisioner creates. */
-function planForeign({ metadata }: PersistentVolumeClaim, provisioner: string): ClaimPlan {
+function planForeign(
+  { metadata }: PersistentVolumeClaim,
+  { provisioner, isLeftToSidecar, nowMs }: { provisioner: string; isLeftToSidecar: boolean; nowMs: number },
+): ClaimPlan {
   if (metadata.annotations?.[PROVISIONER] !== provisioner)
     return { state: 'pending', intents: [{ kind: 'askProvisioner', provisioner }] };
   const message =
     `Waiting for a volume to be created either by the external provisioner '${provisioner}' or manually by the system ` +
     'administrator. If volume creation is delayed, please verify that the provisioner is running and correctly registered.';
-  return pending(normal('ExternalProvisioning', message));
+  const waiting = normal('ExternalProvisioning', message);
+  if (!isLeftToSidecar) return pending(waiting);
+  const ageMs = nowMs - Date.parse(metadata.creationTimestamp ?? '');
+  if (ageMs >= 0 && ageMs < SIDECAR_ANSWER_MS) return { ...pending(waiting), wakeAfterMs: SIDECAR_ANSWER_MS - ageMs };
+  const advice =
+    `The claim is left to the csi-provisioner of ${provisioner}, which has not created a volume yet. If the driver has ` +
+    `no sidecars, let Kontiki call it: kubectl annotate csidriver ${provisioner} ${CSI_SIDECARS_ANNOTATION}=none`;
+  return pending(waiting, warning('WaitingForSidecar', advice));
 }
 
 function lost(claim: PersistentVolumeClaim, reason: string, message: string): ClaimPlan {
@@ -221,7 +235,7 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
   apiVersion: 'v1',
   resource: VOLUME_CLAIMS,
   component: 'persistentvolume-controller',
-  reads: [PERSISTENT_VOLUMES, STORAGE_CLASSES, CSI_NODES],
+  reads: [PERSISTENT_VOLUMES, STORAGE_CLASSES, CSI_NODES, VOLUME_ATTACHMENTS],
   wakes: [byVolumes(), byClasses(), byPods(), byDrivers(), bySources()],
   observe(claim, informers) {
     const { metadata, spec } = claim;
@@ -302,37 +316,7 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
         throw error;
       }
     },
-    async growVolume({ node, volume }, { object, write, note, context }) {
-      const size = object.spec?.resources?.requests?.['storage'] ?? '0';
-      const { driver = '', volumeHandle = '', controllerExpandSecretRef } = volume.spec?.csi ?? {};
-      const request = {
-        volumeId: volumeHandle,
-        capacityRange: { requiredBytes: quantityWholeValue(parseQuantity(size)) },
-        volumeCapability: volumeCapabilityOnNode(context.informers, { node, driver }, volumeMountCapability(volume)),
-        secrets: await readCsiSecret(context, controllerExpandSecretRef),
-      };
-      try {
-        const answer = await callCsiController(context, { node, driver, method: 'ControllerExpandVolume', request });
-        const { nodeExpansionRequired } = answer as { nodeExpansionRequired: boolean };
-        const now = formatTime(context.clock.wallMs());
-        const pending = { type: RESIZE_PENDING_CONDITION, status: 'True', lastTransitionTime: now };
-        const { status = {} } = object;
-        const changed = nodeExpansionRequired
-          ? { ...status, conditions: withCondition(status.conditions, pending, now) }
-          : { ...status, capacity: { ...status.capacity, storage: size } };
-        // Update the claim before the PersistentVolume. If the second write is lost, the volume is still smaller than
-        // the request, so the driver call is repeated.
-        const claim: PersistentVolumeClaim = { ...object, status: changed };
-        await write([{ verb: 'update', resource: VOLUME_CLAIMS, subresource: 'status', object: claim }]);
-        const capacity = { ...volume.spec?.capacity, storage: size };
-        const grown: PersistentVolume = { ...volume, spec: { ...volume.spec, capacity } };
-        await write([{ verb: 'update', resource: PERSISTENT_VOLUMES, object: grown }]);
-      } catch (error) {
-        const message = `the volume cannot be made larger: ${errorMessageOf(error)}`;
-        if (!isApiError(error)) note({ type: 'Warning', reason: 'VolumeResizeFailed', message });
-        throw error;
-      }
-    },
+    growVolume: expandCsiVolume,
     async bindClaim({ volume }, { object, write }) {
       // Update the volume first, conditionally. If another claim has taken it, the update is rejected and this claim is
       // replanned.
@@ -376,19 +360,26 @@ function makersFor(claim: PersistentVolumeClaim, informers: Informers): NonNulla
     const storageClass = informers.whole<StorageClass>(STORAGE_CLASSES).get(undefined, storageClassNameOf(claim));
     const { provisioner: driver, allowedTopologies: allowed } = storageClass ?? {};
     if (driver === undefined || driver === LOCAL_PATH_DRIVER || driver === NO_PROVISIONER) return {};
-    const sidecar = 'csi-provisioner';
-    return { create: chooseCsiDriverNode(informers, { driver, ability: 'create', sidecar, preferred, allowed }) };
+    const create = chooseCsiDriverNode(informers, { driver, ability: 'create', preferred, allowed });
+    if (create === undefined) return {};
+    return isHandledByCsiSidecar(informers, driver, 'csi-provisioner') ? { isLeftToSidecar: true } : { create };
   }
   const volume = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).get(undefined, spec?.volumeName ?? '');
   const driver = volume?.spec?.csi?.driver;
-  if (driver === undefined || driver === LOCAL_PATH_DRIVER) return {};
+  if (volume === undefined || driver === undefined || driver === LOCAL_PATH_DRIVER || !wantsMore(claim, volume))
+    return {};
   return { expand: chooseCsiDriverNode(informers, { driver, ability: 'expand', sidecar: 'csi-resizer', volume }) };
 }
 
-/** Wakes the unbound claims when a CSI driver appears, since they may have been waiting for it. */
+/** Wakes the claims that may have been waiting for a CSI driver to create or expand their volumes. */
 function byDrivers(): ReconcileWakeSource {
   return (informers, wake) => {
-    watchCsiDrivers(informers, () => wakeUnbound(informers, wake));
+    watchCsiDrivers(informers, () => {
+      for (const claim of informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).list()) {
+        const hasItsSize = claim.status?.capacity?.['storage'] === claim.spec?.resources?.requests?.['storage'];
+        if (claim.status?.phase !== 'Bound' || !hasItsSize) wake(objectCacheKey(claim));
+      }
+    });
   };
 }
 

@@ -4,11 +4,10 @@ import type { CSINode, PersistentVolume } from './objects/storage.ts';
 
 /** An annotation of a CSINode: the controller capabilities of the node's drivers, as JSON by driver. */
 export const CSI_CONTROLLER_ANNOTATION = 'csi.kontiki/controller';
+/** An annotation of a CSIDriver: the sidecars that the driver brings, separated by commas. Kontiki replaces the others. */
+export const CSI_SIDECARS_ANNOTATION = 'csi.kontiki/sidecars';
 /** This finalizer keeps a volume until its driver has deleted it. */
 export const CSI_FINALIZER = 'csi.kontiki/volume';
-
-/** The condition of a claim whose volume has been expanded, while its file system has not. */
-export const RESIZE_PENDING_CONDITION = 'FileSystemResizePending';
 
 export type CsiControllerCapability =
   | 'create'

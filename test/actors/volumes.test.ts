@@ -77,7 +77,7 @@ for (const [name, facts, state, intent] of [
       node: undefined,
       isUsed: false,
     };
-    const plan = planVolumeClaim({ ...rest, ...facts });
+    const plan = planVolumeClaim({ ...rest, ...facts }, { nowMs: 0 });
     t.is(plan.state, state);
     t.is(plan.intents[0]?.kind, intent);
   });

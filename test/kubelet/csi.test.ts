@@ -111,6 +111,19 @@ test('the file system of an expanded CSI volume is resized while its Pod runs', 
   const { status } = (await l.run(l.admin.get(VOLUME_CLAIMS, 'data', place))) as { status?: object };
   t.like(status, { capacity: { storage: '2Gi' } });
   t.false(JSON.stringify(status).includes('FileSystemResizePending'));
+
+  // csi-resizer also sets a state, and starts no further expansion until the node has cleared it.
+  const pending = {
+    allocatedResources: { storage: '3Gi' },
+    allocatedResourceStatuses: { storage: 'NodeResizePending' },
+  };
+  await patch(VOLUME_CLAIMS, { status: pending }, { ...place, subresource: 'status' });
+  await l.pass(30_000);
+  const read = () => l.run(l.admin.get(VOLUME_CLAIMS, 'data', place));
+  t.like(await read(), { status: pending }, 'the node waits for the new size of the volume');
+  await patch(PERSISTENT_VOLUMES, { spec: { capacity: { storage: '3Gi' } } }, {});
+  await l.pass(30_000);
+  t.like(await read(), { status: { capacity: { storage: '3Gi' }, allocatedResourceStatuses: undefined } });
 });
 
 test('a CSI volume that is being detached is not mounted, and the Pod waits until it is attached again', async (t) => {

@@ -118,6 +118,26 @@ export function volumeCapabilityOnNode(
   );
 }
 
+/** The prefix of the class parameters that are meant for the sidecars, and of those that the sidecars add. */
+export const CSI_PARAMETER_PREFIX = 'csi.storage.k8s.io/';
+
+/**
+ * Returns the parameters of CreateVolume or CreateSnapshot: those of the class, and the `names` of the objects, which the
+ * sidecars add with `--extra-create-metadata`. The NFS and SMB drivers name a volume's folder after its claim. The
+ * built-in driver needs no names, and refuses parameters that it does not know.
+ */
+export function csiCreateParameters(
+  driver: string,
+  ofClass: Record<string, string>,
+  names: Record<string, string>,
+): Record<string, string> {
+  const added = driver === REPLICATED_VOLUME_DRIVER ? [] : Object.entries(names);
+  return Object.fromEntries([
+    ...Object.entries(ofClass).filter(([key]) => !key.startsWith(CSI_PARAMETER_PREFIX)),
+    ...added.map(([key, name]) => [CSI_PARAMETER_PREFIX + key, name] as const),
+  ]);
+}
+
 export async function callCsiController(
   context: ControllerContext,
   call: { node: string; driver: string; method: string; request: object },

@@ -22,10 +22,15 @@ import {
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { SCRATCH_VOLUME_PREFIX } from '#src/base/ports/volumes.ts';
 import type { ControllerContext } from '../context.ts';
-import { callCsiController, readCsiSecret, volumeCapabilityOnNode } from './calls.ts';
+import {
+  callCsiController,
+  CSI_PARAMETER_PREFIX,
+  csiCreateParameters,
+  readCsiSecret,
+  volumeCapabilityOnNode,
+} from './calls.ts';
 import { resolveVolumeContentSource } from './content-source.ts';
 
-const PREFIX = 'csi.storage.k8s.io/';
 export const DELETION_SECRET_ANNOTATION = 'volume.kubernetes.io/provisioner-deletion-secret';
 /**
  * The maximum number of topologies. Each term of a StorageClass's allowedTopologies expands to every combination of its
@@ -54,7 +59,7 @@ export async function provisionCsiVolume(
   const isScratch = driver === REPLICATED_VOLUME_DRIVER && annotations?.[SCRATCH_VOLUME_ANNOTATION] === 'true';
   const volumeName = `${isScratch ? SCRATCH_VOLUME_PREFIX : 'pvc-'}${uid}`;
   const parameters = storageClass.parameters ?? {};
-  const given = (key: string): string | undefined => parameters[`${PREFIX}${key}`];
+  const given = (key: string): string | undefined => parameters[`${CSI_PARAMETER_PREFIX}${key}`];
   const secretRef = (purpose: string): SecretReference | undefined => {
     const secret = given(`${purpose}-secret-name`);
     if (secret === undefined) return undefined;
@@ -80,7 +85,11 @@ export async function provisionCsiVolume(
       volumeCapabilities: volumeCapabilitiesFor({ accessModes, volumeMode, fsType, mountOptions }).map((one) =>
         volumeCapabilityOnNode(context.informers, { node, driver }, one),
       ),
-      parameters: Object.fromEntries(Object.entries(parameters).filter(([key]) => !key.startsWith(PREFIX))),
+      parameters: csiCreateParameters(driver, parameters, {
+        'pvc/name': name,
+        'pvc/namespace': namespace,
+        'pv/name': volumeName,
+      }),
       secrets,
       ...(source === undefined ? {} : { volumeContentSource: source }),
       // The node that receives the call need not be the node chosen for the Pod.
@@ -204,5 +213,6 @@ function filled(template: string, { metadata }: PersistentVolumeClaim, volume: s
   return template
     .replaceAll('${pvc.name}', metadata.name ?? '')
     .replaceAll('${pvc.namespace}', metadata.namespace ?? '')
-    .replaceAll('${pv.name}', volume);
+    .replaceAll('${pv.name}', volume)
+    .replaceAll(/\$\{pvc\.annotations\['([^']+)'\]\}/g, (token, key: string) => metadata.annotations?.[key] ?? token);
 }

@@ -1,16 +1,27 @@
 /**
  * Decides for each CSI driver whether its own sidecars or the leader call it. The decision uses only objects that an
- * administrator controls: the CSIDriver, the CustomResourceDefinition of VolumeSnapshots, and Leases in kube-system.
- * Pure.
+ * administrator controls: the CSIDriver, the CustomResourceDefinition of VolumeSnapshots, Leases in kube-system,
+ * PersistentVolumes, VolumeAttachments and ClusterRoleBindings. A tenant's Lease or image name changes nothing. Pure.
  */
+import { VOLUME_ATTACHMENT_FINALIZER } from '#actors/volume-attachment/plan.ts';
+import { CSI_FINALIZER, CSI_SIDECARS_ANNOTATION } from '#src/api/csi-volumes.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { CSI_DRIVERS, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
+import type { ClusterRole, ClusterRoleBinding } from '#src/api/objects/access.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolume, VolumeAttachment } from '#src/api/objects/storage.ts';
+import {
+  CLUSTER_ROLE_BINDINGS,
+  CLUSTER_ROLES,
+  CSI_DRIVERS,
+  CUSTOM_RESOURCE_DEFINITIONS,
+  PERSISTENT_VOLUMES,
+  VOLUME_ATTACHMENTS,
+} from '#src/api/resources.ts';
 import { VOLUME_SNAPSHOT_API_GROUP } from '#src/api/snapshots.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
-import type { Informers } from '../informers.ts';
+import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
+import { BY_NAMESPACE_INDEX, type Informers } from '../informers.ts';
 
-/** The annotation that lists the running sidecars, separated by commas. It takes precedence over Leases. */
-const SIDECARS_ANNOTATION = 'csi.kontiki/sidecars';
 const LEASE_NAMESPACE = 'kube-system';
 
 /** With `--leader-election`, each sidecar holds a Lease whose name is this prefix and the name of its driver. */
@@ -23,22 +34,89 @@ const LEASE_PREFIXES = {
 
 export type CsiSidecar = keyof typeof LEASE_PREFIXES;
 
-/** Returns true if the given sidecar runs for the driver and does this work. The built-in driver has no sidecars. */
+/**
+ * Returns true if this work is left to the driver's own sidecar. In order of precedence: the built-in driver has no
+ * sidecars; the CSIDriver's annotation lists them; a sidecar has its Lease in kube-system; whoever has served the
+ * driver before goes on; and otherwise the work is left to any Pod that has the rights of a csi-provisioner.
+ *
+ * Standing back is the safe mistake: the claim waits, with an Event. Calling a driver past its sidecars makes volumes
+ * without their flags, and attaches them twice.
+ */
 export function isHandledByCsiSidecar(informers: Informers, driver: string, sidecar: CsiSidecar): boolean {
   if (driver === REPLICATED_VOLUME_DRIVER) return false;
   const listed = listedIn(informers.whole(CSI_DRIVERS).get(undefined, driver));
   if (listed !== undefined) return listed.includes(sidecar);
   const lease = LEASE_PREFIXES[sidecar] + driver.replaceAll(/[^a-zA-Z0-9-]/g, '-');
-  return informers.leases.get(LEASE_NAMESPACE, lease) !== undefined;
+  if (informers.leases.get(LEASE_NAMESPACE, lease) !== undefined) return true;
+  const volumes = informers
+    .whole<PersistentVolume>(PERSISTENT_VOLUMES)
+    .list()
+    .filter(({ spec }) => spec?.csi?.driver === driver);
+  if (volumes.some(({ metadata }) => metadata.finalizers?.includes(CSI_FINALIZER))) return false;
+  if (hasOwnAttachment(informers, driver)) return false;
+  // These volumes keep the decision while the sidecars' Pod is being replaced.
+  if (volumes.some(({ metadata }) => metadata.annotations?.[PROVISIONED_BY_ANNOTATION] === driver)) return true;
+  return volumeCreatorsOf(informers).some((creator) =>
+    informers.pods.byIndex(BY_NAMESPACE_INDEX, creator.namespace).some((pod) => !hasEnded(pod) && runsAs(pod, creator)),
+  );
 }
 
-/** Calls `changed` when the result of `isHandledByCsiSidecar` may have changed. */
+/** Calls `changed` when work that was left to a sidecar may have become the leader's. */
 export function watchCsiSidecars(informers: Informers, changed: () => void): void {
   informers.whole(CSI_DRIVERS).onChange(changed);
   informers.leases.onChange((type, { metadata }) => {
     if (type === 'DELETED' && metadata.namespace === LEASE_NAMESPACE) changed();
   });
+  for (const resource of [CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS])
+    informers.whole(resource).onChange((type) => {
+      if (type !== 'ADDED') changed();
+    });
+  informers.pods.onChange((type, pod) => {
+    if ((type === 'DELETED' || hasEnded(pod)) && volumeCreatorsOf(informers).some((one) => runsAs(pod, one))) changed();
+  });
 }
+
+const hasOwnAttachment = (informers: Informers, driver: string): boolean =>
+  informers
+    .whole<VolumeAttachment>(VOLUME_ATTACHMENTS)
+    .list()
+    .some(
+      ({ metadata, spec }) => spec.attacher === driver && metadata.finalizers?.includes(VOLUME_ATTACHMENT_FINALIZER),
+    );
+
+/** A ServiceAccount, or all those of the namespace if `name` is absent. */
+interface ServiceAccountSubject {
+  namespace: string;
+  name?: string;
+}
+
+/** Returns the ServiceAccounts that may create PersistentVolumes. */
+function volumeCreatorsOf(informers: Informers): ServiceAccountSubject[] {
+  const roles = informers.whole<ClusterRole>(CLUSTER_ROLES);
+  const has = (list: readonly string[] | undefined, value: string): boolean =>
+    list?.some((one) => one === value || one === '*') === true;
+  const mayCreate = ({ roleRef }: ClusterRoleBinding): boolean =>
+    (roles.get(undefined, roleRef.name)?.rules ?? []).some(
+      (rule) => has(rule.resources, 'persistentvolumes') && has(rule.verbs, 'create') && has(rule.apiGroups, ''),
+    );
+  return informers
+    .whole<ClusterRoleBinding>(CLUSTER_ROLE_BINDINGS)
+    .list()
+    .filter(mayCreate)
+    .flatMap(({ subjects = [] }) => subjects)
+    .flatMap(({ kind, namespace = '', name }): ServiceAccountSubject[] => {
+      if (kind === 'ServiceAccount') return [{ namespace, name }];
+      // A binding can also name a ServiceAccount as a user, or those of a namespace as a group.
+      const [, home, account] = /^system:serviceaccounts?:([^:]+)(?::(.+))?$/.exec(name) ?? [];
+      return home === undefined ? [] : [{ namespace: home, ...(account !== undefined && { name: account }) }];
+    });
+}
+
+const runsAs = ({ metadata, spec }: Pod, { namespace, name }: ServiceAccountSubject): boolean =>
+  metadata.namespace === namespace && (name === undefined || name === (spec?.serviceAccountName ?? 'default'));
+
+/** A pending Pod has not ended: a driver's node plug-in often registers before its sidecars' images are pulled. */
+const hasEnded = ({ status }: Pod): boolean => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 
 /**
  * The time without a Lease renewal after which an external snapshot-controller counts as stopped: four times the
@@ -62,5 +140,5 @@ export function externalSnapshotterValidMs(informers: Informers, nowMs: number):
 }
 
 function listedIn(object: KubeObject | undefined): string[] | undefined {
-  return object?.metadata?.annotations?.[SIDECARS_ANNOTATION]?.split(',').map((name) => name.trim());
+  return object?.metadata?.annotations?.[CSI_SIDECARS_ANNOTATION]?.split(',').map((name) => name.trim());
 }

@@ -27,10 +27,15 @@ import { parseExactInteger } from '#src/base/exact-integers.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
 import { findStoredObject } from '../find-stored.ts';
-import { callCsiController, chooseCsiDriverNode, readCsiSecret } from './calls.ts';
+import {
+  callCsiController,
+  chooseCsiDriverNode,
+  CSI_PARAMETER_PREFIX,
+  csiCreateParameters,
+  readCsiSecret,
+} from './calls.ts';
 import { isHandledByCsiSidecar } from './sidecars.ts';
 
-const PREFIX = 'csi.storage.k8s.io/';
 /**
  * The annotation of a VolumeSnapshotContent that holds its volume's node affinity as JSON, because a snapshot often
  * outlives its volume.
@@ -249,11 +254,14 @@ async function create(
   const { driver, source, volumeSnapshotRef, volumeSnapshotClassName: name = '' } = content.spec;
   const snapshotClass = await findStoredObject<VolumeSnapshotClass>(context.client, VOLUME_SNAPSHOT_CLASSES, { name });
   if (snapshotClass === undefined && name !== '') throw new Error(`volumesnapshotclass "${name}" not found`);
-  const parameters = Object.entries(snapshotClass?.parameters ?? {}).filter(([key]) => !key.startsWith(PREFIX));
   const request = {
     sourceVolumeId: source.volumeHandle ?? '',
     name: `snapshot-${volumeSnapshotRef.uid}`,
-    parameters: Object.fromEntries(parameters),
+    parameters: csiCreateParameters(driver, snapshotClass?.parameters ?? {}, {
+      'volumesnapshot/name': volumeSnapshotRef.name ?? '',
+      'volumesnapshot/namespace': volumeSnapshotRef.namespace ?? '',
+      'volumesnapshotcontent/name': content.metadata.name ?? '',
+    }),
     secrets: await readCsiSecret(context, snapshotClass && snapshotSecretOf(snapshotClass, content)),
   };
   // Annotate the VolumeSnapshotContent before calling the driver, so that a later deletion knows that the driver may
@@ -363,8 +371,8 @@ export function snapshotSecretOf(
   { metadata, spec }: VolumeSnapshotContent,
   purpose = 'snapshotter',
 ): SecretReference | undefined {
-  const name = parameters[`${PREFIX}${purpose}-secret-name`];
-  const namespace = parameters[`${PREFIX}${purpose}-secret-namespace`];
+  const name = parameters[`${CSI_PARAMETER_PREFIX}${purpose}-secret-name`];
+  const namespace = parameters[`${CSI_PARAMETER_PREFIX}${purpose}-secret-namespace`];
   if (name === undefined) return undefined;
   const filled = (template: string): string =>
     template

@@ -3,8 +3,8 @@
  * to the Pod volumes, under the volume's name instead of a Pod's uid, and its directory is removed when the
  * PersistentVolume is deleted.
  */
-import { RESIZE_PENDING_CONDITION } from '#src/api/csi-volumes.ts';
-import { isConditionTrue } from '#src/api/object.ts';
+import { type ClaimResizeStep, claimStatusAfter, isWaitingForNodeResize } from '#src/api/claim-resize.ts';
+import { deepEqual, formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
@@ -175,7 +175,7 @@ async function markUsed(volume: PersistentVolume, client: Client): Promise<void>
  */
 export async function reconcileMountedClaim(
   name: string,
-  place: ClaimMountContext & { csi?: CsiVolumes | undefined; client: Client },
+  place: ClaimMountContext & { csi?: CsiVolumes | undefined; client: Client; nowMs?: (() => number) | undefined },
 ): Promise<void> {
   const { references, nodeName, client } = place;
   const volumeName = (await references.claim(name))?.spec?.volumeName ?? '';
@@ -189,23 +189,31 @@ const isHere = ({ spec }: PersistentVolume, nodeName: string): boolean =>
   spec?.csi?.driver === LOCAL_PATH_DRIVER && spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === nodeName;
 
 /** Expands the file system of a claim's volume, while it is in use, after the volume has been enlarged. */
-export async function expandClaimVolume(
+async function expandClaimVolume(
   name: string,
-  place: ClaimMountContext & { csi?: CsiVolumes | undefined; client: Client },
+  place: ClaimMountContext & { csi?: CsiVolumes | undefined; client: Client; nowMs?: (() => number) | undefined },
 ): Promise<void> {
-  const { pod, references, csi, client } = place;
-  const claim = await references.claim(name);
-  if (csi === undefined || !isConditionTrue(claim?.status?.conditions, RESIZE_PENDING_CONDITION) || claim === undefined)
-    return;
-  const volume = await references.volume(claim.spec?.volumeName ?? '');
+  const { pod, references, csi, client, nowMs } = place;
+  const found = await references.claim(name);
+  if (csi === undefined || nowMs === undefined || found === undefined) return;
+  const volume = await references.volume(found.spec?.volumeName ?? '');
   const size = volume?.spec?.capacity?.['storage'];
-  if (volume === undefined || size === undefined) return;
-  await csi.expand(await expandedCsiVolumeOf(volume, pod, references), quantityWholeValue(parseQuantity(size)));
-  const conditions = (claim.status?.conditions ?? []).filter(
-    ({ type }) => type !== RESIZE_PENDING_CONDITION && type !== 'Resizing',
-  );
-  const status = { ...claim.status, capacity: { ...claim.status?.capacity, storage: size }, conditions };
-  await client.update(VOLUME_CLAIMS, { ...claim, status }, { subresource: 'status' });
+  if (volume === undefined || size === undefined || !isWaitingForNodeResize(found, size)) return;
+  let claim = found;
+  const record = async (step: ClaimResizeStep): Promise<void> => {
+    const status = claimStatusAfter(claim.status ?? {}, step, formatTime(nowMs()));
+    if (deepEqual(status, claim.status)) return;
+    claim = await client.update(VOLUME_CLAIMS, { ...claim, status }, { subresource: 'status' });
+  };
+  if (claim.status?.allocatedResourceStatuses?.['storage'] === 'NodeResizePending')
+    await record({ step: 'nodeStarted' });
+  try {
+    await csi.expand(await expandedCsiVolumeOf(volume, pod, references), quantityWholeValue(parseQuantity(size)));
+  } catch (error) {
+    await record({ step: 'nodeFailed', message: errorMessageOf(error) });
+    throw error;
+  }
+  await record({ step: 'finished', size });
 }
 
 export interface VolumeRemover {

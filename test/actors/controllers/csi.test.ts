@@ -9,6 +9,8 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
 import {
+  CLUSTER_ROLE_BINDINGS,
+  CLUSTER_ROLES,
   CSI_DRIVERS,
   CSI_NODES,
   EVENTS,
@@ -31,6 +33,20 @@ const listed = (name: string, sidecars: string): Created => [
   { metadata: { name, annotations: { 'csi.kontiki/sidecars': sidecars } } },
 ];
 const lease = (namespace: string, name: string): Created => [LEASES, { metadata: { name, namespace } }];
+
+/** The objects with which a chart installs a csi-provisioner that holds no Lease. The Pod is not running yet. */
+const provisioner = (subject: object = { kind: 'ServiceAccount', name: 'default', ...place }): Created[] => {
+  const metadata = { name: 'provisioner' };
+  const role = { metadata, rules: [{ apiGroups: [''], resources: ['persistentvolumes'], verbs: ['get', 'create'] }] };
+  const roleRef = { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'provisioner' };
+  const binding = { metadata, roleRef, subjects: [subject] };
+  const pod = { metadata: { ...metadata, ...place }, spec: { containers: [{ name: 'c', image: 'i' }] } };
+  return [
+    [PODS, pod],
+    [CLUSTER_ROLES, role],
+    [CLUSTER_ROLE_BINDINGS, binding],
+  ];
+};
 
 /**
  * Creates a test cluster with a CSI driver. `before` lists the objects that already exist when the claim is created.
@@ -99,6 +115,12 @@ test('a CSI volume is provisioned for its claim, attached while a Pod uses it, e
   const [volume] = await l.volumes();
   t.like(volume?.spec, { csi: { driver: driver.name, fsType: 'ext4', volumeAttributes: { made: 'here' } } });
   t.deepEqual(l.asked, ['n2 CreateVolume']);
+  t.deepEqual((l.requests[0] as { parameters: object }).parameters, {
+    kind: 'fast',
+    'csi.storage.k8s.io/pvc/name': 'data',
+    'csi.storage.k8s.io/pvc/namespace': 'default',
+    'csi.storage.k8s.io/pv/name': volume?.metadata.name,
+  });
 
   const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
   const spec = { nodeName: 'n1', containers: [{ name: 'c', image: 'i' }], volumes };
@@ -113,7 +135,11 @@ test('a CSI volume is provisioned for its claim, attached while a Pod uses it, e
   await run(admin.patch(VOLUME_CLAIMS, 'data', { type: 'merge', body: grown }, place));
   await pass(2_000);
   t.is((await l.volumes())[0]?.spec?.capacity?.['storage'], '3Gi');
-  t.like((await l.claim()).status, { capacity: { storage: '1Gi' } });
+  t.like((await l.claim()).status, {
+    capacity: { storage: '1Gi' },
+    allocatedResources: { storage: '3Gi' },
+    allocatedResourceStatuses: { storage: 'NodeResizePending' },
+  });
   t.true((await l.claim()).status?.conditions?.some(({ type }) => type === 'FileSystemResizePending'));
 
   // The volume is not detached while the Node still lists it in `volumesInUse`.
@@ -190,17 +216,55 @@ test("CreateVolume gets the topology that the StorageClass allows or that of the
 for (const [how, before] of [
   ['its CSIDriver lists csi-provisioner', [listed('disk.example.com', 'csi-attacher, csi-provisioner')]],
   ['its csi-provisioner has a Lease in kube-system', [lease('kube-system', 'disk-example-com')]],
+  ['a Pod may create PersistentVolumes', provisioner()],
+  [
+    "a Pod's group may create PersistentVolumes",
+    provisioner({ kind: 'Group', name: 'system:serviceaccounts:default' }),
+  ],
 ] as const)
   test(`a claim is left to the CSI driver's own provisioner if ${how}, and Kontiki provisions it once that condition ends`, async (t) => {
     const l = await lab(before);
     await l.pass(20_000);
     t.deepEqual(l.asked, []);
     t.is((await l.claim()).metadata.annotations?.['volume.kubernetes.io/storage-provisioner'], l.driver.name);
-    const [[resource, { metadata }]] = before;
+    const [resource, { metadata }] = before[0];
     await l.run(l.admin.delete(resource, metadata?.name ?? '', { namespace: metadata?.namespace ?? '' }));
     await l.pass(2_000);
     t.is((await l.claim()).status?.phase, 'Bound');
   });
+
+test('a claim that no sidecar answers gets an Event that names the annotation, and the annotation ends the wait', async (t) => {
+  const l = await lab(provisioner());
+  const advice = async () =>
+    (await l.run(l.admin.list<Event>(EVENTS, place))).items.find(({ reason }) => reason === 'WaitingForSidecar');
+  t.is(await advice(), undefined);
+  await l.pass(29_000);
+  t.regex((await advice())?.message ?? '', /annotate csidriver disk.example.com csi.kontiki\/sidecars=none/);
+  await l.create(...listed(l.driver.name, 'none'));
+  await l.pass(2_000);
+  t.is((await l.claim()).status?.phase, 'Bound');
+});
+
+test('Kontiki goes on serving a driver when a Pod gets the right to create PersistentVolumes', async (t) => {
+  const l = await lab();
+  for (const [resource, object] of provisioner()) await l.create(resource, object);
+  const grown = { spec: { resources: { requests: { storage: '3Gi' } } } };
+  await l.run(l.admin.patch(VOLUME_CLAIMS, 'data', { type: 'merge', body: grown }, place));
+  await l.pass(2_000);
+  t.deepEqual(l.asked, ['n2 CreateVolume', 'n1 ControllerExpandVolume']);
+});
+
+test("a driver whose sidecar has created a volume stays the sidecar's while its Pod is away", async (t) => {
+  const volume = {
+    metadata: { name: 'theirs', annotations: { 'pv.kubernetes.io/provisioned-by': 'disk.example.com' } },
+    spec: {
+      capacity: { storage: '1Gi' },
+      accessModes: ['ReadWriteOnce'],
+      csi: { driver: 'disk.example.com', volumeHandle: 'theirs' },
+    },
+  };
+  t.deepEqual((await lab([[PERSISTENT_VOLUMES, volume]])).asked, []);
+});
 
 const sidecarPod = {
   metadata: { name: 'nfs', ...place },
@@ -208,6 +272,10 @@ const sidecarPod = {
 };
 for (const [what, before, driver] of [
   ['a Pod with the image of a sidecar', [[PODS, sidecarPod]]],
+  [
+    'a right to create PersistentVolumes that no Pod has',
+    provisioner({ kind: 'ServiceAccount', name: 'other', ...place }),
+  ],
   ["a Lease in a user's namespace", [lease('default', 'disk-example-com')]],
   [
     'the sidecars of another driver',
