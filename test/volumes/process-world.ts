@@ -115,7 +115,9 @@ export class VolumeNode {
 
   async call<T = object>(method: string, request: object): Promise<T> {
     const path = join(this.directory, 'kubelet/plugins/replicated.kontiki/csi.sock');
-    return (await this.#calls.call(path, `csi.v1.${method}`, request, DEADLINE_MS)) as T;
+    // A test that does not care gets a volume with files, for one node.
+    const required = method === 'Controller/CreateVolume' && { volumeCapabilities: [{ mount: {} }] };
+    return (await this.#calls.call(path, `csi.v1.${method}`, { ...required, ...request }, DEADLINE_MS)) as T;
   }
 
   /** The node's interface for operations on the content of volumes. */

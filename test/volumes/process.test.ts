@@ -66,6 +66,25 @@ function prioritiesOf(pid: number): string[] {
     .map((stat) => stat.slice(stat.lastIndexOf(')') + 2).split(' ')[16]!);
 }
 
+real('the CSI driver has the calls that the specification requires, and refuses incomplete requests', async (t) => {
+  await inWorld(t, ['n1'], async (node) => {
+    t.deepEqual(await node.call('Identity/Probe', {}), {});
+    for (const method of ['Controller/CreateVolume', 'Controller/DeleteVolume', 'Node/NodeUnpublishVolume'])
+      await t.throwsAsync(node.call(method, {}), { message: /INVALID_ARGUMENT.* requires the field/ });
+    await create(node, 'sane', 1);
+    await t.throwsAsync(create(node, 'sane', 1, 128 * MB), { message: /ALREADY_EXISTS/ });
+    const validate = (capability: object) =>
+      node.call('Controller/ValidateVolumeCapabilities', { volumeId: 'sane', volumeCapabilities: [capability] });
+    t.like(await validate({ mount: { fsType: 'ext4' } }), {
+      confirmed: { volumeCapabilities: [{ mount: { fsType: 'ext4' } }] },
+    });
+    t.like(await validate(MANY), { confirmed: null, message: 'the volume sane was created for one node at a time' });
+    await t.throwsAsync(node.call('Node/NodeExpandVolume', { volumeId: 'none', volumePath: '/p' }), {
+      message: /NOT_FOUND/,
+    });
+  });
+});
+
 real('a volume process without volumes exits when its node tells it to', async (t) => {
   const world = await VolumeWorld.start('n1');
   t.teardown(() => world.end());

@@ -96,6 +96,9 @@ const CSI: ProtoMessageSchemas = {
   Volume:
     'capacityBytes:int64=1 volumeId=2 volumeContext{}=3 contentSource:VolumeContentSource=4 accessibleTopology*:Topology=5',
   CreateVolumeResponse: 'volume:Volume=1',
+  ValidateVolumeCapabilitiesRequest: 'volumeId=1 volumeCapabilities*:VolumeCapability=3',
+  Confirmed: 'volumeCapabilities*:VolumeCapability=2',
+  ValidateVolumeCapabilitiesResponse: 'confirmed:Confirmed=1 message=2',
   DeleteVolumeRequest: 'volumeId=1 secrets{}=2',
   ControllerPublishVolumeRequest:
     'volumeId=1 nodeId=2 volumeCapability:VolumeCapability=3 readonly:bool=4 secrets{}=5 volumeContext{}=6',
@@ -136,10 +139,13 @@ const DEVICES: ProtoMessageSchemas = {
 const IDENTITY: GrpcMethodSchemas = {
   GetPluginInfo: ['Empty', 'GetPluginInfoResponse'],
   GetPluginCapabilities: ['Empty', 'GetPluginCapabilitiesResponse'],
+  // A response without the field `ready` means that the driver is ready.
+  Probe: ['Empty', 'Empty'],
 };
 const CONTROLLER: GrpcMethodSchemas = {
   ControllerGetCapabilities: ['Empty', 'RpcCapabilities'],
   CreateVolume: ['CreateVolumeRequest', 'CreateVolumeResponse'],
+  ValidateVolumeCapabilities: ['ValidateVolumeCapabilitiesRequest', 'ValidateVolumeCapabilitiesResponse'],
   DeleteVolume: ['DeleteVolumeRequest', 'Empty'],
   ControllerPublishVolume: ['ControllerPublishVolumeRequest', 'ControllerPublishVolumeResponse'],
   ControllerUnpublishVolume: ['ControllerUnpublishVolumeRequest', 'Empty'],

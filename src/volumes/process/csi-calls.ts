@@ -2,7 +2,7 @@
  * The call handlers of the CSI driver `replicated.kontiki` (github.com/container-storage-interface/spec, 1.x). csi.ts
  * serves them.
  */
-import { Fault, isFault } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { VOLUME_FILE_SYSTEMS } from './device.ts';
 import { XFS_BYTES_MIN } from './formats.ts';
 import {
@@ -48,6 +48,7 @@ export interface CsiRequest {
   nodeId: string;
   stagingTargetPath: string;
   targetPath: string;
+  volumePath: string;
   readonly: boolean;
   parameters: Record<string, string>;
   capacityRange: { requiredBytes: number; limitBytes: number } | null;
@@ -174,6 +175,7 @@ export type CsiCallHandlers = Record<string, Record<string, (request: CsiRequest
 export const createCsiCallHandlers = (volumes: VolumesProcess, filling: Filling = new Map()): CsiCallHandlers => ({
   'csi.v1.Identity': {
     GetPluginInfo: async () => ({ name: REPLICATED_CSI_DRIVER_NAME, vendorVersion: REPLICATED_CSI_VERSION }),
+    Probe: async () => ({}),
     GetPluginCapabilities: async () => ({
       capabilities: [{ service: { type: 1 } }, { service: { type: 2 } }, { volumeExpansion: { type: 1 } }],
     }),
@@ -197,11 +199,25 @@ export const createCsiCallHandlers = (volumes: VolumesProcess, filling: Filling 
         );
       const wanted = { id: name, bytes, copies, ...(node && { node }), ...(shared && { shared }) };
       const made = await volumes.ask({ create: { ...wanted, ...(source && { source: source.from }) } });
+      const { requiredBytes = 0, limitBytes = 0 } = capacityRange ?? {};
+      if (made !== undefined && (made.bytes < requiredBytes || (limitBytes > 0 && made.bytes > limitBytes)))
+        throw new Fault('VOLUME_EXISTS', `there is a volume ${name} already, with ${made.bytes} bytes`, 'never');
       if (source !== undefined) await filled(volumes, filling, name);
       const contentSource = request.volumeContentSource;
       return {
         volume: { volumeId: name, capacityBytes: made?.bytes ?? bytes, ...(contentSource && { contentSource }) },
       };
+    },
+    async ValidateVolumeCapabilities({ volumeId, volumeCapabilities }) {
+      const { shared } = await volumes.newest(volumeId);
+      if (shared !== true && volumeCapabilities.some(isMultiNode))
+        return { message: `the volume ${volumeId} was created for one node at a time` };
+      try {
+        for (const capability of volumeCapabilities) typeOf(capability);
+      } catch (error) {
+        return { message: errorMessageOf(error) };
+      }
+      return { confirmed: { volumeCapabilities } };
     },
     async DeleteVolume({ volumeId }) {
       const record = await found(volumes, volumeId);
@@ -281,6 +297,8 @@ export const createCsiCallHandlers = (volumes: VolumesProcess, filling: Filling 
       return {};
     },
     async NodeExpandVolume({ volumeId, capacityRange }) {
+      // This refuses an unknown volume at once, where `expand` would wait for its record.
+      await volumes.record(volumeId);
       return { capacityBytes: await volumes.expand(volumeId, capacityRange?.requiredBytes ?? 0) };
     },
   },

@@ -17,6 +17,7 @@ import type { VolumesProcess } from './process.ts';
 
 const CODES: Record<string, status> = {
   VOLUME_UNKNOWN: status.NOT_FOUND,
+  VOLUME_EXISTS: status.ALREADY_EXISTS,
   VOLUME_IN_USE: status.FAILED_PRECONDITION,
   VOLUME_UNSTAGED: status.FAILED_PRECONDITION,
   VOLUME_NODE_AWAY: status.UNAVAILABLE,
@@ -32,6 +33,32 @@ const CODES: Record<string, status> = {
   VOLUME_BUSY: status.ABORTED,
 };
 
+/** The fields that the CSI specification marks as REQUIRED, by method. */
+const REQUIRED_FIELDS: Record<string, readonly (keyof CsiRequest)[]> = {
+  CreateVolume: ['name', 'volumeCapabilities'],
+  DeleteVolume: ['volumeId'],
+  ValidateVolumeCapabilities: ['volumeId', 'volumeCapabilities'],
+  ControllerPublishVolume: ['volumeId', 'nodeId', 'volumeCapability'],
+  ControllerUnpublishVolume: ['volumeId'],
+  ControllerExpandVolume: ['volumeId', 'capacityRange'],
+  CreateSnapshot: ['sourceVolumeId', 'name'],
+  DeleteSnapshot: ['snapshotId'],
+  NodeStageVolume: ['volumeId', 'stagingTargetPath', 'volumeCapability'],
+  NodeUnstageVolume: ['volumeId', 'stagingTargetPath'],
+  NodePublishVolume: ['volumeId', 'targetPath', 'volumeCapability'],
+  NodeUnpublishVolume: ['volumeId', 'targetPath'],
+  NodeExpandVolume: ['volumeId', 'volumePath'],
+};
+
+/** Protobuf decodes an absent field as '', null or an empty list. Faults: VOLUME_ARGUMENT. */
+function checkRequiredFields(method: string, request: CsiRequest): void {
+  for (const field of REQUIRED_FIELDS[method] ?? []) {
+    const value = request[field];
+    if (!value || (Array.isArray(value) && value.length === 0))
+      throw new Fault('VOLUME_ARGUMENT', `${method} requires the field ${field}`, 'never');
+  }
+}
+
 /** Starts the CSI server. `directory` is the kubelet's directory. Returns a function that stops the server. */
 export async function serveCsi(volumes: VolumesProcess, directory: string): Promise<() => Promise<void>> {
   const endpoint = join(directory, 'plugins', REPLICATED_CSI_DRIVER_NAME, 'csi.sock');
@@ -43,6 +70,7 @@ export async function serveCsi(volumes: VolumesProcess, directory: string): Prom
         name,
         async (request: object) => {
           try {
+            checkRequiredFields(name, request as CsiRequest);
             return await call(request as CsiRequest);
           } catch (error) {
             const code = CODES[error instanceof Fault ? error.code : ''] ?? status.INTERNAL;

@@ -34,6 +34,7 @@ const EMPTY_REQUEST: CsiRequest = {
   nodeId: '',
   stagingTargetPath: '',
   targetPath: '',
+  volumePath: '',
   readonly: false,
   parameters: {},
   capacityRange: null,
