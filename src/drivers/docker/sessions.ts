@@ -239,12 +239,17 @@ export async function attachToDockerContainer(
   const { stdin, logs } = options;
   const wanted = { stream: true, stdin, stdout: true, stderr: true, hijack: true, logs };
   const socket = (await awaitDockerStream(engine, `attach to ${id.slice(0, 12)}`, container.attach(wanted))) as Duplex;
-  const exited = container.wait().then(
+  // This request holds a socket until the container exits, which may be long after the client has left.
+  const waiting = new AbortController();
+  const exited = container.wait({ abortSignal: waiting.signal }).then(
     ({ StatusCode }: { StatusCode: number }) => ({ exitCode: StatusCode }),
     (error: unknown) => Promise.reject(dockerEngineFault(engine, error, `attach to ${id.slice(0, 12)}`)),
   );
   exited.catch(() => undefined); // The error is reported to whoever awaits `exited`.
-  const output = untilSilence(dockerOutputStream(socket, { raw: options.tty }), exited);
+  const output = untilSilence(
+    dockerOutputStream(socket, { raw: options.tty, onCancel: () => waiting.abort() }),
+    exited,
+  );
   return {
     output,
     write: (chunk) => writeWithBackpressure(socket, chunk),

@@ -48,7 +48,7 @@ async function serveExec({ upgrade, query, pod, streams, clock }: PodStreamUpgra
     : negotiateWebSocket(headers, WEBSOCKET_EXEC_PROTOCOLS);
   const stream = await openKubeletStream(streams, pod, { method: 'kubelet.exec', header: request });
   if (isSpdy && protocol !== undefined) {
-    const collected = new ExecStreams(request, protocol);
+    const collected = new ExecStreams(request);
     const served = acceptSpdy(upgrade, protocol, { clock, onStream: (opened) => collected.add(opened) });
     await relaySpdyExec(served, stream, { streams: collected, protocol, clock });
   } else {

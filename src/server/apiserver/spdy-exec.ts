@@ -21,7 +21,6 @@ export const SPDY_EXEC_PROTOCOLS = [
   'v2.channel.k8s.io',
   'channel.k8s.io',
 ] as const;
-const WITHOUT_RESIZE = ['v2.channel.k8s.io', 'channel.k8s.io'];
 /** How long the client has to open all streams; Kubernetes' streamCreationTimeout. */
 const STREAMS_WITHIN_MS = 30_000;
 /** Time after the last byte until a client that keeps the connection open is cut off. */
@@ -32,25 +31,36 @@ type StreamType = 'error' | 'stdin' | 'stdout' | 'stderr' | 'resize';
 
 /** Collects the SPDY streams that an exec request needs. */
 export class ExecStreams {
-  readonly #wanted: Set<StreamType>;
+  /** The streams that must be open before the command starts. */
+  readonly #required: readonly StreamType[];
+  readonly #allowed: readonly StreamType[];
   readonly #streams = new Map<StreamType, SpdyStream>();
   readonly #complete = Promise.withResolvers<void>();
+  readonly #resize = Promise.withResolvers<SpdyStream>();
+  #hasEnded = false;
 
-  constructor(request: ExecRequest, protocol: string) {
-    const wanted: StreamType[] = ['error'];
-    for (const type of ['stdin', 'stdout', 'stderr'] as const) if (request[type]) wanted.push(type);
-    if (request.tty && !WITHOUT_RESIZE.includes(protocol)) wanted.push('resize');
-    this.#wanted = new Set(wanted);
+  constructor(request: ExecRequest) {
+    this.#required = ['error', ...(['stdin', 'stdout', 'stderr'] as const).filter((type) => request[type])];
+    // Many Go programs ask for a terminal, but open a stream for stderr and none for resizing. Kubernetes only counts
+    // the streams and so serves them. With a terminal both are therefore accepted, and neither is awaited.
+    this.#allowed = request.tty ? [...this.#required, 'resize', 'stderr'] : this.#required;
     this.#complete.promise.catch(() => undefined); // The rejection is handled by the caller of `complete`.
+  }
+
+  /** Resolves with the resize stream, if the client ever opens one. */
+  get resize(): Promise<SpdyStream> {
+    return this.#resize.promise;
   }
 
   /** Accepts a new SPDY stream. @throws Fault to reject it. */
   add(stream: SpdyStream): void {
     const type = (stream.headers.get('streamtype') ?? '') as StreamType;
-    if (!this.#wanted.has(type) || this.#streams.has(type))
+    if (!this.#allowed.includes(type) || this.#streams.has(type))
       throw new Fault('EXEC_STREAM', `invalid stream type ${JSON.stringify(type.slice(0, 100))}`, 'never');
     this.#streams.set(type, stream);
-    if (this.#streams.size === this.#wanted.size) this.#complete.resolve();
+    if (this.#hasEnded) stream.end();
+    if (type === 'resize') this.#resize.resolve(stream);
+    if (this.#required.every((one) => this.#streams.has(one))) this.#complete.resolve();
   }
 
   /** Waits until all streams are open. @throws Fault EXEC_STREAM if the client does not open them in time. */
@@ -68,6 +78,12 @@ export class ExecStreams {
   get(type: StreamType): SpdyStream | undefined {
     return this.#streams.get(type);
   }
+
+  /** Ends all streams, also those that the client opens later: it waits for the end of each. */
+  end(): void {
+    this.#hasEnded = true;
+    for (const type of ['stdout', 'stderr', 'error', 'stdin', 'resize'] as const) this.#streams.get(type)?.end();
+  }
 }
 
 /** Relays from the first stream until the connection ends. Never rejects. */
@@ -82,7 +98,7 @@ export async function relaySpdyExec(
     await streams.complete(clock, served.closed);
     const write = messageWriter(stream);
     void relayStdin(streams.get('stdin'), write);
-    void relayResizes(streams.get('resize'), write);
+    void streams.resize.then((resize) => relayResizes(resize, write));
     await relayOutput(streams, stream, at.protocol);
   } catch (error) {
     stream.cancel(errorMessageOf(error));
@@ -92,7 +108,7 @@ export async function relaySpdyExec(
       ?.write(encodeExecOutcome(at.protocol, failure(errorMessageOf(error))))
       .catch(() => undefined); // The client has disconnected, so the failure cannot be reported.
   }
-  for (const type of ['stdout', 'stderr', 'error', 'stdin', 'resize'] as const) streams.get(type)?.end();
+  streams.end();
   const timer = clock.after(CLOSE_GRACE_MS, () => served.connection.close('all has been sent'));
   await served.closed;
   timer.cancel();
@@ -124,8 +140,7 @@ async function relayStdin(stdin: SpdyStream | undefined, write: Write): Promise<
 }
 
 /** Relays terminal sizes, which arrive as one JSON text per line, as Go's encoder writes them. */
-async function relayResizes(resize: SpdyStream | undefined, write: Write): Promise<void> {
-  if (resize === undefined) return;
+async function relayResizes(resize: SpdyStream, write: Write): Promise<void> {
   const decoder = new TextDecoder();
   let rest = '';
   try {

@@ -78,6 +78,20 @@ onDocker("docker: a container's process is identified by its cgroup", async (t) 
   t.is((await ended(runtime, id)).exitCode, 137);
 });
 
+onDocker('docker: a cancelled attach or log leaves no socket open while its container runs', async (t) => {
+  const runtime = open(t);
+  const { id } = await run(runtime, shell('sleep 300'));
+  const sockets = (): number =>
+    process.getActiveResourcesInfo().filter((kind) => /^(Pipe|TCPSocket)Wrap$/.test(kind)).length;
+  const before = sockets();
+  for (let count = 0; count < 10; count += 1) {
+    (await runtime.attach(id, { tty: false, stdin: false })).cancel();
+    (await runtime.logs(id, { ...logOptions(), follow: true })).cancel();
+  }
+  await until('the sockets close', async () => await Promise.resolve(sockets() - before < 5));
+  t.is((await runtime.inspectContainer(id)).state, 'running');
+});
+
 onDocker('docker: an exec is killed from inside its container when no host pid can be trusted', async (t) => {
   const runtime = open(t);
   const { id } = await run(runtime, shell('sleep 300'));

@@ -59,6 +59,21 @@ for (const [offered, chosen, failure] of [
   });
 }
 
+for (const types of [
+  ['error', 'stdout', 'resize'],
+  ['error', 'stdout', 'stderr'],
+  ['error', 'stdout'],
+])
+  test(`exec with a terminal runs for a client that opens the streams ${types.join(', ')}`, async (t) => {
+    const path = `${POD}/exec?${command('echo', 'ran')}&stdout=true&stderr=true&tty=true`;
+    const client = await opened(await twoNodes(t), path, 'v4.channel.k8s.io');
+    const { stdout, stderr, error } = streamsOf(client, types);
+    t.regex(await all(stdout), /ran/);
+    t.is(await all(stderr), '');
+    t.regex(await all(error), /Success/);
+    client.socket.destroy();
+  });
+
 test('attach works over SPDY, and an unexpected extra stream is refused', async (t) => {
   const nodes = await twoNodes(t);
   const client = await opened(nodes, `${POD}/attach?stdin=1&stdout=1`, 'v4.channel.k8s.io');
