@@ -20,6 +20,8 @@ export function buildHostsFile(
 ): string {
   // A Pod gets no second IP address if the container engine assigns the addresses itself.
   const ips = [ip ?? [], ip === spec.podIp ? (spec.secondIp ?? []) : []].flat();
+  // With setHostnameAsFQDN the host name is the full name, and the line still ends with the short one.
+  const names = spec.fqdn ? [spec.fqdn, spec.fqdn.split('.')[0]] : [spec.hostname];
   const aliases = (spec.hostAliases ?? []).map((alias) => `${alias.ip}\t${alias.hostnames.join('\t')}`);
   return [
     ...(spec.hostNetwork
@@ -32,7 +34,7 @@ export function buildHostsFile(
           'fe00::0\tip6-mcastprefix',
           'fe00::1\tip6-allnodes',
           'fe00::2\tip6-allrouters',
-          ...ips.map((own) => [own, ...(spec.fqdn ? [spec.fqdn] : []), spec.hostname].join('\t')),
+          ...ips.map((own) => [own, ...names].join('\t')),
         ]),
     ...(aliases.length > 0 ? ['', '# Entries added by HostAliases.', ...aliases] : []),
     '',
