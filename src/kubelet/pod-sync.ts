@@ -118,9 +118,18 @@ export class PodSync {
     this.#isGoingDown = true;
   }
 
+  /**
+   * Returns the cluster's Services. Those that every cluster has are presumed while they are missing, because the leader
+   * is about to create them, and a Pod keeps its resolver and its variables for life.
+   */
   services(): Service[] {
     const { kubelet, services } = this.#parts;
-    return this.#isListed ? services.list() : [...(kubelet.config.presumedServices ?? [])];
+    const presumed = kubelet.config.presumedServices ?? [];
+    if (!this.#isListed) return [...presumed];
+    const missing = presumed.filter(
+      ({ metadata }) => services.get(metadata.namespace, metadata.name ?? '') === undefined,
+    );
+    return [...services.list(), ...missing];
   }
 
   /** Starts reconciling, once the API has been listed or is known not to respond. */

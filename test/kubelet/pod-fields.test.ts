@@ -2,6 +2,10 @@
 import type { RegistryCredentials, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
 import test from 'ava';
+import type { Event } from '#src/api/objects/event.ts';
+import type { Service } from '#src/api/objects/service.ts';
+import { EVENTS } from '#src/api/resources.ts';
+import { wellKnownServices } from '#src/server/registry/first-objects.ts';
 import type { SecurityContext } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { app, bench, first, PODS, type Bench } from './bench.ts';
@@ -215,6 +219,30 @@ test("Pods use the cluster's kube-dns Service, unless they have dnsPolicy Defaul
     fromHost: 'searches',
   });
   t.deepEqual([dns('default'), dns('host')], [undefined, undefined]);
+});
+
+test("a Pod gets the cluster's resolver while the Service kube-dns is missing, and the machine's only with an Event", async (t) => {
+  const b = await bench(t);
+  let answersNames = true;
+  const presumedServices = wellKnownServices({ serviceCidr: '10.96.0.0/16', apiServerPort: 6443 }) as Service[];
+  b.settings = { presumedServices, answersNames: () => answersNames };
+  b.crash();
+  b.boot();
+  await b.create({ containers: [app()] }, 'early');
+  await b.pass(2000);
+  answersNames = false;
+  await b.create({ containers: [app()] }, 'apart');
+  await b.create({ dnsPolicy: 'Default', containers: [app()] }, 'default');
+  await b.pass(5000);
+  t.deepEqual(
+    b.host.sandboxSpecs.map(({ dns }) => dns?.nameservers),
+    [['10.96.0.10'], undefined, undefined],
+  );
+  const { items } = await b.run(b.admin.list<Event>(EVENTS, { fieldSelector: 'reason=MissingClusterDNS' }));
+  t.deepEqual(
+    items.map(({ involvedObject }) => involvedObject.name),
+    ['apart'],
+  );
 });
 
 test('hostPID, hostIPC and hostPorts are passed to the sandbox, but a hostNetwork Pod gets no port mappings', async (t) => {

@@ -151,5 +151,5 @@ const resultOf = (what: string, error: string | null | undefined): NetworkCheckR
 
 const dnsResultOf = ({ dns }: NetworkSelfTest, error: string | null | undefined): NetworkCheckResult =>
   dns === undefined
-    ? { result: 'not measured', detail: 'the Service kube-dns is missing, or is served by another DNS server' }
+    ? { result: 'not measured', detail: 'the Service kube-dns is served by another DNS server' }
     : resultOf(`a query for ${dns.name} at ${dns.server}`, error);

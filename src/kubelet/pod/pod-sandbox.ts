@@ -2,7 +2,7 @@
 import { ipv6AddressFor } from '#src/api/dual-stack.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import type { SandboxState } from '#src/base/ports/runtime.ts';
+import type { SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { NO_DRA_DEVICES, type DraDevicesByClaim } from '../devices.ts';
 import type { KubeletDependencies } from '../parts.ts';
@@ -13,6 +13,7 @@ import { isStaticPod } from '../static-pods.ts';
 import { createPodTokens, type PodTokens } from '../volumes/tokens.ts';
 import { type PodWorkerContext, runtimeLabelsOfPod } from './pod-worker-context.ts';
 import { ensurePodImage } from '../pull.ts';
+import { fallsBackToHostDns } from '../spec/dns.ts';
 import { buildSandboxSpec } from '../spec/sandbox-spec.ts';
 import { mountVolumes, type MountedVolumes, type VolumeSources } from '../volumes/volumes.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -254,6 +255,7 @@ export class PodSandbox {
       const { notes = [], ...state } = await this.#kubelet.limitStarts(() => runtime.runSandbox(spec));
       this.#state = state;
       for (const note of notes) this.#pod.reports.event('Warning', 'Adjusted', note);
+      this.#reportHostDns(spec);
       this.#madeAtMs = this.#kubelet.clock.monotonicMs();
       await this.#attach();
       return true;
@@ -274,6 +276,18 @@ export class PodSandbox {
       this.#state = undefined;
       return false;
     }
+  }
+
+  /** Records an Event if the Pod gets the machine's resolvers on a node that has a DNS server. */
+  #reportHostDns({ dns }: SandboxSpec): void {
+    const { answersNames } = this.#kubelet.config;
+    if (answersNames === undefined || !fallsBackToHostDns(this.#pod.pod, dns)) return;
+    // On a node without root this is expected, and the node's condition KontikiLimited explains it.
+    const [type, why] = answersNames()
+      ? (['Warning', 'the Service kube-system/kube-dns has no cluster IP'] as const)
+      : (['Normal', "Pods on this node do not reach the cluster's DNS server"] as const);
+    const message = `The Pod uses the machine's resolvers and cannot resolve Services: ${why}`;
+    this.#pod.reports.event(type, 'MissingClusterDNS', message);
   }
 
   /** The handler that the Pod's RuntimeClass names; '' is the engine's default handler. */

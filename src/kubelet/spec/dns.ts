@@ -37,12 +37,19 @@ export function resolvePodDns(
 ): DnsSpec | undefined {
   const more = configured(pod);
   const rest = more ? { more } : {};
-  const { dnsPolicy = 'ClusterFirst', hostNetwork } = pod.spec ?? {};
-  if (dnsPolicy === 'None') return { nameservers: [], searches: [], options: [], ...rest };
-  const isCluster = dnsPolicy === 'ClusterFirstWithHostNet' || (dnsPolicy === 'ClusterFirst' && !hostNetwork);
-  const server = isCluster ? clusterServer(services, answersNames, address) : undefined;
+  if (pod.spec?.dnsPolicy === 'None') return { nameservers: [], searches: [], options: [], ...rest };
+  const server = wantsClusterDns(pod) ? clusterServer(services, answersNames, address) : undefined;
   if (server === undefined)
     return more ? { nameservers: [], searches: [], options: [], fromHost: 'all', more } : undefined;
   const searches = [`${pod.metadata.namespace}.svc.${CLUSTER_DOMAIN}`, `svc.${CLUSTER_DOMAIN}`, CLUSTER_DOMAIN];
   return { nameservers: [server], searches, options: ['ndots:5'], fromHost: 'searches', ...rest };
 }
+
+function wantsClusterDns({ spec }: Pod): boolean {
+  const { dnsPolicy = 'ClusterFirst', hostNetwork } = spec ?? {};
+  return dnsPolicy === 'ClusterFirstWithHostNet' || (dnsPolicy === 'ClusterFirst' && !hostNetwork);
+}
+
+/** Returns true if the Pod asks for the cluster's DNS, and these settings give it the host's resolvers instead. */
+export const fallsBackToHostDns = (pod: Pod, dns: DnsSpec | undefined): boolean =>
+  wantsClusterDns(pod) && (dns?.nameservers.length ?? 0) === 0;

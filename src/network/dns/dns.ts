@@ -49,6 +49,8 @@ export interface ClusterDns {
    * node does not serve kube-dns.
    */
   serverForPods(): string | undefined;
+  /** Returns why no server answers at the address of kube-dns, if its Service shows that. */
+  serviceOutage(): string | undefined;
   /**
    * Call this after a failed query. It assigns the kube-dns address to this host again, in case another program removed
    * it.
@@ -148,6 +150,14 @@ export function createClusterDns(options: {
       if (appliedIps !== wanted.join()) return 'pending';
       const own = servers.ownAddress();
       return own === undefined ? `${ip}:${servers.portAt(ip)}` : `${own}:${STANDARD_DNS_PORT}`;
+    },
+    serviceOutage() {
+      const service = view.service('kube-system', 'kube-dns');
+      if (!service) return 'the Service kube-system/kube-dns is missing';
+      const slices = view.slices('kube-system', 'kube-dns');
+      const isReady = slices.some(({ endpoints }) => endpoints?.some(({ conditions }) => conditions?.ready !== false));
+      if (isReady || isDnsServedByNodes(service, slices)) return undefined;
+      return 'the Service kube-system/kube-dns has no ready endpoint; start its DNS server, or delete the Service so that the nodes answer again';
     },
     repair() {
       for (const ip of servers.ips())

@@ -14,7 +14,7 @@ import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { SelfTestProbe } from './self-tests.ts';
 
 /** How long to wait for the API and DNS Services, which a new cluster creates shortly after its first node starts. */
-const FIRST_OBJECTS_MS = 15_000;
+const FIRST_OBJECTS_MS = 60_000;
 const PENDING: NetworkCheckResult = { result: 'pending', detail: 'the node has not read the Services yet' };
 const IN_ENGINE_NETWORK =
   "Pods are in the container engine's own network, which does not lead to Services or their DNS";
@@ -64,6 +64,8 @@ export function networkSelfTestProbe(parts: {
       });
       const found = networkTestResultsForPods(tested, { podNetwork: parts.podNetwork, hasResolver: dns.isReachable() });
       if (found.services.result === 'failed') proxy.repair();
+      const outage = ip === undefined ? 'the Service default/kubernetes is missing' : dns.serviceOutage();
+      if (outage !== undefined) return { ...found, dns: { result: 'failed', detail: outage } };
       if (server === 'pending') return { ...found, dns: PENDING };
       if (found.dns.result !== 'failed') return found;
       dns.repair();

@@ -1,8 +1,10 @@
 /**
  * The default objects of every cluster. The leader creates them in a new cluster, and adds those that an older cluster
- * lacks.
+ * lacks. It recreates the default namespaces and the Services `kubernetes` and `kube-dns` whenever they are deleted.
  */
 import type { KubeObject } from '#src/api/object.ts';
+import type { Service } from '#src/api/objects/service.ts';
+import { isClusterDns } from '#src/api/well-known.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -23,6 +25,7 @@ import {
   claimHealthCheckPorts,
   createDnsService,
   createMissingObjects,
+  DEFAULT_NAMESPACES,
   defaultNamespaceObjects,
   kubernetesService,
 } from '#src/server/registry/first-objects.ts';
@@ -78,6 +81,11 @@ export function createDefaultObjectsWriter(
   const { clock, own } = options;
   const log = options.log.scope('duties');
   let isBootstrapped = own.newCluster === undefined;
+  /** The address of a deleted Service kube-dns, which running Pods still have in their resolv.conf. */
+  let formerDnsIp: string | undefined;
+  /** True if a needed object was deleted since the last pass began. */
+  let isOutdated = false;
+  let unwatch: (() => void)[] = [];
   const omitted = watchOmittedBuiltInCrds({ ...options, log, client: admin, leading });
 
   async function publish(term: number): Promise<void> {
@@ -105,7 +113,7 @@ export function createDefaultObjectsWriter(
       (await applyDefaultManifests(admin, { manifests: options.manifests, isNewCluster: !isBootstrapped }, { term }));
     await publish(term);
     if (!isBootstrapped || !(await defaultObjectExists(admin, DNS_SERVICE)))
-      await createDnsService(admin, { serviceCidr }, { term });
+      await createDnsService(admin, { serviceCidr, clusterIp: formerDnsIp }, { term });
     await claimHealthCheckPorts(admin, { term });
     if (created > 0) log.info('created the default objects', { created });
     if (newCluster) await finishBootstrap(options, newCluster, `${options.apiHost}:${options.apiPort}`);
@@ -118,22 +126,46 @@ export function createDefaultObjectsWriter(
     pauseMs: RETRY_MS,
     async run() {
       const term = leading();
+      isOutdated = false;
       if (term !== undefined) await ensureDefaultObjects(term);
       if (leading() !== undefined) omitted.start();
-      giving.stop();
+      if (!isOutdated) giving.stop();
     },
     failed: (error) => log.warn('failed to create the default objects; retrying', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'default-objects',
-      effect: 'Default namespaces, roles or classes may be missing.',
+      effect: 'Default namespaces, Services, roles or classes may be missing.',
       remedy: 'Check whether an admission webhook or policy refuses them.',
       needsLeader: true,
     },
   });
 
+  function recreate(): void {
+    isOutdated = true;
+    giving.start(0);
+  }
+
+  /** The service proxy and the DNS server keep these informers running. */
+  function watchNeededObjects(): (() => void)[] {
+    return [
+      options.cache.shared<Service>('services').onChange((type, service) => {
+        if (type !== 'DELETED') return;
+        const { namespace, name } = service.metadata;
+        if (isClusterDns(service)) formerDnsIp = service.spec?.clusterIP;
+        if (isClusterDns(service) || (namespace === 'default' && name === 'kubernetes')) recreate();
+      }),
+      options.cache.shared('namespaces').onChange((type, { metadata }) => {
+        if (type === 'DELETED' && DEFAULT_NAMESPACES.includes(metadata?.name ?? '')) recreate();
+      }),
+    ];
+  }
+
   return {
-    start: () => giving.start(isBootstrapped ? LATER_MS : 0),
+    start() {
+      unwatch = watchNeededObjects();
+      giving.start(isBootstrapped ? LATER_MS : 0);
+    },
     publishTrust(term) {
       if (!isBootstrapped) return;
       publish(term).catch((error: unknown) => {
@@ -143,6 +175,7 @@ export function createDefaultObjectsWriter(
       });
     },
     stop() {
+      for (const end of unwatch.splice(0)) end();
       giving.stop();
       omitted.stop();
     },

@@ -80,14 +80,16 @@ function dnsService(clusterIP?: string): KubeObject {
   return service;
 }
 
+/** Creates the Service kube-dns, at `clusterIp` if that is an address, and otherwise at the usual one. */
 export async function createDnsService(
   client: Client,
-  { serviceCidr }: { serviceCidr: string },
+  { serviceCidr, clusterIp }: { serviceCidr: string; clusterIp?: string | undefined },
   options: WriteOptions = {},
 ): Promise<void> {
   const services = { group: '', version: 'v1', resource: 'services' };
+  const address = clusterIp && clusterIp !== 'None' ? clusterIp : serviceIpAt(serviceCidr, DNS_ADDRESS);
   try {
-    await client.create(services, dnsService(serviceIpAt(serviceCidr, DNS_ADDRESS)), options);
+    await client.create(services, dnsService(address), options);
   } catch (error) {
     if (isApiError(error, 'AlreadyExists')) return;
     if (!isApiError(error, 'Invalid')) throw error;

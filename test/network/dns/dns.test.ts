@@ -110,7 +110,7 @@ test("the node's DNS server resolves Services and their Pods, and follows change
 });
 
 test("the node's DNS server stops serving while the kube-dns Service has a selector, and resumes when the selector is removed", async (t) => {
-  const { plane, ask } = await stage();
+  const { plane, ask, dns } = await stage();
   const { admin, pass } = plane;
   const select = (selector: object | null): Promise<unknown> =>
     admin.patch(SERVICES, 'kube-dns', { type: 'merge', body: { spec: { selector } } }, KUBE_SYSTEM);
@@ -124,9 +124,14 @@ test("the node's DNS server stops serving while the kube-dns Service has a selec
   }
   t.is(await servers(), 'nothing');
   t.is(await ask('kube-dns.kube-system.svc.cluster.local'), 'DATAGRAM_UNREACHABLE');
+  t.regex(dns.serviceOutage() ?? '', /has no ready endpoint/);
   await select(null);
   await pass(500);
   t.is(await ask('kube-dns.kube-system.svc.cluster.local'), SERVER);
+  t.is(dns.serviceOutage(), undefined);
+  await admin.delete(SERVICES, 'kube-dns', KUBE_SYSTEM);
+  await pass(500);
+  t.regex(dns.serviceOutage() ?? '', /is missing/);
 });
 
 test('without permission for port 53, the DNS server reports a fallback port and Pods are not configured to use it', async (t) => {
