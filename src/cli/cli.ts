@@ -296,7 +296,7 @@ const COMMANDS: Record<string, Command> = {
   },
   volume: {
     group: 'data',
-    summary: 'list replicated volumes and their copies; add, move, remove or compare copies',
+    summary: 'list replicated volumes and their copies; add, move, remove or compare copies; repair a file system',
     forms: async () => {
       const { VOLUME_FLAGS, VOLUME_SUBCOMMANDS } = await import('./commands/volume.ts');
       const tasks = Object.entries(VOLUME_SUBCOMMANDS).map(([task, { names, flags }]) => ({

@@ -615,6 +615,11 @@ $ kontiki volume verify data-db-0
 waiting for the comparison to begin
 compared 12 of 23 MiB
 default/data-db-0: the copies on n1 and n3 are equal (23 MiB compared)
+$ kontiki volume repair data-db-0
+taking the VolumeSnapshot data-db-0-before-repair-20261103091502
+running e2fsck
+default/data-db-0: the file system has no errors
+the VolumeSnapshot data-db-0-before-repair-20261103091502 has the state before; delete it when you no longer need it
 $ kontiki volume use data-db-0 n2
 CLAIM               SIZE     WRITTEN ON   COPIES            IF A NODE IS LOST
 default/data-db-0   64 MiB   n1           n2, n1 (behind)   the loss of n2 loses the data

@@ -244,6 +244,28 @@ real('a volume with a snapshot is trimmed in slices, and the next backup frees t
   }),
 );
 
+real('a damaged file system is not mounted, and its repair reaches both copies', (t) =>
+  inWorld(t, ['n1', 'n2'], async (n1, n2) => {
+    await create(n1!, 'broken', 2);
+    await sh(await n1!.publish('broken'), 'mkdir folder && echo monday >folder/file');
+    await t.throwsAsync(n2!.content.requireUnmounted('broken'), { code: 'VOLUME_MOUNTED' });
+    await t.throwsAsync(n2!.content.repair('broken', undefined), { code: 'VOLUME_MOUNTED' });
+    await n1!.withdraw('broken');
+    const device = await n1!.publish('broken', { block: {} });
+    await sh('/', `printf 'clri /folder\\nssv state 2\\n' | /sbin/debugfs -w -f - ${device}`);
+    await n1!.withdraw('broken');
+    const { message } = await t.throwsAsync(n1!.stage('broken'));
+    t.regex(message, /'kontiki volume repair broken' takes a snapshot.*deleted\/unused inode/);
+    t.notRegex(message, /loop|MANUALLY/);
+
+    t.like(await n2!.content.repair('broken', 'n1'), { outcome: 'repaired' });
+    t.like(await n2!.content.repair('broken', undefined), { outcome: 'clean' });
+    for (const node of [n1!, n2!]) await sh(node.path('volumes/copies/broken'), '/sbin/e2fsck -f -n data');
+    t.is(await sh(await n2!.publish('broken'), 'cat lost+found/*'), 'monday');
+    await n2!.withdraw('broken');
+  }),
+);
+
 real('an unused volume gets its missing copy rebuilt, and a Pod does not have to wait for the rebuild', (t) =>
   inWorld(t, ['n1', 'n2'], async (n1, n2) => {
     await create(n1!, 'lacking', 1);

@@ -1,7 +1,9 @@
 /**
  * `kontiki volume`: shows replicated volumes, the nodes that hold their copies, and what the loss of a node would cost.
- * It also adds, moves and compares volume copies, and chooses between copies whose data has diverged.
+ * It also adds, moves and compares volume copies, chooses between copies whose data has diverged, and repairs file
+ * systems.
  */
+import type { FileSystemRepairState } from '#src/node/storage/file-system-repair.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { formatTextTable } from '../help.ts';
 import { sendRequestToNode, readAdminCredentials, requestIfSupported } from '../local/admin.ts';
@@ -16,12 +18,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, readTextFlag, UsageError } from '../usage.ts';
 import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
+import { repairVolumeFileSystem } from './volume-repair.ts';
 import { formatVolumeCopyMismatch, verifyVolumeCopies } from './volume-verify.ts';
 import type { VolumeCopyView, VolumeView } from '#src/volumes/record.ts';
 
 const TIMEOUT_MS = 15_000;
 const STATUS_MS = 3000;
 const PATH = '/cluster/v1/volumes';
+const REPAIR_PATH = '/cluster/v1/volume-repair';
 const MEBIBYTE = 1024 ** 2;
 
 export const VOLUME_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
@@ -34,6 +38,7 @@ export const VOLUME_SUBCOMMANDS = {
   remove: { names: 'CLAIM NODE', nodes: [1, 1], flags: FORCE_FLAGS },
   move: { names: 'CLAIM FROM TO', nodes: [2, 2], flags: FORCE_FLAGS },
   verify: { names: 'CLAIM', nodes: [0, 0], flags: VOLUME_FLAGS },
+  repair: { names: 'CLAIM', nodes: [0, 0], flags: VOLUME_FLAGS },
   use: { names: 'CLAIM NODE', nodes: [1, 1], flags: VOLUME_FLAGS },
   discard: { names: 'CLAIM [NODE]', nodes: [0, 1], flags: VOLUME_FLAGS },
 } as const;
@@ -59,6 +64,12 @@ export async function volumeCommand(args: string[]): Promise<number> {
   const isJson = flags.values['json'] === true;
   const order = task === undefined ? undefined : readOrder({ task, claim, nodes });
   if (order?.task === 'verify') return await verifyVolumeCopies(order.claim, { ask, isJson });
+  if (order?.task === 'repair') {
+    const request = { method: 'POST', path: REPAIR_PATH, timeoutMs: TIMEOUT_MS };
+    const askRepair = async (body: object): Promise<FileSystemRepairState> =>
+      (await requestIfSupported(layout, shape, { ...request, body })) as FileSystemRepairState;
+    return await repairVolumeFileSystem(order.claim, { ask: askRepair, isJson });
+  }
   const view = order === undefined ? await ask() : await changeCopies({ ...order, isForced }, ask);
   if (isJson) {
     console.log(JSON.stringify(view, null, 2));
@@ -85,7 +96,7 @@ interface Order {
 }
 
 function readOrder(given: { task: string; claim: string; nodes: string[] }): Order {
-  const task = requireSubcommand(given.task, ['add', 'remove', 'move', 'verify', 'use', 'discard']);
+  const task = requireSubcommand(given.task, ['add', 'remove', 'move', 'verify', 'repair', 'use', 'discard']);
   const [least, most] = VOLUME_SUBCOMMANDS[task].nodes;
   if (given.claim === '' || given.nodes.length < least || given.nodes.length > most)
     throw new UsageError(`the usage is 'volume ${task} ${VOLUME_SUBCOMMANDS[task].names}'`);

@@ -62,7 +62,7 @@ interface RouteOptions {
   sealing: EncryptionAtRest;
   kinds: Registry['kinds'];
   rotator: TrustRotator;
-  volumes: Pick<ServerVolumes, 'view' | 'order' | 'beforeRemoval'>;
+  volumes: Pick<ServerVolumes, 'view' | 'order' | 'repair' | 'beforeRemoval'>;
   backupRoutes: NodeHttpRoute[];
   rights: KubeconfigPermissions;
   name: string;
@@ -107,6 +107,9 @@ export function clusterRoutes(options: RouteOptions): NodeHttpRoute[] {
       await volumes.order(await readJsonRequestBody(request));
       return await volumes.view();
     }),
+    defineClusterRoute('POST volume-repair', 'administrator', async ({ request }) =>
+      volumes.repair(await readJsonRequestBody(request)),
+    ),
     defineClusterRoute('GET examination', 'administrator', ({ query }) =>
       query.has('own') ? examination.own() : examination.all(),
     ),

@@ -53,6 +53,7 @@ import {
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { ServerContext } from '../shared-parts.ts';
 import type { NodeOptions } from '../options.ts';
+import { FileSystemRepairs, type FileSystemRepairState } from './file-system-repair.ts';
 import { createVolumeEventReporter } from './volume-notices.ts';
 
 const MEND_MS = 10_000;
@@ -72,6 +73,7 @@ const ORDER = {
   discard: optionalCheck(NAME),
   verify: optionalCheck(NAME),
 };
+const REPAIR = { claim: NAME, snapshot: optionalCheck(NAME) };
 /** How long to wait for nodes to report on a changed volume record before they are queried again. */
 const REPORT_MS = 750;
 
@@ -109,6 +111,8 @@ export interface ServerVolumes {
    * Faults: VOLUME_*.
    */
   order(asked: unknown): Promise<void>;
+  /** Starts or follows the repair of a file system. `asked` has `claim`, and the `snapshot` of an earlier answer. */
+  repair(asked: unknown): Promise<FileSystemRepairState>;
   /**
    * Call this before a node leaves the cluster. Returns the data that only that node has. Faults: VOLUME_LAST_COPY,
    * unless `isAccepted` is true.
@@ -358,7 +362,19 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
     await records.remove(id);
   }
 
+  async function recordNamed(name: string): Promise<VolumeRecord> {
+    const { records: all } = await records.confirmed();
+    const claimed = claimsOf(volumes.list());
+    const named = findVolumeByName(
+      name,
+      all.map(({ id }) => ({ id, claim: claimed.get(id) })),
+    );
+    return all.find(({ id }) => id === named.id)!;
+  }
+
   const { volumeProcess } = options.ports;
+  const content = volumeProcess && createVolumeContentClient({ process: volumeProcess, cluster, records, clock });
+  const repairs = content && new FileSystemRepairs({ client, clock, content });
   const loop = createLoop({
     clock,
     run: mend,
@@ -373,7 +389,7 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
   });
   return {
     mark: () => cluster.mark(),
-    content: volumeProcess && createVolumeContentClient({ process: volumeProcess, cluster, records, clock }),
+    content,
     start() {
       for (const copy of copies) copy.start();
       unsubscribe = replica.members.onLeadership((term) => (isLeading = term !== undefined));
@@ -403,18 +419,26 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
           'one of `add`, `remove`, `use`, `discard` and `verify` must be given',
           'never',
         );
-      const { records: all } = await records.confirmed();
-      const claimed = claimsOf(volumes.list());
-      const named = findVolumeByName(
-        claim,
-        all.map(({ id }) => ({ id, claim: claimed.get(id) })),
-      );
-      const found = all.find(({ id }) => id === named.id)!;
+      const found = await recordNamed(claim);
       if (verify !== undefined) await keeper.verify(found);
       else if (discard === '') await discardFound(found);
       else if (discard !== undefined) await keeper.choose(found, { discard });
       else if (use !== undefined) await keeper.choose(found, { use });
       else await keeper.order(found.id, remove === undefined ? { add: add! } : { remove, force: force === true });
+    },
+    async repair(asked) {
+      const wrong = findInvalidField(asked, REPAIR);
+      if (wrong !== undefined) throw new Fault('VOLUME_REPAIR', `${wrong} must be a name`, 'never');
+      if (repairs === undefined) throw new Fault('VOLUME_REPAIR', 'this server has no volume process', 'elsewhere');
+      const { claim, snapshot } = asked as { claim: string; snapshot?: string };
+      const record = await recordNamed(claim);
+      const volume = volumes
+        .list()
+        .find(({ spec }) => spec?.csi?.driver === REPLICATED_VOLUME_DRIVER && spec.csi.volumeHandle === record.id);
+      const attached = attachments
+        .list()
+        .filter(({ spec }) => spec.source.persistentVolumeName === volume?.metadata.name);
+      return await repairs.advance({ record, volume, nodes: attached.map(({ spec }) => spec.nodeName) }, snapshot);
     },
     view,
     async beforeRemoval(node, isAccepted) {

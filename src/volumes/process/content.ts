@@ -28,6 +28,10 @@ export interface VolumeContentRequest {
   fill?: { volume: string };
   /** Fills a new volume from the source that its record names. */
   copy?: { volume: string };
+  /** Fails if the volume is mounted on any node. */
+  requireUnmounted?: { volume: string };
+  /** Repairs the volume's file system on the node that writes it, or else on `node`, or else here. */
+  repair?: { volume: string; node?: string | undefined };
   /** Set if another process forwarded the request, which must then be handled locally. */
   isPassedOn?: boolean;
   /** The volume that will be filled from this snapshot. */
@@ -49,6 +53,7 @@ export const createVolumeContentHandler = (process: VolumesProcess, agent: strin
     if (asked.read !== undefined) return yield* read(process, asked);
     if (asked.fill !== undefined) return await fill(process, asked.fill.volume, given);
     if (asked.copy !== undefined) return await fillVolumeFromSource(process, asked.copy.volume);
+    if (asked.requireUnmounted !== undefined || asked.repair !== undefined) return yield* repair(process, asked);
     throw new Fault('VOLUME_QUESTION', `unknown request: ${Object.keys(asked).join(', ')}`, 'elsewhere');
   };
 
@@ -96,6 +101,17 @@ async function* make(
   const { writer } = await process.newest(volume);
   if (writer !== undefined && writer !== process.node) return yield* forward(process, writer, asked);
   return await process.lend(volume, (served) => takeLocally(process, served, name));
+}
+
+async function* repair(
+  process: VolumesProcess,
+  asked: VolumeContentRequest,
+): AsyncGenerator<VolumeExtent, unknown, void> {
+  const { volume } = asked.repair ?? asked.requireUnmounted!;
+  const { writer = asked.repair?.node ?? process.node } = await process.newest(volume);
+  if (writer !== process.node) return yield* forward(process, writer, asked);
+  if (asked.repair === undefined) return process.fileSystems.requireUnmounted(volume);
+  return await process.fileSystems.repairFileSystem(volume);
 }
 
 export const lostVolumeSnapshotFault = (volume: string, name: string): Fault =>

@@ -2,26 +2,20 @@
  * Manages the mounts, loop devices and file systems of volumes with the system's programs. Each runs as a child process with
  * a timeout: this process must keep serving the FUSE requests that they cause.
  */
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, rmdir, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
+import { FILE_SYSTEM_COMMAND_MS, runVolumeCommand, VOLUME_COMMAND_MS } from './commands.ts';
+import { checkExt4 } from './e2fsck.ts';
 import { canExt4Grow, ext4Bytes, isExt4 } from './ext4.ts';
 import { FILE_SYSTEM_FORMATTERS } from './formats.ts';
 import { FUSE_DISK_FILE_NAME } from './fuse.ts';
 
-/** The timeout of a command, enough to create, check or grow a file system. */
-const COMMAND_MS = 60_000;
-/**
- * The timeout for checking and resizing. Scanning a large file system is slow, and killing resize2fs halfway leaves it
- * damaged.
- */
-const FILE_SYSTEM_MS = 6 * 3_600_000;
 const RELEASE_MS = 3000;
 const RELEASE_POLL_MS = 50;
-const OUTPUT_BYTES_MAX = 1024 * 1024;
 /** The unit of sizes in /sys/block. */
 const SECTOR_BYTES = 512;
 /** Where the kernel lists FUSE connections. */
@@ -58,57 +52,12 @@ export function missingHere(): string | undefined {
   return undefined;
 }
 
-/**
- * Runs a program and returns its output. `allowed` lists the exit codes that are not failures. Faults: VOLUME_COMMAND
- * with the program's error output.
- */
-export async function runVolumeCommand(
-  program: string,
-  args: string[],
-  allowed: readonly number[] = [0],
-  withinMs = COMMAND_MS,
-): Promise<string> {
-  return await new Promise((resolve, reject) => {
-    const options = {
-      timeout: withinMs,
-      killSignal: 'SIGKILL',
-      maxBuffer: OUTPUT_BYTES_MAX,
-      env: { PATH: '/usr/sbin:/sbin:/usr/bin:/bin', LC_ALL: 'C' },
-    } as const;
-    let isOver = false;
-    const fail = (said: string): void =>
-      reject(new Fault('VOLUME_COMMAND', `${program} ${args.join(' ')} failed: ${said}`, 'later'));
-    // A process in uninterruptible sleep does not exit when it is killed.
-    const late = setTimeout(() => {
-      isOver = true;
-      fail(`it did not end within ${withinMs / 1000} s`);
-    }, withinMs + 1000);
-    execFile(program, args, options, (error, stdout, stderr) => {
-      clearTimeout(late);
-      if (isOver) return;
-      if (error === null || allowed.includes(Number(error.code))) resolve(stdout);
-      else fail(errorIn(stderr.trim() || stdout.trim() || error.message));
-    });
-  });
-}
-
-/** A program's error message, without any usage text. A long one is cut to its start and end. */
-function errorIn(said: string): string {
-  const all = said
-    .split('\n')
-    .map((line) => line.trim())
-    .filter((line) => line !== '');
-  const usage = all.findIndex((line) => /^(usage:|Extended options are)/i.test(line));
-  const lines = usage > 0 ? all.slice(0, usage) : all;
-  return (lines.length > 4 ? [...lines.slice(0, 2), '…', ...lines.slice(-2)] : lines).join('; ');
-}
-
 export async function mountFuse(descriptor: number, folder: string, ...more: string[]): Promise<void> {
   await mkdir(folder, { recursive: true, mode: 0o700 });
   const options = ['fd=3,rootmode=40000,user_id=0,group_id=0,allow_other', ...more].join(',');
   const child = spawn('mount', ['-i', '-t', 'fuse', '-o', options, 'kontiki-volumes', folder], {
     stdio: ['ignore', 'ignore', 'pipe', descriptor],
-    timeout: COMMAND_MS,
+    timeout: VOLUME_COMMAND_MS,
   });
   let said = '';
   child.stderr!.setEncoding('utf8').on('data', (text: string) => (said += text));
@@ -160,14 +109,13 @@ export async function growUnmounted(device: string, type: string, first: Buffer,
       'later',
     );
   if (type !== 'ext4' || !isExt4(first) || !canExt4Grow(first, bytes)) return;
-  await runVolumeCommand('e2fsck', ['-f', '-p', device], [0, 1], FILE_SYSTEM_MS);
-  await runVolumeCommand('resize2fs', [device], [0], FILE_SYSTEM_MS);
+  await checkExt4(device, { isForced: true });
+  await runVolumeCommand('resize2fs', [device], FILE_SYSTEM_COMMAND_MS);
 }
 
 export async function mountDevice(device: string, type: string, path: string, flags: readonly string[]): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o750 });
-  // Exit code 1 means that e2fsck repaired something.
-  if (type === 'ext4') await runVolumeCommand('e2fsck', ['-p', device], [0, 1], FILE_SYSTEM_MS);
+  if (type === 'ext4') await checkExt4(device, { isForced: false });
   // A clone has the UUID of its source, and XFS refuses to mount both without `nouuid`. For the ext4 option see
   // formats.ts.
   const options = [...flags, ...(type === 'xfs' ? ['nouuid'] : ['noinit_itable'])];
@@ -190,7 +138,7 @@ export async function grow(
   const has = SECTOR_BYTES * Number(await readFile(`/sys/block/${basename(device)}/size`, 'utf8'));
   if (has < bytes) throw new Fault('VOLUME_SMALL', `${device} still has ${has} bytes, not ${bytes}`, 'later');
   if (mounted?.type === 'ext4')
-    await runVolumeCommand('resize2fs', [device], [0], FILE_SYSTEM_MS).catch((error: unknown) => {
+    await runVolumeCommand('resize2fs', [device], FILE_SYSTEM_COMMAND_MS).catch((error: unknown) => {
       const said = errorMessageOf(error);
       const hint = 'a mounted ext4 grows only for a process with the capability SYS_RESOURCE';
       if (!said.includes('Permission denied')) throw error;

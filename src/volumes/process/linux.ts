@@ -6,6 +6,7 @@ import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
 import { createSharedVolumePorts } from '#src/volumes/shared/linux/machine.ts';
 import { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import * as device from './device.ts';
+import { repairExt4 } from './e2fsck.ts';
 import { FuseFile, openFuse } from './fuse.ts';
 import { handOverVolumes } from './handover.ts';
 import { VOLUME_LINK_PROTOCOL } from './links.ts';
@@ -24,6 +25,7 @@ export function createLinuxVolumeProcessPorts(clock: Clock): VolumeProcessPorts 
       seal,
       takesWrites,
       unbind,
+      repairExt4,
       openFuse,
       closeFuse: closeSync,
       fileOf: (descriptor, bytes, requests) => new FuseFile(descriptor, bytes, requests),

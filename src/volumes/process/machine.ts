@@ -9,6 +9,7 @@ import type { VolumeNetwork } from '#src/base/ports/volume-network.ts';
 import type { SharedVolumesHost } from '#src/volumes/shared/ports.ts';
 import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import type * as device from './device.ts';
+import type { repairExt4 } from './e2fsck.ts';
 import type { FuseFile, FuseFileRequestHandler } from './fuse.ts';
 import type { handOverVolumes } from './handover.ts';
 import type * as mountPoints from './mount-points.ts';
@@ -50,6 +51,7 @@ type Devices = Pick<
 
 /** The kernel operations that the volume process uses: loop devices, mounts and FUSE files. */
 export interface VolumeKernel extends Devices, Pick<typeof mountPoints, keyof typeof mountPoints> {
+  repairExt4: typeof repairExt4;
   openFuse(): number;
   /** Closes a FUSE descriptor that was not passed to `fileOf`. */
   closeFuse(descriptor: number): void;

@@ -5,7 +5,8 @@
 import { lstat, mkdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { listMountPoints, runVolumeCommand, unmount } from './device.ts';
+import { runVolumeCommand } from './commands.ts';
+import { listMountPoints, unmount } from './device.ts';
 import { undefinedIfPathMissing } from './folders.ts';
 
 /**

@@ -494,6 +494,10 @@ export class VolumesProcess {
     return await this.#writers.lend(id, work);
   }
 
+  get fileSystems(): Pick<VolumeWriters, 'requireUnmounted' | 'repairFileSystem'> {
+    return this.#writers;
+  }
+
   #wantLinks(): void {
     const nodes = new Set(this.#shares.homes.filter((node) => node !== this.#node));
     for (const id of this.#writers.served.keys())

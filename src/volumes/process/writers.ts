@@ -6,8 +6,9 @@
 import { join } from 'node:path';
 import { createLoop, pause, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
+import type { FileSystemRepairResult } from '#src/volumes/records/messages.ts';
 import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { VolumeControlRequest } from './control.ts';
 import { isFormatInterrupted } from './formats.ts';
@@ -65,6 +66,14 @@ const emptyFault = ({ id, copies }: VolumeRecord): Fault => {
     'elsewhere',
   );
 };
+
+const needsRepairFault = (id: string, cause: Fault): Fault =>
+  new Fault(
+    cause.code,
+    `the file system is damaged: 'kontiki volume repair ${id}' takes a snapshot and repairs it. e2fsck found: ${cause.message}`,
+    'later',
+    cause,
+  );
 
 /**
  * The timeout for serving a volume. The kubelet waits 120 s for a call, and should get the reason for a failure before
@@ -326,6 +335,23 @@ export class VolumeWriters {
     });
   }
 
+  /** Faults: VOLUME_MOUNTED if this node has a working device of the volume. */
+  requireUnmounted(id: string): void {
+    const served = this.served.get(id);
+    if (served?.device !== undefined && !served.volume.hasEnded)
+      throw new Fault('VOLUME_MOUNTED', `${id} is mounted on ${this.#host.node()}: stop its Pods first`, 'never');
+  }
+
+  /** Runs e2fsck on a volume that is not mounted. A Pod on this node waits meanwhile. Faults: VOLUME_MOUNTED. */
+  async repairFileSystem(id: string): Promise<FileSystemRepairResult> {
+    return await this.lend(id, async (volume) => {
+      this.requireUnmounted(id);
+      const result = await this.#kernel.repairExt4(await this.#kernel.attach(this.fileFolder(id)));
+      await volume.flush();
+      return result;
+    });
+  }
+
   // ── serving ─────────────────────────────────────────────────────────────────────────────────
 
   fileFolder(id: string): string {
@@ -377,6 +403,8 @@ export class VolumeWriters {
     } catch (error) {
       const { state } = volume;
       await this.#withdraw(id, true);
+      // e2fsck also complains if it cannot read the volume, and then the file system is not at fault.
+      if (isFault(error, 'VOLUME_NEEDS_REPAIR') && state === 'serving') throw needsRepairFault(id, error);
       const now = this.#host.records.get(id);
       const isOurs = now?.writer === this.#host.node() && now.generation === record.generation;
       // If the copies report a newer generation although no other writer claimed the volume, the record comes from a

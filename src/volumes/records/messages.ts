@@ -81,6 +81,13 @@ export interface QuarantinedCopyReport {
   facts: VolumeCopyMetadata | undefined;
 }
 
+export interface FileSystemRepairResult {
+  /** `repaired` means that a further run of e2fsck found no error. */
+  outcome: 'clean' | 'repaired' | 'failed';
+  /** The end of e2fsck's output. */
+  output: string;
+}
+
 export interface NodeStorageReport {
   /** Whether the report describes the files of the node's copies. Nodes of earlier releases do not report them. */
   reportsCopies?: boolean;

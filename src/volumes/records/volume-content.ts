@@ -10,7 +10,7 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import type { VolumeExtent, VolumeProcess } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord, VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import type { VolumeRecords } from './records.ts';
-import type { VolumeClusterClient, VolumeClusterRequest } from './messages.ts';
+import type { FileSystemRepairResult, VolumeClusterClient, VolumeClusterRequest } from './messages.ts';
 
 /** How long to wait for the volume process, which starts when the first volume is recorded. */
 const READY_MS = 30_000;
@@ -37,6 +37,10 @@ export interface VolumeContentClient {
     content: AsyncIterable<VolumeExtent>,
   ): Promise<void>;
   drop(volume: string, name: string): Promise<void>;
+  /** Faults: VOLUME_MOUNTED. */
+  requireUnmounted(volume: string): Promise<void>;
+  /** Runs e2fsck on a volume that is not mounted, preferably on `node`. Faults: VOLUME_MOUNTED. */
+  repair(volume: string, node: string | undefined): Promise<FileSystemRepairResult>;
   /** Lists a volume's snapshots, including unfinished and lost ones, which have no `nodes`. */
   list(volume: string): Promise<VolumeSnapshotRecord[]>;
 }
@@ -97,6 +101,10 @@ export function createVolumeContentClient(options: {
       await ready(volume.id);
       await resultOf({ fill: { volume: volume.id } }, content);
     },
+    async requireUnmounted(volume) {
+      await resultOf({ requireUnmounted: { volume } });
+    },
+    repair: async (volume, node) => (await resultOf({ repair: { volume, node } })) as FileSystemRepairResult,
     async drop(volume, name) {
       for (let attempt = 1; ; attempt += 1) {
         const { records: all } = await records.confirmed();

@@ -7,7 +7,8 @@ import { closeSync, existsSync, mkdtempSync, openSync, readSync, rmSync, truncat
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { format, runVolumeCommand } from '#src/volumes/process/device.ts';
+import { runVolumeCommand } from '#src/volumes/process/commands.ts';
+import { format } from '#src/volumes/process/device.ts';
 import { canExt4Grow, ext4Bytes } from '#src/volumes/process/ext4.ts';
 import {
   EXT4_FEATURES,

@@ -3,7 +3,7 @@ import { closeSync, fdatasync, fsync, openSync, statfsSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { ErrnoError, type SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import { loadFfi, type ForeignFunction } from '#src/drivers/system/ffi.ts';
-import { runVolumeCommand } from '#src/volumes/process/device.ts';
+import { runVolumeCommand } from '#src/volumes/process/commands.ts';
 import { SHARED_VOLUME_ERRNO } from '#src/volumes/shared/protocol.ts';
 
 const FUNCTIONS = {

@@ -1,0 +1,59 @@
+/** Checks and repairs the ext4 file system of a volume with e2fsck. It runs on the loop device, so every copy gets its changes. */
+import { spawn } from 'node:child_process';
+import { Fault } from '#src/base/fault.ts';
+import type { FileSystemRepairResult } from '#src/volumes/records/messages.ts';
+import { FILE_SYSTEM_COMMAND_MS, VOLUME_COMMAND_ENV } from './commands.ts';
+
+/** The bits of the exit code, from e2fsck(8). Any other bit means that e2fsck could not do its work. */
+const CORRECTED = 1 | 2;
+const UNCORRECTED = 4;
+/** One repair can uncover further errors, so e2fsck runs until it finds none, at most this often. */
+const RUNS_MAX = 4;
+/** A badly damaged file system causes megabytes of output, of which the end is kept. */
+const OUTPUT_CHARS_MAX = 16_384;
+
+async function e2fsck(options: string[], device: string): Promise<{ code: number; output: string }> {
+  const child = spawn('e2fsck', [...options, device], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+    env: VOLUME_COMMAND_ENV,
+    timeout: FILE_SYSTEM_COMMAND_MS,
+    killSignal: 'SIGKILL',
+  });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream.setEncoding('utf8').on('data', (text: string) => (output = (output + text).slice(-OUTPUT_CHARS_MAX)));
+  const code = await new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve));
+  if (code === null) throw new Fault('VOLUME_COMMAND', `e2fsck was ended by ${child.signalCode}`, 'later');
+  // The device's name would mislead: it is detached afterwards, and may then belong to another volume.
+  return { code, output: output.replaceAll(`${device}: `, '').replaceAll(device, 'the volume').trim() };
+}
+
+function firstLinesOf(output: string): string {
+  const lines = output.split('\n').map((line) => line.trim());
+  const findings = lines.filter((line) => line !== '' && !/RUN fsck MANUALLY|without -a or -p/.test(line));
+  return findings.slice(0, 3).join(' ');
+}
+
+/**
+ * Makes the repairs that are safe without an administrator. Faults: VOLUME_NEEDS_REPAIR with e2fsck's findings if others
+ * are needed, VOLUME_COMMAND.
+ */
+export async function checkExt4(device: string, { isForced }: { isForced: boolean }): Promise<void> {
+  const { code, output } = await e2fsck(isForced ? ['-f', '-p'] : ['-p'], device);
+  if ((code & ~CORRECTED) === 0) return;
+  if (code === UNCORRECTED || /superblock/i.test(output))
+    throw new Fault('VOLUME_NEEDS_REPAIR', firstLinesOf(output), 'later');
+  throw new Fault('VOLUME_COMMAND', `e2fsck exited with code ${code}: ${firstLinesOf(output)}`, 'later');
+}
+
+/** Makes all repairs, including those that drop damaged files. */
+export async function repairExt4(device: string): Promise<FileSystemRepairResult> {
+  let findings = '';
+  for (let run = 1; run <= RUNS_MAX; run += 1) {
+    const { code, output } = await e2fsck(['-f', '-y'], device);
+    if (code === 0) return run === 1 ? { outcome: 'clean', output } : { outcome: 'repaired', output: findings };
+    findings = `${findings}\n${output}`.slice(-OUTPUT_CHARS_MAX).trim();
+    if ((code & ~(CORRECTED | UNCORRECTED)) !== 0) break;
+  }
+  return { outcome: 'failed', output: findings };
+}
