@@ -1,16 +1,16 @@
 /**
  * Normalizes request paths for comparison with rules. A rule must hold for every spelling of a path, so each path is
  * interpreted in every way in which the programs behind the proxy might interpret it. A path with an invalid escape, a
- * forbidden character or a `.` or `..` segment is rejected.
+ * zero byte or a `.` or `..` segment is rejected.
  */
 import type { UrlPathRewrite } from './route.ts';
 
-/** All interpretations of a path. They differ in how they treat encoded slashes and parameters after `;`. */
+/** All interpretations of a path. They differ in how they treat encoded slashes, backslashes, control characters and parameters after `;`. */
 type Readings = readonly string[];
 
 const ESCAPE = /%([0-9a-fA-F]{2})?/g;
-/** Matches control characters, and the backslash, which some servers read as a slash. */
-const FORBIDDEN = /[^ -[\]-~\x80-\xff]/;
+/** Matches control characters, which URL parsers drop and other programs trim. */
+const CONTROL = /[^ -~\x80-\xff]/g;
 const PLAIN = /^(?:\/[A-Za-z0-9_~!$&'()*+,=:@-][A-Za-z0-9_~!$&'()*+,=:@.-]*)*\/?$/;
 
 /**
@@ -29,16 +29,24 @@ export function urlPathInterpretations(path: string): Readings | undefined {
       return letter === '/' ? slash : letter;
     });
   const decoded = decode(path, '/');
-  if (isBroken || FORBIDDEN.test(decoded) || decoded.split('/').some(isDots)) return undefined;
-  const all = new Set<string>();
-  // A valid path has no line break, so here a line break stands for an encoded slash that does not separate segments.
-  for (const one of [decoded, decode(path, '\n')])
-    for (const reading of [one, one.replaceAll(/;[^/]*/g, '')]) all.add(reading.replaceAll(/\/{2,}/g, '/'));
-  return [...all];
+  if (isBroken || decoded.includes('\0')) return undefined;
+  // A valid path has no zero byte, so here one stands for an encoded slash that does not separate segments.
+  let readings = [decoded, decode(path, '\0')];
+  for (const reread of REREADINGS) readings = [...new Set([...readings, ...readings.map(reread)])];
+  if (readings.some((one) => one.split('/').some(isDots))) return undefined;
+  return [...new Set(readings.map((one) => one.replaceAll(/\/{2,}/g, '/')))];
 }
 
-/** Whether a segment is `.` or `..`. Servers written in Java also read `..;a=b` as `..`. */
-const isDots = (segment: string): boolean => /^\.\.?(?:;.*)?$/.test(segment);
+/** What some servers do to a path and others do not. */
+const REREADINGS: readonly ((path: string) => string)[] = [
+  (path) => path.replaceAll('\\', '/'),
+  (path) => path.replaceAll(CONTROL, (letter) => (letter === '\0' ? letter : '')),
+  (path) => path.replaceAll(/;[^/]*/g, ''),
+  // Tomcat reads backslashes only after it has removed the parameters.
+  (path) => path.replaceAll('\\', '/'),
+];
+
+const isDots = (segment: string): boolean => segment === '.' || segment === '..';
 
 /** The path of a rule in the form in which it is compared with the paths of requests. */
 export const normalizeIngressRulePath = (path: string): string => urlPathInterpretations(latin1Of(path))?.[0] ?? path;

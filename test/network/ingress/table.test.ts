@@ -128,7 +128,12 @@ const PATHS: [rules: string[], url: string, want: string][] = [
   [['x.example / Prefix a'], 'x.example/a/..%2fb', 'refused'],
   [['x.example / Prefix a'], 'x.example/a/..;/b', 'refused'],
   [['x.example / Prefix a'], 'x.example/a%00b', 'refused'],
-  [['x.example / Prefix a'], 'x.example/a%5cb', 'refused'],
+  [['x.example / Prefix a'], 'x.example/CORP%5cbob/Icon%0D/a%09b', 'a'],
+  [['x.example / Prefix a'], 'x.example/a%5c..%5cb', 'refused'],
+  [['x.example / Prefix a'], 'x.example/a/.%09./b', 'refused'],
+  [['x.example / Prefix a', 'x.example /admin Prefix b'], 'x.example/admin%5cx', 'refused'],
+  [['x.example / Prefix a', 'x.example /admin Prefix b'], 'x.example/ad%0amin', 'refused'],
+  [['x.example / Prefix a', 'x.example /v1/admin Prefix b'], 'x.example/v1;p%5cq/admin%5cx', 'refused'],
   [['x.example / Prefix a'], 'x.example/a%b', 'refused'],
 ];
 for (const [rules, url, want] of PATHS)
