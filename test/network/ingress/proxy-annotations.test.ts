@@ -96,8 +96,24 @@ test('many concurrent requests with the same basic auth credentials all pass', a
   const fields = [headerField('Authorization', `Basic ${Buffer.from('ann:U*U').toString('base64')}`)];
   const page = { method: 'GET', target: '/', host: 'x.example', authority: 'x.example', fields, length: 0 };
   const logins = createBasicAuthChecker();
-  const all = await Promise.all(Array.from({ length: 30 }, () => logins.isKnown(users, page)));
-  t.deepEqual([...new Set(all)], [true]);
+  const all = await Promise.all(Array.from({ length: 30 }, () => logins.check(users, page, HOST)));
+  t.deepEqual([...new Set(all)], ['valid']);
+});
+
+test('a login that cannot be checked now is not called wrong, and a guesser does not lock out other addresses', async (t) => {
+  const users = { ann: '{PLAIN}right' };
+  const logins = createBasicAuthChecker();
+  const check = async (password: string, address: string): Promise<string> => {
+    const fields = [headerField('Authorization', `Basic ${btoa(`ann:${password}`)}`)];
+    return await logins.check(
+      users,
+      { method: 'GET', target: '/', host: '', authority: '', fields, length: 0 },
+      address,
+    );
+  };
+  const guesses = Array.from({ length: 100 }, (_, i) => check(`guess ${i}`, '192.0.2.1'));
+  t.deepEqual(await Promise.all([check('right', '192.0.2.1'), check('right', '192.0.2.2')]), ['busy', 'valid']);
+  t.deepEqual([...new Set(await Promise.all(guesses))], ['invalid', 'busy']);
 });
 
 test('backend-protocol: HTTPS connects to Pods over TLS, with the host as the server name', async (t) => {

@@ -42,6 +42,12 @@ const TOO_MANY: LocalProxyReply = {
   text: '503: too many requests',
   fields: [headerField('Retry-After', '1')],
 };
+const TOO_MANY_LOGINS: LocalProxyReply = {
+  status: 429,
+  text: '429: too many passwords are being checked; try again',
+  fields: [headerField('Retry-After', '1')],
+  why: 'too many password checks are waiting',
+};
 const TOO_MANY_AT_ONCE: LocalProxyReply = { status: 503, text: '503: too many requests at once' };
 
 /** Calls `next` synchronously if the value is ready, as it is for most requests. */
@@ -80,9 +86,11 @@ export function createIngressRequestGate(options: {
     request: ProxyRequest,
     asker: DownstreamClient,
   ): Promise<ProxyAccessDecision> {
-    if (handling.basic !== undefined && !(await logins.isKnown(handling.basic.users, request))) {
+    if (handling.basic !== undefined) {
+      const verdict = await logins.check(handling.basic.users, request, asker.origin.address);
+      if (verdict === 'busy') return TOO_MANY_LOGINS;
       const challenge = `Basic realm="${handling.basic.realm}"`;
-      return { status: 401, fields: [headerField('WWW-Authenticate', challenge)] };
+      if (verdict === 'invalid') return { status: 401, fields: [headerField('WWW-Authenticate', challenge)] };
     }
     return handling.external === undefined ? PASS : await askElsewhere(handling.external, request, asker);
   }

@@ -4,11 +4,18 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { type ProxyRequest, requestFieldValue } from './downstream.ts';
 import { matchesPasswordHash } from './passwords.ts';
 
-/** The maximum number of concurrent password checks, since each one uses a lot of CPU time. */
-const CHECKS_MAX = 8;
+/** The most password checks that run or wait. Each may take 100 ms of CPU time, and they run one at a time. */
+const CHECKS_MAX = 64;
+/** The share of one client address, so that a client that guesses passwords does not lock out the others. */
+const CHECKS_PER_CLIENT_MAX = 16;
 
 export interface BasicAuthChecker {
-  isKnown(users: Readonly<Record<string, string>>, request: ProxyRequest): Promise<boolean>;
+  /** Checks a request's login. `busy` means that it was not checked, because too many checks are waiting. */
+  check(
+    users: Readonly<Record<string, string>>,
+    request: ProxyRequest,
+    address: string,
+  ): Promise<'valid' | 'invalid' | 'busy'>;
 }
 
 export function createBasicAuthChecker(): BasicAuthChecker {
@@ -18,28 +25,28 @@ export function createBasicAuthChecker(): BasicAuthChecker {
    * Password checks in progress. Concurrent requests with the same login share one check, so that the requests of a
    * single page cannot exceed `CHECKS_MAX`.
    */
-  const checks = new Map<string, Promise<boolean>>();
+  const checks = new Map<string, { address: string; isValid: Promise<boolean> }>();
 
   return {
-    async isKnown(users, request) {
+    async check(users, request, address) {
       const [, encoded = ''] = /^basic ([\w+/=-]+)$/i.exec(requestFieldValue(request, 'authorization') ?? '') ?? [];
       const given = Buffer.from(encoded, 'base64').toString();
       const colon = given.indexOf(':');
       const user = given.slice(0, Math.max(colon, 0));
       const hash = Object.hasOwn(users, user) ? users[user] : undefined;
-      if (colon < 0 || hash === undefined) return false;
+      if (colon < 0 || hash === undefined) return 'invalid';
       const mark = createHash('sha256').update(`${hash}\n${given}`).digest('base64');
-      if (known.get(mark)) return true;
+      if (known.get(mark)) return 'valid';
       let check = checks.get(mark);
       if (check === undefined) {
-        // Concurrent password checks are limited, so that a client that guesses passwords cannot exhaust the CPU.
-        if (checks.size >= CHECKS_MAX) return false;
-        check = matchesPasswordHash(given.slice(colon + 1), hash).finally(() => checks.delete(mark));
-        checks.set(mark, check);
+        const own = [...checks.values()].filter((one) => one.address === address);
+        if (checks.size >= CHECKS_MAX || own.length >= CHECKS_PER_CLIENT_MAX) return 'busy';
+        const isValid = matchesPasswordHash(given.slice(colon + 1), hash).finally(() => checks.delete(mark));
+        checks.set(mark, (check = { address, isValid }));
       }
-      if (!(await check)) return false;
+      if (!(await check.isValid)) return 'invalid';
       known.set(mark, true);
-      return true;
+      return 'valid';
     },
   };
 }
