@@ -306,7 +306,7 @@ function createCertificates(options: {
   let term: number | undefined;
   let timer: Timer | undefined;
   /** The time of the next check, by certificate. */
-  let due = new Map<string, number>();
+  const due = new Map<string, number>();
   const recordEvent = createEventReporter(recorder, log);
   const accountFor = createAccounts(acme);
   const turnMs = createTurns(clock);
@@ -316,11 +316,12 @@ function createCertificates(options: {
     settings: AcmeAuthoritySettings,
     vault: AcmeSecretStore,
   ): Promise<number> {
-    const next = new Map<string, number>();
+    const keys = new Set<string>();
     const one = async (certificate: DesiredCertificate): Promise<void> => {
       const key = `${acmeOrderSecretName(certificate)} ${certificate.names.join()} ${settings.directory}`;
-      const atMs = due.get(key) ?? 0;
-      const restMs = atMs - clock.monotonicMs();
+      keys.add(key);
+      if ((due.get(key) ?? 0) > clock.monotonicMs()) return;
+      due.set(key, 0);
       const ground = {
         ...options,
         vault,
@@ -329,11 +330,13 @@ function createCertificates(options: {
         account: () => accountFor(settings, vault),
         recordEvent: (note: EventInput) => recordEvent(certificate.about, note, acmeOrderSecretName(certificate)),
       };
-      next.set(key, restMs > 0 ? atMs : clock.monotonicMs() + (await tried(certificate, ground)));
+      const atMs = clock.monotonicMs() + (await tried(certificate, ground));
+      // If the key was removed meanwhile, its Secret was deleted, and the certificate is due again at once.
+      if (due.has(key)) due.set(key, atMs);
     };
     await Promise.all(wanted.map(one));
-    due = next;
-    return Math.min(...next.values()) - clock.monotonicMs();
+    for (const key of due.keys()) if (!keys.has(key)) due.delete(key);
+    return Math.min(...due.values()) - clock.monotonicMs();
   }
 
   async function apply(): Promise<void> {

@@ -151,6 +151,29 @@ test('a failing ACME challenge is retried with back-off, and at once when its or
   t.truthy(await c.secret('shop-tls'));
 });
 
+test('an order that is deleted while another is being placed is retried at once, too', async (t) => {
+  const c = await led();
+  await c.create(CONFIG_MAPS, settings());
+  for (const name of ['shop', 'blog']) {
+    const host = `${name}.example`;
+    c.authority.lost.add(host);
+    const ingress = shop(host, { tls: [{ hosts: [host], secretName: `${name}-tls` }] });
+    await c.create(INGRESSES, { ...ingress, metadata: { ...ingress.metadata, name } });
+  }
+  await c.pass(600_000);
+  const messages = await c.events('CertificateFailed');
+  const [first = '', second = ''] = new Set(messages.map((one) => /when Secret (\S+) in/.exec(one)?.[1]));
+  c.authority.lost.clear();
+  c.authority.meanwhile = () => {
+    c.authority.meanwhile = () => undefined;
+    void c.admin.delete(SECRETS, second, { namespace: 'kube-system' });
+  };
+  await c.run(c.admin.delete(SECRETS, first, { namespace: 'kube-system' }));
+  await c.pass(30_000);
+  t.truthy(await c.secret('shop-tls'));
+  t.truthy(await c.secret('blog-tls'));
+});
+
 test('an unreachable certificate authority is reported in an Event, and the order succeeds once it is back', async (t) => {
   const c = await led();
   c.authority.isGone = true;
