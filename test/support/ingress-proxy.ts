@@ -5,13 +5,24 @@
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, watch } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { connect, createServer as createTcp, type AddressInfo, type Socket } from 'node:net';
+import {
+  createSecureServer,
+  createServer as createHttp2Server,
+  type IncomingHttpHeaders,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from 'node:http2';
+import { connect, createServer as createTcp, type AddressInfo, type Server as TcpServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import type { MessageFromIngressProxy, MessageToIngressProxy } from '#src/network/ingress/messages.ts';
+import type {
+  IngressProxySettings,
+  MessageFromIngressProxy,
+  MessageToIngressProxy,
+} from '#src/network/ingress/messages.ts';
 import { createIngressProxy } from '#src/network/ingress/process/proxy.ts';
 import type {
   BackendPool,
@@ -21,8 +32,26 @@ import type {
   RoutingListener,
   RoutingTable,
 } from '#src/network/ingress/route.ts';
+import { type SlowLine, slowRelay } from './slow-relay.ts';
 
 export const HOST = '127.0.0.1';
+/** Where a proxy listens while a relay has its ports at `HOST`. */
+const BEHIND_RELAY = '127.0.0.2';
+
+let slowLine: SlowLine | undefined;
+
+/** Puts this line between the clients and all proxies that `proxyLab` starts in this process. */
+export function putClientsBehind(line: SlowLine): void {
+  slowLine = line;
+}
+
+/** Opens a relay at `HOST` to the same port at `BEHIND_RELAY`, so that clients and proxy agree on the port. */
+async function relayedPort(t: ExecutionContext, line: SlowLine): Promise<number> {
+  const to = { host: BEHIND_RELAY, port: 0 };
+  const relay = await slowRelay({ host: HOST, port: 0 }, to, line);
+  t.teardown(relay.close);
+  return (to.port = relay.port);
+}
 
 export interface ProxyLab {
   http: number;
@@ -41,7 +70,7 @@ export interface ProxyLab {
   logged: (line: RegExp, count: number) => Promise<string[]>;
 }
 
-export async function proxyLab(t: ExecutionContext): Promise<ProxyLab> {
+export async function proxyLab(t: ExecutionContext, settings: IngressProxySettings = {}): Promise<ProxyLab> {
   const told: MessageFromIngressProxy[] = [];
   let waiting: (() => void)[] = [];
   const { promise: ended, resolve: end } = Promise.withResolvers<void>();
@@ -53,7 +82,11 @@ export async function proxyLab(t: ExecutionContext): Promise<ProxyLab> {
   }, end);
   const folder = mkdtempSync(join(tmpdir(), 'kt-ingress-'));
   const logFile = join(folder, 'access.log');
-  const ports = await proxy.listenOn({ http: 0, https: 0 }, HOST, { logFile });
+  const wanted = slowLine && { http: await relayedPort(t, slowLine), https: await relayedPort(t, slowLine) };
+  const ports = await proxy.listenOn(wanted ?? { http: 0, https: 0 }, wanted ? BEHIND_RELAY : HOST, {
+    ...settings,
+    logFile,
+  });
   t.teardown(async () => {
     await proxy.take({ type: 'end' });
     rmSync(folder, { recursive: true });
@@ -110,7 +143,7 @@ export const listenerOf = (port: number, host = '', more: Partial<RoutingListene
 
 export type Routes = Partial<Record<string, RouteProxySettings>>;
 
-export const portOf = (server: Server | ReturnType<typeof createTcp>): number => (server.address() as AddressInfo).port;
+export const portOf = (server: Server | TcpServer): number => (server.address() as AddressInfo).port;
 
 export async function pod(
   t: ExecutionContext,
@@ -131,6 +164,27 @@ export async function rawPod(t: ExecutionContext, answer: (socket: Socket) => vo
   await once(server, 'listening');
   t.teardown(() => server.close());
   return portOf(server);
+}
+
+export type Http2Answer = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
+
+/** Starts a Pod stand-in that speaks HTTP/2, and only over TLS if a certificate is given. */
+export async function podHttp2(t: ExecutionContext, answer: Http2Answer, certificate?: Signed) {
+  const sessions = new Set<ServerHttp2Session>();
+  const secure = certificate && { cert: certificate.certificatePem, key: certificate.keyPem };
+  const server = secure === undefined ? createHttp2Server({ maxSessionMemory: 1000 }) : createSecureServer(secure);
+  server.on('session', (session: ServerHttp2Session) => sessions.add(session));
+  server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
+    stream.on('error', () => undefined);
+    answer(stream, headers);
+  });
+  (server as TcpServer).listen(0, HOST);
+  await once(server, 'listening');
+  t.teardown(() => {
+    server.close();
+    for (const session of sessions) session.destroy();
+  });
+  return { port: (server.address() as AddressInfo).port, sessions };
 }
 
 /** Polls until `look` returns a truthy value, and returns that. Throws after 30 s. */

@@ -12,6 +12,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { createDebouncedApplier } from '#src/network/applier.ts';
+import { nodeInternalIpOf } from '#src/network/node-facts.ts';
 
 export const INGRESS_PORTS_ANNOTATION = 'kontiki/ingress-ports';
 const USUAL = '80,443';
@@ -38,6 +39,13 @@ export function ingressStatusAddresses(nodes: readonly Node[]): IngressLoadBalan
   }
   return [...found.values()].toSorted((a, b) => ((a.ip ?? '') < (b.ip ?? '') ? -1 : 1));
 }
+
+/** Whether a node runs a proxy when there are Ingresses. Agents only forward connections to those of the servers. */
+export const runsIngressProxy = ({ metadata }: Node): boolean =>
+  metadata.labels?.['node-role.kubernetes.io/control-plane'] !== undefined;
+
+export const agentAddresses = (nodes: readonly Node[]): string[] =>
+  nodes.flatMap((node) => (runsIngressProxy(node) ? [] : (nodeInternalIpOf(node) ?? []))).toSorted();
 
 const REPAIR_MS = 60_000;
 

@@ -51,7 +51,14 @@ export interface HttpHeadParseError {
   why: string;
 }
 
-const FIELDS_MAX = 100;
+export const HEAD_FIELDS_MAX = 1000;
+export const REQUEST_HEAD_BYTES_MAX = 32_768;
+export const HEAD_TOO_LARGE: HttpHeadParseError = {
+  status: 431,
+  why: `the head has more than ${REQUEST_HEAD_BYTES_MAX} bytes`,
+};
+const TAB = 9;
+const SPACE = 32;
 const LF = 10;
 const CR = 13;
 const REQUEST_LINE = /^([!#$%&'*+.^_`|~0-9A-Za-z-]{1,32}) ([!-"$-~\x80-\xff]+) HTTP\/1\.([01])$/;
@@ -227,16 +234,27 @@ function fieldsOf(text: string, from: number, framing: Framing): HttpHeaderField
     const colon = text.indexOf(':', begin);
     const name = text.slice(begin, colon);
     const key = name.toLowerCase();
-    const value = text.slice(colon + 1, at).trim();
+    const value = trimFieldValue(text, colon + 1, at);
     if (OF_CONNECTION.has(key)) note(framing, key, value);
     else if (framing.underscored !== undefined && name.includes('_')) framing.underscored.push({ name, key, value });
     else fields.push({ name, key, value });
   }
-  if (count > FIELDS_MAX) return refusal(`there are more than ${FIELDS_MAX} fields`, 431);
+  if (count > HEAD_FIELDS_MAX) return refusal(`there are more than ${HEAD_FIELDS_MAX} fields`, 431);
   if (framing.lengths > 1) return refusal('there is more than one Content-Length');
   if (framing.connection === '' || COMMON.test(framing.connection)) return fields;
-  const named = tokens(framing.connection).filter((one) => !KEPT.has(one));
-  return fields.filter(({ key }) => !named.includes(key));
+  const named = new Set(tokens(framing.connection));
+  return fields.filter(({ key }) => !named.has(key) || KEPT.has(key));
+}
+
+const isBlank = (code: number): boolean => code === SPACE || code === TAB;
+
+/** Returns a part of `text` without the spaces and tabs around it. `trim` would also take the byte A0, which ends `à` in UTF-8. */
+export function trimFieldValue(text: string, from = 0, to = text.length): string {
+  let begin = from;
+  let end = to;
+  while (begin < end && isBlank(text.charCodeAt(begin))) begin += 1;
+  while (end > begin && isBlank(text.charCodeAt(end - 1))) end -= 1;
+  return text.slice(begin, end);
 }
 
 function note(framing: Framing, key: string, value: string): void {
@@ -281,7 +299,7 @@ function placeOf(
   if (!asked.startsWith('/')) {
     const [, named, rest = ''] = /^https?:\/\/([^/?]+)(.*)$/i.exec(asked) ?? [];
     if (named === undefined) return refusal('the target is no path');
-    if (named.toLowerCase() !== host.toLowerCase()) return refusal('Host and target name different hosts');
+    // The target's host replaces `Host` (RFC 9112 §3.2.2), also for the Pod, so both read the same one.
     [target, authority] = [rest.startsWith('/') ? rest : `/${rest}`, named];
   }
   const [, name, ipv6] = HOST.exec(authority) ?? [];
@@ -304,9 +322,14 @@ export function hasBareLineBreak(bytes: Buffer): boolean {
 export class OutgoingHeaderFields {
   readonly list: readonly HttpHeaderField[];
   #text: string | undefined;
+  #hasDate: boolean | undefined;
 
   constructor(list: readonly HttpHeaderField[]) {
     this.list = list;
+  }
+
+  get hasDate(): boolean {
+    return (this.#hasDate ??= this.list.some(({ key }) => key === 'date'));
   }
 
   /** The fields as text, each terminated by CR LF. */

@@ -1,5 +1,5 @@
 /** Applies the header changes that Gateway routes specify. Pure. */
-import { type HttpHeaderField, isHopByHopField } from './head.ts';
+import { type HttpHeaderField, isHopByHopField, trimFieldValue } from './head.ts';
 import type { HeaderChange } from './route.ts';
 
 /** A header change whose names and values are valid in a head. */
@@ -47,16 +47,8 @@ function fieldOf({ name, value }: { name: string; value: string }): HttpHeaderFi
   const key = name.toLowerCase();
   if (!NAME.test(name) || isFraming(key)) return [];
   // A line break in a value would begin another field.
-  return [
-    {
-      name,
-      key,
-      value: Buffer.from(value)
-        .toString('latin1')
-        .replaceAll(/[^\t -~\x80-\xff]/g, ' ')
-        .trim(),
-    },
-  ];
+  const bytes = Buffer.from(value).toString('latin1');
+  return [{ name, key, value: trimFieldValue(bytes.replaceAll(/[^\t -~\x80-\xff]/g, ' ')) }];
 }
 
 /** Only the proxy writes the header fields that frame a message. */

@@ -23,7 +23,7 @@ import { type AcmeSecretStore, createAcmeSecretStore } from './acme/order-store.
 import { certificateRequesterOfIngress } from './acme/requesters.ts';
 import { type AcmeAuthoritySettings, parseAcmeSettings } from './acme/settings.ts';
 import { type DesiredCertificate, findDesiredCertificates, type RejectedCertificate } from './acme/wanted.ts';
-import { createIngressPortsAnnotationWriter, INGRESS_PORTS_ANNOTATION } from './announce.ts';
+import { agentAddresses, createIngressPortsAnnotationWriter, INGRESS_PORTS_ANNOTATION } from './announce.ts';
 import { createGatewayController } from './gateway/gateway.ts';
 import { createIngressStatusWriter } from './keeper.ts';
 import { RoutingTableChangeTracker } from './pending-changes.ts';
@@ -207,7 +207,9 @@ export function createIngressController(options: IngressControllerOptions): Ingr
         applier.changed();
       });
     stock.follow({ tableChanged: () => applier.changed(), statusChanged: (ingress) => keeper.saw(ingress) });
+    runner.setAgents(agentAddresses(nodes.list()));
     leaveNodes = nodes.onChange((_, { metadata }) => {
+      runner.setAgents(agentAddresses(nodes.list()));
       keeper.reconcile();
       if (metadata.name === nodeName) announcer.reconcile();
     });

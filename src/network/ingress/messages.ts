@@ -14,6 +14,10 @@ export interface IngressProxySettings {
   proxyProtocolFrom?: readonly string[];
   /** The address ranges of balancers and CDNs whose fields `X-Forwarded-*` are trusted. */
   forwardedFrom?: readonly string[];
+  /** The most connections and HTTP/2 requests that one client address has in one worker. */
+  connectionsPerClient?: number;
+  /** Whether TLS 1.2 also offers ciphers without forward secrecy or AEAD. */
+  legacyCiphers?: boolean;
   /** The number of single-threaded processes that accept clients on the same ports. */
   workers?: number;
   /** For a local cluster: the ports on 127.0.0.1 that its nodes share, which forward to their Ingress ports. */
@@ -55,6 +59,8 @@ export type MessageToIngressProxy =
   | { type: 'change'; change: RoutingTableChange }
   /** A complete table that replaces the current one. */
   | { type: 'table'; table: RoutingTable }
+  /** The addresses of the cluster's agents, each of which forwards the connections of many clients. */
+  | { type: 'agents'; addresses: readonly string[] }
   /** Tells the proxy to accept no new clients and to exit when all requests have been answered. */
   | { type: 'end' };
 

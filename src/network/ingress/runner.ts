@@ -42,6 +42,8 @@ export interface IngressProxySupervisor {
    * when there is no traffic to serve.
    */
   use(isNeeded: boolean): void;
+  /** Tells the proxy the addresses of the agents, if they have changed. */
+  setAgents(addresses: readonly string[]): void;
   /** Stops the proxy. With `isRestart`, the proxy keeps its ports open for the proxy of the node's next process. */
   stop(isRestart?: boolean): void;
   /** The metrics in Prometheus' text format; '' if no proxy runs. */
@@ -68,6 +70,7 @@ export function createIngressProxySupervisor(options: {
    */
   let isBusy = false;
   let metrics = '';
+  let agents: readonly string[] = [];
 
   function take(message: MessageFromIngressProxy): void {
     if (message.type === 'metrics') metrics = message.text;
@@ -115,6 +118,7 @@ export function createIngressProxySupervisor(options: {
         handoverPath: `${companions.folder(INGRESS_PROXY_FOLDER)}/${SOCKET_HANDOVER_FILE}`,
         ...settings,
       },
+      ...(agents.length === 0 ? [] : [{ type: 'agents', addresses: agents }]),
       ...changes(true),
     ],
     message: (message) => take(message as MessageFromIngressProxy),
@@ -142,6 +146,11 @@ export function createIngressProxySupervisor(options: {
       if (!isNeeded) stop();
       else if (proxy.state === 'running') send();
       else proxy.start();
+    },
+    setAgents(addresses) {
+      if (addresses.join() === agents.join()) return;
+      agents = addresses;
+      if (proxy.state === 'running') proxy.send({ type: 'agents', addresses });
     },
     stop,
     metricsText: () => metrics,

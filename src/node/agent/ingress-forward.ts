@@ -9,7 +9,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RestartSafeRelay, RestartSafeRelayListener } from '#src/base/ports/relay.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { INGRESS_PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
+import { INGRESS_PORTS_ANNOTATION, runsIngressProxy } from '#src/network/ingress/announce.ts';
 import { nodeInternalIpOf } from '#src/network/node-facts.ts';
 
 /** The HTTP and HTTPS ports, in the order in which the annotation lists them. */
@@ -30,9 +30,8 @@ export interface AgentIngressForwarder {
 export function ingressProxyAddresses(nodes: readonly Node[], own: string, which: number): string[] {
   return nodes.flatMap((node) => {
     const port = (node.metadata.annotations?.[INGRESS_PORTS_ANNOTATION] ?? '').split(',')[which];
-    const isServer = node.metadata.labels?.['node-role.kubernetes.io/control-plane'] !== undefined;
     const isReady = isConditionTrue(node.status?.conditions, 'Ready') && node.metadata.name !== own;
-    return port && isServer && isReady ? [`${nodeInternalIpOf(node) ?? ''}:${port}`] : [];
+    return port && runsIngressProxy(node) && isReady ? [`${nodeInternalIpOf(node) ?? ''}:${port}`] : [];
   });
 }
 

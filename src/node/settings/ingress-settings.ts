@@ -7,6 +7,16 @@ export type FailInvalidSetting = (field: string, value: unknown, want: string) =
 
 const RANGES = 'a list of addresses and ranges of balancers, such as 192.0.2.10 or 192.0.2.64/28';
 
+const KNOWN = [
+  'proxyProtocolFrom',
+  'forwardedFrom',
+  'workers',
+  'defaultCertificate',
+  'strictTransport',
+  'connectionsPerClient',
+  'legacyCiphers',
+];
+
 const YEAR_SECONDS = 31_536_000;
 /** The maximum number of ingress proxy workers. Each keeps at most one core busy. */
 const WORKERS_MAX = 64;
@@ -24,16 +34,17 @@ export function parseIngressSettings(
   fail: (field: string, value: unknown, want: string) => never,
 ): IngressSettings {
   if (!isRecord(input)) return fail('ingress', input, 'a mapping');
-  const { proxyProtocolFrom, forwardedFrom, workers, defaultCertificate, strictTransport, ...others } = input as Record<
-    string,
-    unknown
-  >;
-  for (const [name, value] of Object.entries(others))
-    fail(
-      `ingress.${name}`,
-      value,
-      'left out; known settings here: proxyProtocolFrom, forwardedFrom, workers, defaultCertificate, strictTransport',
-    );
+  for (const [name, value] of Object.entries(input))
+    if (!KNOWN.includes(name)) fail(`ingress.${name}`, value, `left out; known settings here: ${KNOWN.join(', ')}`);
+  const { proxyProtocolFrom, forwardedFrom, workers, defaultCertificate, strictTransport } = input;
+  const { connectionsPerClient, legacyCiphers } = input;
+  if (
+    connectionsPerClient !== undefined &&
+    !(Number.isInteger(connectionsPerClient) && Number(connectionsPerClient) >= 2)
+  )
+    fail('ingress.connectionsPerClient', connectionsPerClient, 'a whole number from 2');
+  if (legacyCiphers !== undefined && typeof legacyCiphers !== 'boolean')
+    fail('ingress.legacyCiphers', legacyCiphers, 'true or false');
   const isCount = Number.isInteger(workers) && Number(workers) >= 1 && Number(workers) <= WORKERS_MAX;
   if (workers !== undefined && !isCount) fail('ingress.workers', workers, `a whole number from 1 to ${WORKERS_MAX}`);
   const rangesOf = (name: string, given: unknown): string[] => {
@@ -42,6 +53,8 @@ export function parseIngressSettings(
   };
   return {
     ...(workers === undefined ? {} : { workers: Number(workers) }),
+    ...(connectionsPerClient === undefined ? {} : { connectionsPerClient: Number(connectionsPerClient) }),
+    ...(legacyCiphers === true ? { legacyCiphers } : {}),
     ...(defaultCertificate === undefined ? {} : { defaultCertificate: secretOf(defaultCertificate, fail) }),
     ...(strictTransport === undefined ? {} : { strictTransport: strictTransportOf(strictTransport, fail) }),
     ...(proxyProtocolFrom === undefined ? {} : { proxyProtocolFrom: rangesOf('proxyProtocolFrom', proxyProtocolFrom) }),

@@ -29,14 +29,14 @@ const REFUSED: [title: string, lines: string[], status?: number][] = [
   ['two hosts', ['GET / HTTP/1.1', HOST, HOST]],
   ['a host with a path', ['GET / HTTP/1.1', 'Host: x.example/y']],
   ['a host with a user', ['GET / HTTP/1.1', 'Host: a@x.example']],
-  ['another host in the target', ['GET http://y.example/ HTTP/1.1', HOST]],
+  ['a user in the target', ['GET http://a@x.example/ HTTP/1.1', HOST]],
   ['two spaces', ['GET  / HTTP/1.1', HOST]],
   ['a fragment', ['GET /#a HTTP/1.1', HOST]],
   ['no path', ['GET x HTTP/1.1', HOST]],
   ['another version', ['GET / HTTP/1.2', HOST]],
   ['a tunnel', ['CONNECT / HTTP/1.1', HOST], 405],
   ['another expectation', ['POST / HTTP/1.1', HOST, 'Expect: gold'], 417],
-  ['too many fields', ['GET / HTTP/1.1', HOST, ...Array.from({ length: 100 }, () => 'A: b')], 431],
+  ['too many fields', ['GET / HTTP/1.1', HOST, ...Array.from({ length: 1000 }, () => 'A: b')], 431],
 ];
 for (const [title, lines, status = 400] of REFUSED)
   test(`parseRequestHead rejects a request with status ${status}: ${title}`, (t) => {

@@ -67,7 +67,7 @@ async function lab() {
   const node = {
     apiVersion: 'v1',
     kind: 'Node',
-    metadata: { name: 'n1' },
+    metadata: { name: 'n1', labels: { 'node-role.kubernetes.io/control-plane': '' } },
     status: {
       addresses: [{ type: 'InternalIP', address: '192.0.2.1' }],
       conditions: [{ type: 'Ready', status: 'True' }],

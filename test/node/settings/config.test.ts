@@ -125,6 +125,16 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     /'ingress\.forwardedFrom' is "all"; it must be a list of addresses and ranges/,
   ],
   [
+    'a quota that no HTTP/2 request fits into',
+    { ...base, ingress: { connectionsPerClient: 1 } },
+    /'ingress\.connectionsPerClient' is 1; it must be a whole number from 2/,
+  ],
+  [
+    'a list of ciphers',
+    { ...base, ingress: { legacyCiphers: 'AES128-SHA' } },
+    /'ingress\.legacyCiphers' is "AES128-SHA"; it must be true or false/,
+  ],
+  [
     'too few workers',
     { ...base, ingress: { workers: 0 } },
     /'ingress\.workers' is 0; it must be a whole number from 1 to 64/,

@@ -57,10 +57,14 @@ const clean = (text: string): string => (UNSAFE.test(text) ? text.replaceAll(new
 /** The formatted timestamp of the current second, which all log lines of that second share. */
 let second = { number: 0, text: '' };
 
+/** Formats a time as nginx does: `29/Dec/2026:14:05:09 +0000`. */
 function timeOf(nowMs: number): string {
   const number = Math.floor(nowMs / SECOND_MS);
-  if (number !== second.number) second = { number, text: new Date(number * SECOND_MS).toISOString().slice(0, 20) };
-  return `${second.text}${DIGITS[nowMs % SECOND_MS]}Z`;
+  if (number !== second.number) {
+    const [, day, month, year, time] = new Date(nowMs).toUTCString().split(' ');
+    second = { number, text: `${day}/${month}/${year}:${time} +0000` };
+  }
+  return second.text;
 }
 
 /** Formats a duration in seconds, such as `0.012`. */
@@ -95,8 +99,9 @@ export function formatAccessLogLine(note: AccessLogEntry, nowMs: number): string
   const { address, request, status, bytesOut, durationMs, route, endpoint, id, why, memo } = note;
   const { browser, trace } = (memo.logged ??= partsOf(request));
   const version = request.isHttp2 === true ? '2.0' : request.isHttp10 === true ? '1.0' : '1.1';
+  const line = request.method === '' ? '-' : `${request.method} ${clean(request.target)} HTTP/${version}`;
   return (
-    `${address} - - [${timeOf(nowMs)}] "${request.method} ${clean(request.target)} HTTP/${version}" ${status} ${bytesOut} ` +
+    `${address} - - [${timeOf(nowMs)}] "${line}" ${status} ${bytesOut} ` +
     `${browser} ${request.host || '-'} ${secondsOf(durationMs)} ${fromOf(route)} ${endpoint || '-'} ${id} ${trace}${troubleOf(why)}\n`
   );
 }

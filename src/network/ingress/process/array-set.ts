@@ -22,14 +22,15 @@ export class ArraySet<M extends ArraySetMember> {
     this.#members.push(member);
   }
 
-  /** Removes the object. Has no effect if the object is not in the set. */
-  delete(member: M): void {
+  /** Removes the object. Returns false if it is not in the set. */
+  delete(member: M): boolean {
     const { position } = member;
-    if (this.#members[position] !== member) return;
+    if (this.#members[position] !== member) return false;
     const last = this.#members.pop();
-    if (last === undefined || last === member) return;
+    if (last === undefined || last === member) return true;
     last.position = position;
     this.#members[position] = last;
+    return true;
   }
 
   /** Calls `visit` for each object. The callback may remove any object; objects that it adds are not visited. */

@@ -6,7 +6,7 @@ import type { HttpBodyLength } from '#src/network/ingress/head.ts';
 const SIZE_LINE_BYTES_MAX = 256;
 /** The maximum size of trailers. They are dropped, because a Pod might treat them as header fields. */
 const TRAILER_BYTES_MAX = 8192;
-const SIZE_LINE = /^([0-9A-Fa-f]{1,12})(?:;[\t -~]*)?\r$/;
+const SIZE_LINE = /^([0-9A-Fa-f]{1,12})[\t ]*(?:;[\t -~]*)?\r$/;
 const TRAILER_LINE = /^(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~\x80-\xff]*)?\r$/;
 const CR = 13;
 const LF = 10;

@@ -8,8 +8,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { createSniCertificateIndex } from '#src/network/ingress/match.ts';
 import { SortedRoutingEntries } from '#src/network/ingress/parts.ts';
 import type { IngressCertificate, MutualTlsSettings, RoutingListener } from '#src/network/ingress/route.ts';
-
-const MINIMUM = 'TLSv1.2';
+import { tlsContextOptions } from './protocol-options.ts';
 
 export interface LoadedTlsCertificate {
   context: SecureContext;
@@ -23,8 +22,8 @@ export interface ProxyCertificates {
    * port serves Ingresses.
    */
   certificateFor: (door: number, isForIngresses: boolean, name: string) => LoadedTlsCertificate | undefined;
-  /** Returns the certificate for a TLS listener that terminates TLS before forwarding. */
-  certificateToOpen: (door: number, name: string) => LoadedTlsCertificate | undefined;
+  /** Returns the TLS context for a TLS listener that terminates TLS before forwarding. */
+  contextToOpen: (door: number, name: string) => SecureContext | undefined;
   /** Returns true if any host requests client certificates. */
   asksAnybody: () => boolean;
   /** The CAs that a host's clients must present a certificate from; undefined if none is requested. */
@@ -48,6 +47,8 @@ interface Loaded extends LoadedTlsCertificate {
   facts: X509Certificate;
   /** The names in the certificate. */
   held: string[];
+  /** The context for handshakes that begin with this certificate, once one was needed. */
+  direct?: SecureContext;
 }
 
 interface Usable extends Omit<IngressCertificate, 'certificatePem' | 'keyPem'> {
@@ -62,7 +63,7 @@ interface Useless {
   why: string;
 }
 
-export function createProxyCertificates(): ProxyCertificates {
+export function createProxyCertificates(hasLegacyCiphers: () => boolean): ProxyCertificates {
   const all = new Map<string, Usable | Useless>();
   const byMark = new Map<string, Loaded>();
   const shelves = createSniCertificateIndex<Usable>(({ loaded }) => loaded.held);
@@ -110,15 +111,20 @@ export function createProxyCertificates(): ProxyCertificates {
       old.loaded.uses -= 1;
       if (old.loaded.uses === 0) byMark.delete(old.loaded.mark);
     },
-    certificateToOpen: (port, name) => shelves.choose({ port, isForIngresses: false, name, protocol: 'tls' })?.loaded,
+    contextToOpen(port, name) {
+      const loaded = shelves.choose({ port, isForIngresses: false, name, protocol: 'tls' })?.loaded;
+      if (loaded === undefined) return undefined;
+      // The context lives as long as its certificate, and so would a ticket key.
+      const options = tlsContextOptions({ legacyCiphers: hasLegacyCiphers(), hasTickets: false });
+      return (loaded.direct ??= createSecureContext({ ...options, cert: loaded.certificatePem, key: loaded.keyPem }));
+    },
     asksAnybody: () => shelved.size > 0,
     trustFor: (port, isForIngresses, name) => trusts.choose({ port, isForIngresses, name }),
     askingContext(ready, trust) {
       const known = asking.get(ready) ?? new WeakMap<MutualTlsSettings, SecureContext>();
       asking.set(ready, known);
       const { certificatePem: cert, keyPem: key } = ready;
-      const made =
-        known.get(trust) ?? createSecureContext({ cert, key, ca: trust.authoritiesPem, minVersion: MINIMUM });
+      const made = known.get(trust) ?? createSecureContext({ cert, key, ca: trust.authoritiesPem });
       known.set(trust, made);
       return made;
     },
@@ -148,7 +154,7 @@ const isFallback = (one: Pick<IngressCertificate, 'secret' | 'isDefault'> | unde
   one?.secret === '' || one?.isDefault === true;
 
 function load(certificatePem: string, keyPem: string, mark: string): Loaded {
-  const context = createSecureContext({ cert: certificatePem, key: keyPem, minVersion: MINIMUM });
+  const context = createSecureContext({ cert: certificatePem, key: keyPem });
   const facts = new X509Certificate(certificatePem);
   const held = [...(facts.subjectAltName ?? '').matchAll(/DNS:([^,\s]+)/g)].map(([, name = '']) => name);
   return { mark, uses: 0, context, certificatePem, keyPem, facts, held };

@@ -5,6 +5,8 @@
 import type { Socket } from 'node:net';
 import {
   hasBareLineBreak,
+  HEAD_TOO_LARGE,
+  REQUEST_HEAD_BYTES_MAX,
   type Http1RequestHead,
   type HttpHeadParseError,
   isHttpHeadParseError,
@@ -15,13 +17,13 @@ import {
 import {
   type ConnectionOrigin,
   type DownstreamClient,
-  type HandleProxyRequest,
   headerField,
   type OnResponseSent,
   type ProxyExchange,
   type ProxyResponseHead,
   type RequestFieldMemo,
 } from './downstream.ts';
+import type { ClientConnection, ClientConnectionContext } from './client-connection.ts';
 import { Http1BodyReader } from './body.ts';
 import {
   CLIENT_IDLE_MS_MAX,
@@ -34,9 +36,8 @@ import type { ReadForwardedOrigin } from './forwarded.ts';
 import { ResponseWriter } from './response-writer.ts';
 import { coarseClock } from './pod-link.ts';
 import { readIntoSharedBuffer } from './read-buffer.ts';
-import type { ArraySetMember } from './array-set.ts';
+import { SendProgress } from './send-progress.ts';
 
-export const REQUEST_HEAD_BYTES_MAX = 32_768;
 /** The longest time from the first byte of a head to its end. */
 const HEAD_MS_MAX = 30_000;
 const EMPTY = Buffer.alloc(0);
@@ -46,25 +47,25 @@ const CR = 13;
 const HTTP2_PREFACE = 'PRI * HTTP/2.0';
 
 export interface Http1ConnectionOptions {
-  handle: HandleProxyRequest;
+  context: ClientConnectionContext;
   origin: ConnectionOrigin;
   /** Whether nothing was read from the connection yet. */
   isNew: boolean;
-  /** Set for a load balancer's connection, whose requests name the real client. */
-  readOrigin: ReadForwardedOrigin | undefined;
   /** Called when the client speaks HTTP/2. The socket then belongs to the callee. */
-  onHttp2: (socket: Socket, bytes: Buffer) => void;
+  onHttp2: (bytes: Buffer) => void;
 }
 
-export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
+export class Http1ClientConnection implements DownstreamClient, ClientConnection {
   position = 0;
   origin: ConnectionOrigin;
   readonly memo: RequestFieldMemo = {};
   readonly #reader = new RequestHeadReader();
   readonly #socket: Socket;
   readonly #outbox: ResponseWriter;
-  readonly #handle: HandleProxyRequest;
+  readonly #progress: SendProgress;
+  readonly #context: ClientConnectionContext;
   readonly #onHttp2: Http1ConnectionOptions['onHttp2'];
+  /** Set for a load balancer's connection, whose requests name the real client. */
   readonly #readOrigin: ReadForwardedOrigin | undefined;
   readonly #isSecure: boolean;
   /**
@@ -88,12 +89,13 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
   #dueMs: number;
   #lingersSinceMs = 0;
 
-  constructor(socket: Socket, { handle, origin, isNew, readOrigin, onHttp2 }: Http1ConnectionOptions) {
+  constructor(socket: Socket, { context, origin, isNew, onHttp2 }: Http1ConnectionOptions) {
     this.#socket = socket;
     this.#outbox = new ResponseWriter(socket, () => this.#progressed());
-    this.#handle = handle;
+    this.#progress = new SendProgress(socket);
+    this.#context = context;
     this.#onHttp2 = onHttp2;
-    this.#readOrigin = readOrigin;
+    this.#readOrigin = context.forwarders.readerFor(origin);
     this.origin = origin;
     this.#isSecure = origin.isSecure;
     this.#dueMs = coarseClock.nowMs + HEAD_MS_MAX;
@@ -101,24 +103,28 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     if (isNew && !origin.isSecure) readIntoSharedBuffer(socket, (bytes) => this.#takeLent(bytes));
     else socket.on('data', (chunk: Buffer) => this.take(chunk));
     socket.on('drain', () => this.#exchange?.drained());
-    socket.on('end', () => this.#ended());
+    socket.on('end', this.#ended);
     socket.on('error', () => socket.destroy());
     socket.on('close', () => this.#leave());
   }
 
-  /** Enforces the connection's timeouts. Called every second. */
-  check(nowMs: number): void {
-    if (nowMs < this.#dueMs || this.#exchange !== undefined) return;
-    if (this.#state === 'head' && this.#rest.length > 0)
-      this.#refuse({ status: 408, why: 'timed out reading the request headers' });
-    else if (this.#outbox.isEmpty) this.#socket.destroy();
-    else {
-      this.#reportSent(CLIENT_STALLED);
-      this.#abort();
-    }
+  get progressMs(): number {
+    return this.#progress.atMs;
   }
 
-  /** Closes the connection after the request that is under way. */
+  check(nowMs: number): void {
+    this.#progress.check();
+    if (this.#exchange !== undefined) return;
+    if (this.#state === 'flushing' || this.#state === 'closing') {
+      if (nowMs - this.#progress.atMs <= CLIENT_STALL_MS_MAX) return;
+      this.#reportSent(CLIENT_STALLED);
+      this.#abort();
+    } else if (nowMs < this.#dueMs) return;
+    else if (this.#state === 'head' && this.#rest.length > 0)
+      this.#refuseHead({ status: 408, why: 'timed out reading the request headers' });
+    else this.#socket.destroy();
+  }
+
   finish(): void {
     this.#isLast = true;
     if (this.#state !== 'head' || this.#rest.length > 0) return;
@@ -126,15 +132,10 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     this.#socket.end();
   }
 
-  /**
-   * Closes the connection after the next response, which announces the close. Unlike with `finish`, no request can race
-   * with the close.
-   */
   drain(): void {
     this.#isDraining = true;
   }
 
-  /** Whether the client could lose a response if the process exited now. */
   get isBusy(): boolean {
     return this.#state !== 'head' && this.#state !== 'ended';
   }
@@ -143,6 +144,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     const head = this.#head;
     this.#hasBegun = true;
     let text = `HTTP/1.1 ${status} ${reason ?? REASONS[status] ?? ''}\r\n${fields.text}`;
+    if (!fields.hasDate) text += `Date: ${new Date().toUTCString()}\r\n`;
     if (upgrade !== undefined) {
       this.#outbox.sendHead(`${text}Connection: upgrade\r\nUpgrade: ${upgrade}\r\n\r\n`);
       this.#state = 'tunnel';
@@ -185,10 +187,10 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
 
   /** Takes the next request once the last response has left, so that a client that reads nothing costs one response. */
   #progressed(): void {
+    this.#progress.note();
     if (this.#state !== 'flushing' && this.#state !== 'closing') return;
-    const { nowMs } = coarseClock;
-    this.#dueMs = nowMs + CLIENT_STALL_MS_MAX;
     if (!this.#outbox.isEmpty) return;
+    const { nowMs } = coarseClock;
     this.#reportSent();
     if (this.#state === 'closing') {
       this.#state = 'lingering';
@@ -294,10 +296,9 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     if (this.#rest[0] === CR && this.#rest[1] === LF) from = 2;
     const end = this.#rest.indexOf('\r\n\r\n', from, 'latin1');
     if (end < 0 || end > REQUEST_HEAD_BYTES_MAX) {
-      if (this.#rest.length > REQUEST_HEAD_BYTES_MAX)
-        this.#refuse({ status: 431, why: `the head has more than ${REQUEST_HEAD_BYTES_MAX} bytes` });
+      if (this.#rest.length > REQUEST_HEAD_BYTES_MAX) this.#refuseHead(HEAD_TOO_LARGE);
       // Without this check, the proxy would wait forever for the end of a head that uses other line endings.
-      else if (hasBareLineBreak(this.#rest)) this.#refuse({ status: 400, why: 'a line does not end with CR LF' });
+      else if (hasBareLineBreak(this.#rest)) this.#refuseHead({ status: 400, why: 'a line does not end with CR LF' });
       if (this.#rest.length === 0 || this.#state !== 'head') return false;
       if (this.#dueMs - coarseClock.nowMs > HEAD_MS_MAX) this.#dueMs = coarseClock.nowMs + HEAD_MS_MAX;
       return false;
@@ -310,7 +311,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     }
     this.#rest = this.#rest.length === end + 4 ? EMPTY : Buffer.from(this.#rest.subarray(end + 4));
     if (isHttpHeadParseError(head)) {
-      this.#refuse(head);
+      this.#refuseHead(head);
       return false;
     }
     this.#head = head;
@@ -319,7 +320,7 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     this.#isLast ||= head.isLast;
     this.#state = head.length === 0 ? 'answer' : 'body';
     this.#body = new Http1BodyReader(head.length, (slice) => this.#exchange?.body(slice));
-    const exchange = this.#handle(head, this);
+    const exchange = this.#context.handle(head, this);
     // The request may have been answered during `handle`.
     if (this.#isOpen()) this.#exchange = exchange;
     return true;
@@ -334,9 +335,14 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     const bytes = Buffer.from(this.#rest);
     this.#rest = EMPTY;
     this.#state = 'ended';
-    for (const event of ['data', 'drain', 'end', 'error', 'close']) this.#socket.removeAllListeners(event);
-    this.#socket.pause();
-    this.#onHttp2(this.#socket, bytes);
+    // The listeners for `close` stay: one of them gives back the client's quota.
+    this.#socket.removeAllListeners('data').off('end', this.#ended).pause();
+    this.#onHttp2(bytes);
+  }
+
+  #refuseHead(refusal: HttpHeadParseError): void {
+    this.#context.noteRefusal(this.origin, refusal);
+    this.#refuse(refusal);
   }
 
   #refuse({ status, why }: HttpHeadParseError): void {
@@ -362,13 +368,13 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
     this.#progressed();
   }
 
-  #ended(): void {
+  readonly #ended = (): void => {
     if (this.#state === 'tunnel') this.#exchange?.bodyDone();
     // The client has disconnected. A client that half-closes while waiting for its response cannot be told apart, and
     // is dropped too, as in nginx.
     else if (this.#exchange !== undefined) this.#socket.destroy();
     else this.#close();
-  }
+  };
 
   #leave(): void {
     const exchange = this.#exchange;
@@ -401,6 +407,7 @@ const REASONS: Readonly<Record<number, string>> = {
   413: 'Content Too Large',
   417: 'Expectation Failed',
   421: 'Misdirected Request',
+  429: 'Too Many Requests',
   431: 'Request Header Fields Too Large',
   500: 'Internal Server Error',
   501: 'Not Implemented',

@@ -1,10 +1,9 @@
 /** The clients that are connected to a proxy, over HTTP/1 and HTTP/2. */
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { ConnectionOrigin, HandleProxyRequest } from './downstream.ts';
+import type { ClientConnection, ClientConnectionContext } from './client-connection.ts';
+import type { ConnectionOrigin } from './downstream.ts';
 import { Http1ClientConnection } from './client.ts';
-import type { TrustedForwarders } from './forwarded.ts';
-import type { Http2Connections } from './http2.ts';
 import { ArraySet } from './array-set.ts';
 
 export interface ProxyClientConnections {
@@ -20,12 +19,13 @@ export interface ProxyClientConnections {
   readonly size: number;
 }
 
-export function createClientConnections(
-  handle: HandleProxyRequest,
-  forwarders: TrustedForwarders,
-): ProxyClientConnections {
-  const clients = new ArraySet<Http1ClientConnection>();
-  let http2: Http2Connections | undefined;
+export function createClientConnections(context: ClientConnectionContext): ProxyClientConnections {
+  const clients = new ArraySet<ClientConnection>();
+
+  function keep(client: ClientConnection, socket: Socket): void {
+    clients.add(client);
+    socket.once('close', () => clients.delete(client));
+  }
 
   function welcome(socket: Socket, origin: ConnectionOrigin, bytes?: Buffer): void {
     if ((socket as TLSSocket).alpnProtocol === 'h2') {
@@ -33,27 +33,27 @@ export function createClientConnections(
       return;
     }
     const client = new Http1ClientConnection(socket, {
-      handle,
+      context,
       origin,
       isNew: bytes === undefined,
-      readOrigin: forwarders.readerFor(origin),
-      onHttp2(same, read) {
+      onHttp2(read) {
         clients.delete(client);
-        void welcomeHttp2(same, origin, read);
+        socket.unshift(read);
+        void welcomeHttp2(socket, origin);
       },
     });
-    clients.add(client);
-    socket.once('close', () => clients.delete(client));
+    keep(client, socket);
     if (bytes === undefined) return;
     client.take(bytes);
     socket.resume();
   }
 
   /** Starts serving an HTTP/2 connection. Node's HTTP/2 module is loaded for the first client that needs it. */
-  async function welcomeHttp2(socket: Socket, origin: ConnectionOrigin, bytes?: Buffer): Promise<void> {
+  async function welcomeHttp2(socket: Socket, origin: ConnectionOrigin): Promise<void> {
     socket.on('error', () => socket.destroy());
-    http2 ??= (await import('./http2.ts')).createHttp2Connections(handle, forwarders);
-    http2.welcome(socket, origin, bytes);
+    const { Http2ClientConnection } = await import('./http2.ts');
+    if (socket.readableEnded) socket.destroy();
+    if (!socket.destroyed) keep(new Http2ClientConnection(socket, origin, context), socket);
   }
 
   return {
@@ -65,18 +65,17 @@ export function createClientConnections(
       clients.each((client) => {
         if (door === undefined || client.origin.door === door) client.finish();
       });
-      http2?.finish(door);
     },
     drain() {
       clients.each((client) => client.drain());
     },
     get isBusy() {
-      let isBusy = http2?.isBusy === true;
+      let isBusy = false;
       clients.each((client) => (isBusy ||= client.isBusy));
       return isBusy;
     },
     get size() {
-      return clients.size + (http2?.size ?? 0);
+      return clients.size;
     },
   };
 }

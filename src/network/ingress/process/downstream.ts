@@ -1,5 +1,10 @@
 /** The client of a request, over HTTP/1 or HTTP/2, and the request in flight. Each side signals backpressure to the other. */
-import type { HttpBodyLength, HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
+import type {
+  HttpBodyLength,
+  HttpHeaderField,
+  HttpHeadParseError,
+  OutgoingHeaderFields,
+} from '#src/network/ingress/head.ts';
 import type { RouteProxySettings } from '#src/network/ingress/route.ts';
 
 export interface ProxyRequest {
@@ -87,6 +92,8 @@ export type OnResponseSent = (cutBecause?: string) => void;
 export interface DownstreamClient {
   readonly origin: ConnectionOrigin;
   readonly memo: RequestFieldMemo;
+  /** When the client last accepted bytes that waited for it, on the coarse clock. */
+  readonly progressMs: number;
   begin(answer: ProxyResponseHead): void;
   /**
    * Writes a slice of the response body, copying the bytes because they are valid only during the call. Returns false
@@ -128,6 +135,9 @@ export function requestFieldMemoFor({ memo }: DownstreamClient, { fields }: Prox
 }
 
 export type HandleProxyRequest = (request: ProxyRequest, asker: DownstreamClient) => ProxyExchange;
+
+/** Logs and counts a request or connection that was refused before its head was known. */
+export type NoteRefusal = (origin: ConnectionOrigin, refusal: HttpHeadParseError) => void;
 
 export const headerField = (name: string, value: string): HttpHeaderField => ({ name, key: name.toLowerCase(), value });
 

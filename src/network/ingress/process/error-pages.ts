@@ -44,6 +44,10 @@ export class CustomErrorPageExchange implements DownstreamClient, ProxyExchange 
     return this.#asker.memo;
   }
 
+  get progressMs(): number {
+    return this.#asker.progressMs;
+  }
+
   begin(answer: ProxyResponseHead): void {
     if (!this.#pages.statuses.includes(answer.status)) {
       this.#asker.begin(answer);

@@ -10,6 +10,7 @@ import { sendLocalReply } from './answers.ts';
 import type { DownstreamClient, ProxyExchange, ProxyRequest, ProxyResponseHead } from './downstream.ts';
 import { buildAffinityCookie, type PodBalancer, type PodBalancerChoice } from './balance.ts';
 import { CLIENT_LEFT, CLIENT_STALL_MS_MAX, CLIENT_STALLED } from './client-deadlines.ts';
+import { TOO_MANY_BYTES } from './client-quotas.ts';
 import type { MirroredRequest, RequestMirror } from './mirrored-requests.ts';
 import {
   coarseClock,
@@ -20,6 +21,7 @@ import {
 } from './pod-link.ts';
 import { applyRequestHeaderChange } from './pod-request.ts';
 import type { PodConnectionPool } from './pods.ts';
+import { HTTP2_STREAM_WINDOW_BYTES } from './protocol-options.ts';
 import type { ArraySet, ArraySetMember } from './array-set.ts';
 import { withHstsHeader } from './strict-transport.ts';
 
@@ -52,6 +54,9 @@ const INFORMED_MAX = 16;
 const FAREWELL_MS_MAX = 5000;
 /** A Pod that has not accepted the connection after this long is used only for requests that have no other Pod. */
 const SLOW_CONNECT_MS = 1000;
+
+/** The most bytes that the proxy holds from a sender that it has paused: full queues, and the window of HTTP/2. */
+const heldBytesFrom = (isHttp2: boolean): number => 256 * 1024 + (isHttp2 ? HTTP2_STREAM_WINDOW_BYTES : 0);
 
 let heldBytes = 0;
 
@@ -124,6 +129,8 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   #informed = 0;
   /** True while the Pod is not read, because the client's queue is full. */
   #waitsForClient = false;
+  /** True while the client is not read, because the Pod does not take its body. */
+  #waitsForPod = false;
   /**
    * True if a slow Pod was abandoned only because other Pods are ready. If they all refuse, the slow Pod may be tried
    * again.
@@ -195,11 +202,16 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     if (this.#mayRepeat) this.#held.push(slice);
     const link = this.#link;
     if (link?.isConnected !== true) {
-      this.#order.asker.pause();
+      this.#waitForPod();
       return;
     }
     if (this.#outcome.bytesIn > REPEATED_BYTES_MAX) this.#forget();
-    if (!link.write(slice)) this.#order.asker.pause();
+    if (!link.write(slice)) this.#waitForPod();
+  }
+
+  #waitForPod(): void {
+    this.#waitsForPod = true;
+    this.#order.asker.pause();
   }
 
   bodyDone(trailers?: readonly HttpHeaderField[]): void {
@@ -241,10 +253,11 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     if (this.#order.request.length === 0) return;
     if (this.#isBodyDone) link.end(this.#trailers);
     // Keep reading even after the body, because a disconnect is noticed only on a connection that is being read.
-    if (this.#isBodyDone || isTaken) this.#order.asker.resume();
+    if (this.#isBodyDone || isTaken) this.podDrained();
   }
 
   podDrained(): void {
+    this.#waitsForPod = false;
     this.#order.asker.resume();
   }
 
@@ -321,6 +334,15 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     this.#refuse(502, why);
   }
 
+  /** Counts the bytes that may be waiting in the proxy for either side, and ends the exchange if its client has too many. */
+  checkHeldBytes(mayHold: (address: string, bytes: number) => boolean): void {
+    const { asker, request, route } = this.#order;
+    let bytes = 0;
+    if (this.#waitsForPod) bytes += heldBytesFrom(request.isHttp2 === true);
+    if (this.#waitsForClient) bytes += heldBytesFrom(this.#ground.balancer.speaksHttp2(route));
+    if (bytes > 0 && !mayHold(asker.origin.address, bytes)) this.#refuse(429, TOO_MANY_BYTES);
+  }
+
   /** Enforces the exchange's timeouts. Called every second. */
   check(nowMs: number): void {
     const { connectTimeoutMs, readTimeoutMs, sendTimeoutMs, isGrpc } = this.#order.route.handling;
@@ -330,7 +352,8 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     if (this.#waitsForClient) {
       // The Pod is not silent but held back, so a short `proxy-read-timeout` does not apply.
       const stallMs = Math.max(CLIENT_STALL_MS_MAX, pauseMs || usualMs);
-      if (nowMs - this.#sinceMs > stallMs + PROXY_TICK_MS) this.#refuse(504, CLIENT_STALLED);
+      if (nowMs - Math.max(this.#sinceMs, this.#order.asker.progressMs) > stallMs + PROXY_TICK_MS)
+        this.#refuse(504, CLIENT_STALLED);
       return;
     }
     const silenceMs = this.#state === 'tunnel' && this.#isBodyDone ? FAREWELL_MS_MAX : pauseMs || usualMs;
@@ -352,9 +375,15 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
       this.#letGo('chunked');
     if (nowMs - this.#sinceMs <= mostMs + PROXY_TICK_MS) return;
     if (isConnecting) this.#link?.fail('it did not take the connection in time');
-    else if (this.#state === 'holding') this.#refuse(408, 'the client sent no more of its body');
+    else if (this.#waitsForBody) this.#refuse(408, 'the client sent no more of its body');
     else if (!this.#retry.onTimeout || !this.#askAnother('it was silent for too long'))
       this.#refuse(504, 'it was silent for too long');
+  }
+
+  get #waitsForBody(): boolean {
+    if (this.#state !== 'sending') return this.#state === 'holding';
+    // A gRPC client may wait for the Pod before it sends more.
+    return !this.#isBodyDone && !this.#waitsForPod && this.#order.route.handling.isGrpc !== true;
   }
 
   get #retry(): RouteRetryPolicy {

@@ -5,6 +5,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
+import type { SecureContext } from 'node:tls';
 import { type HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import type { CompiledRoutePattern, RouteMatchRequest } from '#src/network/ingress/match.ts';
 import { createPortRouter, type PortRouteMatch, type PortRouter } from '#src/network/ingress/port-routing.ts';
@@ -15,6 +16,7 @@ import {
   type ConnectionOrigin,
   type DownstreamClient,
   type HandleProxyRequest,
+  type NoteRefusal,
   type ProxyExchange,
   type ProxyRequest,
   type RequestFieldMemo,
@@ -22,7 +24,7 @@ import {
   requestFieldValue,
 } from './downstream.ts';
 import { createPodBalancer, type SkippedEndpoints, type BalancedEndpoint } from './balance.ts';
-import type { LoadedTlsCertificate } from './certificates.ts';
+import type { ClientQuotas } from './client-quotas.ts';
 import { withClientCertHeaders } from './client-certificates.ts';
 import { CustomErrorPageExchange } from './error-pages.ts';
 import { createExternalAuthCheck } from './external-login.ts';
@@ -47,6 +49,8 @@ import { SELF_TEST_HOST } from '#src/network/ingress/route.ts';
 
 const COUNTER_LETTERS = 12;
 const NONE: readonly string[] = [];
+const UNREAD_REQUEST: ProxyRequest = { method: '', target: '', host: '', authority: '', fields: [], length: 0 };
+const NOT_FORWARDED = { pool: '', endpoint: '', bytesIn: 0, bytesOut: 0 };
 
 export interface AccessLogEntry extends ProxyForwardOutcome {
   request: ProxyRequest;
@@ -59,6 +63,7 @@ export interface AccessLogEntry extends ProxyForwardOutcome {
 
 export interface ProxyRequestHandler {
   handle: HandleProxyRequest;
+  noteRefusal: NoteRefusal;
   /** Returns true if a listener on this port forwards bytes without parsing them. */
   mayPassThrough(door: number): boolean;
   /** Chooses a Pod for a client on a UDP port. */
@@ -79,7 +84,8 @@ interface HandlerOptions {
   pods: PodConnectionPool;
   rates: ClientRateLimiter;
   compile: (pattern: string) => CompiledRoutePattern;
-  certificateToOpen: (door: number, name: string) => LoadedTlsCertificate | undefined;
+  quotas: ClientQuotas;
+  contextToOpen: (door: number, name: string) => SecureContext | undefined;
   /** Returns the ports at which Ingresses are served. */
   ports: () => IngressPorts;
   /** Whether this port of the proxy serves Ingresses. */
@@ -107,7 +113,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     compile: (pattern) => compile(pattern),
   });
   const places = createPortRouter({ routes: [] }, compile);
-  const passage = createPassthroughForwarder(notePassed, options.certificateToOpen);
+  const passage = createPassthroughForwarder(notePassed, options.contextToOpen);
   let closedDoors: ReadonlySet<number> = new Set();
   const idOf = createIds();
 
@@ -145,7 +151,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     };
     const reply = (answer: LocalProxyReply): ProxyExchange => {
       const { status, why } = answer;
-      done({ status, pool: '', endpoint: '', bytesIn: 0, bytesOut: 0, ...(why === undefined ? {} : { why }) });
+      done({ ...NOT_FORWARDED, status, ...(why === undefined ? {} : { why }) });
       const fields = withHstsHeader(new OutgoingHeaderFields(answer.fields ?? []), route?.handling ?? {}, origin).list;
       sendLocalReply(asker, request, { ...answer, fields }, route?.handling.isGrpc);
       return NOTHING;
@@ -184,6 +190,10 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
 
   return {
     handle,
+    noteRefusal({ address }, refusal) {
+      const unknown = { request: UNREAD_REQUEST, route: undefined, id: '-', durationMs: 0, memo: {} };
+      note({ ...NOT_FORWARDED, ...unknown, ...refusal, address });
+    },
     mayPassThrough: (door) => closedDoors.has(door),
     podFor(door) {
       const backends = places.findClosed({ door }, false)?.route?.backends ?? [];
@@ -212,6 +222,8 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
       pods.check(nowMs);
       copies.check(nowMs);
       ground.under.each((one) => one.check(nowMs));
+      const mayHold = options.quotas.countHeldBytes();
+      ground.under.each((one) => one.checkHeldBytes(mayHold));
     },
   };
 }

@@ -1,257 +1,167 @@
-/** Clients that speak HTTP/2: each stream is handled like a request in HTTP/1. */
+/** A client's HTTP/2 connection. Read next: http2-stream.ts (one request), protocol-options.ts. */
 import {
-  createServer,
-  type Http2Server,
+  constants,
   type IncomingHttpHeaders,
+  performServerHandshake,
   type ServerHttp2Session,
   type ServerHttp2Stream,
 } from 'node:http2';
 import type { Socket } from 'node:net';
 import {
+  HEAD_TOO_LARGE,
+  type HttpHeadParseError,
   isHttpHeadParseError,
-  parseRequestHead,
-  OutgoingHeaderFields,
-  type HttpHeaderField,
+  REQUEST_HEAD_BYTES_MAX,
+  RequestHeadReader,
 } from '#src/network/ingress/head.ts';
-import { fromHttp2Headers, sendLocalReply, toHttp2Headers } from './answers.ts';
-import { CLIENT_LEFT } from './client-deadlines.ts';
-import type {
-  ConnectionOrigin,
-  DownstreamClient,
-  HandleProxyRequest,
-  OnResponseSent,
-  ProxyExchange,
-  ProxyResponseHead,
-  RequestFieldMemo,
-} from './downstream.ts';
-import type { ReadForwardedOrigin, TrustedForwarders } from './forwarded.ts';
+import { sendLocalReply } from './answers.ts';
+import { ArraySet } from './array-set.ts';
+import { CLIENT_IDLE_MS_MAX, CLIENT_LEFT, CLIENT_STALL_MS_MAX, lingerDeadlineMs } from './client-deadlines.ts';
+import { TOO_MANY_CONNECTIONS } from './client-quotas.ts';
+import type { ClientConnection, ClientConnectionContext } from './client-connection.ts';
+import type { ConnectionOrigin, RequestFieldMemo } from './downstream.ts';
+import type { ReadForwardedOrigin } from './forwarded.ts';
+import { Http2ClientStream, type Http2StreamOwner } from './http2-stream.ts';
 import { coarseClock } from './pod-link.ts';
+import { HTTP2_CONNECTION_WINDOW_BYTES, HTTP2_FOR_CLIENTS } from './protocol-options.ts';
+import { SendProgress } from './send-progress.ts';
 
-const CONTINUE = 100;
-const NO_FIELDS = new OutgoingHeaderFields([]);
-const STREAMS_MAX = 128;
 /**
  * A client is treated as an attacker if it has immediately reset more than this many unanswered requests, and they are
  * most of its requests (CVE-2023-44487). Honest clients also reset streams: at a deadline, or when they do not need the
  * rest of a response.
  */
 const RUSHED_MAX = 500;
-/**
- * A value that disables Node's own limits on reset and rejected streams. At such a limit Node would end the session,
- * with all its other requests, even if the reset streams had already received a response. Node also briefly counts
- * reset streams as open, and so refuses new streams from clients that respect `STREAMS_MAX`.
- */
-const NO_LIMIT = 2 ** 31;
-const HEAD_BYTES_MAX = 32_768;
-const IDLE_MS_MAX = 75_000;
-/** The most bytes of one request body that wait in the proxy for a slow Pod. */
-const WINDOW_BYTES = 256 * 1024;
 
-class Stream implements DownstreamClient {
-  origin: ConnectionOrigin;
-  /** Whether the client waits for `100 Continue` before it sends its body. */
-  isWaiting = false;
-  readonly memo: RequestFieldMemo = {};
-  readonly #stream: ServerHttp2Stream;
-  #trailers: readonly HttpHeaderField[] = [];
+export class Http2ClientConnection implements ClientConnection, Http2StreamOwner {
+  position = 0;
+  readonly origin: ConnectionOrigin;
+  readonly progress: SendProgress;
+  readonly #socket: Socket;
+  readonly #session: ServerHttp2Session;
+  readonly #context: ClientConnectionContext;
+  readonly #readOrigin: ReadForwardedOrigin | undefined;
+  readonly #reader = new RequestHeadReader();
+  readonly #streams = new ArraySet<Http2ClientStream>();
+  /** The memo of the last request. Requests overlap, so one with other fields gets a new memo instead of clearing this. */
+  #memo: RequestFieldMemo = {};
+  #served = 0;
+  #rushed = 0;
+  /** When the last stream was released, or the session was closed. */
+  #idleSinceMs = coarseClock.nowMs;
+  /** How many bytes had arrived at the last check of a closed session, and when that number last grew. */
+  #heard = { bytes: 0, atMs: 0 };
 
-  constructor(stream: ServerHttp2Stream, origin: ConnectionOrigin) {
-    this.#stream = stream;
+  constructor(socket: Socket, origin: ConnectionOrigin, context: ClientConnectionContext) {
+    this.#socket = socket;
     this.origin = origin;
+    this.#context = context;
+    this.#readOrigin = context.forwarders.readerFor(origin);
+    this.progress = new SendProgress(socket);
+    // A client that stops sending has disconnected, because HTTP/2 has no half-open connections.
+    socket.once('end', () => socket.destroy());
+    const session = performServerHandshake(socket, HTTP2_FOR_CLIENTS);
+    this.#session = session;
+    session.setLocalWindowSize(HTTP2_CONNECTION_WINDOW_BYTES);
+    session.on('error', () => session.destroy());
+    session.on('stream', (stream, headers) => this.#serve(stream, headers));
+    socket.once('close', () => this.#streams.each((stream) => stream.abort(CLIENT_LEFT)));
   }
 
-  begin({ status, fields, length, mayHaveTrailers = false }: ProxyResponseHead): void {
-    if (this.#isGone()) return;
-    const headers = toHttp2Headers(fields.list, { ':status': status });
-    if (typeof length === 'number' && length > 0) headers['content-length'] = length;
-    if (mayHaveTrailers)
-      this.#stream.once('wantTrailers', () => this.#stream.sendTrailers(toHttp2Headers(this.#trailers)));
-    this.#stream.respond(headers, { endStream: length === 0, waitForTrailers: mayHaveTrailers });
+  get isGone(): boolean {
+    return this.#socket.destroyed;
   }
 
-  write(slice: Buffer): boolean {
-    return this.#isGone() || this.#stream.write(Buffer.from(slice));
-  }
-
-  flush(): boolean {
+  /** Always true: the client acknowledges bytes while it reads them, and an acknowledgement to a closed socket loses the rest. */
+  get isBusy(): boolean {
     return true;
   }
 
-  end(trailers: readonly HttpHeaderField[] = [], onSent?: OnResponseSent): void {
-    const stream = this.#stream;
-    if (stream.destroyed) onSent?.(stream.writableFinished ? undefined : CLIENT_LEFT);
-    else stream.once('close', () => onSent?.(stream.writableFinished ? undefined : CLIENT_LEFT));
-    if (this.#isGone()) return;
-    this.#trailers = trailers;
-    if (!this.#stream.writableEnded) this.#stream.end();
-    // The rest of the request's body is read and dropped.
-    this.#stream.resume();
+  check(nowMs: number): void {
+    this.progress.check();
+    if (this.#streams.size > 0) {
+      this.#streams.each((stream) => stream.check(nowMs));
+      return;
+    }
+    const sinceMs = Math.max(this.#idleSinceMs, this.progress.atMs);
+    if (this.progress.unsentBytes > 0) {
+      if (nowMs - sinceMs > CLIENT_STALL_MS_MAX) this.#socket.destroy();
+    } else if (this.#isClosed) {
+      const bytes = this.#socket.bytesRead;
+      if (bytes !== this.#heard.bytes) this.#heard = { bytes, atMs: coarseClock.nowMs };
+      if (nowMs > lingerDeadlineMs(sinceMs, Math.max(sinceMs, this.#heard.atMs))) this.#socket.destroy();
+    } else if (nowMs - sinceMs > CLIENT_IDLE_MS_MAX) this.finish();
   }
 
-  break(): void {
-    reset(this.#stream);
+  finish(): void {
+    if (this.#isClosed) return;
+    this.#idleSinceMs = coarseClock.nowMs;
+    this.#session.close();
   }
 
-  pause(): void {
-    this.#stream.pause();
+  drain(): void {
+    // Nothing to do: the GOAWAY of `finish` tells the client which requests to repeat, so none can race with it.
   }
 
-  resume(): void {
-    this.#stream.resume();
+  release(stream: Http2ClientStream): void {
+    if (this.#streams.delete(stream)) this.#context.quotas.leave(this.origin.address);
+    this.#idleSinceMs = coarseClock.nowMs;
+    if (stream.wasResetAtOnce) this.#rushed += 1;
+    // Closing the session still lets the requests in flight finish.
+    if (this.#rushed > RUSHED_MAX && this.#rushed * 2 > this.#served) this.finish();
   }
 
-  inform(status: number, fields: OutgoingHeaderFields): void {
-    if (!this.#isGone() && !this.#stream.headersSent)
-      this.#stream.additionalHeaders(toHttp2Headers(fields.list, { ':status': status }));
+  get #isClosed(): boolean {
+    return this.#session.closed || this.#session.destroyed;
   }
 
-  goOn(): void {
-    if (this.isWaiting) this.inform(CONTINUE, NO_FIELDS);
+  #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+    this.#served += 1;
+    const asker = new Http2ClientStream(stream, this, this.origin);
+    if (!this.#context.quotas.enter(this.origin.address)) {
+      this.#context.noteRefusal(this.origin, { status: 429, why: TOO_MANY_CONNECTIONS });
+      // Nothing counts this stream or gives it a deadline, so it must end now: by a response without a body, or by a reset
+      // if the client is still sending.
+      if (!stream.endAfterHeaders) stream.close(constants.NGHTTP2_REFUSED_STREAM);
+      else if (!stream.destroyed && !stream.closed)
+        stream.respond({ ':status': 429, 'retry-after': '1' }, { endStream: true });
+      return;
+    }
+    this.#streams.add(asker);
+    const text = headTextOf(headers);
+    const head = text.length > REQUEST_HEAD_BYTES_MAX ? HEAD_TOO_LARGE : this.#reader.read(text);
+    if (isHttpHeadParseError(head)) {
+      this.#refuse(asker, headers[':method'] ?? '', head);
+      return;
+    }
+    if (this.#memo.fields !== head.fields) this.#memo = { fields: head.fields };
+    asker.memo = this.#memo;
+    if (this.#readOrigin !== undefined) asker.origin = this.#readOrigin(head.fields);
+    asker.isWaiting = head.expectsContinue;
+    const hasBody = !stream.endAfterHeaders;
+    const length = hasBody && headers['content-length'] === undefined ? 'chunked' : head.length;
+    const exchange = this.#context.handle({ ...head, length, upgrade: undefined, isHttp2: true }, asker);
+    asker.attach(exchange, hasBody || length !== 0 ? length : undefined);
   }
 
-  #isGone(): boolean {
-    return this.#stream.destroyed || this.#stream.closed;
+  #refuse(asker: Http2ClientStream, method: string, refusal: HttpHeadParseError): void {
+    this.#context.noteRefusal(this.origin, refusal);
+    sendLocalReply(asker, { method }, { status: refusal.status, text: `${refusal.status}: ${refusal.why}` });
   }
 }
 
 /**
- * Resets a stream whose response will not be finished. Do not use `stream.close(code)` for this: Node would first end
- * the response, so the client would mistake the partial body for a complete body.
+ * Writes the head of a request as HTTP/1 text, so that one parser checks the requests of both protocols. Node has already
+ * joined the cookies, which HTTP/2 may send in several fields (RFC 9113 §8.2.3).
  */
-function reset(stream: ServerHttp2Stream): void {
-  stream.destroy(new Error('the answer cannot be finished'));
-}
-
-/** Writes the head of a request as HTTP/1 text, so that one parser checks the requests of both protocols. */
-function textOf(headers: IncomingHttpHeaders): string {
+function headTextOf(headers: IncomingHttpHeaders): string {
   const { ':method': method = '', ':path': path = '', ':authority': authority = headers.host ?? '' } = headers;
-  const lines = [`${method} ${path} HTTP/1.1`, `Host: ${authority}`];
-  for (const { name, value } of fromHttp2Headers(headers)) if (name !== 'host') lines.push(`${name}: ${value}`);
-  return lines.join('\r\n');
-}
-
-function serve(
-  stream: ServerHttp2Stream,
-  headers: IncomingHttpHeaders,
-  {
-    origin,
-    readOrigin,
-    handle,
-  }: { origin: ConnectionOrigin; readOrigin: ReadForwardedOrigin | undefined; handle: HandleProxyRequest },
-): void {
-  const asker = new Stream(stream, origin);
-  stream.on('error', () => undefined); // Errors are ignored here, because a `close` event follows.
-  const head = parseRequestHead(textOf(headers));
-  const method = headers[':method'] ?? '';
-  if (isHttpHeadParseError(head)) {
-    sendLocalReply(asker, { method }, { status: head.status, text: `${head.status}: ${head.why}` });
-    return;
+  let text = `${method} ${path} HTTP/1.1\r\nHost: ${authority}`;
+  for (const name in headers) {
+    const value = headers[name];
+    if (name.startsWith(':') || name === 'host') continue;
+    if (Array.isArray(value)) for (const one of value) text += `\r\n${name}: ${one}`;
+    else text += `\r\n${name}: ${value}`;
   }
-  if (readOrigin !== undefined) asker.origin = readOrigin(head.fields);
-  asker.isWaiting = head.expectsContinue;
-  const hasBody = !stream.endAfterHeaders;
-  const length = hasBody && headers['content-length'] === undefined ? 'chunked' : head.length;
-  const exchange: ProxyExchange = handle(
-    { ...head, fields: withOneCookie(head.fields), length, upgrade: undefined, isHttp2: true },
-    asker,
-  );
-  let left = typeof length === 'number' ? length : undefined;
-  let trailers: HttpHeaderField[] | undefined;
-  stream.on('data', (slice: Buffer) => {
-    if (left !== undefined) left -= slice.length;
-    // The proxy checks the body against Content-Length itself, because Node does not.
-    if (left !== undefined && left < 0) {
-      exchange.gone();
-      reset(stream);
-    } else exchange.body(slice);
-  });
-  stream.on('trailers', (sent) => (trailers = fromHttp2Headers(sent)));
-  stream.on('end', () => {
-    // `end` is also emitted when the client resets the stream.
-    if (stream.aborted || (left !== undefined && left !== 0)) exchange.gone();
-    else if (hasBody) exchange.bodyDone(trailers);
-  });
-  stream.on('drain', () => exchange.drained());
-  stream.on('close', () => exchange.gone());
-}
-
-/** Joins the cookies, which HTTP/2 may send in several fields (RFC 9113 §8.2.3), into the single field of HTTP/1.1. */
-function withOneCookie(fields: readonly HttpHeaderField[]): readonly HttpHeaderField[] {
-  const cookies = fields.filter(({ key }) => key === 'cookie');
-  if (cookies.length < 2) return fields;
-  const value = cookies.map((one) => one.value).join('; ');
-  return [...fields.filter(({ key }) => key !== 'cookie'), { name: 'cookie', key: 'cookie', value }];
-}
-
-export interface Http2Connections {
-  /** Starts serving a new connection. `bytes` have already been read from it. */
-  welcome(socket: Socket, origin: ConnectionOrigin, bytes?: Buffer): void;
-  /** Closes the sessions of one port, or all, once their streams have finished. */
-  finish(door?: number): void;
-  readonly isBusy: boolean;
-  readonly size: number;
-}
-
-export function createHttp2Connections(handle: HandleProxyRequest, forwarders: TrustedForwarders): Http2Connections {
-  const sessions = new Map<ServerHttp2Session, ConnectionOrigin>();
-  const server: Http2Server = createServer({
-    maxSessionInvalidFrames: 100,
-    streamResetBurst: NO_LIMIT,
-    streamResetRate: NO_LIMIT,
-    maxSessionRejectedStreams: NO_LIMIT,
-    settings: {
-      maxConcurrentStreams: STREAMS_MAX,
-      maxHeaderListSize: HEAD_BYTES_MAX,
-      initialWindowSize: WINDOW_BYTES,
-      enablePush: false,
-    },
-  });
-  let welcomed: ConnectionOrigin | undefined;
-  server.on('session', (session) => {
-    const origin = welcomed;
-    if (origin === undefined) return;
-    sessions.set(session, origin);
-    const readOrigin = forwarders.readerFor(origin);
-    let streams = 0;
-    let served = 0;
-    let rushed = 0;
-    session.setTimeout(IDLE_MS_MAX, () => {
-      if (streams === 0) session.close();
-    });
-    session.on('error', () => session.destroy());
-    session.on('close', () => sessions.delete(session));
-    session.on('stream', (stream, headers) => {
-      streams += 1;
-      served += 1;
-      const beganMs = coarseClock.nowMs;
-      stream.once('close', () => {
-        streams -= 1;
-        // The clock does not advance within a tick, so an equal time means that the reset was immediate.
-        if (stream.aborted && !stream.headersSent && coarseClock.nowMs === beganMs) rushed += 1;
-        // Closing the session still lets the requests in flight finish.
-        if (rushed > RUSHED_MAX && rushed * 2 > served) session.close();
-      });
-      serve(stream, headers, { origin, readOrigin, handle });
-    });
-  });
-  return {
-    welcome(socket, origin, bytes) {
-      if (bytes !== undefined) socket.unshift(bytes);
-      // A client that stops sending has disconnected, because HTTP/2 has no half-open connections.
-      socket.once('end', () => socket.destroy());
-      // The origin is stored first, because the `session` event is emitted synchronously during this call.
-      welcomed = origin;
-      server.emit('connection', socket);
-      welcomed = undefined;
-    },
-    finish(door) {
-      for (const [session, origin] of sessions) if (door === undefined || origin.door === door) session.close();
-    },
-    get isBusy() {
-      return sessions.size > 0;
-    },
-    get size() {
-      return sessions.size;
-    },
-  };
+  return text;
 }

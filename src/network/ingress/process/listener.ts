@@ -2,29 +2,42 @@
  * One listening port of the proxy. It first reads a load balancer's PROXY header, if there is one. Then it terminates
  * TLS, or passes the connection through unread if a Gateway listener requires that.
  */
-import { constants } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { type BlockList, createServer, isIPv6, type Server, type Socket } from 'node:net';
 import {
   createServer as createSecureServer,
   type SecureContext,
+  type SecureContextOptions,
   type Server as SecureServer,
   type TLSSocket,
 } from 'node:tls';
 import type { MutualTlsSettings } from '#src/network/ingress/route.ts';
-import type { ConnectionOrigin } from './downstream.ts';
+import type { ConnectionOrigin, NoteRefusal } from './downstream.ts';
 import type { BalancedEndpoint } from './balance.ts';
 import type { LoadedTlsCertificate } from './certificates.ts';
 import { readClientCertificate } from './client-certificates.ts';
+import { type ClientQuotas, TOO_MANY_CONNECTIONS } from './client-quotas.ts';
 import { readConnectionPreface } from './connection-preface.ts';
+import { coarseClock } from './pod-link.ts';
+import {
+  ALPN_PROTOCOLS,
+  TCP_KEEPALIVE,
+  TICKET_KEY_MS,
+  TLS_HANDSHAKE_MS_MAX,
+  tlsContextOptions,
+} from './protocol-options.ts';
 
 const CONNECTIONS_MAX = 20_000;
-const HANDSHAKE_MS_MAX = 10_000;
+const TICKET_KEY_BYTES = 48;
 const EMPTY = Buffer.alloc(0);
 
 export interface ProxyPortOptions {
   isSecure: boolean;
   /** Addresses of load balancers that may begin a connection with a PROXY header. */
   balancers: BlockList;
+  quotas: ClientQuotas;
+  noteRefusal: NoteRefusal;
+  hasLegacyCiphers: () => boolean;
   certificateFor: (door: number, name: string) => LoadedTlsCertificate | undefined;
   /** Whether any host requests client certificates. If so, the server name must be known before the TLS handshake. */
   asksAnybody: () => boolean;
@@ -55,6 +68,7 @@ export class ProxyPort {
    */
   #asking: SecureServer | undefined;
   #shown: LoadedTlsCertificate | undefined;
+  #ticketKeySinceMs = coarseClock.nowMs;
   /**
    * The client addresses reported by load balancers in PROXY headers, kept until each client's TLS handshake is over.
    */
@@ -67,6 +81,10 @@ export class ProxyPort {
     this.isSecure = options.isSecure;
     this.server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#enter(socket));
     this.server.maxConnections = CONNECTIONS_MAX;
+    this.server.on('drop', (from) => {
+      const why = `the port has ${CONNECTIONS_MAX} connections`;
+      options.noteRefusal(originOf(from ?? {}), { status: 503, why });
+    });
   }
 
   get port(): number {
@@ -83,22 +101,35 @@ export class ProxyPort {
     if (this.#asking !== undefined && plain !== undefined) this.#show(this.#asking, plain);
   }
 
+  /** Replaces the key of TLS session tickets when it is due. Called every second. */
+  check(nowMs: number): void {
+    if (nowMs - this.#ticketKeySinceMs < TICKET_KEY_MS) return;
+    this.#ticketKeySinceMs = nowMs;
+    this.#secure?.setTicketKeys(randomBytes(TICKET_KEY_BYTES));
+  }
+
+  /**
+   * Hosts that ask for client certificates resume no sessions: with TLS 1.3 a client could start a session with a host
+   * that trusts its certificate and resume it with a host that does not.
+   */
+  #contextOptions(isAsking: boolean): SecureContextOptions {
+    return tlsContextOptions({ legacyCiphers: this.#options.hasLegacyCiphers(), hasTickets: !isAsking });
+  }
+
   /** Sets the certificate for clients that send no server name (SNI). */
   #show(server: SecureServer, { certificatePem, keyPem }: LoadedTlsCertificate): void {
     const trust = server === this.#asking ? this.#options.trustFor(this.port, '') : undefined;
     const ca = trust === undefined ? {} : { ca: trust.authoritiesPem };
-    server.setSecureContext({ cert: certificatePem, key: keyPem, minVersion: 'TLSv1.2', ...ca });
+    // This call resets every option that it does not name.
+    const options = this.#contextOptions(server === this.#asking);
+    server.setSecureContext({ ...options, cert: certificatePem, key: keyPem, ...ca });
   }
 
   #enter(socket: Socket): void {
     const { balancers, mayPassThrough, asksAnybody, trustFor } = this.#options;
-    const origin: ConnectionOrigin = {
-      address: (socket.remoteAddress ?? '').replace(/^::ffff:/, ''),
-      port: socket.localPort ?? 0,
-      door: socket.localPort ?? 0,
-      localAddress: socket.localAddress ?? '',
-      isSecure: false,
-    };
+    const origin = originOf(socket);
+    if (!this.#admit(socket, origin)) return;
+    socket.setKeepAlive(TCP_KEEPALIVE);
     const wanted = {
       proxied: balancers.rules.length > 0 && balancers.check(origin.address, isIPv6(origin.address) ? 'ipv6' : 'ipv4'),
       serverName: this.isSecure && (mayPassThrough(origin.door) || asksAnybody()),
@@ -110,6 +141,7 @@ export class ProxyPort {
     socket.on('error', () => socket.destroy());
     readConnectionPreface(socket, wanted, ({ client, serverName, bytes }) => {
       const proxied: ConnectionOrigin = { ...origin, ...client };
+      if (client !== undefined && !this.#admit(socket, proxied)) return;
       const isKnown = serverName !== undefined;
       if (isKnown && this.#options.passThrough(socket, bytes, { ...proxied, isSecure: true, serverName })) return;
       if (client !== undefined && this.isSecure) {
@@ -125,6 +157,18 @@ export class ProxyPort {
       }
       this.#goOn(socket, proxied, bytes, trust !== undefined);
     });
+  }
+
+  /** Counts a connection against its client's quota until it closes. Closes it and returns false if the quota is used up. */
+  #admit(socket: Socket, origin: ConnectionOrigin): boolean {
+    const { quotas, noteRefusal } = this.#options;
+    if (quotas.enter(origin.address)) {
+      socket.once('close', () => quotas.leave(origin.address));
+      return true;
+    }
+    noteRefusal(origin, { status: 429, why: TOO_MANY_CONNECTIONS });
+    socket.destroy();
+    return false;
   }
 
   #goOn(socket: Socket, origin: ConnectionOrigin, bytes?: Buffer, isAsked = false): void {
@@ -154,25 +198,18 @@ export class ProxyPort {
       return ready === undefined || trust === undefined ? ready?.context : askingContext(ready, trust);
     };
     const secure = createSecureServer({
-      // The client certificate is evaluated for each request. Session resumption is disabled: with TLS 1.3 a client
-      // could start a session with a host that trusts its certificate and resume it with a host that does not.
-      ...(isAsking ? { requestCert: true, rejectUnauthorized: false, secureOptions: constants.SSL_OP_NO_TICKET } : {}),
-      ALPNProtocols: ['h2', 'http/1.1'],
-      minVersion: 'TLSv1.2',
-      handshakeTimeout: HANDSHAKE_MS_MAX,
+      ...this.#contextOptions(isAsking),
+      // The client certificate is evaluated for each request.
+      ...(isAsking ? { requestCert: true, rejectUnauthorized: false } : {}),
+      ALPNProtocols: ALPN_PROTOCOLS,
+      handshakeTimeout: TLS_HANDSHAKE_MS_MAX,
       allowHalfOpen: true,
       SNICallback: (name, done) => done(null, contextFor(name.toLowerCase())),
     });
     secure.on('secureConnection', (socket: TLSSocket & { servername?: string | false }) => {
-      const address = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
       const port = socket.localPort ?? 0;
       const name = socket.servername;
-      const origin = this.#proxied.get(keyOf(socket)) ?? {
-        address,
-        port,
-        door: port,
-        localAddress: socket.localAddress ?? '',
-      };
+      const origin = this.#proxied.get(keyOf(socket)) ?? originOf(socket);
       const serverName = typeof name === 'string' && name !== '' ? { serverName: name.toLowerCase() } : {};
       const trust = this.#asked.get(keyOf(socket));
       const client = trust && { client: readClientCertificate(socket, trust) };
@@ -189,3 +226,8 @@ export class ProxyPort {
 
 const keyOf = ({ remoteAddress, remotePort, localPort }: Socket): string =>
   `${remoteAddress} ${remotePort} ${localPort}`;
+
+function originOf(socket: Partial<Pick<Socket, 'remoteAddress' | 'localAddress' | 'localPort'>>): ConnectionOrigin {
+  const { remoteAddress = '', localAddress = '', localPort: port = 0 } = socket;
+  return { address: remoteAddress.replace(/^::ffff:/, ''), port, door: port, localAddress, isSecure: false };
+}

@@ -23,8 +23,8 @@ export interface ProxyPortSet {
   /** The open ports, except those that another process has opened. */
   all(): OpenProxyPort[];
   readonly ports: IngressPorts;
-  /** Tries again to open the ports that failed. Called every second. */
-  check(): void;
+  /** Tries again to open the ports that failed, and lets each port do its periodic work. Called every second. */
+  check(nowMs: number): void;
   /** Stops accepting clients. */
   close(): void;
 }
@@ -125,7 +125,8 @@ export function createProxyPortSet(
     },
     all: () => [own.http, own.https, ...others.values()],
     isForIngresses: (port) => port === ports.http || port === ports.https,
-    check() {
+    check(nowMs) {
+      for (const door of [own.https, ...others.values()]) door.check(nowMs);
       datagrams.check();
       if (Object.keys(problems ?? {}).length > 0) void change(settle);
     },

@@ -3,18 +3,17 @@
  * plain TCP. The Pod receives the client's bytes unchanged.
  */
 import { connect, type Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
+import { type SecureContext, TLSSocket } from 'node:tls';
 import type { PortRouter } from '#src/network/ingress/port-routing.ts';
 import type { IngressRoute } from '#src/network/ingress/route.ts';
 import type { ConnectionOrigin } from './downstream.ts';
 import type { PodBalancer } from './balance.ts';
-import type { LoadedTlsCertificate } from './certificates.ts';
 import type { ProxyForwardOutcome } from './forward.ts';
+import { TLS_HANDSHAKE_MS_MAX } from './protocol-options.ts';
 
 const TRIES_MAX = 3;
 const CONNECT_MS_MAX = 5000;
 const IDLE_MS_MAX = 3_600_000;
-const HANDSHAKE_MS_MAX = 10_000;
 const EMPTY = Buffer.alloc(0);
 
 /** A connection that was forwarded, for the access log. */
@@ -45,7 +44,7 @@ export interface PassthroughForwarder {
 /** Creates the forwarder for passthrough connections. `note` is called when a connection has closed. */
 export function createPassthroughForwarder(
   note: (passed: PassthroughLogEntry) => void,
-  certificateToOpen: (door: number, name: string) => LoadedTlsCertificate | undefined,
+  contextToOpen: (door: number, name: string) => SecureContext | undefined,
 ): PassthroughForwarder {
   const open = new Set<Socket>();
   return {
@@ -66,7 +65,7 @@ export function createPassthroughForwarder(
       };
       open.add(socket);
       if (route !== undefined && listener?.isOpened === true) {
-        const opened = openedFrom(socket, bytes, certificateToOpen(origin.door, serverName));
+        const opened = openedFrom(socket, bytes, contextToOpen(origin.door, serverName));
         passThrough(opened, EMPTY, { route, balancer, done });
       } else if (route !== undefined) passThrough(socket, bytes, { route, balancer, done });
       else {
@@ -79,15 +78,15 @@ export function createPassthroughForwarder(
 }
 
 /** Terminates TLS on the connection. `bytes` are those already read from it. */
-function openedFrom(socket: Socket, bytes: Buffer, ready: LoadedTlsCertificate | undefined): TLSSocket {
+function openedFrom(socket: Socket, bytes: Buffer, secureContext: SecureContext | undefined): TLSSocket {
   socket.unshift(bytes);
   const opened = new TLSSocket(socket, {
     isServer: true,
-    ...(ready === undefined ? {} : { secureContext: ready.context }),
+    ...(secureContext === undefined ? {} : { secureContext }),
     // The application protocol is up to the client and the Pod, so the client's first ALPN choice is accepted.
     ALPNCallback: ({ protocols }) => protocols[0],
   });
-  const late = setTimeout(() => opened.destroy(), HANDSHAKE_MS_MAX);
+  const late = setTimeout(() => opened.destroy(), TLS_HANDSHAKE_MS_MAX);
   opened.once('secure', () => clearTimeout(late));
   opened.once('close', () => {
     clearTimeout(late);

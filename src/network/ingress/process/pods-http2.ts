@@ -8,12 +8,11 @@ import type { BalancedEndpoint } from './balance.ts';
 import { fromHttp2Headers, toHttp2Headers } from './answers.ts';
 import type { UpstreamEvents, UpstreamLink, UpstreamPodRequest } from './pod-link.ts';
 import type { UpstreamTlsSettings } from './pod-tls.ts';
+import { HTTP2_CONNECTION_WINDOW_BYTES, HTTP2_FOR_PODS } from './protocol-options.ts';
 
 /** The maximum number of concurrent requests on a session; the Pod may allow fewer. */
 const STREAMS_MAX = 100;
 const IDLE_MS_MAX = 60_000;
-/** The maximum number of bytes of one response that the proxy buffers for a slow client. */
-const WINDOW_BYTES = 256 * 1024;
 /**
  * If a request is aborted after the Pod has sent nothing for this long, the session accepts no new requests, because
  * the Pod's machine may be down.
@@ -37,10 +36,11 @@ class Session {
         : connectSecurely({ host, port, ALPNProtocols: ['h2'], ...tls.options });
     this.http2 = connectHttp2(`${this.isSecure ? 'https' : 'http'}://pod.invalid`, {
       createConnection: () => open().setNoDelay(true),
-      settings: { enablePush: false, initialWindowSize: WINDOW_BYTES },
+      ...HTTP2_FOR_PODS,
     });
     this.http2.setMaxListeners(0);
     this.http2.on('connect', () => {
+      if (!this.http2.destroyed) this.http2.setLocalWindowSize(HTTP2_CONNECTION_WINDOW_BYTES);
       this.isConnected = true;
       this.heardMs = performance.now();
     });
@@ -112,6 +112,8 @@ class StreamLink implements UpstreamLink {
     const session = this.#session;
     if (!session.isConnected) session.http2.once('connect', () => this.caller?.connected());
     const heard = (): void => void (session.heardMs = performance.now());
+    /** The bytes that the response still lacks, if it has stated its length. */
+    let missingBytes = Infinity;
     stream.on('response', (headers, flags) => {
       heard();
       const fields = fromHttp2Headers(headers);
@@ -119,9 +121,10 @@ class StreamLink implements UpstreamLink {
       const given = headers['content-length'];
       const isBare = isOver || this.caller?.method === 'HEAD';
       const length = isBare ? 0 : /^\d{1,15}$/.test(given ?? '') ? Number(given) : 'chunked';
+      if (typeof length === 'number') missingBytes = length;
       const kept = isBare ? fields : fields.filter(({ key }) => key !== 'content-length');
       const status = headers[':status'] ?? 502;
-      const mayHaveTrailers = !isOver && length === 'chunked';
+      const mayHaveTrailers = !isBare;
       this.caller?.head({ status, fields: new OutgoingHeaderFields(kept), length, mayHaveTrailers });
     });
     stream.on('headers', (headers) => {
@@ -130,6 +133,7 @@ class StreamLink implements UpstreamLink {
     });
     stream.on('data', (slice: Buffer) => {
       heard();
+      missingBytes -= slice.length;
       this.caller?.slice(slice);
       if (stream.readableLength === 0) this.caller?.pausing();
     });
@@ -137,8 +141,9 @@ class StreamLink implements UpstreamLink {
     stream.on('wantTrailers', () => stream.sendTrailers(toHttp2Headers(this.#sentTrailers)));
     stream.on('drain', () => this.caller?.podDrained());
     stream.on('end', () => {
-      // `end` is also emitted when the stream is reset.
-      if (stream.rstCode !== constants.NGHTTP2_NO_ERROR || stream.aborted) return;
+      // `end` is also emitted when the stream is reset. A Pod that has responded in full may reset it, to stop an upload.
+      const isWhole = missingBytes === 0 || this.#trailers !== undefined;
+      if (stream.rstCode !== constants.NGHTTP2_NO_ERROR || (stream.aborted && !isWhole)) return;
       const { caller } = this;
       this.caller = undefined;
       caller?.done(this.#trailers);

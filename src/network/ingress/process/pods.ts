@@ -52,6 +52,21 @@ function endOfHead(bytes: Buffer): number {
   return found === null ? -1 : found.index + found[0].length;
 }
 
+/**
+ * Makes a socket drop the writes that fail, instead of closing. A Pod that refuses an upload often responds and closes
+ * without reading the body. The next write then fails, and Node would close the socket with the response still unread.
+ */
+function surviveWriteErrors(socket: Socket, onError: () => void): void {
+  const tolerant = (done: () => void) => (error?: Error | null) => {
+    if (error) onError();
+    done();
+  };
+  const write = socket._write.bind(socket);
+  const writev = socket._writev?.bind(socket);
+  socket._write = (chunk, encoding, done) => write(chunk, encoding, tolerant(done));
+  if (writev !== undefined) socket._writev = (chunks, done) => writev(chunks, tolerant(done));
+}
+
 export class PodHttp1Link implements UpstreamLink {
   readonly key: string;
   isConnected = false;
@@ -63,9 +78,12 @@ export class PodHttp1Link implements UpstreamLink {
   #rest: Buffer = EMPTY;
   #body: Http1BodyReader | undefined;
   #isLast = false;
+  #status = 0;
   #isChunked = false;
   #isTunnel = false;
   #last: Known | undefined;
+  /** True once the Pod has stopped accepting bytes. What it sent before is still read. */
+  #hasWriteFailed = false;
 
   /** Opens a connection to a Pod. `tls` is undefined for Pods without TLS. */
   constructor(
@@ -81,6 +99,10 @@ export class PodHttp1Link implements UpstreamLink {
       tls === undefined ? connect({ host, port, onread }) : connectSecurely({ host, port, ...tls.options });
     this.#socket = socket;
     socket.setNoDelay(true);
+    surviveWriteErrors(socket, () => {
+      this.#hasWriteFailed = true;
+      this.#isLast = true;
+    });
     socket.on(tls === undefined ? 'connect' : 'secureConnect', () => {
       this.isConnected = true;
       this.caller?.connected();
@@ -194,7 +216,8 @@ export class PodHttp1Link implements UpstreamLink {
   }
 
   #begin(head: Head): void {
-    this.#isLast = head.isLast;
+    this.#isLast = head.isLast || this.#hasWriteFailed;
+    this.#status = head.status;
     this.#body = new Http1BodyReader(head.length, (slice) => this.caller?.slice(slice));
     this.caller?.head(head);
   }
@@ -236,8 +259,10 @@ export class PodHttp1Link implements UpstreamLink {
   }
 
   #end(): void {
-    // A body without a declared length ends when the connection closes.
-    if (this.#body?.isOpenEnded === true) this.#finish();
+    // A body without a declared length ends when the connection closes. A failed write may have consumed the reset that
+    // marks an abort, so such a body is then not passed off as a complete success.
+    const isDoubtful = this.#hasWriteFailed && this.#status >= 200 && this.#status < 300;
+    if (this.#body?.isOpenEnded === true && !isDoubtful) this.#finish();
     else this.fail('it closed the connection');
   }
 }

@@ -57,6 +57,7 @@ export function createIngressProxy(
   let relay: LocalhostRelay | undefined;
   let offer: SocketHandoverOffer | undefined;
   const inherited: InheritedSockets = new Map();
+  let agents: readonly string[] = [];
   let ticks = 0;
   let aloneSinceTick: number | undefined;
   let hasEnded = false;
@@ -125,6 +126,7 @@ export function createIngressProxy(
     if (workers > 1) {
       const { createProxyWorkerPool } = await import('./workers.ts');
       crew = createProxyWorkerPool({ count: workers - 1, settings, ports: found, rates, send, held: serving.held });
+      crew.setAgents(agents);
       for (const door of doors.all()) crew.open(door);
     }
     if (localhost !== undefined) relay = await relayFromLocalhost(localhost, { host, ports: found });
@@ -145,6 +147,11 @@ export function createIngressProxy(
   return {
     async take(message) {
       if (message.type === 'end') return hasEnded ? serving.stopDraining() : end();
+      if (message.type === 'agents') {
+        agents = message.addresses;
+        serving.quotas.setAgents(agents);
+        return crew?.setAgents(agents);
+      }
       const done = last.then(async () => {
         if (message.type === 'listen') {
           if (message.isTableNext === true) waiting = message;

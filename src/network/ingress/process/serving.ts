@@ -18,6 +18,7 @@ import {
   type RoutingTableChange,
 } from '#src/network/ingress/parts.ts';
 import { createProxyCertificates } from './certificates.ts';
+import { ClientQuotas } from './client-quotas.ts';
 import { createClientConnections, type ProxyClientConnections } from './clients.ts';
 import type { ProxyPortOptions } from './listener.ts';
 import type { ProxyPortSet } from './listeners.ts';
@@ -38,6 +39,7 @@ export interface ProxyServer<D extends ProxyPortSet> {
   readonly doors: D;
   readonly notes: IngressRequestRecorder;
   readonly clients: ProxyClientConnections;
+  readonly quotas: ClientQuotas;
   /** This worker's copy of the routing table. */
   readonly held: KeyedRoutingTable;
   /** Applies a change to the routing table, after all earlier changes. */
@@ -66,7 +68,9 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
   const { send, rates } = options;
   const notes = createIngressRequestRecorder();
   const held = emptyKeyedRoutingTable();
-  const certificates = createProxyCertificates();
+  let hasLegacyCiphers = false;
+  const certificates = createProxyCertificates(() => hasLegacyCiphers);
+  const quotas = new ClientQuotas();
   const patterns = createRoutePatterns();
   const balancers = new BlockList();
   const forwarders = createTrustedForwarders();
@@ -80,16 +84,21 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     pods,
     rates,
     compile: patterns.compile,
-    certificateToOpen: (door, name) => certificates.certificateToOpen(door, name),
+    quotas,
+    contextToOpen: (door, name) => certificates.contextToOpen(door, name),
     ports: () => doors.ports,
     isForIngresses: (door) => doors.isForIngresses(door),
     note: (note) => notes.note(note),
     notePassed: (passed) => notes.notePassed(passed),
   });
-  const clients = createClientConnections(handler.handle, forwarders);
+  const { handle, noteRefusal } = handler;
+  const clients = createClientConnections({ handle, noteRefusal, forwarders, quotas });
   const doors: D = options.doorsWith(
     {
       balancers,
+      quotas,
+      noteRefusal,
+      hasLegacyCiphers: () => hasLegacyCiphers,
       certificateFor: (door, name) => certificates.certificateFor(door, doors.isForIngresses(door), name),
       asksAnybody: () => certificates.asksAnybody(),
       trustFor: (door, name) => certificates.trustFor(door, doors.isForIngresses(door), name),
@@ -114,7 +123,6 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     coarseClock.nowMs = Math.min(performance.now(), coarseClock.nowMs + 2 * PROXY_TICK_MS);
     if (hasNames) names.check(held.pools.values(), performance.now());
     checkDeadlines(coarseClock.nowMs);
-    doors.check();
     notes.flush();
     ticks += 1;
     // Certificates can expire without any change to the routing table, so they are checked periodically.
@@ -125,6 +133,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
   function checkDeadlines(nowMs: number): void {
     clients.check(nowMs);
     handler.check(nowMs);
+    doors.check(nowMs);
   }
 
   async function apply(change: RoutingTableChange): Promise<void> {
@@ -165,6 +174,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     doors,
     notes,
     clients,
+    quotas,
     held,
     checkDeadlines,
     /**
@@ -176,7 +186,9 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
       last = used.catch(() => undefined); // The error is ignored here, because the caller receives it from `used`.
       return used;
     },
-    heed({ proxyProtocolFrom = [], forwardedFrom = [], logFile }, mayMoveLog) {
+    heed({ proxyProtocolFrom = [], forwardedFrom = [], connectionsPerClient, legacyCiphers, logFile }, mayMoveLog) {
+      hasLegacyCiphers = legacyCiphers === true;
+      quotas.configure([...proxyProtocolFrom, ...forwardedFrom], connectionsPerClient);
       addCidrsToBlockList(balancers, proxyProtocolFrom);
       forwarders.trust(forwardedFrom);
       try {

@@ -49,6 +49,7 @@ export function createExtraProxyWorker(
   return {
     async take(message, server) {
       if (message.type === 'may') rates.answer(message.id, message.may);
+      else if (message.type === 'agents') serving.quotas.setAgents(message.addresses);
       else if (message.type === 'handedOver') isHandedOver = true;
       else if (message.type === 'open' && server !== undefined) doors.adopt(message.port, message.isSecure, server);
       else if (message.type === 'close') {
@@ -82,7 +83,9 @@ function createGivenDoors(options: Omit<ProxyPortOptions, 'isSecure'>, ports: In
     },
     isForIngresses: (port) => port === ports.http || port === ports.https,
     all: () => [],
-    check: () => undefined,
+    check(nowMs) {
+      for (const door of doors.values()) door.check(nowMs);
+    },
     close() {
       for (const { server } of doors.values()) server.close();
     },

@@ -28,6 +28,7 @@ export type ToProxyWorker =
   /** Opens a port. Its listening server is passed along with the message. */
   | { type: 'open'; port: number; isSecure: boolean }
   | { type: 'close'; port: number }
+  | { type: 'agents'; addresses: readonly string[] }
   /** Another proxy has taken over the ports, and the worker is about to be stopped. */
   | { type: 'handedOver' }
   | { type: 'may'; id: number; may: boolean };
@@ -47,6 +48,7 @@ export interface ProxyWorkerPool {
   use(change: RoutingTableChange): Promise<void>;
   open(door: OpenProxyPort): void;
   close(port: number): void;
+  setAgents(addresses: readonly string[]): void;
   hasNews(): boolean;
   /**
    * Adds the workers' metrics to the metrics text `own`. For workers that have exited, only lines that pass `isCurrent`
@@ -105,6 +107,7 @@ export function createProxyWorkerPool(options: {
   let waiting: (() => void)[] = [];
   /** The metrics of workers that have died, retained because counters must never decrease. */
   let past = '';
+  let agents: readonly string[] = [];
   let isNew = false;
   let isOver = false;
 
@@ -151,6 +154,7 @@ export function createProxyWorkerPool(options: {
     const helper: Helper = { child, doors: new Set(), changesDue: 0, metrics: '', entered: [] };
     helpers.add(helper);
     sendTo(helper, { type: 'help', settings, ports });
+    sendTo(helper, { type: 'agents', addresses: agents });
     if (last !== undefined) for (const change of [fullRoutingTableChange(held), last]) give(helper, change);
     child.on('message', (message) => take(helper, message as FromProxyWorker));
     onChildProcessExit(child, SAID_CHARS_MAX, ({ message, status }) => over(helper, message || status));
@@ -187,6 +191,10 @@ export function createProxyWorkerPool(options: {
     close(port) {
       doors.delete(port);
       for (const helper of helpers) if (helper.doors.delete(port)) sendTo(helper, { type: 'close', port });
+    },
+    setAgents(addresses) {
+      agents = addresses;
+      for (const helper of helpers) sendTo(helper, { type: 'agents', addresses });
     },
     hasNews: () => isNew,
     summedWith(own, isCurrent) {

@@ -6,15 +6,12 @@ import { once } from 'node:events';
 import {
   connect,
   constants,
-  createSecureServer,
-  createServer,
   type ClientHttp2Session,
   type ClientHttp2Stream,
   type IncomingHttpHeaders,
-  type ServerHttp2Session,
   type ServerHttp2Stream,
 } from 'node:http2';
-import { connect as connectTcp, type AddressInfo, type Server } from 'node:net';
+import { connect as connectTcp } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import type { BackendPool, BackendTlsTrust, RouteProxySettings } from '#src/network/ingress/route.ts';
 import {
@@ -22,7 +19,9 @@ import {
   freePort,
   get,
   HOST,
+  type Http2Answer,
   pod,
+  podHttp2,
   poolOf,
   proxyLab,
   rawPod,
@@ -33,29 +32,8 @@ import {
   type Signed,
 } from '#test/support/ingress-proxy.ts';
 
-type Answer = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
-
-/** Starts a Pod stand-in that speaks HTTP/2, and only over TLS if a certificate is given. */
-async function podHttp2(t: ExecutionContext, answer: Answer, certificate?: Signed) {
-  const sessions = new Set<ServerHttp2Session>();
-  const secure = certificate && { cert: certificate.certificatePem, key: certificate.keyPem };
-  const server = secure === undefined ? createServer() : createSecureServer(secure);
-  server.on('session', (session: ServerHttp2Session) => sessions.add(session));
-  server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
-    stream.on('error', () => undefined);
-    answer(stream, headers);
-  });
-  (server as Server).listen(0, HOST);
-  await once(server, 'listening');
-  t.teardown(() => {
-    server.close();
-    for (const session of sessions) session.destroy();
-  });
-  return { port: (server.address() as AddressInfo).port, sessions };
-}
-
 /** Echoes the request in the style of gRPC: the whole body first, then a status in the trailers. */
-const call: Answer = (stream, headers) => {
+const call: Http2Answer = (stream, headers) => {
   stream.respond(
     { ':status': 200, 'content-type': 'application/grpc', 'x-te': headers.te ?? '', 'x-path': headers[':path'] ?? '' },
     { waitForTrailers: true },

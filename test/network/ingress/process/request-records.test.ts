@@ -35,12 +35,12 @@ const LINES: [title: string, note: AccessLogEntry, want: string][] = [
   [
     'a plain request',
     noteOf({ 'User-Agent': 'curl', Referer: 'http://a/"' }),
-    '192.0.2.1 - - [2026-01-02T03:04:05.067Z] "GET /a?b=_c HTTP/1.1" 200 5 "http://a/_" "curl" x.example 1.234 default/web 10.0.0.1:80 f00 -\n',
+    '192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "GET /a?b=_c HTTP/1.1" 200 5 "http://a/_" "curl" x.example 1.234 default/web 10.0.0.1:80 f00 -\n',
   ],
   [
     'an OpenTelemetry trace id and an error',
     noteOf({ traceparent: `00-${TRACE}-00f067aa0ba902b7-01` }, { route: undefined, endpoint: '', why: 'a "b"' }),
-    `192.0.2.1 - - [2026-01-02T03:04:05.067Z] "GET /a?b=_c HTTP/1.1" 200 5 "-" "-" x.example 1.234 - - f00 ${TRACE} "a _b_"\n`,
+    `192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "GET /a?b=_c HTTP/1.1" 200 5 "-" "-" x.example 1.234 - - f00 ${TRACE} "a _b_"\n`,
   ],
 ];
 for (const [title, note, want] of LINES)
@@ -51,7 +51,7 @@ test('a TLS passthrough connection is logged as a CONNECT line', (t) => {
   const connection = { address: '192.0.2.1', serverName: 'x.example', port: 443, durationMs: 60_001 };
   t.is(
     formatPassthroughLogLine({ ...outcome, ...connection, route: routeOf('/', 'pods') }, AT),
-    '192.0.2.1 - - [2026-01-02T03:04:05.067Z] "CONNECT x.example:443 TLS" 200 5 "-" "-" x.example 60.001 default/web 10.0.0.1:443 - -\n',
+    '192.0.2.1 - - [02/Jan/2026:03:04:05 +0000] "CONNECT x.example:443 TLS" 200 5 "-" "-" x.example 60.001 default/web 10.0.0.1:443 - -\n',
   );
 });
 
