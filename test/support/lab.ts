@@ -4,13 +4,14 @@
  * behind.
  */
 import { execFile, execFileSync, spawn } from 'node:child_process';
-import { chmodSync, existsSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DataplaneLock } from '#src/drivers/dataplane/ownership.ts';
+import { resolveDockerEngineAddress } from '#src/drivers/docker/engine-address.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import type { ClusterStatus } from '#src/cli/commands/status.ts';
 import type { NodeTimingSettings } from '#src/node/settings/config.ts';
@@ -101,6 +102,12 @@ export function canMakeNetns(): boolean {
  */
 export const inherited = (): NodeJS.ProcessEnv => ({ ...process.env, NODE_EXTRA_CA_CERTS: undefined });
 
+/** Returns the option of setpriv that puts nobody into the group of Docker's socket, like a user who may use Docker. */
+function groupsFor({ runtime }: LabOptions, env: NodeJS.ProcessEnv): string {
+  const { socketPath } = runtime === 'docker' ? resolveDockerEngineAddress(env) : {};
+  return socketPath !== undefined && existsSync(socketPath) ? `--groups=${statSync(socketPath).gid}` : '--clear-groups';
+}
+
 function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -159,7 +166,7 @@ async function makeLab(options: LabOptions, turn: Pick<DataplaneLock, 'release'>
     KUBECONFIG: join(data, 'kubeconfig'),
   };
   const asUser = asNobody
-    ? ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups', '--no-new-privs']
+    ? ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, groupsFor(options, env), '--no-new-privs']
     : [];
   const inNetns = netns ? ['nsenter', `--net=/run/netns/${id}`] : [];
   const hidden = (options.hide ?? []).map((path) => `mount --bind /dev/null ${path} && `).join('');
