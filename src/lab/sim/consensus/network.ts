@@ -132,6 +132,8 @@ export class SimPeerNetwork {
   readonly #measuredMs = new Float64Array(placesMax * placesMax).fill(-Infinity);
   readonly #remembered: { delivery: PeerMessageDelivery; from: NetworkNode; to: NetworkNode }[] = [];
   readonly #noStreams = new Set<NodeId>();
+  /** The number of calls of `healAll`. */
+  #healings = 0;
 
   constructor({ world, prng, trace }: { world: SimWorld; prng: Prng; trace: EventTraceHash }) {
     this.world = world;
@@ -175,6 +177,7 @@ export class SimPeerNetwork {
 
   healAll(): void {
     this.changes += 1;
+    this.#healings += 1;
     this.#cuts.fill(0);
     this.#noStreams.clear();
     this.filter = undefined;
@@ -203,7 +206,10 @@ export class SimPeerNetwork {
       this.breakLink(a, b);
       this.cut(a, b);
       this.cut(b, a);
+      const healings = this.#healings;
       world.after(downMs, () => {
+        // `healAll` has ended this cut. A cut that exists now is a later one, such as that of a drill.
+        if (this.#healings !== healings) return;
         this.heal(a, b);
         this.heal(b, a);
       });

@@ -88,6 +88,8 @@ export async function drillLeaseExpiry(operator: ConsensusDrillDriver): Promise<
   };
   const beganMs = group.world.nowMs();
   await operator.write(operator.pick(operator.members), grant);
+  // A follower can apply the grant, and answer, before the leader has applied it.
+  await group.demand('the leader lacks a granted lease', DRILL_RESPONSE_MS_MAX, () => store.leases.size > 0);
   await group.demand(
     'a lease has not run out',
     LEASE_TTL_MS + 2 * DRILL_RESPONSE_MS_MAX,
