@@ -138,7 +138,7 @@ export interface VolumeCopy {
   setAsideAt?: number;
   /** True if the node found the files of this in-sync copy missing, but the copy cannot be marked as behind yet. */
   isEmpty?: boolean;
-  /** The name of a set-aside copy that the node must use in place of its current one. */
+  /** The name of a set-aside copy that the node must use in place of its current one, until it has done so. */
   from?: string;
 }
 

@@ -134,6 +134,21 @@ function withoutUnusedClones(record: VolumeRecord, all: readonly VolumeRecord[])
   return { ...record, snapshots: record.snapshots.filter(({ id }) => !isUnused(id)) };
 }
 
+/**
+ * Clears `from` of each copy whose node has put the chosen files into use. While it is set, a copy without files counts
+ * as one that is still waiting for them, and so their loss would never be reported.
+ */
+function withoutFinishedChoices(record: VolumeRecord, rooms: NodeStorageReports): VolumeRecord {
+  const copies = record.copies.map((copy) => {
+    const { from, ...chosen } = copy;
+    const { revision, trouble, setAside = [] } = rooms.get(copy.node)?.states[record.id] ?? {};
+    const isInUse =
+      revision === record.revision && trouble === undefined && !setAside.some(({ name }) => name === from);
+    return from !== undefined && isInUse ? chosen : copy;
+  });
+  return { ...record, copies };
+}
+
 function refuse(why: string): never {
   throw new Fault('VOLUME_COPIES', why, 'never');
 }
@@ -162,7 +177,7 @@ export function correctVolumeRecord(
   // All writers are stopped first, so that the copies no longer change.
   if (!isMixed && isVolumeRecordStale(record, facts, cluster)) return { ...record, cluster: OUTDATED };
   if (record.cluster === undefined && isLate) return undefined;
-  const { discarded = [], ...rest } = auditVolumeRecord(record, facts);
+  const { discarded = [], ...rest } = auditVolumeRecord(withoutFinishedChoices(record, rooms), facts);
   const isLeft = ({ node, name }: (typeof discarded)[number]): boolean => {
     const state = rooms.get(node)?.states[record.id];
     return state === undefined ? !rooms.has(node) : state.setAside?.some((one) => one.name === name) === true;

@@ -27,7 +27,7 @@ import { Fault } from '#src/base/fault.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
-import { createVolumeRecordAudit } from '#src/volumes/records/audit.ts';
+import { correctVolumeRecord, createVolumeRecordAudit } from '#src/volumes/records/audit.ts';
 
 const GB = 1024 ** 3;
 const place = (node: string, free: number, zone?: string) => ({ node, freeBytes: free * GB, zone });
@@ -622,4 +622,17 @@ test('a volume whose copies were all found empty gets no new writer', async (t) 
   const audit = createVolumeRecordAudit({ records, cluster: 'c', rooms: () => t.fail() as never, log: memoryLog() });
   await t.throwsAsync(audit.beforeWriter('pvc-1', { ...record, writer: 'a', generation: 2 }), { message: /had data/ });
   await t.notThrowsAsync(audit.beforeWriter('pvc-1', { ...record, isDeleted: true }));
+});
+
+test('the loss of a copy that was chosen with `volume use` is reported once its node has put it into use', (t) => {
+  const chosen = { node: 'a', state: 'whole', from: 'aside-1' } as const;
+  const record = { ...FREE, copies: [chosen], formatted: true, cluster: 'now', revision: 7 };
+  const copiesAfter = (report: NodeStorageReport['states'][string]) => {
+    const states = { 'pvc-1': { copy: { bytes: GB, generation: 0, even: 0, cuts: [] }, revision: 7, ...report } };
+    return correctVolumeRecord(record, new Map([['a', { freeBytes: 0, reportsCopies: true, states }]]), 'now')?.copies;
+  };
+  const setAside = [{ name: 'aside-1', writtenAt: '', usedBytes: 1, facts: undefined }];
+  for (const waiting of [{ revision: 6 }, { setAside }, { trouble: 'EIO' }])
+    t.deepEqual(copiesAfter(waiting), [chosen]);
+  t.deepEqual(copiesAfter({}), [{ node: 'a', state: 'whole', isEmpty: true }]);
 });
