@@ -194,8 +194,9 @@ async function rollBack(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<v
   harm(sim);
   const boot = kind === 'snapshot' || sim.prng.chance(0.5) ? cutSimNodePower(sim, victim) : undefined;
   // The volume stays in use on another node meanwhile. It records only these new writes as missed by the rolled-back
-  // copy.
-  if (boot !== undefined && sim.prng.chance(0.6))
+  // copy. Without a server no Pod can move.
+  const hasServer = sim.nodes.some((node) => node !== victim && !sim.isAgent(node.name));
+  if (boot !== undefined && sim.prng.chance(0.6) && hasServer)
     await moveSimPodTo(sim, claim, sim.pick(sim.nodes.filter((node) => node !== victim)));
   victim.disk.putBack(path, image);
   for (const other of sim.claims.values()) other.rollBack(victim);
