@@ -91,7 +91,7 @@ function one(): void {
 
 function run(): void {
   const sample = drawSample();
-  const path = join(CACHE, `verdicts-seed-${effort.seed}-${effort.seconds}s.json`);
+  const path = join(CACHE, `controlled-verdicts-seed-${effort.seed}-${effort.seconds}s.json`);
   const verdicts = (existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : {}) as Record<string, Verdict>;
   mkdirSync(CACHE, { recursive: true });
   for (const mistake of sample.slice(positive('from') - 1, positive('to'))) {

@@ -297,27 +297,36 @@ async function replayFile(path: string, given: CodeUnderTest): Promise<number> {
   });
 }
 
-/** Plants each known bug in turn, and searches for it in the simulated worlds in which it can be planted. */
+/**
+ * Plants each known bug in turn, and searches for it in the simulated worlds in which it can be planted. A bug counts as
+ * found only if both the steps that found it and the same search pass without it.
+ */
 async function huntMutants(
   names: readonly string[],
   { seed, seconds, print, write }: { seed: number; seconds: number; print: (line: string) => void; write: Write },
 ): Promise<number> {
+  const search = async (worlds: SearchableSimWorld[], limit: number): Promise<SimCounterexample | undefined> => {
+    const options = { seed, seconds: limit, usedSeconds: usedCpuSeconds, between: () => setImmediate() };
+    return (await searchSimWorldsByCoverage(worlds, options)).finding;
+  };
+  /** For each list of worlds, the seconds for which the search has passed without a planted bug. */
+  const passedSeconds = new Map<string, number>();
+  const failureWithoutBug = async (worlds: string[], finding: SimCounterexample, took: number) => {
+    const { broken } = await describeSimCase(await SIM_SEARCH_WORLDS[finding.world]!.load({}), finding);
+    if (broken !== undefined || took <= (passedSeconds.get(worlds.join()) ?? 0)) return broken;
+    // Twice the time covers the same steps, although processor times vary.
+    const other = await search(await loaded(worlds, {}), Math.min(seconds, 2 * took));
+    if (other === undefined) passedSeconds.set(worlds.join(), took);
+    return other?.broken;
+  };
   const table = [];
   for (const mutation of mutationsOf(names)) {
-    const worlds = await loaded(
-      simWorldsSupporting({ mutation }).filter((name) => names.includes(name)),
-      { mutation },
-    );
+    const able = simWorldsSupporting({ mutation }).filter((name) => names.includes(name));
+    const worlds = await loaded(able, { mutation });
     const beganSeconds = usedCpuSeconds();
-    const { finding } = await searchSimWorldsByCoverage(worlds, {
-      seed,
-      seconds,
-      usedSeconds: usedCpuSeconds,
-      between: () => setImmediate(),
-    });
+    const finding = await search(worlds, seconds);
     const took = usedCpuSeconds() - beganSeconds;
-    // A test case that also fails without the planted bug has not detected that bug.
-    const plain = finding && (await describeSimCase(await SIM_SEARCH_WORLDS[finding.world]!.load({}), finding)).broken;
+    const plain = finding && (await failureWithoutBug(able, finding, took));
     const found = finding !== undefined && plain === undefined;
     const what = plain ? `fails without the mistake: ${plain.message}` : (finding?.broken.message ?? 'not found');
     table.push({ mutation, found, seconds: took, world: finding?.world, violation: what });

@@ -29,7 +29,7 @@ for (const [mutation, profile, seedsMax, kinds, known] of isLong ? DRAWN : []) {
       const { violations } = await runSeed(seed, profile, { mutations: [mutation] });
       if (!found(violations, kinds)) continue;
       t.log(`seed ${seed}: ${violations[0]?.message}`);
-      t.pass();
+      t.deepEqual((await runSeed(seed, profile)).violations, [], 'the same run without the bug');
       return;
     }
     t.fail(`${seedsMax} seeds did not find it`);

@@ -54,11 +54,12 @@ const SEEDS_MAX = 300;
 for (const mutation of VOLUME_PLANTED_BUGS)
   test(`the volume simulation finds the planted bug ${mutation}`, async (t) => {
     const [from, ...faults] = SHOWN_BY[mutation];
-    const run = { faultsMs: 60_000, mutation, faults, cuts: mutation.startsWith('cut-') };
+    const correct = { faultsMs: 60_000, faults, cuts: mutation.startsWith('cut-') };
     for (let seed = from; seed < from + SEEDS_MAX; seed += 1)
-      if ((await runVolumeSimulation({ seed, ...run })).violations.length > 0) {
+      if ((await runVolumeSimulation({ seed, ...correct, mutation })).violations.length > 0) {
         t.log(`seed ${seed}`);
-        t.pass();
+        const { violations } = await runVolumeSimulation({ seed, ...correct });
+        t.deepEqual(violations, [], 'the same run without the bug');
         return;
       }
     t.fail(`not in ${SEEDS_MAX} runs`);

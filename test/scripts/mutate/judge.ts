@@ -19,6 +19,8 @@ const NODE_FLAGS = ['--max-old-space-size=2048', '--disable-warning=Experimental
  * one that computes forever.
  */
 const WALL_SECONDS_FACTOR = 100;
+/** The search without a mutant gets more time than the one that found it, because processor times vary. */
+const CONTROL_TIME_FACTOR = 2;
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
 
 export interface Effort {
@@ -38,17 +40,36 @@ export const casePathOf = (name: string): string =>
   join(CACHE, `${name.split('#').at(-1)!.replace('/', '-')}.case.json`);
 
 /**
- * Runs the simulator's search with the mutant applied. Throws if the violation also occurs without the mutant, because
- * then the product or a simulated world has a bug and the score is meaningless.
+ * Runs the simulator's search with the mutant applied. A mutant counts as found only if the same search passes without
+ * it, and so do the steps that found it. Otherwise this throws, because then the product or a simulated world has a bug
+ * and the score is meaningless.
  */
-export function judge(mistake: Mistake, worlds: readonly string[], effort: Effort): Verdict {
+export function judge(mistake: Mistake, worlds: readonly string[], effort: Effort, runTrial = run): Verdict {
   const job = { ...effort, worlds, casePath: casePathOf(mistake.id) };
-  const result = run({ ...job, mistake });
-  if ('crash' in result) return { outcome: 'found', seconds: 0, how: `crash: ${result.crash}` };
+  const result = runTrial({ ...job, mistake });
+  if ('crash' in result) {
+    // A crash does not tell how far the search had come.
+    requireSearchPasses(job, runTrial);
+    return { outcome: 'found', seconds: 0, how: `crash: ${result.crash}` };
+  }
   const { seconds, broken } = result;
   if (broken === undefined) return { outcome: 'survived', seconds };
-  runClean({ ...job, replays: true });
+  runClean({ ...job, replays: true }, runTrial);
+  requireSearchPasses(
+    { ...job, seconds: Math.min(effort.seconds, Math.ceil(CONTROL_TIME_FACTOR * seconds)) },
+    runTrial,
+  );
   return { outcome: 'found', seconds, how: `${broken.rule}: ${broken.message.split('\n')[0]}` };
+}
+
+/** For each seed and list of worlds, the seconds for which the search has passed without a mutant. */
+const passedSeconds = new Map<string, number>();
+
+function requireSearchPasses({ worlds, seed, seconds }: Job, runTrial: typeof run): void {
+  const key = `${seed} ${worlds.join()}`;
+  if ((passedSeconds.get(key) ?? -1) >= seconds) return;
+  runClean({ worlds, seed, seconds, casePath: casePathOf('without-mistake') }, runTrial);
+  passedSeconds.set(key, seconds);
 }
 
 /**
@@ -86,8 +107,8 @@ export class Execution {
   }
 }
 
-function runClean(job: Job): TrialResult {
-  const result = run(job);
+function runClean(job: Job, runTrial = run): TrialResult {
+  const result = runTrial(job);
   if ('crash' in result) throw new Error(`the search crashes without a mistake: ${result.crash}`);
   if (result.broken === undefined) return result;
   throw new Error(

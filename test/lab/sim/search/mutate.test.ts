@@ -3,9 +3,10 @@
  * search once missed.
  */
 import test from 'ava';
-import { judge, sourceOf } from '#test/scripts/mutate/judge.ts';
+import { judge, sourceOf, type Verdict } from '#test/scripts/mutate/judge.ts';
 import { edited, mistakesIn, shuffled, type Mistake } from '#test/scripts/mutate/mistakes.ts';
 import { filesIn, OUTSIDE } from '#test/scripts/mutate/scope.ts';
+import type { TrialResult } from '#test/scripts/mutate/trial.ts';
 import { isLong } from '../seeds.ts';
 
 const SOURCE = `export function f(a: number, b: number): void {
@@ -54,6 +55,21 @@ const lostLink = (): Mistake =>
     'CERTAIN_REFUSALS = new Set([',
     "CERTAIN_REFUSALS = new Set(['WIRE_LOST', ",
   ]);
+
+const BROKEN = { seconds: 1, broken: { rule: 'answer', message: 'wrong' } };
+for (const [seed, what, withMistake] of [
+  [101, 'a crash', { crash: 'TypeError' }],
+  [102, 'a broken guarantee', BROKEN],
+] as const)
+  test(`${what} does not count as a found mistake if the same search also fails without the mistake`, (t) => {
+    const judgeWith = (without: TrialResult): Verdict =>
+      judge(keptCounter(), ['store'], { seed, seconds: 20 }, ({ mistake, replays }) => {
+        if (mistake !== undefined) return withMistake;
+        return replays === true ? { seconds: 0 } : without;
+      });
+    t.throws(() => judgeWith(BROKEN), { message: /a guarantee breaks without a mistake/ });
+    t.is(judgeWith({ seconds: 20 }).outcome, 'found');
+  });
 
 const UNSEEN = [
   { world: 'store', what: 'a counter that a failed transaction keeps', mistake: keptCounter, rule: 'Transactions' },
