@@ -39,17 +39,17 @@ export function createRestartSafeRelay(directory: string): RestartSafeRelay {
       const inherited = await socketHandover.take(handoverPath).catch(() => new Map<string, number>());
       const open = ports.map((one): OpenPort => ({
         ...one,
-        name: handoverSocketName(host, one.port),
+        name: handoverSocketName(one.host ?? host, one.port),
         relay: createRelayServer(one.targets, targetsKnown),
       }));
       const close = (): void => {
         for (const { relay } of open) relay.close();
       };
       try {
-        for (const { name, port, relay } of open) {
+        for (const { name, host: own = host, port, relay } of open) {
           const fd = inherited.get(name);
           inherited.delete(name);
-          if (fd === undefined) await listenOn(relay.listener, { host, port });
+          if (fd === undefined) await listenOn(relay.listener, { host: own, port });
           else await once(relay.listener.listen({ fd }), 'listening');
         }
       } catch (error) {

@@ -17,6 +17,8 @@ export interface RelayListener {
 }
 
 export interface RelayedPort {
+  /** The address to listen at, if it is not the `host` of the call. */
+  host?: string;
   port: number;
   /** Returns HOST:PORT of the backends that are currently reachable, best first, as for `TcpRelay`. */
   targets: () => readonly string[];

@@ -2,6 +2,7 @@
  * Publishes where the cluster accepts outside traffic: each node writes its ports to its Node object, and Ingresses
  * show them in `status`. Pure.
  */
+import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import { nodesForExternalTraffic } from '#src/api/node-problems.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
@@ -9,13 +10,27 @@ import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { createDebouncedApplier } from '#src/network/applier.ts';
 import { nodeInternalIpOf } from '#src/network/node-facts.ts';
 
 export const INGRESS_PORTS_ANNOTATION = 'kontiki/ingress-ports';
+/** The addresses of `ingress.addresses` at which a node serves Ingresses, separated by commas. */
+export const INGRESS_ADDRESSES_ANNOTATION = 'kontiki/ingress-addresses';
 const USUAL = '80,443';
+
+export const INGRESS_ADDRESS_CLOSED: ProblemKind = {
+  part: 'ingress-proxy',
+  effect: 'Ingresses or Gateways do not answer at that address.',
+  remedy: 'Give the machine the address, free the port, or correct the setting ingress.addresses.',
+  afterMs: 0,
+};
+
+/** Returns the addresses that a node has opened for visitors beside its own. */
+export const listedIngressAddressesOf = ({ metadata }: Node): string[] =>
+  (metadata.annotations?.[INGRESS_ADDRESSES_ANNOTATION] ?? '').split(',').filter((one) => isIpv4(one) || isIpv6(one));
 
 /**
  * Returns the load balancer addresses for an Ingress's status. Nodes on one machine may share an address and differ in
@@ -23,19 +38,22 @@ const USUAL = '80,443';
  */
 export function ingressStatusAddresses(nodes: readonly Node[]): IngressLoadBalancerIngress[] {
   const found = new Map<string, IngressLoadBalancerIngress>();
-  for (const { metadata, status } of nodesForExternalTraffic(
+  for (const node of nodesForExternalTraffic(
     nodes.filter(({ status }) => isConditionTrue(status?.conditions, 'Ready')),
   )) {
-    const ports = metadata.annotations?.[INGRESS_PORTS_ANNOTATION];
-    const ip = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
-    if (ports === undefined || !/^\d+,\d+$/.test(ports) || ip === undefined) continue;
+    const ports = node.metadata.annotations?.[INGRESS_PORTS_ANNOTATION];
+    if (ports === undefined || !/^\d+,\d+$/.test(ports)) continue;
+    const own = node.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
+    const listed = listedIngressAddressesOf(node);
     // The default ports are omitted from the status, because clients try them anyway.
     const announced =
       ports === USUAL ? {} : { ports: ports.split(',').map((port) => ({ port: Number(port), protocol: 'TCP' })) };
-    const before = found.get(ip);
-    // If several nodes share an address, list only the default ports, or else the lowest ones.
-    if (before === undefined || (before.ports?.[0]?.port ?? 0) > (announced.ports?.[0]?.port ?? 0))
-      found.set(ip, { ip, ...announced });
+    for (const ip of listed.length > 0 || own === undefined ? listed : [own]) {
+      const before = found.get(ip);
+      // If several nodes share an address, list only the default ports, or else the lowest ones.
+      if (before === undefined || (before.ports?.[0]?.port ?? 0) > (announced.ports?.[0]?.port ?? 0))
+        found.set(ip, { ip, ...announced });
+    }
   }
   return [...found.values()].toSorted((a, b) => ((a.ip ?? '') < (b.ip ?? '') ? -1 : 1));
 }
@@ -50,8 +68,8 @@ export const agentAddresses = (nodes: readonly Node[]): string[] =>
 const REPAIR_MS = 60_000;
 
 export interface IngressPortsAnnotationWriter {
-  /** Sets the annotation to `text`; undefined removes it. */
-  say(text: string | undefined): void;
+  /** Sets the annotation to `text`, and in the same write the annotations in `more`; undefined removes one. */
+  say(text: string | undefined, more?: Readonly<Record<string, string | undefined>>): void;
   /** Re-checks the Node's annotation. Call this when the Node has changed. */
   reconcile(): void;
   stop(): void;
@@ -72,12 +90,11 @@ export function createIngressPortsAnnotationWriter(options: {
   what: string;
 }): IngressPortsAnnotationWriter {
   const { client, clock, log, nodes, nodeName, annotation, what } = options;
-  let said: string | undefined;
   /**
-   * Until `say` is first called, the annotation of the node's previous process is left in place, because its proxy may
+   * Until `say` is first called, the annotations of the node's previous process are left in place, because its proxy may
    * still be serving.
    */
-  let hasSaid = false;
+  let said: [name: string, value: string | undefined][] = [];
   const applier = createDebouncedApplier({
     clock,
     log,
@@ -85,8 +102,10 @@ export function createIngressPortsAnnotationWriter(options: {
     repairMs: REPAIR_MS,
     async apply() {
       const own = nodes.get(undefined, nodeName);
-      if (!hasSaid || own === undefined || own.metadata.annotations?.[annotation] === said) return;
-      const body = { metadata: { annotations: { [annotation]: said ?? null } } };
+      if (own === undefined || said.every(([name, value]) => own.metadata.annotations?.[name] === value)) return;
+      const body = {
+        metadata: { annotations: Object.fromEntries(said.map(([name, value]) => [name, value ?? null])) },
+      };
       await client.patch(NODES, nodeName, { type: 'merge', body });
     },
     problem: {
@@ -96,9 +115,8 @@ export function createIngressPortsAnnotationWriter(options: {
     },
   });
   return {
-    say(text) {
-      said = text;
-      hasSaid = true;
+    say(text, more) {
+      said = Object.entries({ [annotation]: text, ...more });
       applier.changed();
     },
     reconcile: () => applier.changed(),

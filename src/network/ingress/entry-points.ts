@@ -6,7 +6,7 @@
 import type { ConfigMap, Namespace, Secret } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { INGRESS_PORTS_ANNOTATION } from './announce.ts';
+import { INGRESS_PORTS_ANNOTATION, listedIngressAddressesOf } from './announce.ts';
 import { GATEWAY_PORTS_ANNOTATION, gatewayProxyPortOf, serviceOfGateway } from './gateway/addresses.ts';
 import type { GatewayInputs } from './gateway/facts.ts';
 import { intersectHostPatterns } from './gateway/hosts.ts';
@@ -98,8 +98,11 @@ export function listIngressEntryPoints(
     );
   });
   const doors = new Map(listeners.filter(({ port, publicPort }) => port === publicPort).map((one) => [one.port, one]));
-  const shared = nodes.flatMap(({ metadata, status }): IngressEntryPoint[] => {
-    const ip = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
+  const places = nodes.flatMap((node) => {
+    const internal = node.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
+    return [...new Set([...listedIngressAddressesOf(node), internal])].map((ip) => ({ ip, metadata: node.metadata }));
+  });
+  const shared = places.flatMap(({ ip, metadata }): IngressEntryPoint[] => {
     const [http, https] = metadata.annotations?.[INGRESS_PORTS_ANNOTATION]?.split(',').map(Number) ?? [];
     if (ip === undefined || http === undefined || https === undefined) return [];
     const more = (metadata.annotations?.[GATEWAY_PORTS_ANNOTATION]?.split(',').map(Number) ?? []).flatMap((port) => {

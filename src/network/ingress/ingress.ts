@@ -23,7 +23,12 @@ import { type AcmeSecretStore, createAcmeSecretStore } from './acme/order-store.
 import { certificateRequesterOfIngress } from './acme/requesters.ts';
 import { type AcmeAuthoritySettings, parseAcmeSettings } from './acme/settings.ts';
 import { type DesiredCertificate, findDesiredCertificates, type RejectedCertificate } from './acme/wanted.ts';
-import { agentAddresses, createIngressPortsAnnotationWriter, INGRESS_PORTS_ANNOTATION } from './announce.ts';
+import {
+  agentAddresses,
+  createIngressPortsAnnotationWriter,
+  INGRESS_ADDRESSES_ANNOTATION,
+  INGRESS_PORTS_ANNOTATION,
+} from './announce.ts';
 import { createGatewayController } from './gateway/gateway.ts';
 import { createIngressStatusWriter } from './keeper.ts';
 import { RoutingTableChangeTracker } from './pending-changes.ts';
@@ -106,6 +111,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
   const { services, slices, nodes, secrets, sites } = stock;
   let fallback: IngressCertificate | undefined;
   let ports: string | undefined;
+  let addresses: string | undefined;
   /**
    * The ports of the node's previous process. The first table serves the Gateways on these ports, because the handover
    * would otherwise close them.
@@ -134,6 +140,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
     annotation: INGRESS_PORTS_ANNOTATION,
     what: 'where this node accepts external traffic',
   });
+  const announce = (): void => announcer.say(ports, { [INGRESS_ADDRESSES_ANNOTATION]: addresses });
   const runner = createIngressProxySupervisor({
     companions: options.companions,
     clock,
@@ -141,10 +148,11 @@ export function createIngressController(options: IngressControllerOptions): Ingr
     ledger,
     host: options.host,
     settings,
-    onPorts(found) {
+    onPorts(found, listed) {
       ports = found;
+      addresses = listed.join() || undefined;
       formerPorts = undefined;
-      announcer.say(ports);
+      announce();
       options.onPorts?.();
       // The routing table is rebuilt, because Gateway listeners may use the same ports.
       applier.changed();
@@ -194,7 +202,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
     runner.use(isNeeded);
     if (isNeeded) return;
     formerPorts = undefined;
-    announcer.say(undefined);
+    announce();
   }
 
   function follow(): void {
@@ -203,7 +211,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
     if (formerPorts !== undefined)
       gatewaysWait = clock.after(GATEWAYS_MS_MAX, () => {
         gatewaysWait = undefined;
-        announcer.say(ports);
+        announce();
         applier.changed();
       });
     stock.follow({ tableChanged: () => applier.changed(), statusChanged: (ingress) => keeper.saw(ingress) });

@@ -10,6 +10,8 @@ export const INGRESS_PROXY_DRAIN_MS_MAX = 240_000;
 
 /** The settings of a node for its proxy. */
 export interface IngressProxySettings {
+  /** The addresses for visitors. The proxy listens at them beside the node's own, and Ingresses show them instead of it. */
+  addresses?: readonly string[];
   /** The address ranges of load balancers whose PROXY header is trusted to name the client's address. */
   proxyProtocolFrom?: readonly string[];
   /** The address ranges of balancers and CDNs whose fields `X-Forwarded-*` are trusted. */
@@ -64,7 +66,15 @@ export type MessageToIngressProxy =
   /** Tells the proxy to accept no new clients and to exit when all requests have been answered. */
   | { type: 'end' };
 
+/** The listed addresses at which Ingresses are served, and why a port is not open at some, by address. */
+export interface IngressAddressStates {
+  open: string[];
+  problems: Record<string, string>;
+}
+
 export type MessageFromIngressProxy =
+  /** Sent before `listening` if addresses are listed, and at each change. The proxy keeps trying the ports that failed. */
+  | ({ type: 'addresses' } & IngressAddressStates)
   /** The ports at which Ingresses are served. */
   | { type: 'listening'; http: number; https: number }
   /** All workers have applied the table that was sent last. */

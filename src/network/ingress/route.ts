@@ -50,6 +50,16 @@ export interface RoutingListener {
   host: string;
 }
 
+/**
+ * The proxy ports of Gateways that have an address of their own. They are below the node ports of Services and below the
+ * ephemeral ports.
+ */
+export const POOLED_GATEWAY_PORTS = { first: 20_000, last: 27_999 };
+
+/** Whether clients reach a listener only through the Service of its Gateway. */
+export const isPooledGatewayPort = ({ port, publicPort }: RoutingListener): boolean =>
+  port !== publicPort && port >= POOLED_GATEWAY_PORTS.first && port <= POOLED_GATEWAY_PORTS.last;
+
 export interface IngressRoute {
   /** The object that the route was made from. */
   from: { kind: string; namespace: string; name: string };

@@ -8,6 +8,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE } from '#src/base/ports/socket-handover.ts';
+import { INGRESS_ADDRESS_CLOSED } from './announce.ts';
 import type { RoutingTableChangeTracker } from './pending-changes.ts';
 import { INGRESS_PROXY_DRAIN_MS_MAX, type IngressProxySettings, type MessageFromIngressProxy } from './messages.ts';
 
@@ -57,8 +58,11 @@ export function createIngressProxySupervisor(options: {
   log: Log;
   host: string;
   settings?: IngressProxySettings | undefined;
-  /** Called with the ports for Ingresses, and with undefined when the proxy has been stopped. */
-  onPorts: (ports: string | undefined) => void;
+  /**
+   * Called with the ports for Ingresses and the listed addresses at which they are open, and with undefined when the proxy
+   * has been stopped.
+   */
+  onPorts: (ports: string | undefined, addresses: readonly string[]) => void;
   /** Called for the first table with listeners and at each change, with the reason for each listener port that is not open. */
   onListeners?: (problems: Readonly<Record<string, string>>) => void;
   onCertificates: (problems: Readonly<Record<string, string>>) => void;
@@ -70,6 +74,8 @@ export function createIngressProxySupervisor(options: {
    */
   let isBusy = false;
   let metrics = '';
+  let ports: string | undefined;
+  let addresses: readonly string[] = [];
   let agents: readonly string[] = [];
 
   function take(message: MessageFromIngressProxy): void {
@@ -79,7 +85,15 @@ export function createIngressProxySupervisor(options: {
       send();
     } else if (message.type === 'certificates') options.onCertificates(message.problems);
     else if (message.type === 'log') log[message.level](message.message);
-    else if (message.type === 'listeners') {
+    else if (message.type === 'addresses') {
+      log.problems.ended(INGRESS_ADDRESS_CLOSED);
+      for (const [address, why] of Object.entries(message.problems)) {
+        log.warn('an address of ingress.addresses is not open; retrying', { address, why });
+        log.problems.failed(INGRESS_ADDRESS_CLOSED, why, `address ${address}`);
+      }
+      addresses = message.open;
+      if (ports !== undefined) options.onPorts(ports, addresses);
+    } else if (message.type === 'listeners') {
       log.problems.ended(PORT_CLOSED);
       for (const [port, why] of Object.entries(message.problems)) {
         log.warn('a port of a Gateway is not open; retrying', { host, port, why });
@@ -88,7 +102,8 @@ export function createIngressProxySupervisor(options: {
       options.onListeners?.(message.problems);
     } else {
       log.info('traffic from outside is taken', { host, http: message.http, https: message.https });
-      options.onPorts(`${message.http},${message.https}`);
+      ports = `${message.http},${message.https}`;
+      options.onPorts(ports, addresses);
     }
   }
 
@@ -134,10 +149,12 @@ export function createIngressProxySupervisor(options: {
 
   function stop(isRestart = false): void {
     // The ports of a proxy that died are still announced while it waits for its next start.
-    if (proxy.state !== 'stopped') options.onPorts(undefined);
+    if (proxy.state !== 'stopped') options.onPorts(undefined, []);
+    ports = undefined;
     if (!isRestart) proxy.send({ type: 'end' });
     proxy.stop();
     log.problems.ended(PORT_CLOSED);
+    log.problems.ended(INGRESS_ADDRESS_CLOSED);
     metrics = '';
   }
 
@@ -147,10 +164,10 @@ export function createIngressProxySupervisor(options: {
       else if (proxy.state === 'running') send();
       else proxy.start();
     },
-    setAgents(addresses) {
-      if (addresses.join() === agents.join()) return;
-      agents = addresses;
-      if (proxy.state === 'running') proxy.send({ type: 'agents', addresses });
+    setAgents(next) {
+      if (next.join() === agents.join()) return;
+      agents = next;
+      if (proxy.state === 'running') proxy.send({ type: 'agents', addresses: agents });
     },
     stop,
     metricsText: () => metrics,

@@ -304,6 +304,7 @@ function partsOf(
     clock,
     log: log.scope('ingress'),
     host: options.config.api.host,
+    addresses: options.config.ingress?.addresses,
     nodes: cache.shared<Node>('nodes'),
     nodeName: options.config.name,
   });

@@ -9,7 +9,12 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RestartSafeRelay, RestartSafeRelayListener } from '#src/base/ports/relay.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { INGRESS_PORTS_ANNOTATION, runsIngressProxy } from '#src/network/ingress/announce.ts';
+import {
+  INGRESS_ADDRESS_CLOSED,
+  INGRESS_ADDRESSES_ANNOTATION,
+  INGRESS_PORTS_ANNOTATION,
+  runsIngressProxy,
+} from '#src/network/ingress/announce.ts';
 import { nodeInternalIpOf } from '#src/network/node-facts.ts';
 
 /** The HTTP and HTTPS ports, in the order in which the annotation lists them. */
@@ -41,10 +46,14 @@ export function createAgentIngressForwarder(options: {
   nodes: Informer<Node>;
   nodeName: string;
   host: string;
+  /** The setting `ingress.addresses`. */
+  addresses?: readonly string[] | undefined;
   log: Log;
 }): AgentIngressForwarder {
-  const { relay, clock, nodes, nodeName, host, log } = options;
+  const { relay, clock, nodes, nodeName, host, addresses = [], log } = options;
   let listener: RestartSafeRelayListener | undefined;
+  /** The listed addresses at which the ports are open. */
+  let opened: readonly string[] = [];
   let listTimer: Timer | undefined;
   return {
     async start() {
@@ -58,6 +67,16 @@ export function createAgentIngressForwarder(options: {
         port,
         targets: () => ingressProxyAddresses(nodes.list(), nodeName, which),
       }));
+      const more = addresses.flatMap((one) => (one === host ? [] : ports.map((port) => ({ ...port, host: one }))));
+      if (addresses.length > 0)
+        try {
+          listener = await relay.listen({ host, ports: [...ports, ...more], targetsKnown });
+          opened = addresses;
+          return;
+        } catch (error) {
+          const remedy = `${INGRESS_ADDRESS_CLOSED.remedy} Then restart the agent.`;
+          log.problems.failed({ ...INGRESS_ADDRESS_CLOSED, remedy }, errorMessageOf(error), addresses.join(', '));
+        }
       try {
         listener = await relay.listen({ host, ports, targetsKnown });
       } catch (error) {
@@ -71,6 +90,9 @@ export function createAgentIngressForwarder(options: {
       listener = undefined;
       nodes.stop();
     },
-    annotations: () => ({ [INGRESS_PORTS_ANNOTATION]: listener === undefined ? '' : PORTS.join() }),
+    annotations: () => ({
+      [INGRESS_PORTS_ANNOTATION]: listener === undefined ? '' : PORTS.join(),
+      [INGRESS_ADDRESSES_ANNOTATION]: opened.join(),
+    }),
   };
 }

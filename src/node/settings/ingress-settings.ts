@@ -1,5 +1,6 @@
 /** Parses the setting `ingress`, which configures how this node accepts external traffic. Pure. */
 import { parseCidr } from '#src/api/cidr.ts';
+import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { IngressSettings } from '#src/network/ingress/messages.ts';
 
@@ -8,6 +9,7 @@ export type FailInvalidSetting = (field: string, value: unknown, want: string) =
 const RANGES = 'a list of addresses and ranges of balancers, such as 192.0.2.10 or 192.0.2.64/28';
 
 const KNOWN = [
+  'addresses',
   'proxyProtocolFrom',
   'forwardedFrom',
   'workers',
@@ -37,7 +39,7 @@ export function parseIngressSettings(
   for (const [name, value] of Object.entries(input))
     if (!KNOWN.includes(name)) fail(`ingress.${name}`, value, `left out; known settings here: ${KNOWN.join(', ')}`);
   const { proxyProtocolFrom, forwardedFrom, workers, defaultCertificate, strictTransport } = input;
-  const { connectionsPerClient, legacyCiphers } = input;
+  const { addresses, connectionsPerClient, legacyCiphers } = input;
   if (
     connectionsPerClient !== undefined &&
     !(Number.isInteger(connectionsPerClient) && Number(connectionsPerClient) >= 2)
@@ -52,6 +54,7 @@ export function parseIngressSettings(
     return given.map((value, i) => rangeOf(value) ?? fail(`ingress.${name}[${i}]`, value, RANGES));
   };
   return {
+    ...(addresses === undefined ? {} : { addresses: addressesOf(addresses, fail) }),
     ...(workers === undefined ? {} : { workers: Number(workers) }),
     ...(connectionsPerClient === undefined ? {} : { connectionsPerClient: Number(connectionsPerClient) }),
     ...(legacyCiphers === true ? { legacyCiphers } : {}),
@@ -63,6 +66,26 @@ export function parseIngressSettings(
 }
 
 type FailWith = (field: string, value: unknown, want: string) => never;
+
+/** Parses the addresses to listen at. IPv6 addresses get their canonical form, which the kernel and the API use. */
+function addressesOf(given: unknown, fail: FailWith): string[] {
+  const want = "a list of this machine's addresses, such as 198.51.100.7 or 2001:db8::7";
+  if (!Array.isArray(given)) return fail('ingress.addresses', given, want);
+  const addresses = given.map((value: unknown, i) => {
+    const text = typeof value === 'string' ? value : '';
+    const address = isIpv4(text)
+      ? text
+      : isIpv6(text)
+        ? URL.parse(`http://[${text}]`)?.hostname.slice(1, -1)
+        : undefined;
+    if (address === undefined) return fail(`ingress.addresses[${i}]`, value, want);
+    const isWildcard = address === '0.0.0.0' || address === '::';
+    return isWildcard
+      ? fail(`ingress.addresses[${i}]`, value, 'one address, which Ingresses can show in their status')
+      : address;
+  });
+  return [...new Set(addresses)];
+}
 
 const secretOf = (value: unknown, fail: FailWith): string =>
   typeof value === 'string' && /^[a-z0-9-]+\/[a-z0-9.-]+$/.test(value)

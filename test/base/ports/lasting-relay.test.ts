@@ -43,6 +43,7 @@ function machine(t: ExecutionContext) {
   t.teardown(() => rmSync(directory, { recursive: true }));
   return {
     directory,
+    host,
     startAgent: async (targets: string[], targetsKnown = Promise.resolve()) => {
       const ports = [{ port: PORT, targets: () => targets }];
       const listener = await createRestartSafeRelay(directory).listen({ host, ports, targetsKnown });
@@ -61,6 +62,19 @@ async function answerTo(socket: Socket): Promise<string> {
   socket.write('?');
   return String(await once(socket, 'data'));
 }
+
+test('a port with an address of its own is relayed beside the same port at the usual address', async (t) => {
+  const { directory, host, dial } = machine(t);
+  const [usual, listed] = await Promise.all([targetNamed(t, 'usual'), targetNamed(t, 'listed')]);
+  const other = host.replace(/\d+$/, '201');
+  const ports = [
+    { port: PORT, targets: () => [usual] },
+    { host: other, port: PORT, targets: () => [listed] },
+  ];
+  const listener = await createRestartSafeRelay(directory).listen({ host, ports, targetsKnown: Promise.resolve() });
+  t.teardown(() => listener.close());
+  t.deepEqual([await answerTo(dial()), await answerTo(connect(PORT, other))], ['usual', 'listed']);
+});
 
 test('while an agent restarts, no Ingress connection is refused or dropped, and the restarted agent gets the new connections', async (t) => {
   const { startAgent, dial } = machine(t);

@@ -170,6 +170,25 @@ test('a node restart leaves the proxy running and its ports announced, while a n
   t.is(c.played[1]?.told.at(-1)?.type, 'end');
 });
 
+test('the status shows the listed addresses that are open, and one that is not is a problem of the node', async (t) => {
+  const c = await lab();
+  await c.create(rules('web.example'));
+  await c.pass(500);
+  const shownAfter = async (...messages: object[]): Promise<unknown> => {
+    for (const message of messages) c.played[0]?.say(message);
+    await c.pass(2000);
+    const { status } = await c.run(c.admin.get<Ingress>(INGRESSES, 'web', { namespace }));
+    return status?.loadBalancer?.ingress?.map(({ ip }) => ip);
+  };
+  const problems = { '2001:db8::7': 'port 80: this machine does not have the address' };
+  const listening = { type: 'listening', http: 80, https: 443 };
+  t.deepEqual(await shownAfter({ type: 'addresses', open: ['198.51.100.7'], problems }, listening), ['198.51.100.7']);
+  t.like(c.log.problems.list(), [{ part: 'ingress-proxy' }]);
+  const open = ['198.51.100.7', '2001:db8::7'];
+  t.deepEqual(await shownAfter({ type: 'addresses', open, problems: {} }), open);
+  t.deepEqual(c.log.problems.list(), []);
+});
+
 test('an Ingress proxy that dies is restarted with the latest routing table', async (t) => {
   const c = await lab();
   await c.create(rules('web.example'));

@@ -135,6 +135,16 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     /'ingress\.legacyCiphers' is "AES128-SHA"; it must be true or false/,
   ],
   [
+    'a host name in ingress.addresses',
+    { ...base, ingress: { addresses: ['2001:DB8:0::7', 'shop.example'] } },
+    /'ingress\.addresses\[1\]' is "shop\.example"; it must be a list of this machine's addresses/,
+  ],
+  [
+    'a wildcard in ingress.addresses',
+    { ...base, ingress: { addresses: ['0::0'] } },
+    /'ingress\.addresses\[0\]' is "0::0"; it must be one address/,
+  ],
+  [
     'too few workers',
     { ...base, ingress: { workers: 0 } },
     /'ingress\.workers' is 0; it must be a whole number from 1 to 64/,

@@ -10,6 +10,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { ingressStatusAddresses } from '../announce.ts';
+import { POOLED_GATEWAY_PORTS } from '../route.ts';
 import { gatewayObjectKey, type Gateway, type GatewayAddress } from './objects.ts';
 import type { GatewayAddressing } from './status.ts';
 
@@ -19,8 +20,6 @@ const MANAGER_LABEL = 'endpointslice.kubernetes.io/managed-by';
 const MANAGER = 'gateway.kontiki';
 /** A Node's annotation with the ports that its proxy has open for Gateways. */
 export const GATEWAY_PORTS_ANNOTATION = 'kontiki/gateway-ports';
-/** The range of proxy ports for Gateways. It is below the node ports of Services and below the ephemeral ports. */
-const PORTS = { first: 20_000, last: 27_999 };
 /** The most entries in `status.addresses`. */
 const ADDRESSES_MAX = 16;
 const PROTOCOLS: ReadonlySet<string> = new Set(['HTTP', 'HTTPS', 'TLS', 'TCP', 'UDP']);
@@ -103,7 +102,8 @@ export function desiredGatewayService(gateway: Gateway, services: readonly Servi
 }
 
 function freePort(taken: ReadonlySet<number | string | undefined>): number | undefined {
-  for (let port = PORTS.first; port <= PORTS.last; port += 1) if (!taken.has(port)) return port;
+  for (let port = POOLED_GATEWAY_PORTS.first; port <= POOLED_GATEWAY_PORTS.last; port += 1)
+    if (!taken.has(port)) return port;
   return undefined;
 }
 

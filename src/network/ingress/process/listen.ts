@@ -11,6 +11,7 @@ const HIGH = { http: 10_080, https: 10_443 };
 const PAIRS_MAX = 50;
 
 export interface OpenProxyPort {
+  host: string;
   port: number;
   isSecure: boolean;
   server: Server;

@@ -81,10 +81,17 @@ export class ProxyPort {
     this.isSecure = options.isSecure;
     this.server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#enter(socket));
     this.server.maxConnections = CONNECTIONS_MAX;
+    // A failed accept, for example when file descriptors run out, loses one client and must not crash the proxy.
+    this.server.on('error', () => undefined);
     this.server.on('drop', (from) => {
       const why = `the port has ${CONNECTIONS_MAX} connections`;
       options.noteRefusal(originOf(from ?? {}), { status: 503, why });
     });
+  }
+
+  get host(): string {
+    const address = this.server.address();
+    return typeof address === 'object' && address !== null ? address.address : '';
   }
 
   get port(): number {

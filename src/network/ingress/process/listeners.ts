@@ -1,9 +1,12 @@
 /**
  * The proxy's listening ports: two for Ingresses, plus those of the Gateway listeners in the routing table, which are
- * opened and closed without interrupting connections.
+ * opened and closed without interrupting connections. All are open at the node's address, and those for visitors also at
+ * the addresses of the setting `ingress.addresses`.
  */
 import { closeSync } from 'node:fs';
-import type { RoutingListener } from '#src/network/ingress/route.ts';
+import { handoverSocketName } from '#src/base/ports/socket-handover.ts';
+import type { IngressAddressStates } from '#src/network/ingress/messages.ts';
+import { isPooledGatewayPort, type RoutingListener } from '#src/network/ingress/route.ts';
 import { createUdpListeners } from './datagrams.ts';
 import { ProxyPort, type ProxyPortOptions } from './listener.ts';
 import {
@@ -15,8 +18,11 @@ import {
 } from './listen.ts';
 
 export interface ProxyPortSet {
-  /** Opens the ports for Ingresses; the result is undefined if none is free. `wanted` is for tests; port 0 there means any free port. */
-  open(host: string, wanted?: IngressPorts): Promise<IngressPorts | undefined>;
+  /**
+   * Opens the ports for Ingresses; the result is undefined if none is free at `host`. `wanted` is for tests; port 0 there
+   * means any free port.
+   */
+  open(host: string, addresses: readonly string[], wanted?: IngressPorts): Promise<IngressPorts | undefined>;
   /** Opens and closes ports until they match the listeners. */
   follow(listeners: readonly RoutingListener[]): Promise<void>;
   isForIngresses(port: number): boolean;
@@ -33,6 +39,8 @@ export function createProxyPortSet(
   options: Omit<ProxyPortOptions, 'isSecure'> & {
     /** Called with the reason why each failed port is not open, keyed by port number. */
     onProblems: (problems: Record<string, string>) => void;
+    /** Called when the state of a listed address has changed. */
+    onAddresses: (states: IngressAddressStates) => void;
     /** Called when a port of a listener has been opened. */
     onOpened: (door: OpenProxyPort) => void;
     /** Called when a port accepts no more clients; the requests of connected clients may finish. */
@@ -49,8 +57,12 @@ export function createProxyPortSet(
     https: new ProxyPort({ ...options, isSecure: true }),
   };
   const { inherited } = options;
-  const others = new Map<number, ProxyPort>();
-  const datagrams = createUdpListeners(options.podFor);
+  /** The other open ports, by `handoverSocketName`. */
+  const others = new Map<string, ProxyPort>();
+  /** The UDP listeners, by address. */
+  const datagrams = new Map<string, ReturnType<typeof createUdpListeners>>();
+  let addresses: readonly string[] = [];
+  let addressStates: IngressAddressStates = { open: [], problems: {} };
   let ports: IngressPorts = { http: 0, https: 0 };
   let host: string | undefined;
   let wanted: readonly RoutingListener[] = [];
@@ -62,40 +74,57 @@ export function createProxyPortSet(
 
   async function settle(): Promise<void> {
     if (host === undefined || isClosed) return;
-    const found: Record<string, string> = {};
-    Object.assign(found, await datagrams.follow(wanted, host));
-    const byPort = new Map<number, boolean>();
-    const spoken = new Map([
-      [ports.http, 'HTTP'],
-      [ports.https, 'TLS'],
-    ]);
-    for (const { port, protocol } of wanted) {
-      if (protocol === 'udp') continue;
-      const speaks = protocol === 'http' ? 'HTTP' : protocol === 'tcp' ? 'TCP' : 'TLS';
-      const others = spoken.get(port) ?? speaks;
-      spoken.set(port, others);
-      if (others !== speaks) found[port] = `it speaks ${others} for others already`;
-      else if (port !== ports.http && port !== ports.https) byPort.set(port, speaks === 'TLS');
+    const { byPort, conflicts } = tcpPortsFor(wanted, ports);
+    for (const [name, door] of others) {
+      const { port } = door;
+      if (byPort.get(port) === door.isSecure) continue;
+      others.delete(name);
+      door.server.close();
+      options.onClosed(port);
     }
-    for (const [port, door] of others)
-      if (byPort.get(port) !== door.isSecure) {
-        others.delete(port);
-        door.server.close();
-        options.onClosed(port);
-      }
-    for (const [port, isSecure] of byPort) {
-      if (others.has(port)) continue;
-      const door = new ProxyPort({ ...options, isSecure });
-      const problem = await listenOnPort(door.server, host, port, inherited);
-      if (problem !== undefined) found[port] = problem;
-      else {
-        others.set(port, door);
-        options.onOpened(door);
-      }
-    }
+    const forGateways = [...byPort].filter(([port]) => port !== ports.http && port !== ports.https);
+    const found = { ...conflicts, ...(await openAt(host, forGateways, wanted)) };
+    await settleAddresses(byPort);
     for (const door of [own.https, ...others.values()]) door.refresh();
     const isNews = JSON.stringify(found) !== JSON.stringify(problems ?? (wanted.length === 0 ? {} : undefined));
     if (isNews) options.onProblems((problems = found));
+  }
+
+  async function settleAddresses(byPort: ReadonlyMap<number, boolean>): Promise<void> {
+    const pooled = new Set(wanted.filter(isPooledGatewayPort).map(({ port }) => port));
+    const forVisitors = [...byPort].filter(([port]) => !pooled.has(port));
+    const listeners = wanted.filter(({ port }) => !pooled.has(port));
+    const states: IngressAddressStates = { open: [], problems: {} };
+    for (const address of addresses) {
+      const failed = address === host ? {} : await openAt(address, forVisitors, listeners);
+      if (!(ports.http in failed || ports.https in failed)) states.open.push(address);
+      const [first] = Object.entries(failed);
+      if (first !== undefined) states.problems[address] = `port ${first[0]}: ${first[1]}`;
+    }
+    if (JSON.stringify(states) !== JSON.stringify(addressStates)) options.onAddresses((addressStates = states));
+  }
+
+  /** Opens the TCP ports and UDP listeners that are not open at an address yet. Returns why some failed, by port. */
+  async function openAt(
+    address: string,
+    tcpPorts: readonly (readonly [port: number, isSecure: boolean])[],
+    listeners: readonly RoutingListener[],
+  ): Promise<Record<string, string>> {
+    const udp = datagrams.get(address) ?? createUdpListeners(options.podFor);
+    datagrams.set(address, udp);
+    const failed = await udp.follow(listeners, address);
+    for (const [port, isSecure] of tcpPorts) {
+      const name = handoverSocketName(address, port);
+      if (others.has(name)) continue;
+      const door = new ProxyPort({ ...options, isSecure });
+      const problem = await listenOnPort(door.server, address, port, inherited);
+      if (problem !== undefined) failed[port] = problem;
+      else {
+        others.set(name, door);
+        options.onOpened(door);
+      }
+    }
+    return failed;
   }
 
   function change(step: () => Promise<void>): Promise<void> {
@@ -107,13 +136,14 @@ export function createProxyPortSet(
     get ports() {
       return ports;
     },
-    async open(at, exact) {
+    async open(at, listed, exact) {
       if (exact === undefined) {
         const found = await listenOnIngressPorts({ http: own.http.server, https: own.https.server }, at, inherited);
         if (found === undefined) return undefined;
       } else for (const name of ['http', 'https'] as const) await listenOnPort(own[name].server, at, exact[name]);
       ports = { http: own.http.port, https: own.https.port };
       host = at;
+      addresses = listed;
       await change(settle);
       for (const descriptor of inherited.values()) closeSync(descriptor);
       inherited.clear();
@@ -127,13 +157,33 @@ export function createProxyPortSet(
     isForIngresses: (port) => port === ports.http || port === ports.https,
     check(nowMs) {
       for (const door of [own.https, ...others.values()]) door.check(nowMs);
-      datagrams.check();
-      if (Object.keys(problems ?? {}).length > 0) void change(settle);
+      for (const udp of datagrams.values()) udp.check();
+      if (Object.keys({ ...problems, ...addressStates.problems }).length > 0) void change(settle);
     },
     close() {
       isClosed = true;
-      datagrams.close();
+      for (const udp of datagrams.values()) udp.close();
       for (const door of [own.http, own.https, ...others.values()]) door.server.close();
     },
   };
+}
+
+/** Returns whether each wanted TCP port speaks TLS, and the ports on which a listener wants another protocol than those before it. */
+function tcpPortsFor(
+  listeners: readonly RoutingListener[],
+  ports: IngressPorts,
+): { byPort: Map<number, boolean>; conflicts: Record<string, string> } {
+  const conflicts: Record<string, string> = {};
+  const spoken = new Map([
+    [ports.http, 'HTTP'],
+    [ports.https, 'TLS'],
+  ]);
+  for (const { port, protocol } of listeners) {
+    if (protocol === 'udp') continue;
+    const speaks = protocol === 'http' ? 'HTTP' : protocol === 'tcp' ? 'TCP' : 'TLS';
+    const first = spoken.get(port) ?? speaks;
+    spoken.set(port, first);
+    if (first !== speaks) conflicts[port] = `it speaks ${first} for others already`;
+  }
+  return { byPort: new Map([...spoken].map(([port, speaks]) => [port, speaks === 'TLS'])), conflicts };
 }

@@ -70,6 +70,7 @@ export function createIngressProxy(
         ...options,
         inherited,
         onProblems: (problems) => send({ type: 'listeners', problems }),
+        onAddresses: (states) => send({ type: 'addresses', ...states }),
         onOpened: (door) => crew?.open(door),
         onClosed(port) {
           crew?.close(port);
@@ -121,7 +122,7 @@ export function createIngressProxy(
     if (handoverPath !== undefined)
       for (const [name, descriptor] of (await handover?.take(handoverPath).catch(warn)) ?? [])
         inherited.set(name, descriptor);
-    const found = await doors.open(host);
+    const found = await doors.open(host, settings.addresses ?? []);
     if (found === undefined) throw new Error(`no port for traffic from outside is free at ${host}`);
     if (workers > 1) {
       const { createProxyWorkerPool } = await import('./workers.ts');
@@ -130,7 +131,7 @@ export function createIngressProxy(
       for (const door of doors.all()) crew.open(door);
     }
     if (localhost !== undefined) relay = await relayFromLocalhost(localhost, { host, ports: found });
-    const sockets = () => new Map(doors.all().map(({ port, server }) => [handoverSocketName(host, port), server]));
+    const sockets = () => new Map(doors.all().map((door) => [handoverSocketName(door.host, door.port), door.server]));
     if (handoverPath !== undefined && !hasEnded)
       offer = await handover?.offer(handoverPath, { sockets, taken: () => end(true) }).catch(warn);
     send({ type: 'listening', ...found });
@@ -181,7 +182,7 @@ export function createIngressProxy(
     },
     async listenOn(wanted, host, settings = {}) {
       serving.heed(settings, true);
-      return (await doors.open(host, wanted)) ?? wanted;
+      return (await doors.open(host, settings.addresses ?? [], wanted)) ?? wanted;
     },
   };
 }

@@ -74,31 +74,35 @@ interface GivenDoors extends ProxyPortSet {
 
 /** Creates a port set from listening sockets that another process has opened. */
 function createGivenDoors(options: Omit<ProxyPortOptions, 'isSecure'>, ports: IngressPorts): GivenDoors {
-  const doors = new Map<number, ProxyPort>();
+  /** The ports with their numbers. One number may be open at several addresses. */
+  const doors = new Map<ProxyPort, number>();
   return {
     ports,
     open: async () => ports,
     async follow() {
-      for (const door of doors.values()) door.refresh();
+      for (const door of doors.keys()) door.refresh();
     },
     isForIngresses: (port) => port === ports.http || port === ports.https,
     all: () => [],
     check(nowMs) {
-      for (const door of doors.values()) door.check(nowMs);
+      for (const door of doors.keys()) door.check(nowMs);
     },
     close() {
-      for (const { server } of doors.values()) server.close();
+      for (const { server } of doors.keys()) server.close();
     },
     adopt(port, isSecure, server) {
       const door = new ProxyPort({ ...options, isSecure });
       // From now on this port's own server accepts the connections, not the server that came with the message.
       door.server.listen(server);
-      doors.set(port, door);
+      doors.set(door, port);
       door.refresh();
     },
     drop(port) {
-      doors.get(port)?.server.close();
-      doors.delete(port);
+      for (const [door, number] of doors) {
+        if (number !== port) continue;
+        door.server.close();
+        doors.delete(door);
+      }
     },
   };
 }

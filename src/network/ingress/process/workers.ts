@@ -62,7 +62,7 @@ export interface ProxyWorkerPool {
 interface Helper {
   child: ChildProcess;
   /** The ports that have been passed to the worker. */
-  doors: Set<number>;
+  doors: Set<OpenProxyPort>;
   /** The number of changes that were sent to the worker and that it has not yet applied. */
   changesDue: number;
   metrics: string;
@@ -101,7 +101,8 @@ export function createProxyWorkerPool(options: {
 }): ProxyWorkerPool {
   const { settings, ports, rates, send, held } = options;
   const helpers = new Set<Helper>();
-  const doors = new Map<number, OpenProxyPort>();
+  /** The open ports, each with its number, which a closed server no longer tells. */
+  const doors = new Map<OpenProxyPort, number>();
   /** The last change, which may not be in `held` yet; undefined while there is no table. */
   let last: RoutingTableChange | undefined = held.routes.size + held.listeners.size > 0 ? {} : undefined;
   let waiting: (() => void)[] = [];
@@ -113,10 +114,10 @@ export function createProxyWorkerPool(options: {
 
   function openDoors(helper: Helper): void {
     if (last === undefined || helper.changesDue > 0) return;
-    for (const { port, isSecure, server } of doors.values()) {
-      if (helper.doors.has(port)) continue;
-      helper.doors.add(port);
-      sendTo(helper, { type: 'open', port, isSecure }, server);
+    for (const door of doors.keys()) {
+      if (helper.doors.has(door)) continue;
+      helper.doors.add(door);
+      sendTo(helper, { type: 'open', port: door.port, isSecure: door.isSecure }, door.server);
     }
   }
 
@@ -185,12 +186,15 @@ export function createProxyWorkerPool(options: {
       });
     },
     open(door) {
-      doors.set(door.port, door);
+      doors.set(door, door.port);
       for (const helper of helpers) openDoors(helper);
     },
     close(port) {
-      doors.delete(port);
-      for (const helper of helpers) if (helper.doors.delete(port)) sendTo(helper, { type: 'close', port });
+      for (const [door, number] of doors) {
+        if (number !== port) continue;
+        doors.delete(door);
+        for (const helper of helpers) if (helper.doors.delete(door)) sendTo(helper, { type: 'close', port });
+      }
     },
     setAgents(addresses) {
       agents = addresses;

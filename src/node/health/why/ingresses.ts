@@ -72,7 +72,7 @@ export async function explainIngress(
       };
   }
   const places = (ingress.status?.loadBalancer?.ingress ?? []).map(({ ip, ports }) =>
-    ports?.[0] ? `${ip}:${ports[0].port}` : ip,
+    ports?.[0] ? `${ip?.includes(':') ? `[${ip}]` : ip}:${ports[0].port}` : ip,
   );
   if (places.length === 0) return { state: 'pending', waitsFor: 'a node whose proxy accepts external traffic' };
   return { state: `served at ${places.join(', ')}` };

@@ -38,7 +38,12 @@ function machine(t: ExecutionContext) {
    */
   async function startProxy(
     name: string,
-    { workers = 1, hasGateway = false, answer = (response: ServerResponse): unknown => response.end(name) } = {},
+    {
+      workers = 1,
+      hasGateway = false,
+      addresses = [] as string[],
+      answer = (response: ServerResponse): unknown => response.end(name),
+    } = {},
   ) {
     const listening = Promise.withResolvers<number>();
     const proxy = createHelperProcesses({ directory }).start(
@@ -61,15 +66,22 @@ function machine(t: ExecutionContext) {
       routes: [routeOf('/', 'pods'), ...(hasGateway ? [routeOf('/', 'pods', { listener: listener.id })] : [])],
       listeners: hasGateway ? [listener] : [],
     };
-    proxy.send({ type: 'listen', host, workers, handoverPath, isTableNext: true } satisfies MessageToIngressProxy);
+    proxy.send({
+      type: 'listen',
+      host,
+      addresses,
+      workers,
+      handoverPath,
+      isTableNext: true,
+    } satisfies MessageToIngressProxy);
     proxy.send({ type: 'table', table } satisfies MessageToIngressProxy);
     return { port: await listening.promise, nodeExits: () => proxy.end() };
   }
 
   /** Sends a request and returns the response body or the error code. */
-  const fetchFrom = (port: number, agent = new Agent()): Promise<string> =>
+  const fetchFrom = (port: number, agent = new Agent(), at = host): Promise<string> =>
     new Promise((resolve) => {
-      get({ host, port, agent }, (response) => {
+      get({ host: at, port, agent }, (response) => {
         let text = '';
         response.on('data', (part: Buffer) => (text += part.toString())).on('end', () => resolve(text));
       }).on('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
@@ -78,21 +90,26 @@ function machine(t: ExecutionContext) {
 }
 
 test('no request fails while a new proxy takes over the ports of a proxy whose node has exited', async (t) => {
-  const { startProxy, fetchFrom } = machine(t);
-  const old = await startProxy('old', { workers: 2, hasGateway: true });
+  const { host, startProxy, fetchFrom } = machine(t);
+  const listed = host.replace(/\d+$/, '200');
+  const old = await startProxy('old', { workers: 2, hasGateway: true, addresses: [listed] });
   old.nodeExits();
   const answers = new Set<string>();
-  const client = async (port: number, keepAlive: boolean): Promise<void> => {
+  const client = async (port: number, keepAlive: boolean, at = host): Promise<void> => {
     const agent = new Agent({ keepAlive });
     t.teardown(() => agent.destroy());
     for (let fresh = 0; fresh < 20 && answers.size < 3;) {
-      const answer = await fetchFrom(port, agent);
+      const answer = await fetchFrom(port, agent, at);
       answers.add(answer);
       fresh = answer === 'new' ? fresh + 1 : 0;
     }
   };
-  const clients = [old.port, GATEWAY_PORT].flatMap((port) => [client(port, true), client(port, false)]);
-  const next = await startProxy('new', { hasGateway: true });
+  const clients = [old.port, GATEWAY_PORT].flatMap((port) => [
+    client(port, true),
+    client(port, false),
+    client(port, false, listed),
+  ]);
+  const next = await startProxy('new', { hasGateway: true, addresses: [listed] });
   t.is(next.port, old.port);
   await Promise.all(clients);
   t.deepEqual([...answers], ['old', 'new']);
