@@ -2,7 +2,6 @@
  * Explains what decides whether one flow from a Pod to a Service or Pod is allowed: the Service's port, its endpoints,
  * the route, and the NetworkPolicies of both sides. Pure, and built on the same functions that generate the rules.
  */
-import { formatIpv4Number } from '#src/api/address-pool.ts';
 import { isCidrWithin, parseCidr } from '#src/api/cidr.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
@@ -10,9 +9,10 @@ import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointHints, EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
-import { cidrBaseAddress } from '#src/api/dual-stack.ts';
 import { isDnsServedByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { DataplanePolicyRule } from '#src/base/ports/dataplane.ts';
+import { runsIngressProxy } from './ingress/announce.ts';
+import { ingressProxyIps, nodeSourceIpOf } from './ingress/proxy-identity.ts';
 import { hostAddressOfNode } from './node-facts.ts';
 import { podNetworkPathsFrom, TUNNEL_REASON_MESSAGE } from './pod-paths.ts';
 import {
@@ -81,6 +81,40 @@ export function explainNetworkFlow(facts: NetworkFlowInputs, { from, to, port }:
   if (!number) return refused([], `Pod ${to.name} has no port ${port ?? '(say one: NAME:PORT)'}`);
   const receiver = { ip: pod.status?.podIP ?? '', port: number, protocol: 'TCP', pod, node: pod.spec?.nodeName };
   return toReceiver(facts, sender, receiver);
+}
+
+export type NetworkPolicyFacts = Pick<NetworkFlowInputs, 'pods' | 'nodes' | 'policies' | 'namespaces'>;
+
+/** Says which NetworkPolicies keep the Ingress proxies of which nodes from one of the endpoints; undefined if none does. */
+export function explainBlockedIngressProxies(
+  facts: NetworkPolicyFacts,
+  endpoints: readonly { host: string; port: number }[],
+): string | undefined {
+  if (facts.policies.length === 0) return undefined;
+  const proxies = facts.nodes.filter(runsIngressProxy);
+  for (const { host, port } of endpoints) {
+    const pod = facts.pods.find(
+      ({ status }) => status?.podIP === host || status?.podIPs?.some(({ ip }) => ip === host),
+    );
+    if (pod === undefined) continue;
+    const machine = hostAddressOfNode(facts.nodes.find(({ metadata }) => metadata.name === pod.spec?.nodeName));
+    const blocked = proxies.flatMap((node) => {
+      const ip = nodeSourceIpOf(node);
+      // A Pod is never kept from its own machine.
+      if (ip === undefined || hostAddressOfNode(node) === machine) return [];
+      const verdict = judge({ ...facts, pods: [pod] }, 'ingress', pod, {
+        ip,
+        port,
+        protocol: 'TCP',
+        pod,
+        node: undefined,
+      });
+      return verdict.passes ? [] : [{ name: node.metadata.name, text: verdict.text }];
+    });
+    if (blocked[0] === undefined) continue;
+    return `the proxy of ${blocked.map(({ name }) => name).join(', ')} cannot reach port ${port}: ${blocked[0].text}`;
+  }
+  return undefined;
 }
 
 const find = <T extends Pod | Service>(all: readonly T[], { namespace, name }: NetworkFlowObjectRef): T | undefined =>
@@ -229,8 +263,7 @@ function toReceiver(facts: NetworkFlowInputs, sender: Pod, receiver: Receiver): 
  */
 function sourceOf({ nodes }: NetworkFlowInputs, { spec, status }: Pod): string {
   const node = spec?.hostNetwork ? nodes.find(({ metadata }) => metadata.name === spec.nodeName) : undefined;
-  const range = parseCidr(node?.spec?.podCIDR ?? '');
-  return range ? formatIpv4Number(Number(cidrBaseAddress(range)) + 1) : (status?.podIP ?? '');
+  return nodeSourceIpOf(node) ?? status?.podIP ?? '';
 }
 
 function routeOf(
@@ -261,10 +294,13 @@ interface Judgement {
 }
 
 /** Evaluates the policies of `subject` against the other side, whose address is `other.ip`. */
-function judge(facts: NetworkFlowInputs, direction: NetworkPolicyDirection, subject: Pod, other: Receiver): Judgement {
+function judge(facts: NetworkPolicyFacts, direction: NetworkPolicyDirection, subject: Pod, other: Receiver): Judgement {
   const connected = podsWithIps(facts.pods);
   const own = connected.filter(({ pod }) => pod.metadata.uid === subject.metadata.uid);
-  const [policy] = computePodNetworkPolicies({ ...facts, pods: connected }, own);
+  const [policy] = computePodNetworkPolicies(
+    { ...facts, pods: connected, ingressProxyIps: ingressProxyIps(facts.nodes) },
+    own,
+  );
   const rules = policy?.[direction];
   const side = `${direction} of ${subject.metadata.name}`;
   if (rules === undefined) return { passes: true, text: `no NetworkPolicy limits the ${side}`, isRuled: false };

@@ -9,6 +9,7 @@
 import type { PodNetworkView } from '#src/api/network-pod.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
+import type { Node } from '#src/api/objects/node.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { ipv6AddressFor } from '#src/api/dual-stack.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -18,6 +19,7 @@ import type { Dataplane, PodNetworkAttachment, PodNetworkPolicy } from '#src/bas
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { createDebouncedApplier } from './applier.ts';
+import { ingressProxyIps } from './ingress/proxy-identity.ts';
 import { computePodNetworkPolicies, kubeletPodUidOf, podsWithIps, type PodWithIp } from './policy-rules.ts';
 
 /**
@@ -52,7 +54,8 @@ export function createNetworkPolicyEnforcer(options: {
   const policies = cache.shared<NetworkPolicy>('networkPolicies');
   const pods = cache.networkPods({ indices: { uid: (pod) => [kubeletPodUidOf(pod)] } });
   const namespaces = cache.shared<Namespace>('namespaces');
-  const all = [policies, pods, namespaces];
+  const nodes = cache.shared<Node>('nodes');
+  const all = [policies, pods, namespaces, nodes];
   const synced = (): Promise<unknown> => Promise.all(all.map((one) => one.synced()));
   const given = new Map<string, string>();
   /** The desired rules; undefined when one of their inputs has changed and they must be recomputed. */
@@ -65,7 +68,7 @@ export function createNetworkPolicyEnforcer(options: {
     repairMs: REPAIR_MS,
     async apply() {
       wanted ??= rulesFor(
-        { policies: policies.list(), pods, namespaces: namespaces.list() },
+        { policies: policies.list(), pods, namespaces: namespaces.list(), proxyIps: ingressProxyIps(nodes.list()) },
         { given, nodeName, secondPods },
       );
       await dataplane.applyPolicies(wanted);
@@ -98,6 +101,12 @@ export function createNetworkPolicyEnforcer(options: {
         policies.onChange(changed);
         namespaces.onChange(() => {
           if (policies.list().length > 0) changed();
+        });
+        nodes.onChange((type, node, previous) => {
+          if (policies.list().length === 0) return;
+          const isSame =
+            previous !== undefined && ingressProxyIps([node]).join() === ingressProxyIps([previous]).join();
+          if (type !== 'MODIFIED' || !isSame) changed();
         });
         pods.onChange((type, pod, previous) => {
           if (policies.list().length === 0) return;
@@ -134,7 +143,8 @@ function rulesFor(
     policies,
     pods,
     namespaces,
-  }: { policies: NetworkPolicy[]; pods: Informer<PodNetworkView>; namespaces: Namespace[] },
+    proxyIps,
+  }: { policies: NetworkPolicy[]; pods: Informer<PodNetworkView>; namespaces: Namespace[]; proxyIps: string[] },
   own: { given: ReadonlyMap<string, string>; nodeName: string; secondPods: string | undefined },
 ): PodNetworkPolicy[] {
   const { given, nodeName, secondPods } = own;
@@ -144,12 +154,13 @@ function rulesFor(
   const mine = connected.filter(({ pod }) => pod.spec?.nodeName === nodeName);
   // If two Pods reported the same address, the kernel would reject the rules of all Pods, so only one is kept.
   const unique = [...new Map(mine.map((one) => [one.ip, one])).values()];
-  const facts = { policies, namespaces, pods: connected };
+  const facts = { policies, namespaces, pods: connected, ingressProxyIps: proxyIps };
   const rules = computePodNetworkPolicies(facts, unique);
   if (secondPods === undefined) return rules;
   const inIpv6 = (all: readonly PodWithIp[]): PodWithIp[] =>
     all.map(({ ip, pod }) => ({ ip: ipv6AddressFor(secondPods, ip), pod }));
-  return [...rules, ...computePodNetworkPolicies({ ...facts, pods: inIpv6(connected), family: 6 }, inIpv6(unique))];
+  const second = { pods: inIpv6(connected), ingressProxyIps: proxyIps.map((ip) => ipv6AddressFor(secondPods, ip)) };
+  return [...rules, ...computePodNetworkPolicies({ ...facts, ...second, family: 6 }, inIpv6(unique))];
 }
 
 /** Waits until the cache has the Pod: the kubelet that connects it may have seen it a moment earlier. */

@@ -2,7 +2,7 @@
  * Computes from NetworkPolicies what each Pod may receive and send. Pure.
  * Follows the API's definition (networking.k8s.io/v1): policies are additive, a Pod that no policy selects is
  * unrestricted, and a selected Pod gets only the traffic that some rule allows. Host-network Pods are neither selected
- * nor matched as peers.
+ * nor matched as peers. The Ingress proxies can be sources (ingress/proxy-identity.ts).
  */
 import { isCidrWithin, outermostCidrs, parseCidr } from '#src/api/cidr.ts';
 import type { PodNetworkView } from '#src/api/network-pod.ts';
@@ -12,6 +12,7 @@ import { isPodTerminal } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import type { DataplanePolicyRule, NetworkPolicyPortRange, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
+import { selectsIngressProxy } from './ingress/proxy-identity.ts';
 
 export type NetworkPolicyDirection = 'ingress' | 'egress';
 
@@ -26,6 +27,8 @@ export interface NetworkPolicyInputs {
   namespaces: readonly Namespace[];
   /** The Pods of the whole cluster. */
   pods: readonly PodWithIp[];
+  /** The source addresses of the Ingress proxies. */
+  ingressProxyIps?: readonly string[];
   /** The IP family of the addresses in `pods`, and so of the CIDR ranges that apply. Absent means IPv4. */
   family?: 4 | 6;
 }
@@ -121,11 +124,11 @@ function compile(policy: NetworkPolicy, facts: NetworkPolicyInputs): Compiled {
   if (directions.has('ingress')) {
     const rules = (policy.spec?.ingress ?? []).map(({ from, ports }) => ({
       ports: ports ?? [],
-      peers: peersOf(from, { namespace, facts }),
+      peers: sourcesOf(from, { namespace, facts }),
     }));
     const isNamed = rules.some(({ ports }) => ports.some(({ port }) => typeof port === 'string'));
     const ofPod = (pod: PodNetworkView | undefined): DataplanePolicyRule[] =>
-      rules.flatMap(({ ports, peers }) => ruleOf(name, peers?.value, ports, pod));
+      rules.flatMap(({ ports, peers }) => ruleOf(name, peers, ports, pod));
     // A named port refers to the receiving Pod and may have a different number in each, so such rules cannot be shared
     // between Pods.
     const common = isNamed ? undefined : [ofPod(undefined)];
@@ -145,6 +148,17 @@ function compile(policy: NetworkPolicy, facts: NetworkPolicyInputs): Compiled {
 interface Peers {
   pods: PodWithIp[];
   value: NonNullable<DataplanePolicyRule['peers']>;
+}
+
+/** Resolves the peers of an ingress rule. Undefined means all peers. */
+function sourcesOf(
+  from: readonly NetworkPolicyPeer[] | undefined,
+  place: { namespace: string; facts: NetworkPolicyInputs },
+): Peers['value'] | undefined {
+  const { namespaces, ingressProxyIps = [] } = place.facts;
+  const peers = peersOf(from, place)?.value;
+  if (peers === undefined || from?.some((peer) => selectsIngressProxy(peer, namespaces)) !== true) return peers;
+  return { ...peers, ips: [...new Set([...peers.ips, ...ingressProxyIps])] };
 }
 
 /** Resolves the peers of a rule. Undefined means all peers. */

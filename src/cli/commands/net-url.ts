@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ConfigMap, Namespace, Secret } from '#src/api/objects/namespace.ts';
-import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
+import type { Ingress, IngressClass, NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
@@ -54,7 +54,7 @@ const list = async <T extends KubeObject>(get: ApiGetter, path: string): Promise
 export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<UrlRoutingVerdict> {
   if (!URL.canParse(text)) throw new UsageError(`'${text}' is not a URL such as https://shop.example/cart`);
   const url = new URL(text);
-  const [ingresses, classes, services, slices, pods, nodes, objects] = await Promise.all([
+  const [ingresses, classes, services, slices, pods, nodes, objects, policies] = await Promise.all([
     list<Ingress>(get, `${NETWORKING}/ingresses`),
     list<IngressClass>(get, `${NETWORKING}/ingressclasses`),
     list<Service>(get, '/api/v1/services'),
@@ -62,6 +62,7 @@ export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<
     list<Pod>(get, '/api/v1/pods'),
     list<Node>(get, '/api/v1/nodes'),
     readGateways(get),
+    listIfAllowed<NetworkPolicy>(get, `${NETWORKING}/networkpolicies`),
   ]);
   const ours = ingresses.filter((one) => isOwnIngress(one, classes));
   const secrets = await secretsFor(url.hostname, ours, get);
@@ -95,6 +96,7 @@ export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<
   const verdict = explainUrlRouting(url, {
     services,
     pods,
+    network: policies && { policies, nodes, namespaces: objects.namespaces },
     describe,
     nowMs: Date.now(),
     table: mergeRoutingTables(table, made.part),
@@ -102,6 +104,7 @@ export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<
     leftOut: [...elsewhere, ...explainUnservedRoutes(url.hostname, made, objects)],
     problems: { ...(Object.fromEntries(problems) as Record<string, string[]>), ...gatewayRouteProblems(made) },
   });
+  if (policies === undefined) verdict.steps.push('NetworkPolicies were not checked, because you may not list them');
   // Node problems are listed but do not change the verdict, because another node may serve the request.
   return { ...verdict, steps: [...verdict.steps, ...formatNodeProblems(nodeProblemsAffecting('Ingress', nodes))] };
 }
@@ -194,11 +197,14 @@ export async function readGateways(get: ApiGetter): Promise<GatewayObjects> {
   };
 }
 
-async function listOrNone<T extends KubeObject>(get: ApiGetter, path: string): Promise<T[]> {
+const listOrNone = async <T extends KubeObject>(get: ApiGetter, path: string): Promise<T[]> =>
+  (await listIfAllowed<T>(get, path)) ?? [];
+
+async function listIfAllowed<T extends KubeObject>(get: ApiGetter, path: string): Promise<T[] | undefined> {
   try {
     return ((await get(path)) as { items: T[] }).items;
   } catch (error) {
-    if (isFault(error, 'CLI_REFUSED')) return [];
+    if (isFault(error, 'CLI_REFUSED')) return undefined;
     throw error;
   }
 }

@@ -18,7 +18,7 @@ import {
   type GatewayClass,
 } from '#src/network/ingress/gateway/objects.ts';
 import type { ObjectDiagnosis, ObjectExplainer } from './finding.ts';
-import { explainServiceWithoutPods } from './ingresses.ts';
+import { explainBlockingPolicies, explainServiceWithoutPods } from './ingresses.ts';
 import type { ExplainerObjectReader } from './read-objects.ts';
 
 /** The explainers for the Gateway API group, keyed by kind. */
@@ -112,14 +112,29 @@ async function explainRoute(route: AnyGatewayRoute, look: ExplainerObjectReader)
   if ((route.status?.parents ?? []).length === 0) return { state: 'new', waitsFor: 'a controller to accept it' };
   const rules = route.spec.rules ?? [];
   const references = rules.flatMap((rule): BackendReference[] => rule.backendRefs ?? []);
-  for (const { name, namespace = own } of references) {
+  let unchecked = '';
+  for (const { name, namespace = own, port } of references) {
     const service = await look.find('services', name, namespace);
     const slices = await look.list<EndpointSlice>('endpointslices', namespace);
     const mine = slices.filter(({ metadata }) => metadata.labels?.[SERVICE_NAME_LABEL] === name);
     const isReady = mine.some(({ endpoints }) => endpoints?.some(({ conditions }) => conditions?.ready !== false));
     if (service !== undefined && !isReady) return await explainServiceWithoutPods(service.object as Service, look);
+    const portName = (service?.object as Service | undefined)?.spec?.ports?.find((one) => one.port === port)?.name;
+    const blocked = await explainBlockingPolicies(namespace, endpointsAt(mine, portName), look);
+    if (typeof blocked === 'object') return blocked;
+    unchecked = blocked ?? unchecked;
   }
-  return { state: `served by ${parentRefs.map(({ name }) => `Gateway ${name}`).join(', ')}` };
+  return { state: `served by ${parentRefs.map(({ name }) => `Gateway ${name}`).join(', ')}${unchecked}` };
+}
+
+/** Returns the endpoints of a Service's TCP port. */
+function endpointsAt(slices: readonly EndpointSlice[], portName = ''): { host: string; port: number }[] {
+  return slices.flatMap(({ ports, endpoints }) => {
+    const port = ports?.find(({ name = '', protocol = 'TCP' }) => name === portName && protocol === 'TCP')?.port;
+    return port === undefined
+      ? []
+      : (endpoints ?? []).flatMap(({ addresses }) => addresses.map((host) => ({ host, port })));
+  });
 }
 
 function problemIn(conditions: readonly GatewayApiCondition[] | undefined): ObjectDiagnosis | undefined {

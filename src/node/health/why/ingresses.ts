@@ -4,12 +4,15 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { isConditionTrue } from '#src/api/object.ts';
-import type { Secret } from '#src/api/objects/namespace.ts';
-import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
+import type { Namespace, Secret } from '#src/api/objects/namespace.ts';
+import type { Ingress, IngressClass, NetworkPolicy } from '#src/api/objects/networking.ts';
+import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import { explainBlockedIngressProxies } from '#src/network/explain-flow.ts';
 import { ACME_ANNOTATION, requestsAcmeCertificate } from '#src/network/ingress/acme/wanted.ts';
 import { INGRESS_CLASS_NAME, ingressClassNameOf, isOwnIngress } from '#src/network/ingress/classes.ts';
+import { ADMIT_INGRESS_PROXY_REMEDY } from '#src/network/ingress/proxy-identity.ts';
 import { buildRoutingTable, certificateProblemIn } from '#src/network/ingress/table.ts';
 import type { ActorReport, ExplanationSources, ObjectDiagnosis } from './finding.ts';
 import type { ExplainerObjectReader } from './read-objects.ts';
@@ -53,6 +56,13 @@ export async function explainIngress(
   const name = table.pools[empty?.pool ?? '']?.name.split(':', 1)[0];
   const service = services.find(({ metadata }) => metadata.name === name);
   if (service !== undefined) return await explainServiceWithoutPods(service, look);
+  const pools = mine.flatMap(({ backends }) => backends).map(({ pool }) => table.pools[pool]);
+  const blocked = await explainBlockingPolicies(
+    namespace,
+    pools.flatMap((pool) => pool?.endpoints ?? []),
+    look,
+  );
+  if (typeof blocked === 'object') return blocked;
   const missing = requestsAcmeCertificate(ingress)
     ? (ingress.spec?.tls ?? []).find(({ secretName = '' }) => !secrets.has(secretName))
     : undefined;
@@ -75,7 +85,37 @@ export async function explainIngress(
     ports?.[0] ? `${ip?.includes(':') ? `[${ip}]` : ip}:${ports[0].port}` : ip,
   );
   if (places.length === 0) return { state: 'pending', waitsFor: 'a node whose proxy accepts external traffic' };
-  return { state: `served at ${places.join(', ')}` };
+  return { state: `served at ${places.join(', ')}${blocked ?? ''}` };
+}
+
+/**
+ * Explains which NetworkPolicy keeps the proxies from endpoints in a namespace. Returns undefined if none does, and a note
+ * for the end of a state if the user may not read what decides that.
+ */
+export async function explainBlockingPolicies(
+  namespace: string,
+  endpoints: readonly { host: string; port: number }[],
+  look: ExplainerObjectReader,
+): Promise<ObjectDiagnosis | string | undefined> {
+  try {
+    const policies = await look.list<NetworkPolicy>('networkpolicies', namespace);
+    if (policies.length === 0) return undefined;
+    const [pods, nodes, namespaces] = await Promise.all([
+      look.list<Pod>('pods', namespace),
+      look.list<Node>('nodes', ''),
+      look.list<Namespace>('namespaces', ''),
+    ]);
+    const blocked = explainBlockedIngressProxies({ policies, pods, nodes, namespaces }, endpoints);
+    if (blocked === undefined) return undefined;
+    return {
+      state: 'answers 502',
+      waitsFor: `a rule that admits the proxies; ${blocked}`,
+      remedy: ADMIT_INGRESS_PROXY_REMEDY,
+    };
+  } catch (error) {
+    if (isApiError(error) && error.status === 403) return ', unless a NetworkPolicy blocks it, which you may not check';
+    throw error;
+  }
 }
 
 function explainOthers(ingress: Ingress, classes: readonly IngressClass[]): ObjectDiagnosis {

@@ -9,6 +9,8 @@ import { isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { tryCompileRegexp } from '#src/base/re2.ts';
+import { explainBlockedIngressProxies, type NetworkPolicyFacts } from '#src/network/explain-flow.ts';
+import { ADMIT_INGRESS_PROXY_REMEDY } from '#src/network/ingress/proxy-identity.ts';
 import { type CompiledRoutePattern, createRouteMatcher, type RouteMatchRequest } from '#src/network/ingress/match.ts';
 import { createPortRouter, type PortRouteMatch } from '#src/network/ingress/port-routing.ts';
 import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
@@ -21,6 +23,8 @@ export interface UrlExplanationInputs {
   services: readonly Service[];
   pods: readonly Pod[];
   ways: readonly IngressEntryPoint[];
+  /** What decides whether the proxies may reach Pods; absent if the user may not read it. */
+  network?: Omit<NetworkPolicyFacts, 'pods'> | undefined;
   /** The problems of the objects that routes are built from, keyed by `KIND NAMESPACE/NAME`. */
   problems: Readonly<Record<string, readonly string[]>>;
   /** The objects for this host name that Kontiki does not serve, each with the reason. */
@@ -84,6 +88,12 @@ export function explainUrlRouting(url: URL, facts: UrlExplanationInputs): UrlRou
     return ends(false, listener === undefined ? '503: the rule has no Service' : '500: the rule has no backend');
   const empty = behind.find(({ trouble }) => trouble !== undefined);
   if (empty?.trouble !== undefined) return ends(false, empty.trouble);
+  const endpoints = route.backends.flatMap(({ pool }) => facts.table.pools[pool]?.endpoints ?? []);
+  const blocked = facts.network && explainBlockedIngressProxies({ ...facts.network, pods: facts.pods }, endpoints);
+  if (blocked !== undefined) {
+    steps.push(ADMIT_INGRESS_PROXY_REMEDY);
+    return ends(false, `502: ${blocked}`);
+  }
   if (certificate?.trouble !== undefined) return ends(false, certificate.trouble);
   return ends(true, ruleOf(route));
 }

@@ -459,6 +459,32 @@ test('`kontiki why` traces an Ingress to a missing Service, a missing ready Pod,
   t.regex(other.remedy ?? '', /`ingressClassName: kontiki`/);
 });
 
+test('`kontiki why` names the NetworkPolicy that keeps the proxy of another machine from the Pods of an Ingress', async (t) => {
+  const c = await lab();
+  const create = (group: string, resource: string, object: object) =>
+    c.run(c.admin.create({ group, version: 'v1', resource }, object as KubeObject));
+  const metadata = { name: 'web', namespace };
+  await create('', 'nodes', {
+    metadata: { name: 'far', labels: { 'node-role.kubernetes.io/control-plane': '' } },
+    spec: { podCIDR: '10.64.9.0/24' },
+    status: { addresses: [{ type: 'InternalIP', address: '192.0.2.9' }] },
+  });
+  await create('', 'pods', { metadata, spec: { ...spec, nodeName: 'near' } });
+  await c.status('web', { podIP: '10.64.1.2' });
+  await create('', 'services', { metadata, spec: { ports: [{ port: 80 }] } });
+  await create('discovery.k8s.io', 'endpointslices', {
+    metadata: { ...metadata, labels: { 'kubernetes.io/service-name': 'web' } },
+    addressType: 'IPv4',
+    endpoints: [{ addresses: ['10.64.1.2'] }],
+    ports: [{ port: 8080 }],
+  });
+  await c.run(c.admin.create(INGRESSES, ingressTo('web')));
+  await create('networking.k8s.io', 'networkpolicies', { metadata, spec: { podSelector: {} } });
+  const { chain, remedy } = await c.why('ingress/web');
+  t.regex(chain[0]?.waitsFor ?? '', /the proxy of far cannot reach port 8080: NetworkPolicy default\/web has no rule/);
+  t.regex(remedy ?? '', /kubernetes\.io\/metadata\.name: ingress-nginx/);
+});
+
 test('`kontiki why` reports that an Ingress with an expired certificate needs a new one', async (t) => {
   const c = await lab();
   const data = { 'tls.crt': btoa(OLD), 'tls.key': btoa(pemOf('PRIVATE KEY')) };
