@@ -232,6 +232,7 @@ export async function ingressLab(pool: string[] = []) {
     addNode,
     addGatewayApi,
     answerAt,
+    routesAt: (node: string): IngressRoute[] => tables.get(node) ?? [],
     create: namespaced,
     secret: async (name: string, namespace = 'default'): Promise<Secret | undefined> =>
       (await run(admin.list<Secret>(SECRETS, { namespace }))).items.find(({ metadata }) => metadata.name === name),

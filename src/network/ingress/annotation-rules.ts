@@ -56,6 +56,7 @@ const CANARY = { beside: ['canary'] };
 
 export const NGINX_ANNOTATION_RULES: Readonly<Record<string, NginxAnnotationRule>> = {
   'use-regex': FLAG,
+  'ssl-passthrough': FLAG,
   'ssl-redirect': FLAG,
   'force-ssl-redirect': FLAG,
   'enable-access-log': FLAG,

@@ -18,7 +18,15 @@ import {
   validHeaderToken,
   validHeaderValue,
 } from './annotation-values.ts';
-import { ROUTE_RETRIES_MAX, type RouteRetryPolicy, type CorsSettings, type RouteProxySettings } from './route.ts';
+import { parseHeaderSnippet } from './header-snippets.ts';
+import { hasOnlyKnownNginxVariables } from './nginx-variables.ts';
+import {
+  ROUTE_RETRIES_MAX,
+  type HeaderEdit,
+  type RouteRetryPolicy,
+  type CorsSettings,
+  type RouteProxySettings,
+} from './route.ts';
 import { isSnippetAnnotation, pathsBlockedBySnippet } from './snippets.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
@@ -53,8 +61,15 @@ export function secretKeysOfIngress({ metadata, spec }: Ingress): string[] {
   return names.flatMap((name) => (name ? [`${metadata.namespace}/${name}`] : []));
 }
 
+/** The ConfigMap that `custom-headers` names, as `NAMESPACE/NAME`; undefined unless it is in the namespace of the Ingress. */
+export function customHeadersKeyOf({ metadata }: Ingress): string | undefined {
+  const value = metadata.annotations?.[`${NGINX_ANNOTATION_PREFIX}custom-headers`]?.trim() ?? '';
+  const [, namespace = metadata.namespace, name] = /^(?:([^/]+)\/)?([a-z0-9][a-z0-9.-]*)$/.exec(value) ?? [];
+  return name !== undefined && namespace === metadata.namespace ? `${namespace}/${name}` : undefined;
+}
+
 /** The supported annotations that are read in other source files and are not listed in `NGINX_ANNOTATION_RULES`. */
-const ELSEWHERE = /^(?:rewrite-target|backend-protocol|preserve-trailing-slash|default-backend)$/;
+const ELSEWHERE = /^(?:rewrite-target|backend-protocol|preserve-trailing-slash|default-backend|custom-headers)$/;
 /** Annotations that tune nginx's internals. This proxy gives the same result without them. */
 const NEEDLESS =
   /^(?:proxy-(?:buffering|buffers?-(?:size|number)|busy-buffers-size|max-temp-file-size|http-version|next-upstream.*)|client-body-buffer-size|connection-proxy-header|affinity-mode|auth-keepalive.*|http2-push-preload|load-balance|proxy-ssl-(?:protocols|ciphers|server-name)|websocket-services|service-upstream|session-cookie-change-on-failure)$/;
@@ -117,6 +132,10 @@ const READERS: Readonly<Record<string, AnnotationReader>> = {
     validHeaderValue(value)?.startsWith('/') ? { appRoot: value } : ignore('app-root', 'a path'),
   'upstream-vhost': (value, { ignore }) =>
     /^[\w.:-]+$/.test(value) ? { upstreamHost: value } : ignore('upstream-vhost', 'a name of a host'),
+  'upstream-hash-by': (value, { ignore }) =>
+    value !== '' && hasOnlyKnownNginxVariables(value)
+      ? { hashBy: value }
+      : ignore('upstream-hash-by', 'a text with supported variables, such as $request_uri'),
   'x-forwarded-prefix': (value, { ignore }) =>
     validHeaderValue(value) === undefined ? ignore('x-forwarded-prefix', 'a path') : { forwardedPrefix: value },
   'proxy-request-buffering': (value) => (value === 'off' ? { isBodyStreamed: true } : {}),
@@ -157,7 +176,7 @@ export function proxySettingsFromAnnotations(
     if (rule?.fits?.(get(name) ?? '') === false)
       asked[rule.isGuard === true ? 'close' : 'ignore'](name, rule.want ?? '');
     if (read !== undefined) handling = { ...handling, ...read(get(name) ?? '', asked) };
-    else if (rule === undefined && !ELSEWHERE.test(name) && !NEEDLESS.test(name)) {
+    else if (rule === undefined && !ELSEWHERE.test(name) && !NEEDLESS.test(name) && !headerEditsIn(name, get)) {
       const value = get(name) ?? '';
       const guarded = isSnippetAnnotation(name) ? pathsBlockedBySnippet(name, value) : {};
       if (guarded.closedPaths !== undefined)
@@ -179,8 +198,17 @@ export function proxySettingsFromAnnotations(
     const message = `annotations of other controllers have no effect here: ${foreign.toSorted().join(', ')}`;
     problems.push({ reason: 'UnsupportedAnnotation', message });
   }
+  // As in nginx, a server's `proxy_set_header` has no effect, because each location has its own.
+  const ofServer = headerEditsIn('server-snippet', get)?.filter(({ of }) => of !== 'request') ?? [];
+  const headerEdits = [...ofServer, ...(headerEditsIn('configuration-snippet', get) ?? [])];
+  if (headerEdits.length > 0) handling.headerEdits = headerEdits;
   if (closed !== undefined) handling.closed = closed;
   return { handling, problems, get };
+}
+
+/** Returns what an annotation does to headers; undefined unless it is a snippet that does nothing else. */
+function headerEditsIn(name: string, get: IngressAnnotationContext['get']): HeaderEdit[] | undefined {
+  return isSnippetAnnotation(name) || name === 'auth-snippet' ? parseHeaderSnippet(get(name) ?? '') : undefined;
 }
 
 /**
@@ -280,8 +308,10 @@ function externalAuth(url: string, { get, close }: IngressAnnotationContext): Ro
   const parameter = encodeURIComponent(get('auth-signin-redirect-param') ?? 'rd');
   const hasTarget = signInUrl?.includes(`${parameter}=`) === true;
   const target = `${signInUrl?.includes('?') ? '&' : '?'}${parameter}=$scheme://$http_host$escaped_request_uri`;
+  const headerEdits = headerEditsIn('auth-snippet', get) ?? [];
   return {
     external: {
+      ...(headerEdits.length === 0 ? {} : { headerEdits }),
       url,
       method,
       ...(signInUrl === undefined ? {} : { signInUrl: hasTarget ? signInUrl : signInUrl + target }),

@@ -4,7 +4,7 @@
  * Read next: annotations.ts (what happens to requests), pools.ts (Services), sites.ts (which of several competing
  * routes wins).
  */
-import type { Secret } from '#src/api/objects/namespace.ts';
+import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import type { HTTPIngressPath, Ingress, IngressBackend } from '#src/api/objects/networking.ts';
 import { tryCompileRegexp } from '#src/base/re2.ts';
 import { requestsAcmeCertificate } from './acme/wanted.ts';
@@ -15,7 +15,12 @@ import {
   parseAnnotationNumber,
   splitAnnotationList,
 } from './annotation-values.ts';
-import { type IngressAnnotationProblem, NGINX_ANNOTATION_PREFIX, proxySettingsFromAnnotations } from './annotations.ts';
+import {
+  customHeadersKeyOf,
+  type IngressAnnotationProblem,
+  NGINX_ANNOTATION_PREFIX,
+  proxySettingsFromAnnotations,
+} from './annotations.ts';
 import { isCanaryIngress } from './canary.ts';
 import { normalizeIngressRulePath } from './path.ts';
 import { parseServiceDnsName, resolveBackendPool, type ServiceBackendPool, type ServiceLookup } from './pools.ts';
@@ -34,6 +39,8 @@ import { pathsBlockedBySnippet } from './snippets.ts';
 /** The objects that Ingresses refer to. */
 export interface IngressReferences extends ServiceLookup {
   secret: (namespace: string, name: string) => Secret | undefined;
+  /** Absent for a caller that does not care about `custom-headers`. */
+  configMap?: (namespace: string, name: string) => ConfigMap | undefined;
   /**
    * Returns the reason why the newest certificate in a Secret cannot be used. `secret` then returns the last usable
    * one.
@@ -98,6 +105,7 @@ export function translateIngress(ingress: Ingress, facts: IngressReferences): Tr
   problems.push(...read.problems);
   if (read.handling.external !== undefined)
     read.handling.external = withService(read.handling.external, { services: facts, pools, problems });
+  if (get('custom-headers') !== undefined) Object.assign(read.handling, customHeadersOf(ingress, facts, problems));
   const secured = certify(ingress, made, facts);
   const target = get('rewrite-target');
   /** Only the paths of this Ingress become regular expressions; ingress-nginx changes all Ingresses of the host. */
@@ -203,10 +211,57 @@ export function translateIngress(ingress: Ingress, facts: IngressReferences): Tr
       message: `${what}: annotation ${NGINX_ANNOTATION_PREFIX}server-snippet of Ingress ${namespace}/${name} protects them, and is not supported`,
     };
   }
+  if (isAnnotationTrue(get('ssl-passthrough'))) passTlsThrough(made);
   if (spec.defaultBackend !== undefined)
     made.drafts.push(draft('', { path: '/', pathType: 'Prefix', backend: spec.defaultBackend }, true));
   return made;
 }
+
+function customHeadersOf(
+  ingress: Ingress,
+  { configMap }: IngressReferences,
+  problems: IngressAnnotationProblem[],
+): RouteProxySettings {
+  if (configMap === undefined) return {};
+  const [namespace = '', name] = customHeadersKeyOf(ingress)?.split('/') ?? [];
+  const found = name === undefined ? undefined : configMap(namespace, name);
+  if (found === undefined) {
+    const annotation = `${NGINX_ANNOTATION_PREFIX}custom-headers`;
+    const message = `annotation ${annotation}: "${ingress.metadata.annotations?.[annotation]}" is not a ConfigMap that exists in the namespace of the Ingress`;
+    problems.push({ reason: 'BadAnnotation', message });
+  }
+  // Every key of a ConfigMap is a valid name of a header.
+  const set = Object.entries(found?.data ?? {}).map(([key, value]) => ({ name: key, value }));
+  return set.length === 0 ? {} : { responseHeaders: { set } };
+}
+
+/** Marks the routes whose TLS connections go to the Pods unread: that for `/` of each host. */
+function passTlsThrough({ drafts, problems }: TranslatedIngress): void {
+  const noEffect = (why: string): void => {
+    const message = `annotation ${NGINX_ANNOTATION_PREFIX}ssl-passthrough has no effect: ${why}`;
+    problems.push({ reason: 'BadAnnotation', message });
+  };
+  const roots = drafts.flatMap(({ route, isSpare }) => {
+    const isRoot = route.path.type === 'prefix' && route.path.value === '';
+    return isRoot && isSpare !== true && /^[^*]/.test(route.host) ? route.handling : [];
+  });
+  if (roots.length === 0) noEffect('it needs a rule with the prefix / for a host without a wildcard');
+  else if (roots.some(isProtected))
+    noEffect('other annotations protect the paths, for which the proxy must read requests');
+  else for (const handling of roots) handling.isTlsPassedThrough = true;
+}
+
+const isProtected = ({
+  closed,
+  closedPaths,
+  clients,
+  basic,
+  external,
+  allow,
+  deny,
+  limits,
+}: RouteProxySettings): boolean =>
+  [closed, closedPaths, clients, basic, external, allow, deny, limits].some((one) => one !== undefined);
 
 const isOpen = (pool: BackendPool | undefined): boolean =>
   pool !== undefined && (pool.endpoints.length > 0 || pool.external !== undefined);

@@ -20,8 +20,9 @@ import type { Client } from '#src/client/client.ts';
 import { indexByService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { acmeChallengeRoutes, isAcmeOrderSecret } from './acme/orders.ts';
-import { secretKeysOfIngress } from './annotations.ts';
+import { customHeadersKeyOf, secretKeysOfIngress } from './annotations.ts';
 import { isOwnIngress, missingIngressClassMessage } from './classes.ts';
+import { createCustomHeaderMaps } from './custom-headers.ts';
 import { readTlsSecretData } from './gateway/listeners.ts';
 import { createReferencedObjectReader, type RetainedObjectVersion } from './gateway/reader.ts';
 import { zeroPaddedSortKey } from './parts.ts';
@@ -90,11 +91,14 @@ export function createIngressObjectCache(options: {
   const secrets = cache.metadata(SECRETS);
   const all = [ingresses, classes, services, slices, nodes, secrets];
   const readSecrets = createReferencedObjectReader<Secret>(client, SECRETS, keepLastUsableCertificate(options.crypto));
+  let onConfigMaps: ((ingresses: readonly string[]) => void) | undefined;
+  const headerMaps = createCustomHeaderMaps(options, (users) => onConfigMaps?.(users));
   const sites = new IngressRouteIndex(
     {
       service: (namespace, name) => services.get(namespace, name),
       slices: (namespace, name) => slices.byIndex('service', `${namespace}/${name}`),
       secret: (namespace, name) => readSecrets.get(namespace, name),
+      configMap: (namespace, name) => headerMaps.get(namespace, name),
       spoiled: (namespace, name) => readSecrets.spoiled(namespace, name),
       strictTransport,
     },
@@ -127,6 +131,7 @@ export function createIngressObjectCache(options: {
       const wanted = found === undefined ? [] : secretKeysOfIngress(found);
       try {
         await readSecrets.load(wanted);
+        await headerMaps.use(key, found && customHeadersKeyOf(found));
       } catch (error) {
         due.ingresses.add(key);
         throw error;
@@ -198,6 +203,7 @@ export function createIngressObjectCache(options: {
     stop() {
       for (const remove of removals) remove();
       for (const one of all) one.stop();
+      headerMaps.stop();
     },
     async advance() {
       await advanceIngresses();
@@ -215,6 +221,7 @@ export function createIngressObjectCache(options: {
         for (const key of keys) isAny = due[kind].add(key).size > 0;
         if (isAny) tableChanged();
       };
+      onConfigMaps = (users) => changed('ingresses', users);
       removals = [
         ingresses.onChange((type, now, before) => {
           // Only the status has changed, which this controller writes itself.

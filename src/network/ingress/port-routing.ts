@@ -49,7 +49,7 @@ export interface PortRouter {
   /**
    * Finds the listener and route for a connection that is forwarded without parsing HTTP. Returns undefined if the
    * proxy should terminate TLS and serve HTTP itself. Without a route, the connection is closed. `listener` is absent
-   * if no listener matches the server name and nothing terminates TLS on this port.
+   * for an Ingress with `ssl-passthrough`, and if no listener matches the server name and nothing terminates TLS on this port.
    */
   findClosed(
     entrance: Pick<ConnectionListenerInfo, 'door' | 'serverName'>,
@@ -78,11 +78,17 @@ export function createPortRouter(
     return found !== undefined && 'route' in found && found.route.handling.answer !== undefined ? found : undefined;
   }
 
-  /** Returns the route of a listener that forwards bytes without parsing them. */
-  function only(listener: RoutingListener, host = ''): { listener: RoutingListener; route?: IngressRoute } {
-    const found = matcher.find({ host, path: '/', header: () => undefined, cookie: () => undefined }, listener.id);
-    return found !== undefined && 'route' in found ? { listener, route: found.route } : { listener };
+  /** Returns the route for `/` of a host: among those of a listener, or else of the Ingresses. */
+  function rootOf(host: string, listener?: string): { route?: IngressRoute } {
+    const found = matcher.find({ host, path: '/', header: () => undefined, cookie: () => undefined }, listener);
+    return found !== undefined && 'route' in found ? found : {};
   }
+
+  /** Returns the route of a listener that forwards bytes without parsing them. */
+  const only = (listener: RoutingListener, host = ''): { listener: RoutingListener; route?: IngressRoute } => ({
+    listener,
+    ...rootOf(host, listener.id),
+  });
 
   return {
     find(asked, { door, isSecure, serverName }, isForIngresses, isHttp2 = false) {
@@ -118,6 +124,8 @@ export function createPortRouter(
     findClosed({ door, serverName = '' }, isForIngresses) {
       const plain = listeners.find(door, 'tcp', '') ?? listeners.find(door, 'udp', '');
       if (plain !== undefined) return only(plain);
+      const { route } = isForIngresses && serverName !== '' ? rootOf(serverName) : {};
+      if (route?.handling.isTlsPassedThrough === true && route.host === serverName) return { route };
       const listener = listeners.find(door, 'tls', serverName);
       const opening = listeners.find(door, 'https', serverName);
       const opens = isForIngresses || all.some((one) => one.port === door && one.protocol === 'https');

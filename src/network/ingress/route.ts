@@ -98,6 +98,17 @@ export interface HeaderChange {
   remove?: string[];
 }
 
+/** One header that a snippet sets. */
+export interface HeaderEdit {
+  /** `success` is a response with a status for which nginx's `add_header` applies. */
+  of: 'request' | 'response' | 'success';
+  name: string;
+  /** It may have variables of nginx. An empty value removes the header, unless it is added. */
+  value: string;
+  /** Whether values that the header already has are kept. */
+  isAdded?: true;
+}
+
 export interface PathMatch {
   /** `prefix` compares whole path elements: `/foo` does not cover `/foobar`. `regex` matches from the start and ignores case. */
   type: 'exact' | 'prefix' | 'regex';
@@ -204,6 +215,11 @@ export interface RouteProxySettings {
   pathChange?: UrlPathRewrite;
   requestHeaders?: HeaderChange;
   responseHeaders?: HeaderChange;
+  headerEdits?: HeaderEdit[];
+  /** A text with variables of nginx. Requests for which it is equal go to the same Pod. */
+  hashBy?: string;
+  /** Whether TLS connections for the route's host go to its Pods unread. Only the route for `/` of an Ingress has it. */
+  isTlsPassedThrough?: boolean;
   /**
    * Request mirrors: each pool receives a copy of the given percentage of requests, and its responses are discarded.
    */
@@ -265,6 +281,8 @@ export interface ExternalAuth {
    * The lower-case names of the headers that are copied from the authentication service's response into the request.
    */
   responseHeaders: string[];
+  /** The headers that `auth-snippet` sets in the request to the service. */
+  headerEdits?: HeaderEdit[];
 }
 
 export interface CorsSettings {

@@ -271,7 +271,16 @@ export class IngressRouteIndex {
     else this.#rules.set(host, count);
     // The host's first rule disables the redirect between `www.shop.example` and `shop.example`, and removing its last
     // rule enables it again.
-    if (count === (more === 1 ? 1 : 0)) this.#touched.add(placeAt(host, '', 'prefix', false));
+    const root = placeAt(host, '', 'prefix', false);
+    const isPassedThrough = this.#places.get(root)?.claims.some(({ draft }) => draft.route.handling.isTlsPassedThrough);
+    if (count === (more === 1 ? 1 : 0) || isPassedThrough === true) this.#touched.add(root);
+  }
+
+  /** Returns another Ingress with a rule for the host, not counting ACME challenges, which come without TLS. */
+  #rivalOf(owner: Entry, host: string): Entry | undefined {
+    const claims = [...this.#placesOf.get(host)].flatMap((id) => this.#places.get(id)?.claims ?? []);
+    return claims.find(({ entry, draft }) => entry !== owner && draft.isSpare !== true && !isChallenge(draft.route))
+      ?.entry;
   }
 
   #settlePlace(id: string): void {
@@ -297,6 +306,16 @@ export class IngressRouteIndex {
         const where = `${host || 'any host'}${path.value || '/'}`;
         overlaps.set(entry.key, `${where} is served by the older Ingress ${main.entry.key}`);
       }
+    }
+    // Passing a host through would take its paths from the other Ingresses, and bypass their protections.
+    const rival =
+      main?.draft.route.handling.isTlsPassedThrough === true && this.#rivalOf(main.entry, main.draft.route.host);
+    if (main !== undefined && rival) {
+      routes = routes.map((route) => ({ ...route, handling: { ...route.handling, isTlsPassedThrough: false } }));
+      overlaps.set(
+        main.entry.key,
+        `ssl-passthrough has no effect: Ingress ${rival.key} also has rules for ${main.draft.route.host}`,
+      );
     }
     const rank = main === undefined ? '' : `${rankOf(main.draft)} ${main.entry.age} ${id}`;
     const keys = routes.map((_, i) => `${rank} ${zeroPaddedSortKey(i, 1)}`);

@@ -1,8 +1,9 @@
 /**
- * Snippet annotations are nginx configuration, which this proxy does not run. Snippets that reject requests protect
+ * Snippet annotations are nginx configuration, which this proxy does not run, except for header-snippets.ts. Snippets that reject requests protect
  * paths, though, so the proxy blocks those paths. Pure.
  */
 import { tryCompileRegexp } from '#src/base/re2.ts';
+import { parseHeaderSnippet } from './header-snippets.ts';
 import type { RouteProxySettings } from './route.ts';
 
 /**
@@ -25,6 +26,8 @@ export function pathsBlockedBySnippet(
   annotation: string,
   snippet: string,
 ): Pick<RouteProxySettings, 'closed' | 'closedPaths'> {
+  // A header's value may be a word such as `deny`.
+  if (parseHeaderSnippet(snippet) !== undefined) return {};
   const code = snippet.replaceAll(/(?<!\S)#.*$/gm, '');
   const closedPaths: string[] = [];
   const rest = code.replaceAll(LOCATION, (whole, sign: string | undefined, place: string, body: string) => {

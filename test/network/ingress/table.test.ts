@@ -299,6 +299,8 @@ test("auth-tls-secret makes the Ingress's hosts request a client certificate fro
 });
 
 const SNIPPETS: [isClosing: boolean, snippet: string][] = [
+  [false, 'add_header X-Frame-Options deny;'],
+  [true, 'add_header X-Frame-Options sameorigin; deny all;'],
   [true, 'allow 10.0.0.0/8;\ndeny all;'],
   [true, 'location / { if ($http_x_key != "a") { return 403; } }'],
   [true, 'if ($http_x_key != "a") { return 403; }'],

@@ -1,5 +1,6 @@
 /** Chooses the Pod for a request. */
 import { createHash } from 'node:crypto';
+import { fnvText } from '#src/base/fnv1a.ts';
 import type { HttpHeaderField } from '#src/network/ingress/head.ts';
 import type { KeyedRoutingTable } from '#src/network/ingress/parts.ts';
 import { percentEncodePath } from '#src/network/ingress/path.ts';
@@ -46,12 +47,13 @@ export interface PodBalancer {
   /**
    * Chooses a Pod for a request. Returns undefined if no Pod is left, and 'broken' if the route or the chosen backend
    * cannot be resolved. `sticky` has the values of the client's affinity cookies; `tried` has the names of the Pods
-   * that refused the request.
+   * that refused the request. Requests with the same `hashKey` get the same Pod.
    */
   choose(
     route: IngressRoute,
     sticky: readonly string[],
     tried: readonly string[],
+    hashKey?: string,
   ): PodBalancerChoice | 'broken' | undefined;
   /** Chooses any Pod of a pool. */
   any(pool: string): PodBalancerTarget | undefined;
@@ -73,6 +75,12 @@ export type SkippedEndpoints = Map<string, number>;
 
 /** The value of the cookie is a hash, so that it reveals no address in the cluster. */
 const markOf = ({ name }: BalancedEndpoint): string => createHash('sha256').update(name).digest('hex').slice(0, 32);
+
+/** Spreads a hash's last bytes over all its bits. Without that, Pods whose names differ only at the end would rank unevenly. */
+function scoreOf(hash: number): number {
+  const once = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
+  return Math.imul(once ^ (once >>> 13), 0xc2b2ae35);
+}
 
 /**
  * Creates a balancer for one routing table. `draw` returns a random number in [0, 1). `absences` holds the Pods that
@@ -147,6 +155,16 @@ export function createPodBalancer(
     return absent;
   }
 
+  /** Rendezvous hashing: every node ranks the Pods alike for a key, and a Pod that comes or goes moves only its own keys. */
+  function hashed({ endpoints }: Known, tried: readonly string[], key: string): BalancedEndpoint | undefined {
+    const seed = fnvText(key);
+    const ranked = endpoints
+      .filter(({ name }) => !tried.includes(name))
+      .map((endpoint) => ({ endpoint, score: scoreOf(fnvText(endpoint.name, seed)) }))
+      .toSorted((a, b) => b.score - a.score);
+    return (ranked.find(({ endpoint }) => isPresent(endpoint)) ?? ranked[0])?.endpoint;
+  }
+
   /**
    * Returns the path of the affinity cookie, which is normally the rule's path. If a rule for a shorter path leads to
    * the same Service, that path is used, so that both rules share a cookie.
@@ -163,14 +181,14 @@ export function createPodBalancer(
   }
 
   return {
-    choose(route, sticky, tried) {
+    choose(route, sticky, tried, hashKey) {
       const before = sticky.length === 0 ? undefined : marked(route, sticky, tried);
       if (before !== undefined) return before;
       const share = drawn(route);
       if (share === undefined) return route.listener === undefined ? undefined : 'broken';
       const { backend, pool } = share;
       if (pool === undefined) return 'broken';
-      const endpoint = next(pool, tried);
+      const endpoint = hashKey === undefined ? next(pool, tried) : hashed(pool, tried, hashKey);
       if (endpoint === undefined) return undefined;
       const { affinity } = route.handling;
       const cookie = affinity && { mark: markOf(endpoint), path: affinity.path ?? cookiePathOf(route) };

@@ -7,12 +7,14 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { createEgressAgents, EgressRequestOptions, EgressRoute } from '#src/drivers/egress/egress.ts';
 import { tlsTrustOptions } from '#src/drivers/trust.ts';
 import type { HttpHeaderField } from '#src/network/ingress/head.ts';
+import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
+import { requestHeaderChangeOf } from '#src/network/ingress/header-snippets.ts';
+import { expandNginxVariables } from '#src/network/ingress/nginx-variables.ts';
 import type { ExternalAuth } from '#src/network/ingress/route.ts';
 import type { LocalProxyReply } from './answers.ts';
 import { type DownstreamClient, headerField, type ProxyRequest } from './downstream.ts';
 import type { PodBalancer } from './balance.ts';
 import type { IngressPorts } from './listen.ts';
-import { expandNginxVariables } from './redirects.ts';
 import type { ProxyAccessDecision, ProxyAccessGranted } from './access-decision.ts';
 
 const ASK_MS_MAX = 10_000;
@@ -89,7 +91,11 @@ export function createExternalAuthCheck({
     request: ProxyRequest,
     asker: DownstreamClient,
   ): Promise<Answer | string> {
-    const options = { method: external.method, headers: headersFor(url, request, asker) };
+    const usual = Object.entries(headersFor(url, request, asker)).map(([name, value]) => headerField(name, value));
+    const change =
+      external.headerEdits && requestHeaderChangeOf(external.headerEdits, { request, origin: asker.origin });
+    const headers = Object.fromEntries(applyHeaderChange(usual, change).map(({ key, value }) => [key, value]));
+    const options = { method: external.method, headers };
     if (external.pool !== undefined) return await askPod(url, external.pool, options);
     const place = placeOf(url, external, request, asker);
     const answer = typeof place === 'string' ? place : await ask(url, { ...options, ...place });
@@ -97,7 +103,7 @@ export function createExternalAuthCheck({
   }
 
   return async (external, request, asker) => {
-    const fill = (text: string): string => expandNginxVariables(text, request, asker);
+    const fill = (text: string): string => expandNginxVariables(text, { request, origin: asker.origin });
     const url = new URL(fill(external.url));
     const answer = await answerFor(url, external, request, asker);
     if (typeof answer === 'string')

@@ -86,6 +86,10 @@ export interface ForwardRequestOptions {
   beganMs: number;
   /** The values of the client's cookies that name a Pod. */
   sticky: readonly string[];
+  /** The request's value of `upstream-hash-by`. */
+  hashKey: string | undefined;
+  /** Applies the route's snippets to the fields of a response. */
+  edit: ((status: number, fields: readonly HttpHeaderField[]) => readonly HttpHeaderField[]) | undefined;
   /** The fields that are added to the response. */
   fields: readonly HttpHeaderField[];
   done: (outcome: ProxyForwardOutcome) => void;
@@ -266,7 +270,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     this.#sinceMs = coarseClock.nowMs;
     if (this.#retry.statuses.includes(status) && this.#askAnother(`it answered ${status}`)) return;
     clearTimeout(this.#tryTimer);
-    const { asker, request } = this.#order;
+    const { asker, request, edit } = this.#order;
     this.#outcome.status = status;
     if (status === 101 && (upgrade === undefined || request.upgrade === undefined)) {
       this.#link?.fail('it changed the protocol without being asked');
@@ -280,7 +284,8 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
       clearTimeout(this.#requestTimer);
       this.#link?.openTunnel();
     }
-    const fields = withHstsHeader(this.#answerFields(given.fields), this.#order.route.handling, asker.origin);
+    const usual = withHstsHeader(this.#answerFields(given.fields), this.#order.route.handling, asker.origin);
+    const fields = edit === undefined ? usual : new OutgoingHeaderFields(edit(status, usual.list));
     asker.begin(fields === given.fields ? given : { ...given, fields });
   }
 
@@ -400,11 +405,11 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
 
   /** Retries on another Pod after a response or a timeout. Returns false if no retry is possible. */
   #askAnother(why: string): boolean {
-    const { route, sticky } = this.#order;
+    const { route, sticky, hashKey } = this.#order;
     const { pauseMs = 0, isForSamePod = false } = this.#retry;
     if (this.#state !== 'sending' || !this.#mayRetry(false)) return false;
     const tried = this.#choice === undefined ? this.#tried : [...this.#tried, this.#choice.endpoint.name];
-    const next = this.#ground.balancer.choose(route, sticky, tried);
+    const next = this.#ground.balancer.choose(route, sticky, tried, hashKey);
     if ((next === undefined || next === 'broken') && !isForSamePod) return false;
     this.#tried = next === undefined ? NONE : tried;
     this.#retries += 1;
@@ -420,9 +425,9 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   }
 
   #send(isFresh: boolean): void {
-    const { request, route, sticky } = this.#order;
+    const { request, route, sticky, hashKey } = this.#order;
     const sent = this.#sent;
-    const choice = this.#ground.balancer.choose(route, sticky, this.#tried);
+    const choice = this.#ground.balancer.choose(route, sticky, this.#tried, hashKey);
     if (choice === undefined || choice === 'broken') {
       if (choice === 'broken') this.#refuse(500, 'the route leads nowhere');
       else this.#refuse(this.#wasSent ? 502 : 503, this.#outcome.why ?? 'no Pod is ready');
@@ -483,14 +488,14 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   /** Sends an error response if the Pod has not begun to respond; otherwise aborts the response. */
   #refuse(status: number, why: string): void {
     if (this.#state === 'over') return;
-    const { asker, request, route } = this.#order;
+    const { asker, request, route, edit } = this.#order;
     const hasBegun = this.#state === 'answering' || this.#state === 'tunnel';
     this.#outcome.why = hasBegun ? `cut: ${why}` : why;
     if (!hasBegun) this.#outcome.status = status;
     this.#finish(false);
     this.#order.done(this.#outcome);
     if (hasBegun) asker.break();
-    else sendLocalReply(asker, request, { status }, route.handling.isGrpc);
+    else sendLocalReply(asker, request, { status, fields: edit?.(status, []) ?? [] }, route.handling.isGrpc);
   }
 
   #finish(mayServe: boolean): void {

@@ -7,6 +7,9 @@ import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import { type HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
+import { applyResponseHeaderEdits, requestHeaderChangeOf } from '#src/network/ingress/header-snippets.ts';
+import { expandNginxVariables, type NginxVariableSource } from '#src/network/ingress/nginx-variables.ts';
+import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
 import type { CompiledRoutePattern, RouteMatchRequest } from '#src/network/ingress/match.ts';
 import { createPortRouter, type PortRouteMatch, type PortRouter } from '#src/network/ingress/port-routing.ts';
 import { emptyKeyedRoutingTable, type KeyedRoutingTable } from '#src/network/ingress/parts.ts';
@@ -39,7 +42,7 @@ import type { IngressPorts } from './listen.ts';
 import { createBasicAuthChecker } from './logins.ts';
 import { createRequestMirror } from './mirrored-requests.ts';
 import { createPassthroughForwarder, type PassthroughLogEntry } from './passthrough.ts';
-import { buildUpstreamPodRequest } from './pod-request.ts';
+import { applyRequestHeaderChange, buildUpstreamPodRequest } from './pod-request.ts';
 import type { PodConnectionPool } from './pods.ts';
 import type { ClientRateLimiter } from './rate-limits.ts';
 import { ArraySet } from './array-set.ts';
@@ -115,6 +118,8 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
   const places = createPortRouter({ routes: [] }, compile);
   const passage = createPassthroughForwarder(notePassed, options.contextToOpen);
   let closedDoors: ReadonlySet<number> = new Set();
+  /** The number of routes with `ssl-passthrough`. */
+  let passedHosts = 0;
   const idOf = createIds();
 
   function placeOf(request: ProxyRequest, origin: ConnectionOrigin): PortRouteMatch {
@@ -149,10 +154,20 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
       if (route?.handling.isUnlogged !== true || outcome.status >= 500)
         note({ ...outcome, request, address, route, id, durationMs, memo });
     };
+    const source: NginxVariableSource = { request, origin, id };
+    const edits = route?.handling.headerEdits;
+    const edit: ForwardRequestOptions['edit'] =
+      edits && ((status, fields) => applyResponseHeaderEdits({ status, fields }, edits, source));
     const reply = (answer: LocalProxyReply): ProxyExchange => {
       const { status, why } = answer;
       done({ ...NOT_FORWARDED, status, ...(why === undefined ? {} : { why }) });
-      const fields = withHstsHeader(new OutgoingHeaderFields(answer.fields ?? []), route?.handling ?? {}, origin).list;
+      // The header filters of a Gateway's route concern only the responses of its Pods.
+      const own = applyHeaderChange(
+        answer.fields ?? [],
+        listener === undefined ? route?.handling.responseHeaders : undefined,
+      );
+      const usual = withHstsHeader(new OutgoingHeaderFields(own), route?.handling ?? {}, origin).list;
+      const fields = edit?.(status, usual) ?? usual;
       sendLocalReply(asker, request, { ...answer, fields }, route?.handling.isGrpc);
       return NOTHING;
     };
@@ -162,16 +177,19 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
 
     const pass = (verdict: ProxyAccessDecision): ProxyExchange => {
       if (isLocalProxyReply(verdict)) return reply(verdict);
-      const { affinity } = handling;
+      const { affinity, hashBy } = handling;
       if (request.length !== 0) asker.goOn();
       const known = withClientCertHeaders(request, handling, origin);
       const facts = { origin, memo, port, handling, id, more: [...verdict.toPod, ...known.headers], compile };
+      const sent = buildUpstreamPodRequest(known.request, facts);
       const order: ForwardRequestOptions = {
         request,
         asker,
         route,
         beganMs,
-        sent: buildUpstreamPodRequest(known.request, facts),
+        sent: edits === undefined ? sent : applyRequestHeaderChange(sent, requestHeaderChangeOf(edits, source)),
+        hashKey: hashBy && expandNginxVariables(hashBy, source),
+        edit,
         sticky: affinity === undefined ? NONE : cookiesOf(request, affinity.cookie),
         fields: verdict.toClient,
         done(outcome) {
@@ -194,7 +212,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
       const unknown = { request: UNREAD_REQUEST, route: undefined, id: '-', durationMs: 0, memo: {} };
       note({ ...NOT_FORWARDED, ...unknown, ...refusal, address });
     },
-    mayPassThrough: (door) => closedDoors.has(door),
+    mayPassThrough: (door) => closedDoors.has(door) || (passedHosts > 0 && door === ports().https),
     podFor(door) {
       const backends = places.findClosed({ door }, false)?.route?.backends ?? [];
       let left = Math.random() * backends.reduce((sum, { weight }) => sum + weight, 0);
@@ -210,7 +228,11 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     get isPassingThrough() {
       return passage.isBusy;
     },
-    put: (key, now, before) => places.put(key, now, before),
+    put(key, now, before) {
+      if (now?.handling.isTlsPassedThrough === true) passedHosts += 1;
+      if (before?.handling.isTlsPassedThrough === true) passedHosts -= 1;
+      places.put(key, now, before);
+    },
     use(listeners, held) {
       places.serve(listeners);
       closedDoors = new Set(

@@ -1,5 +1,6 @@
 /** Builds redirect responses. */
 import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
+import { expandNginxVariables } from '#src/network/ingress/nginx-variables.ts';
 import { applyUrlPathRewrite } from '#src/network/ingress/path.ts';
 import { isAbsoluteRewriteUrl, type RouteProxySettings } from '#src/network/ingress/route.ts';
 import type { LocalProxyReply } from './answers.ts';
@@ -31,7 +32,7 @@ export function redirectToRewriteTarget(
   compile: (pattern: string) => CompiledRoutePattern,
 ): LocalProxyReply | undefined {
   if (rewrite === undefined || !isAbsoluteRewriteUrl(rewrite.replacement)) return undefined;
-  const replacement = expandNginxVariables(rewrite.replacement, request, asker);
+  const replacement = expandNginxVariables(rewrite.replacement, { request, origin: asker.origin });
   return redirectTo(upstreamTargetFor(request.target, { rewrite: { ...rewrite, replacement } }, compile), 302);
 }
 
@@ -57,19 +58,3 @@ export function buildGatewayRedirectReply(
 
 const hostOf = ({ authority }: ProxyRequest, forwarded: ConnectionOrigin['forwarded']): string =>
   (forwarded?.authority ?? authority).replace(/:\d+$/, '');
-
-/** Replaces the variables of nginx that users write into URLs. */
-export function expandNginxVariables(text: string, request: ProxyRequest, asker: DownstreamClient): string {
-  const path = request.target.split('?')[0] ?? '/';
-  const values: Readonly<Record<string, string>> = {
-    scheme: asker.origin.isSecure ? 'https' : 'http',
-    host: request.host,
-    http_host: request.authority,
-    request_uri: request.target,
-    escaped_request_uri: encodeURIComponent(request.target),
-    uri: path,
-    remote_addr: asker.origin.address,
-    request_method: request.method,
-  };
-  return text.replaceAll(/\$([a-z_]+)/g, (whole, name: string) => values[name] ?? whole);
-}

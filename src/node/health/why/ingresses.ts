@@ -4,13 +4,14 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { isConditionTrue } from '#src/api/object.ts';
-import type { Namespace, Secret } from '#src/api/objects/namespace.ts';
+import type { ConfigMap, Namespace, Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass, NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { explainBlockedIngressProxies } from '#src/network/explain-flow.ts';
 import { ACME_ANNOTATION, requestsAcmeCertificate } from '#src/network/ingress/acme/wanted.ts';
+import { customHeadersKeyOf } from '#src/network/ingress/annotations.ts';
 import { INGRESS_CLASS_NAME, ingressClassNameOf, isOwnIngress } from '#src/network/ingress/classes.ts';
 import { ADMIT_INGRESS_PROXY_REMEDY } from '#src/network/ingress/proxy-identity.ts';
 import { buildRoutingTable, certificateProblemIn } from '#src/network/ingress/table.ts';
@@ -34,12 +35,15 @@ export async function explainIngress(
     look.list<Ingress>('ingresses', namespace),
   ]);
   const secrets = await secretsFor(ingress, look);
+  const mapName = customHeadersKeyOf(ingress)?.split('/')[1];
+  const headers = mapName === undefined ? undefined : await look.find('configmaps', mapName, namespace);
   const { table, reports } = buildRoutingTable({
     ingresses: all,
     classes,
     service: (_, name) => services.find(({ metadata }) => metadata.name === name),
     slices: (_, name) => slices.filter(({ metadata }) => metadata.labels?.[SERVICE_NAME_LABEL] === name),
     secret: (_, name) => secrets.get(name),
+    configMap: () => headers?.object as ConfigMap | undefined,
     spoiled: (_, name) => certificateProblemIn(secrets.get(name)),
   });
   const problem = reports

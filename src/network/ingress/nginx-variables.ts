@@ -1,0 +1,77 @@
+/** The variables of nginx that annotations may use, such as `$host` in `auth-url`, in a snippet or in `upstream-hash-by`. Pure. */
+import type { HttpHeaderField } from './head.ts';
+
+/** What the variables of one request are computed from. Texts have one character for each byte, as in a head. */
+export interface NginxVariableSource {
+  request: { method: string; target: string; host: string; authority: string; fields: readonly HttpHeaderField[] };
+  origin: { address: string; port: number; isSecure: boolean };
+  /** The request's id, once it is known. */
+  id?: string;
+}
+
+type ReadVariable = (source: NginxVariableSource) => string;
+
+const VARIABLE = /\$(?:\{([a-z]\w*)\}|([a-z]\w*))/gi;
+
+const fieldOf = ({ request }: NginxVariableSource, key: string): string =>
+  request.fields.flatMap((one) => (one.key === key ? one.value : [])).join(key === 'cookie' ? '; ' : ', ');
+const queryOf: ReadVariable = ({ request }) => /\?(.*)/.exec(request.target)?.[1] ?? '';
+const schemeOf: ReadVariable = ({ origin }) => (origin.isSecure ? 'https' : 'http');
+
+/** Returns the value of the first `NAME=VALUE` with this name, in any case. */
+function valueIn(pairs: readonly string[], name: string): string {
+  const prefix = `${name}=`;
+  const found = pairs.find((pair) => pair.slice(0, prefix.length).toLowerCase() === prefix);
+  return found?.slice(prefix.length) ?? '';
+}
+
+const VARIABLES = new Map<string, ReadVariable>([
+  ['scheme', schemeOf],
+  ['pass_access_scheme', schemeOf],
+  ['host', ({ request }) => request.host],
+  ['http_host', ({ request }) => request.authority],
+  ['best_http_host', ({ request }) => request.authority],
+  ['server_port', ({ origin }) => String(origin.port)],
+  ['request_method', ({ request }) => request.method],
+  ['request_uri', ({ request }) => request.target],
+  ['escaped_request_uri', ({ request }) => encodeURIComponent(request.target)],
+  ['uri', ({ request }) => request.target.split('?')[0] ?? '/'],
+  ['args', queryOf],
+  ['query_string', queryOf],
+  ['remote_addr', ({ origin }) => origin.address],
+  // Its only use is as a key to hash, for which the text serves as well.
+  ['binary_remote_addr', ({ origin }) => origin.address],
+  [
+    'proxy_add_x_forwarded_for',
+    (source) => [fieldOf(source, 'x-forwarded-for'), source.origin.address].filter(Boolean).join(', '),
+  ],
+  [
+    'remote_user',
+    (source) => {
+      const [, login = ''] = /^basic (.+)/i.exec(fieldOf(source, 'authorization')) ?? [];
+      return Buffer.from(login, 'base64').toString('latin1').split(':')[0] ?? '';
+    },
+  ],
+  ['req_id', ({ id = '' }) => id],
+  ['request_id', ({ id = '' }) => id],
+]);
+
+function readerOf(variable: string): ReadVariable | undefined {
+  const name = variable.toLowerCase();
+  const known = VARIABLES.get(name);
+  if (known !== undefined) return known;
+  const [, kind, rest = ''] = /^(http|cookie|arg)_(.+)/.exec(name) ?? [];
+  if (kind === 'http') return (source) => fieldOf(source, rest.replaceAll('_', '-'));
+  if (kind === 'cookie') return (source) => valueIn(fieldOf(source, 'cookie').split(/; */), rest);
+  return kind === 'arg' ? (source) => valueIn(queryOf(source).split('&'), rest) : undefined;
+}
+
+export const hasOnlyKnownNginxVariables = (text: string): boolean =>
+  [...text.matchAll(VARIABLE)].every(([, braced, bare]) => readerOf(braced ?? bare ?? '') !== undefined);
+
+/** Replaces the known variables in a text, and leaves others as they are. */
+export const expandNginxVariables = (text: string, source: NginxVariableSource): string =>
+  text.replaceAll(
+    VARIABLE,
+    (whole, braced?: string, bare?: string) => readerOf(braced ?? bare ?? '')?.(source) ?? whole,
+  );

@@ -1,0 +1,217 @@
+/** Tests of the annotations that popular charts use: headers, `upstream-hash-by` and `ssl-passthrough`. */
+import { once } from 'node:events';
+import { connect, createServer } from 'node:tls';
+import test from 'ava';
+import type { Ingress } from '#src/api/objects/networking.ts';
+import { parseHeaderSnippet } from '#src/network/ingress/header-snippets.ts';
+import { emptyKeyedRoutingTable } from '#src/network/ingress/parts.ts';
+import { createPodBalancer } from '#src/network/ingress/process/balance.ts';
+import { IngressRouteIndex } from '#src/network/ingress/sites.ts';
+import { buildRoutingTable, type RoutingTableInputs } from '#src/network/ingress/table.ts';
+import { CONFIG_MAPS, INGRESSES, ingressLab } from '#test/support/ingress-lab.ts';
+import {
+  certificate,
+  echo,
+  get,
+  HOST,
+  pod,
+  poolOf,
+  portOf,
+  proxyLab,
+  routeOf,
+  say,
+  seen,
+  signed,
+} from '#test/support/ingress-proxy.ts';
+
+function ingress(annotations: Record<string, string>, { name = 'web', host = 'x.example', path = '/' } = {}): Ingress {
+  const backend = { service: { name: 'web', port: { number: 80 } } };
+  const prefixed = Object.entries(annotations).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]);
+  return {
+    metadata: { name, namespace: 'default', annotations: Object.fromEntries(prefixed) as Record<string, string> },
+    spec: { rules: [{ host, http: { paths: [{ path, pathType: 'Prefix', backend }] } }] },
+  };
+}
+
+const referencesTo = (ports: readonly number[]): Omit<RoutingTableInputs, 'ingresses' | 'classes'> => ({
+  service: () => ({ metadata: { name: 'web' }, spec: { ports: [{ port: 80 }] } }),
+  slices: () =>
+    ports.map((port) => ({ metadata: {}, addressType: 'IPv4', endpoints: [{ addresses: [HOST] }], ports: [{ port }] })),
+  secret: () => undefined,
+  configMap: () => ({ metadata: {}, data: { 'X-Price': '$5' } }),
+});
+
+function built(ports: readonly number[], ...ingresses: Ingress[]) {
+  const { table, reports } = buildRoutingTable({ ...referencesTo(ports), classes: [], ingresses });
+  return { table, problems: reports.flatMap(({ problems }) => problems.map(({ message }) => message)) };
+}
+
+test('snippets and custom-headers change the headers of requests and responses', async (t) => {
+  const { http, use } = await proxyLab(t);
+  const port = await pod(t, (request, response) => {
+    response.statusCode = request.url === '/missing' ? 404 : 200;
+    echo(request, response.setHeader('X-Powered-By', 'PHP').setHeader('X-Frame-Options', 'ALLOWALL'));
+  });
+  const { table, problems } = built(
+    [port],
+    ingress({
+      'custom-headers': 'default/headers',
+      'proxy-body-size': '1',
+      'server-snippet': 'add_header X-Server "a; b" always;',
+      'configuration-snippet': `
+        # A comment; deny all;
+        more_set_headers "X-Frame-Options: deny" 'X-Seen: \${host}!';
+        add_header Cache-Control immutable;
+        proxy_hide_header X-Powered-By;
+        proxy_http_version 1.1; proxy_set_header Connection $connection_upgrade;
+        proxy_set_header X-Tenant $remote_user; proxy_set_header X-Copy "$http_x_in $arg_q $cookie_c";
+        proxy_set_header Accept-Encoding "";`,
+    }),
+  );
+  t.deepEqual(problems, []);
+  await use(table);
+  const sent = ['X-Tenant: forged', 'X-In: 1', 'Cookie: b=0; c=3', 'Accept-Encoding: br'];
+  const page = await say(http, get('/?q=2', ...sent, `Authorization: Basic ${btoa('ann:secret')}`));
+  t.like(seen(page).headers, { 'x-tenant': 'ann', 'x-copy': '1 2 3', 'accept-encoding': undefined });
+  t.regex(page, /Cache-Control: immutable\r\n/);
+  t.notRegex(page, /PHP|ALLOWALL/);
+  const missing = await say(http, get('/missing', ...sent));
+  t.is(seen(missing).headers['x-tenant'], undefined);
+  t.notRegex(missing, /immutable/);
+  const ownAnswer = await say(http, get('/', 'Content-Length: 2'));
+  t.regex(ownAnswer, /^HTTP\/1\.1 413 /);
+  for (const answer of [page, missing, ownAnswer])
+    for (const line of ['X-Frame-Options: deny', 'X-Seen: x.example!', 'X-Server: a; b', 'X-Price: $5'])
+      t.true(answer.includes(`\r\n${line}\r\n`), `${line} in ${answer}`);
+});
+
+for (const snippet of [
+  'add_header A b',
+  'add_header A "b;',
+  'add_header A $upstream_addr;',
+  'add_header "A B" c;',
+  'more_set_headers -s 404 "A: b";',
+  'if ($arg_a) { add_header A b; }',
+  'add_header A b; rewrite ^ /x;',
+])
+  test(`a snippet is not taken for one that only sets headers: ${snippet}`, (t) =>
+    t.is(parseHeaderSnippet(snippet), undefined));
+
+test('an auth-snippet that sets headers reaches the login service, and any other closes the path', async (t) => {
+  const { http, use } = await proxyLab(t);
+  const port = await pod(t, ({ url, headers }, response) => {
+    response.statusCode = url !== '/auth' || headers['x-site'] === 'x.example GET' ? 200 : 401;
+    response.end();
+  });
+  const statusWith = async (snippet: string): Promise<string | undefined> => {
+    const login = { 'auth-url': 'http://web.default.svc.cluster.local/auth', 'auth-snippet': snippet };
+    await use(built([port], ingress(login)).table);
+    return (await say(http, get('/'))).split(' ')[1];
+  };
+  t.is(await statusWith('proxy_set_header X-Site "$http_host $request_method";'), '200');
+  t.is(await statusWith('proxy_set_header X-Forwarded-Host $http_host;'), '401');
+  t.is(await statusWith('if ($request_method = POST) { return 403; }'), '503');
+});
+
+test('custom-headers follows its ConfigMap, and a missing one gives an Event', async (t) => {
+  const c = await ingressLab();
+  await c.addNode('n1', '192.0.2.1', 1);
+  await c.create(INGRESSES, ingress({ 'custom-headers': 'headers' }));
+  const headers = async (): Promise<unknown> => {
+    await c.pass(3000);
+    return c.routesAt('n1')[0]?.handling.responseHeaders?.set;
+  };
+  t.is(await headers(), undefined);
+  t.regex((await c.events('BadAnnotation')).join(), /"headers" is not a ConfigMap that exists/);
+  await c.create(CONFIG_MAPS, { metadata: { name: 'headers', namespace: 'default' }, data: { A: '1' } });
+  t.deepEqual(await headers(), [{ name: 'A', value: '1' }]);
+  await c.run(
+    c.admin.patch(CONFIG_MAPS, 'headers', { type: 'merge', body: { data: { A: '2' } } }, { namespace: 'default' }),
+  );
+  t.deepEqual(await headers(), [{ name: 'A', value: '2' }]);
+});
+
+test('custom-headers cannot read a ConfigMap of another namespace', (t) => {
+  const { table, problems } = built([80], ingress({ 'custom-headers': 'kube-system/headers' }));
+  t.is(table.routes[0]?.handling.responseHeaders, undefined);
+  t.regex(problems.join(), /is not a ConfigMap that exists in the namespace of the Ingress/);
+});
+
+test('upstream-hash-by sends requests with the same key to the same Pod', async (t) => {
+  const { http, use } = await proxyLab(t);
+  const ports = await Promise.all(['a', 'b', 'c'].map((name) => pod(t, (_, response) => response.end(name))));
+  await use(built(ports, ingress({ 'upstream-hash-by': '$arg_user' })).table);
+  const round = async (): Promise<string[]> =>
+    await Promise.all(Array.from({ length: 40 }, async (_, i) => (await say(http, get(`/?user=${i}`))).slice(-1)));
+  const first = await round();
+  t.true(new Set(first).size > 1);
+  t.deepEqual(await round(), first);
+});
+
+test('hashing spreads keys evenly, and a Pod that leaves moves only its own keys', (t) => {
+  const portsFor = (ports: number[]): (number | undefined)[] => {
+    const held = emptyKeyedRoutingTable();
+    held.pools.set('pods', poolOf(ports));
+    const balancer = createPodBalancer(held, Math.random);
+    const route = routeOf('/', 'pods');
+    return Array.from({ length: 4000 }, (_, i) => {
+      const choice = balancer.choose(route, [], [], `/user/${i}`);
+      return typeof choice === 'object' ? choice.endpoint.port : undefined;
+    });
+  };
+  const before = portsFor([81, 82, 83, 84]);
+  for (const [, keys] of Map.groupBy(before, (port) => port))
+    t.true(Math.abs(keys.length - 1000) < 120, `${keys.length}`);
+  t.true(portsFor([81, 82, 83]).every((port, i) => port === before[i] || before[i] === 84));
+});
+
+test("with ssl-passthrough a host's clients see the Pod's certificate, and other hosts the proxy's", async (t) => {
+  const { certificatePem: cert, keyPem: key } = await signed('pod.example');
+  const server = createServer({ cert, key }, (socket) => socket.on('error', () => undefined)).listen(0, HOST);
+  await once(server, 'listening');
+  t.teardown(() => server.close());
+  const { https, use } = await proxyLab(t);
+  const other = ingress({}, { name: 'other', host: 'y.example' });
+  const { table, problems } = built([portOf(server)], ingress({ 'ssl-passthrough': 'true' }), other);
+  t.deepEqual(problems, []);
+  await use({ ...table, certificates: [await certificate('proxy.example', '')] });
+  const shownFor = async (servername: string): Promise<unknown> => {
+    const socket = connect({ host: HOST, port: https, servername, rejectUnauthorized: false });
+    t.teardown(() => void socket.destroy());
+    await once(socket, 'secureConnect');
+    return socket.getPeerCertificate().subject.CN;
+  };
+  t.deepEqual([await shownFor('x.example'), await shownFor('y.example')], ['pod.example', 'proxy.example']);
+});
+
+const PASSED = { 'ssl-passthrough': 'true' };
+const NOT_PASSED: [title: string, ingresses: Ingress[], message: RegExp][] = [
+  ['an address list', [ingress({ ...PASSED, 'allowlist-source-range': '10.0.0.0/8' })], /other annotations protect/],
+  ['no rule for /', [ingress(PASSED, { path: '/app' })], /needs a rule with the prefix \//],
+  ['a wildcard host', [ingress(PASSED, { host: '*.example' })], /without a wildcard/],
+];
+for (const [title, ingresses, message] of NOT_PASSED)
+  test(`ssl-passthrough has no effect, and says so, with ${title}`, (t) => {
+    const { table, problems } = built([443], ...ingresses);
+    t.false(table.routes.some(({ handling }) => handling.isTlsPassedThrough));
+    t.regex(problems.join(), message);
+  });
+
+test('ssl-passthrough pauses while another Ingress has a rule for the host, except for an ACME challenge', (t) => {
+  const { routes } = emptyKeyedRoutingTable();
+  const sites = new IngressRouteIndex(referencesTo([443]), (_, key, part) => {
+    if (part === undefined) routes.delete(key);
+    else if ('handling' in part) routes.set(key, part);
+  });
+  const state = (): [boolean, string | undefined] => {
+    const message = sites.settle().get('default/web')?.problems[0]?.message;
+    return [[...routes.values()].some(({ handling }) => handling.isTlsPassedThrough), message];
+  };
+  sites.put(ingress(PASSED));
+  sites.put(ingress({}, { name: 'solver', path: '/.well-known/acme-challenge/token' }));
+  t.deepEqual(state(), [true, undefined]);
+  sites.put(ingress({}, { name: 'admin', path: '/admin' }));
+  t.deepEqual(state(), [false, 'ssl-passthrough has no effect: Ingress default/admin also has rules for x.example']);
+  sites.drop('default/admin');
+  t.deepEqual(state(), [true, undefined]);
+});
