@@ -141,6 +141,8 @@ async function loadArchive({ streams }: DockerEngine, archive: AsyncIterable<Uin
       const why = imagePullProgressError(line);
       if (why !== undefined) throw new Fault('RUNTIME_IMAGE_LOAD', why, 'never');
       const { stream = '' } = line as { stream?: string };
+      // With the containerd image store this is an ordinary line, after "Loaded image" (moby#48293).
+      if (stream.startsWith('Error unpacking image')) throw new Fault('RUNTIME_IMAGE_LOAD', stream.trim(), 'never');
       const name = /^Loaded image(?: ID)?: (\S+)/.exec(stream)?.[1];
       if (name !== undefined) names.push(name);
     }

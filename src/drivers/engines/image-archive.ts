@@ -133,6 +133,7 @@ async function passFiles(
   } finally {
     entries.destroy();
   }
+  if (counted.entries === 0) throw unreadable('it is empty; the command that was to write it may have failed');
   return (given) => {
     let path = posix.join('/', given);
     for (let depth = 0; depth < DEPTH_MAX && links.has(path); depth += 1) path = links.get(path) ?? path;
@@ -178,8 +179,8 @@ interface OciDocument {
 }
 
 /**
- * The distinct images of an archive. Docker's manifest is preferred, because in an archive with both formats it has the
- * full names.
+ * The distinct images of an archive. In an archive with both formats the names come from Docker's manifest, which has
+ * them in full, and the platform from the OCI index, which has all of them.
  */
 function imagesIn(fileAt: (path: string) => Passed | undefined): Found[] {
   const file = (path: string): Passed => {
@@ -189,6 +190,7 @@ function imagesIn(fileAt: (path: string) => Passed | undefined): Found[] {
   };
   const json = (path: string): unknown => JSON.parse(file(path).document?.toString() ?? '');
   const blob = ({ digest }: Descriptor): string => `blobs/${digest.replace(':', '/')}`;
+  let visited = 0;
 
   /** Selects the image for this machine's platform from an OCI index. Attestations have the platform `unknown`. */
   function ociImage(descriptor: Descriptor, depth: number): Omit<DockerImage, 'RepoTags'> {
@@ -197,6 +199,28 @@ function imagesIn(fileAt: (path: string) => Passed | undefined): Found[] {
     const [best] = runnable(manifests ?? []).filter((one) => fileAt(blob(one)) !== undefined);
     if (best === undefined || depth >= DEPTH_MAX) throw unreadable(`the index ${descriptor.digest} has no image`);
     return ociImage(best, depth + 1);
+  }
+
+  /** Returns the complete images below an OCI descriptor, this machine's platform first. An archive may omit some. */
+  function platformsOf(descriptor: Descriptor, depth: number): DockerImage[] {
+    if (depth > DEPTH_MAX || fileAt(blob(descriptor))?.document === undefined) return [];
+    if (visited++ > ENTRIES_MAX) throw unreadable(`its indexes name more than ${ENTRIES_MAX} manifests`);
+    const { manifests = [], config, layers = [] } = json(blob(descriptor)) as OciDocument;
+    if (config === undefined) return runnable(manifests).flatMap((one) => platformsOf(one, depth + 1));
+    const image = { Config: blob(config), Layers: layers.map(blob) };
+    return [image.Config, ...image.Layers].every((path) => fileAt(path) !== undefined) ? [image] : [];
+  }
+
+  /** With the containerd image store, `docker save` lists in manifest.json only the platform of the saving machine. */
+  function dockerImages(): DockerImage[] {
+    const { manifests = [] } = fileAt('index.json') ? (json('index.json') as OciDocument) : {};
+    const groups = manifests.map((descriptor) => platformsOf(descriptor, 0));
+    const isOwn = ({ Config }: DockerImage): boolean =>
+      (json(Config) as { architecture?: unknown }).architecture === ARCHITECTURE;
+    return (json('manifest.json') as DockerImage[]).map((listed) => {
+      const platforms = groups.find((group) => group.some(({ Config }) => fileAt(Config) === fileAt(listed.Config)));
+      return platforms === undefined || isOwn(listed) ? listed : { ...listed, ...platforms.find(isOwn) };
+    });
   }
 
   function ociImages(): DockerImage[] {
@@ -208,9 +232,7 @@ function imagesIn(fileAt: (path: string) => Passed | undefined): Found[] {
     if (!fileAt('manifest.json') && !fileAt('index.json'))
       throw unreadable('it has neither manifest.json nor index.json; write it with `docker save`, not `docker export`');
     const images = new Map<string, Found>();
-    for (const { Config, RepoTags, Layers } of fileAt('manifest.json')
-      ? (json('manifest.json') as DockerImage[])
-      : ociImages()) {
+    for (const { Config, RepoTags, Layers } of fileAt('manifest.json') ? dockerImages() : ociImages()) {
       const { name, document } = file(Config);
       if (document === undefined) throw unreadable(`its file ${Config} is no configuration of an image`);
       const digest = `sha256:${hash('sha256', document)}`;
