@@ -14,6 +14,8 @@ import { WGET_SCRIPT, wgetTarEntries } from './demo-wget.ts';
 import type { TarEntry } from './tar.ts';
 
 const SERVER = fileURLToPath(new URL('./demo-server.js', import.meta.url));
+/** Raise this when the image's files move, so that an image of an earlier release is rebuilt. */
+const LAYOUT = 2;
 const COMMAND_TIMEOUT_MS = 5000;
 /**
  * The tools that are copied into the image if the host has no static busybox: enough to inspect a container and to call
@@ -26,7 +28,7 @@ const TOOLS = ['sh', 'cat', 'ls', 'sleep', 'echo', 'env', 'date', 'hostname', 'p
  * older image is rebuilt.
  */
 export function demoImageVersion(): string {
-  const own = Buffer.concat([readFileSync(SERVER), Buffer.from(WGET_SCRIPT)]);
+  const own = Buffer.concat([readFileSync(SERVER), Buffer.from(WGET_SCRIPT + LAYOUT)]);
   return `${process.version}-${hash('sha256', own).slice(0, 12)}`;
 }
 
@@ -61,11 +63,18 @@ export function sharedLibrariesOf(program: string): string[] {
       timeout: COMMAND_TIMEOUT_MS,
       stdio: ['ignore', 'pipe', 'ignore'],
     });
-    return [...text.matchAll(/(?:=> )?(\/\S+) \(0x/g)].flatMap((match) => match[1] ?? []);
+    return parseLddOutput(text);
   } catch {
     return []; // ldd fails for a static program.
   }
 }
+
+/**
+ * Returns the paths in the output of ldd. On Arch Linux the loader's line is `/lib64/ld… => /usr/lib64/ld…`, and the
+ * kernel looks for the first path, so that one counts.
+ */
+export const parseLddOutput = (text: string): string[] =>
+  [...text.matchAll(/(\/\S+)(?: => \/\S+)? \(0x/g)].flatMap((match) => match[1] ?? []);
 
 /**
  * The path of a library in the image. A library that is found only through LD_LIBRARY_PATH is put in a default search

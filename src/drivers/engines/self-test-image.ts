@@ -13,7 +13,7 @@ import { libraryPathInImage, sharedLibrariesOf } from './demo-image.ts';
 import type { TarEntry } from './tar.ts';
 
 /** The self-test image's name. Any version of bash works, so the tag changes only when the image's layout does. */
-const IMAGE = 'kontiki/self-test:1';
+const IMAGE = 'kontiki/self-test:2';
 const BASH = '/bin/bash';
 /** Before version 2.34, glibc loads its resolver from these files. */
 const RESOLVER_LIBRARIES = ['libnss_dns.so.2', 'libresolv.so.2'];
