@@ -13,6 +13,8 @@ import {
   buildContainerSecurityOptions,
 } from '../engines/security.ts';
 import { makeMountPoints } from '../volumes/mount-points.ts';
+import { containerOpenFilesMax } from './open-files.ts';
+import { explainSnapFailure } from './snap.ts';
 import { callDockerEngine, dockerEngineFault, dockerErrorMessage, dockerErrorStatus } from './engine.ts';
 import { volumeFoldersOf } from '../volumes/volumes.ts';
 import {
@@ -87,6 +89,7 @@ export async function createContainer(
         securityOptions: securityOpt,
         remaps: (await host.remapped()) !== undefined,
         relabels: hasSeLinux(enforced),
+        openFilesMax: containerOpenFilesMax({ isRootless: enforced.includes('name=rootless') }),
         unique: key,
       },
     );
@@ -111,7 +114,7 @@ export async function createContainer(
     return notes.length === 0 ? { id } : { id, notes };
   } catch (error) {
     await host.subPaths.close(key);
-    throw error;
+    throw await explainSnapFailure(engine, error);
   }
 }
 

@@ -179,10 +179,12 @@ export function buildDockerContainerRequest(
     relabels?: boolean;
     /** The container's host name, if the engine does not take it from the sandbox. */
     hostname?: string;
+    /** The container's limit of open files. If absent, the engine's default applies. */
+    openFilesMax?: number | undefined;
     unique: string;
   },
 ): ContainerCreateOptions {
-  const { sandbox, owner } = options;
+  const { sandbox, owner, openFilesMax } = options;
   const joined = `container:${sandbox.id}`;
   const mounts: BindMount[] = [
     ...nodeProvidedFileMounts(options, spec).map((file) => ({ ...file, readOnly: false, isOwn: true })),
@@ -258,6 +260,7 @@ export function buildDockerContainerRequest(
       ...(spec.unmaskedProc ? { MaskedPaths: [], ReadonlyPaths: [] } : {}),
       ...(spec.oomScoreAdj === undefined ? {} : { OomScoreAdj: spec.oomScoreAdj }),
       ...(spec.processesMax === undefined ? {} : { PidsLimit: spec.processesMax }),
+      ...(openFilesMax === undefined ? {} : { Ulimits: [{ Name: 'nofile', Soft: openFilesMax, Hard: openFilesMax }] }),
       ...toDockerResourceLimits(spec.resources),
     },
   };

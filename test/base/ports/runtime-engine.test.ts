@@ -78,6 +78,16 @@ onDocker("docker: a container's process is identified by its cgroup", async (t) 
   t.is((await ended(runtime, id)).exitCode, 137);
 });
 
+onDocker("docker: a container's limit of open files is the node's choice, not the engine's default", async (t) => {
+  const runtime = open(t);
+  const { id } = await run(runtime, shell('ulimit -n'));
+  await ended(runtime, id);
+  const limit = Number((await textOf(await runtime.logs(id, logOptions()))).stdout);
+  t.true(limit > 1024);
+  const { HostConfig } = await engine.calls.getContainer(id).inspect();
+  t.deepEqual(HostConfig.Ulimits, [{ Name: 'nofile', Soft: limit, Hard: limit }]);
+});
+
 onDocker('docker: a cancelled attach or log leaves no socket open while its container runs', async (t) => {
   const runtime = open(t);
   const { id } = await run(runtime, shell('sleep 300'));
