@@ -554,6 +554,13 @@ try {
   };
   seen['hostToService'] = await many('http://10.211.0.9/');
   seen['podToServiceWithHairpin'] = await many('http://10.211.0.9/', a);
+  // The machine drops what is routed with a small mark, such as the number of an endpoint.
+  const byMark = (verb: string) =>
+    runSystemCommand(findProgram('ip') ?? '', ['rule', verb, 'fwmark', '1', 'blackhole']);
+  await byMark('add');
+  const marked = (await ask('http://10.211.0.9/', a, 32, 900)).split('\n');
+  seen['besideRoutingByMark'] = marked.filter((line) => line === 'TIMEOUT').length < 4 ? 'unaffected' : marked;
+  await byMark('del');
   seen['nodePort'] = await many('http://10.210.0.1:30080/');
   seen['nodePortOfLoopback'] = await many('http://127.0.0.1:30080/');
   seen['noEndpoints'] = await ask('http://10.211.0.10/');

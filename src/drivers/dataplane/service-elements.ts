@@ -19,8 +19,8 @@ type Container = readonly [kind: string, name: string, type: string];
 const mapsOf = (type: string, prefix: string, address: string): Container[] => [
   ['map', `${prefix}cnt`, `${type} : verdict`],
   ['map', `${prefix}out`, `${type} : verdict`],
-  ['map', `${prefix}ep`, `${type} . mark : ${address} . inet_service`],
-  ['map', `${prefix}pick`, `${type} . mark : mark`],
+  ['map', `${prefix}ep`, `${type} . classid : ${address} . inet_service`],
+  ['map', `${prefix}pick`, `${type} . classid : classid`],
 ];
 
 /** All maps and sets that hold elements. */

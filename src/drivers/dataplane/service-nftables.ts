@@ -3,7 +3,7 @@
  * endpoints only changes elements. Pure, except that `loopbackNftChains` checks what the kernel allows.
  *
  *   prerouting/output ─ cnt: (ip, proto, port) → chain r<N> | h<N>t<seconds>
- *   r3: mark = random mod 3, dnat to ep[(ip, proto, port, mark)]
+ *   r3: slot = random mod 3, dnat to ep[(ip, proto, port, slot)]
  *   h3t60: the same, but first tries the client's endpoint in `aff` (ClientIP affinity)
  *
  * Read next: service-table.ts (what differs after a change), targets.ts (which endpoints a client gets).

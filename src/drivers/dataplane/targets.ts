@@ -75,7 +75,9 @@ const AFFINITY_CLIENTS_MAX = 65_536;
 
 /** The map `aff`, which the chains of Services with ClientIP affinity need. */
 export const sessionAffinityNftMap = (ip: keyof typeof CLIENT): string[] => [
-  ip === 'ip' ? 'type ipv4_addr . ipv4_addr . inet_proto . inet_service : mark' : `typeof ${CLIENT.ip6} : meta mark`,
+  ip === 'ip'
+    ? 'type ipv4_addr . ipv4_addr . inet_proto . inet_service : classid'
+    : `typeof ${CLIENT.ip6} : meta priority`,
   `size ${AFFINITY_CLIENTS_MAX}`,
   'flags dynamic,timeout',
 ];
@@ -84,25 +86,29 @@ export const needsSessionAffinityMap = (chain: string): boolean => /^n?h/.test(c
 /**
  * The rules of a chain named by `chainOf`. `key` is the expression that matches the address; `prefix` is the name
  * prefix of the maps.
+ *
+ * nft has no variables, so the choice is kept in a field of the connection's first packet, and stays there while that
+ * packet is routed. The field is its priority, which only picks a queue and which forwarding resets. The mark would
+ * change its route on a machine with `ip rule … fwmark`, and replace the mark that a VPN has set.
  */
 export function endpointSelectionRules(
   chain: string,
   { key, prefix, ip }: { key: string; prefix: string; ip: 'ip' | 'ip6' },
 ): string[] {
   const [, kind = '', count = '', offset, seconds = ''] = /^([hr])(\d+)(?:o(\d+))?(?:t(\d+))?$/.exec(chain) ?? [];
-  const draw = `meta mark set numgen random mod ${count}${offset === undefined ? '' : ` offset ${offset}`}`;
-  const send = `dnat ${ip} to ${key} . meta mark map @${prefix}ep`;
+  const draw = `meta priority set numgen random mod ${count}${offset === undefined ? '' : ` offset ${offset}`}`;
+  const send = `dnat ${ip} to ${key} . meta priority map @${prefix}ep`;
   if (kind === 'r') return [draw, send];
   const client = CLIENT[ip];
-  const remember = `update @aff { ${client} timeout ${seconds}s : meta mark }`;
+  const remember = `update @aff { ${client} timeout ${seconds}s : meta priority }`;
   return [
     // If a map lookup finds nothing, because the client is new or its endpoint was removed, nftables continues with the
     // next rule.
-    `meta mark set ${client} map @aff ${remember} ${send}`,
+    `meta priority set ${client} map @aff ${remember} ${send}`,
     // The element is deleted first, because updating an existing element would only renew its timeout.
-    `delete @aff { ${client} : meta mark }`,
+    `delete @aff { ${client} : meta priority }`,
     draw,
-    `meta mark set ${key} . meta mark map @${prefix}pick`,
+    `meta priority set ${key} . meta priority map @${prefix}pick`,
     remember,
     send,
   ];

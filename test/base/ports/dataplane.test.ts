@@ -79,6 +79,7 @@ needs('root with ip, nft and network namespaces', canMakeNamespaces())(
       heardFromPod: '10.210.0.2',
       hostToService: ['a', 'b'],
       podToServiceWithHairpin: ['a', 'b'],
+      besideRoutingByMark: 'unaffected',
       nodePort: ['a', 'b'],
       nodePortOfLoopback: ['a', 'b'],
       noEndpoints: 'ECONNREFUSED',
