@@ -22,9 +22,15 @@ if [ ! -x "$home/bin/node" ]; then
   chmod 755 "$new"
   # The archive dates all folders alike, and the oldest are removed below.
   touch "$new"
+  # On a file system that is mounted noexec, no file counts as executable.
+  [ -x "$new/bin/node" ] ||
+    { echo "kontiki: programs cannot run from $programs, which is mounted noexec; name a folder on another file system, as in 'sudo KONTIKI_PROGRAM=/opt/kontiki-program kontiki ...'" >&2; exit 1; }
   # A Debian without a compiler has no libatomic, which Node needs.
-  "$new/bin/node" --version >/dev/null 2>&1 || touch "$new/lib/is-needed" 2>/dev/null ||
-    { echo "kontiki: this machine lacks what the program needs: $("$new/bin/node" --version 2>&1)" >&2; exit 1; }
+  if ! "$new/bin/node" --version >/dev/null 2>&1; then
+    said=$(LD_LIBRARY_PATH="$new/lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}" "$new/bin/node" --version 2>&1) ||
+      { echo "kontiki: this machine lacks what the program needs: $said" >&2; exit 1; }
+    touch "$new/lib/is-needed"
+  fi
   # Another start may have been quicker.
   mv -T "$new" "$home" 2>/dev/null || [ -x "$home/bin/node" ]
   trap - EXIT HUP INT TERM

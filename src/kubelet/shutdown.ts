@@ -15,7 +15,7 @@ import { isStaticPod } from './static-pods.ts';
 
 /**
  * The time limit for all steps together. The leadership transfer and the rest of the node take up to 22 s more, and
- * systemd waits for 90 s.
+ * systemd waits for 90 s, or for 100 s in Kontiki's own unit.
  */
 export const POD_SHUTDOWN_TOTAL_MS_MAX = 67_000;
 /** The longest grace period for Pods of ordinary priority; `CRITICAL_MS` is that for critical Pods. */

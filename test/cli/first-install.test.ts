@@ -71,3 +71,17 @@ test('a first start that is terminated while unpacking the program removes its o
   await once(child, 'exit');
   t.deepEqual(readdirSync(programs), []);
 });
+
+needs('root, to mount a file system', process.getuid?.() === 0)(
+  'the executable file names the cause and the fix if its folder is mounted noexec',
+  async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'kontiki-noexec-'));
+    t.teardown(() => rmSync(folder, { recursive: true }));
+    const machine = (await promisify(execFile)('uname', ['-m'])).stdout.trim();
+    writeFileSync(join(folder, 'kontiki'), readFileSync('.build/one-file.sh', 'utf8').replaceAll('@MACHINE@', machine));
+    const script = `mkdir bin programs && cp /bin/true bin/node && tar -cz bin >> kontiki &&
+      mount -t tmpfs -o noexec tmpfs programs && KONTIKI_PROGRAM=$PWD/programs sh kontiki`;
+    const started = promisify(execFile)('unshare', ['-m', 'sh', '-c', script], { cwd: folder });
+    await t.throwsAsync(started, { message: /programs, which is mounted noexec; .*KONTIKI_PROGRAM=/ });
+  },
+);

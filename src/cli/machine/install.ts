@@ -4,6 +4,7 @@
  */
 import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
+import { Fault } from '#src/base/fault.ts';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
@@ -210,10 +211,25 @@ function programOfCheckout(): Omit<SystemdUnitOptions, 'data'> {
     [CHECKOUT_LINK, process.env['PWD'] ?? PROGRAM_ROOT].find((path) => isSamePath(path, PROGRAM_ROOT)) ?? PROGRAM_ROOT;
   const throughLink = (path: string): string =>
     path.startsWith(PROGRAM_ROOT) ? join(root, relative(PROGRAM_ROOT, path)) : path;
+  requireExecutableBySystemd(process.execPath, textOf('/sys/fs/selinux/enforce'));
   // On a machine without libatomic, Node.js finds the checkout's copy through LD_LIBRARY_PATH.
   const libraries = process.env['LD_LIBRARY_PATH'];
   return {
     program: [throughLink(process.execPath), ...SERVER_V8_FLAGS, throughLink(PROGRAM_ENTRY_PATH)],
     environment: { ...GLIBC_MALLOC_SETTINGS, ...(libraries ? { LD_LIBRARY_PATH: throughLink(libraries) } : {}) },
   };
+}
+
+/**
+ * Throws if SELinux would keep systemd from executing this file, which the journal shows only as `203/EXEC`. `enforce` is
+ * the text of /sys/fs/selinux/enforce. Faults: CLI_SELINUX.
+ */
+export function requireExecutableBySystemd(path: string, enforce: string | undefined): void {
+  if (enforce?.trim() !== '1' || !/^\/(?:var\/)?(?:home|root|roothome)\//.test(path)) return;
+  throw new Fault(
+    'CLI_SELINUX',
+    `SELinux does not let systemd execute ${path}, because it is in a home folder; move the checkout to /opt and run ` +
+      "'restorecon -R' on it, or install from the single executable file",
+    'never',
+  );
 }

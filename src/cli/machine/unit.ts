@@ -25,8 +25,11 @@ export function formatSystemdUnit({ program, data, environment = {} }: SystemdUn
   return `${SYSTEMD_UNIT_HEADER}
 [Unit]
 Description=Kontiki
-Wants=network-online.target
+# Some systems install Docker without enabling it.
+Wants=network-online.target docker.service
 After=network-online.target docker.service containerd.service
+# Units stop in reverse order, so the node hands over while a VPN still carries its address. Add yours if it is missing.
+After=tailscaled.service netbird.service zerotier-one.service nebula.service wg-quick@wg0.service
 RequiresMountsFor=${quoted(data)}
 # With a limit systemd would give up a node that fails five times because the network or another node comes late.
 StartLimitIntervalSec=0
@@ -38,6 +41,10 @@ Environment=${[`${INSTALLED_NODE_ENV_VARIABLE}=1`, ...variables].join(' ')}
 EnvironmentFile=-${INSTALLED_ENVIRONMENT_PATH}
 Restart=always
 RestartSec=2
+# The hand-over takes up to 89 s, and Fedora's default is 45 s.
+TimeoutStopSec=100
+# As for the kubelet: when memory runs out, the kernel kills any Pod before the node or the process behind its volumes.
+OOMScoreAdjust=-999
 # Containers of the process runtime are processes of this unit: they outlive the node, and one that runs out of memory does not end it.
 KillMode=process
 OOMPolicy=continue

@@ -1,6 +1,6 @@
 /** exec and attach for the process runtime, using pipes, a terminal if requested, or the shim's socket. */
 import { spawn } from 'node:child_process';
-import { closeSync, constants, openSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { closeSync, constants, openSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import type { ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -72,6 +72,12 @@ export function startHostProcessExec(options: {
     cwd: options.cwd,
     stdio: ['pipe', 'pipe', 'pipe'],
   });
+  try {
+    // The command must not keep the node's own protection from the OOM killer.
+    writeFileSync(`/proc/${child.pid}/oom_score_adj`, '0');
+  } catch {
+    // The command has ended or did not start, or the system is not Linux.
+  }
   child.stdin.on('error', () => undefined); // A write error on stdin is ignored: it means that the program does not read its input.
   // With a terminal, stdin stays open, because script(1) closes the terminal when its input ends.
   if (!options.stdin && !tty) child.stdin.end();

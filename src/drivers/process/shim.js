@@ -221,7 +221,20 @@ function end(exit) {
 // Signals are meant for the container, so the shim ignores them and lives until it has written the exit file.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
 
+/** Sets this process's OOM score, and returns the previous one. */
+function swapOomScore(score) {
+  try {
+    const before = readFileSync('/proc/self/oom_score_adj', 'utf8');
+    writeFileSync('/proc/self/oom_score_adj', String(score));
+    return before;
+  } catch {
+    return 0; // The system is not Linux, or only root may lower the score.
+  }
+}
+
 if (spec.stdin || spec.tty) await listen();
+// The container inherits its score from the shim. The shim otherwise has the node's, which the kernel kills last.
+const ownOomScore = swapOomScore(spec.oomScoreAdj ?? 0);
 const inside = spec.netnsPath
   ? ['nsenter', [`--net=${spec.netnsPath}`, '--', ...spec.argv]]
   : [spec.argv[0], spec.argv.slice(1)];
@@ -234,6 +247,7 @@ const child = spawn(inside[0], inside[1], {
   ...(spec.uid === undefined ? {} : { uid: spec.uid }),
   ...(spec.gid === undefined ? {} : { gid: spec.gid }),
 });
+swapOomScore(ownOomScore);
 child.on('error', (error) => {
   const what =
     error.code === 'ENOENT'

@@ -64,6 +64,7 @@ export async function startShim(
     stdinOnce: file.spec.stdinOnce ?? false,
     tty: file.spec.tty,
     netnsPath: state.netnsPath,
+    oomScoreAdj: file.spec.oomScoreAdj,
   });
   if (file.spec.workingDir !== undefined && !existsSync(file.spec.workingDir)) {
     throw new Fault(

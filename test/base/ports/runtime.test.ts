@@ -186,6 +186,13 @@ const runs = (words: string): boolean =>
     }
   });
 
+onLinux("process runtime: a container has its own OOM score, not the node's", async (t) => {
+  const { runtime } = openProcess(t);
+  const { id } = await run(runtime, { ...shell('cat /proc/self/oom_score_adj'), oomScoreAdj: 998 });
+  await ended(runtime, id);
+  t.is((await textOf(await runtime.logs(id, logOptions()))).stdout, '998\n');
+});
+
 test('process runtime: a log follower misses nothing across a rotation, and a long line gets a single timestamp', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-log-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
