@@ -47,6 +47,8 @@ export function emitNodeMetrics({ metadata, spec, status }: Node, emit: EmitKube
     1,
   );
   emit('kube_node_created', labels, timestampToSeconds(metadata.creationTimestamp));
+  for (const { type, address } of status?.addresses ?? [])
+    emit('kube_node_status_addresses', { ...labels, type, address }, 1);
   emit('kube_node_spec_unschedulable', labels, flagToSampleValue(spec?.unschedulable));
   for (const { key, value = '', effect } of spec?.taints ?? [])
     emit('kube_node_spec_taint', { ...labels, key, value, effect }, 1);
@@ -78,6 +80,8 @@ export function emitVolumeClaimMetrics(
     { ...labels, storageclass: storageClassName, volumename: volumeName, volumemode: volumeMode },
     1,
   );
+  emit('kube_persistentvolumeclaim_created', labels, timestampToSeconds(metadata.creationTimestamp));
+  emitConditionMetrics(emit, 'kube_persistentvolumeclaim_status_condition', labels, status?.conditions);
   const excluded = metadata.labels?.[EXCLUDED];
   if (excluded !== undefined)
     emit('kube_persistentvolumeclaim_labels', { ...labels, label_excluded_from_alerts: excluded }, 1);
@@ -97,7 +101,20 @@ export function emitPersistentVolumeMetrics(
   emit: EmitKubeStateSample,
 ): void {
   const labels = { persistentvolume: metadata.name ?? '' };
-  emit('kube_persistentvolume_info', { ...labels, storageclass: spec?.storageClassName ?? '' }, 1);
+  emit(
+    'kube_persistentvolume_info',
+    {
+      ...labels,
+      storageclass: spec?.storageClassName ?? '',
+      reclaim_policy: spec?.persistentVolumeReclaimPolicy ?? '',
+      csi_driver: spec?.csi?.driver ?? '',
+      csi_volume_handle: spec?.csi?.volumeHandle ?? '',
+      local_path: spec?.local?.path ?? '',
+      host_path: spec?.hostPath?.path ?? '',
+    },
+    1,
+  );
+  emit('kube_persistentvolume_created', labels, timestampToSeconds(metadata.creationTimestamp));
   emit('kube_persistentvolume_capacity_bytes', labels, quantityToSampleValue(spec?.capacity?.['storage']));
   if (spec?.claimRef !== undefined)
     emit(

@@ -24,17 +24,20 @@ export function emitStateSetMetrics(
   for (const state of now.states) emit(name, { ...labels, [now.label]: state }, flagToSampleValue(state === now.value));
 }
 
+export const CONDITION_STATES = ['true', 'false', 'unknown'];
+
 export function emitConditionMetrics(
   emit: EmitKubeStateSample,
   name: string,
   labels: SeriesLabels,
-  conditions: readonly { type: string; status: string }[] = [],
+  conditions: readonly { type: string; status: string; reason?: string }[] = [],
+  { hasReason = false } = {},
 ): void {
-  for (const { type, status } of conditions)
-    for (const possible of ['true', 'false', 'unknown'])
+  for (const { type, status, reason = '' } of conditions)
+    for (const possible of CONDITION_STATES)
       emit(
         name,
-        { ...labels, condition: type, status: possible },
+        { ...labels, condition: type, status: possible, ...(hasReason && { reason }) },
         flagToSampleValue(status.toLowerCase() === possible),
       );
 }

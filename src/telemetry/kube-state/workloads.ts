@@ -1,11 +1,17 @@
 /** Emits the series of workloads, HorizontalPodAutoscalers and PodDisruptionBudgets. */
 import type { CronJob, Job } from '#src/api/objects/jobs.ts';
-import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts';
+import { nextCronTime } from '#src/api/cron-times.ts';
+import { parseCron } from '#src/api/cron.ts';
+import type { HorizontalPodAutoscaler, MetricValueStatus } from '#src/api/objects/autoscaling-v2.ts';
 import type { DaemonSet, Deployment, ReplicaSet, StatefulSet } from '#src/api/objects/workloads.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import type { ObjectMeta } from '#src/api/object.ts';
+import { resolvePercent } from '#src/api/int-or-string.ts';
 import {
+  CONDITION_STATES,
   flagToSampleValue,
+  quantityToSampleValue,
+  emitStateSetMetrics,
   timestampToSeconds,
   emitConditionMetrics,
   emitOwnerMetrics,
@@ -29,8 +35,12 @@ function emitAll(
 }
 
 export function emitDeploymentMetrics({ metadata, spec, status }: Deployment, emit: EmitKubeStateSample): void {
+  const podsOf = (amount: number | string | undefined, rounding: 'up' | 'down'): number | undefined =>
+    amount === undefined ? undefined : resolvePercent(amount, spec?.replicas ?? 1, rounding);
   const labels = emitAll(emit, 'deployment', metadata, {
     spec_replicas: spec?.replicas ?? 1,
+    spec_strategy_rollingupdate_max_surge: podsOf(spec?.strategy?.rollingUpdate?.maxSurge, 'up'),
+    spec_strategy_rollingupdate_max_unavailable: podsOf(spec?.strategy?.rollingUpdate?.maxUnavailable, 'down'),
     spec_paused: flagToSampleValue(spec?.paused),
     status_observed_generation: status?.observedGeneration,
     status_replicas: status?.replicas ?? 0,
@@ -39,7 +49,7 @@ export function emitDeploymentMetrics({ metadata, spec, status }: Deployment, em
     status_replicas_unavailable: status?.unavailableReplicas ?? 0,
     status_replicas_updated: status?.updatedReplicas ?? 0,
   });
-  emitConditionMetrics(emit, 'kube_deployment_status_condition', labels, status?.conditions);
+  emitConditionMetrics(emit, 'kube_deployment_status_condition', labels, status?.conditions, { hasReason: true });
 }
 
 export function emitReplicaSetMetrics(set: ReplicaSet, emit: EmitKubeStateSample): void {
@@ -47,6 +57,7 @@ export function emitReplicaSetMetrics(set: ReplicaSet, emit: EmitKubeStateSample
   const labels = emitAll(emit, 'replicaset', metadata, {
     spec_replicas: spec?.replicas ?? 1,
     status_replicas: status?.replicas ?? 0,
+    status_fully_labeled_replicas: status?.fullyLabeledReplicas ?? 0,
     status_ready_replicas: status?.readyReplicas ?? 0,
     status_observed_generation: status?.observedGeneration,
   });
@@ -85,34 +96,55 @@ export function emitJobMetrics(job: Job, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', job_name: metadata.name ?? '' };
   const values: Values = {
     created: timestampToSeconds(metadata.creationTimestamp),
+    info: 1,
+    spec_active_deadline_seconds: spec?.activeDeadlineSeconds,
     spec_parallelism: spec?.parallelism,
     spec_completions: spec?.completions,
     status_active: status?.active ?? 0,
     status_succeeded: status?.succeeded ?? 0,
-    status_failed: status?.failed ?? 0,
     status_start_time: timestampToSeconds(status?.startTime),
     status_completion_time: timestampToSeconds(status?.completionTime),
   };
   for (const [name, value] of Object.entries(values)) emit(`kube_job_${name}`, labels, value);
+  const { reason = '' } = status?.conditions?.find(({ type }) => type === 'Failed') ?? {};
+  emit('kube_job_status_failed', { ...labels, reason }, status?.failed ?? 0);
   emitOwnerMetrics(emit, 'kube_job_owner', labels, job);
   for (const [type, name] of [
     ['Complete', 'complete'],
     ['Failed', 'failed'],
   ] as const) {
-    const condition = status?.conditions?.find((one) => one.type === type)?.status.toLowerCase();
-    if (condition !== undefined) emit(`kube_job_${name}`, { ...labels, condition }, 1);
+    const value = status?.conditions?.find((one) => one.type === type)?.status.toLowerCase();
+    if (value !== undefined)
+      emitStateSetMetrics(emit, `kube_job_${name}`, labels, { label: 'condition', states: CONDITION_STATES, value });
   }
 }
 
-export function emitCronJobMetrics({ metadata, spec, status }: CronJob, emit: EmitKubeStateSample): void {
+export function emitCronJobMetrics(cronJob: CronJob, emit: EmitKubeStateSample): void {
+  const { metadata, spec, status } = cronJob;
   const labels = emitAll(emit, 'cronjob', metadata, {
+    next_schedule_time: nextScheduleSeconds(cronJob),
+    spec_failed_job_history_limit: spec?.failedJobsHistoryLimit,
+    spec_starting_deadline_seconds: spec?.startingDeadlineSeconds,
+    spec_successful_job_history_limit: spec?.successfulJobsHistoryLimit,
     spec_suspend: flagToSampleValue(spec?.suspend),
     status_active: status?.active?.length ?? 0,
     status_last_schedule_time: timestampToSeconds(status?.lastScheduleTime),
     status_last_successful_time: timestampToSeconds(status?.lastSuccessfulTime),
   });
-  const { schedule = '', concurrencyPolicy = '' } = spec ?? {};
-  emit('kube_cronjob_info', { ...labels, schedule, concurrency_policy: concurrencyPolicy }, 1);
+  const { schedule = '', concurrencyPolicy = '', timeZone = 'local' } = spec ?? {};
+  emit('kube_cronjob_info', { ...labels, schedule, concurrency_policy: concurrencyPolicy, timezone: timeZone }, 1);
+}
+
+/** The first scheduled time after the last run. It lies in the past if a run was missed, which is what alerts look for. */
+function nextScheduleSeconds({ metadata, spec, status }: CronJob): number | undefined {
+  if (spec === undefined || spec.suspend === true) return undefined;
+  const lastMs = Date.parse(status?.lastScheduleTime ?? metadata.creationTimestamp ?? '');
+  try {
+    const nextMs = Number.isNaN(lastMs) ? undefined : nextCronTime(parseCron(spec.schedule), lastMs, spec.timeZone);
+    return nextMs === undefined ? undefined : Math.floor(nextMs / 1000);
+  } catch {
+    return undefined; // The CronJob controller reports an invalid schedule or time zone.
+  }
 }
 
 export function emitAutoscalerMetrics(
@@ -126,6 +158,34 @@ export function emitAutoscalerMetrics(
     status_desired_replicas: status?.desiredReplicas ?? 0,
   });
   emitConditionMetrics(emit, 'kube_horizontalpodautoscaler_status_condition', labels, status?.conditions);
+  const { apiVersion = '', kind = '', name = '' } = spec?.scaleTargetRef ?? {};
+  const target = { scaletargetref_api_version: apiVersion, scaletargetref_kind: kind, scaletargetref_name: name };
+  emit('kube_horizontalpodautoscaler_info', { ...labels, ...target }, 1);
+  for (const [family, metrics] of [
+    ['kube_horizontalpodautoscaler_spec_target_metric', spec?.metrics],
+    ['kube_horizontalpodautoscaler_status_target_metric', status?.currentMetrics],
+  ] as const)
+    for (const { resource, containerResource, pods, object, external } of metrics ?? []) {
+      const source: AutoscalerMetric = resource ?? containerResource ?? pods ?? object ?? external ?? {};
+      const { value, averageValue, averageUtilization } = source.target ?? source.current ?? {};
+      const own = {
+        ...labels,
+        metric_name: source.metric?.name ?? source.name ?? '',
+        container: source.container ?? '',
+      };
+      emit(family, { ...own, metric_target_type: 'value' }, quantityToSampleValue(value));
+      emit(family, { ...own, metric_target_type: 'average' }, quantityToSampleValue(averageValue));
+      emit(family, { ...own, metric_target_type: 'utilization' }, averageUtilization);
+    }
+}
+
+/** What the five types of an autoscaler's metrics have in common, in its spec (`target`) and its status (`current`). */
+interface AutoscalerMetric {
+  name?: string;
+  container?: string;
+  metric?: { name: string };
+  target?: MetricValueStatus;
+  current?: MetricValueStatus;
 }
 
 export function emitDisruptionBudgetMetrics(

@@ -103,9 +103,36 @@ const rows: [string, object, Record<string, number>][] = [
     'jobs',
     {
       metadata: { name: 'once', namespace: 'shop' },
-      status: { failed: 2, conditions: [{ type: 'Failed', status: 'True' }] },
+      status: { failed: 2, conditions: [{ type: 'Failed', status: 'True', reason: 'BackoffLimitExceeded' }] },
     },
-    { 'kube_job_failed once shop true': 1, 'kube_job_status_failed once shop': 2, 'kube_job_owner once shop': 1 },
+    {
+      'kube_job_failed once shop true': 1,
+      'kube_job_failed false once shop': 0,
+      'kube_job_info once shop': 1,
+      'kube_job_status_failed BackoffLimitExceeded once shop': 2,
+      'kube_job_owner once shop': 1,
+    },
+  ],
+  [
+    'cronjobs',
+    {
+      metadata: { name: 'night', namespace: 'shop' },
+      spec: { schedule: '0 3 * * *', timeZone: 'Europe/Berlin' },
+      status: { lastScheduleTime: '2026-12-20T02:00:00Z' },
+    },
+    { 'kube_cronjob_next_schedule_time night shop': Date.parse('2026-12-21T02:00:00Z') / 1000 },
+  ],
+  [
+    'horizontalpodautoscalers',
+    {
+      metadata: { name: 'web', namespace: 'shop' },
+      spec: { metrics: [{ resource: { name: 'cpu', target: { averageUtilization: 80 } } }] },
+      status: { currentMetrics: [{ pods: { metric: { name: 'rps' }, current: { averageValue: '1500m' } } }] },
+    },
+    {
+      'kube_horizontalpodautoscaler_spec_target_metric cpu shop utilization web': 80,
+      'kube_horizontalpodautoscaler_status_target_metric average rps shop web': 1.5,
+    },
   ],
   [
     'resourcequotas',
@@ -213,7 +240,7 @@ const metadata = {
 };
 const conditions = ['Ready', 'PodScheduled', 'Complete', 'Failed'].map((type) => ({ type, status: 'True' }));
 const resources = { requests: { cpu: '1', storage: '1Gi' }, limits: { cpu: '1' } };
-const ended = { reason: 'Error', exitCode: 1, startedAt: made };
+const ended = { reason: 'Error', exitCode: 1, startedAt: made, finishedAt: made };
 const containers = [{ name: 'c', resources }];
 const containerStatuses = [
   { name: 'c', ready: true, restartCount: 1, image: 'i', imageID: 'x', lastState: { terminated: ended } },
@@ -225,24 +252,41 @@ const backend = { service: { name: 's', port: { number: 80 } } };
 /** An object of each resource with every field that produces a series. */
 const FULL: Record<string, object> = {
   configmaps: {},
-  cronjobs: { status: { lastScheduleTime: made, lastSuccessfulTime: made } },
+  cronjobs: {
+    spec: { schedule: '@daily', failedJobsHistoryLimit: 1, successfulJobsHistoryLimit: 3, startingDeadlineSeconds: 9 },
+    status: { lastScheduleTime: made, lastSuccessfulTime: made },
+  },
   daemonsets: { status: { observedGeneration: 1 } },
-  deployments: { status: { observedGeneration: 1, conditions } },
-  horizontalpodautoscalers: { spec: { maxReplicas: 2 }, status: { conditions } },
+  deployments: {
+    spec: { strategy: { rollingUpdate: { maxSurge: '25%', maxUnavailable: 1 } } },
+    status: { observedGeneration: 1, conditions },
+  },
+  horizontalpodautoscalers: {
+    spec: { maxReplicas: 2, metrics: [{ resource: { target: { value: '1' } } }] },
+    status: { conditions, currentMetrics: [{ resource: { current: { value: '1' } } }] },
+  },
   ingresses: {
     spec: {
       tls: [{ hosts: ['a.example'], secretName: 'cert' }],
       rules: [{ http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
     },
   },
-  jobs: { spec: { parallelism: 1, completions: 1 }, status: { startTime: made, completionTime: made, conditions } },
+  jobs: {
+    spec: { parallelism: 1, completions: 1, activeDeadlineSeconds: 9 },
+    status: { startTime: made, completionTime: made, conditions },
+  },
   namespaces: {},
   networkpolicies: {},
   nodes: {
     spec: { taints: [{ key: 'k', effect: 'NoSchedule' }] },
-    status: { conditions, capacity: { cpu: '2' }, allocatable: { cpu: '2' } },
+    status: {
+      addresses: [{ type: 'Hostname', address: 'a' }],
+      conditions,
+      capacity: { cpu: '2' },
+      allocatable: { cpu: '2' },
+    },
   },
-  persistentvolumeclaims: { spec: { accessModes: ['ReadWriteOnce'], resources } },
+  persistentvolumeclaims: { spec: { accessModes: ['ReadWriteOnce'], resources }, status: { conditions } },
   persistentvolumes: { spec: { capacity: { storage: '1Gi' }, claimRef: { name: 'data' } } },
   poddisruptionbudgets: { status: { observedGeneration: 1 } },
   pods: {
@@ -253,6 +297,7 @@ const FULL: Record<string, object> = {
     },
     status: {
       reason: 'Evicted',
+      qosClass: 'Burstable',
       startTime: made,
       containerStatuses,
       initContainerStatuses: containerStatuses,
