@@ -37,6 +37,8 @@ export async function downCommand(args: string[]): Promise<number> {
     hasSupervisor(layout.directory) ||
     ['identity.json', 'lock'].some((name) => pathExistsOrThrow(join(layout.directory, name)));
   if (isNode && !pathExistsOrThrow(layout.shapeFile)) return await endServer(layout.directory, keep);
+  // The marker is also written first, or a foreground `up` would take a slow stop for the loss of its nodes.
+  await writeClusterStoppedMarker(layout);
   const code = await stopAllNodes(layout, { keep });
   await writeClusterStoppedMarker(layout);
   return code;

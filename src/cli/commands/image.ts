@@ -57,7 +57,7 @@ const LOAD_MS = 2 * 3_600_000;
 const PROGRESS_MS = { terminal: 200, log: 5000 };
 
 const RESULTS: Record<NodeImageDeliveryResult['result'], string> = {
-  given: 'given',
+  given: 'received it',
   there: 'has it already',
   removed: 'removed',
   absent: 'does not have it',

@@ -43,6 +43,7 @@ export async function runCommandInNodeContainer(
   const { values, positionals } = readFlags(args, flags, command === 'down' ? 0 : 'any');
   const layout = clusterFileLayoutOf(directory);
   if (command === 'down') {
+    await writeClusterStoppedMarker(layout);
     const code = await down(layout, { keep: values['keep'] === true });
     await writeClusterStoppedMarker(layout);
     return code;

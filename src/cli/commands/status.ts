@@ -359,7 +359,8 @@ export async function statusCommand(args: string[]): Promise<number> {
       status.alarms.some((alarm) => alarm.endsWith(why));
     for (const { name, ready, unready } of lines) {
       if (ready === null) printLine(`${name} runs an older release: run this command on its machine`);
-      else if (unready !== null && !isExplained(unready)) printLine(`${name} is not ready: ${unready}`);
+      else if (unready !== null && !isExplained(unready))
+        printLine(`${name} is not ready: ${unready.replace(NO_LEADER_MESSAGE, 'it reaches no leader')}`);
     }
     for (const line of [...evictions, ...tunnels]) printLine(line);
     for (const line of volumes) console.log(line);

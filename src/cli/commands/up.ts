@@ -10,7 +10,7 @@ import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import type { CommandUsageForm } from '../help.ts';
 import { reserveOutputForJson } from '../local/start-json.ts';
 import { waitForClusterDown } from '../local/down-notice.ts';
-import { readChoiceFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
+import { dataFlagSuffix, readChoiceFlag, type ParsedFlags, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { clusterFileLayoutOf, type ClusterFileLayout } from '../local/layout.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import { bringUpFirstHostNode, dataDirectoryForUpCommand } from '../machine/up-machine.ts';
@@ -81,19 +81,36 @@ export async function upCommand(args: string[]): Promise<number> {
 
 /**
  * Unless --detach is set, stays in the foreground until Ctrl-C, which stops all nodes, or until another command has
- * stopped them.
+ * stopped them. A cluster that another command has started is left to that one.
  */
 async function stayUntilInterrupted(
   layout: ClusterFileLayout,
   flags: ParsedFlags,
-  { signal, stop }: RunningCluster,
+  { signal, stop, wasRunning, isRunning }: RunningCluster,
 ): Promise<number> {
   if (flags.values['detach']) return 0;
+  if (wasRunning) {
+    console.log(
+      withUserInvocation(
+        `\n  this cluster was running already, and goes on; 'kontiki down${dataFlagSuffix(layout.directory)}' stops it`,
+      ),
+    );
+    return 0;
+  }
   const keep = flags.values['keep'] === true;
   console.log(`\n  Ctrl-C stops all nodes${keep ? '' : ' and their containers'}`);
-  if (await waitForClusterDown(layout, signal)) {
+  const end = await waitForClusterDown(layout, { signal, isRunning });
+  if (end === 'down') {
     console.log(withUserInvocation("  this cluster was stopped from another terminal ('kontiki down')"));
     return 0;
+  }
+  if (end === 'gone') {
+    console.log(
+      withUserInvocation(
+        `  no node of this cluster runs any more; 'kontiki up${dataFlagSuffix(layout.directory)}' starts it again`,
+      ),
+    );
+    return 1;
   }
   return await stop({ keep });
 }

@@ -219,7 +219,11 @@ function containerOptions(
       DeviceCgroupRules: rights === 'devices' ? VOLUME_DEVICES : [],
       Mounts: [
         bind(engine.socket, SOCKET),
-        { ...bind(volume), ...(rights === 'none' ? {} : { BindOptions: { Propagation: 'rshared' } }) },
+        // Only a bind mount can be shared. Docker Desktop on Windows looks for a bind's source in the user's WSL
+        // distribution, where the engine's path does not exist, so the last attempt mounts the volume by name.
+        rights === 'none'
+          ? { Type: 'volume', Source: name, Target: volume }
+          : { ...bind(volume), BindOptions: { Propagation: 'rshared' } },
         // Also mount the volume by name, so that `docker volume prune` sees that it is in use.
         { Type: 'volume', Source: name, Target: '/volume', ReadOnly: true },
         // Bind-mount /proc on a rootless engine, because a user namespace may not mount /proc for the host's processes,

@@ -17,6 +17,7 @@ import {
   readNodeContainerInfo,
 } from '../local/layout.ts';
 import { abortOnInterrupt } from '../local/interruption.ts';
+import type { RunningCluster } from '../local/start-nodes.ts';
 import { printStatusLine } from '../local/start-lines.ts';
 import { withUserInvocation } from '../self.ts';
 import type { ParsedFlags } from '../usage.ts';
@@ -53,7 +54,7 @@ export interface NodeContainerStartOptions {
 
 export type NodeContainerStartResult =
   /** `exitCode` means that the start failed, and that `kontiki up` in the container has already printed the reason. */
-  { exitCode: number } | { signal: AbortSignal; stop: (options: { keep: boolean }) => Promise<number> };
+  { exitCode: number } | RunningCluster;
 
 /**
  * Starts the nodes' container and the cluster in it. Faults: CLI_STARTING, CLI_NO_IMAGE, CLI_NO_VOLUME, CLI_FORWARDER,
@@ -94,7 +95,12 @@ export async function startClusterInContainer(start: NodeContainerStartOptions):
     if (exitCode !== 0) return { exitCode };
     await ensurePortForwarder(layout);
     isStarted = true;
-    return { signal, stop: (options) => stopContainerCluster(container, options) };
+    return {
+      signal,
+      wasRunning: running !== undefined,
+      isRunning: async () => (await runningNodeContainerImage(container)) !== undefined,
+      stop: (options) => stopContainerCluster(container, options),
+    };
   } finally {
     if (!isStarted && running === undefined) await undoStart(container, isNew);
   }

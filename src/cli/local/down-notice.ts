@@ -1,4 +1,4 @@
-/** Notifies a foreground `kontiki up` that `kontiki down` in another terminal has stopped its cluster. */
+/** Notifies a foreground `kontiki up` that its cluster has stopped: by `kontiki down` in another terminal, or otherwise. */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -7,7 +7,9 @@ import type { ClusterFileLayout } from './layout.ts';
 
 /** The file that every `kontiki down` writes. It is hidden because it is not part of the cluster's data. */
 const NOTE = '.down';
-const POLL_MS = 500;
+const POLL_MS = 1000;
+/** How many checks in a row must find no node. A cluster's only node is away for a moment when it is restarted. */
+const GONE_CHECKS = 10;
 
 export async function writeClusterStoppedMarker({ directory }: ClusterFileLayout): Promise<void> {
   try {
@@ -26,14 +28,22 @@ function lifeOf({ directory, shapeFile, containerFile }: ClusterFileLayout): str
 }
 
 /**
- * Resolves with true when another command has stopped the current cluster, or with false if `signal` is aborted first.
+ * Resolves when another command has stopped the current cluster (`down`), when `isRunning` has found no node for a while
+ * (`gone`), or when `signal` is aborted.
  */
-export async function waitForClusterDown(layout: ClusterFileLayout, signal: AbortSignal): Promise<boolean> {
+export async function waitForClusterDown(
+  layout: ClusterFileLayout,
+  { signal, isRunning, pollMs = POLL_MS }: { signal: AbortSignal; isRunning: () => Promise<boolean>; pollMs?: number },
+): Promise<'down' | 'gone' | 'interrupted'> {
   const life = lifeOf(layout);
+  let misses = 0;
   while (!signal.aborted) {
-    if (lifeOf(layout) !== life) return true;
+    if (lifeOf(layout) !== life) return 'down';
+    // An engine that does not answer may still run the nodes.
+    misses = (await isRunning().catch(() => true)) ? 0 : misses + 1;
+    if (misses >= GONE_CHECKS) return 'gone';
     // An aborted sleep is not an error.
-    await sleep(POLL_MS, undefined, { signal }).catch(() => undefined);
+    await sleep(pollMs, undefined, { signal }).catch(() => undefined);
   }
-  return false;
+  return 'interrupted';
 }

@@ -27,8 +27,15 @@ import type { LocalClusterDefaults } from './up-flags.ts';
 import { clusterFilesIn, resolveClusterTopology, writeClusterTopology } from './cluster-shape.ts';
 import { checkContainerEngineAndDisk, portsOfStoppedNodes, requireClusterPortsFree } from './start-checks.ts';
 
+/** A stopped node's helper processes may still write to its directory for a moment. */
+const REMOVE_WHILE_WRITTEN = { recursive: true, force: true, maxRetries: 10, retryDelay: 100 };
+
 export interface RunningCluster {
   signal: AbortSignal;
+  /** True if nodes were running before this command. */
+  wasRunning: boolean;
+  /** Returns true while any node runs. */
+  isRunning: () => Promise<boolean>;
   stop: (options: { keep: boolean }) => Promise<number>;
 }
 
@@ -87,7 +94,7 @@ export async function bringUpClusterOnHost(
     await stopAllNodes(layout, { keep: !isNew, except: before, isQuiet: true });
     // A failed first start removes its directory, which would otherwise make the next start fail.
     if (isNew && !isNonEmptyFile(layout.kubeconfig))
-      for (const name of clusterFilesIn(layout)) rmSync(join(layout.directory, name), { recursive: true, force: true });
+      for (const name of clusterFilesIn(layout)) rmSync(join(layout.directory, name), REMOVE_WHILE_WRITTEN);
     throw error;
   }
   await printSummary(
@@ -103,7 +110,12 @@ export async function bringUpClusterOnHost(
     printIngressPorts(shape, taken);
     printNextSteps(layout, shape.nodes.length - outcome.missing.size);
   }
-  return { signal, stop: (options) => stopAllNodes(layout, options) };
+  return {
+    signal,
+    wasRunning: before.length > 0,
+    isRunning: () => Promise.resolve(shape.nodes.some(({ name }) => runningNodePid(layout, name) !== undefined)),
+    stop: (options) => stopAllNodes(layout, options),
+  };
 }
 
 async function startAll(
@@ -175,8 +187,8 @@ async function printSummary(
   );
   printStatusLine(
     '✔',
-    'node grace',
-    `${seconds(times.nodeGraceMs)} s + ${seconds(times.podEvictionMs)} s in a local cluster (Kubernetes: 40 s + 300 s)`,
+    'lost node',
+    `not ready after ${seconds(times.nodeGraceMs)} s, and its Pods move ${seconds(times.podEvictionMs)} s later (Kubernetes: 40 s and 300 s)`,
   );
 }
 

@@ -5,6 +5,10 @@ import { isFault } from '#src/base/fault.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 
+/** The refusal of a control plane without kubelets, such as that of `kontiki run`. */
+export const noKubeletsError = (): ApiError =>
+  new ApiError(503, 'ServiceUnavailable', "this cluster's Pods are simulated: there is no container to reach");
+
 /**
  * Opens the stream. @throws ApiError 400 for a Pod without a node or if the kubelet rejects the request, 500 if the
  * kubelet is unreachable.

@@ -3,7 +3,6 @@
  * between nodes. The client's credentials are removed, as are hop-by-hop headers in both directions. The server's
  * redirects and links to itself are rewritten to go through the proxy.
  */
-import { ApiError } from '#src/api/api-error.ts';
 import type { ApiKind, ApiVerb } from '#src/api/kinds.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { isDashboardCookie, withoutDashboardCookies } from '#src/base/dashboard-cookies.ts';
@@ -12,6 +11,7 @@ import type { HttpHeaders, HttpRequest, HttpUpgrade, RawStream } from '#src/base
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
+import { noKubeletsError } from './kubelet-stream.ts';
 import { connectOptionsOf } from './connect-options.ts';
 import type { ApiExchange, ResponseHeaders } from './exchange.ts';
 import { findInHeaderList, type HeaderList, type PodHttpResponse, sendHttpOverStream } from './http-client.ts';
@@ -89,7 +89,7 @@ export async function proxyRequest(exchange: ApiExchange, asked: ProxyContext): 
   const { at, warnings } = await authorized(asked, request.method);
   const { route, streams } = at;
   for (const warning of warnings) exchange.warn(warning);
-  if (streams === undefined) throw new ApiError(503, 'ServiceUnavailable', 'this server reaches no kubelets');
+  if (streams === undefined) throw noKubeletsError();
   if (at.kind.resource === 'nodes') return await askNode(exchange, { ...at, streams });
   const target = await resolvePodProxyTarget({ ...at, streams });
   const question = request.url.indexOf('?');

@@ -5,6 +5,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
 import { kindDeprecationWarning } from '#src/api/warnings.ts';
 import { scalePrinter } from '#src/api/tables/autoscaling.ts';
+import { noKubeletsError } from './kubelet-stream.ts';
 import { type ExpectedRequestBodyType, readDeleteBody, readObjectBody, readPatchBody } from './body.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -368,7 +369,7 @@ async function handleSubresource(call: Call, name: string): Promise<void> {
   if (STREAMS.has(name)) call.verbs.require(kind, 'create', place);
   switch (name) {
     case 'log':
-      if (call.streams === undefined) throw new ApiError(503, 'ServiceUnavailable', 'this server reaches no kubelets');
+      if (call.streams === undefined) throw noKubeletsError();
       return await sendPodLogs(exchange, { ...call, streams: call.streams });
     case 'binding':
     case 'eviction':

@@ -1,11 +1,11 @@
 /** Requests that leave HTTP for another protocol: exec, attach, port-forward, and upgrades that are for a proxied server. */
-import { ApiError } from '#src/api/api-error.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
+import { noKubeletsError } from './kubelet-stream.ts';
 import { applyAdmittedConnectOptions, connectOptionsOf } from './connect-options.ts';
 import { servePodStream, type PodStreamUpgrade } from './pod-streams.ts';
 import { proxyUpgrade } from './proxy.ts';
@@ -38,7 +38,7 @@ export async function serveResourceUpgrade(
   if (!isServed(kind, subresource) || (kind.namespaced && route.namespace === undefined)) throw pathNotFoundError();
   const { namespace, name } = route;
   if (subresource !== 'proxy') verbs.require(kind, 'create', { namespace, name, subresource });
-  if (streams === undefined) throw new ApiError(503, 'ServiceUnavailable', 'this server reaches no kubelets');
+  if (streams === undefined) throw noKubeletsError();
   if (subresource === 'proxy') {
     await proxyUpgrade(upgrade, { kind, route, verbs, own, streams, clock });
     return;

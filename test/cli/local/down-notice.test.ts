@@ -13,14 +13,14 @@ function clusterIn(t: ExecutionContext): ClusterFileLayout {
   return layout;
 }
 
-const never = new AbortController().signal;
+const never = { signal: new AbortController().signal, isRunning: () => Promise.resolve(true), pollMs: 5 };
 
 test('waitForClusterDown resolves each time `kontiki down` is run from another terminal', async (t) => {
   const layout = clusterIn(t);
   for (let times = 0; times < 2; times += 1) {
     const ended = waitForClusterDown(layout, never);
     await writeClusterStoppedMarker(layout);
-    t.true(await ended);
+    t.is(await ended, 'down');
   }
 });
 
@@ -28,16 +28,26 @@ test('waitForClusterDown resolves when the cluster is re-created or its director
   const layout = clusterIn(t);
   const replaced = waitForClusterDown(layout, never);
   rmSync(layout.shapeFile);
-  t.true(await replaced);
+  t.is(await replaced, 'down');
   writeFileSync(layout.shapeFile, '{}');
   const gone = waitForClusterDown(layout, never);
   rmSync(layout.directory, { recursive: true });
-  t.true(await gone);
+  t.is(await gone, 'down');
 });
 
-test('waitForClusterDown returns false after Ctrl-C', async (t) => {
+test('waitForClusterDown ends after Ctrl-C', async (t) => {
   const interrupt = new AbortController();
-  const ended = waitForClusterDown(clusterIn(t), interrupt.signal);
+  const ended = waitForClusterDown(clusterIn(t), { ...never, signal: interrupt.signal });
   interrupt.abort();
-  t.false(await ended);
+  t.is(await ended, 'interrupted');
+});
+
+test('waitForClusterDown notices that the nodes are gone, but not while one restarts or the engine is silent', async (t) => {
+  let checks = 0;
+  const isRunning = (): Promise<boolean> => {
+    checks += 1;
+    return checks > 6 && checks <= 50 ? Promise.reject(new Error('no answer')) : Promise.resolve(checks === 6);
+  };
+  t.is(await waitForClusterDown(clusterIn(t), { ...never, isRunning }), 'gone');
+  t.is(checks, 60);
 });
