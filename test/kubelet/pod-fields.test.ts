@@ -245,6 +245,14 @@ test("a Pod gets the cluster's resolver while the Service kube-dns is missing, a
   );
 });
 
+test('the sandbox of a Pod with several containers gets the limits of the Pod', async (t) => {
+  const b = await bench(t);
+  const resources = { limits: { cpu: '500m', memory: '64Mi' } };
+  await b.create({ resources, containers: [app(), app({ name: 'other' })] });
+  await b.pass(2000);
+  t.deepEqual(b.host.sandboxSpecs[0]?.limits, { cpuMillis: 500, memoryBytes: 2 ** 26 });
+});
+
 test('hostPID, hostIPC and hostPorts are passed to the sandbox, but a hostNetwork Pod gets no port mappings', async (t) => {
   const b = await bench(t);
   const ports = [{ containerPort: 80, hostPort: 8080 }, { containerPort: 81 }];

@@ -83,7 +83,9 @@ export const podFieldSupport: FieldSupportByType = {
       rejectedField('no user namespaces are made here', true),
     ),
     resourceClaims: supportedField('devices that a driver has published; the driver has to run on the node, too'),
-    resources: supportedField('each container without a limit of its own gets the whole limit of the Pod'),
+    resources: supportedField(
+      'the limits bound the sum of the containers if node and engine run as root on the machine, and otherwise each one',
+    ),
     schedulingGroup: supportedField(
       'with the policy `gang` in its PodGroup, no Pod is placed until `minCount` Pods can be',
     ),

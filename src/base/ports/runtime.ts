@@ -61,6 +61,8 @@ export interface SandboxSpec {
    * `netnsPath` only while a container runs.
    */
   isAlone?: boolean;
+  /** The limits of all containers together. A runtime that cannot enforce them says so in the sandbox's `notes`. */
+  limits?: PodLimits;
   labels: Record<string, string>;
 }
 
@@ -198,6 +200,8 @@ export interface ContainerResources {
   cpuRequestMillis?: number;
   memoryBytes?: number;
 }
+
+export type PodLimits = Pick<ContainerResources, 'cpuMillis' | 'memoryBytes'>;
 
 export interface RuntimeContainerState {
   id: string;

@@ -24,6 +24,8 @@ import { buildCriContainerConfig, toCriResources, buildCriSandboxConfig, type Cr
 export interface CriParentSandbox {
   id: string;
   podUid: string;
+  /** The Pod's own cgroup, if it has one. */
+  cgroupParent?: string | undefined;
   /** The directory of the sandbox. */
   place: string;
   spec: SandboxSpec;
@@ -68,7 +70,12 @@ export function createCriContainers(options: CriContainerOptions): CriContainers
         const creating = engine.call<{ containerId: string }>('CreateContainer', {
           podSandboxId: home.id,
           config: await configOf(home, spec, opened, options),
-          sandboxConfig: buildCriSandboxConfig(home.spec, owner, join(home.place, 'logs'), spec.privileged),
+          sandboxConfig: buildCriSandboxConfig(
+            home.spec,
+            { ...owner, cgroupParent: home.cgroupParent ?? owner.cgroupParent },
+            join(home.place, 'logs'),
+            spec.privileged,
+          ),
         });
         const { containerId } = await freeCriNameOnConflict(creating, remove);
         subPaths.keepFor(containerId, key);

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
+import { createPodCgroup, removePodCgroup } from '../engines/pod-cgroup.ts';
 import { buildHostsFile, buildResolvConf, hostResolvConfForPod } from '../engines/pod-files.ts';
 import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
@@ -14,6 +15,8 @@ import { type CriSandbox, freeCriNameOnConflict, ignoreCriNotFound, sandboxState
 
 interface Kept {
   spec: SandboxSpec;
+  /** The Pod's own cgroup, if it has one. */
+  cgroupParent?: string | undefined;
 }
 
 const textOf = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '');
@@ -78,6 +81,7 @@ export function createCriSandboxes(options: {
     });
     for (const { id: member } of members.containers) await removeContainer(member);
     await engine.call('RemovePodSandbox', { podSandboxId: id }).catch(ignoreCriNotFound);
+    await removePodCgroup(found.state);
     rmSync(placeOf(found.state.podUid, found.state.attempt), { recursive: true, force: true });
   }
 
@@ -101,11 +105,19 @@ export function createCriSandboxes(options: {
         throw new Fault('RUNTIME_UNSUPPORTED', 'spec.hostUsers: with containerd no user namespaces are made', 'never');
       const place = placeOf(spec.podUid, spec.attempt);
       mkdirSync(join(place, 'logs'), { recursive: true });
-      writeFileSync(join(place, 'sandbox.json'), JSON.stringify({ spec } satisfies Kept));
+      const { cgroupParent, notes: unbounded } = await createPodCgroup(
+        spec,
+        owner.cgroupParent ? 'systemd' : 'cgroupfs',
+      );
+      writeFileSync(join(place, 'sandbox.json'), JSON.stringify({ spec, cgroupParent } satisfies Kept));
       // The CNI plug-in is installed again, because `kubeadm reset` or a new set of plug-ins may have removed its
       // files.
       if (options.cni !== undefined && !hasOtherCniPlugin(options.cni)) installCniPlugin(options.cni);
-      const config = buildCriSandboxConfig(spec, owner, join(place, 'logs'));
+      const config = buildCriSandboxConfig(
+        spec,
+        { ...owner, cgroupParent: cgroupParent ?? owner.cgroupParent },
+        join(place, 'logs'),
+      );
       const run = (): Promise<{ podSandboxId: string }> =>
         engine.call('RunPodSandbox', { config, runtimeHandler: spec.runtimeHandler ?? '' });
       const running = run().catch(async (error: unknown) => {
@@ -115,11 +127,14 @@ export function createCriSandboxes(options: {
         await images.ensurePause(missing);
         return await run();
       });
-      const { podSandboxId } = await freeCriNameOnConflict(running, removeSandbox);
+      const { podSandboxId } = await freeCriNameOnConflict(running, removeSandbox).catch(async (error: unknown) => {
+        await removePodCgroup(spec);
+        throw error;
+      });
       const { raw, state } = await sandboxAt(podSandboxId);
       writeFileSync(join(place, 'hosts.made'), buildHostsFile(spec, { ip: state.ip, host: textOf('/etc/hosts') }));
       if (spec.dns) writeFileSync(join(place, 'resolv.conf'), buildResolvConf(spec.dns, hostResolvConfForPod(spec)));
-      const notes = await openPorts(raw, state);
+      const notes = [...unbounded, ...(await openPorts(raw, state))];
       return notes.length > 0 ? { ...state, notes } : state;
     },
     async stop(id) {

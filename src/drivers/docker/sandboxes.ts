@@ -8,6 +8,7 @@ import type { ContainerInfo } from 'dockerode';
 import type { DnsSpec, HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
 import { isContainerProcess, remoteContainerEngineFault } from '../engines/container-processes.ts';
+import { type CgroupManager, createPodCgroup, removePodCgroup } from '../engines/pod-cgroup.ts';
 import { buildHostsFile, buildResolvConf, hostResolvConfForPod } from '../engines/pod-files.ts';
 import { RUNTIME_DRIVER_LABELS, seLinuxOptions } from '../engines/security.ts';
 import { randomNameSuffix, removeDockerContainer, signalContainer } from './containers.ts';
@@ -63,16 +64,43 @@ async function withHostPorts(host: DockerDriverState, state: SandboxState, spec:
 }
 
 export async function runSandbox(host: DockerDriverState, spec: SandboxSpec): Promise<SandboxState> {
-  const { engine, log } = host;
   const hasPlace = spec.hostNetwork || host.networkMode === 'none';
   if (spec.isAlone && hasPlace && (await supportsSandboxlessPods(host))) return await runLone(host, spec);
+  if (spec.limits === undefined) return await runPauseContainer(host, spec);
+  const { cgroupParent, notes } = await createPodCgroup(spec, await cgroupManagerOf(host));
+  try {
+    const state = await runPauseContainer(host, spec, cgroupParent);
+    return notes.length === 0 ? state : { ...state, notes: [...(state.notes ?? []), ...notes] };
+  } catch (error) {
+    await removePodCgroup(spec);
+    throw error;
+  }
+}
+
+async function cgroupManagerOf({ engine, enforced }: DockerDriverState): Promise<CgroupManager> {
+  if ((await enforced()).includes('name=rootless')) return 'none';
+  const { CgroupDriver } = (await callDockerEngine(engine, 'info', engine.calls.info())) as { CgroupDriver?: string };
+  return CgroupDriver === 'systemd' || CgroupDriver === 'cgroupfs' ? CgroupDriver : 'none';
+}
+
+async function runPauseContainer(
+  host: DockerDriverState,
+  spec: SandboxSpec,
+  cgroupParent?: string,
+): Promise<SandboxState> {
+  const { engine, log } = host;
   const { image, command } = await host.images.pause();
   const owner = { node: host.node, directory: host.directory };
   const remapped = await host.remapped();
   if (spec.userNamespace) requireRemappedRootUser(remapped);
   const common = { owner, image, command, networkMode: host.networkMode, remaps: remapped !== undefined };
   const securityOptions = seLinuxOptions(spec, await host.enforced());
-  const body = buildDockerSandboxRequest(spec, { ...common, securityOptions, unique: randomNameSuffix() });
+  const body = buildDockerSandboxRequest(spec, {
+    ...common,
+    securityOptions,
+    cgroupParent,
+    unique: randomNameSuffix(),
+  });
   const made = await callDockerEngine(engine, 'create sandbox', engine.calls.createContainer(body));
   try {
     await callDockerEngine(engine, 'start sandbox', made.start());
@@ -141,7 +169,8 @@ export async function removeSandbox(host: DockerDriverState, id: string): Promis
   for (const member of await membersOf(host, id, true)) await removeDockerContainer(host, member.Id);
   await removeDockerContainer(host, id);
   if (!info) return;
-  const { podUid, attempt } = sandboxInfoFromLabels(id, info.Config.Labels);
+  const { podUid, attempt, cgroupParent } = sandboxInfoFromLabels(id, info.Config.Labels);
+  if (cgroupParent !== undefined) await removePodCgroup({ podUid, attempt });
   if (podUid !== '') rmSync(sandboxFilesDirectory(host, podUid, attempt), { recursive: true, force: true });
 }
 

@@ -20,12 +20,15 @@ export interface DockerSandboxInfo {
   hostIpc?: boolean;
   userNamespace?: boolean;
   handler?: string;
+  /** The cgroup that bounds the Pod's containers together. */
+  cgroupParent?: string;
   ip?: string;
 }
 
 export function sandboxInfoFromLabels(id: string, labels: Record<string, string>): DockerSandboxInfo {
   const ip = labels[RUNTIME_DRIVER_LABELS.ip];
   const handler = labels[RUNTIME_DRIVER_LABELS.handler];
+  const cgroupParent = labels[RUNTIME_DRIVER_LABELS.cgroupParent];
   return {
     id,
     podUid: labels[RUNTIME_DRIVER_LABELS.podUid] ?? '',
@@ -37,6 +40,7 @@ export function sandboxInfoFromLabels(id: string, labels: Record<string, string>
     ...(labels[RUNTIME_DRIVER_LABELS.hostIpc] === 'true' ? { hostIpc: true } : {}),
     ...(labels[RUNTIME_DRIVER_LABELS.userNamespace] === 'true' ? { userNamespace: true } : {}),
     ...(handler === undefined ? {} : { handler }),
+    ...(cgroupParent === undefined ? {} : { cgroupParent }),
     ...(ip === undefined ? {} : { ip }),
   };
 }
@@ -64,6 +68,8 @@ export function buildDockerSandboxRequest(
     securityOptions?: string[];
     /** True if the engine creates user namespaces by default. */
     remaps?: boolean;
+    /** The cgroup for the Pod's containers. The sandbox stays outside, where the Pod's memory limit cannot kill it. */
+    cgroupParent?: string | undefined;
     unique: string;
   },
 ): ContainerCreateOptions {
@@ -90,6 +96,7 @@ export function buildDockerSandboxRequest(
       ...(spec.hostIpc ? { [RUNTIME_DRIVER_LABELS.hostIpc]: 'true' } : {}),
       ...(spec.userNamespace ? { [RUNTIME_DRIVER_LABELS.userNamespace]: 'true' } : {}),
       ...(spec.runtimeHandler === undefined ? {} : { [RUNTIME_DRIVER_LABELS.handler]: spec.runtimeHandler }),
+      ...(options.cgroupParent === undefined ? {} : { [RUNTIME_DRIVER_LABELS.cgroupParent]: options.cgroupParent }),
       ...(spec.hostPorts ? { [RUNTIME_DRIVER_LABELS.hostPorts]: JSON.stringify(spec.hostPorts) } : {}),
       ...(spec.podIp !== undefined && !spec.hostNetwork && options.networkMode === 'none'
         ? { [RUNTIME_DRIVER_LABELS.ip]: spec.podIp }
@@ -226,6 +233,7 @@ export function buildDockerContainerRequest(
       IpcMode: sandbox.hostIpc ? 'host' : joined,
       ...pidMode(spec, sandbox),
       ...usersOf(sandbox, options.remaps),
+      ...(sandbox.cgroupParent === undefined ? {} : { CgroupParent: sandbox.cgroupParent }),
       ...(sandbox.handler === undefined ? {} : { Runtime: sandbox.handler }),
       ...(spec.cdiDevices === undefined ? {} : { DeviceRequests: [{ Driver: 'cdi', DeviceIDs: spec.cdiDevices }] }),
       ...(spec.devices === undefined

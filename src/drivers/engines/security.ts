@@ -105,6 +105,7 @@ export const RUNTIME_DRIVER_LABELS = {
   hostIpc: 'kontiki.host-ipc',
   handler: 'kontiki.runtime-handler',
   hostPorts: 'kontiki.host-ports',
+  cgroupParent: 'kontiki.cgroup-parent',
   userNamespace: 'kontiki.user-namespace',
   message: 'kontiki.message',
   messageOrLogs: 'kontiki.message-or-logs',

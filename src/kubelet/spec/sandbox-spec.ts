@@ -8,6 +8,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { HostPort, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { canRunWithoutSandbox } from './single-container.ts';
 import { resolvePodDns } from './dns.ts';
+import { containerRuntimeResources } from './environment.ts';
 
 /** The kernel's limit on the length of a hostname. */
 const HOSTNAME_MAX = 64;
@@ -70,6 +71,12 @@ function hostPortsOf({ spec }: Pod): HostPort[] {
     });
 }
 
+function sharedLimitsOf(pod: Pod): Pick<SandboxSpec, 'limits'> {
+  const limits = containerRuntimeResources(pod, { name: '' });
+  const count = (pod.spec?.containers.length ?? 0) + (pod.spec?.initContainers?.length ?? 0);
+  return count > 1 && Object.keys(limits).length > 0 ? { limits } : {};
+}
+
 /** Builds the SandboxSpec of a Pod. Faults: KUBELET_SANDBOX, KUBELET_SYSCTL, with Kubernetes' messages. */
 export function buildSandboxSpec(
   pod: Pod,
@@ -117,7 +124,8 @@ export function buildSandboxSpec(
     ...(from.handler ? { runtimeHandler: from.handler } : {}),
     ...(seLinux ? { seLinux } : {}),
     ...(hostPorts.length > 0 ? { hostPorts } : {}),
-    ...(canRunWithoutSandbox(pod) ? { isAlone: true } : {}),
+    // A single container has the Pod's limits as its own.
+    ...(canRunWithoutSandbox(pod) ? { isAlone: true } : sharedLimitsOf(pod)),
     labels: from.labels,
   };
 }

@@ -30,6 +30,7 @@ import {
   type RuntimeHarness,
 } from './contracts/runtime.ts';
 import { nestedVolumesContract } from './contracts/nested-volumes.ts';
+import { podLimitsContract } from './contracts/pod-limits.ts';
 import { confinementContract } from './contracts/runtime-confinement.ts';
 
 const isThere = hasContainerd();
@@ -58,6 +59,7 @@ function open(
 
 runtimeContract(onContainerd, 'containerd', open);
 confinementContract(onContainerd, 'containerd', open);
+podLimitsContract(onContainerd, 'containerd', open);
 nestedVolumesContract(onContainerd, 'containerd', open);
 
 onContainerd('containerd: an oversized container log is rotated without losing lines', async (t) => {

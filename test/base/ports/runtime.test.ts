@@ -46,6 +46,7 @@ import {
   type RuntimeHarness,
 } from './contracts/runtime.ts';
 import { nestedVolumesContract } from './contracts/nested-volumes.ts';
+import { podLimitsContract } from './contracts/pod-limits.ts';
 import { confinementContract } from './contracts/runtime-confinement.ts';
 
 const engine = connectDockerEngine();
@@ -95,6 +96,7 @@ runtimeContract(onDocker, 'docker', openDocker);
 runtimeContract(asRoot, 'docker, a Pod that is one container', openAlone);
 confinementContract(onLinux, 'process', openProcess);
 confinementContract(onDocker, 'docker', openDocker);
+podLimitsContract(asRoot, 'docker', openDocker);
 nestedVolumesContract(onDocker, 'docker', openDocker);
 
 onOwnNetns(
