@@ -425,7 +425,7 @@ passes: Ingress default/shop, rule for shop.example and /goods`,
 $ kontiki image load app.tar
 sent 2.1 MB; waiting for the nodes
 app:2: loaded
-  n2: given
+  n2: received it
 $ kontiki image ls
 IMAGE   ID             SIZE     NODES   LOADED FOR
 app:2   fdd4faa4f788   2.0 MB   n1,n2   all namespaces

@@ -70,7 +70,7 @@ async function deploysAndRollsBack(t: ExecutionContext, { type, shell, edit, pri
   edit('theirs');
   await type('admin', 'docker build -t theirs .; docker save theirs | gzip | kontiki image load - --name app:2');
   edit('one');
-  t.regex(await type('ci', first), /app:1: loaded for the namespace shop\n {2}m2: given\n {2}m3: given/);
+  t.regex(await type('ci', first), /app:1: loaded for the namespace shop\n {2}m2: received it\n {2}m3: received it/);
   edit('two');
   await type(
     'ci',

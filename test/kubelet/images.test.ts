@@ -318,7 +318,7 @@ for (const [format, archive, name] of [
 
 const manifestOf = (content: string) => buildTarArchive([fileEntry('manifest.json', Buffer.from(content))]);
 for (const [flaw, archive, message] of [
-  ['empty', Buffer.alloc(0), /neither manifest\.json nor index\.json/],
+  ['empty', Buffer.alloc(0), /it is empty/],
   ['no tar file', Buffer.from('junk'.repeat(200)), /must be a complete tar file/],
   ['cut off', whole.subarray(0, 1000), /must be a complete tar file/],
   ['cut off inside gzip', gzipSync(whole).subarray(0, 200), /must be a complete tar file/],

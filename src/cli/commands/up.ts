@@ -24,7 +24,8 @@ import {
   flagConflictError,
   nodeHostingModeOf,
 } from '../local/cluster-shape.ts';
-import { bringUpClusterInContainer, bringUpClusterOnHost, type RunningCluster } from '../local/start-nodes.ts';
+import { bringUpClusterInContainer, bringUpClusterOnHost } from '../local/start-nodes.ts';
+import type { RunningCluster } from '../local/running-cluster.ts';
 import { requireClusterReplaceable, deleteLocalCluster } from '../local/replace-cluster.ts';
 
 /** Returns the usage form of `kontiki up` for the help text. */

@@ -17,7 +17,7 @@ import {
   readNodeContainerInfo,
 } from '../local/layout.ts';
 import { abortOnInterrupt } from '../local/interruption.ts';
-import type { RunningCluster } from '../local/start-nodes.ts';
+import type { RunningCluster } from '../local/running-cluster.ts';
 import { printStatusLine } from '../local/start-lines.ts';
 import { withUserInvocation } from '../self.ts';
 import type { ParsedFlags } from '../usage.ts';

@@ -23,21 +23,13 @@ import { abortOnInterrupt, runUnlessInterrupted } from './interruption.ts';
 import { printIngressPorts, printNextSteps, printStatusLine, findOccupiedIngressPorts } from './start-lines.ts';
 import { findNetworkTools } from '#src/drivers/dataplane/routed.ts';
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
+import type { RunningCluster } from './running-cluster.ts';
 import type { LocalClusterDefaults } from './up-flags.ts';
 import { clusterFilesIn, resolveClusterTopology, writeClusterTopology } from './cluster-shape.ts';
 import { checkContainerEngineAndDisk, portsOfStoppedNodes, requireClusterPortsFree } from './start-checks.ts';
 
 /** A stopped node's helper processes may still write to its directory for a moment. */
 const REMOVE_WHILE_WRITTEN = { recursive: true, force: true, maxRetries: 10, retryDelay: 100 };
-
-export interface RunningCluster {
-  signal: AbortSignal;
-  /** True if nodes were running before this command. */
-  wasRunning: boolean;
-  /** Returns true while any node runs. */
-  isRunning: () => Promise<boolean>;
-  stop: (options: { keep: boolean }) => Promise<number>;
-}
 
 interface Started {
   status: ClusterStatus;
