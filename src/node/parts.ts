@@ -260,7 +260,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
       membership: replica.members,
       clock,
       log: ports.log,
-      volumesMark: () => volumes.mark(),
+      volumesMark: () => volumes.changeToken(),
     }),
     volumes,
   };

@@ -179,7 +179,7 @@ export class VolumeNode {
         return world.answer(question);
       },
     };
-    const carrier = createVolumeProcessSupervisor({
+    const supervisor = createVolumeProcessSupervisor({
       process: {
         ...volumeProcess,
         connect: async ({ message, closed }) =>
@@ -199,9 +199,9 @@ export class VolumeNode {
       port: 0,
       certificates: () => world.certificates.get(this.name)!,
     });
-    carrier.start();
+    supervisor.start();
     await until('another process', () => running !== pid);
-    carrier.stop();
+    supervisor.stop();
     this.#calls.forget(this.path('kubelet/plugins/replicated.kontiki/csi.sock'));
     await this.connect();
     void ended;

@@ -62,7 +62,7 @@ interface RouteOptions {
   sealing: EncryptionAtRest;
   kinds: Registry['kinds'];
   rotator: TrustRotator;
-  volumes: Pick<ServerVolumes, 'view' | 'order' | 'repair' | 'beforeRemoval'>;
+  volumes: Pick<ServerVolumes, 'view' | 'runCommand' | 'repair' | 'beforeRemoval'>;
   backupRoutes: NodeHttpRoute[];
   rights: KubeconfigPermissions;
   name: string;
@@ -104,7 +104,7 @@ export function clusterRoutes(options: RouteOptions): NodeHttpRoute[] {
     defineClusterRoute('GET scheduling', 'administrator', () => options.scheduling()),
     defineClusterRoute('GET volumes', 'administrator', () => volumes.view()),
     defineClusterRoute('POST volumes', 'administrator', async ({ request }) => {
-      await volumes.order(await readJsonRequestBody(request));
+      await volumes.runCommand(await readJsonRequestBody(request));
       return await volumes.view();
     }),
     defineClusterRoute('POST volume-repair', 'administrator', async ({ request }) =>

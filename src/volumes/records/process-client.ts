@@ -1,26 +1,23 @@
 /**
- * A node's client for its volume process. It starts the process once the cluster has replicated volumes, sends it the
- * records, and forwards its requests to the cluster. The process outlives the node.
+ * A node's client for its volume process. It starts the process once the cluster has replicated volumes, keeps it
+ * supplied with the records, and replaces it after an upgrade. The process outlives the node and starts its own
+ * successor, so it is not a supervised child.
+ * Read next: process-connection.ts.
  */
 import { Backoff } from '#src/base/backoff.ts';
-import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { VolumeProcess, VolumeProcessLink } from '#src/base/ports/volume-process.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
+import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import {
   NO_VOLUMES_STATE_MARKER,
-  type VolumeProcessEndpoint,
-  type VolumeCopyReport,
-  type NodeVolumeUpdate,
-  type VolumeClusterRequest,
   type NodeStorageReport,
-  type VolumeClusterClient,
+  type NodeVolumeUpdate,
+  type VolumeCopyReport,
+  type VolumeProcessEndpoint,
 } from './messages.ts';
-import { applyVolumeProblemReport, type VolumeProblemReport } from './process-problems.ts';
+import { VolumeProcessConnection, type VolumeProcessConnectionOptions } from './process-connection.ts';
 import { unwrittenCopyBytes } from './space.ts';
-import type { ProblemKind, ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const PROCESS_DIES: ExpiringProblemKind = {
   part: 'replicated-volumes',
@@ -34,21 +31,7 @@ const NO_PROCESS: ProblemKind = {
   remedy: "'kontiki doctor' names what this machine lacks.",
 };
 
-const PROCESS_HANGS: ProblemKind = {
-  part: 'replicated-volumes',
-  effect: 'Reads and writes of replicated volumes on this node wait, and its copies fall behind.',
-  remedy:
-    "Check the disk of the data directory. If it works, kill the process 'kontiki volumes': the node starts a new one.",
-  afterMs: 0,
-};
-
-const PING_MS = 5000;
-/**
- * The number of unanswered pings after which the process counts as hung. Pings are counted rather than timed, because a
- * node that was itself paused has not read the responses.
- */
-const UNANSWERED_MAX = 3;
-/** The interval at which the cluster's change token for volumes (`mark`) is polled. Reading it is very cheap. */
+/** The interval at which the cluster's change token for volumes is polled. Reading it is very cheap. */
 const POLL_MS = 500;
 /**
  * The polling interval while the cluster has no volumes. Most nodes wake up every second anyway, and polling twice as
@@ -61,278 +44,199 @@ const UNUSED_POLL_MS = 1000;
  */
 const RETRY_MS = 15_000;
 const RETRY_MS_MAX = 900_000;
-/**
- * How long to wait for the process to listen on its configured port, which may be in use, before any port is accepted.
- */
-const PORT_MS = 3000;
 /** The process exits when the cluster has had no volumes for this long, and no removed copy is kept here. */
 const UNUSED_MS = 5 * 60_000;
-/** The interval at which the records are sent again while the process uses a volume that is not among them. */
-const RESEND_MS = 10_000;
 
-export interface VolumeProcessSupervisor {
-  start(): void;
-  stop(): void;
-  room(): NodeStorageReport;
-}
+type SupervisorState =
+  | { name: 'stopped' }
+  /** Entered at the start, when the connection is lost or cannot be opened, and when an idle node is needed again. */
+  | { name: 'disconnected'; retryAtMs: number }
+  /** Entered as soon as the connection is being opened. */
+  | { name: 'connected'; connection: VolumeProcessConnection }
+  /** The process was asked to start a successor. If that fails, it keeps its volumes, and the state remains. */
+  | { name: 'handingOver'; connection: VolumeProcessConnection }
+  /** The cluster has no volumes, and this node runs no process. */
+  | { name: 'idle' };
 
-interface ProcessMessage {
-  ask?: number;
-  port?: number;
-  program?: string;
-  state?: Record<string, VolumeCopyReport>;
-  log?: string;
-  problems?: VolumeProblemReport;
-}
+const DISCONNECTED: SupervisorState = { name: 'disconnected', retryAtMs: 0 };
 
-export function createVolumeProcessSupervisor(options: {
-  process: VolumeProcess;
-  cluster: VolumeClusterClient;
-  clock: Clock;
-  log: Log;
-  nodeName: string;
-  /** The incarnation of the node's data directory. */
-  incarnation?: string;
-  /** The address at which other nodes reach this machine. `port` is the port of the volume process, or 0 for any. */
+export interface VolumeProcessSupervisorOptions extends VolumeProcessConnectionOptions {
+  /** The address at which other nodes reach this machine. */
   host: string;
-  port: number;
-  /** Returns the PEM certificates for the links between nodes. */
-  certificates: () => { ca: string; cert: string; key: string };
-}): VolumeProcessSupervisor {
-  const { cluster, clock, nodeName } = options;
-  const log = options.log.scope('volumes');
-  let link: VolumeProcessLink | undefined;
-  let retryMs = 0;
-  const backoff = new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX });
-  /** The change token (`mark`) and the certificate that were last sent to the volume process. */
-  let lastSent: { mark?: string | undefined; certificate?: string } = {};
-  let portTimer: Timer | undefined;
-  /**
-   * The program versions whose volume process was asked to hand over. If such a process is still running, its handover
-   * failed.
-   */
-  const replaced = new Set<string | undefined>();
-  let isGivingWay = false;
-  /** Whether the process runs this release. A process of an earlier release does not report the files of its copies. */
-  let isOwnRelease = true;
-  let place = '';
-  let records: readonly VolumeRecord[] = [];
-  /** The last reported state of each volume, or undefined until the process has reported. */
-  let states: Record<string, VolumeCopyReport> | undefined;
-  let resendCheckMs = 0;
-  let hadUnlistedVolume = false;
-  let unusedSinceMs: number | undefined;
-  let isResting = false;
-  let pingTimer: Timer | undefined;
-  let unanswered = 0;
-  let report: VolumeProblemReport = {};
+}
 
-  const isHanging = (): boolean => unanswered > UNANSWERED_MAX;
+export const createVolumeProcessSupervisor = (options: VolumeProcessSupervisorOptions): VolumeProcessSupervisor =>
+  new VolumeProcessSupervisor(options);
 
-  function takeReport(now: VolumeProblemReport): void {
-    applyVolumeProblemReport(log.problems, { before: report, now });
-    report = now;
-    unanswered = 0;
-    log.problems.ended(PROCESS_HANGS);
-  }
+export class VolumeProcessSupervisor {
+  readonly #options: VolumeProcessSupervisorOptions;
+  readonly #loop: PeriodicLoop;
+  readonly #backoff = new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX });
+  /** The releases whose process was asked to hand over. If such a process is still running, its handover has failed. */
+  readonly #replacedReleases = new Set<string | undefined>();
+  #state: SupervisorState = { name: 'stopped' };
+  #publishedEndpoint: VolumeProcessEndpoint | undefined;
+  #records: readonly VolumeRecord[] = [];
+  #noVolumesSinceMs: number | undefined;
 
-  /** Pings the process periodically while it is connected. A process of an earlier release does not support pings. */
-  function ping(): void {
-    pingTimer = undefined;
-    if (link === undefined || !isOwnRelease) takeReport({});
-    if (link === undefined) return;
-    pingTimer = clock.after(PING_MS, ping);
-    unanswered += 1;
-    if (isHanging())
-      log.problems.failed(
-        PROCESS_HANGS,
-        `the volume process has not answered for ${((unanswered - 1) * PING_MS) / 1000} s`,
-      );
-    // A hung volume process gets no more pings, because it has enough unanswered ones already.
-    else link.send({ ping: true });
-  }
-
-  async function setPlace(next: VolumeProcessEndpoint): Promise<void> {
-    const text = JSON.stringify(next);
-    if (text === place) return;
-    await cluster.ask({ place: next });
-    place = text;
-  }
-
-  function hello(port: number): void {
-    const tls = options.certificates();
-    link?.send({ hello: { node: nodeName, incarnation: options.incarnation, tls, listen: port } });
-    lastSent = { ...lastSent, certificate: tls.cert };
-  }
-
-  async function answer(question: VolumeClusterRequest & { ask: number }): Promise<void> {
-    const { ask, ...asked } = question;
-    try {
-      const value = await cluster.ask(asked as VolumeClusterRequest);
-      link?.send({ answer: ask, value: value ?? null });
-    } catch (error) {
-      link?.send({ answer: ask, error: errorMessageOf(error) });
-    }
-  }
-
-  function handleProcessMessage(message: ProcessMessage): void {
-    if (message.ask !== undefined) void answer(message as VolumeClusterRequest & { ask: number });
-    if (message.state !== undefined) states = message.state;
-    if (message.problems !== undefined) takeReport(message.problems);
-    if (message.log !== undefined) log.warn(message.log);
-    if (message.port === undefined) return;
-    portTimer?.cancel();
-    requestHandover(message.program);
-    setPlace({ address: `${options.host}:${message.port}` }).catch((error: unknown) => {
-      log.debug('the others do not know the process yet', { error: errorMessageOf(error) });
-      link?.close();
-      link = undefined; // After reconnecting, the node sends all of its state to the volume process again.
+  constructor(options: VolumeProcessSupervisorOptions) {
+    const log = options.log.scope('volumes');
+    this.#options = { ...options, log };
+    this.#loop = createLoop({
+      clock: options.clock,
+      run: () => this.#reconcile(),
+      pauseMs: POLL_MS,
+      failed: (error) => log.debug('failed to list the volumes', { error: errorMessageOf(error) }),
+      log,
+      problem: {
+        part: 'replicated-volumes',
+        effect: 'This node does not learn of changes to replicated volumes.',
+        needsLeader: true,
+      },
     });
   }
 
-  /**
-   * Requests a handover if the process runs a different release than this upgraded node. Its volumes keep working
-   * during the handover.
-   */
-  function requestHandover(running: string | undefined): void {
-    const { id, command } = options.process.program;
-    isOwnRelease = running === id;
-    if (running === id || replaced.has(running)) return;
-    replaced.add(running);
-    log.info('the process for volumes is replaced by the one of this release');
-    isGivingWay = true;
-    link?.send({ succeed: { program: command } });
+  start(): void {
+    this.#enter(DISCONNECTED);
+    this.#loop.start(0);
   }
 
-  async function connect(): Promise<void> {
-    if (clock.monotonicMs() < retryMs) return;
+  stop(): void {
+    this.#loop.stop();
+    this.#enter({ name: 'stopped' });
+  }
+
+  storageReport(): NodeStorageReport {
+    const { process, nodeName } = this.#options;
+    const connection = this.#connection;
+    const reports = connection?.reports ?? {};
+    let diskFreeBytes = process.freeBytes();
+    for (const { removed = 0 } of Object.values(reports)) diskFreeBytes += removed;
+    // Confirm that the files still exist. The process checks them only every few seconds, and another copy may be
+    // removed because of this report. A hung process confirms nothing, so that another node may take over its shared
+    // volumes.
+    const confirmed = Object.entries(connection?.isHung === true ? {} : reports).map(
+      ([id, { copy, ...rest }]): [string, VolumeCopyReport] => [
+        id,
+        copy === undefined || (copy.even > 0 && !process.hasCopy(id)) ? rest : { ...rest, copy },
+      ],
+    );
+    return {
+      diskFreeBytes,
+      freeBytes: diskFreeBytes - unwrittenCopyBytes(nodeName, this.#records, reports),
+      states: Object.fromEntries(confirmed),
+      reportsCopies: connection?.release !== 'other',
+    };
+  }
+
+  get #connection(): VolumeProcessConnection | undefined {
+    return 'connection' in this.#state ? this.#state.connection : undefined;
+  }
+
+  /** Changes the state, and closes the connection unless the new state keeps it. */
+  #enter(state: SupervisorState): void {
+    const before = this.#connection;
+    this.#state = state;
+    if (before !== this.#connection) before?.close();
+  }
+
+  async #reconcile(): Promise<number | void> {
+    const { cluster, clock } = this.#options;
+    const changeToken = cluster.mark();
+    if (changeToken === NO_VOLUMES_STATE_MARKER) await this.#idleIfUnused();
+    else if (changeToken !== undefined) {
+      this.#noVolumesSinceMs = undefined;
+      if (this.#state.name === 'idle') this.#enter(DISCONNECTED);
+    }
+    if (changeToken === undefined || this.#state.name === 'idle')
+      return clock.shared?.(UNUSED_POLL_MS) ?? UNUSED_POLL_MS;
+    if (this.#state.name === 'disconnected' && clock.monotonicMs() >= this.#state.retryAtMs) await this.#connect();
+    const connection = this.#connection;
+    connection?.sendRenewedCertificate();
+    if (connection?.needsRecords(changeToken) !== true) return;
+    const update = await this.#listVolumes();
+    this.#records = update.records;
+    connection.sendRecords(changeToken, update);
+  }
+
+  async #connect(): Promise<void> {
+    const { clock, log } = this.#options;
+    const connection = new VolumeProcessConnection(this.#options, {
+      listening: (port, release) => this.#listening(connection, port, release),
+      closed: () => this.#lost(connection),
+    });
+    this.#enter({ name: 'connected', connection });
+    const previousFailure = this.#publishedEndpoint?.missing;
+    // The address is published once on each connection, but a failure only when its reason changes.
+    if (previousFailure === undefined) this.#publishedEndpoint = undefined;
     try {
-      link = await options.process.connect({
-        message: (message) => handleProcessMessage(message as ProcessMessage),
-        closed() {
-          link = undefined;
-          states = undefined;
-          // After a handover, reconnect at once. The successor has all volumes, and Pods wait until it has received the
-          // records.
-          if (isGivingWay) loop.soon(0);
-          else log.warn('the volume process has ended', {}, PROCESS_DIES);
-          isGivingWay = false;
-        },
-      });
-      log.problems.ended(NO_PROCESS);
-      lastSent = {};
-      place = '';
-      backoff.reset();
-      takeReport({});
-      pingTimer ??= clock.after(PING_MS, ping);
-      hello(options.port);
-      if (options.port !== 0) portTimer = clock.after(PORT_MS, () => hello(0));
+      await connection.open();
     } catch (error) {
-      retryMs = clock.monotonicMs() + backoff.fail();
+      if (this.#connection !== connection) return;
+      this.#enter({ name: 'disconnected', retryAtMs: clock.monotonicMs() + this.#backoff.fail() });
       const missing = errorMessageOf(error);
       log.problems.failed(NO_PROCESS, missing);
-      if (!place.includes(JSON.stringify(missing)))
-        log.warn('this node cannot host replicated volumes', { error: missing });
-      await setPlace({ missing });
+      if (missing !== previousFailure) log.warn('this node cannot host replicated volumes', { error: missing });
+      return await this.#publishEndpoint({ missing });
     }
+    // The node may have stopped while the process was starting.
+    if (this.#connection !== connection) connection.close();
+    log.problems.ended(NO_PROCESS);
+    this.#backoff.reset();
   }
 
-  /** Stops the process once the cluster has had no volumes for a while. Returns true if this node needs no process. */
-  async function rest(): Promise<boolean> {
-    unusedSinceMs ??= clock.monotonicMs();
-    if (link === undefined && !isResting) {
+  #listening(connection: VolumeProcessConnection, port: number, release: string | undefined): void {
+    const { log, host } = this.#options;
+    if (this.#connection !== connection) return;
+    if (connection.release === 'other' && !this.#replacedReleases.has(release)) {
+      this.#replacedReleases.add(release);
+      log.info('replacing the volume process with one of this release');
+      this.#enter({ name: 'handingOver', connection });
+      connection.requestHandover();
+    }
+    this.#publishEndpoint({ address: `${host}:${port}` }).catch((error: unknown) => {
+      log.debug('failed to publish the address of the volume process', { error: errorMessageOf(error) });
+      // On a new connection the process tells its port again.
+      if (this.#connection === connection) this.#enter(DISCONNECTED);
+    });
+  }
+
+  #lost(connection: VolumeProcessConnection): void {
+    if (this.#connection !== connection) return;
+    const isHandover = this.#state.name === 'handingOver';
+    this.#enter(DISCONNECTED);
+    // The successor has all volumes, and Pods wait until it has received the records.
+    if (isHandover) this.#loop.soon(0);
+    else this.#options.log.warn('the volume process has ended', {}, PROCESS_DIES);
+  }
+
+  /** Enters `idle` if no process runs, or if the cluster has had no volumes for a while and the process holds none. */
+  async #idleIfUnused(): Promise<void> {
+    const { clock, log, nodeName } = this.#options;
+    this.#noVolumesSinceMs ??= clock.monotonicMs();
+    const state = this.#state;
+    if (state.name === 'disconnected') {
       // A process from an earlier run of the node may still be running.
-      const { peers } = (await cluster.ask({ look: true })) as NodeVolumeUpdate;
-      isResting = peers[nodeName] === undefined;
-      if (isResting) log.problems.ended(NO_PROCESS);
+      const { peers } = await this.#listVolumes();
+      if (peers[nodeName] !== undefined || this.#state !== state) return;
+      log.problems.ended(NO_PROCESS);
+      this.#enter({ name: 'idle' });
+    } else if ('connection' in state && clock.monotonicMs() - this.#noVolumesSinceMs >= UNUSED_MS) {
+      const { reports } = state.connection;
+      if (reports === undefined || Object.keys(reports).length > 0) return;
+      await this.#publishEndpoint({});
+      state.connection.requestExit();
+      if (this.#state === state) this.#enter({ name: 'idle' });
     }
-    const isEmpty = states !== undefined && Object.keys(states).length === 0;
-    if (isResting || !isEmpty || clock.monotonicMs() - unusedSinceMs < UNUSED_MS) return isResting;
-    await setPlace({});
-    link?.send({ end: true });
-    link?.close();
-    link = undefined;
-    states = undefined;
-    isResting = true;
-    return true;
   }
 
-  /**
-   * Whether the process needs the records again although they have not changed. It drops a cached record only when it
-   * gets a list without it, and keeps the record of a volume that it is serving. A late response can also bring a record
-   * back. Without another list, the copy of a deleted volume would stay until some other volume changes.
-   */
-  function isResendDue(): boolean {
-    if (clock.monotonicMs() < resendCheckMs) return false;
-    resendCheckMs = clock.monotonicMs() + RESEND_MS;
-    const listed = new Set(records.map(({ id }) => id));
-    const hadBefore = hadUnlistedVolume;
-    hadUnlistedVolume = Object.entries(states ?? {}).some(
-      ([id, { revision, state }]) => !listed.has(id) && (revision !== undefined || state !== undefined),
-    );
-    // Resend once more after the last unlisted volume has left the report. A volume without a local copy leaves the
-    // report as soon as its writer ends, while its record is still cached.
-    return hadUnlistedVolume || hadBefore;
+  async #listVolumes(): Promise<NodeVolumeUpdate> {
+    return (await this.#options.cluster.ask({ look: true })) as NodeVolumeUpdate;
   }
 
-  async function syncProcess(): Promise<number | void> {
-    const mark = cluster.mark();
-    const restMs = clock.shared?.(UNUSED_POLL_MS) ?? UNUSED_POLL_MS;
-    if (mark === undefined) return restMs;
-    if (mark !== NO_VOLUMES_STATE_MARKER) {
-      unusedSinceMs = undefined;
-      isResting = false;
-    } else if (await rest()) return restMs;
-    if (link === undefined) await connect();
-    if (link === undefined) return;
-    if (lastSent.certificate !== options.certificates().cert) hello(options.port);
-    if (lastSent.mark === mark && !isResendDue()) return;
-    const asking = link;
-    const news = (await cluster.ask({ look: true })) as NodeVolumeUpdate;
-    // The process has exited meanwhile.
-    if (link !== asking) return;
-    records = news.records;
-    link.send({ peers: news.peers });
-    link.send({ records: news.records, cluster: news.cluster });
-    lastSent = { ...lastSent, mark };
+  async #publishEndpoint(endpoint: VolumeProcessEndpoint): Promise<void> {
+    if (JSON.stringify(endpoint) === JSON.stringify(this.#publishedEndpoint)) return;
+    await this.#options.cluster.ask({ place: endpoint });
+    this.#publishedEndpoint = endpoint;
   }
-
-  const loop = createLoop({
-    clock,
-    run: syncProcess,
-    pauseMs: POLL_MS,
-    failed: (error) => log.debug('failed to list the volumes', { error: errorMessageOf(error) }),
-    log,
-    problem: {
-      part: 'replicated-volumes',
-      effect: 'This node does not learn of changes to replicated volumes.',
-      needsLeader: true,
-    },
-  });
-  return {
-    start: () => loop.start(0),
-    stop() {
-      loop.stop();
-      pingTimer?.cancel();
-      pingTimer = undefined;
-      portTimer?.cancel();
-      link?.close();
-      link = undefined;
-    },
-    room() {
-      let diskFreeBytes = options.process.freeBytes();
-      for (const { removed = 0 } of Object.values(states ?? {})) diskFreeBytes += removed;
-      const freeBytes = diskFreeBytes - unwrittenCopyBytes(nodeName, records, states ?? {});
-      // Confirm that the files still exist. The process checks them only every few seconds, and another copy may be
-      // removed because of this report. A hung process confirms nothing, so that another node may take over its shared
-      // volumes.
-      const confirmed = Object.entries(isHanging() ? {} : (states ?? {})).map(
-        ([id, { copy, ...rest }]): [string, VolumeCopyReport] => [
-          id,
-          copy === undefined || (copy.even > 0 && !options.process.hasCopy(id)) ? rest : { ...rest, copy },
-        ],
-      );
-      return { diskFreeBytes, freeBytes, states: Object.fromEntries(confirmed), reportsCopies: isOwnRelease };
-    },
-  };
 }

@@ -488,7 +488,7 @@ test("a node's volume process exits five minutes after the cluster's last volume
   let started = 0;
   const told: object[] = [];
   const peers: Record<string, string> = {};
-  const carrier = createVolumeProcessSupervisor({
+  const supervisor = createVolumeProcessSupervisor({
     process: {
       program: { id: 'same', command: [] },
       exchange: () => t.fail() as never,
@@ -522,7 +522,7 @@ test("a node's volume process exits five minutes after the cluster's last volume
     port: 0,
     certificates: () => ({ ca: '', cert: '', key: '' }),
   });
-  carrier.start();
+  supervisor.start();
   await advance(1000);
   t.deepEqual([started, peers['a']], [1, '192.0.2.1:7444']);
   mark = NO_VOLUMES_STATE_MARKER;
@@ -535,12 +535,12 @@ test("a node's volume process exits five minutes after the cluster's last volume
   mark = '2';
   await advance(1000);
   t.deepEqual([started, peers['a']], [2, '192.0.2.1:7444']);
-  carrier.stop();
+  supervisor.stop();
 });
 
 test('a node does not confirm a volume copy whose file is gone, even before its volume process has noticed', async (t) => {
   const copy = { bytes: GB, generation: 1, even: 1, cuts: [] };
-  const carrier = createVolumeProcessSupervisor({
+  const supervisor = createVolumeProcessSupervisor({
     process: {
       program: { id: 'same', command: [] },
       exchange: () => t.fail() as never,
@@ -559,10 +559,55 @@ test('a node does not confirm a volume copy whose file is gone, even before its 
     port: 0,
     certificates: () => ({ ca: '', cert: '', key: '' }),
   });
-  carrier.start();
+  supervisor.start();
   await new Promise((resolve) => setImmediate(resolve));
-  t.deepEqual(carrier.room().states, { there: { copy }, gone: {} });
-  carrier.stop();
+  t.deepEqual(supervisor.storageReport().states, { there: { copy }, gone: {} });
+  supervisor.stop();
+});
+
+test('a late response to a volume process that has ended does not reach the next one', async (t) => {
+  const { clock, move } = byHand();
+  const response = Promise.withResolvers<unknown>();
+  const processes: { message: (message: object) => void; closed: () => void; received: object[] }[] = [];
+  const supervisor = createVolumeProcessSupervisor({
+    process: {
+      program: { id: 'same', command: [] },
+      exchange: () => t.fail() as never,
+      freeBytes: () => GB,
+      hasCopy: () => true,
+      connect(on) {
+        const received: object[] = [];
+        processes.push({ ...on, received });
+        return Promise.resolve({ send: (message) => void received.push(message), close: () => undefined });
+      },
+    },
+    cluster: {
+      mark: () => '1',
+      ask: (request) => ('record' in request ? response.promise : Promise.resolve({ records: [], peers: {} })),
+    },
+    clock,
+    log: memoryLog(),
+    nodeName: 'a',
+    host: '192.0.2.1',
+    port: 0,
+    certificates: () => ({ ca: '', cert: '', key: '' }),
+  });
+  const nextPoll = async (): Promise<void> => {
+    move(500);
+    await new Promise((resolve) => setImmediate(resolve));
+  };
+  supervisor.start();
+  await nextPoll();
+  processes[0]!.message({ ask: 1, record: 'pvc-1' });
+  processes[0]!.closed();
+  await nextPoll();
+  response.resolve(RECORD);
+  await nextPoll();
+  t.deepEqual(
+    processes[1]!.received.map((message) => Object.keys(message)[0]),
+    ['hello', 'peers', 'records'],
+  );
+  supervisor.stop();
 });
 
 test('a hung volume process is reported as a node problem and confirms no copy, and failures that it reports become problems too', async (t) => {
@@ -572,7 +617,7 @@ test('a hung volume process is reported as a node problem and confirms no copy, 
   let problems = {} as object | undefined;
   let pings = 0;
   let say: (message: object) => void;
-  const carrier = createVolumeProcessSupervisor({
+  const supervisor = createVolumeProcessSupervisor({
     process: {
       program: { id: 'same', command: [] },
       exchange: () => t.fail() as never,
@@ -602,17 +647,17 @@ test('a hung volume process is reported as a node problem and confirms no copy, 
     }
     return log.problems.list().map(({ cause }) => cause);
   };
-  carrier.start();
+  supervisor.start();
   t.deepEqual(await causesAfter(60), []);
   problems = undefined;
   t.regex((await causesAfter(60)).join(), /^the volume process has not answered for \d+ s$/);
-  t.deepEqual([carrier.room().states, pings], [{}, 3]);
+  t.deepEqual([supervisor.storageReport().states, pings], [{}, 3]);
   say!({ problems: (problems = { mountPoints: { '/pod': 'no space left' } }) });
   t.deepEqual(await causesAfter(20), ['/pod: no space left']);
-  t.deepEqual(carrier.room().states, state);
+  t.deepEqual(supervisor.storageReport().states, state);
   problems = {};
   t.deepEqual(await causesAfter(10), []);
-  carrier.stop();
+  supervisor.stop();
 });
 
 test('a volume whose copies were all found empty gets no new writer', async (t) => {

@@ -88,7 +88,7 @@ function lackingOf(sim: VolumeProcessSim, claim: SimVolumeClaim): string | undef
   if (unknown !== undefined) return `${id} has the snapshot ${unknown.id}, which nobody wants`;
   for (const { node } of record.copies) {
     const { disk, running } = sim.node(node);
-    const held = running!.client.room().states[id]?.copy?.cuts ?? [];
+    const held = running!.client.storageReport().states[id]?.copy?.cuts ?? [];
     const wanted = record.snapshots.flatMap((one) => (one.nodes?.includes(node) ? [one.id] : []));
     if (held.toSorted().join() !== wanted.toSorted().join())
       return shown(`has the snapshots ${held.join()} on ${node}`);
@@ -106,7 +106,8 @@ function lackingOn(
 ): string | undefined {
   if (sim.claims.size === 0) return undefined;
   if (running === undefined || process?.csi === undefined) return `${name} has no volume process`;
-  if (running.client.room().reportsCopies !== true) return `the process of ${name} is not of release ${release}`;
+  if (running.client.storageReport().reportsCopies !== true)
+    return `the process of ${name} is not of release ${release}`;
   const [problem] = running.log.problems.list().filter(({ cause }) => !cause.includes('has ended'));
   if (problem !== undefined) return `${name} has the problem '${problem.cause}'`;
   const written = [...sim.claims.values()].filter(({ wantedOn }) => wantedOn === name);

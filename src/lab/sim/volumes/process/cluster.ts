@@ -251,7 +251,7 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
   }
 
   #room({ running }: SimVolumeMachine): NodeStorageReport {
-    return cloneViaJson(running!.client.room());
+    return cloneViaJson(running!.client.storageReport());
   }
 
   #lead(entries: readonly CommittedLogEntry[]): void {

@@ -409,7 +409,7 @@ async function outage(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<voi
     clock.pause();
     await sim.sleep(30_000);
     sim.expect(problems().includes('has not answered'), `a process hangs, and the problems are ${problems()}`);
-    sim.expectEqual('what a hung process confirms', node.running!.client.room().states, {});
+    sim.expectEqual('what a hung process confirms', node.running!.client.storageReport().states, {});
     clock.resume();
   } else if (kind === 'bad release') {
     for (const isBroken of [true, false]) {
