@@ -7,8 +7,8 @@
  *   npm run bench -- summary [--quick] [--only etcd,node,day] [--keep]      comparisons with other programs, and regressions since the last
  *     release; at most 10 minutes, --keep writes the figures of a release to summary.json (summary.ts)
  *   npm run bench -- kubernetes [--quick] [--nodes 200 --pods 3000] [--only kubernetes,kontiki,run,replace,creates]      rollouts
- *     and creates compared with a real control plane, which micromamba fetches if it is not on PATH; 5 minutes, quick 1 (kubernetes.ts);
- *     [--servers 3] [--controller-process auto|always|never] are for Kontiki
+ *     and creates compared with a real control plane, which micromamba fetches if it is not on PATH; 9 minutes, quick 2 (kubernetes.ts);
+ *     [--rounds 3] is for creates; [--servers 3] [--controller-process auto|always|never] are for Kontiki
  *   npm run bench -- neighbours [--quick] [--only kubernetes,kontiki,hot,releases,…]      what one tenant's mistakes cost another,
  *     compared with the same control plane; 10 minutes, quick 6 (neighbours.ts)
  *   npm run bench -- consensus [--quick] [--only writes,reads,api,failover,handover,memory,in-process,blocks] [--clients 1,10]
@@ -118,6 +118,7 @@ if (positionals[0] === 'kubernetes') {
     controllerProcess: values['controller-process'],
     servers: Number(values.servers),
     createsMs: quick ? 1000 : 4000,
+    rounds: Number(values.rounds ?? (quick ? 1 : 3)),
     only: only.split(',').filter((part) => part !== ''),
   });
   process.exit();
