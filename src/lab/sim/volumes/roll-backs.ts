@@ -78,14 +78,18 @@ export class VolumeRollbackFaults {
       else disk.restore(pick());
       if (kind === 'rolled-back' || kind === 'all-rolled-back') disk.cutPower();
     }
-    return () => names.forEach((name) => sim.start(name));
+    return () => {
+      for (const name of names) sim.start(name);
+      // A node compares its copy with the record when it starts, and the copy may be one to set aside again.
+      this.setCopiesAside();
+    };
   }
 
   /**
    * Simulates the nodes, which set a volume copy aside when the volume record says so
    * (src/volumes/process/own-copies.ts).
    */
-  recordChanged(): void {
+  setCopiesAside(): void {
     const sim = this.#sim;
     this.check();
     for (const { node, setAsideAt } of sim.record.copies) {

@@ -112,7 +112,7 @@ export function prepareVolumeSim(options: VolumeSimOptions): PreparedVolumeSim {
   /** The copies must be equal until the final check plants a difference. */
   let mustBeEqual = true;
   sim.changed = () => {
-    rollBacks.recordChanged();
+    rollBacks.setCopiesAside();
     const { mismatch } = sim.record;
     if (mustBeEqual && mismatch !== undefined)
       sim.report({
