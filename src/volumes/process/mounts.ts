@@ -47,7 +47,9 @@ export class StagedVolumeList {
   }
 
   async delete(id: string): Promise<void> {
-    if (this.#staged.delete(id)) await this.#save();
+    // The file may still list the volume if an earlier attempt has failed.
+    this.#staged.delete(id);
+    await this.#save();
   }
 
   async #save(): Promise<void> {
