@@ -9,25 +9,39 @@ import type {
   VolumeFileOpenMode,
   VolumeFileStat,
 } from '#src/base/ports/volume-disk.ts';
-import { loadFfi, type ForeignFunction } from './system/ffi.ts';
+import { WriteThread } from './volume-write-thread.ts';
 
 const FILE_MODE = 0o600;
 const FOLDER_MODE = 0o700;
 /** The unit of `blocks` in stat(2). */
 const BLOCK_BYTES = 512;
 
-const { O_CREAT, O_DSYNC, O_EXCL, O_RDWR } = fs.constants;
+const { O_CREAT, O_EXCL, O_RDWR } = fs.constants;
 const FLAGS: Record<VolumeFileOpenMode, number> = {
   existing: O_RDWR,
   new: O_RDWR | O_CREAT | O_EXCL,
   any: O_RDWR | O_CREAT,
-  durable: O_RDWR | O_DSYNC,
 };
+
+/**
+ * The size of Node's thread pool in the volume process. Reads and syncs leave some of its threads free, because a hung
+ * disk would otherwise take them all, and no volume could be mounted or unmounted.
+ */
+export const VOLUME_THREAD_POOL_SIZE = 16;
+const FILE_CALLS_MAX = VOLUME_THREAD_POOL_SIZE - 4;
+
+const writeThread = new WriteThread();
 
 export const volumeDisk: VolumeDisk = {
   bootId: () => fs.readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim(),
   open: async (path, mode) => new SystemFile(await promisify(fs.open)(path, FLAGS[mode], FILE_MODE)),
-  exists: (path) => fs.existsSync(path),
+  write(writes, done) {
+    const steps = writes.map((write) => ({ ...write, descriptor: (write.file as SystemFile).acquire() }));
+    writeThread.submit(steps, (error) => {
+      for (const { file } of writes) (file as SystemFile).release();
+      done(error);
+    });
+  },
   stat: async (path) => factsOf(await files.stat(path)),
   async space(path) {
     const { bavail, blocks, bsize } = await files.statfs(path);
@@ -61,9 +75,9 @@ function factsOf({ size, blocks, mtimeMs, birthtimeMs, dev, ino }: fs.Stats): Vo
   };
 }
 
-/** The fallocate(2) flags KEEP_SIZE and PUNCH_HOLE. */
-const KEEP_AND_PUNCH = 3;
-let fallocate: ForeignFunction | false | undefined;
+/** The number of reads and syncs in the thread pool, and those that wait for a thread. */
+let fileCalls = 0;
+const waitingCalls: (() => void)[] = [];
 
 /**
  * An invalid descriptor that replaces a closed one, so that late calls fail with EBADF. The system reuses the real
@@ -73,7 +87,7 @@ const CLOSED = 2 ** 31 - 1;
 
 class SystemFile implements VolumeFileHandle {
   #descriptor: number;
-  /** The number of calls running in the thread pool. The descriptor stays open until they have finished. */
+  /** The number of unfinished calls. The descriptor stays open until they have finished. */
   #running = 0;
   #idle: (() => void) | undefined;
 
@@ -81,51 +95,41 @@ class SystemFile implements VolumeFileHandle {
     this.#descriptor = descriptor;
   }
 
+  /** Returns the descriptor, which stays open until `release` is called. */
+  acquire(): number {
+    this.#running += 1;
+    return this.#descriptor;
+  }
+
+  release(): void {
+    this.#running -= 1;
+    if (this.#running === 0) this.#idle?.();
+  }
+
   read(into: Uint8Array, at: number, done: (error: SystemError | null, count: number) => void): void {
-    fs.read(this.#descriptor, into, 0, into.length, at, this.#counted(done));
-  }
-
-  readSync(into: Uint8Array, at: number): number {
-    return fs.readSync(this.#descriptor, into, 0, into.length, at);
-  }
-
-  write(data: Uint8Array, at: number, done: (error: SystemError | null, count: number) => void): void {
-    fs.write(this.#descriptor, data, 0, data.length, at, this.#counted(done));
-  }
-
-  writeSync(data: Uint8Array, at: number): number {
-    return fs.writeSync(this.#descriptor, data, 0, data.length, at);
+    this.#inPool((descriptor, ended) => fs.read(descriptor, into, 0, into.length, at, ended), done);
   }
 
   sync(done: (error: SystemError | null) => void): void {
-    fs.fdatasync(this.#descriptor, this.#counted(done));
+    this.#inPool(fs.fdatasync, done);
   }
 
-  syncSync(): void {
-    fs.fdatasyncSync(this.#descriptor);
-  }
-
-  #counted(
+  #inPool(
+    call: (descriptor: number, ended: (error: SystemError | null, count?: number) => void) => void,
     done: (error: SystemError | null, count: number) => void,
-  ): (error: SystemError | null, count?: number) => void {
-    this.#running += 1;
-    return (error, count = 0) => {
-      this.#running -= 1;
-      if (this.#running === 0) this.#idle?.();
-      done(error, count);
+  ): void {
+    const descriptor = this.acquire();
+    const begin = (): void => {
+      fileCalls += 1;
+      call(descriptor, (error, count = 0) => {
+        fileCalls -= 1;
+        waitingCalls.shift()?.();
+        this.release();
+        done(error, count);
+      });
     };
-  }
-
-  punchHole(at: number, length: number): boolean {
-    if (fallocate === false) return false;
-    try {
-      const about = { fallocate: { arguments: ['int32', 'int32', 'int64', 'int64'], return: 'int32' } };
-      fallocate ??= loadFfi().dlopen(null, about).functions['fallocate']!;
-      return Number(fallocate(this.#descriptor, KEEP_AND_PUNCH, BigInt(at), BigInt(length))) === 0;
-    } catch {
-      fallocate = false;
-      return false;
-    }
+    if (fileCalls < FILE_CALLS_MAX) begin();
+    else waitingCalls.push(begin);
   }
 
   async stat(): Promise<VolumeFileStat> {

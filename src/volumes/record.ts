@@ -226,6 +226,17 @@ export interface VolumeCopyView {
   /** The number of snapshots that the copy still has to fetch. `receivedMiB` is the progress so far. */
   missingSnapshots?: number;
   receivedMiB?: number;
+  /** Absent if the copy has never had damage. */
+  damage?: VolumeCopyDamage;
+}
+
+/** The damage that checksums have shown in a copy and its snapshots, in blocks of 4 KiB. */
+export interface VolumeCopyDamage {
+  /** The blocks that are not repaired yet. */
+  damagedBlocks: number;
+  repairedBlocks: number;
+  /** The wall-clock times of the last few repairs, oldest first. */
+  repairedAtMs: number[];
 }
 
 /** A copy with writes that the volume in use may not have. */

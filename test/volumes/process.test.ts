@@ -21,13 +21,15 @@ import {
 } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import { promisify } from 'node:util';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
+import { volumeDisk } from '#src/drivers/volume-disk.ts';
+import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
 import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp, trim } from '#src/volumes/process/device.ts';
-import { releaseReadBuffer, VolumeCopyFiles } from '#src/volumes/process/copy-files.ts';
+import { releaseReadBuffer } from '#src/volumes/process/read-buffers.ts';
 import { FuseRequestBuffers } from '#src/volumes/process/fuse.ts';
 import { trimVolume } from '#src/volumes/process/trim.ts';
 import { RemovedVolumeCopies } from '#src/volumes/process/removed-copies.ts';
@@ -35,7 +37,8 @@ import type { VolumeRecord } from '#src/volumes/record.ts';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import { createLinuxVolumeProcessPorts } from '#src/volumes/process/linux.ts';
-import { VolumeLinks, type VolumeLinkEvents } from '#src/volumes/process/links.ts';
+import { FILES_LINK, VOLUME_LINK_PROTOCOL, VolumeLinks, type VolumeLinkEvents } from '#src/volumes/process/links.ts';
+import { openCopyFiles } from './copy-files.ts';
 import { HISTORY_STORIES } from './histories.ts';
 import { inWorld, MAY_GROW, real } from './one-world.ts';
 import { certificatesOf, until, VolumeWorld, type VolumeNode } from './process-world.ts';
@@ -43,7 +46,7 @@ import { encodeSharedVolumeFrame, SHARED_VOLUME_FRAME } from '#src/volumes/share
 import { steadyAt } from '#test/support/clock-reading.ts';
 import { inFolders, MANY, sh, SHARED_STORIES } from './shared-mounts.ts';
 
-const machine = createLinuxVolumeProcessPorts(createClock());
+const machine = { clock: createClock(), disk: volumeDisk, network: createVolumeNetwork(VOLUME_LINK_PROTOCOL) };
 const MB = 2 ** 20;
 /** Runs `sync` asynchronously, because the fake nodes run in this process and must answer requests in the meantime. */
 const sync = async (path: string): Promise<void> =>
@@ -125,8 +128,8 @@ real('an agent cannot open a volume on another node unless it has a copy of it o
 
   await thief.listen(world.certificates.get('agent1')!, 0);
   thief.addresses = world.peers;
-  thief.wanted = new Set(['n1']);
-  await until('the link', () => thief.isOpen('n1'));
+  thief.wanted = [FILES_LINK, 'idle'].map((volume) => ({ node: 'n1', volume }));
+  await until('the links', () => thief.isOpen('n1', FILES_LINK) && thief.isOpen('n1', 'idle'));
   thief.ask('n1', 'files', encodeSharedVolumeFrame(SHARED_VOLUME_FRAME.BEAT));
   thief.send('n1', 'idle', { type: 'hello', generation: 1, session: 1 });
   await until('the answer of the copy', () => heard.some((one) => one.startsWith('idle')));
@@ -229,7 +232,7 @@ real('a volume with a snapshot is trimmed in slices, and the next backup frees t
     await until('the report of the file', () => usedMiB() > 40);
     await sh(path, 'rm large && sync -f .');
     let flushes = 0;
-    await trimVolume(machine.kernel, {
+    await trimVolume((await createLinuxVolumeProcessPorts(machine.clock)).kernel, {
       path,
       bytes: 1025 * MB,
       hasSnapshots: () => true,
@@ -307,19 +310,9 @@ real('a block that is damaged on disk is read from another copy, or fails with E
       writeFileSync(file, text);
       await sync(file);
       await node!.withdraw(id);
-      const [data, sums] = ['data', 'sums'].map((name) => node!.path('volumes/copies', id, name));
-      const at = readFileSync(data!).indexOf(text);
-      const region = Math.floor(at / MB);
-      const markIn = (path: string, place: number): number =>
-        readFileSync(path)
-          .subarray(place, place + 8)
-          .readDoubleLE();
-      await until('checksums', () => {
-        const length = 8 + 256 * 4 + 4;
-        if (statSync(sums!).size < (region + 1) * length) return false;
-        return markIn(sums!, region * length) === markIn(`${dirname(data!)}/marks`, 8192 + region * 8);
-      });
-      const disk = openSync(data!, 'r+');
+      const data = node!.path('volumes/copies', id, 'data');
+      const at = readFileSync(data).indexOf(text);
+      const disk = openSync(data, 'r+');
       writeSync(disk, 'as it was never written', at + 5000);
       closeSync(disk);
       const path = join(await node!.publish(id), 'a');
@@ -332,7 +325,7 @@ real('a block that is damaged on disk is read from another copy, or fails with E
         await until('the reason', () => node!.said.includes('its file system refuses writes'));
       } else {
         t.is(readFileSync(path, 'utf8'), text);
-        await until('a repaired copy', () => readFileSync(data!).indexOf(text) === at);
+        await until('a repaired copy', () => readFileSync(data).indexOf(text) === at);
       }
       await node!.withdraw(id);
     }
@@ -750,7 +743,7 @@ test('FuseRequestBuffers keeps the data of a write intact until it is freed, wha
       const data = lent.get(old)!;
       if (!data.equals(Buffer.alloc(data.length, old % 251))) return t.fail(`the data of ${old} was overwritten`);
       lent.delete(old);
-      memory.free(old);
+      memory.free(old, true);
     }
     const length = chance(8) === 0 ? 256 * 1024 : 1 + chance(16 * 1024);
     const data = place.subarray(0, length).fill(request % 251);
@@ -764,11 +757,11 @@ test('FuseRequestBuffers keeps the data of a write intact until it is freed, wha
 test("a volume's read buffer stays intact until it is released, and releasing a buffer from outside the pool does not reuse it", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-reads-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
-  const files = await VolumeCopyFiles.open(machine, folder, MB);
+  const files = await openCopyFiles(folder);
   const content = Buffer.from(Uint8Array.from({ length: MB }, (_, at) => (at >> 9) % 251));
-  await new Promise((resolve) => files.write(0, content, resolve));
+  await new Promise((resolve) => files.blocks.write({ at: 0, length: MB, data: content }, resolve));
   const read = async (at: number, length: number): Promise<Uint8Array> =>
-    await new Promise((resolve) => files.read(at, length, ({ data }) => resolve(data!)));
+    await new Promise((resolve) => files.blocks.read(at, length, ({ data }) => resolve(data!)));
   const fromLink = Buffer.alloc(MB, 'x');
   releaseReadBuffer(fromLink.subarray(0, 4096));
   const kept = new Map<number, Uint8Array>();
@@ -795,9 +788,11 @@ test('a volume copy that was removed from the volume record is kept for a day, a
   t.teardown(() => rmSync(folder, { recursive: true }));
   const removed = new RemovedVolumeCopies(machine.disk, folder);
   const make = async (id: string, text: string, even = 5): Promise<void> => {
-    const files = await VolumeCopyFiles.open(machine, join(folder, 'copies', id), MB);
-    await new Promise((resolve) => files.write(0, Buffer.from(text), resolve));
-    await new Promise((resolve) => files.note({ generation: 4, even }, [], resolve));
+    const files = await openCopyFiles(join(folder, 'copies', id));
+    await new Promise((resolve) =>
+      files.blocks.write({ at: 0, length: text.length, data: Buffer.from(text) }, resolve),
+    );
+    await new Promise((resolve) => files.note({ generation: 4, even, life: '', writers: [] }, [], resolve));
     await files.close();
   };
   const textOf = (id: string): string => readFileSync(join(folder, 'copies', id, 'data')).toString('utf8', 0, 3);
@@ -874,12 +869,12 @@ test('a volume process does not talk to a peer with a different protocol version
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   await writer.listen(two!, 0);
   writer.addresses = { n1: `127.0.0.1:${(server.address() as { port: number }).port}` };
-  writer.wanted = new Set(['n1']);
+  writer.wanted = [{ node: 'n1', volume: 'source' }];
   await until('the answer of an older process', () => said.length > 0);
-  t.deepEqual([said.splice(0), writer.isOpen('n1')], [[`n1${told}`], false]);
+  t.deepEqual([said.splice(0), writer.isOpen('n1', 'source')], [[`n1${told}`], false]);
 
   writer.addresses = { n1: `127.0.0.1:${port}` };
-  await until('the link', () => writer.isOpen('n1'));
+  await until('the link', () => writer.isOpen('n1', 'source'));
   writer.send('n1', 'source', { type: 'hello', generation: 1, session: 1 });
   await until('the greeting', () => received.includes('n2 source hello'));
   t.deepEqual(said, []);

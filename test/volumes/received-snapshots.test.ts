@@ -9,7 +9,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
+import { CopyDamage } from '#src/volumes/process/damage.ts';
 import { ReceivedVolumeSnapshots } from '#src/volumes/process/received-snapshots.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 
@@ -19,10 +21,25 @@ const regionOf = (letter: string): Buffer => Buffer.alloc(MB, letter === '.' ? 0
 const recordWith = (revision: number, ...ids: string[]): VolumeRecord =>
   ({ revision, snapshots: ids.map((id) => ({ id })) }) as VolumeRecord;
 
-async function open(t: ExecutionContext) {
+/** Opens the snapshots in a folder. `other` has the same snapshots, as another node would. */
+async function openIn(t: ExecutionContext, folder: string, other?: ReceivedVolumeSnapshots) {
+  const damage = await CopyDamage.open({ disk: volumeDisk, clock: createClock() }, folder, () => undefined);
+  const snapshots = await ReceivedVolumeSnapshots.open(folder, {
+    disk: volumeDisk,
+    damage,
+    holders: {
+      nodesWith: () => (other === undefined ? [] : ['other']),
+      readRegion: (_node, { name, region }) => other!.readRegion(name, region),
+    },
+    log: (message) => t.fail(message),
+  });
+  return { snapshots, damage };
+}
+
+async function open(t: ExecutionContext, other?: ReceivedVolumeSnapshots) {
   const folder = mkdtempSync(join(tmpdir(), 'kt-received-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
-  const snapshots = await ReceivedVolumeSnapshots.open(volumeDisk, folder, (message) => t.fail(message));
+  const { snapshots, damage } = await openIn(t, folder, other);
   /** Receives a snapshot. The letters of its name are the content of its regions. */
   const receive = (name: string, mark: number, after?: () => void): Promise<void> =>
     snapshots.receive({ name, mark, bytes: 4 * MB, revision: 5 }, async function* (older = '....') {
@@ -30,7 +47,7 @@ async function open(t: ExecutionContext) {
         if (letter !== older[region]) yield await Promise.resolve({ offset: region * MB, bytes: regionOf(letter) });
       after?.();
     });
-  return { folder, snapshots, receive };
+  return { folder, snapshots, damage, receive };
 }
 
 async function applied(to: string, content: AsyncIterable<VolumeExtent>): Promise<string> {
@@ -70,17 +87,25 @@ test('a snapshot transfer that is interrupted or loses its base snapshot leaves 
   writeFileSync(join(folder, 'snapshots/3/1'), 'other', { flag: 'r+' });
   await t.throwsAsync(applied('....', snapshots.read('wxyz')), { code: 'VOLUME_DAMAGED' });
   writeFileSync(join(folder, 'snapshots/3/head'), '?');
-  t.deepEqual(
-    (await ReceivedVolumeSnapshots.open(volumeDisk, folder, () => undefined)).names,
-    [],
-    'the copy opens all the same',
-  );
+  t.deepEqual((await openIn(t, folder)).snapshots.names, [], 'the copy opens all the same');
+});
+
+test('the scrub repairs a received snapshot from another node, also for the snapshots that share the file', async (t) => {
+  const other = await open(t);
+  const { folder, snapshots, damage, receive } = await open(t, other.snapshots);
+  for (const node of [other.receive, receive])
+    for (const [mark, name] of ['abcd', 'abxy'].entries()) await node(name, mark);
+  writeFileSync(join(folder, 'snapshots/0/1'), 'other text', { flag: 'r+' });
+  await snapshots.scrub(1);
+  await damage.close();
+  t.like(damage.report, { damagedBlocks: 0, repairedBlocks: 1 });
+  t.is(await applied('....', (await openIn(t, folder)).snapshots.read('abxy')), 'abxy');
 });
 
 test('received snapshots that were written by the first release with this feature are read completely', async (t) => {
   const { folder } = await open(t);
   const fixture = fileURLToPath(new URL('../fixtures/received-snapshots-1.tgz', import.meta.url));
   execFileSync('tar', ['-xzf', fixture, '-C', folder]);
-  const snapshots = await ReceivedVolumeSnapshots.open(volumeDisk, folder, (message) => t.fail(message));
+  const { snapshots } = await openIn(t, folder);
   for (const name of ['ab.c', 'a.dx']) t.is(await applied('....', snapshots.read(name)), name);
 });

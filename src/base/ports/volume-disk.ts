@@ -1,7 +1,8 @@
 /**
  * The file system port of the volume process. Real driver: `drivers/volume-disk.ts`; simulated:
  * `lab/sim/volumes/process/disk.ts`. Unlike the `Disk` port, it offers what the I/O path of a volume needs: callbacks
- * and blocking calls instead of promises, caller-supplied buffers, and sparse files. Paths are absolute.
+ * instead of promises, caller-supplied buffers, and sparse files. Paths are absolute. No call blocks, because a disk may
+ * hang while the volumes go on with their other copies.
  *
  * After a power failure, any bytes not covered by a completed sync may be lost, in any combination of 4 KiB pages. A
  * change to a directory entry is durable only after `syncFolder` on its directory. Killing the process loses nothing.
@@ -30,30 +31,30 @@ export interface VolumeFileStat {
 export interface VolumeFileHandle {
   /** Reads at an offset. At the end of the file, `count` is smaller than the buffer. */
   read(into: Uint8Array, at: number, done: (error: SystemError | null, count: number) => void): void;
-  readSync(into: Uint8Array, at: number): number;
-  /** Writes at an offset. `count` may be less than the data length; the next write then fails with the cause. */
-  write(data: Uint8Array, at: number, done: (error: SystemError | null, count: number) => void): void;
-  writeSync(data: Uint8Array, at: number): number;
   /** Makes all finished writes durable. After a failure they may be lost, even if the next sync succeeds. */
   sync(done: (error: SystemError | null) => void): void;
-  syncSync(): void;
-  /** Deallocates a byte range so that it reads as zeros. Returns false if the file system does not support this. */
-  punchHole(at: number, length: number): boolean;
   stat(): Promise<VolumeFileStat>;
   close(): Promise<void>;
 }
 
+/** Writes `data`, or this number of zeros. Zeros free the disk space where the file system supports that. */
+export type VolumeFileWrite = { file: VolumeFileHandle; at: number } & ({ data: Uint8Array } | { zeros: number });
+
 /**
  * How a file is opened. `existing` fails if the file is missing, `new` fails if it exists, and `any` creates it if
- * needed. `durable` is like `existing`, and each write is durable when it finishes.
+ * needed.
  */
-export type VolumeFileOpenMode = 'existing' | 'new' | 'any' | 'durable';
+export type VolumeFileOpenMode = 'existing' | 'new' | 'any';
 
 export interface VolumeDisk {
   /** Returns an id that changes at every boot of the machine. After a reboot, unsynced data may be lost. */
   bootId(): string;
   open(path: string, mode: VolumeFileOpenMode): Promise<VolumeFileHandle>;
-  exists(path: string): boolean;
+  /**
+   * Carries out the writes in order, and stops at the first that fails, which may be done in part. If the process is
+   * killed, no write has begun before the previous one had finished.
+   */
+  write(writes: readonly VolumeFileWrite[], done: (error: SystemError | null) => void): void;
   stat(path: string): Promise<VolumeFileStat>;
   /** Returns the total and free bytes of the file system that contains the path. */
   space(path: string): Promise<{ freeBytes: number; totalBytes: number }>;
@@ -80,8 +81,8 @@ export interface VolumeDisk {
 }
 
 /**
- * The errors that the real driver can produce, as `operation CODE`. Blocking calls fail like their asynchronous
- * versions. In addition, every call with a path can fail with EIO, and every call that creates a directory entry can
+ * The errors that the real driver can produce, as `operation CODE`.
+ * In addition, every call with a path can fail with EIO, and every call that creates a directory entry can
  * fail with ENOSPC.
  */
 export const VOLUME_DISK_FAILURES = [

@@ -177,13 +177,15 @@ function cellsOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
   const unique = uniqueVolumeName(volume, all);
   const full = claim === undefined || claim === unique ? unique : `${id} (${claim})`;
   const name = isDeleted ? `${id} (deleted, kept for ${snapshotsText(snapshots)})` : full;
-  const descriptions = copies.map(({ node, state, isThere, missingMiB, isEmpty, isUnconfirmed, missingSnapshots }) => {
+  const descriptions = copies.map((copy) => {
+    const { node, state, isThere, missingMiB, isEmpty, isUnconfirmed, missingSnapshots, damage } = copy;
     const behind = isEmpty ? 'empty' : !missingMiB ? 'behind' : `${missingMiB} MiB behind`;
     const notes = [
       ...(state === 'whole' ? [] : [behind]),
       ...(isThere ? [] : ['no answer']),
       ...(isUnconfirmed ? ['not confirmed'] : []),
       ...(missingSnapshots ? [`lacks ${snapshotsText(missingSnapshots)}`] : []),
+      ...(damage?.repairedBlocks ? [`${blocksText(damage.repairedBlocks)} repaired`] : []),
     ];
     return notes.length === 0 ? node : `${node} (${notes.join(', ')})`;
   });
@@ -191,6 +193,8 @@ function cellsOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
   const written = writer === undefined ? '-' : `${writer}${more.isUnmounted ? ' (not mounted)' : ''}`;
   return [name, `${Math.round(bytes / MEBIBYTE)} MiB`, written, descriptions.join(', ') + few, loss];
 }
+
+const blocksText = (count: number): string => `${count} damaged ${count === 1 ? 'block' : 'blocks'}`;
 
 /** Returns the notes about a volume that are printed below the table: what an administrator must know or decide. */
 function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
@@ -205,6 +209,9 @@ function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
     ),
     ...copies.flatMap(({ node, trouble }) =>
       trouble === undefined ? [] : [`${name}: the copy on ${node} cannot be opened: ${trouble}`],
+    ),
+    ...copies.flatMap(({ node, damage: { damagedBlocks = 0 } = {} }) =>
+      damagedBlocks === 0 ? [] : [`${name}: the copy on ${node} has ${blocksText(damagedBlocks)} to repair`],
     ),
     ...lostSnapshots.map((snapshot) => `${name}: the snapshot ${snapshot} is lost, since no copy has it any more`),
     ...(isFound === true && claim === undefined

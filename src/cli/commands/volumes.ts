@@ -9,6 +9,7 @@ import { constants, setPriority, totalmem } from 'node:os';
 import { resolve } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { loadFfi } from '#src/drivers/system/ffi.ts';
+import { VOLUME_THREAD_POOL_SIZE } from '#src/drivers/volume-disk.ts';
 import { programReleaseId } from '#src/host/commit.ts';
 import { startIdleGc } from '#src/host/idle-gc.ts';
 import type { VolumesProcess } from '#src/volumes/process/process.ts';
@@ -18,6 +19,8 @@ export async function volumeProcessCommand(args: string[]): Promise<number> {
   // The volume process runs this command with `--home` to start the file server of a shared volume.
   if (args[0] === '--home')
     return await (await import('#src/volumes/shared/linux/home-process.ts')).runFileServerProcess(args.slice(1));
+  // Node reads this when it first uses its thread pool.
+  process.env['UV_THREADPOOL_SIZE'] = String(VOLUME_THREAD_POOL_SIZE);
   const { VolumesProcess } = await import('#src/volumes/process/process.ts');
   const { createLinuxVolumeProcessPorts } = await import('#src/volumes/process/linux.ts');
   const { serveCsi } = await import('#src/volumes/process/csi.ts');
@@ -41,7 +44,7 @@ export async function volumeProcessCommand(args: string[]): Promise<number> {
     program: programReleaseId(),
     log,
     serveCsi: () => serveCsi(volumes, resolve(directory, 'kubelet')),
-    machine: createLinuxVolumeProcessPorts(createClock()),
+    machine: await createLinuxVolumeProcessPorts(createClock()),
     answerFor: (agent) => createVolumeContentHandler(volumes, agent),
     gone: () => finished.resolve('gone'),
   });

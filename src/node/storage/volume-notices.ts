@@ -15,6 +15,8 @@ import { describeVolumeLossIfNodeLeaves } from '#src/volumes/records/reports.ts'
 
 /** How often an Event is recorded again while its cause persists, because Events expire. */
 const AGAIN_MS = 600_000;
+/** How long after the repair of a copy its Event is recorded. */
+const REPAIR_NEWS_MS = 3_600_000;
 
 export interface VolumeEventReporter {
   report(views: readonly VolumeView[]): Promise<void>;
@@ -84,7 +86,12 @@ export function createVolumeEventReporter(options: {
             'CopiesDiffer',
             `the copies of ${name} on ${view.mismatch.nodes.join(' and ')} differ: see 'kontiki volume'`,
           );
-        for (const { node, isEmpty } of view.copies) {
+        for (const { node, isEmpty, damage } of view.copies) {
+          if (damage !== undefined && Math.abs(clock.wallMs() - (damage.repairedAtMs.at(-1) ?? 0)) < REPAIR_NEWS_MS)
+            onClaim(
+              'CopyRepaired',
+              `damaged blocks of ${name} on ${node} were repaired from another copy (${damage.repairedBlocks} so far): check the disk of ${node}`,
+            );
           if (isEmpty === true) onClaim('CopyLost', `the files of ${name} on ${node} are gone`);
           const cordoned = options.nodeOf(node);
           const [lost] =

@@ -24,6 +24,8 @@ export interface VolumeContentRequest {
   make?: { volume: string; name: string };
   /** Reads a snapshot. With `since`, only the differences from that older snapshot are returned. */
   read?: { volume: string; name: string; since?: string };
+  /** Reads the intact blocks of one region of this node's snapshot, to repair the caller's. */
+  readRegion?: { volume: string; name: string; region: number };
   /** Fills a new volume with the data that the caller sends. */
   fill?: { volume: string };
   /** Fills a new volume from the source that its record names. */
@@ -51,6 +53,7 @@ export const createVolumeContentHandler = (process: VolumesProcess, agent: strin
     if (asked.look !== undefined) return await process.newest(asked.look.volume);
     if (asked.make !== undefined) return yield* make(process, asked);
     if (asked.read !== undefined) return yield* read(process, asked);
+    if (asked.readRegion !== undefined) return yield* readRegion(process, asked.readRegion);
     if (asked.fill !== undefined) return await fill(process, asked.fill.volume, given);
     if (asked.copy !== undefined) return await fillVolumeFromSource(process, asked.copy.volume);
     if (asked.requireUnmounted !== undefined || asked.repair !== undefined) return yield* repair(process, asked);
@@ -62,7 +65,8 @@ export const createVolumeContentHandler = (process: VolumesProcess, agent: strin
  * read other snapshots only to fill a new volume, and only while no server can fill it.
  */
 async function refuseAgent(process: VolumesProcess, agent: string, asked: VolumeContentRequest): Promise<void> {
-  const { look, make: making, read: reading, into } = asked;
+  const { look, make: making, into } = asked;
+  const reading = asked.read ?? asked.readRegion;
   const isRead = reading !== undefined && look === undefined && making === undefined;
   if (isRead && nodeWritesOrStoresVolume(await process.newest(reading.volume), agent)) return;
   const from = (making ?? reading)?.volume;
@@ -203,6 +207,16 @@ async function* read(
   }
   const why = failures.join('; ') || `the copy on ${wanted.nodes.join(' and ')} has lost it`;
   throw new Fault('VOLUME_CUT', `the snapshot ${name} of ${volume} cannot be read: ${why}`, 'later');
+}
+
+async function* readRegion(
+  process: VolumesProcess,
+  { volume, name, region }: NonNullable<VolumeContentRequest['readRegion']>,
+): AsyncGenerator<VolumeExtent, unknown, void> {
+  const files = (await process.copyOf(volume))?.snapshots;
+  if (files === undefined) throw new Fault('VOLUME_CUT', `${process.node} has no copy of ${volume}`, 'elsewhere');
+  yield* files.readRegion(name, region);
+  return {};
 }
 
 /**

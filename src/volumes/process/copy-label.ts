@@ -61,7 +61,7 @@ export function buildVolumeCopyMetadata(
 
 /** Reads the metadata of a copy that is not open. Faults: VOLUME_DAMAGED, and disk errors. */
 export async function readVolumeCopyMetadata(disk: VolumeDisk, folder: string): Promise<VolumeCopyMetadata> {
-  const head = await VolumeCopyFiles.headIn<VolumeCopyHeader>(disk, folder);
+  const head = await VolumeCopyFiles.headIn(disk, folder);
   const bytes = head === undefined ? 0 : (await disk.stat(join(folder, 'data'))).bytes;
   return buildVolumeCopyMetadata(await readVolumeCopyIdentity(disk, folder), {
     head,

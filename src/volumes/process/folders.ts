@@ -28,6 +28,9 @@ export async function undefinedIfFilesDamaged<T>(work: Promise<T>): Promise<T | 
   }
 }
 
+export const pathExists = async (disk: VolumeDisk, path: string): Promise<boolean> =>
+  (await undefinedIfPathMissing(disk.stat(path))) !== undefined;
+
 export const listFolderIfExists = async (disk: VolumeDisk, folder: string): Promise<string[]> =>
   (await undefinedIfPathMissing(disk.list(folder))) ?? [];
 

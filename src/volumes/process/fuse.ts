@@ -76,6 +76,8 @@ interface Block {
   at: number;
   /** The number of writes in this block whose data is still needed. */
   writes: number;
+  /** False once a write's data was given up while a disk or a link may still read it. */
+  isReusable: boolean;
 }
 
 /** The free blocks, shared by all volumes. */
@@ -90,7 +92,7 @@ export class FuseRequestBuffers {
   place(): Buffer {
     let block = this.#block;
     if (block === undefined || block.at + BUFFER_BYTES > BLOCK_BYTES) {
-      block = spare.pop() ?? { buffer: Buffer.allocUnsafeSlow(BLOCK_BYTES), at: 0, writes: 0 };
+      block = spare.pop() ?? { buffer: Buffer.allocUnsafeSlow(BLOCK_BYTES), at: 0, writes: 0, isReusable: true };
       this.#block = block;
     }
     return block.buffer.subarray(block.at, block.at + BUFFER_BYTES);
@@ -106,12 +108,13 @@ export class FuseRequestBuffers {
     this.#lent.set(request, block);
   }
 
-  free(request: number): void {
+  free(request: number, isReusable: boolean): void {
     const block = this.#lent.get(request);
     if (block === undefined) return;
     this.#lent.delete(request);
     block.writes -= 1;
-    if (block.writes > 0) return;
+    block.isReusable &&= isReusable;
+    if (block.writes > 0 || !block.isReusable) return;
     block.at = 0;
     if (block !== this.#block && spare.length < SPARE_MAX) spare.push(block);
   }
@@ -231,9 +234,9 @@ export class FuseFile {
     }
   }
 
-  /** Releases the buffer of a write whose data is no longer needed. */
-  free(request: number): void {
-    this.#memory.free(request);
+  /** Releases the buffer of a write whose data is no longer needed. Unless it `isReusable`, it stays unchanged. */
+  free(request: number, isReusable: boolean): void {
+    this.#memory.free(request, isReusable);
   }
 
   fail(request: number, errno: number): void {

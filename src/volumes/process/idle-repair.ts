@@ -30,6 +30,8 @@ export interface IdleVolumeRepairOptions {
   records: ReadonlyMap<string, VolumeRecord>;
   /** Whether another caller is waiting for the volume. */
   isWanted: (id: string) => boolean;
+  /** Whether this node's copy has damaged blocks, which only a writer can repair. */
+  isDamaged: (id: string) => boolean;
   lend: (id: string, work: (volume: ServedVolume) => Promise<void>) => Promise<void>;
   log: (message: string) => void;
 }
@@ -71,8 +73,7 @@ export class IdleVolumeRepair {
     const { clock, records, node } = this.#options;
     this.#nextComparison = clock.after(delayMs, () => {
       const own = [...records.values()].filter((record) => {
-        const [first, second] = inSyncNodes(record);
-        return isUnused(record) && record.formatted === true && first === node() && second !== undefined;
+        return isUnused(record) && record.formatted === true && inSyncNodes(record)[0] === node();
       });
       this.#due = new Set(own.map(({ id }) => id));
       for (const record of own) this.learn(record);
@@ -81,10 +82,15 @@ export class IdleVolumeRepair {
   }
 
   #needsWriter(record: VolumeRecord): boolean {
-    return isUnused(record) && (lacksCopy(record) || isVolumeVerifyPending(record) || this.#due.has(record.id));
+    return isUnused(record) && (this.#needsRepair(record) || this.#due.has(record.id));
   }
 
-  /** Called when a volume record has changed. */
+  #needsRepair(record: VolumeRecord): boolean {
+    const mayRepairDamage = record.copies.length > 1 && this.#options.isDamaged(record.id);
+    return lacksCopy(record) || isVolumeVerifyPending(record) || mayRepairDamage;
+  }
+
+  /** Called when a volume record has changed, and while a copy is damaged. */
   learn(record: VolumeRecord): void {
     if (this.#isPolling || !this.#needsWriter(record)) return;
     this.#isPolling = true;
@@ -139,8 +145,7 @@ export class IdleVolumeRepair {
     let changedMs = clock.monotonicMs();
     while (!isWanted(volume.id) && !volume.hasEnded && clock.monotonicMs() - changedMs < STALL_MS) {
       const record = records.get(volume.id);
-      if (record !== undefined && !lacksCopy(record) && !isVolumeVerifyPending(record) && !volume.isComparing)
-        return true;
+      if (record !== undefined && !this.#needsRepair(record) && !volume.isComparing) return true;
       const now = JSON.stringify([volume.missing, volume.comparedRegions]);
       if (now !== progress) {
         progress = now;

@@ -3,8 +3,8 @@
  * length of the volume's id (u16), the id, the numbers (f64 each), then the data. All little endian.
  *
  * A process closes the link on an unknown kind, but ignores unknown flags. The kinds after `files` are therefore sent
- * only after a `hello` with the flag `wantsProof` has been answered, so that releases without those kinds can share a
- * volume with this one.
+ * only after a `hello` with the flag `wantsProof` has been answered, and the last two only to a copy that
+ * `hasBlockChecksums`, so that releases without those kinds can share a volume with this one.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { DiskError, MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
@@ -34,7 +34,9 @@ const TO_COPY: readonly Kind[] = [
   ['bye', 'generation', 'session', 'id'],
   [SHARED_FILES_MESSAGE_TYPE],
   ['even', 'generation', 'session', 'id', 'even', 'hot', 'floor'],
+  ['legacyChecksums', 'generation', 'session', 'id', 'at', 'length'],
   ['checksums', 'generation', 'session', 'id', 'at', 'length'],
+  ['adopt', 'generation', 'session', 'id', 'at', 'length'],
 ];
 const FROM_COPY: readonly Kind[] = [
   ['welcome', 'session', 'even', 'busyMs'],
@@ -54,12 +56,17 @@ const HAS_DATA = 4;
 const FLAGS: Record<string, readonly (readonly [name: string, bit: number])[] | undefined> = {
   hello: [['wantsProof', 32]],
   write: [['mayWait', 16]],
-  done: [['mayWait', 16]],
+  done: [
+    ['mayWait', 16],
+    ['isUnverified', 32],
+  ],
+  legacyChecksums: [['isQuick', 32]],
   checksums: [['isQuick', 32]],
   welcome: [
     ['lost', 8],
     ['isMoved', 32],
     ['isRebooted', 64],
+    ['hasBlockChecksums', 128],
   ],
 };
 

@@ -1,7 +1,9 @@
 /**
  * Links between the volume processes of nodes, using mutual TLS with the nodes' certificates. The node that writes a
- * volume connects to the nodes of its copies, and receives their responses over the same connection. One connection
- * serves all volumes.
+ * volume connects to the nodes of its copies, and receives their responses over the same connection.
+ *
+ * Each volume has its own connections, so that TCP shares the bandwidth between volumes, and one volume's commits do not
+ * queue behind another's bulk writes. The file requests of all shared volumes use one more connection.
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -26,6 +28,8 @@ import {
 } from './link-frames.ts';
 
 const RETRY_MS = 500;
+/** Stands in place of a volume for the link that carries the file requests of shared volumes. */
+export const FILES_LINK = '';
 
 export interface VolumeLinkEvents {
   /** Called with a writer's message for a volume copy on this node. */
@@ -38,16 +42,17 @@ export interface VolumeLinkEvents {
   ): void;
   /** Called with a response from a volume copy on another node. */
   answered(node: string, volume: string, message: MessageFromVolumeCopy): void;
-  opened(node: string): void;
+  /** Called when the outgoing link of a volume, or the FILES_LINK, has opened. */
+  opened(node: string, volume: string): void;
   /**
    * Returns the handler for content requests from another process (content.ts). `agent` is the requesting node, if it
    * is an agent.
    */
   answererFor(agent: string | undefined): VolumeContentHandler;
-  /** Called when an incoming link has closed. */
+  /** Called when the outgoing FILES_LINK has closed. */
   lost(node: string): void;
-  /** Called when an outgoing link has closed. */
-  left(node: string): void;
+  /** Called when an incoming link has closed. `hadFiles` is true if it has carried file requests. */
+  left(node: string, hadFiles: boolean): void;
   /**
    * Called with a request for a shared volume's file server on this node. `filesAnswered` receives the responses of
    * remote file servers.
@@ -63,9 +68,18 @@ export interface VolumeLinkEvents {
  */
 export const VOLUME_LINK_PROTOCOL = 'kontiki-volumes-2';
 
-interface Outgoing {
+export interface VolumeLinkTarget {
+  node: string;
+  volume: string;
+}
+
+const keyOf = (node: string, volume: string): string => `${node} ${volume}`;
+
+interface Outgoing extends VolumeLinkTarget {
   socket: VolumeConnection;
   isOpen: boolean;
+  /** True if the other process runs a release that expects one link from each node. */
+  expectsOneLink: boolean;
   send: Sender;
 }
 
@@ -77,7 +91,7 @@ export class VolumeLinks {
   #server: VolumeServerHandle | undefined;
   readonly #outgoing = new Map<string, Outgoing>();
   #addresses: Readonly<Record<string, string>> = {};
-  #wanted: ReadonlySet<string> = new Set();
+  #wanted: ReadonlyMap<string, VolumeLinkTarget> = new Map();
   #retry: Timer | undefined;
   #isClosed = false;
   /** The nodes with a different message version that have already been logged. */
@@ -104,16 +118,16 @@ export class VolumeLinks {
 
   /** Sets the `HOST:PORT` of each node. */
   set addresses(addresses: Readonly<Record<string, string>>) {
-    for (const [node, { socket }] of this.#outgoing)
+    for (const { node, socket } of this.#outgoing.values())
       if (addresses[node] !== this.#addresses[node] && addresses[node] !== undefined) socket.close();
     this.#addresses = addresses;
     this.#connectAll();
   }
 
-  /** Sets the nodes to which links are kept open. */
-  set wanted(nodes: ReadonlySet<string>) {
-    this.#wanted = nodes;
-    for (const [node, { socket }] of this.#outgoing) if (!nodes.has(node)) socket.close();
+  /** Sets the links that are kept open. */
+  set wanted(targets: readonly VolumeLinkTarget[]) {
+    this.#wanted = new Map(targets.map((target) => [keyOf(target.node, target.volume), target]));
+    for (const [key, { socket }] of this.#outgoing) if (!this.#wanted.has(key)) socket.close();
     this.#connectAll();
   }
 
@@ -122,13 +136,13 @@ export class VolumeLinks {
     return (this.#server?.connections ?? 0) > 0;
   }
 
-  isOpen(node: string): boolean {
-    return this.#outgoing.get(node)?.isOpen === true;
+  isOpen(node: string, volume: string): boolean {
+    return this.#outgoing.get(keyOf(node, volume))?.isOpen === true;
   }
 
   /** Sends a message to a copy. It is dropped if the node has no open link, and `opened` later signals the new link. */
   send(node: string, volume: string, message: MessageToVolumeCopy): void {
-    const link = this.#outgoing.get(node);
+    const link = this.#outgoing.get(keyOf(node, volume));
     if (link?.isOpen === true)
       link.send(encodeMessageToVolumeCopy(volume, message), message.type === 'write' && message.mayWait === true);
   }
@@ -143,7 +157,7 @@ export class VolumeLinks {
 
   /** Sends a request to the file server of a shared volume. */
   ask(node: string, volume: string, data: Uint8Array): void {
-    const link = this.#outgoing.get(node);
+    const link = this.#outgoing.get(keyOf(node, FILES_LINK));
     if (link?.isOpen === true)
       link.send(encodeMessageToVolumeCopy(volume, { type: SHARED_FILES_MESSAGE_TYPE, data }), false);
   }
@@ -161,11 +175,13 @@ export class VolumeLinks {
       socket.close();
       return;
     }
-    socket.onClose(() => this.#events.left(from));
+    let hadFiles = false;
+    socket.onClose(() => this.#events.left(from, hadFiles));
     const send = createSender(socket, this.#clock);
     this.#read(socket, from, (frame) => {
       const { volume, message } = decodeMessageToVolumeCopy(frame);
       if (isSharedFilesMessage(message)) {
+        hadFiles = true;
         this.#events.asked(
           from,
           volume,
@@ -208,13 +224,20 @@ export class VolumeLinks {
     this.#retry?.cancel();
     this.#retry = undefined;
     if (this.#isClosed || this.#certificates === undefined) return;
-    for (const node of this.#wanted) {
+    // A node without an open link gets one attempt at a time, however many volumes wait for it.
+    const links = [...this.#outgoing.values()];
+    const reachable = new Set(links.flatMap(({ node, isOpen }) => (isOpen ? [node] : [])));
+    const tried = new Set(links.map(({ node }) => node));
+    for (const [key, target] of this.#wanted) {
+      const { node } = target;
       const address = this.#addresses[node];
-      if (address !== undefined && !this.#outgoing.has(node)) this.#connect(node, address, this.#certificates);
+      if (address === undefined || this.#outgoing.has(key) || (tried.has(node) && !reachable.has(node))) continue;
+      tried.add(node);
+      this.#connect(target, address, this.#certificates);
     }
   }
 
-  #connect(node: string, address: string, certificates: VolumeTlsCredentials): void {
+  #connect({ node, volume: linked }: VolumeLinkTarget, address: string, certificates: VolumeTlsCredentials): void {
     const socket = this.#network.connect({ node, address, certificates }, (isCompatible) => {
       if (!isCompatible) {
         this.#notifyOther(node);
@@ -223,19 +246,24 @@ export class VolumeLinks {
       }
       this.#others.delete(node);
       link.isOpen = true;
-      this.#events.opened(node);
+      this.#events.opened(node, linked);
+      this.#connectAll();
     });
-    const link: Outgoing = { socket, isOpen: false, send: createSender(socket, this.#clock) };
-    this.#outgoing.set(node, link);
+    const send = createSender(socket, this.#clock);
+    const link: Outgoing = { node, volume: linked, socket, isOpen: false, expectsOneLink: false, send };
+    this.#outgoing.set(keyOf(node, linked), link);
     socket.onClose(() => {
       const wasOpen = link.isOpen;
       link.isOpen = false;
-      this.#outgoing.delete(node);
-      if (wasOpen) this.#events.lost(node);
+      this.#outgoing.delete(keyOf(node, linked));
+      if (wasOpen && linked === FILES_LINK) this.#events.lost(node);
+      // That release takes the end of any link for the end of the file requests, so they must start over.
+      if (link.expectsOneLink) this.#outgoing.get(keyOf(node, FILES_LINK))?.socket.close();
       if (!this.#isClosed) this.#retry ??= this.#clock.after(RETRY_MS, () => this.#connectAll());
     });
     this.#read(socket, node, (frame) => {
       const { volume, message } = decodeMessageFromVolumeCopy(frame);
+      if (message.type === 'welcome') link.expectsOneLink = message.hasBlockChecksums !== true;
       if (isSharedFilesMessage(message)) this.#events.filesAnswered(node, volume, message.data);
       else this.#events.answered(node, volume, message);
     });

@@ -1,5 +1,6 @@
 /** The Linux implementation of the host interface that the volume process uses. */
 import { closeSync } from 'node:fs';
+import loadXxhash from 'xxhash-wasm';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
@@ -10,13 +11,19 @@ import { repairExt4 } from './e2fsck.ts';
 import { FuseFile, openFuse } from './fuse.ts';
 import { handOverVolumes } from './handover.ts';
 import { VOLUME_LINK_PROTOCOL } from './links.ts';
-import type { VolumeProcessPorts } from './machine.ts';
+import type { VolumeProcessPorts, VolumeStoragePorts } from './machine.ts';
 import { bind, isMounted, seal, takesWrites, unbind } from './mount-points.ts';
 
-export function createLinuxVolumeProcessPorts(clock: Clock): VolumeProcessPorts {
+export async function createLinuxVolumeStoragePorts(clock: Clock): Promise<VolumeStoragePorts> {
+  // Checksums also decide which blocks a resync may skip. A CRC cannot, because all pages that end with their own CRC,
+  // as some databases write them, have the same one.
+  const hasher = await loadXxhash();
+  return { clock, disk: volumeDisk, hashBlock: (block) => hasher.h64Raw(block) };
+}
+
+export async function createLinuxVolumeProcessPorts(clock: Clock): Promise<VolumeProcessPorts> {
   return {
-    clock,
-    disk: volumeDisk,
+    ...(await createLinuxVolumeStoragePorts(clock)),
     network: createVolumeNetwork(VOLUME_LINK_PROTOCOL),
     kernel: {
       ...device,

@@ -1,99 +1,99 @@
 /** A volume copy on this node. It performs on the copy's files the operations that replication/copy.ts decides on. */
-import { join } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
+import { decodeBlockChecksums, encodeBlockChecksums } from '#src/volumes/replication/block-checksums.ts';
 import {
   type VolumeCopyDiskOperation,
   type VolumeCopyHeader,
+  type VolumeCopyOutput,
   VolumeCopyProtocol,
 } from '#src/volumes/replication/copy.ts';
 import {
   type MessageFromVolumeCopy,
   type MessageToVolumeCopy,
   VOLUME_REGION_BYTES,
+  type VolumeDiskResult,
 } from '#src/volumes/replication/messages.ts';
-import { BlockChecksumFile, blockComparisonHashes, blockCrcs } from './block-sums.ts';
-import { releaseReadBuffer, VolumeCopyFiles } from './copy-files.ts';
+import type { ChecksumPageCache } from './checksum-file.ts';
+import { isFromElsewhere, VolumeCopyFiles } from './copy-files.ts';
+import { CopyDamage } from './damage.ts';
+import { diskErrorOf } from './file-io.ts';
+import { legacyChecksumsOf } from './legacy-checksums.ts';
 import type { VolumeStoragePorts } from './machine.ts';
 import { VolumeCopyProgressFile } from './progress-file.ts';
+import { releaseReadBuffer } from './read-buffers.ts';
+import { ScrubSchedule } from './scrub.ts';
 import { VolumeCopySnapshotFiles } from './snapshot-files.ts';
+import type { SnapshotHolders } from './snapshot-healing.ts';
 import { initializeMissingRegionMarks } from './unmarked-data.ts';
 
 type Answer = (message: MessageFromVolumeCopy) => void;
-type Result = Parameters<VolumeCopyProtocol['finished']>[1];
+type Finished = (result: VolumeDiskResult) => void;
 
-/**
- * The maximum number of regions that one scrub step examines to find a region to read. Of the regions that already have
- * checksums, each scrub pass reads only one in CHECK_EVERY.
- */
-const SCRUB_REGIONS = 256;
-const CHECK_EVERY = 64;
+/** The number of regions with known damage that a step of the scrub checks again. */
+const RECHECKED_REGIONS = 8;
 
 const originOf = (fileId: string, incarnation: string): string => `${incarnation} ${fileId}`;
 
+export interface LocalVolumeCopyOptions {
+  folder: string;
+  bytes: number;
+  /** Identifies the current incarnation of the node's data directory. */
+  incarnation: string;
+  checksumPages: ChecksumPageCache;
+  holders: SnapshotHolders;
+  /** Called when the report of the copy's damage may have changed. */
+  changed: () => void;
+  log: (message: string) => void;
+}
+
+type Parts = Pick<LocalVolumeCopy, 'files' | 'snapshots' | 'damage'> & { progress: VolumeCopyProgressFile };
+
 export class LocalVolumeCopy {
-  readonly files: VolumeCopyFiles<VolumeCopyHeader>;
+  readonly files: VolumeCopyFiles;
   readonly snapshots: VolumeCopySnapshotFiles;
+  readonly damage: CopyDamage;
   readonly #clock: Clock;
   readonly #copy: VolumeCopyProtocol;
   /** The newest link to each writer. */
   readonly #writerLinks = new Map<string, Answer>();
-  readonly #sums: BlockChecksumFile;
   readonly #progress: VolumeCopyProgressFile;
-  readonly #fileId: string;
-  #nextCheck = 0;
-  /** The number of the current scrub pass over all regions. */
-  #passes = 1;
+  readonly #scrubSchedule = new ScrubSchedule();
+  #rechecks = 0;
   #isPumping = false;
-  #working = 0;
+  #isClosed = false;
+  /** The unfinished work on the files, oldest first. */
+  readonly #working = new Set<{ sinceMs: number }>();
   #idle: (() => void) | undefined;
 
-  private constructor(
-    files: VolumeCopyFiles<VolumeCopyHeader>,
-    parts: {
-      sums: BlockChecksumFile;
-      snapshots: VolumeCopySnapshotFiles;
-      progress: VolumeCopyProgressFile;
-      clock: Clock;
-    },
-    { bytes, fileId, incarnation }: { bytes: number; fileId: string; incarnation: string },
-  ) {
-    const { sums, snapshots, progress, clock } = parts;
+  private constructor(clock: Clock, parts: Parts, { bytes, incarnation }: LocalVolumeCopyOptions) {
+    const { files, progress } = parts;
+    ({ files: this.files, snapshots: this.snapshots, damage: this.damage } = parts);
     this.#progress = progress;
-    this.#fileId = fileId;
-    this.files = files;
-    this.snapshots = snapshots;
-    this.#sums = sums;
     this.#clock = clock;
     const { stored } = files;
     this.#copy = new VolumeCopyProtocol({
       ...(stored && { stored }),
       progress: progress.stored,
-      origin: originOf(fileId, incarnation),
+      origin: originOf(files.fileId, incarnation),
       regions: Math.ceil(bytes / VOLUME_REGION_BYTES),
       life: files.disk.bootId(),
-      nowMs: this.#clock.monotonicMs(),
+      nowMs: clock.monotonicMs(),
     });
+    this.damage.isCounted = () => this.#copy.isReliable;
   }
 
-  /** Opens a volume copy. `incarnation` identifies the current incarnation of the node's data directory. */
-  static async open(
-    storage: VolumeStoragePorts,
-    { folder, bytes, incarnation }: { folder: string; bytes: number; incarnation: string },
-    log: (message: string) => void,
-  ): Promise<LocalVolumeCopy> {
-    const files = await VolumeCopyFiles.open<VolumeCopyHeader>(storage, folder, bytes);
-    const { lastingIdentity: fileId } = await storage.disk.stat(join(folder, 'data'));
-    if (files.stored?.head.origin?.endsWith(originOf(fileId, '')) === false) await initializeMissingRegionMarks(files);
-    const sums = await BlockChecksumFile.open(storage.disk, folder);
+  static async open(storage: VolumeStoragePorts, options: LocalVolumeCopyOptions): Promise<LocalVolumeCopy> {
+    const { disk, clock, hashBlock } = storage;
+    const { folder, bytes, checksumPages, holders, changed, log } = options;
+    const damage = await CopyDamage.open(storage, folder, changed);
+    const context = { disk, hashBlock, checksumPages, damage };
+    const files = await VolumeCopyFiles.open(context, folder, bytes);
+    if (files.stored !== undefined && isFromElsewhere(files.stored.head, files.fileId))
+      await initializeMissingRegionMarks(files);
     const regions = Math.ceil(bytes / VOLUME_REGION_BYTES);
-    const isRight = sums.isRight.bind(sums);
-    const snapshots = await VolumeCopySnapshotFiles.open({ files, isRight, regions, log });
-    const progress = await VolumeCopyProgressFile.open(storage.disk, folder);
-    return new LocalVolumeCopy(
-      files,
-      { sums, snapshots, progress, clock: storage.clock },
-      { bytes, fileId, incarnation },
-    );
+    const snapshots = await VolumeCopySnapshotFiles.open({ context, files, regions, holders, log });
+    const progress = await VolumeCopyProgressFile.open(disk, folder);
+    return new LocalVolumeCopy(clock, { files, snapshots, damage, progress }, options);
   }
 
   get head(): VolumeCopyHeader {
@@ -104,11 +104,22 @@ export class LocalVolumeCopy {
     return this.#copy.isMoved;
   }
 
+  /** How long the oldest operation of a writer has been waiting for the disk. */
+  get stalledMs(): number {
+    const [oldest] = this.#working;
+    return oldest === undefined ? 0 : this.#clock.monotonicMs() - oldest.sinceMs;
+  }
+
   set incarnation(incarnation: string) {
-    this.#copy.origin = originOf(this.#fileId, incarnation);
+    this.#copy.origin = originOf(this.files.fileId, incarnation);
   }
 
   receive(from: string, message: MessageToVolumeCopy, answer: Answer): void {
+    const { blocks } = this.files;
+    // A repair arrives as a write, which first saves the region for the snapshots. They must not get the damaged block.
+    if (message.type === 'write' && message.data !== undefined && blocks.damaged.hasAny)
+      // If this fails, so does the write.
+      blocks.heal(message.at, message.data).catch(() => undefined);
     this.#writerLinks.set(from, answer);
     this.#copy.receive(from, message, this.#clock.monotonicMs());
     this.#pump();
@@ -123,73 +134,33 @@ export class LocalVolumeCopy {
 
   /** Closes the copy's files once all pending disk operations have finished. */
   async close(): Promise<void> {
-    if (this.#working > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
+    this.#isClosed = true;
+    if (this.#working.size > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
     await this.snapshots.close();
     await this.files.close();
-    await this.#sums.close();
     await this.#progress.close();
-  }
-
-  /** Reads and verifies data. Damaged data yields an error, and is never returned. */
-  #read({ at, length }: { at: number; length: number }, finished: (result: Result) => void): void {
-    this.files.read(at, length, (result) => {
-      const isRight = result.data === undefined || this.#sums.isRight(at, result.data, this.#copy.marks);
-      finished(isRight ? result : { error: 'damaged' });
-    });
-  }
-
-  #rewrite(at: number, finished: (result: Result) => void): void {
-    this.files.read(at, VOLUME_REGION_BYTES, ({ data }) => {
-      if (data === undefined) finished({});
-      else this.files.write(at, data, finished);
-    });
-  }
-
-  #checksums(work: Extract<VolumeCopyDiskOperation, { type: 'checksums' }>, finished: (result: Result) => void): void {
-    const region = work.at / VOLUME_REGION_BYTES;
-    const mayUseStored = work.isQuick && work.length === VOLUME_REGION_BYTES && this.#copy.isSettled(region);
-    const stored = mayUseStored ? this.#sums.get(region, this.#copy.marks[region]!) : undefined;
-    if (stored !== undefined) {
-      finished({ data: stored });
-      return;
-    }
-    this.#read(work, (result) => {
-      const { data } = result;
-      const checksums = data && (work.isQuick ? blockCrcs(data) : blockComparisonHashes(data));
-      if (data !== undefined) releaseReadBuffer(data);
-      finished(checksums === undefined ? result : { data: checksums });
-    });
+    await this.damage.close();
   }
 
   /**
-   * Runs the next step of a slow scrub: verifies a region that has checksums, or computes them for a region that has
-   * none. Returns true if it computed checksums, because other regions may lack them too.
+   * Runs the next step of the scrub. It verifies the regions that are due and some with known damage, in the volume and
+   * in its snapshots. The writer repairs the volume, and a snapshot is repaired from another node that has it.
    */
-  check(): boolean {
-    const { marks } = this.#copy;
-    for (let count = 0; count < SCRUB_REGIONS && count < marks.length; count += 1) {
-      const region = this.#nextCheck;
-      this.#nextCheck = (region + 1) % marks.length;
-      if (region === 0) this.#passes += 1;
-      if (!this.#copy.isSettled(region)) continue;
-      const mark = marks[region]!;
-      const isKnown = this.#sums.has(region, mark);
-      // Each pass verifies a different subset of the regions, regardless of their number.
-      if (isKnown && (region + this.#passes) % CHECK_EVERY !== 0) continue;
-      this.#working += 1;
-      this.files.read(region * VOLUME_REGION_BYTES, VOLUME_REGION_BYTES, ({ data }) => {
-        this.#working -= 1;
-        const isSame = marks === this.#copy.marks && marks[region] === mark;
-        if (isSame && data !== undefined && !isKnown) this.#sums.set(region, mark, data);
-        else if (isSame && (data === undefined || !this.#sums.isRight(region * VOLUME_REGION_BYTES, data, marks)))
-          this.#copy.damaged(region);
-        if (data !== undefined) releaseReadBuffer(data);
-        this.#pump();
-        if (this.#working === 0) this.#idle?.();
-      });
-      return !isKnown;
+  async scrub(): Promise<void> {
+    const { blocks } = this.files;
+    const damaged = this.damage.regions;
+    const first = (this.#rechecks += RECHECKED_REGIONS) % Math.max(1, damaged.length);
+    const rechecked = [...damaged.slice(first), ...damaged].slice(0, RECHECKED_REGIONS);
+    const due = this.#scrubSchedule.due(this.#copy.marks, this.#clock.wallMs());
+    for (const region of new Set([...rechecked, ...due])) {
+      if (this.#isClosed || !this.#copy.isReliable) return;
+      // An error is recorded as damage.
+      await blocks.checksumsOf(region, false).catch(() => undefined);
+      if (this.#isClosed) return;
+      if (blocks.damaged.has(region)) this.#copy.damaged(region);
+      this.#pump();
+      await this.snapshots.scrub(region);
     }
-    return false;
   }
 
   #pump(): void {
@@ -198,34 +169,82 @@ export class LocalVolumeCopy {
     this.#isPumping = true;
     for (;;) {
       const { messages, work, progress } = this.#copy.take();
-      if (progress !== undefined) this.#progress.write(progress);
-      if (messages.length === 0 && work.length === 0) break;
-      for (const one of work) {
-        this.#working += 1;
-        const finished = (result: Result): void => {
-          this.#working -= 1;
-          this.#copy.finished(one.id, result, this.#clock.monotonicMs());
-          this.#pump();
-          if (this.#working === 0) this.#idle?.();
-        };
-        if (one.type === 'write') this.files.write(one.at, one.data, finished);
-        else if (one.type === 'zero') this.files.zero(one.at, one.length, finished);
-        else if (one.type === 'read') this.#read(one, finished);
-        else if (one.type === 'checksums') this.#checksums(one, finished);
-        else if (one.type === 'rewrite') this.#rewrite(one.region * VOLUME_REGION_BYTES, finished);
-        else if (one.type === 'sync') this.files.sync(finished);
-        else {
-          this.files.prepare(one.fresh);
-          this.snapshots.before(one, (data) =>
-            this.files.note(one.head, one.marks, (result) => {
-              if (result.error === undefined) this.snapshots.noted(one.marks);
-              finished(data === undefined ? result : { ...result, data });
-            }),
-          );
-        }
+      if (messages.length === 0 && work.length === 0 && progress === undefined) break;
+      for (const one of work) this.#begin(one);
+      if (progress === undefined) this.#send(messages);
+      else {
+        const ended = this.#track();
+        this.#progress.write(progress, () => {
+          this.#send(messages);
+          ended();
+        });
       }
-      for (const { to, message } of messages) this.#writerLinks.get(to)?.(message);
     }
     this.#isPumping = false;
+  }
+
+  #send(messages: VolumeCopyOutput['messages']): void {
+    for (const { to, message } of messages) this.#writerLinks.get(to)?.(message);
+  }
+
+  /** Counts work as unfinished until the returned function is called. */
+  #track(): () => void {
+    const work = { sinceMs: this.#clock.monotonicMs() };
+    this.#working.add(work);
+    return () => {
+      this.#working.delete(work);
+      if (this.#working.size === 0) this.#idle?.();
+    };
+  }
+
+  #begin(work: VolumeCopyDiskOperation): void {
+    const ended = this.#track();
+    this.#carryOut(work, (result) => {
+      this.#copy.finished(work.id, result, this.#clock.monotonicMs());
+      this.#pump();
+      ended();
+    });
+  }
+
+  #carryOut(work: VolumeCopyDiskOperation, finished: Finished): void {
+    const { files } = this;
+    const { blocks } = files;
+    const settle = (result: Promise<Uint8Array | void>): void =>
+      void result.then(
+        (data) => finished(data instanceof Uint8Array ? { data } : {}),
+        (error: unknown) => finished({ error: diskErrorOf(error) }),
+      );
+    switch (work.type) {
+      case 'write':
+        return blocks.write({ at: work.at, length: work.data.length, data: work.data }, finished);
+      case 'zero':
+        return blocks.write(work, finished);
+      case 'read':
+        return blocks.read(work.at, work.length, finished);
+      case 'sync':
+        return files.sync('data', finished);
+      case 'syncChecksums':
+        return files.sync('checksums', finished);
+      case 'checksums':
+        return settle(blocks.checksumsOf(work.at / VOLUME_REGION_BYTES, work.isQuick).then(encodeBlockChecksums));
+      case 'adopt':
+        return settle(blocks.adopt(work.at / VOLUME_REGION_BYTES, decodeBlockChecksums(work.data)));
+      case 'rewrite':
+        return settle(blocks.rewrite(work.region));
+      case 'legacyChecksums':
+        return blocks.read(work.at, work.length, ({ data, error }) => {
+          const checksums = data && legacyChecksumsOf(data, work.isQuick);
+          if (data !== undefined) releaseReadBuffer(data);
+          finished(checksums === undefined ? { error: error! } : { data: checksums });
+        });
+      case 'note':
+        files.preallocate(work.fresh);
+        return this.snapshots.before(work, (data) =>
+          files.note(work.head, work.marks, (result) => {
+            if (result.error === undefined) this.snapshots.noted(work.marks);
+            finished(data === undefined ? result : { ...result, data });
+          }),
+        );
+    }
   }
 }

@@ -17,6 +17,8 @@ import type * as mountPoints from './mount-points.ts';
 export interface VolumeStoragePorts {
   disk: VolumeDisk;
   clock: Clock;
+  /** Returns a hash of 64 bits, from which the checksums of blocks are made. */
+  hashBlock: (block: Uint8Array) => bigint;
 }
 
 export interface VolumeProcessPorts extends VolumeStoragePorts {

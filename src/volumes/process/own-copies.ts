@@ -13,12 +13,14 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { assert, errorMessageOf, isFault } from '#src/base/fault.ts';
 import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { isCopyWithinLineage, type VolumeCopyMetadata } from '#src/volumes/records/lineage.ts';
 import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { VolumeCopyReport } from '#src/volumes/records/messages.ts';
 import type { MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
 import { watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
+import { createChecksumPageCache } from './checksum-file.ts';
 import {
   buildVolumeCopyMetadata,
   readVolumeCopyMetadata,
@@ -27,20 +29,22 @@ import {
   writeVolumeCopyIdentity,
   type VolumeCopyIdentity,
 } from './copy-label.ts';
-import { listFolderIfExists, undefinedIfFilesDamaged } from './folders.ts';
+import { reportDiskHealth } from './disk-health.ts';
+import { listFolderIfExists, pathExists, undefinedIfFilesDamaged } from './folders.ts';
 import { LocalVolumeCopy } from './local-copy.ts';
 import type { VolumeStoragePorts } from './machine.ts';
 import { RemovedVolumeCopies } from './removed-copies.ts';
+import { SCRUB_STEP_MS } from './scrub.ts';
 import { QuarantinedVolumeCopies } from './set-aside.ts';
+import type { SnapshotHolders } from './snapshot-healing.ts';
 
 /** A volume copy is removed when the volume records from the node have not listed it for this long. */
 const FORGOTTEN_MS = 60_000;
 /** The interval at which all volume copies are compared with their volume records. */
 const COMPARE_MS = 10_000;
 const EARLY_MAX = 10_000;
-/** The intervals of a copy's scrub steps: while regions lack checksums, and afterwards. A step reads at most 1 MiB. */
-const CHECK_SOON_MS = 250;
-const CHECK_MS = 5000;
+/** How long a report waits for the disk. */
+const MEASURE_MS = 2000;
 
 export interface NodeVolumeCopiesEvents {
   recordOf(id: string): VolumeRecord | undefined;
@@ -56,6 +60,9 @@ export interface NodeVolumeCopiesEvents {
   /** Whether this process is currently receiving volume records from its node. */
   isKnowing(): boolean;
   opened(id: string): void;
+  /** Called while a copy has damage that only a writer can repair. */
+  needsWriter(id: string): void;
+  holdersOf(id: string): SnapshotHolders;
   /** Called when the result of `states` may have changed. */
   changed(): void;
   log(message: string): void;
@@ -70,6 +77,8 @@ interface Held {
 }
 
 export class NodeVolumeCopies {
+  readonly #storage: VolumeStoragePorts;
+  readonly #checksumPages = createChecksumPageCache();
   readonly #disk: VolumeDisk;
   readonly #clock: Clock;
   readonly #readClock: () => ClockReading;
@@ -92,13 +101,17 @@ export class NodeVolumeCopies {
   readonly #early = new Map<string, () => void>();
   /** For each volume copy that no volume record lists, the time since which it has been unlisted. */
   readonly #unnamedMs = new Map<string, number>();
+  #lastStates: Record<string, VolumeCopyReport> = {};
+  #stalledMeasurement: Promise<void> | undefined;
   #node = '';
   #isClosed = false;
   #comparing: Timer | undefined;
-  #checking: Timer | undefined;
+  readonly #scrubbing: PeriodicLoop;
 
   /** `folder` is the `volumes` folder in the data directory. */
   constructor(storage: VolumeStoragePorts, folder: string, on: NodeVolumeCopiesEvents) {
+    this.#storage = storage;
+    this.#scrubbing = createLoop({ clock: storage.clock, pauseMs: SCRUB_STEP_MS, run: () => this.#scrub() });
     this.#disk = storage.disk;
     this.#clock = storage.clock;
     this.#readClock = watchClockJumps(storage.clock);
@@ -110,7 +123,7 @@ export class NodeVolumeCopies {
 
   start(): void {
     this.#compareLater();
-    this.#check(CHECK_MS);
+    this.#scrubbing.start();
   }
 
   #compareLater(): void {
@@ -141,24 +154,28 @@ export class NodeVolumeCopies {
   }
 
   /** Copies are scrubbed one at a time, since concurrent reads would each need a buffer. */
-  #check(roundMs: number): void {
-    const ids = [...this.open.keys()];
-    const pauseMs = roundMs / Math.max(1, ids.length);
-    let isLacking = false;
-    const later = (): void => {
-      this.#checking = this.#clock.after(pauseMs, () => {
-        if (this.open.get(ids.pop() ?? '')?.check() === true) isLacking = true;
-        if (ids.length > 0) later();
-        else this.#check(isLacking ? CHECK_SOON_MS : CHECK_MS);
-      });
-    };
-    later();
+  async #scrub(): Promise<void> {
+    for (const [id, copy] of this.open) {
+      await copy.scrub();
+      if (copy.files.blocks.damaged.hasAny) this.#on.needsWriter(id);
+    }
+  }
+
+  /** Updates the problems of the disk. It uses only what is in memory, so it also works while the disk hangs. */
+  checkHealth(): void {
+    const copies = new Map([...this.#held].map(([id, { copy }]) => [id, copy]));
+    reportDiskHealth(this.#on.problems, copies, this.#clock.wallMs());
+  }
+
+  /** How long the oldest operation on any copy has been waiting for the disk. */
+  get stalledMs(): number {
+    return Math.max(0, ...[...this.#held.values()].map(({ copy }) => copy.stalledMs));
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#comparing?.cancel();
-    this.#checking?.cancel();
+    this.#scrubbing.stop();
     for (const id of [...this.#held.keys()]) await this.#serialized(id, () => this.#close(id));
   }
 
@@ -232,9 +249,10 @@ export class NodeVolumeCopies {
   async #admit(record: VolumeRecord): Promise<void> {
     const { id, bytes, lineage, copies } = record;
     const { from, setAsideAt } = copies.find(({ node }) => node === this.#node)!;
-    if (from !== undefined && this.#setAside.has(id, from)) {
+    if (from !== undefined && (await this.#setAside.has(id, from))) {
       await this.#moveAside(id, 'another one was chosen');
-      assert(!this.#disk.exists(join(this.#folder, id)), 'invariant: a chosen copy of % replaces no files', id);
+      const hasFiles = await pathExists(this.#disk, join(this.#folder, id));
+      assert(!hasFiles, 'invariant: a chosen copy of % replaces no files', id);
       await this.#setAside.takeBack(id, from);
     }
     let held = await this.#openFiles(record);
@@ -278,7 +296,7 @@ export class NodeVolumeCopies {
     if (known !== undefined) {
       // If the files were deleted but no other copy is in sync, the open descriptors may be all that is left of the
       // volume, so they stay in use.
-      const isPutBack = record.writer === undefined && this.#disk.exists(join(folder, 'marks'));
+      const isPutBack = record.writer === undefined && (await pathExists(this.#disk, join(folder, 'marks')));
       const isLast = !hasOther && known.copy.head.even > 0 && !isPutBack;
       if (!(await known.copy.files.measure()).isGone || isLast) return known;
       this.#on.log(`the files of ${id} on this node were deleted or replaced`);
@@ -292,13 +310,16 @@ export class NodeVolumeCopies {
       await this.#moveAside(id, errorMessageOf(error));
     });
     const label = await readVolumeCopyIdentity(this.#disk, folder);
-    const storage = { disk: this.#disk, clock: this.#clock };
-    const held = {
-      label,
-      copy: await LocalVolumeCopy.open(storage, { folder, bytes, incarnation: this.#on.incarnation() }, (message) =>
-        this.#on.log(message),
-      ),
-    };
+    const copy = await LocalVolumeCopy.open(this.#storage, {
+      folder,
+      bytes,
+      incarnation: this.#on.incarnation(),
+      checksumPages: this.#checksumPages,
+      holders: this.#on.holdersOf(id),
+      changed: () => this.#on.changed(),
+      log: (message) => this.#on.log(message),
+    });
+    const held = { label, copy };
     assert(!this.#held.has(id), 'invariant: the files of % are open once', id);
     this.#held.set(id, held);
     return held;
@@ -315,7 +336,7 @@ export class NodeVolumeCopies {
   async #moveAside(id: string, why: string): Promise<void> {
     await this.#close(id);
     const folder = join(this.#folder, id);
-    if (!this.#disk.exists(folder)) return;
+    if (!(await pathExists(this.#disk, folder))) return;
     // Damaged files may still hold the data, so they are set aside too.
     const facts = await readVolumeCopyMetadata(this.#disk, folder).catch(() => undefined);
     if (facts?.even === 0) await this.#removed.add(id, this.#clock.wallMs());
@@ -336,7 +357,7 @@ export class NodeVolumeCopies {
       this.#unnamed.delete(id);
       this.#unnamedMs.delete(id);
       if (record === undefined && cluster !== undefined) await this.#setAside.discardAll(id, cluster);
-      if (!this.#disk.exists(join(this.#folder, id))) return;
+      if (!(await pathExists(this.#disk, join(this.#folder, id)))) return;
       const facts = await undefinedIfFilesDamaged(readVolumeCopyMetadata(this.#disk, join(this.#folder, id)));
       // A copy from another cluster is left in place. The restored cluster finds it through this node's report
       // (../records/audit.ts).
@@ -358,8 +379,27 @@ export class NodeVolumeCopies {
     );
   }
 
-  /** Returns the state of each volume copy on this node. */
+  /**
+   * Returns the state of each volume copy on this node. While the disk does not respond, it returns the last known
+   * states, because the same report carries the states of the writers.
+   */
   async states(): Promise<Record<string, VolumeCopyReport>> {
+    if (this.#stalledMeasurement !== undefined) return { ...this.#lastStates };
+    const measuring = this.#measure().then((states) => void (this.#lastStates = states));
+    const late = Promise.withResolvers<void>();
+    const timer = this.#clock.after(MEASURE_MS, () => {
+      const resume = (): void => {
+        this.#stalledMeasurement = undefined;
+        this.#on.changed();
+      };
+      this.#stalledMeasurement = measuring.then(resume, resume);
+      late.resolve();
+    });
+    await Promise.race([measuring, late.promise]).finally(() => timer.cancel());
+    return { ...this.#lastStates };
+  }
+
+  async #measure(): Promise<Record<string, VolumeCopyReport>> {
     const states: Record<string, VolumeCopyReport> = {};
     for (const id of new Set([...(await this.#disk.list(this.#folder).catch(() => [])), ...this.#compared.keys()]))
       states[id] = await this.#serialized(id, () => this.#stateOf(id));
@@ -382,7 +422,9 @@ export class NodeVolumeCopies {
     const { usedBytes: used } = await held.copy.files.measure();
     // A snapshot may be removed meanwhile.
     const cuts = await held.copy.snapshots.usedBytes().catch(() => ({}));
-    return { ...compared, used, copy: await this.#factsOf(held), ...(Object.keys(cuts).length > 0 && { cuts }) };
+    const copy = await this.#factsOf(held);
+    const { report: damage } = held.copy.damage;
+    return { ...compared, used, copy, ...(Object.keys(cuts).length > 0 && { cuts }), ...(damage && { damage }) };
   }
 
   /**

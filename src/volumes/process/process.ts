@@ -28,11 +28,12 @@ import {
   VolumeControlSocket,
 } from './control.ts';
 import { IdleVolumeRepair } from './idle-repair.ts';
-import { VolumeLinks } from './links.ts';
+import { FILES_LINK, VolumeLinks } from './links.ts';
 import type { StagedVolume } from './mounts.ts';
 import type { LocalVolumeCopy } from './local-copy.ts';
 import { NodeVolumeCopies } from './own-copies.ts';
 import { VolumeSnapshotRepair } from './snapshot-repair.ts';
+import type { SnapshotHolders } from './snapshot-healing.ts';
 import type { ServedVolume } from './served-volume.ts';
 import { SharedVolumeGrower } from '#src/volumes/shared/growth.ts';
 import type { SharedVolumes, VolumeProcessPorts } from './machine.ts';
@@ -69,6 +70,8 @@ export interface VolumesProcessOptions {
  */
 const STOP_MS = 4000;
 const GUESTS_MS = 2000;
+/** No handover begins while an operation has been waiting for the disk this long. */
+const SLOW_DISK_MS = 3000;
 
 export class VolumesProcess {
   readonly clock: Clock;
@@ -90,6 +93,8 @@ export class VolumesProcess {
   readonly #idleRepair: IdleVolumeRepair;
   readonly #snapshotRepair: VolumeSnapshotRepair;
   readonly #problems = new VolumeProcessProblems();
+  /** The program that the node has last named as the successor. */
+  #successor: readonly string[] | undefined;
   #isHandingOver = false;
   /** Set while a successor starts. Resolves if the handover fails and this process has to continue. */
   #failedHandover: Promise<void> | undefined;
@@ -140,7 +145,7 @@ export class VolumesProcess {
       inTurn: (id, work) => this.#serialized(`${id}/files`, work),
       isWriter: (id) => this.#writers.served.get(id)?.volume.hasEnded === false,
       wantLinks: () => this.#wantLinks(),
-      isLinked: (name) => this.#links.isOpen(name),
+      isLinked: (name) => this.#links.isOpen(name, FILES_LINK),
       send: (name, id, data) => this.#links.ask(name, id, data),
       warn: (message) => this.#warn(message),
       log,
@@ -167,6 +172,11 @@ export class VolumesProcess {
         this.#writers.served.get(id)?.volume.linked(this.#node);
         this.#snapshotRepair.wake();
       },
+      needsWriter: (id) => {
+        const record = this.#records.get(id);
+        if (record !== undefined) this.#idleRepair.learn(record);
+      },
+      holdersOf: (id) => this.#snapshotHoldersOf(id),
       problems: this.#problems,
       changed: () => this.#reportState(),
       log: (message) => this.#warn(message),
@@ -176,6 +186,7 @@ export class VolumesProcess {
       node,
       records: this.#records,
       isWanted: (id) => this.#isHandingOver || this.#calls.get(id)! > 1,
+      isDamaged: (id) => this.#copies.open.get(id)?.files.blocks.damaged.hasAny === true,
       lend: (id, work) => this.lend(id, work),
       log,
     });
@@ -202,15 +213,15 @@ export class VolumesProcess {
         else deliver();
       },
       answered: (node, id, message) => this.#writers.served.get(id)?.volume.receive(node, message),
-      opened: (node) => {
-        for (const { volume } of this.#writers.served.values()) volume.linked(node);
-        this.#shares.linked(node);
+      opened: (node, id) => {
+        if (id === FILES_LINK) this.#shares.linked(node);
+        else this.#writers.served.get(id)?.volume.linked(node);
       },
       answererFor: answerFor,
       lost: (node) => this.#shares.unlinked(node),
-      left: (node) => {
+      left: (node, hadFiles) => {
         agents.left(node);
-        this.#shares.closed(node);
+        if (hadFiles) this.#shares.closed(node);
       },
       asked: (from, id, data, answer, isAgent) => {
         const deliver = (): void => this.#shares.received(from, id, data, answer);
@@ -298,6 +309,16 @@ export class VolumesProcess {
     await (
       await this.#csi
     )?.();
+  }
+
+  /**
+   * A successor may open the copies only after their writes have finished. While the disk hangs, the Pods would wait for
+   * that, so this process keeps serving them.
+   */
+  async #handOverWhenDiskResponds(program: readonly string[]): Promise<void> {
+    this.#successor = program;
+    while (this.#copies.stalledMs >= SLOW_DISK_MS && this.#successor === program) await pause(this.clock, SLOW_DISK_MS);
+    if (this.#successor === program) await this.#handOver(program);
   }
 
   /** Hands all volumes to a new program. Resolves when it has them. */
@@ -481,6 +502,16 @@ export class VolumesProcess {
     return this.#links.askContent(node, asked);
   }
 
+  #snapshotHoldersOf(volume: string): SnapshotHolders {
+    return {
+      nodesWith: (name) => {
+        const snapshot = this.#records.get(volume)?.snapshots.find(({ id }) => id === name);
+        return snapshot?.nodes?.filter((node) => node !== this.#node) ?? [];
+      },
+      readRegion: (node, of) => this.askContent(node, { readRegion: { volume, ...of } }),
+    };
+  }
+
   /** Flushes the unsynced writes of this node's Pods to the copies. */
   async syncFiles(id: string): Promise<void> {
     await this.#writers.syncFiles(id);
@@ -499,10 +530,10 @@ export class VolumesProcess {
   }
 
   #wantLinks(): void {
-    const nodes = new Set(this.#shares.homes.filter((node) => node !== this.#node));
-    for (const id of this.#writers.served.keys())
-      for (const { node } of this.#records.get(id)?.copies ?? []) if (node !== this.#node) nodes.add(node);
-    this.#links.wanted = nodes;
+    const targets = this.#shares.homes.map((node) => ({ node, volume: FILES_LINK }));
+    for (const volume of this.#writers.served.keys())
+      for (const { node } of this.#records.get(volume)?.copies ?? []) targets.push({ node, volume });
+    this.#links.wanted = targets.filter(({ node }) => node !== this.#node);
   }
 
   async #serialized<T>(id: string, work: () => Promise<T>): Promise<T> {
@@ -528,9 +559,10 @@ export class VolumesProcess {
       // Probe the disk, because the threads that read and write the copies may hang while this thread still runs.
       // The ping is answered even after an error, because the node stops sending pings while several are unanswered.
       await this.#machine.disk.space(this.#folder).catch((error: unknown) => this.#log(errorMessageOf(error)));
+      this.#copies.checkHealth();
       this.#control.sendToNode({ problems: this.#problems.report });
     }
-    if (succeed !== undefined) await this.#handOver(succeed.program);
+    if (succeed !== undefined) await this.#handOverWhenDiskResponds(succeed.program);
     // A volume may have been added since the node decided to end this process.
     if (end === true && this.#copies.open.size + this.#writers.served.size === 0) {
       await this.#endCsi();
@@ -613,7 +645,7 @@ export class VolumesProcess {
   async #state(): Promise<Record<string, ReportedVolumeState>> {
     const state = await this.#copies.states();
     for (const [id, { volume }] of this.#writers.served)
-      state[id] = { ...state[id], missing: volume.missing, state: volume.state, verifying: volume.verifying };
+      state[id] = { ...state[id], missing: volume.missing, state: volume.reportedState, verifying: volume.verifying };
     for (const [id, received] of this.#snapshotRepair.receivedMiB)
       if (state[id] !== undefined) state[id] = { ...state[id], receivedMiB: Math.ceil(received) };
     // A volume that is being remounted is reported as `greeting`. Otherwise another node would take over as its writer

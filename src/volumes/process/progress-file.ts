@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
 import type { VolumeCopyProgress } from '#src/volumes/replication/copy.ts';
+import { readFileRange } from './file-io.ts';
 
 const ACKNOWLEDGED_AT = 4;
 const FLUSH_GENERATION_AT = 12;
@@ -18,15 +19,18 @@ const FILE_BYTES = 96;
 export class VolumeCopyProgressFile {
   /** The progress read from the file, or undefined if the file is new or torn. */
   readonly stored: VolumeCopyProgress | undefined;
+  readonly #disk: VolumeDisk;
   readonly #file: VolumeFileHandle;
-  readonly #bytes = Buffer.alloc(FILE_BYTES);
-  readonly #checked = this.#bytes.subarray(ACKNOWLEDGED_AT);
-  #life: string | undefined;
+  readonly #bytes: Buffer;
+  #isWriting = false;
+  /** The progress that the next write stores, with the callers that wait for it. */
+  #next: { progress: VolumeCopyProgress; waiting: (() => void)[] } | undefined;
 
-  private constructor(file: VolumeFileHandle) {
+  private constructor(disk: VolumeDisk, file: VolumeFileHandle, bytes: Buffer) {
+    this.#disk = disk;
     this.#file = file;
-    const bytes = this.#bytes;
-    if (file.readSync(bytes, 0) < FILE_BYTES || bytes.readUInt32LE(0) !== crc32(this.#checked)) return;
+    this.#bytes = bytes;
+    if (bytes.readUInt32LE(0) !== crc32(bytes.subarray(ACKNOWLEDGED_AT))) return;
     this.stored = {
       acknowledged: bytes.readDoubleLE(ACKNOWLEDGED_AT),
       flushGeneration: bytes.readDoubleLE(FLUSH_GENERATION_AT),
@@ -36,23 +40,37 @@ export class VolumeCopyProgressFile {
   }
 
   static async open(disk: VolumeDisk, folder: string): Promise<VolumeCopyProgressFile> {
-    return new VolumeCopyProgressFile(await disk.open(join(folder, 'progress'), 'any'));
+    const file = await disk.open(join(folder, 'progress'), 'any');
+    return new VolumeCopyProgressFile(disk, file, await readFileRange(file, 0, Buffer.alloc(FILE_BYTES)));
   }
 
-  write({ acknowledged, flushGeneration, flushId, life }: VolumeCopyProgress): void {
+  /**
+   * Calls `written` once this or a later progress is in the file. An outdated file costs at most a full comparison after
+   * a restart of this process, so an error is ignored.
+   */
+  write(progress: VolumeCopyProgress, written: () => void): void {
+    this.#next ??= { progress, waiting: [] };
+    this.#next.progress = progress;
+    this.#next.waiting.push(written);
+    this.#writeNext();
+  }
+
+  #writeNext(): void {
+    if (this.#isWriting || this.#next === undefined) return;
+    const { progress, waiting } = this.#next;
     const bytes = this.#bytes;
-    if (life !== this.#life) bytes.fill(0, LIFE_AT).write(life, LIFE_AT);
-    this.#life = life;
-    bytes.writeDoubleLE(acknowledged, ACKNOWLEDGED_AT);
-    bytes.writeDoubleLE(flushGeneration, FLUSH_GENERATION_AT);
-    bytes.writeDoubleLE(flushId, FLUSH_ID_AT);
-    bytes.writeUInt32LE(crc32(this.#checked), 0);
-    try {
-      this.#file.writeSync(bytes, 0);
-    } catch {
-      // An outdated progress file costs at most a full comparison after a restart of this process, so an error here
-      // does not fail the write.
-    }
+    this.#next = undefined;
+    this.#isWriting = true;
+    bytes.fill(0, LIFE_AT).write(progress.life, LIFE_AT);
+    bytes.writeDoubleLE(progress.acknowledged, ACKNOWLEDGED_AT);
+    bytes.writeDoubleLE(progress.flushGeneration, FLUSH_GENERATION_AT);
+    bytes.writeDoubleLE(progress.flushId, FLUSH_ID_AT);
+    bytes.writeUInt32LE(crc32(bytes.subarray(ACKNOWLEDGED_AT)), 0);
+    this.#disk.write([{ file: this.#file, at: 0, data: bytes }], () => {
+      this.#isWriting = false;
+      this.#writeNext();
+      for (const written of waiting) written();
+    });
   }
 
   async close(): Promise<void> {

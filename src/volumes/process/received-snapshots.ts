@@ -14,9 +14,15 @@ import { crc32 } from 'node:zlib';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
+import { BLOCK_STATE } from '#src/volumes/replication/block-checksums.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { blockIn } from './block-file.ts';
+import { BLOCKS_PER_REGION } from './checksum-page.ts';
+import type { CopyDamage, DamagedBlocks } from './damage.ts';
+import { differingExtents, sparseWritesOf } from './extents.ts';
+import { syncFile, writeFiles } from './file-io.ts';
 import { deleteFolder, listFolderIfExists, undefinedIfFilesDamaged, undefinedIfPathMissing } from './folders.ts';
-import { differingBlocks, syncFile, writeExtentsToFile } from './regions.ts';
+import { blocksOfOtherHolders, type SnapshotHolders } from './snapshot-healing.ts';
 
 /** The disk space that a snapshot must leave free for the volumes in use, or a tenth of the disk if that is less. */
 const RESERVE_BYTES = 1024 ** 3;
@@ -38,23 +44,31 @@ interface Head extends IncomingVolumeSnapshot {
   usedBytes: number;
 }
 
+interface ReceivedSnapshotsOptions {
+  disk: VolumeDisk;
+  damage: CopyDamage;
+  holders: SnapshotHolders;
+  log: (message: string) => void;
+}
+
 export class ReceivedVolumeSnapshots {
   readonly #disk: VolumeDisk;
   readonly #folder: string;
   readonly #heads: Map<string, Head>;
+  readonly #damage: CopyDamage;
+  readonly #damaged = new Map<Head, DamagedBlocks>();
+  readonly #holders: SnapshotHolders;
   readonly #log: (message: string) => void;
   /** Serializes changes to the files. */
   #changing: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
-  private constructor(
-    { disk, folder }: { disk: VolumeDisk; folder: string },
-    heads: Head[],
-    log: (message: string) => void,
-  ) {
+  private constructor(folder: string, heads: Head[], { disk, damage, holders, log }: ReceivedSnapshotsOptions) {
     this.#disk = disk;
     this.#folder = folder;
     this.#heads = new Map(heads.map((head) => [head.name, head]));
+    this.#damage = damage;
+    this.#holders = holders;
     this.#log = log;
   }
 
@@ -62,7 +76,8 @@ export class ReceivedVolumeSnapshots {
    * Opens the received snapshots in the copy's folder `copy`, and deletes the leftovers of interrupted transfers and
    * deletions.
    */
-  static async open(disk: VolumeDisk, copy: string, log: (message: string) => void): Promise<ReceivedVolumeSnapshots> {
+  static async open(copy: string, options: ReceivedSnapshotsOptions): Promise<ReceivedVolumeSnapshots> {
+    const { disk } = options;
     const folder = join(copy, 'snapshots');
     const heads: Head[] = [];
     for (const mark of await listFolderIfExists(disk, folder)) {
@@ -72,7 +87,7 @@ export class ReceivedVolumeSnapshots {
       else if (!(await listFolderIfExists(disk, join(folder, mark))).includes('head'))
         await deleteFolder(disk, join(folder, mark), 'head');
     }
-    return new ReceivedVolumeSnapshots({ disk, folder }, heads, log);
+    return new ReceivedVolumeSnapshots(folder, heads, options);
   }
 
   /** Lists the received snapshots of a copy that is not open. */
@@ -159,8 +174,30 @@ export class ReceivedVolumeSnapshots {
     const regions = new Set([...(await this.#regionsOf(head)), ...(older ? await this.#regionsOf(older) : [])]);
     for (const region of [...regions].toSorted((a, b) => a - b)) {
       const before = older && (await this.#read(older, region));
-      yield* differingBlocks(await this.#read(head, region), before, region * VOLUME_REGION_BYTES);
+      yield* differingExtents(await this.#read(head, region), before, region * VOLUME_REGION_BYTES);
     }
+  }
+
+  /** Yields a region for a node that repairs its own, unless it is damaged here too. Faults: VOLUME_CUT. */
+  async *readRegion(name: string, region: number): AsyncGenerator<VolumeExtent, void, void> {
+    const head = this.#heads.get(name);
+    if (head === undefined) throw gone(name);
+    const { content, isIntact } = await this.#inspect(head, region);
+    if (isIntact) yield { offset: region * VOLUME_REGION_BYTES, bytes: content };
+  }
+
+  /** Verifies a region in each snapshot, and repairs it from other nodes. */
+  async scrub(region: number): Promise<void> {
+    const files = new Set<string>();
+    for (const head of [...this.#heads.values()])
+      try {
+        // Snapshots share the files of unchanged regions.
+        const { identity } = await this.#disk.stat(join(this.#folderOf(head), String(region)));
+        if (!files.has(identity) || this.#damaged.get(head)?.has(region) === true) await this.#read(head, region);
+        files.add(identity);
+      } catch {
+        // The region is all zeros, or its damage is recorded.
+      }
   }
 
   /** Deletes the snapshots that the volume record no longer lists. */
@@ -168,6 +205,8 @@ export class ReceivedVolumeSnapshots {
     for (const head of this.#heads.values()) {
       if (revision < head.revision || snapshots.some(({ id }) => id === head.name)) continue;
       this.#heads.delete(head.name);
+      this.#damaged.get(head)?.close();
+      this.#damaged.delete(head);
       this.#delete(head);
     }
   }
@@ -213,17 +252,54 @@ export class ReceivedVolumeSnapshots {
     return names.filter((name) => name !== 'head').map(Number);
   }
 
+  /** Returns a region of a snapshot. If it is damaged, it is fetched from other nodes. Faults: VOLUME_CUT, VOLUME_DAMAGED. */
   async #read(head: Head, region: number): Promise<Buffer> {
+    const { content, isIntact } = await this.#inspect(head, region);
+    if (isIntact) {
+      this.#damaged.get(head)?.noteInspected(region, 0, new Uint8Array(BLOCKS_PER_REGION));
+      return content;
+    }
+    const damaged = this.#damaged.get(head) ?? this.#damage.track();
+    this.#damaged.set(head, damaged);
     const path = join(this.#folderOf(head), String(region));
-    const file = await undefinedIfPathMissing(this.#disk.readFile(path));
+    const fetched = await this.#fetch(head, region);
+    if (fetched === undefined) {
+      damaged.noteUnreadable(region);
+      const what = `${path}, a part of the snapshot ${head.name},`;
+      throw new Fault('VOLUME_DAMAGED', `${what} is damaged, and no other node has provided it`, 'later');
+    }
+    const states = new Uint8Array(BLOCKS_PER_REGION).map((_, block) =>
+      blockIn(fetched, block).equals(blockIn(content, block)) ? BLOCK_STATE.verified : BLOCK_STATE.lost,
+    );
+    damaged.noteInspected(region, 0, states);
+    // The file is repaired in place, because other snapshots may share it.
+    await this.#change(() => writeRegionFile(this.#disk, { path, mode: 'existing' }, fetched)).then(
+      () => damaged.noteRewritten(region, () => true),
+      (error: unknown) => this.#log(`failed to repair ${path}: ${errorMessageOf(error)}`),
+    );
+    return fetched;
+  }
+
+  async #fetch({ name }: Head, region: number): Promise<Buffer | undefined> {
+    const blocks = new Map<number, Buffer>();
+    for await (const others of blocksOfOtherHolders(this.#holders, { name, region })) {
+      for (const [block, bytes] of others) blocks.set(block, bytes);
+      if (blocks.size === BLOCKS_PER_REGION)
+        return Buffer.concat(Array.from({ length: BLOCKS_PER_REGION }, (_, block) => blocks.get(block)!));
+    }
+    return undefined;
+  }
+
+  async #inspect(head: Head, region: number): Promise<{ content: Buffer; isIntact: boolean }> {
+    const path = join(this.#folderOf(head), String(region));
+    const file = await undefinedIfPathMissing(this.#disk.readFile(path)).catch(() => Buffer.alloc(0));
     // The entire folder may have been deleted.
     if (file === undefined && (await headIn(this.#disk, dirname(path))) === undefined) throw gone(head.name);
     this.#mustHave(head);
-    if (file === undefined) return ZEROS;
+    if (file === undefined) return { content: ZEROS, isIntact: true };
     const content = file.subarray(0, VOLUME_REGION_BYTES);
-    if (file.length === VOLUME_REGION_BYTES + 4 && file.readUInt32LE(VOLUME_REGION_BYTES) === crc32(content))
-      return content;
-    throw new Fault('VOLUME_DAMAGED', `${path}, a part of the snapshot ${head.name}, is damaged`, 'elsewhere');
+    const isComplete = file.length === VOLUME_REGION_BYTES + 4;
+    return { content, isIntact: isComplete && file.readUInt32LE(VOLUME_REGION_BYTES) === crc32(content) };
   }
 }
 
@@ -250,19 +326,27 @@ async function* byRegion(
 
 /** Writes a region's file, and returns the number of bytes that it uses. */
 async function writeRegion(disk: VolumeDisk, folder: string, region: number, content: Buffer): Promise<number> {
-  const parts = [...differingBlocks(content, undefined, 0)];
+  const parts = [...differingExtents(content, undefined, 0)];
   if (parts.length === 0) return 0;
   const { freeBytes, totalBytes } = await disk.space(folder);
   if (freeBytes < Math.min(RESERVE_BYTES, totalBytes / 10))
     throw new Fault('VOLUME_ROOM', `only ${Math.floor(freeBytes / 1024 ** 2)} MiB of the disk are free`, 'later');
+  await writeRegionFile(disk, { path: join(folder, String(region)), mode: 'new' }, content);
+  return parts.reduce((bytes, part) => bytes + part.bytes.length, 0);
+}
+
+async function writeRegionFile(
+  disk: VolumeDisk,
+  { path, mode }: { path: string; mode: 'new' | 'existing' },
+  content: Buffer,
+): Promise<void> {
   const sum = Buffer.alloc(4);
   sum.writeUInt32LE(crc32(content));
-  const file = await disk.open(join(folder, String(region)), 'new');
+  const file = await disk.open(path, mode);
   try {
-    await writeExtentsToFile(file, [...parts, { offset: VOLUME_REGION_BYTES, bytes: sum }]);
+    await writeFiles(disk, [...sparseWritesOf(file, 0, content), { file, at: VOLUME_REGION_BYTES, data: sum }]);
     await syncFile(file);
   } finally {
     await file.close();
   }
-  return parts.reduce((bytes, part) => bytes + part.bytes.length, 0);
 }

@@ -12,6 +12,7 @@ import { VolumeCopyFiles } from './copy-files.ts';
 import {
   deleteVolumeCopyFolder,
   listFolderIfExists,
+  pathExists,
   undefinedIfFilesDamaged,
   undefinedIfPathMissing,
 } from './folders.ts';
@@ -61,7 +62,7 @@ export class RemovedVolumeCopies {
     // A new writer may have started already. It relies on this copy as long as the volume record lists the copy as in
     // sync.
     const isWhole = copies.some((copy) => copy.node === node && copy.state === 'whole');
-    if (this.#disk.exists(join(from, OUTDATED))) return false;
+    if (await pathExists(this.#disk, join(from, OUTDATED))) return false;
     if (generation > head.generation && !isWhole) {
       const { modifiedMs } = await this.#disk.stat(from);
       await this.#disk.writeFile(join(from, OUTDATED), '');
@@ -117,14 +118,14 @@ async function freeFractionOf(disk: VolumeDisk, folder: string): Promise<number>
 }
 
 const headOf = async (disk: VolumeDisk, folder: string): Promise<VolumeCopyHeader | undefined> =>
-  await undefinedIfFilesDamaged(VolumeCopyFiles.headIn<VolumeCopyHeader>(disk, folder));
+  await undefinedIfFilesDamaged(VolumeCopyFiles.headIn(disk, folder));
 
 /**
  * Whether a volume copy's files are missing or were never filled. Returns false for damaged files, because they may
  * still hold the data.
  */
 const isIncomplete = async (disk: VolumeDisk, folder: string): Promise<boolean> =>
-  await VolumeCopyFiles.headIn<VolumeCopyHeader>(disk, folder).then(
+  await VolumeCopyFiles.headIn(disk, folder).then(
     (head) => head === undefined || head.even === 0,
     () => false,
   );

@@ -12,9 +12,9 @@ import {
   type VolumeWriterResponse,
   type VolumeWriterSnapshotResult,
 } from '#src/volumes/replication/writer.ts';
-import { releaseReadBuffer } from './copy-files.ts';
 import { FUSE_FILE_ERRNO } from './fuse.ts';
 import type { VolumeFuseFile, VolumeKernel } from './machine.ts';
+import { releaseReadBuffer } from './read-buffers.ts';
 
 const ERRORS: Record<NonNullable<VolumeWriterResponse['error']>, number> = {
   full: FUSE_FILE_ERRNO.ENOSPC,
@@ -22,6 +22,9 @@ const ERRORS: Record<NonNullable<VolumeWriterResponse['error']>, number> = {
   failed: FUSE_FILE_ERRNO.EIO,
   ended: FUSE_FILE_ERRNO.EIO,
 };
+
+/** The names under which nodes report a writer's first states to each other, also between releases. */
+const REPORTED_STATES: Record<string, string | undefined> = { handshake: 'greeting', starting: 'evening' };
 
 export interface ServedVolumeOptions {
   clock: Clock;
@@ -89,6 +92,9 @@ export class ServedVolume {
 
   get state(): string {
     return this.#writer.endReason ?? this.#writer.state;
+  }
+  get reportedState(): string {
+    return REPORTED_STATES[this.state] ?? this.state;
   }
   get generation(): number {
     return this.#writer.generation;
@@ -211,15 +217,12 @@ export class ServedVolume {
     if (this.#isPumping) return;
     this.#isPumping = true;
     for (;;) {
-      const { messages, answers, freed, change } = this.#writer.take();
-      if (messages.length + answers.length + freed.length === 0 && change === undefined) break;
+      const { messages, answers, freed, abandoned, change } = this.#writer.take();
+      if (messages.length + answers.length + freed.length + abandoned.length === 0 && change === undefined) break;
       for (const answer of answers) this.#answer(answer);
-      // The local disk may block this process briefly, so responses to the kernel and messages to other nodes are sent
-      // first.
-      const { node } = this.#options;
-      for (const { to, message } of messages) if (to !== node) this.#options.send(to, message);
-      for (const { to, message } of messages) if (to === node) this.#options.send(to, message);
-      for (const request of freed) this.file.free(request);
+      for (const { to, message } of messages) this.#options.send(to, message);
+      for (const request of freed) this.file.free(request, true);
+      for (const request of abandoned) this.file.free(request, false);
       if (change !== undefined) this.#options.change(change.revision, change.to);
     }
     this.#isPumping = false;

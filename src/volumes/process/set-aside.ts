@@ -7,7 +7,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { QuarantinedCopyReport } from '#src/volumes/records/messages.ts';
 import { readVolumeCopyIdentity, readVolumeCopyMetadata } from './copy-label.ts';
-import { deleteVolumeCopyFolder, listFolderIfExists, undefinedIfFilesDamaged } from './folders.ts';
+import { deleteVolumeCopyFolder, listFolderIfExists, undefinedIfFilesDamaged, pathExists } from './folders.ts';
 import type { VolumeStoragePorts } from './machine.ts';
 
 /** The separator between the time and the cluster id in the name of a set-aside copy. */
@@ -22,7 +22,7 @@ export class QuarantinedVolumeCopies {
   #known = new Map<string, QuarantinedCopyReport>();
 
   /** `folder` is the `volumes` folder in the data directory. */
-  constructor({ disk, clock }: VolumeStoragePorts, folder: string) {
+  constructor({ disk, clock }: Pick<VolumeStoragePorts, 'disk' | 'clock'>, folder: string) {
     this.#disk = disk;
     this.#clock = clock;
     this.#copies = join(folder, 'copies');
@@ -38,8 +38,8 @@ export class QuarantinedVolumeCopies {
     return to;
   }
 
-  has(id: string, name: string): boolean {
-    return !name.includes('/') && name.includes(BY) && this.#disk.exists(join(this.#folder, id, name));
+  async has(id: string, name: string): Promise<boolean> {
+    return !name.includes('/') && name.includes(BY) && (await pathExists(this.#disk, join(this.#folder, id, name)));
   }
 
   /** Makes a set-aside copy this node's active copy. The node must not have one. */
@@ -48,7 +48,7 @@ export class QuarantinedVolumeCopies {
   }
 
   async discard(id: string, name: string): Promise<void> {
-    if (!this.has(id, name)) return;
+    if (!(await this.has(id, name))) return;
     await deleteVolumeCopyFolder(this.#disk, join(this.#folder, id, name));
     // The deletion must be durable. The discard request is removed from the volume record once the copy is deleted, so
     // the copy must not reappear after a power cut.

@@ -1,23 +1,30 @@
 /**
  * The snapshots of one volume copy, stored next to its files. `cuts/MARK/` contains `head`, with JSON in the first 4096
- * bytes followed by the marks, and `data`, with the regions overwritten since the snapshot, at their offsets. All other
- * regions are still in the copy itself (../replication/snapshot-chain.ts).
+ * bytes followed by the marks, and `data`, with the regions overwritten since the snapshot, at their offsets, and their
+ * `checksums`. All other regions are still in the copy itself (../replication/snapshot-chain.ts).
  *
  * A snapshot never blocks a write. If the old content cannot be saved because the disk is full, this node drops the
  * snapshots that need it.
  */
-import { join } from 'node:path';
-import type { VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
+import { basename, join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
+import { BLOCK_STATE, createBlockChecksums, isBlockDamaged } from '#src/volumes/replication/block-checksums.ts';
 import type { VolumeSnapshotToTake } from '#src/volumes/replication/copy.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { VolumeSnapshotChain, type ChainedSnapshot } from '#src/volumes/replication/snapshot-chain.ts';
+import { BlockFile, type BlockFileContext, type InspectedRegion } from './block-file.ts';
+import { CHECKSUMS_FILE, FIXED_CHECKSUM_EPOCHS } from './checksum-epochs.ts';
+import { BLOCKS_PER_REGION } from './checksum-page.ts';
 import type { VolumeCopyFiles } from './copy-files.ts';
-import { deleteFolder, listFolderIfExists, undefinedIfPathMissing } from './folders.ts';
+import { differingExtents } from './extents.ts';
+import { deleteFolder, listFolderIfExists, undefinedIfFilesDamaged, undefinedIfPathMissing } from './folders.ts';
+import { releaseReadBuffer } from './read-buffers.ts';
 import { ReceivedVolumeSnapshots } from './received-snapshots.ts';
-import { differingBlocks, readVolumeRegion, syncFile, writeExtentsToFile } from './regions.ts';
+import { blocksOfOtherHolders, completeRegion, intactExtentsOf, type SnapshotHolders } from './snapshot-healing.ts';
 
 const HEAD_BYTES = 4096;
 /** The maximum number of regions that are held in memory while they are copied. */
@@ -33,9 +40,17 @@ export interface NewVolumeSnapshotInfo {
   revision: number;
 }
 
-interface StoredSnapshot extends ChainedSnapshot, NewVolumeSnapshotInfo {
+interface SnapshotHead extends ChainedSnapshot, NewVolumeSnapshotInfo {
   folder: string;
-  data: VolumeFileHandle;
+}
+
+interface StoredSnapshot extends SnapshotHead {
+  saved: BlockFile;
+}
+
+interface FoundRegion {
+  file: BlockFile;
+  region: InspectedRegion;
 }
 
 type Marks = readonly (readonly [region: number, mark: number])[];
@@ -43,11 +58,8 @@ type Marks = readonly (readonly [region: number, mark: number])[];
 interface SnapshotFilesOptions {
   /** The files of the volume copy, in the same folder. */
   files: VolumeCopyFiles;
-  /**
-   * Verifies data against its checksums, so that damaged data is not saved as valid. `marks` holds the marks of all
-   * regions.
-   */
-  isRight: (at: number, data: Uint8Array, marks: Float64Array) => boolean;
+  context: BlockFileContext;
+  holders: SnapshotHolders;
   log: (message: string) => void;
 }
 
@@ -57,7 +69,8 @@ export class VolumeCopySnapshotFiles {
   readonly #disk: VolumeDisk;
   readonly #folder: string;
   readonly #files: VolumeCopyFiles;
-  readonly #isIntact: SnapshotFilesOptions['isRight'];
+  readonly #context: BlockFileContext;
+  readonly #holders: SnapshotHolders;
   readonly #chain: VolumeSnapshotChain<StoredSnapshot>;
   readonly #log: (message: string) => void;
   /** Snapshots are removed one at a time. */
@@ -66,32 +79,33 @@ export class VolumeCopySnapshotFiles {
   private constructor(
     folder: string,
     chain: VolumeSnapshotChain<StoredSnapshot>,
-    { files, isRight, log, received }: SnapshotFilesOptions & { received: ReceivedVolumeSnapshots },
+    { files, context, holders, log, received }: SnapshotFilesOptions & { received: ReceivedVolumeSnapshots },
   ) {
     this.received = received;
     this.#folder = folder;
     this.#files = files;
     this.#disk = files.disk;
-    this.#isIntact = isRight;
+    this.#context = context;
+    this.#holders = holders;
     this.#chain = chain;
     this.#log = log;
   }
 
   static async open(options: SnapshotFilesOptions & { regions: number }): Promise<VolumeCopySnapshotFiles> {
-    const { files, regions } = options;
+    const { files, context, regions } = options;
     const folder = join(files.folder, 'cuts');
+    const found = await readSnapshotHeads(files.disk, folder);
+    // A snapshot stores only the regions that were overwritten after it was taken, and reads the rest from the later
+    // snapshots and the copy. It is therefore deleted if the copy's files are new, or a later head is damaged.
+    const usableFrom =
+      files.stored === undefined ? found.length : found.findLastIndex(({ isDamaged }) => isDamaged) + 1;
     const stored: StoredSnapshot[] = [];
-    for (const name of await listFolderIfExists(files.disk, folder)) {
-      // A snapshot stores only the regions that were overwritten after it was taken, and reads the rest from the copy.
-      // If the copy's files are new, the snapshot would return wrong content, so it is deleted.
-      const snapshot = files.stored === undefined ? undefined : await openSnapshot(files.disk, join(folder, name));
-      if (snapshot !== undefined) stored.push(snapshot);
-      // The snapshot's creation or removal was interrupted.
-      else await deleteFolder(files.disk, join(folder, name), 'head');
-    }
+    for (const [index, { path, head }] of found.entries())
+      if (head !== undefined && index >= usableFrom) stored.push({ ...head, saved: await openSaved(context, path) });
+      else await deleteFolder(files.disk, path, 'head');
     const marks = new Float64Array(Math.max(regions, files.stored?.marks.length ?? 0));
     if (files.stored !== undefined) marks.set(files.stored.marks);
-    const received = await ReceivedVolumeSnapshots.open(files.disk, files.folder, options.log);
+    const received = await ReceivedVolumeSnapshots.open(files.folder, { ...options, ...context });
     const opened = new VolumeCopySnapshotFiles(folder, new VolumeSnapshotChain(marks, stored), {
       ...options,
       received,
@@ -149,10 +163,12 @@ export class VolumeCopySnapshotFiles {
       const left = [...regions];
       const keepSome = async (): Promise<void> => {
         for (let region = left.pop(); region !== undefined; region = left.pop())
-          await this.#keep(region, newest).catch((error: unknown) => failures.set(region!, error));
+          await moveRegion(region, this.#files.blocks, newest.saved).catch((error: unknown) =>
+            failures.set(region!, error),
+          );
       };
       await Promise.all(Array.from({ length: SAVED_AT_ONCE }, keepSome));
-      await syncFile(newest.data).catch((error: unknown) => regions.forEach((region) => failures.set(region, error)));
+      await newest.saved.sync().catch((error: unknown) => regions.forEach((region) => failures.set(region, error)));
       for (const [region, error] of failures) await this.#lose(region, errorMessageOf(error));
     }
     return isMade && snapshot !== undefined ? snapshot.about : undefined;
@@ -167,23 +183,16 @@ export class VolumeCopySnapshotFiles {
     await this.#disk.makeFolder(folder);
     const marks = this.#chain.marks.slice();
     const head = Buffer.alloc(HEAD_BYTES + marks.byteLength);
-    head.write(JSON.stringify({ name, revision, mark }));
+    head.write(JSON.stringify({ name, revision, mark, marksCrc: crc32(Buffer.from(marks.buffer)) }));
     Buffer.from(marks.buffer).copy(head, HEAD_BYTES);
-    await this.#disk.writeFile(join(folder, 'data'), '');
+    for (const file of ['data', CHECKSUMS_FILE]) await this.#disk.writeFile(join(folder, file), '');
     await this.#disk.writeFile(join(folder, 'head.new'), head, { flush: true });
     await this.#disk.rename(join(folder, 'head.new'), join(folder, 'head'));
     for (const path of [folder, this.#folder, join(this.#folder, '..')]) await this.#disk.syncFolder(path);
-    const data = await this.#disk.open(join(folder, 'data'), 'existing');
-    this.#chain.add({ name, revision, mark, marks, isDropped: false, folder, data });
+    const saved = await openSaved(this.#context, folder);
+    this.#chain.add({ name, revision, mark, marks, isDropped: false, folder, saved });
     // An earlier dropped snapshot may have become removable now.
     this.#removeDropped();
-  }
-
-  async #keep(region: number, snapshot: StoredSnapshot): Promise<void> {
-    await writeExtentsToFile(
-      snapshot.data,
-      differingBlocks(await this.#now(region), undefined, region * VOLUME_REGION_BYTES),
-    );
   }
 
   async #lose(region: number, why: string): Promise<void> {
@@ -194,17 +203,6 @@ export class VolumeCopySnapshotFiles {
       );
     }
     this.#removeDropped();
-  }
-
-  async #now(region: number): Promise<Buffer> {
-    return await new Promise((resolve, reject) => {
-      const at = region * VOLUME_REGION_BYTES;
-      this.#files.read(at, VOLUME_REGION_BYTES, ({ data, error }) => {
-        if (data !== undefined && this.#isIntact(at, data, this.#chain.marks))
-          resolve(Buffer.from(data.buffer, data.byteOffset, data.byteLength));
-        else reject(new Fault('VOLUME_DAMAGED', `a region of the copy is ${error ?? 'damaged'}`, 'elsewhere'));
-      });
-    });
   }
 
   // ── reads ───────────────────────────────────────────────────────────────────────────────────
@@ -230,21 +228,84 @@ export class VolumeCopySnapshotFiles {
       if (!(snapshot.marks[region]! > 0) || (since !== undefined && snapshot.marks[region]! < since.mark)) continue;
       const content = await this.#content(snapshot, region);
       const at = region * VOLUME_REGION_BYTES;
-      if (since === undefined) yield* differingBlocks(content, undefined, at);
+      if (since === undefined) yield* differingExtents(content, undefined, at);
       else if (older === undefined) yield { offset: at, bytes: content };
-      else yield* differingBlocks(content, await this.#content(older, region), at);
+      else yield* differingExtents(content, await this.#content(older, region), at);
     }
   }
 
+  /** Yields the intact blocks of a snapshot's region, for a node that repairs its own. Faults: VOLUME_CUT. */
+  async *readRegion(name: string, region: number): AsyncGenerator<VolumeExtent, void, void> {
+    const snapshot = this.#chain.find(name);
+    if (snapshot === undefined) return yield* this.received.readRegion(name, region);
+    const found = await this.#inspect(snapshot, region);
+    if (found !== undefined) yield* intactExtentsOf(found.region, region);
+    else yield { offset: region * VOLUME_REGION_BYTES, bytes: Buffer.alloc(VOLUME_REGION_BYTES) };
+  }
+
+  /** Returns a region of a snapshot. Damaged blocks are fetched from other nodes. Faults: VOLUME_CUT, VOLUME_DAMAGED. */
   async #content(snapshot: StoredSnapshot, region: number): Promise<Buffer> {
+    const found = await this.#inspect(snapshot, region);
+    if (found === undefined) return Buffer.alloc(VOLUME_REGION_BYTES);
+    const { data, states } = found.region;
+    if (states.some(isBlockDamaged)) await this.#heal(snapshot, region, found);
+    if (!states.some(isBlockDamaged)) return data;
+    const what = `MiB ${region} of the snapshot ${snapshot.name}`;
+    throw new Fault('VOLUME_DAMAGED', `${what} is damaged, and no other node has provided it`, 'later');
+  }
+
+  /** Returns a region of a snapshot with the file that holds it, or undefined if it was never written. */
+  async #inspect(snapshot: StoredSnapshot, region: number): Promise<FoundRegion | undefined> {
     for (;;) {
       if (snapshot.isDropped) throw gone(snapshot.name);
       const place = this.#chain.placeOf(snapshot, region);
-      if (place === undefined) return Buffer.alloc(VOLUME_REGION_BYTES);
-      const content = place === 'volume' ? await this.#now(region) : await readVolumeRegion(place.data, region);
+      if (place === undefined) return undefined;
+      const file = place === 'volume' ? this.#files.blocks : place.saved;
+      const inspected = await file.inspect(region).catch(unreadableRegion);
       // The region may have been overwritten, or moved to another snapshot, while it was read.
-      if (this.#chain.placeOf(snapshot, region) === place) return content;
+      if (this.#chain.placeOf(snapshot, region) === place) return { file, region: inspected };
     }
+  }
+
+  /** Completes `found` from the snapshot's other holders, and stores the result. */
+  async #heal({ name }: StoredSnapshot, region: number, { file, region: found }: FoundRegion): Promise<void> {
+    const isComplete = (): boolean => found.states.every((state) => state === BLOCK_STATE.verified);
+    let hasChanged = false;
+    for await (const others of blocksOfOtherHolders(this.#holders, { name, region })) {
+      hasChanged = completeRegion(found, others, file) || hasChanged;
+      if (isComplete()) break;
+    }
+    // A snapshot of an earlier release that only this node has cannot be compared with anything.
+    if (this.#holders.nodesWith(name).length === 0 && found.states.includes(BLOCK_STATE.unverified)) {
+      found.states.set(found.states.map((state) => (isBlockDamaged(state) ? state : BLOCK_STATE.verified)));
+      hasChanged = true;
+    }
+    // Blocks that the disk could not read must not be replaced by nothing.
+    if (!hasChanged || found.states.includes(BLOCK_STATE.lost)) return;
+    const stored =
+      file === this.#files.blocks
+        ? file.heal(region * VOLUME_REGION_BYTES, found.data)
+        : file.save(region, found).then(() => file.sync());
+    await stored.catch((error: unknown) =>
+      this.#log(`failed to repair the snapshot ${name}: ${errorMessageOf(error)}`),
+    );
+  }
+
+  /** Verifies what the snapshots store of a region, repairs it, and gives checksums to blocks that have none. */
+  async scrub(region: number): Promise<void> {
+    const places = new Set<StoredSnapshot | 'volume' | undefined>(['volume', undefined]);
+    for (const snapshot of this.#chain.all) {
+      const place = snapshot.isDropped ? undefined : this.#chain.placeOf(snapshot, region);
+      if (places.has(place)) continue;
+      places.add(place);
+      // The snapshot may be deleted meanwhile.
+      const found = await this.#inspect(snapshot, region).catch(() => undefined);
+      if (found === undefined) continue;
+      if (found.region.states.some((state) => state !== BLOCK_STATE.verified))
+        await this.#heal(snapshot, region, found);
+      releaseReadBuffer(found.region.data);
+    }
+    await this.received.scrub(region);
   }
 
   /** Returns the disk space that each snapshot uses on this node. */
@@ -281,17 +342,13 @@ export class VolumeCopySnapshotFiles {
       .then(async () => {
         for (let next = this.#chain.nextToGo(); next !== undefined; next = this.#chain.nextToGo()) {
           const { snapshot, into, regions } = next;
-          for (const region of regions)
-            await writeExtentsToFile(
-              into!.data,
-              differingBlocks(await readVolumeRegion(snapshot.data, region), undefined, region * VOLUME_REGION_BYTES),
-            );
-          if (into !== undefined) await syncFile(into.data);
+          for (const region of regions) await moveRegion(region, snapshot.saved, into!.saved);
+          await into?.saved.sync();
           this.#chain.delete(snapshot);
           await this.#disk.remove(join(snapshot.folder, 'dropped'));
           await this.#disk.syncFolder(snapshot.folder);
           await this.#disk.remove(snapshot.folder);
-          await snapshot.data.close();
+          await snapshot.saved.close();
         }
       })
       .catch((error: unknown) =>
@@ -302,7 +359,7 @@ export class VolumeCopySnapshotFiles {
   async close(): Promise<void> {
     await this.received.close();
     await this.#removing;
-    for (const { data } of this.#chain.all) await data.close();
+    for (const { saved } of this.#chain.all) await saved.close();
   }
 }
 
@@ -311,23 +368,54 @@ const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no snaps
 /** Lists the snapshots of a copy that is not open. */
 export async function listCopySnapshotNames(disk: VolumeDisk, copy: string): Promise<string[]> {
   const names = await ReceivedVolumeSnapshots.namesIn(disk, copy);
-  for (const mark of await listFolderIfExists(disk, join(copy, 'cuts'))) {
-    const snapshot = await openSnapshot(disk, join(copy, 'cuts', mark));
-    await snapshot?.data.close();
-    if (snapshot?.isDropped === false) names.push(snapshot.name);
-  }
+  for (const { head } of await readSnapshotHeads(disk, join(copy, 'cuts')))
+    if (head?.isDropped === false) names.push(head.name);
   return names;
 }
 
-async function openSnapshot(disk: VolumeDisk, folder: string): Promise<StoredSnapshot | undefined> {
+/** Reads the heads in `cuts`, oldest first. A folder has none if its creation or removal was interrupted. */
+async function readSnapshotHeads(
+  disk: VolumeDisk,
+  cuts: string,
+): Promise<{ path: string; head: SnapshotHead | undefined; isDamaged: boolean }[]> {
+  const found = [];
+  for (const name of (await listFolderIfExists(disk, cuts)).toSorted((a, b) => Number(a) - Number(b))) {
+    const path = join(cuts, name);
+    const head = await undefinedIfFilesDamaged(readSnapshotHead(disk, path));
+    found.push({ path, head: head === 'missing' ? undefined : head, isDamaged: head === undefined });
+  }
+  return found;
+}
+
+async function readSnapshotHead(disk: VolumeDisk, folder: string): Promise<SnapshotHead | 'missing'> {
   const whole = await undefinedIfPathMissing(disk.readFile(join(folder, 'head')));
   const content = whole ?? (await undefinedIfPathMissing(disk.readFile(join(folder, 'dropped'))));
-  if (content === undefined) return undefined;
+  if (content === undefined) return 'missing';
   const text = content.toString('utf8', 0, content.indexOf(0));
-  const { name, revision, mark } = JSON.parse(text) as NewVolumeSnapshotInfo & { mark: number };
-  const marks = new Float64Array(Uint8Array.from(content.subarray(HEAD_BYTES)).buffer);
-  const data = await disk.open(join(folder, 'data'), 'existing');
-  return { name, revision, mark, marks, isDropped: whole === undefined, folder, data };
+  const { name, revision, mark, marksCrc } = JSON.parse(text) as SnapshotHead & { marksCrc?: number };
+  const bytes = Uint8Array.from(content.subarray(HEAD_BYTES));
+  // Earlier releases store no CRC.
+  if (mark !== Number(basename(folder)) || (marksCrc ?? crc32(bytes)) !== crc32(bytes))
+    throw new Fault('VOLUME_DAMAGED', `the head of the snapshot in ${folder} is damaged`, 'elsewhere');
+  return { name, revision, mark, marks: new Float64Array(bytes.buffer), isDropped: whole === undefined, folder };
+}
+
+async function openSaved(context: BlockFileContext, folder: string): Promise<BlockFile> {
+  const data = await context.disk.open(join(folder, 'data'), 'existing');
+  const checksums = await context.disk.open(join(folder, CHECKSUMS_FILE), 'any');
+  return new BlockFile(context, { data, checksums, epochs: FIXED_CHECKSUM_EPOCHS });
+}
+
+async function moveRegion(region: number, from: BlockFile, to: BlockFile): Promise<void> {
+  const found = await from.inspect(region);
+  await to.save(region, found);
+  releaseReadBuffer(found.data);
+}
+
+/** Stands for a region that the disk cannot read. */
+function unreadableRegion(): InspectedRegion {
+  const { hashes, states } = createBlockChecksums(BLOCKS_PER_REGION);
+  return { data: Buffer.alloc(VOLUME_REGION_BYTES), hashes, states: states.fill(BLOCK_STATE.lost) };
 }
 
 /** Marks a snapshot as dropped by a rename, which also works on a full disk. */

@@ -430,9 +430,11 @@ export class VolumeWriters {
     throw new Fault('VOLUME_IN_USE', `another node has just claimed the volume ${id}`, 'later');
   }
 
-  #whoIsSilent({ copies }: VolumeRecord): string {
+  #whoIsSilent({ id, copies }: VolumeRecord): string {
     return copies
-      .filter(({ node, state }) => state === 'whole' && node !== this.#host.node() && !this.#host.links.isOpen(node))
+      .filter(
+        ({ node, state }) => state === 'whole' && node !== this.#host.node() && !this.#host.links.isOpen(node, id),
+      )
       .map(({ node }) => `no link to ${node}`)
       .join(', ');
   }
@@ -466,7 +468,7 @@ export class VolumeWriters {
     if (isReplaced) volume.learn(newest);
     this.#host.wantLinks();
     for (const { node } of record.copies)
-      if (node === this.#host.node() ? this.#host.copies.open.has(id) : this.#host.links.isOpen(node))
+      if (node === this.#host.node() ? this.#host.copies.open.has(id) : this.#host.links.isOpen(node, id))
         volume.linked(node);
     this.#ticking.start();
     return volume;
@@ -547,8 +549,9 @@ export class VolumeWriters {
   /** Remounts the volumes of a previous process that was killed. The kubelet restarts their containers. */
   async mountAgain(): Promise<void> {
     // The file servers of shared volumes are skipped, because they restart on the next request for their files.
-    for (const { id } of this.mounts.all.filter(({ path }) => !this.#host.shares.isHomePath(path)))
-      await this.#host
+    const volumes = this.mounts.all.filter(({ path }) => !this.#host.shares.isHomePath(path));
+    const mount = ({ id }: StagedVolume): Promise<void> =>
+      this.#host
         .inTurn(id, async () => {
           // The kubelet may have unstaged the volume meanwhile.
           const staged = this.mounts.of(id);
@@ -561,6 +564,8 @@ export class VolumeWriters {
           }
         })
         .catch((error: unknown) => this.#host.log(`${id} is not mounted again: ${errorMessageOf(error)}`));
+    // A volume whose copies do not respond must not delay the others.
+    await Promise.all(volumes.map(mount));
   }
 
   /** Flushes the Pods' remaining data, and unmounts everything. */

@@ -2,7 +2,7 @@
  * The requests that a node sends to the cluster about replicated volumes, and its reports about its copies. An agent's
  * requests are handled by a server.
  */
-import type { VolumeRecord, VolumeVerifyProgress } from '#src/volumes/record.ts';
+import type { VolumeCopyDamage, VolumeRecord, VolumeVerifyProgress } from '#src/volumes/record.ts';
 import type { VolumeCopyMetadata } from './lineage.ts';
 
 export const VOLUME_REQUEST_RPC = 'volumes.ask';
@@ -60,6 +60,7 @@ export interface VolumeCopyReport {
   revision?: number;
   /** Why the copy cannot be opened. */
   trouble?: string;
+  damage?: VolumeCopyDamage;
   setAside?: QuarantinedCopyReport[];
   /** The bytes used by a removed volume copy, which are freed when the space is needed. */
   removed?: number;

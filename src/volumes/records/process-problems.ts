@@ -34,6 +34,24 @@ const KINDS = {
     effect: 'Copies on this node are not checked, and deleted volumes keep their space.',
     afterMs: 30_000,
   },
+  damagedBlocks: {
+    part,
+    effect: 'Reads of these blocks fail unless another copy has them.',
+    remedy: "Bring back the nodes that 'kontiki volume' shows as away. If no copy has the blocks, restore a backup.",
+    afterMs: 60_000,
+  },
+  failingDisk: {
+    part,
+    effect: 'Each damaged block depends on another copy until it is repaired.',
+    remedy: "Move the copies to other nodes with 'kontiki volume move', and replace the disk.",
+    afterMs: 0,
+  },
+  stalledDisk: {
+    part,
+    effect: 'Volumes go on with their other copies. Those that have none wait, and fail after a minute.',
+    remedy: 'Check the disk that holds volumes/copies in the data directory.',
+    afterMs: 0,
+  },
 } satisfies Record<string, ProblemKind>;
 /** The maximum number of failures that are tracked for one kind. */
 const KEYS_MAX = 1000;

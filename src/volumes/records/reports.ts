@@ -111,7 +111,7 @@ export function buildVolumeView(
       const isThere = rooms.has(node);
       const lacks = state === 'behind' && isThere ? written?.missing?.[node] : undefined;
       const isUnconfirmed = state === 'whole' && isThere && isEmpty !== true && !confirmed.includes(node);
-      const { trouble, receivedMiB } = rooms.get(node)?.states[id] ?? {};
+      const { trouble, receivedMiB, damage } = rooms.get(node)?.states[id] ?? {};
       const lastSnapshots = snapshotsOnlyOnNode(record, node, (other) => rooms.has(other));
       const missingSnapshots = volumeSnapshotsToKeep(record).filter(({ nodes = [] }) => !nodes.includes(node)).length;
       return {
@@ -122,6 +122,7 @@ export function buildVolumeView(
         ...(isEmpty === true && { isEmpty }),
         ...(isUnconfirmed && { isUnconfirmed }),
         ...(trouble !== undefined && { trouble }),
+        ...(damage !== undefined && { damage }),
         ...(lastSnapshots.length > 0 && { lastSnapshots }),
         ...(missingSnapshots > 0 && { missingSnapshots, ...(receivedMiB !== undefined && { receivedMiB }) }),
       };

@@ -6,14 +6,13 @@ import type { VolumeCopy } from '#src/volumes/record.ts';
 import type { VolumeCopyPeer, VolumeWriterCore, VolumeWriterOperation } from './core.ts';
 import {
   type DiskError,
-  regionsOfByteRange,
   VOLUME_COPY_UNRESPONSIVE_MS,
   VOLUME_REGION_BYTES,
   type VolumeCopyHandshake,
 } from './messages.ts';
 import {
   answerVolumeOperation,
-  readFromOneVolumeCopy,
+  failReadOnCopy,
   recordMissedWrite,
   sendOperationToVolumeCopy,
   settleVolumeOperation,
@@ -23,7 +22,6 @@ import {
 import {
   copyEntryAfterReconnect,
   copyEntryAfterTakeover,
-  copySupportsComparison,
   expectedCopyStateFromHandshake,
   isCopyAheadOfVolume,
   isCopyAheadOfWriter,
@@ -31,6 +29,7 @@ import {
   newestVolumeCopy,
   resyncStartMarkOfCopy,
   UNKNOWN_COPY_SYNC_MARK,
+  unsettledRegionsOfCopies,
 } from './proof.ts';
 import { extendRegionMarks } from './snapshot-chain.ts';
 
@@ -59,8 +58,6 @@ export function createVolumeCopyPeer(core: VolumeWriterCore, node: string, nowMs
     retryMs: 0,
     beatMs: 0,
     leaseMs: 0,
-    toCompare: new Set(),
-    differences: new Map(),
     confirmedMs: -Infinity,
     silentSinceMs: nowMs,
   };
@@ -90,6 +87,7 @@ export function continueWithoutVolumeCopy(core: VolumeWriterCore, peer: VolumeCo
   const isGreeted = peer.link === 'greeted';
   if (!isGreeted) peer.link = 'none';
   peer.joining = undefined;
+  peer.isWitness = false;
   core.count();
   stopWaitingForCopy(core, peer, nowMs);
   if (!isGreeted && core.state === 'serving' && peer.trouble === undefined) sendHelloToCopy(core, peer, nowMs);
@@ -123,6 +121,7 @@ export function handleReconnectedVolumeCopy(
   }
   peer.isUnproven ||= !core.safe.isProven(!isCopyRolledBack(welcome, peer.expected));
   peer.expected = expectedCopyStateFromHandshake(welcome);
+  if (peer.isUnproven || isEmpty || !core.hasBlockChecksums(peer)) peer.isWitness = false;
   if ((welcome.lost || isEmpty || peer.isUnproven) && (peer.isWhole || peer.joining === 'asked')) {
     // The copy lacks acknowledged writes, so it is first marked as behind in the record, and then resynced.
     peer.link = 'none';
@@ -162,35 +161,21 @@ function planResync(core: VolumeWriterCore, peer: VolumeCopyPeer, welcome: Volum
   const own = core.safe.marksOfReturned(welcome.marks);
   peer.isUnproven = false;
   peer.todo = new Set();
-  peer.toCompare.clear();
-  peer.differences.clear();
-  for (let region = 0; region < core.marks.length; region += 1) {
-    const ownMark = own[region] ?? 0;
-    if (core.marks[region]! >= since || ownMark >= since) peer.todo.add(region);
-    if (since === UNKNOWN_COPY_SYNC_MARK && ownMark > 0 && copySupportsComparison(welcome)) peer.toCompare.add(region);
-  }
-}
-
-/** Schedules a damaged region to be copied again, if another copy has it. */
-export function scheduleRegionRepair(core: VolumeWriterCore, peer: VolumeCopyPeer, region: number): void {
-  if (core.state !== 'serving' || peer.todo === undefined || !hasOtherCopy(core, peer, region)) return;
-  peer.todo.add(region);
-  core.isDue = true;
-}
-
-function hasOtherCopy(core: VolumeWriterCore, peer: VolumeCopyPeer, region: number): boolean {
-  return [...core.peers.values()].some((other) => other !== peer && other.isWhole && other.todo?.has(region) === false);
+  peer.isComparedInFull = since === UNKNOWN_COPY_SYNC_MARK && own.some((mark) => mark > 0);
+  for (let region = 0; region < core.marks.length; region += 1)
+    if (core.marks[region]! >= since || (own[region] ?? 0) >= since) peer.todo.add(region);
+  if (peer.todo.size === 0) peer.isWitness = false;
 }
 
 /**
- * Abandons the repairs whose source copies are no longer in sync. The damaged region is then the best data that exists.
- * Waiting would fail reads of its intact blocks, and would block the resync of every other copy.
+ * Makes sure that each region has a source after copies have left. An in-sync copy lacks a region only after a write to
+ * it has failed, so its own content is valid too.
  */
-export function dropRepairsWithoutSource(core: VolumeWriterCore): void {
-  for (const peer of core.peers.values()) {
-    if (!peer.isWhole || core.isGone(peer)) continue;
-    for (const region of peer.todo ?? []) if (!hasOtherCopy(core, peer, region)) peer.todo!.delete(region);
-  }
+export function keepRegionsWithoutSource(core: VolumeWriterCore): void {
+  const peers = [...core.peers.values()];
+  for (const { isWhole, todo } of peers)
+    for (const region of isWhole ? (todo ?? []) : [])
+      if (!peers.some((peer) => core.isSource(peer, region))) todo!.delete(region);
 }
 
 export interface CopyDiskFailure {
@@ -204,23 +189,23 @@ export function handleCopyDiskFailure(
   { peer, operation, error }: CopyDiskFailure,
   nowMs: number,
 ): void {
-  const isRead = operation.data === undefined && (operation.type === 'read' || operation.type === 'fill');
+  const { type, resync } = operation;
   core.isDue = true;
-  if (operation.comparison !== undefined) {
-    operation.comparison.sides.find((side) => side.peer === peer)!.hasFailed = true;
+  if (type === 'read') {
+    failReadOnCopy(core, peer, operation);
+    return;
+  }
+  const hasOther = [...core.peers.values()].some((one) => one !== peer && one.isWhole && one.trouble === undefined);
+  const isLast = peer.isWhole && !hasOther;
+  // A resync that cannot read a copy, or cannot repair the last one, endangers nothing that was acknowledged.
+  if (resync !== undefined && (type === 'compare' || type === 'fetch' || (isLast && type !== 'flush'))) {
+    if (type === 'compare') resync.sides.find((side) => side.peer === peer)!.hasFailed = true;
+    else resync.failure ??= 'failed';
     operation.waiting &= ~peer.bit;
     settleVolumeOperation(core, operation, nowMs);
     return;
   }
-  if (isRead && core.state === 'serving') {
-    // Read the block from another copy, and schedule this copy to be repaired from there.
-    const [first, last] = regionsOfByteRange(operation.at, operation.length);
-    peer.todo!.add(first).add(last);
-    readFromOneVolumeCopy(core, operation, nowMs);
-    return;
-  }
-  const hasOther = [...core.peers.values()].some((one) => one !== peer && one.isWhole && one.trouble === undefined);
-  if (!peer.isWhole || hasOther) {
+  if (!isLast) {
     postpone(peer, nowMs);
     if (!peer.isWhole && peer.joining !== 'asked') continueWithoutVolumeCopy(core, peer, nowMs);
     return;
@@ -230,8 +215,9 @@ export function handleCopyDiskFailure(
   operation.waiting &= ~peer.bit;
   const isReported = !operation.isAnswered;
   if (isReported) answerVolumeOperation(core, operation, error);
-  if (operation.type === 'write' && !core.safe.mustEnd(!isReported)) {
+  if (type === 'write' && !core.safe.mustEnd(!isReported)) {
     for (const other of core.peers.values()) if (other !== peer) recordMissedWrite(other, operation);
+    keepRegionsWithoutSource(core);
     settleVolumeOperation(core, operation, nowMs);
   }
   // It is unknown what a failed sync dropped, and the application believes that the data is durable, so the writer
@@ -291,7 +277,7 @@ export const hasRecentHeartbeatAck = ({ confirmedMs }: VolumeCopyPeer, nowMs: nu
 /** While a copy is waiting to be marked as behind, sends an immediate heartbeat to the copies that stay in sync. */
 export function confirmInSyncCopies(core: VolumeWriterCore, nowMs: number): void {
   const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
-  if (core.state !== 'greeting' && !whole.some((peer) => core.isGone(peer))) return;
+  if (core.state !== 'handshake' && !whole.some((peer) => core.isGone(peer))) return;
   for (const peer of whole) {
     const isAsked = peer.beatMs > peer.confirmedMs && nowMs - peer.beatMs < HEARTBEAT_MS;
     if (peer.link === 'here' && !core.isGone(peer) && !hasRecentHeartbeatAck(peer, nowMs) && !isAsked)
@@ -308,9 +294,13 @@ export function volumeCopyMayHaveLostData(core: VolumeWriterCore, { welcome }: V
   return core.record.formatted === true || [...core.peers.values()].some((peer) => (peer.welcome?.even ?? 0) > 0);
 }
 
+/** Whether writes that were in flight when the last writer stopped may have reached only one of these two copies. */
+export const mayDifferFromSource = (core: VolumeWriterCore, peer: VolumeCopyPeer, source: VolumeCopyPeer): boolean =>
+  peer !== source && core.safe.toResync(unsettledRegionsOfCopies(peer.welcome!, source.welcome!)).length > 0;
+
 /**
- * Returns the copies as the record should list them: failed copies are marked as behind, and resynced ones as in sync.
- * Returns undefined if nothing changes.
+ * Returns the copies as the record should list them. Failed copies are marked as behind, and so are those that may
+ * differ from the source of a takeover. Resynced copies are marked as in sync. Returns undefined if nothing changes.
  */
 export function desiredVolumeCopies(
   core: VolumeWriterCore,
@@ -330,7 +320,9 @@ export function desiredVolumeCopies(
       !volumeCopyMayHaveLostData(core, peer),
   );
   const staying = peers.filter((peer) => peer.isWhole && peer.link === 'here' && !core.isGone(peer));
-  const source = core.state === 'greeting' && isSafe ? newestVolumeCopy(staying, core.node).welcome : undefined;
+  const newest = core.state === 'handshake' && isSafe ? newestVolumeCopy(staying, core.node) : undefined;
+  const source = newest?.welcome;
+  const isSourceConfirmed = newest !== undefined && hasRecentHeartbeatAck(newest, nowMs);
   const hasHeardAll = peers.every((peer) => !peer.isWhole || staying.includes(peer));
   const joined: VolumeCopyPeer[] = [];
   let isOther = false;
@@ -338,9 +330,13 @@ export function desiredVolumeCopies(
     const { node } = copy;
     const peer = core.peers.get(node)!;
     if (peer.isWhole) {
-      if (!isSafe || !core.isGone(peer)) return copy;
+      if (isSafe && core.isGone(peer)) {
+        isOther = true;
+        return excludedEntry(core, peer, source);
+      }
+      if (!isSourceConfirmed || !hasHeardAll || !mayDifferFromSource(core, peer, newest!)) return copy;
       isOther = true;
-      return excludedEntry(core, peer, source);
+      return { node, state: 'behind', since: Math.max(UNKNOWN_COPY_SYNC_MARK, peer.welcome!.even) };
     }
     if (peer.joining !== 'ready' && peer.joining !== 'asked') {
       let corrected = copy;
@@ -394,8 +390,10 @@ export function syncCopyPeersWithVolumeRecord(
     if (peer === undefined) added.push((peer = createVolumeCopyPeer(core, node, nowMs)));
     const { isWhole: wasWhole, joining } = peer;
     peer.isWhole = state === 'whole';
-    if (peer.isWhole) peer.joining = undefined;
-    else if (wasWhole) {
+    if (peer.isWhole) {
+      peer.joining = undefined;
+      peer.isWitness = false;
+    } else if (wasWhole) {
       peer.todo = undefined;
       peer.hasReturned = false;
       left.push(peer);

@@ -8,6 +8,7 @@ import {
   type MessageToVolumeCopy,
   regionsOfByteRange,
   VOLUME_WRITER_LEASE_MS,
+  type VolumeDiskResult,
 } from './messages.ts';
 import { extendRegionMarks } from './snapshot-chain.ts';
 import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from './safeguards.ts';
@@ -66,7 +67,8 @@ const SMALL_BYTES = 64 * 1024;
  * - `note` durably writes the header and the marks of regions. `fresh` regions had no mark and receive small writes, so
  *   the disk may preallocate them. With `snapshot`, the snapshot is taken first, and the result has data if the copy
  *   keeps it.
- * - `sync` makes all finished writes durable.
+ * - `sync` makes all finished writes durable, and `syncChecksums` their checksums. Those are needed only for a new `even`
+ *   mark, so a flush costs one sync.
  * - `rewrite` reads a region and writes it back. A region that cannot be read is left alone.
  */
 export type VolumeCopyDiskOperation = { id: number } & (
@@ -80,9 +82,10 @@ export type VolumeCopyDiskOperation = { id: number } & (
   | { type: 'write'; at: number; data: Uint8Array }
   | { type: 'zero'; at: number; length: number }
   | { type: 'read'; at: number; length: number }
-  | { type: 'checksums'; at: number; length: number; isQuick: boolean }
+  | { type: 'checksums' | 'legacyChecksums'; at: number; length: number; isQuick: boolean }
+  | { type: 'adopt'; at: number; data: Uint8Array }
   | { type: 'rewrite'; region: number }
-  | { type: 'sync' }
+  | { type: 'sync' | 'syncChecksums' }
 );
 
 /** A snapshot to take. `about` is the metadata that the copy stores with it. */
@@ -199,9 +202,14 @@ export class VolumeCopyProtocol {
       this.#reply({ type: 'beat', session: message.session, sentMs: message.sentMs });
     } else if (message.type === 'read') {
       this.#start({ id: this.#nextId++, type: 'read', at: message.at, length: message.length }, [message]);
-    } else if (message.type === 'checksums') {
-      const { at, length, isQuick } = message;
-      this.#start({ id: this.#nextId++, type: 'checksums', at, length, isQuick }, [message]);
+    } else if (message.type === 'checksums' || message.type === 'legacyChecksums') {
+      const { type, at, length, isQuick } = message;
+      this.#start({ id: this.#nextId++, type, at, length, isQuick }, [message]);
+    } else if (message.type === 'adopt') {
+      this.#writing += 1;
+      this.#start({ id: this.#nextId++, type: 'adopt', at: message.at, data: message.data }, [message]);
+    } else if (message.type === 'even') {
+      this.#start({ id: this.#nextId++, type: 'syncChecksums' }, [message]);
     } else if (message.type === 'flush') {
       this.#unsynced.push({ message, after: this.#lastWrite });
       this.#sync();
@@ -219,7 +227,7 @@ export class VolumeCopyProtocol {
   }
 
   /** Reports that a disk operation has finished or failed. */
-  finished(id: number, result: { data?: Uint8Array; error?: DiskError }, nowMs: number): void {
+  finished(id: number, result: VolumeDiskResult, nowMs: number): void {
     const work = this.#work.get(id);
     if (work === undefined) return;
     this.#work.delete(id);
@@ -229,9 +237,9 @@ export class VolumeCopyProtocol {
     }
     const isWrite = work.type === 'write' || work.type === 'zero';
     const isVoid = this.#isUnreliable && !isWrite && work.type !== 'note';
-    const { data, error }: typeof result = isVoid ? { error: 'failed' } : result;
+    const { data, error, isUnverified }: VolumeDiskResult = isVoid ? { error: 'failed' } : result;
     // After a failed sync, it is unknown which writes were lost.
-    if (error !== undefined && work.type === 'sync') {
+    if (error !== undefined && (work.type === 'sync' || work.type === 'syncChecksums')) {
       this.#lost = this.#isUnreliable = true;
       this.#toRewrite = this.#unsettledRegions();
       this.#progress.life = SYNC_FAILED;
@@ -242,7 +250,7 @@ export class VolumeCopyProtocol {
       this.#isNoting = false;
       if (error === undefined) for (const [region, mark] of work.marks!) this.#marks[region] = mark;
     }
-    if (isWrite) this.#writing -= 1;
+    if (isWrite || work.type === 'adopt') this.#writing -= 1;
     if (work.type === 'sync') this.#isSyncing = false;
     for (const message of work.for) {
       if (isWrite || error !== undefined) this.#unwritten.delete(message);
@@ -251,6 +259,8 @@ export class VolumeCopyProtocol {
       if (message.type === 'hello') {
         if (error === undefined) this.#welcome(message, nowMs);
       } else if (message.type === 'write' && work.type === 'note' && error === undefined) this.#write(message);
+      else if (message.type === 'even' && work.type === 'syncChecksums' && error === undefined)
+        this.#unnoted.push(message);
       else if (message.type !== 'beat')
         this.#reply({
           type: 'done',
@@ -258,6 +268,7 @@ export class VolumeCopyProtocol {
           id: message.id,
           ...(data && { data }),
           ...(error && { error }),
+          ...(isUnverified === true && { isUnverified }),
           ...(message.type === 'write' && message.mayWait && { mayWait: true }),
         });
     }
@@ -289,10 +300,9 @@ export class VolumeCopyProtocol {
     return this.#marks;
   }
 
-  /** Whether the region was written and has no write in flight, so that its mark identifies its content. */
-  isSettled(region: number): boolean {
-    const mark = this.#marks[region]!;
-    return mark > 0 && mark < this.#head.even && !this.#lost;
+  /** False from a failed sync until the affected regions are rewritten. Their checksums prove nothing meanwhile. */
+  get isReliable(): boolean {
+    return !this.#isUnreliable && this.#toRewrite.length === 0;
   }
 
   /**
@@ -389,6 +399,7 @@ export class VolumeCopyProtocol {
       ...(floor !== undefined && { floor }),
       isMoved: this.isMoved,
       isRebooted: life !== this.#bootId,
+      hasBlockChecksums: true,
     };
     this.#reply({
       type: 'welcome',

@@ -2,7 +2,8 @@
  * The state of a volume's writer: the record, its copies, and the operations in flight. These files modify it:
  * - operations.ts: requests and their order;
  * - copies.ts: connected and excluded copies;
- * - marks-and-resync.ts: what is in sync, and what each copy lacks;
+ * - marks.ts: what is in sync;
+ * - resync.ts: making the copies of a region equal;
  * - takeover.ts: the phase before the writer serves;
  * - verification.ts: whether in-sync copies are equal.
  *
@@ -18,6 +19,7 @@ import {
   type VolumeCopyHandshake,
 } from './messages.ts';
 import type { ExpectedCopyState } from './proof.ts';
+import type { ResyncPlan } from './resync-plan.ts';
 import type { VolumeSafeguards } from './safeguards.ts';
 
 /** The part of the volume record (`src/volumes/record.ts`) that the replication protocol uses. */
@@ -46,8 +48,13 @@ export interface VolumeWriterSnapshotResult {
 export interface VolumeWriterOutput<R extends WriterVolumeRecord> {
   messages: { to: string; message: MessageToVolumeCopy }[];
   answers: VolumeWriterResponse[];
-  /** Writes whose buffers can be freed. */
+  /** Writes whose buffers can be reused. */
   freed: number[];
+  /**
+   * Writes that were completed without a copy. Its disk or its link may still read their buffers, which must therefore
+   * never be reused.
+   */
+  abandoned: number[];
   /**
    * A change to commit if the volume record still has this revision. Whatever the outcome, the caller passes the newest
    * record to `learn`.
@@ -56,10 +63,10 @@ export interface VolumeWriterOutput<R extends WriterVolumeRecord> {
 }
 
 /**
- * The writer's state. `greeting` is the initial handshake, and `evening` means resyncing the copies. The values are
- * exchanged between releases, so they cannot be renamed.
+ * The writer's state. In `handshake` it waits for the in-sync copies, and in `starting` for its first mark and for the
+ * leases of earlier writers.
  */
-export type VolumeWriterState = 'greeting' | 'evening' | 'serving' | 'ended';
+export type VolumeWriterState = 'handshake' | 'starting' | 'serving' | 'ended';
 /** The reason why a writer stopped. `empty` means that the files of all in-sync copies are missing. */
 export type VolumeWriterEndReason = 'closed' | 'replaced' | 'lost' | 'unreachable' | 'empty';
 
@@ -102,12 +109,10 @@ export interface VolumeCopyPeer {
   isUnproven?: boolean;
   /** The regions in which the copy may differ. Undefined until it has accepted the writer. */
   todo?: Set<number> | undefined;
-  /**
-   * The regions of `todo` that are compared by checksum before they are sent. `differences` holds the differing ranges
-   * of the regions already compared. All other regions are sent in full.
-   */
-  readonly toCompare: Set<number>;
-  readonly differences: Map<number, ByteRange[]>;
+  /** True if the copy's stored checksums may not describe its data, so that the resync must read the data. */
+  isComparedInFull?: boolean;
+  /** True while the copy is behind, but can correct the source's unverified blocks (takeover.ts). */
+  isWitness?: boolean;
 }
 
 export interface ByteRange {
@@ -115,36 +120,44 @@ export interface ByteRange {
   length: number;
 }
 
-/**
- * A request for the checksums of one region on several volume copies, all taken at the same point in the sequence of
- * writes.
- */
-export interface RegionComparison {
-  readonly purpose: 'resync' | 'verification';
+/** The resync of one region (resync.ts). */
+export interface RegionResync {
   readonly region: number;
+  readonly purpose: 'catch-up' | 'repair' | 'verification';
+  /** True if stored checksums are enough. */
   readonly isQuick: boolean;
-  /** The copies being compared. For a resync, the source comes first and then the target. */
   readonly sides: {
     readonly peer: VolumeCopyPeer;
     readonly session: number;
-    checksums?: Uint8Array;
-    hasFailed?: boolean;
+    checksums?: Uint8Array | undefined;
+    hasFailed: boolean;
   }[];
+  readonly startedMs: number;
+  phase: 'comparing' | 'transferring' | 'confirming';
+  /** The `compare` operation. It stays in flight until the resync ends, and so keeps writes out of the region. */
+  lock?: VolumeWriterOperation;
+  plan?: ResyncPlan;
+  /** The operations of this phase that have not begun, and the number of those that have not finished. */
+  transfers: VolumeIoRequest[];
+  pending: number;
+  /** `interrupted`: a copy has left or reconnected. `failed`: a disk has returned an error. */
+  failure?: 'interrupted' | 'failed';
 }
 
 export interface VolumeIoRequest {
   /**
-   * The operation type. The last four are the writer's own: `fill` copies a region, `compare` collects its checksums,
-   * and `even` and `bye` notify the copies.
+   * The operation type. All but the first three are the writer's own. A resync begins with `compare`, reads blocks with
+   * `fetch`, writes them with `fill`, and confirms hashes with `adopt`. `even` and `bye` notify the copies.
    */
-  readonly type: 'write' | 'read' | 'flush' | 'fill' | 'compare' | 'even' | 'bye';
+  readonly type: 'write' | 'read' | 'flush' | 'compare' | 'fetch' | 'fill' | 'adopt' | 'even' | 'bye';
   readonly at: number;
   readonly length: number;
   data?: Uint8Array | undefined;
   readonly request?: number;
-  readonly comparison?: RegionComparison;
-  /** For a `fill` of less than a region, the copy that lacks only this range. */
-  readonly target?: VolumeCopyPeer;
+  readonly resync?: RegionResync;
+  /** The copy that a `fetch` reads, and the copies that get its blocks, a `fill` or an `adopt`. Both are bit sets. */
+  readonly source?: number;
+  readonly targets?: number;
 }
 
 export interface VolumeWriterOperation extends VolumeIoRequest {
@@ -161,6 +174,12 @@ export interface VolumeWriterOperation extends VolumeIoRequest {
   isAnswered: boolean;
   /** True if another operation waits for this one, and its copies have been prompted with a heartbeat. */
   isHurried?: boolean;
+  /** True if the writer has stopped waiting for a copy that may still be carrying out this write. */
+  isAbandoned?: boolean;
+  /** The copies that could not read this range, as a bit set. */
+  failedOn?: number;
+  /** True if this read has waited for a repair of its regions, or still does. It waits only once. */
+  followsRepair?: boolean;
 }
 
 type Without<T> = T extends unknown ? Omit<T, 'generation' | 'session'> : never;
@@ -169,7 +188,7 @@ export class VolumeWriterCore {
   readonly node: string;
   readonly safe: VolumeSafeguards;
   record: WriterVolumeRecord;
-  state: VolumeWriterState = 'greeting';
+  state: VolumeWriterState = 'handshake';
   endReason: VolumeWriterEndReason | undefined;
   /** Whether the writer has more work to do before it returns. */
   isDue = false;
@@ -200,6 +219,8 @@ export class VolumeWriterCore {
   /** The number of unanswered requests, and the bytes of write data that copies still need. */
   requests = 0;
   bytes = 0;
+  /** The bytes of the writes that all copies have finished since the last tick. */
+  finishedBytes = 0;
   nextId = 1;
 
   /**
@@ -225,19 +246,22 @@ export class VolumeWriterCore {
    */
   markPhase: 'writes' | 'flush' | 'flushed' | 'even' | 'evened' | undefined;
   /**
-   * The snapshot being taken. It contains all writes with a mark below the next one. Other writes wait until the copies
-   * have recorded it.
+   * The snapshot being taken. It contains all writes with a mark below the next one. Once it has begun, other writes
+   * wait until the copies have recorded it.
    */
   pendingSnapshot: { request: number; about: Uint8Array; nodes: string[]; hasBegun: boolean } | undefined;
-  /** The regions that are currently being sent to the copies that lack them. */
-  readonly filling = new Set<number>();
-  /** The finished comparisons that are waiting to be evaluated. */
-  readonly compared: Record<RegionComparison['purpose'], RegionComparison[]> = { resync: [], verification: [] };
+  /** The running resyncs by region, and the duration of the last one. */
+  readonly resyncs = new Map<number, RegionResync>();
+  lastResyncMs = Infinity;
+  /** The regions with damaged or unverified blocks, each with the copies that have reported damage, as a bit set. */
+  readonly toRepair = new Map<number, number>();
+  /** The finished resyncs that verification.ts has yet to evaluate. */
+  readonly verified: RegionResync[] = [];
   /** Regions that no in-sync copy could read, with the time of the next attempt to copy them. */
   readonly unreadable = new Map<number, number>();
 
   closing: 'asked' | 'bye' | undefined;
-  out: VolumeWriterOutput<WriterVolumeRecord> = { messages: [], answers: [], freed: [] };
+  out: VolumeWriterOutput<WriterVolumeRecord> = { messages: [], answers: [], freed: [], abandoned: [] };
 
   constructor(options: { node: string; record: WriterVolumeRecord; nowMs: number; safeguards: VolumeSafeguards }) {
     const { node, record, nowMs, safeguards } = options;
@@ -263,6 +287,27 @@ export class VolumeWriterCore {
   /** Returns a copy's entry in the volume record. */
   entryOf({ node }: VolumeCopyPeer): VolumeCopy {
     return this.record.copies.find((copy) => copy.node === node)!;
+  }
+
+  /** Whether the copy is in sync and has the current content of the region. */
+  isSource({ isWhole, todo }: VolumeCopyPeer, region: number): boolean {
+    return isWhole && todo?.has(region) !== true;
+  }
+
+  hasBlockChecksums({ welcome }: VolumeCopyPeer): boolean {
+    return welcome?.hasBlockChecksums === true;
+  }
+
+  get hasWitness(): boolean {
+    for (const { isWitness } of this.peers.values()) if (isWitness === true) return true;
+    return false;
+  }
+
+  /** Schedules a resync that reads the region on all copies. `reporter` is the copy that has found damage in it. */
+  scheduleRepair(region: number, reporter?: VolumeCopyPeer): void {
+    if (this.state !== 'serving' || region >= this.marks.length) return;
+    this.toRepair.set(region, (this.toRepair.get(region) ?? 0) | (reporter?.bit ?? 0));
+    this.isDue = true;
   }
 
   isGone({ bit, trouble }: VolumeCopyPeer): boolean {

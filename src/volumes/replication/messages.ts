@@ -15,8 +15,8 @@
  */
 
 export const VOLUME_REGION_BYTES = 2 ** 20;
-/** The unit in which copies are compared, and in which differences are sent. */
-export const COMPARED_BLOCK_BYTES = 64 * 1024;
+/** The unit that has a checksum, in which copies are compared and differences are sent. */
+export const VOLUME_BLOCK_BYTES = 4096;
 /** How often `tick` is called. */
 export const VOLUME_WRITER_TICK_MS = 500;
 /** A copy that has not responded for this long is marked as behind. */
@@ -47,10 +47,14 @@ export type MessageToVolumeCopy = { generation: number; session: number } &
     | { type: 'write'; id: number; mark: number; at: number; length: number; data?: Uint8Array; mayWait?: boolean }
     | { type: 'read'; id: number; at: number; length: number }
     /**
-     * Requests one checksum of equal length for each COMPARED_BLOCK_BYTES of a region. With `isQuick`, the copy returns
-     * its stored CRCs if it has them. Otherwise it reads the data and uses a cryptographic hash.
+     * Requests the checksums of a region's blocks (block-checksums.ts). With `isQuick`, the copy returns its stored
+     * checksums if it trusts them all. Otherwise it reads and verifies the data.
      */
     | { type: 'checksums'; id: number; at: number; length: number; isQuick: boolean }
+    /** Confirms the hashes that the copy has reported for unverified blocks. It stores them as their checksums. */
+    | { type: 'adopt'; id: number; at: number; length: number; data: Uint8Array }
+    /** The request for checksums that writers of release 0.3 send (../process/legacy-checksums.ts). */
+    | { type: 'legacyChecksums'; id: number; at: number; length: number; isQuick: boolean }
     | { type: 'flush'; id: number }
     /**
      * Announces a new `even` mark. `hot` is the number of recently written regions that are likely to be written again.
@@ -81,14 +85,15 @@ export type MessageFromVolumeCopy =
       /** True if the copy's files were replaced since it wrote them, or its node has a new identity. */
       isMoved?: boolean;
       /**
-       * The fields of the copy's `Progress` (copy.ts). A copy of an earlier release sends none, and cannot send
-       * checksums either.
+       * The fields of the copy's `Progress` (copy.ts). A copy of an earlier release sends none.
        */
       acknowledged?: number;
       flushGeneration?: number;
       flushId?: number;
       /** True if `acknowledged` is from an earlier boot, and may be too low. */
       isRebooted?: boolean;
+      /** Whether the copy understands `checksums` and `adopt`. Copies of earlier releases do not. */
+      hasBlockChecksums?: boolean;
     }
   /**
    * Rejects a writer. If `session` is set, the copy has already accepted this or a later session of the same writer.
@@ -97,7 +102,15 @@ export type MessageFromVolumeCopy =
   | { type: 'beat'; session: number; sentMs: number }
   /** A region is damaged, and must be fetched from another copy. */
   | { type: 'damaged'; session: number; region: number }
-  | { type: 'done'; session: number; id: number; data?: Uint8Array; error?: DiskError; mayWait?: boolean };
+  | ({ type: 'done'; session: number; id: number; mayWait?: boolean } & VolumeDiskResult);
+
+/** The result of a disk operation. */
+export interface VolumeDiskResult {
+  data?: Uint8Array;
+  /** True if some blocks of `data` have no checksum that can be trusted. */
+  isUnverified?: boolean;
+  error?: DiskError;
+}
 
 export type VolumeCopyHandshake = Extract<MessageFromVolumeCopy, { type: 'welcome' }>;
 

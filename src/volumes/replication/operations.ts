@@ -3,7 +3,7 @@
  * when they complete.
  */
 import type {
-  RegionComparison,
+  RegionResync,
   VolumeCopyPeer,
   VolumeIoRequest,
   VolumeWriterCore,
@@ -11,19 +11,14 @@ import type {
   VolumeWriterOperation,
   VolumeWriterResponse,
 } from './core.ts';
-import { type DiskError, regionsOfByteRange, VOLUME_REGION_BYTES } from './messages.ts';
-import { copySupportsComparison } from './proof.ts';
+import { regionsOfByteRange, VOLUME_BLOCK_BYTES, type VolumeDiskResult } from './messages.ts';
+import { copyReportsProgress } from './proof.ts';
 
 /**
  * The number of regions that copies mark as written in advance while Pods are writing. After a crash, the next writer
  * compares these regions too.
  */
 const HOT_REGIONS = 256;
-/**
- * The delay before an unreadable region is retried. The damage may persist, and the other regions must be copied
- * meanwhile.
- */
-const UNREADABLE_RETRY_MS = 5000;
 
 export function submitVolumeIoRequest(
   core: VolumeWriterCore,
@@ -55,16 +50,6 @@ export function beginVolumeOperation(core: VolumeWriterCore, wanted: VolumeIoReq
   else hold(core, operation, nowMs);
 }
 
-/** Requests the checksums of a region from these copies. The result arrives in `core.compared`. */
-export function beginRegionComparison(
-  core: VolumeWriterCore,
-  { peers, ...about }: Omit<RegionComparison, 'sides'> & { peers: readonly VolumeCopyPeer[] },
-  nowMs: number,
-): void {
-  const comparison = { ...about, sides: peers.map((peer) => ({ peer, session: peer.session })) };
-  beginVolumeOperation(core, { type: 'compare', ...core.rangeOf(about.region), comparison }, nowMs);
-}
-
 /**
  * Queues an operation behind the operations that must precede it. Those may be acknowledged writes that are still
  * batched in the links (`mayWait`), so a heartbeat is sent to flush the batches in both directions.
@@ -83,25 +68,35 @@ function hold(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: n
 }
 
 function mayStart(core: VolumeWriterCore, operation: VolumeWriterOperation): boolean {
-  if (operation.request !== undefined && core.state !== 'serving') return false;
-  if (operation.type === 'write' && core.pendingSnapshot !== undefined && core.safe.mustWaitForSnapshot()) return false;
+  const { type, request } = operation;
+  if (request !== undefined && core.state !== 'serving') return false;
+  const isSnapshotting = core.pendingSnapshot?.hasBegun === true;
+  if (type === 'write' && isSnapshotting && core.safe.mustWaitForSnapshot()) return false;
   // A discard is acknowledged while it is still queued, and a flush must cover every acknowledged request, so the flush
   // waits for it.
-  if (operation.type === 'flush' && operation.request !== undefined) return !core.held.some(isAnswered);
-  if (operation.length === 0) return true;
+  if (type === 'flush' && request !== undefined) return !core.held.some(isAnswered);
+  // The `compare` of a resync has locked the region for its other operations.
+  if (operation.length === 0 || (operation.resync !== undefined && type !== 'compare')) return true;
+  if (operation.followsRepair === true && isUnderRepair(core, operation)) return false;
   for (const other of core.operations.values()) if (mustFollow(core, operation, other)) return false;
+  // A snapshot may wait for this resync, and the queued writes wait for the snapshot.
+  if (type === 'compare' && isSnapshotting) return true;
   return !core.held.some((other) => mustFollow(core, operation, other));
 }
 
 const isAnswered = (operation: VolumeWriterOperation): boolean => operation.isAnswered;
+
+function isUnderRepair({ toRepair, resyncs }: VolumeWriterCore, { at, length }: VolumeWriterOperation): boolean {
+  const [first, last] = regionsOfByteRange(at, length);
+  return [first, last].some((region) => toRepair.has(region) || resyncs.get(region)?.purpose === 'repair');
+}
 
 /**
  * Whether an operation must wait for an overlapping one. Reads wait too, because a write in flight may have reached one
  * copy but not the one that is read next.
  */
 function mustFollow(core: VolumeWriterCore, operation: VolumeWriterOperation, other: VolumeWriterOperation): boolean {
-  if (other.type !== 'write' && other.type !== 'fill' && other.type !== 'compare') return false;
-  if (operation.type === 'read' && other.type !== 'write') return false;
+  if (other.type !== 'write' && (other.type !== 'compare' || operation.type === 'read')) return false;
   const overlaps = operation.at < other.at + other.length && other.at < operation.at + operation.length;
   return overlaps && core.safe.mustFollow();
 }
@@ -120,17 +115,12 @@ function start(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: 
   core.operations.set(operation.id, operation);
   operation.mark = core.mark;
   operation.sentMs = nowMs;
-  if (type === 'read' || type === 'fill') {
-    readFromOneVolumeCopy(core, operation, nowMs);
+  if (type === 'read') {
+    readFromOneVolumeCopy(core, operation);
     return;
   }
-  if (operation.comparison !== undefined) {
-    for (const { peer } of operation.comparison.sides) {
-      if (peer.link !== 'here' || core.peers.get(peer.node) !== peer) continue;
-      operation.waiting |= peer.bit;
-      sendOperationToVolumeCopy(core, peer, operation);
-    }
-    settleVolumeOperation(core, operation, nowMs);
+  if (operation.resync !== undefined && type !== 'flush') {
+    startResyncOperation(core, operation, nowMs);
     return;
   }
   operation.waiting = core.counting;
@@ -152,29 +142,80 @@ function start(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: 
   }
 }
 
-/** Reads from the local copy, or from another that has this range in sync. */
-export function readFromOneVolumeCopy(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: number): void {
+function startResyncOperation(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: number): void {
+  const { type, source, targets } = operation;
+  const resync = operation.resync!;
+  if (type === 'compare') resync.lock = operation;
+  const asked = (type === 'fetch' ? source : targets) ?? 0;
+  for (const { peer, session } of resync.sides) {
+    if (type === 'compare' ? !core.hasBlockChecksums(peer) : (asked & peer.bit) === 0) continue;
+    if (peer.link !== 'here' || peer.session !== session || core.peers.get(peer.node) !== peer) {
+      resync.failure ??= 'interrupted';
+      continue;
+    }
+    operation.waiting |= peer.bit;
+    if (type === 'fill' && peer.isWhole) {
+      core.marks[resync.region] = core.mark;
+      core.isDirty = true;
+    }
+    sendOperationToVolumeCopy(core, peer, operation);
+  }
+  settleVolumeOperation(core, operation, nowMs);
+}
+
+/** Unlocks the region of a resync that has no operation in flight. */
+export function endRegionResync(core: VolumeWriterCore, { region, lock }: RegionResync, nowMs: number): void {
+  core.resyncs.delete(region);
+  core.operations.delete(lock!.id);
+  core.isDue = true;
+  if (core.held.length > 0) startUnblockedVolumeOperations(core, nowMs);
+}
+
+/** Reads from the local copy, or from another that has this range in sync and has not failed to read it. */
+function readFromOneVolumeCopy(core: VolumeWriterCore, operation: VolumeWriterOperation): void {
   const [first, last] = regionsOfByteRange(operation.at, operation.length);
   let source: VolumeCopyPeer | undefined;
   let isAnywhere = false;
   for (const peer of core.peers.values()) {
-    if (!peer.isWhole || peer.todo?.has(first) === true || peer.todo?.has(last) === true) continue;
+    if (!core.isSource(peer, first) || !core.isSource(peer, last) || (operation.failedOn ?? 0) & peer.bit) continue;
     isAnywhere = true;
     if (peer.link !== 'here' || core.isGone(peer)) continue;
     if (source === undefined || peer.node === core.node) source = peer;
   }
   operation.waiting = source?.bit ?? 0;
   if (source !== undefined) sendOperationToVolumeCopy(core, source, operation);
-  else if (!isAnywhere) fail(core, operation, 'damaged', nowMs);
+  if (isAnywhere) return;
+  // A repair can piece the range together from several copies, including those that are behind.
+  if (operation.followsRepair !== true) repeatAfterRepair(core, operation);
+  else {
+    core.operations.delete(operation.id);
+    answerVolumeOperation(core, operation, 'damaged');
+    core.isDue = true;
+  }
+}
+
+function repeatAfterRepair(core: VolumeWriterCore, read: VolumeWriterOperation): void {
+  for (const region of regionsOfByteRange(read.at, read.length)) core.scheduleRepair(region);
+  core.operations.delete(read.id);
+  // The read gets a new id, so that a late response from before the repair is ignored.
+  core.held.push({ ...read, id: core.nextId++, waiting: 0, failedOn: 0, followsRepair: true });
+}
+
+/** Records that a copy could not read a range. It is read from another copy, and this one is repaired. */
+export function failReadOnCopy(core: VolumeWriterCore, peer: VolumeCopyPeer, operation: VolumeWriterOperation): void {
+  operation.failedOn = (operation.failedOn ?? 0) | peer.bit;
+  if (operation.followsRepair !== true)
+    for (const region of regionsOfByteRange(operation.at, operation.length)) core.scheduleRepair(region, peer);
+  readFromOneVolumeCopy(core, operation);
 }
 
 export function sendOperationToVolumeCopy(
   core: VolumeWriterCore,
   peer: VolumeCopyPeer,
-  { id, type, at, length, data, mark, isAnswered, comparison }: VolumeWriterOperation,
+  { id, type, at, length, data, mark, isAnswered, resync }: VolumeWriterOperation,
 ): void {
   if (peer.expected !== undefined) peer.expected.acknowledgedAtMost += 1;
-  if (type === 'write' || (type === 'fill' && data !== undefined))
+  if (type === 'write' || type === 'fill')
     core.send(peer, {
       type: 'write',
       id,
@@ -182,14 +223,18 @@ export function sendOperationToVolumeCopy(
       at,
       length,
       ...(data && { data }),
-      ...(isAnswered && { mayWait: true }),
+      ...(isAnswered && type === 'write' && { mayWait: true }),
     });
-  else if (type === 'read' || type === 'fill') core.send(peer, { type: 'read', id, at, length });
-  else if (type === 'compare') core.send(peer, { type: 'checksums', id, at, length, isQuick: comparison!.isQuick });
-  else if (type === 'even') {
+  else if (type === 'read' || type === 'fetch') core.send(peer, { type: 'read', id, at, length });
+  else if (type === 'compare' || type === 'adopt') {
+    // A copy that has reconnected may run an earlier release by now.
+    if (!core.hasBlockChecksums(peer)) core.send(peer, { type: 'flush', id });
+    else if (type === 'adopt') core.send(peer, { type, id, at, length, data: data! });
+    else core.send(peer, { type: 'checksums', id, at, length, isQuick: resync!.isQuick });
+  } else if (type === 'even') {
     // No regions are marked in advance for a snapshot, which would have to save them immediately while writes wait.
     const hot = core.isDirty && data === undefined ? HOT_REGIONS : 0;
-    const floor = copySupportsComparison(peer.welcome!) && { floor: core.durableMark };
+    const floor = copyReportsProgress(peer.welcome!) && { floor: core.durableMark };
     core.send(peer, { type, id, even: mark, hot, ...floor, ...(data && { data }) });
   } else core.send(peer, { type, id });
 }
@@ -197,56 +242,37 @@ export function sendOperationToVolumeCopy(
 /** Records that a copy has completed its part of an operation. */
 export function completeOperationOnCopy(
   core: VolumeWriterCore,
-  { peer, operation, data }: { peer: VolumeCopyPeer; operation: VolumeWriterOperation; data?: Uint8Array | undefined },
+  { peer, operation, result }: { peer: VolumeCopyPeer; operation: VolumeWriterOperation; result: VolumeDiskResult },
   nowMs: number,
 ): void {
+  const { type, resync } = operation;
+  const { data, isUnverified } = result;
   operation.waiting &= ~peer.bit;
   noteAcknowledgement(peer, operation);
-  if (operation.type === 'even' && data !== undefined) core.pendingSnapshot?.nodes.push(peer.node);
-  if (operation.type === 'read') operation.data = data;
-  else if (operation.comparison !== undefined)
-    operation.comparison.sides.find((side) => side.peer === peer)!.checksums = data!;
-  else if (operation.type === 'fill') {
-    const [region] = regionsOfByteRange(operation.at, operation.length);
-    if (operation.data !== undefined) filled(peer, region, operation);
-    else {
-      operation.data = data;
-      for (const target of core.peers.values()) {
-        if (target.link !== 'here' || target.todo?.has(region) !== true) continue;
-        if ((operation.target ?? target) !== target) continue;
-        operation.waiting |= target.bit;
-        sendOperationToVolumeCopy(core, target, operation);
-      }
-    }
+  if (type === 'read' && isUnverified === true && operation.followsRepair !== true && canVerify(core)) {
+    repeatAfterRepair(core, operation);
+    return;
   }
+  if (type === 'read' || type === 'fetch') operation.data = data;
+  else if (type === 'compare') resync!.sides.find((side) => side.peer === peer)!.checksums = data;
+  else if (type === 'even' && data !== undefined) core.pendingSnapshot?.nodes.push(peer.node);
   settleVolumeOperation(core, operation, nowMs);
 }
 
+/** Whether a resync would give checksums to unverified blocks: by comparing them, or because no other copy exists. */
+function canVerify(core: VolumeWriterCore): boolean {
+  const peers = [...core.peers.values()];
+  const able = peers.filter((peer) => (peer.isWhole || peer.isWitness === true) && core.hasBlockChecksums(peer));
+  return able.length > 1 || peers.length === 1;
+}
+
 /** Records an acknowledgement, which the copy must account for at its next handshake (proof.ts). */
-function noteAcknowledgement({ expected }: VolumeCopyPeer, { type, data, mark }: VolumeWriterOperation): void {
+function noteAcknowledgement({ expected }: VolumeCopyPeer, { type, mark }: VolumeWriterOperation): void {
   if (expected === undefined) return;
-  const isWrite = type === 'write' || (type === 'fill' && data !== undefined);
+  const isWrite = type === 'write' || type === 'fill';
   if (isWrite || type === 'flush') expected.acknowledged += 1;
   if (isWrite) expected.mark = Math.max(expected.mark, mark);
   if (type === 'even') expected.even = mark;
-}
-
-function filled(peer: VolumeCopyPeer, region: number, { at, target }: VolumeWriterOperation): void {
-  if (target !== undefined) {
-    // If there is no entry, the copy has missed a write since the comparison, and needs the whole region.
-    const left = peer.differences.get(region)?.filter((range) => range.at !== at);
-    if (left === undefined) return;
-    peer.differences.set(region, left);
-    if (left.length > 0) return;
-  }
-  markRegionResynced(peer, region);
-}
-
-/** Records that a copy has the current content of a region. */
-export function markRegionResynced({ todo, toCompare, differences }: VolumeCopyPeer, region: number): void {
-  todo?.delete(region);
-  toCompare.delete(region);
-  differences.delete(region);
 }
 
 /**
@@ -260,8 +286,12 @@ export function markRegionResynced({ todo, toCompare, differences }: VolumeCopyP
 export function settleVolumeOperation(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: number): void {
   const { id, type, waiting, data, request } = operation;
   if (!core.operations.has(id)) return;
-  if ((type === 'read' || type === 'fill') && data === undefined) {
-    if (waiting === 0) readFromOneVolumeCopy(core, operation, nowMs);
+  if (operation.resync !== undefined) {
+    if (waiting === 0) settleResyncOperation(core, operation, nowMs);
+    return;
+  }
+  if (type === 'read' && data === undefined) {
+    if (waiting === 0) readFromOneVolumeCopy(core, operation);
     return;
   }
   if (!operation.isAnswered && core.safe.mustHave(waiting, core.silent) === 0) {
@@ -278,24 +308,30 @@ export function settleVolumeOperation(core: VolumeWriterCore, operation: VolumeW
   core.operations.delete(id);
   if (type === 'write') {
     core.bytes -= data?.length ?? 0;
-    if (request !== undefined) core.out.freed.push(request);
+    core.finishedBytes += data?.length ?? 0;
+    if (request !== undefined) core.out[operation.isAbandoned === true ? 'abandoned' : 'freed'].push(request);
     settleVolumeFlushes(core, nowMs);
-  }
-  if (type === 'write' || type === 'fill' || type === 'compare') {
     if (core.held.length > 0) startUnblockedVolumeOperations(core, nowMs);
     if (core.markPhase === 'writes') core.isDue = true;
-  }
-  if (type === 'fill') {
-    core.filling.delete(Math.floor(operation.at / VOLUME_REGION_BYTES));
-    core.isDue = true;
-  } else if (operation.comparison !== undefined) {
-    core.compared[operation.comparison.purpose].push(operation.comparison);
-    core.isDue = true;
   } else if ((type === 'flush' && request === undefined) || type === 'even') {
     core.markPhase = type === 'even' ? 'evened' : 'flushed';
     core.isDue = true;
   } else if (type === 'bye') stopVolumeWriter(core, 'closed');
   if (core.closing !== undefined) core.isDue = true;
+}
+
+function settleResyncOperation(core: VolumeWriterCore, operation: VolumeWriterOperation, nowMs: number): void {
+  const { id, type, at, length, data, targets = 0, isAnswered } = operation;
+  const resync = operation.resync!;
+  if (isAnswered) return;
+  operation.isAnswered = true;
+  if (type !== 'compare') core.operations.delete(id);
+  if (type === 'fetch' && resync.failure === undefined)
+    beginVolumeOperation(core, { type: 'fill', at, length, data: data!, targets, resync }, nowMs);
+  else {
+    resync.pending -= 1;
+    core.isDue = true;
+  }
 }
 
 export function settleVolumeFlushes(core: VolumeWriterCore, nowMs: number): void {
@@ -307,7 +343,7 @@ export function settleVolumeFlushes(core: VolumeWriterCore, nowMs: number): void
 /**
  * Whether a flush must wait for a new mark. That is the case after a copy was excluded, until the remaining copies have
  * a newer mark than the excluded one. Without that mark, nothing on the disks would show which copies have the flushed
- * writes. marks-and-resync.ts starts the mark.
+ * writes. marks.ts starts the mark.
  */
 function lacksMark(core: VolumeWriterCore, { request }: VolumeWriterOperation): boolean {
   if (request === undefined || core.durableMark >= core.durableMarkNeeded) return false;
@@ -331,7 +367,7 @@ export function settleAllVolumeOperations(core: VolumeWriterCore, nowMs: number)
   for (const operation of [...core.operations.values()]) {
     const { type, data, waiting } = operation;
     // Stop waiting for unresponsive copies, because another copy may respond sooner.
-    if ((type === 'read' || type === 'fill') && data === undefined) operation.waiting = waiting & ~core.silent;
+    if (type === 'read' && data === undefined) operation.waiting = waiting & ~core.silent;
     settleVolumeOperation(core, operation, nowMs);
   }
   answerVolumeReadsUnderLease(core, nowMs);
@@ -364,37 +400,25 @@ export function answerVolumeOperation(
   else core.out.answers.push(type === 'read' ? { request, data: data! } : { request });
 }
 
-/** Fails a read of a range that no copy can read. That range cannot be repaired on any copy either. */
-function fail(core: VolumeWriterCore, operation: VolumeWriterOperation, error: DiskError, nowMs: number): void {
-  const [first, last] = regionsOfByteRange(operation.at, operation.length);
-  for (const { isWhole, todo } of core.peers.values())
-    for (let region = first; isWhole && region <= last; region += 1) todo?.delete(region);
-  answerVolumeOperation(core, operation, error);
-  core.operations.delete(operation.id);
-  if (operation.type === 'fill') {
-    core.filling.delete(first);
-    core.unreadable.set(first, nowMs + UNREADABLE_RETRY_MS);
-  }
-  if (core.held.length > 0) startUnblockedVolumeOperations(core, nowMs);
-}
-
 /** Stops waiting for this copy, and tracks the writes it misses. */
 export function stopWaitingForCopy(core: VolumeWriterCore, peer: VolumeCopyPeer, nowMs: number): void {
   for (const operation of [...core.operations.values()]) {
     if ((operation.waiting & peer.bit) === 0) continue;
     operation.waiting &= ~peer.bit;
-    if (operation.type === 'write') recordMissedWrite(peer, operation);
+    if (operation.type === 'write') {
+      operation.isAbandoned = true;
+      recordMissedWrite(peer, operation);
+    }
+    if (operation.resync !== undefined) operation.resync.failure ??= 'interrupted';
     settleVolumeOperation(core, operation, nowMs);
   }
 }
 
-export function recordMissedWrite({ todo, differences }: VolumeCopyPeer, { at, length }: VolumeWriterOperation): void {
-  if (todo === undefined) return;
+export function recordMissedWrite(peer: VolumeCopyPeer, { at, length }: VolumeWriterOperation): void {
+  // A block that was written in part stays unverified on the source, and this copy's version of it is now outdated.
+  if (at % VOLUME_BLOCK_BYTES !== 0 || length % VOLUME_BLOCK_BYTES !== 0) peer.isWitness = false;
   const [first, last] = regionsOfByteRange(at, length);
-  for (let region = first; region <= last; region += 1) {
-    todo.add(region);
-    differences.delete(region);
-  }
+  for (let region = first; region <= last; region += 1) peer.todo?.add(region);
 }
 
 export function stopVolumeWriter(core: VolumeWriterCore, reason: VolumeWriterEndReason): void {
@@ -407,6 +431,7 @@ export function stopVolumeWriter(core: VolumeWriterCore, reason: VolumeWriterEnd
     core.out.answers.push({ request: core.pendingSnapshot.request, error: 'ended' });
   core.pendingSnapshot = undefined;
   core.operations.clear();
+  core.resyncs.clear();
   core.behindWrites = [];
   core.bytes = 0;
   core.held = [];

@@ -39,12 +39,12 @@ export interface ExpectedCopyState {
   isCounted: boolean;
 }
 
-/** Whether a copy supports checksums and progress counts. A copy of an earlier release does not. */
-export const copySupportsComparison = ({ acknowledged }: VolumeCopyHandshake): boolean => acknowledged !== undefined;
+/** Whether a copy reports its progress. A copy of an earlier release does not. */
+export const copyReportsProgress = ({ acknowledged }: VolumeCopyHandshake): boolean => acknowledged !== undefined;
 
 export function expectedCopyStateFromHandshake(welcome: VolumeCopyHandshake): ExpectedCopyState {
   const { even, acknowledged = 0 } = welcome;
-  return { even, mark: 0, acknowledged, acknowledgedAtMost: acknowledged, isCounted: copySupportsComparison(welcome) };
+  return { even, mark: 0, acknowledged, acknowledgedAtMost: acknowledged, isCounted: copyReportsProgress(welcome) };
 }
 
 const highestMark = ({ marks }: VolumeCopyHandshake): number =>
@@ -101,12 +101,26 @@ export function isCopyInStepWithSource(copy: CopyMarks, source: CopyMarks): bool
   return copy.even === source.even || copy.even === (source.floor ?? copy.even);
 }
 
+/**
+ * Returns the regions in which two in-sync copies may differ, because they were being written when the last writer
+ * stopped. There are none if that writer was closed.
+ */
+export function unsettledRegionsOfCopies(a: VolumeCopyHandshake, b: VolumeCopyHandshake): number[] {
+  // A volume record from an older backup may list a copy as in sync although it has missed writes, and those writes are
+  // newer than that copy's `even` mark.
+  const since = Math.max(UNKNOWN_COPY_SYNC_MARK, Math.min(a.even, b.even));
+  const regions: number[] = [];
+  for (let region = 0; region < Math.max(a.marks.length, b.marks.length); region += 1)
+    if ((a.marks[region] ?? 0) >= since || (b.marks[region] ?? 0) >= since) regions.push(region);
+  return regions;
+}
+
 /** Chooses the copy from which a takeover resyncs the others. `node` is the writer's node. */
 export function newestVolumeCopy<C extends { node: string; welcome?: VolumeCopyHandshake }>(
   copies: readonly C[],
   node: string,
 ): C {
-  const hasCounts = copies.every(({ welcome }) => copySupportsComparison(welcome!));
+  const hasCounts = copies.every(({ welcome }) => copyReportsProgress(welcome!));
   const rankOf = (copy: C): number[] => {
     const { even, isMoved, flushGeneration = 0, flushId = 0, lost } = copy.welcome!;
     const lastFlush = hasCounts ? [flushGeneration, flushId] : [];

@@ -46,6 +46,8 @@ export const VOLUME_SAFEGUARDS = {
   waitMs: (busyMs: number): number => busyMs,
   /** Writes that were in flight when the last writer stopped may have reached only some copies. */
   toResync: (regions: number[]): number[] => regions,
+  /** After a power cut, a block without a valid checksum may be a recent write or damage. Another copy can tell. */
+  needsWitness: (hasLostPower: boolean): boolean => hasLostPower,
   /**
    * Overlapping writes must be applied in the same order on all copies, and a region must not change while it is
    * copied.

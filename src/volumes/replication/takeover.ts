@@ -1,17 +1,23 @@
 /**
- * The takeover with which a writer starts. It completes a handshake with all in-sync copies, resyncs what the last
- * writer may have left different, and then serves.
+ * The takeover with which a writer starts. It completes a handshake with all in-sync copies, chooses the newest as the
+ * source, and serves from it. It moves no data, so its duration does not depend on how much the last writer had written.
  *
  * Two things must hold before the first request is served. First, all in-sync copies are equal. Writes that were in
- * flight when the last writer stopped may have reached only some copies, so every region marked since the lowest `even`
- * mark is copied from the newest copy. Otherwise reads would depend on which copy responds. Second, every lease of an
- * earlier writer has expired. Otherwise that writer could still return old data while this one accepts new writes.
+ * flight when the last writer stopped may have reached only some copies. Once the source has served such a block, no
+ * later writer may start from a copy without it. So each copy that may differ is marked as behind, and is resynced while
+ * the volume is in use. Second, every lease of an earlier writer has expired. Otherwise that writer could still return
+ * old data while this one accepts new writes.
+ *
+ * If the source has lost power, its most recently written regions have blocks without a valid checksum. Each is either a
+ * recent write or damage. A copy that was in sync with the source until now has all flushed writes too, so its version of
+ * the block is just as valid. It stays a *witness* until it is resynced: an unverified block is served only after a
+ * comparison with the witness, whose version wins if that is verified.
  */
 import type { VolumeCopyPeer, VolumeWriterCore } from './core.ts';
 import { firstSyncMarkOfGeneration, type VolumeCopyHandshake } from './messages.ts';
 import { startUnblockedVolumeOperations, stopVolumeWriter } from './operations.ts';
-import { beginVolumeSyncMark } from './marks-and-resync.ts';
-import { sendHelloToCopy, sendCopyHeartbeat, volumeCopyMayHaveLostData } from './copies.ts';
+import { beginVolumeSyncMark } from './marks.ts';
+import { mayDifferFromSource, sendHelloToCopy, sendCopyHeartbeat, volumeCopyMayHaveLostData } from './copies.ts';
 import {
   copyEntryAfterTakeover,
   expectedCopyStateFromHandshake,
@@ -28,6 +34,14 @@ const isNewer = (core: VolumeWriterCore, { welcome }: VolumeCopyPeer): boolean =
   return welcome!.even >= first || welcome!.marks.some((mark) => mark >= first);
 };
 
+/** Only copies that were in sync when this writer started have sent it a handshake so far. */
+function isWitnessFor(core: VolumeWriterCore, peer: VolumeCopyPeer, source: VolumeCopyPeer): boolean {
+  const { isWhole, isUnproven, welcome } = peer;
+  const { lost, even } = source.welcome!;
+  const areAble = core.hasBlockChecksums(peer) && core.hasBlockChecksums(source);
+  return core.safe.needsWitness(lost) && areAble && !isWhole && isUnproven !== true && welcome!.even === even;
+}
+
 export class VolumeWriterTakeover {
   readonly #core: VolumeWriterCore;
   /**
@@ -35,8 +49,8 @@ export class VolumeWriterTakeover {
    * is the only writer.
    */
   #serveMs = 0;
-  /** Whether a resync has begun, so that copies may already have marks of this writer. */
-  #hasResynced = false;
+  /** Whether the first mark has begun, so that copies may already have marks of this writer. */
+  #hasMarked = false;
 
   constructor(core: VolumeWriterCore) {
     this.#core = core;
@@ -45,7 +59,7 @@ export class VolumeWriterTakeover {
   welcomed(peer: VolumeCopyPeer, welcome: VolumeCopyHandshake, nowMs: number): void {
     const core = this.#core;
     peer.expected = expectedCopyStateFromHandshake(welcome);
-    if (core.state === 'greeting') {
+    if (core.state === 'handshake') {
       this.#serveMs = Math.max(this.#serveMs, nowMs + core.safe.waitMs(welcome.busyMs));
       sendCopyHeartbeat(core, peer, nowMs);
       core.isDue = true;
@@ -58,25 +72,21 @@ export class VolumeWriterTakeover {
    */
   restart(nowMs: number): void {
     const core = this.#core;
-    core.state = 'greeting';
+    core.state = 'handshake';
     core.operations.clear();
     core.behindWrites = [];
-    core.held = core.held.filter(({ type }) => type !== 'fill');
-    core.filling.clear();
     core.markPhase = undefined;
-    if (core.pendingSnapshot !== undefined)
-      core.pendingSnapshot = { ...core.pendingSnapshot, nodes: [], hasBegun: false };
     for (const peer of core.peers.values()) if (peer.isWhole) sendHelloToCopy(core, peer, nowMs);
   }
 
   /** Advances the takeover by one step, unless it still has to wait. */
   step(nowMs: number): void {
-    if (this.#core.state === 'greeting') this.#resync();
-    if (this.#core.state === 'evening') this.#serve(nowMs);
+    if (this.#core.state === 'handshake') this.#chooseSource();
+    if (this.#core.state === 'starting') this.#serve(nowMs);
   }
 
-  /** Chooses the source copy and starts the resync, once all in-sync copies have responded. */
-  #resync(): void {
+  /** Chooses the source once all in-sync copies have responded, and waits until the record lists no copy that differs. */
+  #chooseSource(): void {
     const core = this.#core;
     const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
     if (whole.length === 0 || whole.some(({ link }) => link !== 'here')) return;
@@ -90,7 +100,7 @@ export class VolumeWriterTakeover {
       for (const peer of empty) peer.trouble = 'lost';
       return;
     }
-    if (!this.#hasResynced && whole.some((peer) => isNewer(core, peer))) {
+    if (!this.#hasMarked && whole.some((peer) => isNewer(core, peer))) {
       stopVolumeWriter(core, 'replaced');
       return;
     }
@@ -106,30 +116,25 @@ export class VolumeWriterTakeover {
     // rolled back.
     const isRecordRight = core.record.copies.every((copy) => copyEntryAfterTakeover(copy, source.welcome!) === copy);
     if (whole.some(({ trouble }) => trouble === 'lost') || !isRecordRight) return;
-    this.#hasResynced = true;
-    core.state = 'evening';
+    if (whole.some((peer) => mayDifferFromSource(core, peer, source))) return;
+    this.#hasMarked = true;
+    core.state = 'starting';
     core.isDue = true;
-    // Resync from the lowest in-sync watermark (`even`). A volume record from an older backup may list a copy as in
-    // sync although it has missed writes since, and those writes are newer than that copy's watermark.
     core.syncedMark = Math.min(...whole.map(({ welcome }) => welcome!.even));
     core.durableMark = core.syncedMark;
-    const regions: number[] = [];
-    for (let region = 0; region < core.marks.length; region += 1) {
+    for (let region = 0; region < core.marks.length; region += 1)
       for (const { welcome } of whole) core.marks[region] = Math.max(core.marks[region]!, welcome!.marks[region] ?? 0);
-      if (core.marks[region]! >= core.syncedMark && core.marks[region]! > 0) regions.push(region);
-    }
-    for (const peer of whole) peer.todo = new Set(peer === source ? [] : core.safe.toResync(regions));
+    for (const peer of whole) peer.todo = new Set();
+    for (const peer of core.peers.values()) peer.isWitness ||= isWitnessFor(core, peer, source);
   }
 
   #serve(nowMs: number): void {
     const core = this.#core;
     if (core.markPhase !== undefined) return;
-    const peers = [...core.peers.values()];
-    if (peers.some(({ isWhole, todo }) => isWhole && todo!.size > 0)) return;
     if (core.syncedMark < firstSyncMarkOfGeneration(core.record.generation)) beginVolumeSyncMark(core, nowMs);
     else if (nowMs >= this.#serveMs) {
       core.state = 'serving';
-      for (const peer of peers) if (!peer.isWhole) sendHelloToCopy(core, peer, nowMs);
+      for (const peer of core.peers.values()) if (!peer.isWhole) sendHelloToCopy(core, peer, nowMs);
       startUnblockedVolumeOperations(core, nowMs);
     }
   }

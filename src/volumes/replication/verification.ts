@@ -3,9 +3,8 @@
  * pass runs slowly and uses the checksums that the copies have stored. A pass for `kontiki volume verify` runs at full
  * speed and reads the data.
  *
- * A difference is written to the record, and is never repaired by a guess. Both copies may be intact according to their
- * own checksums, and nothing shows which has the right bytes, so an automatic repair could overwrite the good copy with
- * the bad one. Only a region that a copy cannot read is fetched from another copy.
+ * A pass resyncs each region (resync.ts), so it also repairs damaged blocks and gives checksums to unverified ones. A
+ * difference that no checksum decides is written to the record, and is never repaired by a guess.
  */
 import {
   isVolumeVerifyPending,
@@ -13,14 +12,11 @@ import {
   type VolumeVerifyProgress,
   type VolumeVerifyResult,
 } from '#src/volumes/record.ts';
-import { scheduleRegionRepair } from './copies.ts';
-import type { RegionComparison, VolumeCopyPeer, VolumeWriterCore, WriterVolumeRecord } from './core.ts';
-import { differingRanges } from './differences.ts';
-import { beginRegionComparison } from './operations.ts';
-import { copySupportsComparison } from './proof.ts';
+import type { RegionResync, VolumeCopyPeer, VolumeWriterCore, WriterVolumeRecord } from './core.ts';
+import { beginRegionResync, hasRepairedInSyncCopy } from './resync.ts';
 
 /**
- * The pace of a background pass, which covers 4 MiB of the volume per second. For each MiB, only 1 KiB of checksums is
+ * The pace of a background pass, which covers 4 MiB of the volume per second. For each MiB, only its checksums are
  * read and sent.
  */
 const REGIONS_PER_TICK = 2;
@@ -106,7 +102,7 @@ export class VolumeCopyVerifier {
 
   step(nowMs: number): void {
     const core = this.#core;
-    for (const comparison of core.compared.verification.splice(0)) this.#evaluate(comparison);
+    for (const resync of core.verified.splice(0)) this.#evaluate(resync);
     if (core.state !== 'serving' || core.closing !== undefined) return;
     const peers = [...core.peers.values()].filter(({ isWhole }) => isWhole);
     // Compare again, because a copy may have joined in place of one that differed.
@@ -116,8 +112,7 @@ export class VolumeCopyVerifier {
       if (this.#inFlight > 0) return;
       this.#pass = undefined;
     }
-    if (!peers.every((peer) => peer.link === 'here' && !core.isGone(peer) && copySupportsComparison(peer.welcome!)))
-      return;
+    if (!peers.every((peer) => peer.link === 'here' && !core.isGone(peer) && core.hasBlockChecksums(peer))) return;
     this.#pass ??= this.#nextPass(peers, nowMs);
     if (this.#pass !== undefined) this.#continue(this.#pass, nowMs);
   }
@@ -140,7 +135,7 @@ export class VolumeCopyVerifier {
   #nextPass(peers: readonly VolumeCopyPeer[], nowMs: number): Pass | undefined {
     const { marks, record } = this.#core;
     const request = this.#request;
-    const isDue = peers.length > 1 && (this.#isHurried || nowMs >= this.#nextPassMs);
+    const isDue = this.#isHurried || nowMs >= this.#nextPassMs;
     if (request === undefined && !isDue) {
       this.#isHurried = false;
       return undefined;
@@ -165,30 +160,33 @@ export class VolumeCopyVerifier {
   }
 
   #continue(pass: Pass, nowMs: number): void {
-    const { request, peers, regions, suspects } = pass;
+    const { request, regions, suspects } = pass;
     const isPaced = request === undefined && !this.#isHurried;
     while (regions.length > 0 && this.#inFlight < CONCURRENT_REGIONS && (!isPaced || this.#allowance > 0)) {
       const region = regions.at(-1)!;
-      // The region is being repaired.
-      if (peers.some(({ todo }) => todo?.has(region) === true)) return;
+      const isQuick = request === undefined && !suspects.has(region);
+      if (!beginRegionResync(this.#core, { purpose: 'verification', region, isQuick }, nowMs)) return;
       regions.pop();
       this.#allowance -= 1;
       this.#inFlight += 1;
-      const isQuick = request === undefined && !suspects.has(region);
-      beginRegionComparison(this.#core, { purpose: 'verification', region, isQuick, peers }, nowMs);
     }
     if (regions.length === 0 && this.#inFlight === 0) this.#finish(pass, nowMs);
   }
 
-  #evaluate({ region, isQuick, sides }: RegionComparison): void {
+  #evaluate(resync: RegionResync): void {
     const core = this.#core;
     const pass = this.#pass!;
+    const { region, isQuick, sides, failure, plan } = resync;
     this.#inFlight -= 1;
-    const failed = sides.filter(({ hasFailed }) => hasFailed === true);
-    if (failed.length > 0) {
-      if (failed.length < sides.length) for (const { peer } of failed) scheduleRegionRepair(core, peer, region);
+    const hasAll = pass.peers.every((one) => sides.some(({ peer }) => peer === one));
+    if (failure === 'interrupted' || !hasAll) {
+      pass.regions.push(region);
+      return;
+    }
+    if (failure !== undefined || plan!.isUnreadable) {
       const failures = (pass.failures.get(region) ?? 0) + 1;
       pass.failures.set(region, failures);
+      pass.suspects.add(region);
       if (failures < ATTEMPTS_MAX) pass.regions.push(region);
       else {
         pass.unreadable += 1;
@@ -196,29 +194,18 @@ export class VolumeCopyVerifier {
       }
       return;
     }
-    // The comparison is inconclusive if a copy has reconnected, since its state may now be unproven. It is also
-    // inconclusive if a copy is under repair, since that copy is known to differ.
-    const isConclusive = sides.every(
-      ({ peer, session, checksums }) =>
-        checksums !== undefined && peer.session === session && peer.isWhole && peer.todo?.has(region) === false,
-    );
-    const differs = (other: Uint8Array): boolean =>
-      differingRanges(core.rangeOf(region), sides[0]!.checksums!, other).length > 0;
-    const isDifferent = isConclusive && sides.slice(1).some(({ checksums }) => differs(checksums!));
-    if (isDifferent && isQuick) pass.suspects.add(region);
-    if (!isConclusive || (isDifferent && isQuick)) {
+    const { odd } = plan!;
+    if (odd !== undefined && isQuick) {
+      pass.suspects.add(region);
       pass.regions.push(region);
       return;
     }
     pass.done += 1;
-    if (pass.failures.has(region)) pass.repaired += 1;
+    if (hasRepairedInSyncCopy(resync)) pass.repaired += 1;
     this.comparedRegions += 1;
-    if (!isDifferent) return;
+    if (odd === undefined) return;
     pass.differing += 1;
-    const isAlone = (side: (typeof sides)[number]): boolean =>
-      sides.every((other) => other === side || Buffer.compare(other.checksums!, side.checksums!) !== 0);
-    const alone = sides.filter(isAlone);
-    pass.odd.add(alone.length === 1 ? alone[0]!.peer.node : '');
+    pass.odd.add(odd.size === 1 ? sides[[...odd][0]!]!.peer.node : '');
     // The pass may take hours, so the first difference is reported at once.
     if ({ ...core.record, ...this.#findings }.mismatch === undefined)
       this.#findings = { ...this.#findings, mismatch: mismatchIn(pass) };

@@ -2,7 +2,7 @@
  * The single writer of a volume. It takes the volume over, sends each write to all copies, excludes unresponsive
  * copies, and resyncs those that return. Requests are answered in any order, and data is passed by reference.
  *
- * Its states are greeting → evening (resync) → serving → ended. A writer that has ended fails all requests, and the
+ * Its states are handshake → starting → serving → ended. A writer that has ended fails all requests, and the
  * next writer has a new generation.
  * Read next: core.ts (its state, and which file does what).
  */
@@ -14,11 +14,10 @@ import {
   continueWithoutVolumeCopy,
   syncCopyPeersWithVolumeRecord,
   handleCopyDiskFailure,
-  scheduleRegionRepair,
   handleReconnectedVolumeCopy,
   tickVolumeCopyPeers,
   desiredVolumeCopies,
-  dropRepairsWithoutSource,
+  keepRegionsWithoutSource,
   hasRecentHeartbeatAck,
 } from './copies.ts';
 import {
@@ -39,13 +38,7 @@ import {
   type VolumeWriterState,
   type WriterVolumeRecord,
 } from './core.ts';
-import {
-  advanceVolumeSyncMark,
-  beginVolumeSyncMark,
-  requestWriterSnapshot,
-  resyncRegions,
-  tickVolumeSyncMarks,
-} from './marks-and-resync.ts';
+import { advanceVolumeSyncMark, beginVolumeSyncMark, requestWriterSnapshot, tickVolumeSyncMarks } from './marks.ts';
 import {
   answerVolumeReadsUnderLease,
   beginVolumeOperation,
@@ -55,6 +48,7 @@ import {
   stopWaitingForCopy,
   submitVolumeIoRequest,
 } from './operations.ts';
+import { advanceRegionResyncs } from './resync.ts';
 import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from './safeguards.ts';
 import { VolumeCopyVerifier } from './verification.ts';
 
@@ -63,6 +57,11 @@ export type { VolumeWriterResponse, VolumeWriterSnapshotResult, WriterVolumeReco
 /** The limits on requests and on bytes of writes in flight, at which `isFull` becomes true. */
 export const VOLUME_WRITER_REQUESTS_MAX = 256;
 export const VOLUME_WRITER_BYTES_MAX = 16 * VOLUME_REGION_BYTES;
+/**
+ * The bytes in flight are also limited to this, plus what the copies have finished in about the last second. On a slow
+ * link, heartbeats and flushes would otherwise queue for so long that a healthy copy counts as stalled.
+ */
+const BYTES_IN_FLIGHT_MIN = 2 * VOLUME_REGION_BYTES;
 /**
  * The writer stops if a request waits this long for copies or the cluster. Shorter outages only delay requests, so that
  * no file system becomes read-only.
@@ -76,6 +75,8 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
   readonly #takeover: VolumeWriterTakeover;
   readonly #verification: VolumeCopyVerifier;
   #tickedMs: number;
+  /** The bytes of the writes that the copies have finished between the last two ticks. */
+  #finishedBytes = 0;
   #discards: { request: number; at: number; length: number }[] = [];
   #asked: { revision: number | undefined; text: string; atMs: number } | undefined;
 
@@ -111,8 +112,9 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
   }
   /** Whether the caller should stop reading requests until some are answered. */
   get isFull(): boolean {
-    const { operations, held, bytes } = this.#core;
-    return operations.size + held.length >= VOLUME_WRITER_REQUESTS_MAX || bytes >= VOLUME_WRITER_BYTES_MAX;
+    const { operations, held, bytes, finishedBytes } = this.#core;
+    const bytesMax = Math.min(VOLUME_WRITER_BYTES_MAX, BYTES_IN_FLIGHT_MIN + finishedBytes + this.#finishedBytes);
+    return operations.size + held.length >= VOLUME_WRITER_REQUESTS_MAX || bytes >= bytesMax;
   }
   /** The number of regions that each copy lacks, or undefined for a copy that has not responded yet. */
   get missing(): Record<string, number | undefined> {
@@ -192,7 +194,7 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
 
   take(): VolumeWriterOutput<R> {
     const { out } = this.#core;
-    this.#core.out = { messages: [], answers: [], freed: [] };
+    this.#core.out = { messages: [], answers: [], freed: [], abandoned: [] };
     return out as VolumeWriterOutput<R>;
   }
 
@@ -218,15 +220,15 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
     core.record = record;
     const { gone, left, added } = syncCopyPeersWithVolumeRecord(core, nowMs);
     if (core.state === 'serving') {
-      dropRepairsWithoutSource(core);
+      keepRegionsWithoutSource(core);
       for (const peer of gone) stopWaitingForCopy(core, peer, nowMs);
       for (const peer of left) continueWithoutVolumeCopy(core, peer, nowMs);
       // Greet new copies now, because a link to their node may already be open.
       for (const peer of added) sendHelloToCopy(core, peer, nowMs);
     } else {
       for (const peer of left) peer.link = 'none';
-      // Restart the takeover, because the resync source may be among the copies that left.
-      if (core.state === 'evening' && left.length + gone.length > 0) this.#takeover.restart(nowMs);
+      // Restart the takeover, because its source may be among the copies that left.
+      if (core.state === 'starting' && left.length + gone.length > 0) this.#takeover.restart(nowMs);
     }
     settleAllVolumeOperations(core, nowMs);
     this.#advance(nowMs, true);
@@ -252,10 +254,10 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
     } else if (message.type === 'done') {
       const operation = core.operations.get(message.id);
       if (operation === undefined || (operation.waiting & peer.bit) === 0) return;
-      const { data, error } = message;
-      if (error === undefined) completeOperationOnCopy(core, { peer, operation, data }, nowMs);
+      const { error } = message;
+      if (error === undefined) completeOperationOnCopy(core, { peer, operation, result: message }, nowMs);
       else handleCopyDiskFailure(core, { peer, operation, error }, nowMs);
-    } else if (message.type === 'damaged') scheduleRegionRepair(core, peer, message.region);
+    } else if (message.type === 'damaged') core.scheduleRepair(message.region, peer);
     else {
       // A change of the volume record may have been waiting for this heartbeat response.
       core.isDue ||= !hasRecentHeartbeatAck(peer, nowMs);
@@ -273,6 +275,8 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
     // If this process was paused, the copies' responses may be waiting to be read.
     const stoodStill = nowMs - this.#tickedMs > 4 * VOLUME_WRITER_TICK_MS;
     this.#tickedMs = nowMs;
+    this.#finishedBytes = core.finishedBytes;
+    core.finishedBytes = 0;
     tickVolumeCopyPeers(core, stoodStill, nowMs);
     if (core.state === 'serving' && this.#hasTimedOut(nowMs)) {
       stopVolumeWriter(core, core.closing === 'bye' ? 'closed' : 'unreachable');
@@ -294,7 +298,7 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
       this.#takeover.step(nowMs);
       this.#verification.step(nowMs);
       this.#requestRecordChange(nowMs);
-      resyncRegions(core, nowMs);
+      advanceRegionResyncs(core, nowMs);
       this.#discard(nowMs);
       this.#finish(nowMs);
     }

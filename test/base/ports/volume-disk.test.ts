@@ -3,7 +3,8 @@
  */
 import test, { type ExecutionContext } from 'ava';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import { syncFile, writeExtentsToFile } from '#src/volumes/process/regions.ts';
+import { readFileRange, syncFile, writeFiles } from '#src/volumes/process/file-io.ts';
+import { pathExists } from '#src/volumes/process/folders.ts';
 import { onRealDisk, onSimulatedDisk } from './volume-disks.ts';
 
 const MB = 1024 ** 2;
@@ -12,12 +13,13 @@ const textOf = async (disk: VolumeDisk, path: string): Promise<string> => (await
 const CONTRACT: Record<string, (t: ExecutionContext, disk: VolumeDisk, root: string) => Promise<void>> = {
   async 'a read returns what was written, zeros in a hole, and less at the end of the file'(t, disk, root) {
     const file = await disk.open(`${root}/a`, 'new');
-    await writeExtentsToFile(file, [{ offset: 4094, bytes: Buffer.from('abcd') }]);
-    t.is(file.writeSync(Buffer.from('X'), 4096), 1);
+    await writeFiles(disk, [
+      { file, at: 4094, data: Buffer.from('abcd') },
+      { file, at: 4096, data: Buffer.from('X') },
+    ]);
     await syncFile(file);
-    file.syncSync();
     const into = Buffer.alloc(8, '.');
-    t.is(file.readSync(into, 4093), 5);
+    t.is(await new Promise((resolve) => file.read(into, 4093, (_error, count) => resolve(count))), 5);
     t.is(into.toString(), '\0abXd...');
     t.is(await new Promise((resolve) => file.read(into, 5000, (_error, count) => resolve(count))), 0);
     await file.close();
@@ -26,16 +28,27 @@ const CONTRACT: Record<string, (t: ExecutionContext, disk: VolumeDisk, root: str
     await disk.writeFile(`${root}/a`, '');
     await disk.truncate(`${root}/a`, 4 * MB);
     t.like(await disk.stat(`${root}/a`), { bytes: 4 * MB, usedBytes: 0 });
-    const file = await disk.open(`${root}/a`, 'durable');
-    await writeExtentsToFile(file, [{ offset: MB, bytes: Buffer.alloc(MB, 1) }]);
+    const file = await disk.open(`${root}/a`, 'existing');
+    await writeFiles(disk, [{ file, at: MB, data: Buffer.alloc(MB, 1) }]);
     t.true((await file.stat()).usedBytes >= MB);
-    if (file.punchHole(MB + 1, MB)) {
-      const into = Buffer.alloc(2);
-      file.readSync(into, MB);
-      t.deepEqual([...into], [1, 0]);
-      t.true((await file.stat()).usedBytes < MB / 2);
-    }
+    await writeFiles(disk, [{ file, at: MB + 1, zeros: MB }]);
+    t.deepEqual([...(await readFileRange(file, MB, Buffer.alloc(2)))], [1, 0]);
+    t.true((await file.stat()).usedBytes < MB / 2);
     t.is((await file.stat()).bytes, 4 * MB);
+    await file.close();
+  },
+  async 'large and concurrent writes all arrive, and a failed write ends only its own sequence'(t, disk, root) {
+    const file = await disk.open(`${root}/a`, 'new');
+    const closed = await disk.open(`${root}/b`, 'new');
+    await closed.close();
+    const content = Buffer.from(Uint8Array.from({ length: 3 * MB }, (_, at) => at % 251));
+    const small = Array.from({ length: 1000 }, (_, at) => ({ file, at, data: content.subarray(at, at + 1) }));
+    const failing = [closed, file].map((one) => ({ file: one, at: 4 * MB, data: content }));
+    const outcomes = await Promise.allSettled(
+      [[{ file, at: 1000, data: content.subarray(1000) }], failing, small].map((writes) => writeFiles(disk, writes)),
+    );
+    t.like(outcomes, [{ status: 'fulfilled' }, { reason: { code: 'EBADF' } }, { status: 'fulfilled' }]);
+    t.true(content.equals(await disk.readFile(`${root}/a`)));
     await file.close();
   },
   async 'an open file keeps its content and identity when another takes its name'(t, disk, root) {
@@ -56,7 +69,7 @@ const CONTRACT: Record<string, (t: ExecutionContext, disk: VolumeDisk, root: str
     await disk.link(`${root}/z/y/a`, `${root}/b`);
     t.deepEqual(await disk.list(root), ['b', 'z']);
     for (const path of ['z', 'missing/too']) await disk.remove(`${root}/${path}`);
-    t.deepEqual([disk.exists(`${root}/z`), await textOf(disk, `${root}/b`)], [false, 'text']);
+    t.deepEqual([await pathExists(disk, `${root}/z`), await textOf(disk, `${root}/b`)], [false, 'text']);
   },
   async 'a folder keeps the time that it is given, and its file system has a size'(t, disk, root) {
     await disk.setModified(root, 60_000);

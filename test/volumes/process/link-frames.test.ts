@@ -19,7 +19,9 @@ const TO_COPY: [kind: number, MessageToVolumeCopy][] = [
   [0, { type: 'hello', ...SESSION, wantsProof: true }],
   [5, { type: 'even', ...SESSION, id: 1, even: 5, hot: 0 }],
   [8, { type: 'even', ...SESSION, id: 1, even: 5, hot: 0, floor: 4 }],
-  [9, { type: 'checksums', ...SESSION, id: 1, at: 0, length: 4096, isQuick: true }],
+  [9, { type: 'legacyChecksums', ...SESSION, id: 1, at: 0, length: 4096, isQuick: true }],
+  [10, { type: 'checksums', ...SESSION, id: 1, at: 0, length: 4096, isQuick: true }],
+  [11, { type: 'adopt', ...SESSION, id: 1, at: 0, length: 4096, data: Buffer.of(1) }],
 ];
 for (const [kind, message] of TO_COPY)
   test(`a volume writer's ${message.type} message is encoded as frame kind ${kind} and decoded again`, (t) => {
@@ -31,9 +33,10 @@ for (const [kind, message] of TO_COPY)
 const FROM_COPY: [kind: number, MessageFromVolumeCopy][] = [
   [0, WELCOME],
   [1, { type: 'refused', generation: 3 }],
+  [3, { type: 'done', session: 7, id: 1, isUnverified: true }],
   [6, { type: 'refused', ...SESSION }],
   [7, { ...WELCOME, ...PROOF }],
-  [8, { ...WELCOME, ...PROOF, floor: 4 }],
+  [8, { ...WELCOME, ...PROOF, floor: 4, hasBlockChecksums: true }],
 ];
 for (const [kind, message] of FROM_COPY)
   test(`a volume copy's ${message.type} message is encoded as frame kind ${kind} and decoded again`, (t) => {

@@ -21,13 +21,12 @@ import { VolumeProcessCluster } from '#src/lab/sim/volumes/process/cluster.ts';
 import { SIM_DISK_PAGE_BYTES } from '#src/lab/sim/volumes/process/files.ts';
 import { buildNumberedPages, writeIdOfPageBytes } from '#src/lab/sim/volumes/process/ledger.ts';
 import type { SimVolumeMachine } from '#src/lab/sim/volumes/process/node.ts';
+import { bytesPerMsOf } from '#src/lab/sim/volumes/process/network.ts';
 import { PAGES_PER_REGION } from '#src/lab/sim/volumes/process/pod.ts';
 import type { VolumeProcessSimSetup } from '#src/lab/sim/volumes/process/setup.ts';
-import {
-  runUnreadableCopyScenario,
-  discardQuarantinedVolumeCopies,
-  moveSimPodTo,
-} from '#src/lab/sim/volumes/process/stories.ts';
+import { runUnreadableCopyScenario, discardQuarantinedVolumeCopies } from '#src/lab/sim/volumes/process/stories.ts';
+import { moveSimPodTo } from '#src/lab/sim/volumes/process/story-steps.ts';
+import { crashWhileBusy } from '#src/lab/sim/volumes/process/timed-stories.ts';
 
 const SETUP: VolumeProcessSimSetup = {
   kind: 'process',
@@ -97,6 +96,7 @@ for (const call of ['read', 'write'] as const)
   story(`a failed ${call} of the checksums does not end the process`, async ({ sim, claim, n2 }) => {
     for (const page of [1, PAGES_PER_REGION + 1]) await claim.pod!.write(page, 1, sim.next());
     await moveSimPodTo(sim, claim, undefined);
+    sim.hasHadDiskFault = true;
     n2.disk.failing = { call, chance: 1 };
     await sim.sleep(20_000);
     n2.disk.failing = undefined;
@@ -125,6 +125,19 @@ story('a volume that was unstaged is not mounted again after a power cut', async
   n1.killProcess();
   await settleAndCheckVolumes(sim);
   sim.isCalm = false;
+  await moveSimPodTo(sim, claim, undefined);
+  reboot(n1);
+  await sim.sleep(5000);
+  sim.expectEqual('the mounts', [...n1.kernel.mounts.keys()], []);
+});
+
+story('a volume that was unstaged at the second attempt is not mounted again after a power cut', async (scene) => {
+  const { sim, claim, n1 } = scene;
+  claim.wantedOn = undefined;
+  await moment(sim, () => n1.kernel.mounts.size === 0);
+  n1.disk.failing = { call: 'names', chance: 1 };
+  await sim.sleep(500);
+  n1.disk.failing = undefined;
   await moveSimPodTo(sim, claim, undefined);
   reboot(n1);
   await sim.sleep(5000);
@@ -282,4 +295,100 @@ story('a volume is trimmed within an hour although it has the snapshot of a back
   await takeSimClaimSnapshot(sim, claim, true);
   await sim.sleep(3_600_000);
   sim.expectEqual('the number of trims', n1.kernel.trims.length, 1);
+});
+
+for (const [crash, title] of [
+  ['kill', 'its process is killed'],
+  ['power', 'its node loses power'],
+  ['power of all', 'all nodes lose power'],
+] as const)
+  story(`a large volume that was written all over is mounted within 10 s over a slow link after ${title}`, (scene) =>
+    crashWhileBusy(scene.sim, scene.claim, { regions: 300, crash }),
+  );
+
+story("a bulk writer on a slow link keeps its copies, and does not delay another volume's commits", async (scene) => {
+  const { sim, claim, n1 } = scene;
+  const bulk = await createSimClaim(sim, 64);
+  await moveSimPodTo(sim, bulk, n1);
+  await settleAndCheckVolumes(sim);
+  sim.network.bytesPerMs = bytesPerMsOf(10);
+  const { revision } = sim.record(bulk.id)!;
+  const writes = Array.from({ length: 160 }, (_, at) => bulk.pod!.write(64 + at * 64, 64, sim.next()));
+  for (let count = 0; count < 20; count += 1) {
+    await sim.sleep(1000);
+    const startMs = sim.world.nowMs();
+    await claim.pod!.act(true);
+    const tookMs = sim.world.nowMs() - startMs;
+    sim.expect(tookMs < 300, `a commit took ${tookMs} ms`);
+  }
+  await Promise.all(writes);
+  await bulk.pod!.device.writeBack!();
+  sim.expectEqual('the revision of the record', sim.record(bulk.id)!.revision, revision);
+});
+
+story('a volume whose copies do not respond does not delay the mount of another', async ({ sim, claim, n1, n2 }) => {
+  const other = await createSimClaim(sim);
+  await moveSimPodTo(sim, other, n1);
+  await sim.controller.order(claim.id, { remove: n1.name });
+  await settleAndCheckVolumes(sim);
+  sim.isCalm = false;
+  claim.isKubeletAway = other.isKubeletAway = true;
+  sim.cutOff.links.add(n2.name);
+  n1.killProcess();
+  await sim.sleep(10_000);
+  sim.expect(n1.kernel.mounts.get(`/pods/${other.id}`)?.device.isAborted === false, `${other.id} is not mounted`);
+  sim.cutOff.links.clear();
+  claim.isKubeletAway = other.isKubeletAway = false;
+});
+
+story('a disk that keeps damaging blocks becomes a problem, also after a restart', async ({ sim, claim, n1 }) => {
+  const problems = (): string => JSON.stringify(n1.running!.log.problems.list());
+  sim.hasRotted = true;
+  await claim.pod!.write(200, 1, sim.next());
+  for (let count = 0; count < 3; count += 1) {
+    sim.expectEqual('the problems', problems(), '[]');
+    await claim.pod!.device.writeBack!();
+    n1.disk.fileAt(`${simCopyFolderPath(claim.id)}/data`)!.rot(200 * SIM_DISK_PAGE_BYTES);
+    await claim.pod!.readAll();
+    await sim.sleep(15_000);
+  }
+  reboot(n1);
+  await sim.sleep(30_000);
+  sim.expect(problems().includes('keeps damaging volume data: 3 repairs'), `the problems are ${problems()}`);
+});
+
+story('a block that is damaged on all copies becomes a problem until it is overwritten', async (scene) => {
+  const { sim, claim, n1 } = scene;
+  sim.hasRotted = true;
+  await claim.pod!.write(200, 1, sim.next());
+  await claim.pod!.device.writeBack!();
+  for (const { disk } of sim.nodes) disk.fileAt(`${simCopyFolderPath(claim.id)}/data`)!.rot(200 * SIM_DISK_PAGE_BYTES);
+  const data = await claim.pod!.device.ask({ type: 'read', at: 200 * SIM_DISK_PAGE_BYTES, length: 512 });
+  sim.expectEqual('the result of the read', data, undefined);
+  await sim.sleep(90_000);
+  const causes = n1.running!.log.problems.list().map(({ cause }) => cause);
+  sim.expectEqual('the problems', causes, [`${claim.id}: the copy on this node has 1 damaged block`]);
+  await claim.pod!.write(200, 1, sim.next());
+});
+
+story('a snapshot whose head is damaged is fetched again from another node', async ({ sim, claim, n2 }) => {
+  await takeSimClaimSnapshot(sim, claim, false);
+  await claim.pod!.act(true);
+  const { mark } = sim.record(claim.id)!.snapshots[0]!;
+  n2.disk.fileAt(`${simCopyFolderPath(claim.id)}/cuts/${mark}/head`)!.rot(SIM_DISK_PAGE_BYTES + 7);
+  n2.killProcess();
+  await sim.sleep(60_000);
+  sim.expectEqual('the fetched snapshots', n2.disk.namesIn(`${simCopyFolderPath(claim.id)}/snapshots`), [`${mark}`]);
+});
+
+story('an upgrade does not stop the Pods of a node whose disk hangs', async ({ sim, claim, n1 }) => {
+  const pod = claim.pod!;
+  const resume = n1.disk.hang();
+  await pod.act(true);
+  await sim.sleep(10_000);
+  upgrade(n1);
+  await sim.sleep(5000);
+  const isFlushed = await Promise.race([pod.act(true).then(() => !pod.hasCrashed), sim.sleep(5000)]);
+  sim.expect(isFlushed === true, 'the Pod cannot flush');
+  resume();
 });

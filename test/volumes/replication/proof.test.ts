@@ -2,7 +2,7 @@
 import test from 'ava';
 
 import {
-  COMPARED_BLOCK_BYTES,
+  VOLUME_BLOCK_BYTES,
   VOLUME_COPY_UNRESPONSIVE_MS,
   VOLUME_REGION_BYTES,
 } from '#src/volumes/replication/messages.ts';
@@ -30,7 +30,7 @@ function filledVolume(): Volume {
 const hashedRegions = (volume: Volume, node: string): number =>
   volume.disks.get(node)!.work.filter((work) => work.type === 'checksums' && !work.isQuick).length;
 
-test('a volume copy that returns after a reboot gets only the regions written meanwhile, and nothing is compared', (t) => {
+test('a volume copy that returns after a reboot gets only the blocks written meanwhile, found by their stored checksums', (t) => {
   const volume = filledVolume();
   volume.down.add('b');
   commit(volume, 5, 3);
@@ -40,7 +40,7 @@ test('a volume copy that returns after a reboot gets only the regions written me
   volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
   t.true(volume.areEqual('a', 'b'));
-  t.is(volume.disks.get('b')!.writtenBytes, VOLUME_REGION_BYTES);
+  t.is(volume.disks.get('b')!.writtenBytes, VOLUME_BLOCK_BYTES);
   t.is(hashedRegions(volume, 'b'), 0);
 });
 
@@ -56,7 +56,7 @@ test('a volume copy that was rolled back while it was out of sync is compared in
   t.is(volume.states(), 'a whole, b whole');
   t.true(volume.areEqual('a', 'b'));
   t.is(hashedRegions(volume, 'b'), REGIONS);
-  t.is(volume.disks.get('b')!.writtenBytes, 2 * COMPARED_BLOCK_BYTES);
+  t.is(volume.disks.get('b')!.writtenBytes, 2 * VOLUME_BLOCK_BYTES);
 });
 
 test("a resync updates a volume region's write mark without copying data when two writes have left its content unchanged", (t) => {
@@ -186,7 +186,8 @@ test('a volume copy on an earlier release resyncs only the changed regions, but 
     volume.pass(SETTLED_MS);
     t.is(volume.states(), 'a whole, b whole');
     t.true(volume.areEqual('a', 'b'));
-    t.is(volume.disks.get('b')!.writtenBytes, regions * VOLUME_REGION_BYTES);
+    const resynced = volume.disks.get('b')!.work.filter(({ type }) => type === 'write');
+    t.is(resynced.length, regions);
     t.false(volume.disks.get('b')!.work.some(({ type }) => type === 'checksums'));
   }
 });

@@ -63,9 +63,8 @@ test('a recorded mismatch between volume copies is not cleared while one of the 
 
 test('a comparison of volume copies repairs a region that one copy knows to be damaged', (t) => {
   const volume = damagedVolume();
-  const disk = volume.disks.get('b')!;
-  disk.refuse = (work) =>
-    work.type === 'checksums' && work.at === 3 * VOLUME_REGION_BYTES && disk.writtenBytes === 0 ? 'damaged' : undefined;
+  volume.disks.get('b')!.data.set(volume.disks.get('a')!.data);
+  volume.disks.get('b')!.rot(3 * VOLUME_REGION_BYTES);
   volume.edit({ verifyRequest: 1 });
   t.like(volume.record, { verified: { regions: REGIONS, unreadable: 0, repaired: 1 }, mismatch: undefined });
   t.true(volume.areEqual('a', 'b'));

@@ -1,5 +1,11 @@
 /** Test fixture: the writer of a volume and its copies, run step by step on fake disks that respond immediately. */
-import { blockComparisonHashes, blockCrcs } from '#src/volumes/process/block-sums.ts';
+import { hashSimBlock } from '#src/lab/sim/volumes/process/files.ts';
+import {
+  BLOCK_STATE,
+  createBlockChecksums,
+  decodeBlockChecksums,
+  encodeBlockChecksums,
+} from '#src/volumes/replication/block-checksums.ts';
 import {
   type VolumeCopyDiskOperation,
   type VolumeCopyHeader,
@@ -9,13 +15,20 @@ import {
 import {
   type DiskError,
   type MessageToVolumeCopy,
+  VOLUME_BLOCK_BYTES,
   VOLUME_REGION_BYTES,
+  type VolumeDiskResult,
   VOLUME_WRITER_LEASE_MS,
   VOLUME_WRITER_TICK_MS,
 } from '#src/volumes/replication/messages.ts';
 import { VolumeWriter, type VolumeWriterResponse, type WriterVolumeRecord } from '#src/volumes/replication/writer.ts';
 
 export const REGIONS = 8;
+
+const blocksOf = (at: number, length: number): number[] => {
+  const first = Math.floor(at / VOLUME_BLOCK_BYTES);
+  return Array.from({ length: Math.ceil((at + length) / VOLUME_BLOCK_BYTES) - first }, (_, index) => first + index);
+};
 
 /** The files that a volume copy has on its disk. */
 export interface Files {
@@ -37,21 +50,53 @@ export class Disk implements Files {
   refuse: (work: VolumeCopyDiskOperation) => DiskError | undefined = () => undefined;
   work: VolumeCopyDiskOperation[] = [];
 
-  do(work: VolumeCopyDiskOperation): { data?: Uint8Array; error?: DiskError } {
+  /** The blocks that have no checksum, and those that fail theirs, with the hash that they should have. */
+  readonly unverified = new Set<number>();
+  readonly damaged = new Map<number, bigint>();
+
+  do(work: VolumeCopyDiskOperation): VolumeDiskResult {
     this.work.push(work);
     const error = this.refuse(work);
     if (error !== undefined) return { error };
-    if (work.type === 'write') this.data.set(work.data, work.at);
-    if (work.type === 'zero') this.data.fill(0, work.at, work.at + work.length);
-    if (work.type === 'note') {
+    if (work.type === 'write' || work.type === 'zero') {
+      const data = work.type === 'write' ? work.data : new Uint8Array(work.length);
+      this.data.set(data, work.at);
+      for (const block of data.length < VOLUME_BLOCK_BYTES ? [] : blocksOf(work.at, data.length))
+        for (const blocks of [this.unverified, this.damaged]) blocks.delete(block);
+    } else if (work.type === 'note') {
       this.head = work.head;
       for (const [region, mark] of work.marks) this.marks[region] = mark;
+    } else if (work.type === 'adopt') {
+      for (const [index, state] of decodeBlockChecksums(work.data).states.entries())
+        if (state === BLOCK_STATE.verified) this.unverified.delete(work.at / VOLUME_BLOCK_BYTES + index);
+    } else if (work.type === 'checksums') return { data: this.#checksums(work) };
+    if (work.type !== 'read') return {};
+    const blocks = blocksOf(work.at, work.length);
+    if (blocks.some((block) => this.damaged.has(block))) return { error: 'damaged' };
+    const isUnverified = blocks.some((block) => this.unverified.has(block));
+    return { data: this.data.slice(work.at, work.at + work.length), isUnverified };
+  }
+
+  /** Changes a byte, so that its block fails its checksum. */
+  rot(at: number): void {
+    const block = Math.floor(at / VOLUME_BLOCK_BYTES);
+    this.damaged.set(block, this.#hashOf(block));
+    this.data[at]! ^= 0xff;
+  }
+
+  #hashOf(block: number): bigint {
+    return hashSimBlock(this.data.subarray(block * VOLUME_BLOCK_BYTES, (block + 1) * VOLUME_BLOCK_BYTES));
+  }
+
+  #checksums({ at, length, isQuick }: { at: number; length: number; isQuick: boolean }): Uint8Array {
+    const blocks = blocksOf(at, length);
+    const checksums = createBlockChecksums(blocks.length);
+    for (const [index, block] of blocks.entries()) {
+      checksums.hashes[index] = this.damaged.get(block) ?? this.#hashOf(block);
+      if (this.damaged.has(block) && !isQuick) checksums.states[index] = BLOCK_STATE.damaged;
+      if (this.unverified.has(block)) checksums.states[index] = BLOCK_STATE.unverified;
     }
-    if (work.type === 'checksums')
-      return {
-        data: (work.isQuick ? blockCrcs : blockComparisonHashes)(this.data.subarray(work.at, work.at + work.length)),
-      };
-    return work.type === 'read' ? { data: this.data.slice(work.at, work.at + work.length) } : {};
+    return encodeBlockChecksums(checksums);
   }
 
   image(): Files {
@@ -77,6 +122,7 @@ export class Volume {
   readonly earlier = new Set<string>();
   readonly answers = new Map<number, VolumeWriterResponse>();
   beforeAnswer: () => void = () => undefined;
+  readonly abandoned: number[] = [];
   changes = 0;
   #next = 1;
 
@@ -162,7 +208,8 @@ export class Volume {
 
   pump(): void {
     for (;;) {
-      const { messages, answers, change } = this.writer.take();
+      const { messages, answers, abandoned, change } = this.writer.take();
+      this.abandoned.push(...abandoned);
       if (answers.length > 0) this.beforeAnswer();
       for (const answer of answers) this.answers.set(answer.request, answer);
       if (messages.length === 0 && change === undefined) return;

@@ -3,6 +3,7 @@ import test from 'ava';
 
 import { VolumeCopyProtocol } from '#src/volumes/replication/copy.ts';
 import {
+  VOLUME_BLOCK_BYTES,
   VOLUME_COPY_UNRESPONSIVE_MS,
   VOLUME_REGION_BYTES,
   VOLUME_WRITER_LEASE_MS,
@@ -71,7 +72,7 @@ test('flushes wait for an unresponsive volume copy until the volume record marks
   t.is(volume.states(), 'a whole, b whole');
   t.deepEqual(
     disk.work.flatMap((work) => (work.type === 'write' ? [[work.at, work.data.length]] : [])),
-    [[0, VOLUME_REGION_BYTES]],
+    [[0, VOLUME_BLOCK_BYTES]],
   );
   t.is(Buffer.compare(disk.data, volume.disks.get('a')!.data), 0);
 });
@@ -114,12 +115,7 @@ test('a damaged block of a volume copy is read from another copy and is repaired
   volume.open('a');
   volume.ask('write', 100, [4, 5, 6]);
   const disk = volume.disks.get('a')!;
-  disk.data.fill(0);
-  let isDamaged = true;
-  disk.refuse = ({ type }) => {
-    if (type === 'write') isDamaged = false;
-    return isDamaged && type === 'read' ? 'damaged' : undefined;
-  };
+  disk.rot(101);
   t.deepEqual([...volume.ask('read', 100, 3)!.data!], [4, 5, 6]);
   volume.pass(VOLUME_WRITER_TICK_MS);
   t.deepEqual([...disk.data.subarray(100, 103)], [4, 5, 6]);
@@ -145,16 +141,15 @@ test('a region that the last in-sync volume copy cannot read is retried slowly, 
   volume.pass(2 * VOLUME_COPY_UNRESPONSIVE_MS);
   for (let region = 1; region < REGIONS; region += 1) volume.ask('write', region * VOLUME_REGION_BYTES, [1]);
   const disk = volume.disks.get('a')!;
-  let attempts = 0;
-  // The limit on attempts keeps the test from looping forever if the writer retries without a delay.
-  disk.refuse = (work) => (work.type === 'read' && work.at === 0 && (attempts += 1) < 100 ? 'damaged' : undefined);
+  disk.rot(0);
   volume.down.delete('b');
   volume.writer.linked('b', volume.nowMs);
   volume.pass(10_000);
   t.deepEqual([volume.states(), volume.writer.missing['b']], ['a whole, b behind', 1]);
+  const attempts = disk.work.filter((work) => work.type === 'read' && work.at === 0).length;
   t.true(attempts <= 3, `${attempts} attempts`);
 
-  disk.refuse = () => undefined;
+  volume.writer.discard(1000, 0, VOLUME_BLOCK_BYTES, volume.nowMs);
   volume.pass(10_000);
   t.is(volume.states(), 'a whole, b whole');
 });
@@ -325,7 +320,7 @@ test('a volume that has had data is not served when the only reachable copies ha
   volume.add('b');
   volume.down.add('a');
   volume.open('b');
-  t.is(volume.writer.state, 'greeting', 'the other copy may have the data');
+  t.is(volume.writer.state, 'handshake', 'the other copy may have the data');
   t.is(volume.states(), 'a whole, b whole');
   volume.down.delete('a');
   volume.writer.linked('a', volume.nowMs);

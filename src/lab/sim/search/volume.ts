@@ -48,7 +48,7 @@ const TRAITS = {
   'has no cluster': 16,
   'has a bad disk': 32,
   'greets the copies': 64,
-  'evens out the copies': 128,
+  'starts its first mark': 128,
   serves: 256,
   'was replaced': 512,
   'fills a copy': 1024,
@@ -56,12 +56,12 @@ const TRAITS = {
   'compares the copies': 4096,
 } as const;
 const WRITER_TRAITS = {
-  greeting: TRAITS['greets the copies'],
-  evening: TRAITS['evens out the copies'],
+  handshake: TRAITS['greets the copies'],
+  starting: TRAITS['starts its first mark'],
   serving: TRAITS.serves,
 };
 const RARE = [
-  TRAITS['evens out the copies'],
+  TRAITS['starts its first mark'],
   TRAITS['was replaced'],
   TRAITS['fills a copy'],
   TRAITS['compares the copies'],

@@ -2,13 +2,19 @@
  * The disk of one volume copy in the simulator. It consists of 64 KiB cells, each holding the number of the write that
  * filled it. After a power cut, each cell may hold any of its values since the last sync.
  */
+import {
+  BLOCK_STATE,
+  createBlockChecksums,
+  decodeBlockChecksums,
+  encodeBlockChecksums,
+} from '#src/volumes/replication/block-checksums.ts';
 import type {
   VolumeCopyDiskOperation,
   VolumeCopyHeader,
   VolumeCopyProgress,
   VolumeSnapshotToTake,
 } from '#src/volumes/replication/copy.ts';
-import { type DiskError, VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { VOLUME_REGION_BYTES, type VolumeDiskResult } from '#src/volumes/replication/messages.ts';
 import { UNKNOWN_COPY_SYNC_MARK } from '#src/volumes/replication/proof.ts';
 import type { VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
 import { type ChainedSnapshot, VolumeSnapshotChain } from '#src/volumes/replication/snapshot-chain.ts';
@@ -27,6 +33,9 @@ export interface SimVolumeCellData extends Uint8Array {
 const nothing = new ArrayBuffer(VOLUME_REGION_BYTES);
 export const simVolumeCellDataOf = (cells: number[]): SimVolumeCellData =>
   Object.assign(new Uint8Array(nothing, 0, cells.length * SIM_VOLUME_CELL_BYTES), { cells });
+
+const cellsOf = ({ at, length }: { at: number; length: number }): number[] =>
+  Array.from({ length: length / SIM_VOLUME_CELL_BYTES }, (_, index) => at / SIM_VOLUME_CELL_BYTES + index);
 
 /** The files of a copy at one moment, in the page cache and on the platter. */
 export interface VolumeCopyDiskImage {
@@ -72,6 +81,8 @@ export class SimVolumeCopyDisk {
   isFailing = false;
   /** Cells whose checksum is wrong until they are written again. */
   readonly damaged = new Set<number>();
+  /** Cells that have lost their checksums in a power cut. */
+  readonly #unverified = new Set<number>();
   /** An extra delay for each disk operation. */
   slowMs = 0;
   #cuts: VolumeSnapshotChain<SimSnapshot>;
@@ -88,11 +99,11 @@ export class SimVolumeCopyDisk {
   /** Begins a disk operation. Call the returned `end` after `ms` to complete it. */
   begin(work: VolumeCopyDiskOperation): {
     ms: number;
-    end: () => { data?: Uint8Array; error?: DiskError } | undefined;
+    end: () => VolumeDiskResult | undefined;
   } {
     this.#underWay.add(work);
     const finished = this.#unsynced.length;
-    const syncs = work.type === 'sync' || work.type === 'note';
+    const syncs = work.type === 'sync' || work.type === 'syncChecksums' || work.type === 'note';
     const ms = this.slowMs * this.#prng.below(3) + (syncs ? 1 + this.#prng.below(8) : this.#prng.below(20) / 10);
     return { ms, end: () => (this.#underWay.delete(work) ? this.#end(work, finished) : undefined) };
   }
@@ -100,7 +111,7 @@ export class SimVolumeCopyDisk {
   /** Simulates the death of the process: operations in flight are partly applied, and nothing happens afterwards. */
   stop(): void {
     for (const work of this.#underWay) {
-      if (work.type === 'write') this.#write(work, () => this.#prng.chance(0.5));
+      if (work.type === 'write' || work.type === 'zero') this.#write(work, () => this.#prng.chance(0.5));
       if (work.type === 'note') this.#note(work, () => this.#prng.chance(0.5));
     }
     this.#underWay.clear();
@@ -116,6 +127,10 @@ export class SimVolumeCopyDisk {
     for (const { cell, value } of this.#unsynced) if (this.#prng.chance(0.5)) this.#durable[cell] = value;
     this.#unsynced.length = 0;
     this.#durable.forEach((value, cell) => (this.cells[cell] = value));
+    const { head, marks } = this.stored ?? {};
+    for (const cell of this.cells.keys())
+      if (head && marks![Math.floor(cell / CELLS_PER_REGION)]! >= head.even && this.#prng.chance(0.5))
+        this.#unverified.add(cell);
   }
 
   /**
@@ -174,6 +189,7 @@ export class SimVolumeCopyDisk {
   /** Changes a cell undetectably, as a bug in replication would: the copy's own checksums still match. */
   falsify(cell: number, value: number): void {
     this.cells[cell] = this.#durable[cell] = value;
+    this.#unverified.delete(cell);
   }
 
   /** Removes all files, as after a disk replacement. The process must have exited. */
@@ -183,22 +199,27 @@ export class SimVolumeCopyDisk {
     this.origin = ++this.#lastNumber;
     this.#cuts = new VolumeSnapshotChain(new Float64Array(this.cells.length / CELLS_PER_REGION), [], this.#safeguards);
     this.damaged.clear();
+    this.#unverified.clear();
     this.#unsynced.length = 0;
     this.cells.fill(0);
     this.#durable.fill(0);
   }
 
-  #end(work: VolumeCopyDiskOperation, finished: number): { data?: Uint8Array; error?: DiskError } {
-    if (work.type === 'read' || work.type === 'checksums') {
-      const from = work.at / SIM_VOLUME_CELL_BYTES;
-      for (let cell = from; cell < from + work.length / SIM_VOLUME_CELL_BYTES; cell += 1)
-        if (this.damaged.has(cell)) return { error: 'damaged' };
-      const cells = this.cells.slice(from, from + work.length / SIM_VOLUME_CELL_BYTES);
-      return {
-        data: work.type === 'read' ? simVolumeCellDataOf(cells) : new Uint8Array(Float64Array.from(cells).buffer),
-      };
+  #end(work: VolumeCopyDiskOperation, finished: number): VolumeDiskResult {
+    if (work.type === 'read') {
+      const cells = cellsOf(work);
+      if (cells.some((cell) => this.damaged.has(cell))) return { error: 'damaged' };
+      const data = simVolumeCellDataOf(cells.map((cell) => this.cells[cell]!));
+      return cells.some((cell) => this.#unverified.has(cell)) ? { data, isUnverified: true } : { data };
     }
-    if (work.type === 'write') {
+    if (work.type === 'checksums') return { data: this.#checksums(work) };
+    if (work.type === 'adopt') {
+      for (const [index, state] of decodeBlockChecksums(work.data).states.entries())
+        if (state === BLOCK_STATE.verified) this.#unverified.delete(work.at / SIM_VOLUME_CELL_BYTES + index);
+      return {};
+    }
+    if (work.type === 'syncChecksums') return this.isFailing ? { error: 'failed' } : {};
+    if (work.type === 'write' || work.type === 'zero') {
       this.#write(work, () => !this.isFull || this.#prng.chance(0.5));
       return this.isFull ? { error: 'full' } : {};
     }
@@ -224,12 +245,28 @@ export class SimVolumeCopyDisk {
     return { error: 'failed' };
   }
 
-  #write({ at, data }: VolumeCopyDiskOperation & { type: 'write' }, isDone: () => boolean): void {
-    (data as SimVolumeCellData).cells.forEach((value, index) => {
+  /** A cell's value serves as its hash. Stored checksums do not show damage. */
+  #checksums(work: { at: number; length: number; isQuick: boolean }): Uint8Array {
+    const cells = cellsOf(work);
+    const checksums = createBlockChecksums(cells.length);
+    const readsData = !work.isQuick || cells.some((cell) => this.#unverified.has(cell));
+    for (const [index, cell] of cells.entries()) {
+      checksums.hashes[index] = BigInt(this.cells[cell]!);
+      if (readsData && this.damaged.has(cell)) checksums.states[index] = BLOCK_STATE.damaged;
+      else if (this.#unverified.has(cell)) checksums.states[index] = BLOCK_STATE.unverified;
+    }
+    return encodeBlockChecksums(checksums);
+  }
+
+  #write(work: Extract<VolumeCopyDiskOperation, { type: 'write' | 'zero' }>, isDone: () => boolean): void {
+    const { at } = work;
+    const values = work.type === 'zero' ? cellsOf(work).fill(0) : (work.data as SimVolumeCellData).cells;
+    values.forEach((value, index) => {
       if (!isDone()) return;
       const cell = at / SIM_VOLUME_CELL_BYTES + index;
       this.cells[cell] = value;
       this.damaged.delete(cell);
+      this.#unverified.delete(cell);
       this.#unsynced.push({ cell, value });
     });
   }

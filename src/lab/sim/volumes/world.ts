@@ -179,10 +179,10 @@ export class SimVolume extends SimRunner {
     const { writer, clock } = process;
     if (writer === undefined) return;
     input(writer, clock.monotonicMs());
-    const { messages, answers, freed, change } = writer.take();
+    const { messages, answers, freed, abandoned, change } = writer.take();
     for (const { to, message } of messages) this.#send(process, to, message);
     for (const answer of answers) this.answered(node, writer, answer);
-    for (const request of freed) this.freed(writer, request);
+    for (const request of [...freed, ...abandoned]) this.freed(writer, request);
     if (writer.endReason === 'closed') this.closed(writer);
     if (change === undefined) return;
     this.#asked.add(change.to);
@@ -283,7 +283,7 @@ export class SimVolume extends SimRunner {
       this.#reply(to, writer, message);
     }
     for (const one of work) {
-      if (one.type === 'write') this.writing(names[1]);
+      if (one.type === 'write' || one.type === 'zero') this.writing(names[1]);
       const { ms, end } = disk.begin(one);
       this.world.after(ms, () => {
         const even = disk.stored?.head.even;

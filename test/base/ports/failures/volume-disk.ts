@@ -1,20 +1,20 @@
 /** Provokes the failures of the port VolumeDisk. */
 import { VOLUME_DISK_FAILURES, type VolumeFileHandle, type VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { SimVolumeDisk } from '#src/lab/sim/volumes/process/disk.ts';
-import { readVolumeRegion, syncFile, writeExtentsToFile } from '#src/volumes/process/regions.ts';
+import { readFileRange, syncFile, writeFiles } from '#src/volumes/process/file-io.ts';
 import type { PortFailures, Proof, Provoke } from '../contracts/failures.ts';
 import { onRealDisk, onSimulatedDisk, type DiskWork } from '../volume-disks.ts';
 
-const read = (file: VolumeFileHandle): Promise<unknown> => readVolumeRegion(file, 0);
-const write = (file: VolumeFileHandle): Promise<unknown> =>
-  writeExtentsToFile(file, [{ offset: 0, bytes: new Uint8Array(8) }]);
+const read = (file: VolumeFileHandle): Promise<unknown> => readFileRange(file, 0, Buffer.alloc(8));
+const write = (file: VolumeFileHandle, disk: VolumeDisk): Promise<unknown> =>
+  writeFiles(disk, [{ file, at: 0, data: new Uint8Array(8) }]);
 
 const opened =
-  (act: (file: VolumeFileHandle) => Promise<unknown>) =>
+  (act: (file: VolumeFileHandle, disk: VolumeDisk) => Promise<unknown>) =>
   async (disk: VolumeDisk, path: string): Promise<unknown> => {
     const file = await disk.open(path, 'existing');
     try {
-      return await act(file);
+      return await act(file, disk);
     } finally {
       await file.close();
     }

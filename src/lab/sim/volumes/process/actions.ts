@@ -25,8 +25,8 @@ const CSI_BYTES_MIN = 16 * VOLUME_REGION_BYTES;
 const rangeOf = (requiredBytes: number): CsiRequest['capacityRange'] => ({ requiredBytes, limitBytes: 0 });
 
 /** Creates a volume, and starts its Pod. */
-export async function createSimClaim(sim: VolumeProcessSim): Promise<SimVolumeClaim> {
-  const bytes = sim.setup.regions * VOLUME_REGION_BYTES;
+export async function createSimClaim(sim: VolumeProcessSim, regions = sim.setup.regions): Promise<SimVolumeClaim> {
+  const bytes = regions * VOLUME_REGION_BYTES;
   const claim = new SimVolumeClaim(sim, { id: `pvc-${sim.next()}`, isBlock: sim.prng.chance(0.3), bytes });
   const { name: node } = sim.pick(sim.nodes);
   const { copies } = sim.setup;

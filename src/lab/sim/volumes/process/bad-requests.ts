@@ -175,11 +175,12 @@ async function exceedRights(sim: VolumeProcessSim, claim: SimVolumeClaim, agent:
   );
   await links.listen({ ca: '', cert: agent, key: '' }, 0);
   links.addresses = { [node]: sim.records.local().places.get(node)!.address! };
-  links.wanted = new Set([node]);
+  links.wanted = [{ node, volume: id }];
   await sim.sleep(1000);
   sim.expectEqual('the answers to an agent that opens the volume of another node', answers, ['refused']);
   const of = { volume: id, name: [...claim.snapshots.keys()].at(-1) };
-  for (const asked of [{ read: of }, { make: of }, { look: of }, { fill: of }, { read: of, into: id }])
+  const reads = [{ read: of }, { read: of, into: id }, { readRegion: { ...of, region: 0 } }];
+  for (const asked of [...reads, { make: of }, { look: of }, { fill: of }])
     await expectRejection(
       sim,
       `an agent's ${JSON.stringify(asked)}`,

@@ -65,6 +65,8 @@ export async function settleAndCheckVolumes(sim: VolumeProcessSim, isBusy = (): 
   sim.mayLoseSnapshots = false;
 }
 
+const mayHaveDamage = ({ hasRotted, hasHadDiskFault }: VolumeProcessSim): boolean => hasRotted || hasHadDiskFault;
+
 function lackingOf(sim: VolumeProcessSim, claim: SimVolumeClaim): string | undefined {
   const { id, wantedOn } = claim;
   const record = sim.record(id);
@@ -76,7 +78,9 @@ function lackingOf(sim: VolumeProcessSim, claim: SimVolumeClaim): string | undef
   if (record.cluster !== sim.clusterId) return shown('is not compared with its copies');
   if (record.copies.length < Math.min(record.wanted, sim.nodes.length)) return shown('lacks a copy');
   for (const copy of view.copies) {
-    const { node, state, isThere, lastSnapshots: _last, ...troubles } = copy;
+    const { node, state, isThere, lastSnapshots: _last, damage, ...troubles } = copy;
+    if (damage !== undefined && !mayHaveDamage(sim)) sim.fail('answer', shown(`has damage on a good disk of ${node}`));
+    if ((damage?.damagedBlocks ?? 0) > 0) return shown(`is not repaired on ${node}`);
     if (state !== 'whole' || !isThere || Object.keys(troubles).length > 0) return shown(`is not in order on ${node}`);
   }
   if (record.copies.some(({ state, isEmpty }) => state !== 'whole' || isEmpty)) return shown('has an outdated record');
@@ -108,15 +112,16 @@ function lackingOn(
   if (running === undefined || process?.csi === undefined) return `${name} has no volume process`;
   if (running.client.storageReport().reportsCopies !== true)
     return `the process of ${name} is not of release ${release}`;
-  const [problem] = running.log.problems.list().filter(({ cause }) => !cause.includes('has ended'));
+  const isPast = (cause: string): boolean =>
+    cause.includes('has ended') || (mayHaveDamage(sim) && cause.includes('keeps damaging'));
+  const [problem] = running.log.problems.list().filter(({ cause }) => !isPast(cause));
   if (problem !== undefined) return `${name} has the problem '${problem.cause}'`;
   const written = [...sim.claims.values()].filter(({ wantedOn }) => wantedOn === name);
   const devices = [...kernel.devices.values()];
   if (devices.length > written.length) return `${name} has ${devices.length} FUSE mounts`;
-  const peers = new Set(written.flatMap(({ id }) => sim.record(id)?.copies.map(({ node }) => node) ?? []));
-  peers.delete(name);
+  const remote = written.flatMap(({ id }) => sim.record(id)?.copies.filter(({ node }) => node !== name) ?? []).length;
   const links = sim.network.linksOf(name).length;
-  return links === peers.size ? undefined : `${name} has ${links} links to ${peers.size} nodes with copies`;
+  return links === remote ? undefined : `${name} has ${links} links to ${remote} copies`;
 }
 
 /** Checks that the in-sync copies are equal and hold everything that was flushed. */

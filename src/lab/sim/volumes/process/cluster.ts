@@ -25,7 +25,7 @@ import { createPrng, type Prng } from '../../random.ts';
 import { CommittedLog, type CommittedLogEntry } from '../../search/federation/log.ts';
 import type { SimVolumeKernelEvents } from './kernel.ts';
 import type { SimPageWriteHistory } from './ledger.ts';
-import { cloneViaJson, SimProcessIncarnation, SimVolumeNetwork } from './network.ts';
+import { bytesPerMsOf, cloneViaJson, SimProcessIncarnation, SimVolumeNetwork } from './network.ts';
 import { SimVolumeMachine } from './node.ts';
 import type { VolumeProcessSimSetup } from './setup.ts';
 
@@ -70,6 +70,8 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
    * True if a disk has failed in this run. Files that could not be deleted then remain until their copy is reopened.
    */
   hasHadDiskFault = false;
+  /** True if a block has rotted in this run. Otherwise only a disk that returns errors may be reported as damaged. */
+  hasRotted = false;
   clusterId = 'cluster-1';
   records!: VolumeRecords;
   controller!: VolumesController;
@@ -92,11 +94,12 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
     this.setup = setup;
     this.prng = createPrng(setup.seed, 'volume process');
     this.network = new SimVolumeNetwork(this.world, this.prng.fork('network'), (node) => this.isAgent(node));
+    this.network.bytesPerMs = bytesPerMsOf(setup.linkMbitPerSecond ?? Infinity);
     const isCut = (node: string): boolean => this.cutOff.all.has(node) || this.cutOff.links.has(node);
     this.network.isCut = (from, to) => from !== to && from !== '' && to !== '' && (isCut(from) || isCut(to));
     this.nodes = Array.from({ length: setup.nodes }, (_, at) => {
       const node = new SimVolumeMachine(this, `n${at + 1}`, this.prng.fork(`n${at + 1}`));
-      node.disk.isQuick = this.prng.chance(0.6);
+      node.disk.bytesPerMs = (setup.diskMbPerSecond ?? Infinity) * 1000;
       node.disk.canPunch = this.prng.chance(0.85);
       return node;
     });

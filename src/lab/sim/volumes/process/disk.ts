@@ -5,6 +5,7 @@ import type {
   VolumeFileHandle,
   VolumeFileOpenMode,
   VolumeFileStat,
+  VolumeFileWrite,
 } from '#src/base/ports/volume-disk.ts';
 import type { SimNodeClock } from '../../clock.ts';
 import type { Prng } from '../../random.ts';
@@ -19,9 +20,9 @@ import {
   type SimFsNode,
 } from './files.ts';
 
-const TOTAL_BYTES = 1024 ** 3;
-/** How long a blocking disk call takes, unless `isQuick` is set. */
-const BLOCKED_MS = 1.5;
+const MIB = 1024 ** 2;
+const GIB = 1024 ** 3;
+const ZEROS = Buffer.alloc(MIB);
 
 /** The kinds of disk call. `names` covers all calls that take a path. */
 export type VolumeDiskCallKind = 'read' | 'write' | 'sync' | 'names';
@@ -34,21 +35,31 @@ export class SimVolumeDisk {
   takenBytes = 0;
   /** If set, this kind of call fails with EIO with this probability. */
   failing: { call: VolumeDiskCallKind; chance: number } | undefined;
-  /** An extra delay for each non-blocking call. */
+  totalBytes = GIB;
+  /** An extra delay for each call. */
   slowMs = 0;
-  /** If false, blocking calls take virtual time. */
-  isQuick = true;
+  /** The rate at which the disk reads and syncs data. Writes only reach the page cache. */
+  bytesPerMs = Infinity;
   canPunch = true;
+  /** If true, zeros take no space, as on a file system with compression. That keeps large volumes cheap to simulate. */
+  compresses = false;
   /** Called before each directory change and each sync, the moments when a crash does the most harm. */
   beforeChange: (() => void) | undefined;
   readonly #name: string;
   readonly #prng: Prng;
   readonly #root = new SimFsFolder();
   readonly #journal = new SimFsJournal();
+  readonly #files = new WeakMap<VolumeFileHandle, SimFsFile>();
+  /** While the disk hangs, the calls that wait for it. */
+  #hung: (() => void)[] | undefined;
+  /** The time until which the disk is busy moving data. */
+  #busyUntilMs = 0;
+  readonly #nowMs: () => number;
   #identities = 0;
   #boots = 0;
 
-  constructor(name: string, prng: Prng) {
+  constructor(name: string, prng: Prng, nowMs = (): number => 0) {
+    this.#nowMs = nowMs;
     this.#name = name;
     this.#prng = prng;
   }
@@ -74,7 +85,7 @@ export class SimVolumeDisk {
     let used = this.takenBytes;
     for (const inode of collectSimFsNodes(this.#root))
       if (inode instanceof SimFsFile) used += inode.pages.size * SIM_DISK_PAGE_BYTES;
-    return this.isFull ? 0 : Math.max(0, TOTAL_BYTES - used);
+    return this.isFull ? 0 : Math.max(0, this.totalBytes - used);
   }
 
   /**
@@ -89,6 +100,16 @@ export class SimVolumeDisk {
       for (const child of inode.entries.values()) reset(child);
     };
     reset(this.#root);
+  }
+
+  /** Lets no call finish until the returned function is called. */
+  hang(): () => void {
+    this.#hung ??= [];
+    return () => {
+      const calls = this.#hung ?? [];
+      this.#hung = undefined;
+      for (const call of calls) call();
+    };
   }
 
   /** A copy of a file or folder, for `putBack`. */
@@ -108,14 +129,32 @@ export class SimVolumeDisk {
    * Returns the port for a process with this clock. Calls that are unfinished when the process exits have no effect.
    */
   portFor(clock: SimNodeClock, opened = new Set<VolumeFileHandle>()): VolumeDisk {
-    let blockedMs = 0;
-    clock.charge(() => {
-      const ms = blockedMs;
-      blockedMs = 0;
-      return ms;
-    });
-    const block = (): void => void (blockedMs += this.isQuick ? 0 : BLOCKED_MS);
-    const later = (work: () => void): void => clock.outside(this.slowMs + 0.05 + this.#prng.below(100) / 100, work);
+    const later = (work: () => void, bytes = 0): void => {
+      const nowMs = this.#nowMs();
+      if (bytes > 0) this.#busyUntilMs = Math.max(nowMs, this.#busyUntilMs) + bytes / this.bytesPerMs;
+      const busyMs = bytes > 0 ? this.#busyUntilMs - nowMs : 0;
+      clock.outside(this.slowMs + busyMs + 0.05 + this.#prng.below(100) / 100, () => {
+        if (this.#hung === undefined) work();
+        else this.#hung.push(() => later(work));
+      });
+    };
+    const write = (writes: readonly VolumeFileWrite[], done: (error: SystemError | null) => void): void => {
+      const isOpen = writes.every(({ file }) => opened.has(file));
+      const writeFrom = (first: number): void => {
+        try {
+          if (!isOpen) throw errorOf('EBADF', 'the file is closed');
+          for (const [index, one] of writes.entries()) {
+            // The process may be killed between two writes.
+            if (index > first && this.#prng.chance(0.2)) return clock.outside(0.05, () => writeFrom(index));
+            if (index >= first) this.#carryOut(one, clock.wallMs());
+          }
+        } catch (error) {
+          return done(error as SystemError);
+        }
+        done(null);
+      };
+      later(() => writeFrom(0));
+    };
     const call = <T>(path: string, work: () => T): Promise<T> =>
       new Promise((resolve, reject) =>
         later(() => {
@@ -133,16 +172,17 @@ export class SimVolumeDisk {
     };
     const open = (path: string, mode: VolumeFileOpenMode): VolumeFileHandle => {
       const file = this.#open(path, mode);
-      const port = this.#openFile(file, { clock, isDurable: mode === 'durable', block, later, opened });
+      const port = this.#openFile(file, { later, opened });
       opened.add(port);
+      this.#files.set(port, file);
       return port;
     };
     return {
       bootId: () => `${this.#name}-${this.#boots}`,
       open: (path, mode) => call(path, () => open(path, mode)),
-      exists: (path) => this.find(path) !== undefined,
+      write,
       stat: (path) => call(path, () => this.#factsOf(this.#get(path))),
-      space: (path) => call(path, () => this.#get(path) && { freeBytes: this.freeBytes, totalBytes: TOTAL_BYTES }),
+      space: (path) => call(path, () => this.#get(path) && { freeBytes: this.freeBytes, totalBytes: this.totalBytes }),
       list: (path) => call(path, () => [...this.#folder(path).entries.keys()].sort()),
       readFile: (path) =>
         call(path, () => {
@@ -157,7 +197,7 @@ export class SimVolumeDisk {
           const file = this.#open(path, 'any');
           const data = typeof content === 'string' ? Buffer.from(content) : content;
           file.truncate(0);
-          for (let at = 0; at < data.length;) at += this.#write(file, data.subarray(at), at, false);
+          this.#write(file, data, 0);
           file.modifiedMs = clock.wallMs();
           if (options?.flush === true) this.#sync(file, file.beginSync());
         }),
@@ -195,58 +235,32 @@ export class SimVolumeDisk {
 
   #openFile(
     file: SimFsFile,
-    of: {
-      clock: SimNodeClock;
-      isDurable: boolean;
-      block(): void;
-      later(work: () => void): void;
-      opened: Set<VolumeFileHandle>;
-    },
+    of: { later(work: () => void, bytes?: number): void; opened: Set<VolumeFileHandle> },
   ): VolumeFileHandle {
-    const check = (): void => {
-      if (!of.opened.has(port)) throw errorOf('EBADF', 'the file is closed');
-    };
-    const read = (into: Uint8Array, at: number): number => {
-      this.#mayFail('read', 'read');
-      return file.read(into, at);
-    };
-    const write = (data: Uint8Array, at: number): number => {
-      file.modifiedMs = of.clock.wallMs();
-      return this.#write(file, data, at, of.isDurable);
-    };
-    const blocking = <T>(work: () => T): T => {
-      check();
-      of.block();
-      return work();
-    };
-    const inThread = (work: () => number, done: (error: SystemError | null, count: number) => void): void => {
+    const inThread = (
+      work: () => number,
+      done: (error: SystemError | null, count: number) => void,
+      bytes = 0,
+    ): void => {
       const isOpen = of.opened.has(port);
       of.later(() => {
         let count: number;
         try {
-          if (!isOpen) check();
+          if (!isOpen) throw errorOf('EBADF', 'the file is closed');
           count = work();
         } catch (error) {
           return done(error as SystemError, 0);
         }
         done(null, count);
-      });
+      }, bytes);
     };
     const port: VolumeFileHandle = {
-      read: (into, at, done) => inThread(() => read(into, at), done),
-      readSync: (into, at) => blocking(() => read(into, at)),
-      write: (data, at, done) => inThread(() => write(data, at), done),
-      writeSync: (data, at) => blocking(() => write(data, at)),
+      read: (into, at, done) => inThread(() => (this.#mayFail('read', 'read'), file.read(into, at)), done, into.length),
       sync: (done) => {
         this.beforeChange?.();
+        const bytes = file.unsyncedBytes;
         const finish = file.beginSync();
-        inThread(() => (this.#sync(file, finish), 0), done);
-      },
-      syncSync: () => blocking(() => this.#sync(file, file.beginSync())),
-      punchHole: (at, length) => {
-        if (!this.canPunch || !of.opened.has(port) || this.#fails('write')) return false;
-        file.punch(at, length);
-        return true;
+        inThread(() => (this.#sync(file, finish), 0), done, bytes);
       },
       stat: () =>
         new Promise((resolve, reject) =>
@@ -271,14 +285,22 @@ export class SimVolumeDisk {
     if (this.#fails(call)) throw errorOf('EIO', what);
   }
 
-  #write(file: SimFsFile, data: Uint8Array, at: number, isDurable: boolean): number {
-    const isFailing = this.#fails('write');
-    // A write that fails in the middle is first reported as a short write.
+  #carryOut(write: VolumeFileWrite, nowMs: number): void {
+    const file = this.#files.get(write.file)!;
+    file.modifiedMs = nowMs;
+    if ('data' in write && this.compresses && write.data.length === MIB && ZEROS.equals(write.data))
+      file.punch(write.at, MIB);
+    else if ('data' in write) this.#write(file, write.data, write.at);
+    else if (this.canPunch && !this.#fails('write')) file.punch(write.at, write.zeros);
+    else this.#write(file, Buffer.alloc(write.zeros), write.at);
+  }
+
+  #write(file: SimFsFile, data: Uint8Array, at: number): void {
+    const isFailing = data.length > 0 && this.#fails('write');
+    // A write that fails may have written some of its pages.
     const pages = Math.floor(data.length / SIM_DISK_PAGE_BYTES);
     const part = isFailing ? data.subarray(0, SIM_DISK_PAGE_BYTES * this.#prng.below(Math.max(1, pages))) : data;
-    const count = file.write(part, at, { isFull: this.isFull, isDurable });
-    if (count === 0 && data.length > 0) throw errorOf(isFailing ? 'EIO' : 'ENOSPC', 'write');
-    return count;
+    if (file.write(part, at, this.isFull) < data.length) throw errorOf(isFailing ? 'EIO' : 'ENOSPC', 'write');
   }
 
   #sync(file: SimFsFile, finish: () => void): void {

@@ -5,6 +5,18 @@ export const SIM_DISK_PAGE_BYTES = 4096;
 /** A page that takes space and holds zeros. Pages never change, so files and images share them. */
 const ZERO_PAGE = Buffer.alloc(SIM_DISK_PAGE_BYTES);
 
+/** The hash of a block in the simulator. The real one is loaded asynchronously, which no replay could repeat. */
+export function hashSimBlock(block: Uint8Array): bigint {
+  if (block[0] === 0 && ZERO_PAGE.equals(block)) return 0n;
+  const view = new DataView(block.buffer, block.byteOffset, block.length);
+  let hash = 1;
+  for (let at = 0; at < block.length; at += 4) {
+    hash = Math.imul(hash + view.getInt32(at, true), 0x9e37_79b1);
+    hash ^= hash >>> 15;
+  }
+  return BigInt(hash >>> 0) << 32n;
+}
+
 /** The content of a page; undefined is a hole. */
 type Page = Buffer | undefined;
 export type SimFsNode = SimFsFile | SimFsFolder;
@@ -24,6 +36,10 @@ export class SimFsFile {
    */
   readonly #dropped = new Map<number, Page>();
 
+  get unsyncedBytes(): number {
+    return this.#unsynced.size * SIM_DISK_PAGE_BYTES;
+  }
+
   durablePage(index: number): Page {
     if (this.#dropped.has(index)) return this.#dropped.get(index);
     return this.#unsynced.has(index) ? this.#unsynced.get(index) : this.pages.get(index);
@@ -42,7 +58,7 @@ export class SimFsFile {
   }
 
   /** Returns the number of bytes written. With `isFull` it stops at the first hole. */
-  write(data: Uint8Array, at: number, { isFull = false, isDurable = false } = {}): number {
+  write(data: Uint8Array, at: number, isFull = false): number {
     let count = 0;
     while (count < data.length) {
       const index = Math.floor((at + count) / SIM_DISK_PAGE_BYTES);
@@ -57,7 +73,6 @@ export class SimFsFile {
         if (length < SIM_DISK_PAGE_BYTES) page.set(part, start);
       }
       this.#change(index, page);
-      if (isDurable) this.#unsynced.delete(index);
       count += length;
     }
     if (count > 0) this.bytes = Math.max(this.bytes, at + count);

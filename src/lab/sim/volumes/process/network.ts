@@ -1,5 +1,6 @@
 /** The network between simulated volume processes and their nodes, behind the VolumeNetwork port. */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
 import {
   VOLUME_EXTENT_BYTES_MAX,
   type VolumeContentHandler,
@@ -16,6 +17,8 @@ const CONNECT_MS = 5000;
 const SILENT_MS = 30_000;
 const RETRANSMIT_MS = 400;
 const FIRST_PORT = 7000;
+/** On a link with a rate, the connections of a node take turns in sending this many bytes. */
+const SEGMENT_BYTES = 32 * 1024;
 
 /** One incarnation of a process, from its start to its exit. */
 export class SimProcessIncarnation {
@@ -49,6 +52,10 @@ interface Server {
 export class SimVolumeNetwork {
   /** Returns true if packets between these two nodes are lost. */
   isCut: (from: string, to: string) => boolean = () => false;
+  /** The rate at which each node sends to the others. */
+  bytesPerMs = Infinity;
+  /** The bytes that have passed between nodes on links. */
+  sentBytes = 0;
   readonly world: SimWorld;
   readonly prng: Prng;
   readonly #isAgent: (node: string) => boolean;
@@ -60,6 +67,8 @@ export class SimVolumeNetwork {
     { life: SimProcessIncarnation; accept?: (end: End) => void; answerer?: () => VolumeContentHandler }
   >();
   readonly #links = new Set<End>();
+  /** For each node, the time until which it is busy sending. */
+  readonly #busyUntilMs = new Map<string, number>();
   #nextPort = FIRST_PORT;
 
   constructor(world: SimWorld, prng: Prng, isAgent: (node: string) => boolean) {
@@ -70,6 +79,15 @@ export class SimVolumeNetwork {
 
   delayMs(): number {
     return 0.1 + this.prng.below(100) / (this.prng.chance(0.02) ? 5 : 100);
+  }
+
+  /** Queues bytes at a node's network interface, and returns the time until they have left. */
+  transmit(node: string, bytes: number): number {
+    const nowMs = this.world.nowMs();
+    const untilMs = Math.max(nowMs, this.#busyUntilMs.get(node) ?? 0) + bytes / this.bytesPerMs;
+    this.#busyUntilMs.set(node, untilMs);
+    this.sentBytes += bytes;
+    return untilMs - nowMs;
   }
 
   /** The open links from this node to others. */
@@ -203,6 +221,7 @@ export class SimVolumeNetwork {
         if (next.done === true) return cloneViaJson(next.value);
         const { length } = next.value.bytes;
         if (length > VOLUME_EXTENT_BYTES_MAX) throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes`, 'never');
+        if (to?.node !== from.node) await pause(from.clock, this.transmit(to!.node, length));
         yield { offset: next.value.offset, bytes: Buffer.from(next.value.bytes) };
       }
     } finally {
@@ -210,6 +229,8 @@ export class SimVolumeNetwork {
     }
   }
 }
+
+export const bytesPerMsOf = (mbitPerSecond: number): number => (mbitPerSecond * 1000) / 8;
 
 export const cloneViaJson = <T>(value: T): T =>
   value === undefined ? value : (JSON.parse(JSON.stringify(value)) as T);
@@ -256,13 +277,38 @@ class End implements VolumeConnection {
         else this.close();
         return;
       }
-      const all = Buffer.concat(this.#unsent);
-      const length = all.length > 0 && network.prng.chance(0.1) ? 1 + network.prng.below(all.length) : all.length;
-      this.#unsent = length < all.length ? [Buffer.from(all.subarray(length))] : [];
-      this.#isSending = false;
-      if (length < all.length) this.#sendLater(network.delayMs(), 0);
-      if (length > 0) other?.life.clock.run(() => other.isClosed || other.#take?.(all.subarray(0, length)));
+      const isRemote = other !== undefined && other.life.node !== this.life.node;
+      const chunk = this.#takeUnsent(isRemote && network.bytesPerMs < Infinity ? SEGMENT_BYTES : Infinity);
+      const transmitMs = isRemote ? network.transmit(this.life.node, chunk.length) : 0;
+      const deliver = (): void => {
+        this.#isSending = false;
+        if (this.#unsent.length > 0) this.#sendLater(transmitMs > 0 ? 0 : network.delayMs(), 0);
+        if (chunk.length > 0) other?.life.clock.run(() => other.isClosed || other.#take?.(chunk));
+      };
+      if (transmitMs > 0) network.world.after(transmitMs, deliver);
+      else deliver();
     });
+  }
+
+  /** Takes the next bytes to send. A chunk may end anywhere. */
+  #takeUnsent(bytesMax: number): Buffer {
+    const { prng } = this.#network;
+    const most = Math.min(
+      bytesMax,
+      this.#unsent.reduce((sum, { length }) => sum + length, 0),
+    );
+    const parts: Uint8Array[] = [];
+    for (let left = most > 0 && prng.chance(0.1) ? 1 + prng.below(most) : most; this.#unsent.length > 0;) {
+      const part = this.#unsent[0]!;
+      parts.push(part.subarray(0, left));
+      if (part.length > left) {
+        this.#unsent[0] = part.subarray(left);
+        break;
+      }
+      this.#unsent.shift();
+      left -= part.length;
+    }
+    return Buffer.concat(parts);
   }
 
   close(): void {

@@ -17,7 +17,7 @@ import type { SimWorld } from '../../clock.ts';
 import { createSimLog, type SimLog } from '../../log.ts';
 import type { Prng } from '../../random.ts';
 import { SimVolumeDisk } from './disk.ts';
-import { SimFsFolder } from './files.ts';
+import { hashSimBlock, SimFsFolder } from './files.ts';
 import { SimVolumeKernel, type SimVolumeKernelEvents } from './kernel.ts';
 import { SimProcessIncarnation, type SimVolumeNetwork } from './network.ts';
 import type { VolumeProcessSimSetup } from './setup.ts';
@@ -95,7 +95,7 @@ export class SimVolumeMachine {
     this.#sim = sim;
     this.name = name;
     this.#prng = prng;
-    this.disk = new SimVolumeDisk(name, prng.fork('disk'));
+    this.disk = new SimVolumeDisk(name, prng.fork('disk'), () => sim.world.nowMs());
     this.disk.putBack(DIRECTORY, new SimFsFolder());
     this.kernel = this.#boot();
   }
@@ -233,6 +233,7 @@ export class SimVolumeMachine {
       machine: {
         clock: life.clock,
         disk: this.disk.portFor(life.clock, openFiles),
+        hashBlock: hashSimBlock,
         network: this.#sim.network.portFor(life),
         kernel: this.kernel.portFor(life),
         pid: 1,

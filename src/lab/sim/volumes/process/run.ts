@@ -44,6 +44,8 @@ export function createVolumeProcessSimWorld(
       regions: pick(prng, [2, 2, 3, 3, 3, 4, 16]),
       load: pick(prng, VOLUME_PROCESS_LOADS),
       hasFixedPorts: prng.chance(0.5),
+      linkMbitPerSecond: pick(prng, [20, 100, 1000, 10_000]),
+      diskMbPerSecond: pick(prng, [50, 500, 3000]),
       // Enable only a few kinds of fault, so that they overlap often.
       faults: [
         ...new Set([...some(prng, VOLUME_PROCESS_FAULTS, 3), pick<VolumeProcessFault>(prng, ['kill', 'power'])]),

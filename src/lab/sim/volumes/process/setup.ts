@@ -35,6 +35,7 @@ export const VOLUME_PROCESS_FAULTS = [
   'isolated',
   'long-away',
   'lost-answers',
+  'hung-disk',
 ] as const;
 export type VolumeProcessFault = (typeof VOLUME_PROCESS_FAULTS)[number];
 
@@ -75,6 +76,10 @@ export const VOLUME_SCENARIO_NAMES = [
   'outage',
   'bad-requests',
   'delete-all',
+  'rot-in-use',
+  'snapshot-rot',
+  'busy-crash',
+  'hung-disk',
 ] as const;
 export type VolumeScenarioName = (typeof VOLUME_SCENARIO_NAMES)[number];
 
@@ -88,6 +93,9 @@ export interface VolumeProcessSimSetup {
   regions: number;
   load: (typeof VOLUME_PROCESS_LOADS)[number];
   hasFixedPorts: boolean;
+  /** The rates of each node's link and disk. Without them, data moves in no time. */
+  linkMbitPerSecond?: number;
+  diskMbPerSecond?: number;
   faults: VolumeProcessFault[];
   actions: VolumeUserAction[];
 }
@@ -111,6 +119,8 @@ export const VOLUME_PROCESS_SIM_CASE_SCHEMA: SimCaseFileSchema = {
     regions: integerRangeValidator(2, 64),
     load: enumValidator(VOLUME_PROCESS_LOADS),
     hasFixedPorts: booleanValidator,
+    linkMbitPerSecond: optionalValidator(positiveNumberValidator),
+    diskMbPerSecond: optionalValidator(positiveNumberValidator),
     faults: listValidator(enumValidator(VOLUME_PROCESS_FAULTS)),
     actions: listValidator(enumValidator(VOLUME_USER_ACTIONS)),
   } satisfies Record<keyof VolumeProcessSimSetup, unknown>),

@@ -11,53 +11,15 @@ import { settleAndCheckVolumes, simCopyFolderPath, waitUntilSimConditionsMet } f
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import { cutSimNodePower } from './faults.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';
-import { writeIdOfPageBytes } from './ledger.ts';
 import { SIM_VOLUMES_DIRECTORY, type SimVolumeMachine } from './node.ts';
+import { rotAtRest, rotInSnapshot, rotInUse } from './rot-stories.ts';
 import type { VolumeScenarioName } from './setup.ts';
 import { readAndCheckVolumeSnapshot } from './snapshots.ts';
+import { harm, holdersOf, moveSimPodTo, NOTICED_MS, replicate, stopPods } from './story-steps.ts';
+import { crashWhileBusy, hangDisk } from './timed-stories.ts';
 
-/**
- * The time within which a volume process compares its copies with the volume records and the leader receives its
- * report.
- */
-const NOTICED_MS = 25_000;
 /** The time within which a volume copy that no volume record lists is removed. */
 const FORGOTTEN_MS = 85_000;
-/** The time within which a scrub reads every region of a small volume. */
-const SCRUBBED_MS = 1_000_000;
-
-const holdersOf = (sim: VolumeProcessSim, { id }: SimVolumeClaim): SimVolumeMachine[] =>
-  sim.record(id)!.copies.map(({ node }) => sim.node(node));
-
-/** Moves the Pod to a node, where it writes and flushes. If `node` is undefined, the Pod is stopped. */
-export async function moveSimPodTo(
-  sim: VolumeProcessSim,
-  claim: SimVolumeClaim,
-  node: SimVolumeMachine | undefined,
-): Promise<void> {
-  claim.wantedOn = node?.name;
-  const isMoved = (): boolean => (node === undefined ? claim.isSettled : claim.pod?.device.bytes === claim.bytes);
-  await waitUntilSimConditionsMet(sim, () =>
-    isMoved() ? undefined : `${claim.id} is not mounted on ${node?.name ?? 'no node'}`,
-  );
-  for (let count = 0; count < 3; count += 1) await claim.pod?.act(true);
-}
-
-async function stopPods(sim: VolumeProcessSim): Promise<void> {
-  for (const claim of sim.claims.values()) await moveSimPodTo(sim, claim, undefined);
-}
-
-/** Ensures that the volume has data and at least two copies. */
-async function replicate(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
-  await moveSimPodTo(sim, claim, sim.node(claim.wantedOn ?? sim.pick(sim.nodes).name));
-  if (holdersOf(sim, claim).length === 1) await sim.retry(() => sim.controller.order(claim.id, { add: '' }));
-  await settleAndCheckVolumes(sim);
-}
-
-function harm(sim: VolumeProcessSim): void {
-  sim.isCalm = false;
-  sim.isHarmed = true;
-}
 
 /**
  * Backs up the cluster's state. It first waits until every volume copy is listed in a volume record, because an
@@ -150,31 +112,6 @@ async function loseAllFiles(sim: VolumeProcessSim, claim: SimVolumeClaim): Promi
   sim.expect(claim.pod === undefined, `${id} is mounted, though all its files are gone`);
   await moveSimPodTo(sim, claim, undefined);
   for (const node of holders) node.disk.putBack(simCopyFolderPath(id), image);
-  await sim.sleep(NOTICED_MS);
-}
-
-async function rot(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
-  await replicate(sim, claim);
-  const victim = sim.pick(holdersOf(sim, claim));
-  // Regions get checksums when writes to them have stopped.
-  await moveSimPodTo(sim, claim, undefined);
-  claim.isPaused = true;
-  claim.wantedOn = sim.prng.chance(0.7) ? victim.name : sim.pick(sim.nodes).name;
-  await sim.sleep(NOTICED_MS);
-  const written = claim.ledger.pages.filter((page) => claim.ledger.possible(page)[0] !== 0);
-  if (written.length === 0) return;
-  const page = sim.pick(written);
-  const file = victim.disk.fileAt(`${simCopyFolderPath(claim.id)}/data`)!;
-  sim.isHarmed = true;
-  file.rot(page * SIM_DISK_PAGE_BYTES + sim.prng.below(SIM_DISK_PAGE_BYTES));
-  // Usually a read finds the damage; otherwise the scrub must find it.
-  if (sim.prng.chance(0.6)) await claim.pod?.readAll();
-  const isRotten = (): boolean => writeIdOfPageBytes(page, file.pages.get(page)) < 0;
-  await waitUntilSimConditionsMet(
-    sim,
-    () => (isRotten() ? `page ${page} on ${victim.name} is not repaired` : undefined),
-    SCRUBBED_MS,
-  );
   await sim.sleep(NOTICED_MS);
 }
 
@@ -374,6 +311,7 @@ async function rotSnapshot(sim: VolumeProcessSim, claim: SimVolumeClaim, node: S
   const folder = `${simCopyFolderPath(claim.id)}/snapshots/${snapshot.mark}`;
   const file = node.disk.fileAt(`${folder}/${node.disk.namesIn(folder).find((name) => name !== 'head')}`);
   if (file === undefined) return;
+  sim.hasRotted = true;
   file.rot(SIM_DISK_PAGE_BYTES);
   const read = readAndCheckVolumeSnapshot(sim, { claim, name: snapshot.id, node });
   await expectRejection(sim, 'the read of a damaged snapshot', 'VOLUME_DAMAGED', read);
@@ -464,7 +402,11 @@ async function deleteAll(sim: VolumeProcessSim): Promise<void> {
 const COURSES: Record<VolumeScenarioName, (sim: VolumeProcessSim, claim: SimVolumeClaim) => Promise<void>> = {
   'lost-files': loseFiles,
   'all-files-lost': (sim, claim) => (sim.prng.chance(0.5) ? loseAllFiles(sim, claim) : loseOpenFiles(sim, claim)),
-  rot,
+  rot: rotAtRest,
+  'rot-in-use': rotInUse,
+  'snapshot-rot': rotInSnapshot,
+  'busy-crash': crashWhileBusy,
+  'hung-disk': hangDisk,
   'roll-back': rollBack,
   verify,
   'damaged-head': damageAndDiscard,

@@ -1,24 +1,10 @@
-/**
- * Marks track which regions may differ between copies (core.ts). The writer starts a new mark every few seconds, and
- * resyncs the copies that are behind.
- */
+/** Marks track which regions may differ between copies (core.ts). The writer starts a new mark every few seconds. */
 import { assert } from '#src/base/fault.ts';
-import type { RegionComparison, VolumeCopyPeer, VolumeWriterCore } from './core.ts';
-import { differingRanges } from './differences.ts';
-import {
-  beginRegionComparison,
-  beginVolumeOperation,
-  markRegionResynced,
-  settleVolumeFlushes,
-  startUnblockedVolumeOperations,
-} from './operations.ts';
-import { copySupportsComparison } from './proof.ts';
+import type { VolumeCopyPeer, VolumeWriterCore } from './core.ts';
+import { beginVolumeOperation, settleVolumeFlushes, startUnblockedVolumeOperations } from './operations.ts';
 
 /** The interval between new marks, as long as something is being written. */
 const MARK_MS = 5000;
-/** The number of regions that are copied concurrently while the Pods are busy, and while they are idle. */
-const FILLS_BUSY = 1;
-const FILLS_IDLE = 4;
 
 /**
  * Starts a new mark. New writes get it at once. The writer then waits for all writes with an older mark, flushes all
@@ -33,7 +19,7 @@ export function beginVolumeSyncMark(core: VolumeWriterCore, nowMs: number): void
   core.mark += 1;
   core.markedMs = nowMs;
   core.isDirty = false;
-  if (core.pendingSnapshot !== undefined) core.pendingSnapshot.hasBegun = true;
+  if (isSnapshotDue(core)) core.pendingSnapshot!.hasBegun = true;
   for (const peer of core.peers.values()) if (mayJoin(core, peer)) peer.joining = 'marking';
   core.count();
   core.markPhase = 'writes';
@@ -79,12 +65,12 @@ export function advanceVolumeSyncMark(core: VolumeWriterCore, nowMs: number): vo
     beginVolumeSyncMark(core, nowMs);
 }
 
-const isMarkAwaited = ({
-  pendingSnapshot: snapshot,
-  behindWrites,
-  durableMark: evened,
-  durableMarkNeeded: evenNeeded,
-}: VolumeWriterCore): boolean => snapshot?.hasBegun === false || (behindWrites.length > 0 && evened < evenNeeded);
+/** A snapshot waits for the witnesses, because it would otherwise keep the unverified blocks that they can correct. */
+const isSnapshotDue = (core: VolumeWriterCore): boolean =>
+  core.state === 'serving' && core.pendingSnapshot?.hasBegun === false && !core.hasWitness;
+
+const isMarkAwaited = (core: VolumeWriterCore): boolean =>
+  isSnapshotDue(core) || (core.behindWrites.length > 0 && core.durableMark < core.durableMarkNeeded);
 
 /**
  * Requests a snapshot of the volume at one point in time. Copies tell old and new writes apart by their marks
@@ -118,62 +104,10 @@ function endSnapshot(
 
 function isOlderDone(core: VolumeWriterCore): boolean {
   for (const { type, mark } of core.operations.values())
-    if (mark < core.mark && (type === 'write' || type === 'fill')) return false;
+    if (mark < core.mark && (type === 'write' || type === 'compare')) return false;
   // The in-sync watermark (`even`) is not advanced until all differing regions are resynced, because their marks must
   // keep showing that they may differ.
   for (const { bit, todo } of core.peers.values())
     if ((core.counting & bit) !== 0 && todo !== undefined && todo.size > 0) return false;
   return true;
-}
-
-/** Copies regions to the copies that lack them, with less concurrency while the Pods are busy. */
-export function resyncRegions(core: VolumeWriterCore, nowMs: number): void {
-  for (const comparison of core.compared.resync.splice(0)) narrow(core, comparison);
-  if (core.state !== 'evening' && core.state !== 'serving') return;
-  const peers = [...core.peers.values()];
-  const sources = peers.filter((peer) => peer.isWhole && peer.link === 'here' && !core.isGone(peer));
-  const most = core.requests > 0 && core.state === 'serving' ? FILLS_BUSY : FILLS_IDLE;
-  if (sources.length === 0) return;
-  for (const peer of peers) {
-    const { link, todo, trouble, isWhole } = peer;
-    if (link !== 'here' || trouble !== undefined || todo === undefined) continue;
-    if (core.state === 'evening' && !isWhole) continue;
-    for (const region of todo) {
-      if (core.filling.size >= most) return;
-      if (core.filling.has(region) || sources.every((source) => source.todo!.has(region))) continue;
-      if (nowMs < (core.unreadable.get(region) ?? 0)) continue;
-      core.unreadable.delete(region);
-      core.filling.add(region);
-      const comparable = sources.filter(
-        (source) => !source.todo!.has(region) && copySupportsComparison(source.welcome!),
-      );
-      const source = comparable.find(({ node }) => node === core.node) ?? comparable[0];
-      const [range] = peer.differences.get(region) ?? [];
-      if (peer.toCompare.has(region) && source !== undefined)
-        beginRegionComparison(core, { purpose: 'resync', region, isQuick: false, peers: [source, peer] }, nowMs);
-      else if (range === undefined) beginVolumeOperation(core, { type: 'fill', ...core.rangeOf(region) }, nowMs);
-      else beginVolumeOperation(core, { type: 'fill', ...range, target: peer }, nowMs);
-    }
-  }
-}
-
-/**
- * Narrows the resync of a region to the blocks that differ. If the checksums of either side are missing, the entire
- * region is sent.
- */
-function narrow(core: VolumeWriterCore, { region, sides }: RegionComparison): void {
-  core.filling.delete(region);
-  const isCurrent = sides.every(({ peer, session }) => peer.link === 'here' && peer.session === session);
-  const [source, target] = sides;
-  const { peer } = target!;
-  if (!isCurrent || !peer.toCompare.delete(region)) return;
-  if (source!.checksums === undefined || target!.checksums === undefined) return;
-  const whole = core.rangeOf(region);
-  const ranges = differingRanges(whole, source!.checksums, target!.checksums);
-  // The region needs the mark of its last write even if its data is equal, because this copy may become the source of a
-  // partial resync. An empty write sets the mark.
-  if (ranges.length === 0 && peer.welcome!.marks[region]! < core.marks[region]!)
-    ranges.push({ at: whole.at, length: 0 });
-  if (ranges.length === 0) markRegionResynced(peer, region);
-  else peer.differences.set(region, ranges);
 }

@@ -1,0 +1,125 @@
+/**
+ * The checksums of one region: a page of the file `checksums`, with two u64 (little endian) for each block.
+ *
+ *   next      the hash of the last write that has begun
+ *   current   the upper 48 bits of the hash of the last write that has finished, a flag, and an epoch of 15 bits
+ *
+ * A write stores `next`, then the data, and then `current`. A block is intact if it matches either, so a process that is
+ * killed between these steps leaves no block without a checksum, and rot in one of the two harms nothing.
+ *
+ * The page is synced only with a new `even` mark. After a power cut, the checksums of the regions written since may be
+ * older or newer than the data. Those regions get a new epoch (checksum-epochs.ts). A checksum from an earlier epoch is
+ * *tentative*: a match still proves the block intact, but a mismatch does not prove it damaged.
+ *
+ * Zeros have the hash 0, so a region that was never written needs no page.
+ */
+import { BLOCK_STATE, type BlockChecksums, createBlockChecksums } from '#src/volumes/replication/block-checksums.ts';
+import { VOLUME_BLOCK_BYTES, VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+
+export const BLOCKS_PER_REGION = VOLUME_REGION_BYTES / VOLUME_BLOCK_BYTES;
+export const CHECKSUM_SLOT_BYTES = 16;
+export const CHECKSUM_PAGE_BYTES = BLOCKS_PER_REGION * CHECKSUM_SLOT_BYTES;
+export const CHECKSUM_EPOCH_MAX = 0x7fff;
+
+const HASH_MASK = 0xffff_ffff_ffff_0000n;
+const EPOCH_MASK = BigInt(CHECKSUM_EPOCH_MAX);
+/** The flag of a checksum that is tentative in any epoch. */
+const TENTATIVE = 0x8000n;
+/** Stands for a hash that is not known. */
+const NO_HASH = HASH_MASK;
+
+export class ChecksumPage {
+  readonly #slots: BigUint64Array;
+  readonly #epoch: bigint;
+  readonly #trustedEpoch: bigint;
+
+  /** New checksums get `epoch`, and those from before `trustedEpoch` are tentative. `bytes` must be aligned. */
+  constructor(bytes: Uint8Array, { epoch, trustedEpoch }: { epoch: number; trustedEpoch: number }) {
+    this.#slots = new BigUint64Array(bytes.buffer, bytes.byteOffset, 2 * BLOCKS_PER_REGION);
+    this.#epoch = BigInt(epoch);
+    this.#trustedEpoch = BigInt(trustedEpoch);
+  }
+
+  /** Whether the page is all zeros: the region was never written, or the page is lost. */
+  get isBlank(): boolean {
+    return this.#slots.every((word) => word === 0n);
+  }
+
+  /** Returns a copy of the stored form of these blocks' checksums. */
+  encode(first: number, count: number): Uint8Array {
+    const { buffer, byteOffset } = this.#slots;
+    return Buffer.from(new Uint8Array(buffer, byteOffset + first * CHECKSUM_SLOT_BYTES, count * CHECKSUM_SLOT_BYTES));
+  }
+
+  matches(block: number, hash: bigint): boolean {
+    return this.#slots[2 * block] === hash || ((this.#slots[2 * block + 1]! ^ hash) & HASH_MASK) === 0n;
+  }
+
+  /** Whether the block has one checksum, because no write to it is running or was interrupted. */
+  isFinal(block: number): boolean {
+    return ((this.#slots[2 * block]! ^ this.#slots[2 * block + 1]!) & HASH_MASK) === 0n;
+  }
+
+  /** Returns the hash that the block must have, or undefined if that is not certain. */
+  expectedHash(block: number): bigint | undefined {
+    const hash = this.#slots[2 * block]!;
+    return this.#isTentative(block) || !this.isFinal(block) || hash === NO_HASH ? undefined : hash;
+  }
+
+  /** Returns the hashes that the blocks must have, or undefined if any of them is not certain. */
+  expectedHashes(): BlockChecksums | undefined {
+    const checksums = createBlockChecksums(BLOCKS_PER_REGION);
+    for (let block = 0; block < BLOCKS_PER_REGION; block += 1) {
+      const hash = this.expectedHash(block);
+      if (hash === undefined) return undefined;
+      checksums.hashes[block] = hash;
+    }
+    // A disk may have zeroed the page.
+    return this.isBlank ? undefined : checksums;
+  }
+
+  /** Returns the BLOCK_STATE of a block whose content has this hash. */
+  stateOf(block: number, hash: bigint): number {
+    if (this.matches(block, hash)) return BLOCK_STATE.verified;
+    if (this.#isTentative(block)) return BLOCK_STATE.unverified;
+    // If a disk has zeroed the page, the block must not be "repaired" with zeros.
+    return this.expectedHash(block) === undefined || this.isBlank ? BLOCK_STATE.lost : BLOCK_STATE.damaged;
+  }
+
+  beginWrite(block: number, hash: bigint): void {
+    this.#slots[2 * block] = hash;
+  }
+
+  /** Sets the checksum of a block, so that `stateOf` keeps returning this BLOCK_STATE. */
+  set(block: number, state: number, hash: bigint): void {
+    this.#put(this.#slots, block, state, hash);
+  }
+
+  /** Records what an inspection has found out about a block. Returns true if its checksum has changed. */
+  settle(block: number, state: number, hash: bigint): boolean {
+    if (state === BLOCK_STATE.unverified && this.isFinal(block)) return false;
+    const next = this.#slots[2 * block];
+    const current = this.#slots[2 * block + 1];
+    if (state !== BLOCK_STATE.verified || this.expectedHash(block) !== hash) this.set(block, state, hash);
+    return next !== this.#slots[2 * block] || current !== this.#slots[2 * block + 1];
+  }
+
+  /** Returns the stored form that some blocks' checksums will have once they are set. */
+  encodeFinal({ hashes, states }: BlockChecksums): Uint8Array {
+    const slots = new BigUint64Array(2 * states.length);
+    for (let index = 0; index < states.length; index += 1) this.#put(slots, index, states[index]!, hashes[index]!);
+    return new Uint8Array(slots.buffer);
+  }
+
+  #put(slots: BigUint64Array, index: number, state: number, hash: bigint): void {
+    const isKnown = state === BLOCK_STATE.verified || state === BLOCK_STATE.damaged;
+    const stored = isKnown ? hash : NO_HASH;
+    slots[2 * index] = stored;
+    slots[2 * index + 1] = (stored & HASH_MASK) | (state === BLOCK_STATE.unverified ? TENTATIVE : this.#epoch);
+  }
+
+  #isTentative(block: number): boolean {
+    const current = this.#slots[2 * block + 1]!;
+    return (current & TENTATIVE) !== 0n || (current & EPOCH_MASK) < this.#trustedEpoch;
+  }
+}
