@@ -122,17 +122,17 @@ export interface VolumeCopy {
    */
   state: 'whole' | 'behind';
   /**
-   * The copy's in-sync watermark (`even`) when it fell behind. The copy may differ in all later writes. If absent or 1,
+   * The copy's synced mark when it fell behind. The copy may differ in all later writes. If absent or 1,
    * nothing is known about its files, and they are compared in full.
    */
   since?: number;
   /**
-   * The in-sync watermark (`even`) at which a new writer took over the volume while this copy was unreachable. If this
+   * The synced mark at which a new writer took over the volume while this copy was unreachable. If this
    * copy turns out to be newer than that, the other copies had been rolled back.
    */
   continuedFrom?: number;
   /**
-   * Set if the copy is newer than the volume. Its node must set it aside if its in-sync watermark (`even`) still has
+   * Set if the copy is newer than the volume. Its node must set it aside if its synced mark still has
    * this value.
    */
   setAsideAt?: number;

@@ -787,12 +787,14 @@ test('a volume copy that was removed from the volume record is kept for a day, a
   const folder = mkdtempSync(join(tmpdir(), 'kt-removed-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const removed = new RemovedVolumeCopies(machine.disk, folder);
-  const make = async (id: string, text: string, even = 5): Promise<void> => {
+  const make = async (id: string, text: string, syncedMark = 5): Promise<void> => {
     const files = await openCopyFiles(join(folder, 'copies', id));
     await new Promise((resolve) =>
       files.blocks.write({ at: 0, length: text.length, data: Buffer.from(text) }, resolve),
     );
-    await new Promise((resolve) => files.note({ generation: 4, even, life: '', writers: [] }, [], resolve));
+    await new Promise((resolve) =>
+      files.writeMarks({ generation: 4, syncedMark, bootId: '', writers: [] }, [], resolve),
+    );
     await files.close();
   };
   const textOf = (id: string): string => readFileSync(join(folder, 'copies', id, 'data')).toString('utf8', 0, 3);

@@ -7,7 +7,7 @@
  * A write stores `next`, then the data, and then `current`. A block is intact if it matches either, so a process that is
  * killed between these steps leaves no block without a checksum, and rot in one of the two harms nothing.
  *
- * The page is synced only with a new `even` mark. After a power cut, the checksums of the regions written since may be
+ * The page is synced only with a new synced mark. After a power cut, the checksums of the regions written since may be
  * older or newer than the data. Those regions get a new epoch (checksum-epochs.ts). A checksum from an earlier epoch is
  * *tentative*: a match still proves the block intact, but a mismatch does not prove it damaged.
  *

@@ -33,8 +33,15 @@ interface Stored {
   hasChecksums: boolean;
 }
 
-/** The header as it is stored. Earlier releases keep `checksummed` unchanged, while the sequence number rises. */
-type StoredHeader = VolumeCopyHeader & { checksummed?: number };
+/**
+ * The header as it is stored: `even` is the synced mark, and `life` the boot id. `checksummed` repeats the sequence
+ * number. Earlier releases leave it unchanged while the sequence number rises.
+ */
+type StoredHeader = Omit<VolumeCopyHeader, 'syncedMark' | 'bootId'> & {
+  even: number;
+  life: string;
+  checksummed?: number;
+};
 
 interface OpenFiles {
   data: VolumeFileHandle;
@@ -54,7 +61,7 @@ export class VolumeCopyFiles {
   /** The marks that release 0.3 has checksums for. Any new mark of a region voids them. */
   readonly #legacyMarks: Float64Array | undefined;
   #sequence: number;
-  #isNoting = false;
+  #isWritingMarks = false;
   /** Regions are preallocated one at a time. */
   #preallocating = Promise.resolve();
 
@@ -139,16 +146,22 @@ export class VolumeCopyFiles {
    * can then tear only the slot being written, and the other still holds the previous header. If two writes overlapped,
    * a power cut could tear both, and the copy would have to be rebuilt.
    */
-  note(head: VolumeCopyHeader, marks: readonly (readonly [region: number, mark: number])[], finished: Finished): void {
-    assert(!this.#isNoting, 'invariant: one slot of the header is written at a time');
-    this.#isNoting = true;
+  writeMarks(
+    head: VolumeCopyHeader,
+    marks: readonly (readonly [region: number, mark: number])[],
+    finished: Finished,
+  ): void {
+    assert(!this.#isWritingMarks, 'invariant: one slot of the header is written at a time');
+    this.#isWritingMarks = true;
     const noted = (error: SystemError | null): void => {
-      this.#isNoting = false;
+      this.#isWritingMarks = false;
       finished(resultOf(error));
     };
     if (this.#legacyMarks !== undefined) for (const [region] of marks) this.#legacyMarks[region] = 0;
     const sequence = ++this.#sequence;
-    const text = Buffer.from(JSON.stringify({ ...head, checksummed: sequence } satisfies StoredHeader));
+    const { syncedMark, bootId, ...rest } = head;
+    const stored: StoredHeader = { ...rest, even: syncedMark, life: bootId, checksummed: sequence };
+    const text = Buffer.from(JSON.stringify(stored));
     assert(SLOT_HEAD + text.length <= SLOT_BYTES, 'invariant: a header of % bytes fits its slot', text.length);
     const place = Buffer.alloc(SLOT_HEAD + text.length);
     place.writeDoubleLE(sequence, 0);
@@ -211,7 +224,7 @@ function doubtfulRegionsOf(
   const { head, marks, hasChecksums } = stored;
   // A backup copies the files one after the other, so even the marks may be older than the data.
   if (isFromElsewhere(head, fileId)) return () => true;
-  const since = !hasChecksums ? 0 : head.life !== bootId ? head.even : Infinity;
+  const since = !hasChecksums ? 0 : head.bootId !== bootId ? head.syncedMark : Infinity;
   return (region) => marks[region]! > 0 && marks[region]! >= since;
 }
 
@@ -257,6 +270,7 @@ function storedIn(content: Buffer, folder: string): Stored | undefined {
     if (content.every((byte) => byte === 0)) return undefined;
     throw new Fault('VOLUME_DAMAGED', `${join(folder, 'marks')} is damaged: the copy must be rebuilt`, 'elsewhere');
   }
-  const { checksummed, ...head } = newest.head;
+  const { checksummed, even: syncedMark, life: bootId, ...rest } = newest.head;
+  const head = { ...rest, syncedMark, bootId };
   return { head, marks, sequence: newest.sequence, hasChecksums: checksummed === newest.sequence };
 }

@@ -53,7 +53,7 @@ export function buildVolumeCopyMetadata(
   label: VolumeCopyIdentity | undefined,
   found: { head: VolumeCopyHeader | undefined; isMoved?: boolean; bytes: number; cuts: string[] },
 ): VolumeCopyMetadata {
-  const { generation = 0, even = 0, floor } = found.head ?? {};
+  const { generation = 0, syncedMark: even = 0, floor } = found.head ?? {};
   const { cluster, lineage, shared } = label ?? {};
   const { bytes, cuts, isMoved } = found;
   return { bytes, generation, even, floor, ...(isMoved === true && { isMoved }), cluster, lineage, shared, cuts };

@@ -30,24 +30,24 @@ const TO_COPY: readonly Kind[] = [
   ['write', 'generation', 'session', 'id', 'mark', 'at', 'length'],
   ['read', 'generation', 'session', 'id', 'at', 'length'],
   ['flush', 'generation', 'session', 'id'],
-  ['even', 'generation', 'session', 'id', 'even', 'hot'],
+  ['settle', 'generation', 'session', 'id', 'syncedMark', 'hot'],
   ['bye', 'generation', 'session', 'id'],
   [SHARED_FILES_MESSAGE_TYPE],
-  ['even', 'generation', 'session', 'id', 'even', 'hot', 'floor'],
+  ['settle', 'generation', 'session', 'id', 'syncedMark', 'hot', 'floor'],
   ['legacyChecksums', 'generation', 'session', 'id', 'at', 'length'],
   ['checksums', 'generation', 'session', 'id', 'at', 'length'],
   ['adopt', 'generation', 'session', 'id', 'at', 'length'],
 ];
 const FROM_COPY: readonly Kind[] = [
-  ['welcome', 'session', 'even', 'busyMs'],
+  ['welcome', 'session', 'syncedMark', 'busyMs'],
   ['refused', 'generation'],
   ['beat', 'session', 'sentMs'],
   ['done', 'session', 'id'],
   ['damaged', 'session', 'region'],
   [SHARED_FILES_MESSAGE_TYPE],
   ['refused', 'generation', 'session'],
-  ['welcome', 'session', 'even', 'busyMs', 'acknowledged', 'flushGeneration', 'flushId'],
-  ['welcome', 'session', 'even', 'busyMs', 'acknowledged', 'flushGeneration', 'flushId', 'floor'],
+  ['welcome', 'session', 'syncedMark', 'busyMs', 'acknowledged', 'flushGeneration', 'flushId'],
+  ['welcome', 'session', 'syncedMark', 'busyMs', 'acknowledged', 'flushGeneration', 'flushId', 'floor'],
 ];
 const ERRORS: readonly DiskError[] = ['full', 'damaged', 'failed'];
 /** The flag for a frame with data. The lowest two bits of the flags encode the error. */

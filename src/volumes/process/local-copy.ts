@@ -76,7 +76,7 @@ export class LocalVolumeCopy {
       progress: progress.stored,
       origin: originOf(files.fileId, incarnation),
       regions: Math.ceil(bytes / VOLUME_REGION_BYTES),
-      life: files.disk.bootId(),
+      bootId: files.disk.bootId(),
       nowMs: clock.monotonicMs(),
     });
     this.damage.isCounted = () => this.#copy.isReliable;
@@ -237,10 +237,10 @@ export class LocalVolumeCopy {
           if (data !== undefined) releaseReadBuffer(data);
           finished(checksums === undefined ? { error: error! } : { data: checksums });
         });
-      case 'note':
+      case 'writeMarks':
         files.preallocate(work.fresh);
         return this.snapshots.before(work, (data) =>
-          files.note(work.head, work.marks, (result) => {
+          files.writeMarks(work.head, work.marks, (result) => {
             if (result.error === undefined) this.snapshots.noted(work.marks);
             finished(data === undefined ? result : { ...result, data });
           }),

@@ -258,7 +258,7 @@ export class NodeVolumeCopies {
     let held = await this.#openFiles(record);
     if (this.#isUncompared(record, held)) return;
     const isOther = (held.label?.volume ?? id) !== id;
-    const isNewer = held.copy.head.even === setAsideAt;
+    const isNewer = held.copy.head.syncedMark === setAsideAt;
     if (
       isOther ||
       isNewer ||
@@ -297,7 +297,7 @@ export class NodeVolumeCopies {
       // If the files were deleted but no other copy is in sync, the open descriptors may be all that is left of the
       // volume, so they stay in use.
       const isPutBack = record.writer === undefined && (await pathExists(this.#disk, join(folder, 'marks')));
-      const isLast = !hasOther && known.copy.head.even > 0 && !isPutBack;
+      const isLast = !hasOther && known.copy.head.syncedMark > 0 && !isPutBack;
       if (!(await known.copy.files.measure()).isGone || isLast) return known;
       this.#on.log(`the files of ${id} on this node were deleted or replaced`);
       await this.#close(id);

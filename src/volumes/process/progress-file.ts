@@ -13,7 +13,7 @@ import { readFileRange } from './file-io.ts';
 const ACKNOWLEDGED_AT = 4;
 const FLUSH_GENERATION_AT = 12;
 const FLUSH_ID_AT = 20;
-const LIFE_AT = 28;
+const BOOT_ID_AT = 28;
 const FILE_BYTES = 96;
 
 export class VolumeCopyProgressFile {
@@ -35,7 +35,7 @@ export class VolumeCopyProgressFile {
       acknowledged: bytes.readDoubleLE(ACKNOWLEDGED_AT),
       flushGeneration: bytes.readDoubleLE(FLUSH_GENERATION_AT),
       flushId: bytes.readDoubleLE(FLUSH_ID_AT),
-      life: bytes.toString('utf8', LIFE_AT).replaceAll('\0', ''),
+      bootId: bytes.toString('utf8', BOOT_ID_AT).replaceAll('\0', ''),
     };
   }
 
@@ -61,7 +61,7 @@ export class VolumeCopyProgressFile {
     const bytes = this.#bytes;
     this.#next = undefined;
     this.#isWriting = true;
-    bytes.fill(0, LIFE_AT).write(progress.life, LIFE_AT);
+    bytes.fill(0, BOOT_ID_AT).write(progress.bootId, BOOT_ID_AT);
     bytes.writeDoubleLE(progress.acknowledged, ACKNOWLEDGED_AT);
     bytes.writeDoubleLE(progress.flushGeneration, FLUSH_GENERATION_AT);
     bytes.writeDoubleLE(progress.flushId, FLUSH_ID_AT);

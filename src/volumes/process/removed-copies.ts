@@ -126,6 +126,6 @@ const headOf = async (disk: VolumeDisk, folder: string): Promise<VolumeCopyHeade
  */
 const isIncomplete = async (disk: VolumeDisk, folder: string): Promise<boolean> =>
   await VolumeCopyFiles.headIn(disk, folder).then(
-    (head) => head === undefined || head.even === 0,
+    (head) => head === undefined || head.syncedMark === 0,
     () => false,
   );

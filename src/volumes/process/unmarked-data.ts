@@ -17,7 +17,7 @@ export async function initializeMissingRegionMarks(files: VolumeCopyFiles): Prom
     if (!(await files.blocks.isZero(region).catch(() => false))) found.push([region, UNKNOWN_COPY_SYNC_MARK]);
   }
   if (found.length === 0) return;
-  const { error } = await new Promise<VolumeDiskResult>((resolve) => files.note(head, found, resolve));
+  const { error } = await new Promise<VolumeDiskResult>((resolve) => files.writeMarks(head, found, resolve));
   if (error !== undefined)
     throw new Fault('VOLUME_FAILED', `the marks in ${files.folder} cannot be written (${error})`, 'later');
   for (const [region, mark] of found) marks[region] = mark;

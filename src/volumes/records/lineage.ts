@@ -12,7 +12,7 @@
  */
 import { isBackupSnapshot, type VolumeCopy, type VolumeLineage, type VolumeRecord } from '#src/volumes/record.ts';
 import { firstSyncMarkOfGeneration } from '#src/volumes/replication/messages.ts';
-import { isCopyInStepWithSource, UNKNOWN_COPY_SYNC_MARK } from '#src/volumes/replication/proof.ts';
+import { type CopyMarks, isCopyInStepWithSource, UNKNOWN_COPY_SYNC_MARK } from '#src/volumes/replication/proof.ts';
 import { VOLUME_SAFEGUARDS } from '#src/volumes/replication/safeguards.ts';
 
 export const VOLUME_COPIES_MAX = 3;
@@ -29,7 +29,7 @@ export interface VolumeCopyMetadata {
   bytes: number;
   /** The newest writer generation that the copy has accepted. */
   generation: number;
-  /** The copy's in-sync watermark (`even`), or 0 if the copy has never been complete. */
+  /** The copy's synced mark, or 0 if the copy has never been complete. Nodes report it under this name. */
   even: number;
   /**
    * The watermark that all in-sync copies had reached when this copy got its own (`floor` in ../replication/copy.ts).
@@ -233,7 +233,9 @@ export function auditVolumeRecord(record: VolumeRecord, facts: CopyMetadataByNod
     const own = facts.get(copy.node);
     if (copy.state !== 'whole' || own === undefined) return copy;
     const isProven =
-      own === newest || own.even === 0 || VOLUME_SAFEGUARDS.isProven(isCopyInStepWithSource(own, newest!));
+      own === newest ||
+      own.even === 0 ||
+      VOLUME_SAFEGUARDS.isProven(isCopyInStepWithSource(marksOf(own), marksOf(newest!)));
     if (mayDemote && (isEmpty(copy) || !isProven))
       return { node: copy.node, state: 'behind', since: UNKNOWN_COPY_SYNC_MARK };
     if (mayDemote && own.even > 0 && own.even < newest!.even)
@@ -251,3 +253,5 @@ export function auditVolumeRecord(record: VolumeRecord, facts: CopyMetadataByNod
   });
   return { ...record, copies, snapshots };
 }
+
+const marksOf = (metadata: VolumeCopyMetadata): CopyMarks => ({ ...metadata, syncedMark: metadata.even });

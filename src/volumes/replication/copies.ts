@@ -105,7 +105,7 @@ export function handleReconnectedVolumeCopy(
   welcome: VolumeCopyHandshake,
   nowMs: number,
 ): void {
-  const isEmpty = core.safe.isEmpty(welcome.even);
+  const isEmpty = core.safe.isEmpty(welcome.syncedMark);
   core.isDue = true;
   peer.hasReturned = true;
   if (isCopyAheadOfVolume(core.entryOf(peer), welcome)) {
@@ -142,8 +142,8 @@ export function handleReconnectedVolumeCopy(
   }
   if (!peer.isWhole && (hasLost || todo === undefined)) planResync(core, peer, welcome);
   sendCopyHeartbeat(core, peer, nowMs);
-  // A copy that lost data just before rejoining must not receive the in-sync watermark (`even`) that is in flight,
-  // because the watermark would claim that it has that data.
+  // A copy that lost data just before rejoining must not receive the synced mark that is in flight,
+  // because the synced mark would claim that it has that data.
   if (hasLost && !peer.isWhole) stopWaitingForCopy(core, peer, nowMs);
   else
     for (const operation of core.operations.values())
@@ -157,7 +157,7 @@ export function handleReconnectedVolumeCopy(
 function planResync(core: VolumeWriterCore, peer: VolumeCopyPeer, welcome: VolumeCopyHandshake): void {
   const entry = core.entryOf(peer);
   const proven = resyncStartMarkOfCopy(entry, welcome, core.safe);
-  const since = core.safe.isEmpty(welcome.even) || peer.isUnproven === true ? UNKNOWN_COPY_SYNC_MARK : proven;
+  const since = core.safe.isEmpty(welcome.syncedMark) || peer.isUnproven === true ? UNKNOWN_COPY_SYNC_MARK : proven;
   const own = core.safe.marksOfReturned(welcome.marks);
   peer.isUnproven = false;
   peer.todo = new Set();
@@ -290,8 +290,8 @@ export function confirmInSyncCopies(core: VolumeWriterCore, nowMs: number): void
  * this only from the record and the copies' handshakes.
  */
 export function volumeCopyMayHaveLostData(core: VolumeWriterCore, { welcome }: VolumeCopyPeer): boolean {
-  if (core.state === 'serving' || welcome === undefined || !core.safe.isEmpty(welcome.even)) return false;
-  return core.record.formatted === true || [...core.peers.values()].some((peer) => (peer.welcome?.even ?? 0) > 0);
+  if (core.state === 'serving' || welcome === undefined || !core.safe.isEmpty(welcome.syncedMark)) return false;
+  return core.record.formatted === true || [...core.peers.values()].some((peer) => (peer.welcome?.syncedMark ?? 0) > 0);
 }
 
 /** Whether writes that were in flight when the last writer stopped may have reached only one of these two copies. */
@@ -336,7 +336,7 @@ export function desiredVolumeCopies(
       }
       if (!isSourceConfirmed || !hasHeardAll || !mayDifferFromSource(core, peer, newest!)) return copy;
       isOther = true;
-      return { node, state: 'behind', since: Math.max(UNKNOWN_COPY_SYNC_MARK, peer.welcome!.even) };
+      return { node, state: 'behind', since: Math.max(UNKNOWN_COPY_SYNC_MARK, peer.welcome!.syncedMark) };
     }
     if (peer.joining !== 'ready' && peer.joining !== 'asked') {
       let corrected = copy;
@@ -363,13 +363,15 @@ function excludedEntry(
   source: VolumeCopyHandshake | undefined,
 ): VolumeCopy {
   const isKnownOlder = trouble === 'lost';
-  if (isKnownOlder && (isUnproven === true || core.safe.isEmpty(welcome!.even)))
+  if (isKnownOlder && (isUnproven === true || core.safe.isEmpty(welcome!.syncedMark)))
     return { node, state: 'behind', since: UNKNOWN_COPY_SYNC_MARK };
   if (source === undefined) return { node, state: 'behind', since: Math.max(UNKNOWN_COPY_SYNC_MARK, core.durableMark) };
-  // The copy may have missed the source's latest in-sync watermark (`even`), but not the preceding watermark.
+  // The copy may have missed the source's latest synced mark, but not the preceding synced mark.
   const since =
-    source.isMoved === true ? UNKNOWN_COPY_SYNC_MARK : Math.max(UNKNOWN_COPY_SYNC_MARK, source.floor ?? source.even);
-  return { node, state: 'behind', since, continuedFrom: source.even };
+    source.isMoved === true
+      ? UNKNOWN_COPY_SYNC_MARK
+      : Math.max(UNKNOWN_COPY_SYNC_MARK, source.floor ?? source.syncedMark);
+  return { node, state: 'behind', since, continuedFrom: source.syncedMark };
 }
 
 /**

@@ -17,16 +17,16 @@ import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from './safeguards.ts';
 export interface VolumeCopyHeader {
   /** The newest writer generation that the copy has accepted. */
   generation: number;
-  even: number;
+  syncedMark: number;
   /**
    * The machine's boot id when the copy was last known to have lost no writes. A different boot id means that unsynced
    * writes may be lost.
    */
-  life: string;
+  bootId: string;
   /** The nodes whose writers may still hold a lease, and so believe that they are the only writer. */
   writers: string[];
   /**
-   * The in-sync watermark (`even`) that all in-sync copies had reached when this copy received its current watermark.
+   * The synced mark that all in-sync copies had reached when this copy received its current synced mark.
    * Absent if the last writer ran an earlier release.
    */
   floor?: number | undefined;
@@ -35,12 +35,12 @@ export interface VolumeCopyHeader {
 }
 
 /**
- * A volume copy's progress since its in-sync watermark (`even`, see proof.ts). It is written before each response, and
+ * A volume copy's progress since its synced mark (proof.ts). It is written before each response, and
  * never synced. It is therefore exact within one boot, but may be outdated after a power cut.
  */
 export interface VolumeCopyProgress {
   /** The boot id under which the progress was written, or SYNC_FAILED. */
-  life: string;
+  bootId: string;
   /** The number of writes and flushes that the copy has acknowledged. */
   acknowledged: number;
   /** The generation and id of the last flush that the copy has finished. */
@@ -50,7 +50,7 @@ export interface VolumeCopyProgress {
 
 /**
  * The value that replaces the boot id after a failed sync, because acknowledged writes may be lost although the machine
- * kept running. It stays until the next in-sync watermark (`even`).
+ * kept running. It stays until the next synced mark.
  */
 const SYNC_FAILED = 'sync failed';
 
@@ -64,16 +64,16 @@ const SMALL_BYTES = 64 * 1024;
 
 /**
  * The disk operations that a copy requests:
- * - `note` durably writes the header and the marks of regions. `fresh` regions had no mark and receive small writes, so
+ * - `writeMarks` durably writes the header and the marks of regions. `fresh` regions had no mark and receive small writes, so
  *   the disk may preallocate them. With `snapshot`, the snapshot is taken first, and the result has data if the copy
  *   keeps it.
- * - `sync` makes all finished writes durable, and `syncChecksums` their checksums. Those are needed only for a new `even`
+ * - `sync` makes all finished writes durable, and `syncChecksums` their checksums. Those are needed only for a new synced
  *   mark, so a flush costs one sync.
  * - `rewrite` reads a region and writes it back. A region that cannot be read is left alone.
  */
 export type VolumeCopyDiskOperation = { id: number } & (
   | {
-      type: 'note';
+      type: 'writeMarks';
       head: VolumeCopyHeader;
       marks: [region: number, mark: number][];
       fresh: number[];
@@ -102,7 +102,7 @@ export interface VolumeCopyOutput {
 }
 
 type SessionMessage = Exclude<MessageToVolumeCopy, { type: 'hello' | 'beat' }>;
-type Noted = Extract<MessageToVolumeCopy, { type: 'hello' | 'write' | 'even' | 'bye' }>;
+type HeaderMessage = Extract<MessageToVolumeCopy, { type: 'hello' | 'write' | 'settle' | 'bye' }>;
 
 export class VolumeCopyProtocol {
   readonly #bootId: string;
@@ -117,7 +117,7 @@ export class VolumeCopyProtocol {
    *
    * After a failed sync, Linux marks the affected pages as clean. They may revert to older data at any time, and the
    * next sync succeeds without writing them. The error may also never have reached the writer. So the copy confirms no
-   * flush or `even` mark, and returns no data that it has read, until it has rewritten its unsettled regions and
+   * flush or synced mark, and returns no data that it has read, until it has rewritten its unsettled regions and
    * reported `lost` in a handshake. Otherwise a later flush would be acknowledged for data that is on no disk, or a
    * read would return stale data.
    */
@@ -140,20 +140,20 @@ export class VolumeCopyProtocol {
   >();
   #writing = 0;
   /**
-   * The messages that wait for a write of the header and marks (`note`), and those that wait for a sync. Only one
+   * The messages that wait for a write of the header and marks (`writeMarks`), and those that wait for a sync. Only one
    * operation of each kind runs at a time, and it serves all waiting messages.
    */
-  #unnoted: Noted[] = [];
+  #awaitingHeader: HeaderMessage[] = [];
   #unsynced: { message: SessionMessage; after: number }[] = [];
   /** Writes that are queued or in flight, numbered in order of arrival. */
   readonly #unwritten = new Map<MessageToVolumeCopy, number>();
   #lastWrite = 0;
-  #isNoting = false;
+  #isWritingHeader = false;
   #isSyncing = false;
   #out: VolumeCopyOutput = { messages: [], work: [] };
 
   /**
-   * `stored` is undefined for a new, empty copy. `life` is the boot id: it changes whenever unsynced writes may be
+   * `stored` is undefined for a new, empty copy. `bootId` is the boot id: it changes whenever unsynced writes may be
    * lost, which is with each boot of the machine but not with each start of the process. `origin` changes when the
    * files are replaced or the node gets a new identity.
    */
@@ -161,23 +161,23 @@ export class VolumeCopyProtocol {
     stored?: { head: VolumeCopyHeader; marks: Float64Array };
     progress?: VolumeCopyProgress | undefined;
     regions: number;
-    life: string;
+    bootId: string;
     origin?: string | undefined;
     nowMs: number;
     safeguards?: VolumeSafeguards;
   }) {
-    const { stored, progress, regions, life, origin, nowMs } = options;
-    this.#bootId = life;
+    const { stored, progress, regions, bootId, origin, nowMs } = options;
+    this.#bootId = bootId;
     this.#origin = origin;
-    this.#progress = { life: '', acknowledged: 0, flushGeneration: 0, flushId: 0, ...(stored && progress) };
+    this.#progress = { bootId: '', acknowledged: 0, flushGeneration: 0, flushId: 0, ...(stored && progress) };
     this.#safe = options.safeguards ?? VOLUME_SAFEGUARDS;
-    this.#head = stored?.head ?? { generation: 0, even: 0, life, writers: [] };
+    this.#head = stored?.head ?? { generation: 0, syncedMark: 0, bootId, writers: [] };
     if (this.#head.origin === undefined) this.#head = { ...this.#head, origin };
     this.#marks = new Float64Array(Math.max(regions, stored?.marks.length ?? 0));
     if (stored !== undefined) this.#marks.set(stored.marks);
-    const isInterrupted = this.#head.life !== life || this.#progress.life === SYNC_FAILED;
+    const isInterrupted = this.#head.bootId !== bootId || this.#progress.bootId === SYNC_FAILED;
     this.#lost = this.#safe.hasLost(isInterrupted && this.#unsettledRegions().length > 0);
-    if (this.#progress.life === SYNC_FAILED) this.#toRewrite = this.#unsettledRegions();
+    if (this.#progress.bootId === SYNC_FAILED) this.#toRewrite = this.#unsettledRegions();
     // Leases granted before the restart are forgotten, so assume that the last one was granted a moment ago.
     for (const node of this.#head.writers)
       this.#leases.set(node, nowMs + this.#safe.leaseAfterStartMs(VOLUME_WRITER_LEASE_MS));
@@ -208,7 +208,7 @@ export class VolumeCopyProtocol {
     } else if (message.type === 'adopt') {
       this.#writing += 1;
       this.#start({ id: this.#nextId++, type: 'adopt', at: message.at, data: message.data }, [message]);
-    } else if (message.type === 'even') {
+    } else if (message.type === 'settle') {
       this.#start({ id: this.#nextId++, type: 'syncChecksums' }, [message]);
     } else if (message.type === 'flush') {
       this.#unsynced.push({ message, after: this.#lastWrite });
@@ -221,8 +221,8 @@ export class VolumeCopyProtocol {
           return;
         }
       }
-      this.#unnoted.push(message);
-      this.#note();
+      this.#awaitingHeader.push(message);
+      this.#writeHeaderAndMarks();
     }
   }
 
@@ -236,18 +236,18 @@ export class VolumeCopyProtocol {
       return;
     }
     const isWrite = work.type === 'write' || work.type === 'zero';
-    const isVoid = this.#isUnreliable && !isWrite && work.type !== 'note';
+    const isVoid = this.#isUnreliable && !isWrite && work.type !== 'writeMarks';
     const { data, error, isUnverified }: VolumeDiskResult = isVoid ? { error: 'failed' } : result;
     // After a failed sync, it is unknown which writes were lost.
     if (error !== undefined && (work.type === 'sync' || work.type === 'syncChecksums')) {
       this.#lost = this.#isUnreliable = true;
       this.#toRewrite = this.#unsettledRegions();
-      this.#progress.life = SYNC_FAILED;
+      this.#progress.bootId = SYNC_FAILED;
       this.#out.progress = this.#progress;
-      this.#head = { ...this.#head, life: '' };
+      this.#head = { ...this.#head, bootId: '' };
     }
-    if (work.type === 'note') {
-      this.#isNoting = false;
+    if (work.type === 'writeMarks') {
+      this.#isWritingHeader = false;
       if (error === undefined) for (const [region, mark] of work.marks!) this.#marks[region] = mark;
     }
     if (isWrite || work.type === 'adopt') this.#writing -= 1;
@@ -258,9 +258,9 @@ export class VolumeCopyProtocol {
       if (error === undefined && (isWrite || work.type === 'sync')) this.#count(message);
       if (message.type === 'hello') {
         if (error === undefined) this.#welcome(message, nowMs);
-      } else if (message.type === 'write' && work.type === 'note' && error === undefined) this.#write(message);
-      else if (message.type === 'even' && work.type === 'syncChecksums' && error === undefined)
-        this.#unnoted.push(message);
+      } else if (message.type === 'write' && work.type === 'writeMarks' && error === undefined) this.#write(message);
+      else if (message.type === 'settle' && work.type === 'syncChecksums' && error === undefined)
+        this.#awaitingHeader.push(message);
       else if (message.type !== 'beat')
         this.#reply({
           type: 'done',
@@ -273,7 +273,7 @@ export class VolumeCopyProtocol {
         });
     }
     this.#sync();
-    this.#note();
+    this.#writeHeaderAndMarks();
   }
 
   /** Sets the volume's new number of regions. Writes to them may arrive before this call. */
@@ -292,7 +292,7 @@ export class VolumeCopyProtocol {
 
   /** Whether the copy's files or its node have changed identity since it was last in sync. */
   get isMoved(): boolean {
-    return this.#head.even > 0 && this.#head.origin !== this.#origin;
+    return this.#head.syncedMark > 0 && this.#head.origin !== this.#origin;
   }
 
   /** The marks of all regions. */
@@ -322,10 +322,10 @@ export class VolumeCopyProtocol {
     return this.#safe.isCurrent(generation === this.#head.generation && session === this.#session);
   }
 
-  /** Returns the regions that were written since the copy's in-sync watermark (`even`). */
+  /** Returns the regions that were written since the copy's synced mark. */
   #unsettledRegions(): number[] {
     const marks = this.#marks;
-    return [...marks.keys()].filter((region) => marks[region]! > 0 && marks[region]! >= this.#head.even);
+    return [...marks.keys()].filter((region) => marks[region]! > 0 && marks[region]! >= this.#head.syncedMark);
   }
 
   /**
@@ -336,14 +336,14 @@ export class VolumeCopyProtocol {
     this.#writing -= 1;
     if (error !== undefined) {
       this.#toRewrite = this.#unsettledRegions();
-      this.#unnoted = [];
+      this.#awaitingHeader = [];
     }
-    this.#note();
+    this.#writeHeaderAndMarks();
   }
 
   #count(message: MessageToVolumeCopy): void {
     const progress = this.#progress;
-    if (progress.life !== SYNC_FAILED) progress.life = this.#bootId;
+    if (progress.bootId !== SYNC_FAILED) progress.bootId = this.#bootId;
     progress.acknowledged += 1;
     if (message.type === 'flush') {
       progress.flushGeneration = message.generation;
@@ -385,26 +385,26 @@ export class VolumeCopyProtocol {
     this.#writer = from;
     this.#unsynced = [];
     this.#unwritten.clear();
-    this.#unnoted = [message];
-    this.#note();
+    this.#awaitingHeader = [message];
+    this.#writeHeaderAndMarks();
   }
 
   #welcome({ wantsProof }: Extract<MessageToVolumeCopy, { type: 'hello' }>, nowMs: number): void {
     const others = [...this.#leases].filter(([node]) => node !== this.#writer).map(([, untilMs]) => untilMs - nowMs);
     this.#isUnreliable = this.#toRewrite.length > 0;
-    const { life, ...progress } = this.#progress;
+    const { bootId, ...progress } = this.#progress;
     const { floor } = this.#head;
     const proof = {
       ...progress,
       ...(floor !== undefined && { floor }),
       isMoved: this.isMoved,
-      isRebooted: life !== this.#bootId,
+      isRebooted: bootId !== this.#bootId,
       hasBlockChecksums: true,
     };
     this.#reply({
       type: 'welcome',
       session: this.#session,
-      even: this.#head.even,
+      syncedMark: this.#head.syncedMark,
       marks: this.#marks.slice(),
       lost: this.#lost,
       busyMs: Math.max(0, ...others),
@@ -422,14 +422,14 @@ export class VolumeCopyProtocol {
    * Durably records the marks of regions that are about to change, together with the header.
    *
    * A region's mark must be durable before its data changes. After a crash or power cut, the next writer resyncs only
-   * the regions whose marks are at or above the `even` mark, and assumes that all others are equal on every in-sync
+   * the regions whose marks are at or above the synced mark, and assumes that all others are equal on every in-sync
    * copy. If data could reach the disk before its mark, a region could differ between copies with nothing to show it,
    * and a failover would return different data. Writes to regions that already have the current mark need not wait
    * here.
    */
-  #note(): void {
-    if (this.#isNoting || this.#unnoted.length === 0) return;
-    if (this.#unnoted[0]!.type === 'hello') {
+  #writeHeaderAndMarks(): void {
+    if (this.#isWritingHeader || this.#awaitingHeader.length === 0) return;
+    if (this.#awaitingHeader[0]!.type === 'hello') {
       if (this.#safe.mustWaitFor(this.#writing) > 0) return;
       const region = this.#toRewrite.pop();
       if (region !== undefined) {
@@ -438,22 +438,22 @@ export class VolumeCopyProtocol {
         return;
       }
     }
-    const messages: Noted[] = [];
-    for (const message of this.#unnoted.splice(0))
-      if (message.type !== 'even' || !this.#isUnreliable) messages.push(message);
+    const messages: HeaderMessage[] = [];
+    for (const message of this.#awaitingHeader.splice(0))
+      if (message.type !== 'settle' || !this.#isUnreliable) messages.push(message);
       else this.#reply({ type: 'done', session: message.session, id: message.id, error: 'failed' });
     const marks = new Map<number, number>();
     let snapshot: VolumeSnapshotToTake | undefined;
     const fresh = new Set<number>();
     for (const message of messages) {
-      if (message.type === 'even') {
-        if (message.data !== undefined) snapshot = { mark: message.even + 1, about: message.data };
+      if (message.type === 'settle') {
+        if (message.data !== undefined) snapshot = { mark: message.syncedMark + 1, about: message.data };
         this.#keepHot(message, marks);
-        const { even, floor } = message;
-        this.#head = { ...this.#head, even, floor, life: this.#bootId, origin: this.#origin };
+        const { syncedMark, floor } = message;
+        this.#head = { ...this.#head, syncedMark, floor, bootId: this.#bootId, origin: this.#origin };
         this.#lost = false;
-        if (this.#progress.life === SYNC_FAILED) {
-          this.#progress.life = this.#bootId;
+        if (this.#progress.bootId === SYNC_FAILED) {
+          this.#progress.bootId = this.#bootId;
           this.#out.progress = this.#progress;
         }
       } else if (message.type === 'bye') {
@@ -470,13 +470,13 @@ export class VolumeCopyProtocol {
           marks.set(region, Math.max(message.mark, marks.get(region) ?? 0, this.#marks[region]!));
           if (isSmall && this.#marks[region] === 0) fresh.add(region);
         }
-      } else if (!this.#lost) this.#head = { ...this.#head, life: this.#bootId };
+      } else if (!this.#lost) this.#head = { ...this.#head, bootId: this.#bootId };
     }
-    this.#isNoting = true;
+    this.#isWritingHeader = true;
     const changed = [...marks];
     const work: VolumeCopyDiskOperation = {
       id: this.#nextId++,
-      type: 'note',
+      type: 'writeMarks',
       head: this.#head,
       marks: changed,
       fresh: [...fresh],
@@ -489,9 +489,9 @@ export class VolumeCopyProtocol {
    * Assigns the new mark in advance to recently written regions, so that further writes to them need not wait for the
    * mark to be written.
    */
-  #keepHot({ even, hot }: Extract<MessageToVolumeCopy, { type: 'even' }>, marks: Map<number, number>): void {
+  #keepHot({ syncedMark, hot }: Extract<MessageToVolumeCopy, { type: 'settle' }>, marks: Map<number, number>): void {
     for (let region = 0; region < this.#marks.length && marks.size < hot; region += 1)
-      if (this.#marks[region]! >= even - 1 && this.#marks[region]! < even) marks.set(region, even);
+      if (this.#marks[region]! >= syncedMark - 1 && this.#marks[region]! < syncedMark) marks.set(region, syncedMark);
   }
 
   #sync(): void {

@@ -147,9 +147,9 @@ export interface RegionResync {
 export interface VolumeIoRequest {
   /**
    * The operation type. All but the first three are the writer's own. A resync begins with `compare`, reads blocks with
-   * `fetch`, writes them with `fill`, and confirms hashes with `adopt`. `even` and `bye` notify the copies.
+   * `fetch`, writes them with `fill`, and confirms hashes with `adopt`. `settle` and `bye` notify the copies.
    */
-  readonly type: 'write' | 'read' | 'flush' | 'compare' | 'fetch' | 'fill' | 'adopt' | 'even' | 'bye';
+  readonly type: 'write' | 'read' | 'flush' | 'compare' | 'fetch' | 'fill' | 'adopt' | 'settle' | 'bye';
   readonly at: number;
   readonly length: number;
   data?: Uint8Array | undefined;
@@ -230,7 +230,7 @@ export class VolumeWriterCore {
   mark: number;
   syncedMark = 0;
   /**
-   * The `syncedMark` (`even` in messages) that is on disk at all copies that must have every write. A flush may be
+   * The `syncedMark` that is on disk at all copies that must have every write. A flush may be
    * answered only once this value reaches `durableMarkNeeded`.
    */
   durableMark = 0;
@@ -244,7 +244,7 @@ export class VolumeWriterCore {
    * The phase of the switch to a new mark. The writer waits for older writes, then for the disks to flush, and then for
    * the copies' acknowledgement.
    */
-  markPhase: 'writes' | 'flush' | 'flushed' | 'even' | 'evened' | undefined;
+  markPhase: 'writes' | 'flush' | 'flushed' | 'settle' | 'settled' | undefined;
   /**
    * The snapshot being taken. It contains all writes with a mark below the next one. Once it has begun, other writes
    * wait until the copies have recorded it.

@@ -8,11 +8,11 @@ const MARK_MS = 5000;
 
 /**
  * Starts a new mark. New writes get it at once. The writer then waits for all writes with an older mark, flushes all
- * counting copies, and only then sends them the new `even` mark (`advanceVolumeSyncMark`).
+ * counting copies, and only then sends them the new synced mark (`advanceVolumeSyncMark`).
  *
- * This order upholds the invariant behind partial resyncs: every region with a mark below a copy's `even` mark is
- * durable there, and equal on all in-sync copies. Marks only rise, and a copy gets `even` only when it lacks no region.
- * If `even` were sent earlier, a later resync would skip a region that was in fact never written to that copy.
+ * This order upholds the invariant behind partial resyncs: every region with a mark below a copy's synced mark is
+ * durable there, and equal on all in-sync copies. Marks only rise, and a copy gets a synced mark only when it lacks no region.
+ * If it were sent earlier, a later resync would skip a region that was in fact never written to that copy.
  */
 export function beginVolumeSyncMark(core: VolumeWriterCore, nowMs: number): void {
   if (core.markPhase !== undefined) return;
@@ -51,10 +51,10 @@ export function advanceVolumeSyncMark(core: VolumeWriterCore, nowMs: number): vo
   } else if (core.markPhase === 'flushed') {
     assert(core.syncedMark < core.mark, `the mark ${core.mark} does not follow the synced mark ${core.syncedMark}`);
     core.syncedMark = core.mark;
-    core.markPhase = 'even';
+    core.markPhase = 'settle';
     const snapshot = core.pendingSnapshot?.hasBegun === true ? core.pendingSnapshot : undefined;
-    beginVolumeOperation(core, { type: 'even', at: 0, length: 0, data: snapshot?.about }, nowMs);
-  } else if (core.markPhase === 'evened') {
+    beginVolumeOperation(core, { type: 'settle', at: 0, length: 0, data: snapshot?.about }, nowMs);
+  } else if (core.markPhase === 'settled') {
     core.markPhase = undefined;
     core.durableMark = core.syncedMark;
     settleVolumeFlushes(core, nowMs);
@@ -105,7 +105,7 @@ function endSnapshot(
 function isOlderDone(core: VolumeWriterCore): boolean {
   for (const { type, mark } of core.operations.values())
     if (mark < core.mark && (type === 'write' || type === 'compare')) return false;
-  // The in-sync watermark (`even`) is not advanced until all differing regions are resynced, because their marks must
+  // The synced mark is not advanced until all differing regions are resynced, because their marks must
   // keep showing that they may differ.
   for (const { bit, todo } of core.peers.values())
     if ((core.counting & bit) !== 0 && todo !== undefined && todo.size > 0) return false;

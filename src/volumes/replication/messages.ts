@@ -7,7 +7,7 @@
  * Imports: std, and the types of the record. Never: sockets, files, clocks, randomness.
  *
  * A volume is divided into regions. For each region, each copy stores the *mark* under which it was last written. All
- * regions with a mark below `even` are equal and durable on all in-sync copies. A single number therefore tells which
+ * regions with a mark below the *synced mark* are equal and durable on all in-sync copies. A single number therefore tells which
  * regions may differ after a crash, and which ones a copy has missed. All marks of a newer writer are greater than
  * those of older writers.
  *
@@ -57,12 +57,12 @@ export type MessageToVolumeCopy = { generation: number; session: number } &
     | { type: 'legacyChecksums'; id: number; at: number; length: number; isQuick: boolean }
     | { type: 'flush'; id: number }
     /**
-     * Announces a new `even` mark. `hot` is the number of recently written regions that are likely to be written again.
+     * Announces a new synced mark. `hot` is the number of recently written regions that are likely to be written again.
      * `data` starts a snapshot of all writes with this mark or older (snapshot-chain.ts), and a copy that keeps the
-     * snapshot responds with data. `floor` is the `even` mark that all in-sync copies have acknowledged. It is not
+     * snapshot responds with data. `floor` is the synced mark that all in-sync copies have acknowledged. It is not
      * exchanged with earlier releases.
      */
-    | { type: 'even'; id: number; even: number; hot: number; floor?: number; data?: Uint8Array }
+    | { type: 'settle'; id: number; syncedMark: number; hot: number; floor?: number; data?: Uint8Array }
     | { type: 'bye'; id: number }
   );
 
@@ -70,7 +70,7 @@ export type MessageFromVolumeCopy =
   | {
       type: 'welcome';
       session: number;
-      even: number;
+      syncedMark: number;
       /** The mark of each region, or 0 if it was never written. */
       marks: Float64Array;
       /** Whether writes that this copy accepted may be missing, because its machine lost power. */
@@ -78,8 +78,7 @@ export type MessageFromVolumeCopy =
       /** How much longer another writer may still believe that it is the only one. */
       busyMs: number;
       /**
-       * The watermark that all in-sync copies had reached (`floor`) when this copy received its own in-sync watermark
-       * (`even`).
+       * The synced mark that all in-sync copies had reached (`floor`) when this copy received its own synced mark.
        */
       floor?: number;
       /** True if the copy's files were replaced since it wrote them, or its node has a new identity. */

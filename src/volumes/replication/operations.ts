@@ -231,11 +231,11 @@ export function sendOperationToVolumeCopy(
     if (!core.hasBlockChecksums(peer)) core.send(peer, { type: 'flush', id });
     else if (type === 'adopt') core.send(peer, { type, id, at, length, data: data! });
     else core.send(peer, { type: 'checksums', id, at, length, isQuick: resync!.isQuick });
-  } else if (type === 'even') {
+  } else if (type === 'settle') {
     // No regions are marked in advance for a snapshot, which would have to save them immediately while writes wait.
     const hot = core.isDirty && data === undefined ? HOT_REGIONS : 0;
     const floor = copyReportsProgress(peer.welcome!) && { floor: core.durableMark };
-    core.send(peer, { type, id, even: mark, hot, ...floor, ...(data && { data }) });
+    core.send(peer, { type, id, syncedMark: mark, hot, ...floor, ...(data && { data }) });
   } else core.send(peer, { type, id });
 }
 
@@ -255,7 +255,7 @@ export function completeOperationOnCopy(
   }
   if (type === 'read' || type === 'fetch') operation.data = data;
   else if (type === 'compare') resync!.sides.find((side) => side.peer === peer)!.checksums = data;
-  else if (type === 'even' && data !== undefined) core.pendingSnapshot?.nodes.push(peer.node);
+  else if (type === 'settle' && data !== undefined) core.pendingSnapshot?.nodes.push(peer.node);
   settleVolumeOperation(core, operation, nowMs);
 }
 
@@ -272,7 +272,7 @@ function noteAcknowledgement({ expected }: VolumeCopyPeer, { type, mark }: Volum
   const isWrite = type === 'write' || type === 'fill';
   if (isWrite || type === 'flush') expected.acknowledged += 1;
   if (isWrite) expected.mark = Math.max(expected.mark, mark);
-  if (type === 'even') expected.even = mark;
+  if (type === 'settle') expected.syncedMark = mark;
 }
 
 /**
@@ -313,8 +313,8 @@ export function settleVolumeOperation(core: VolumeWriterCore, operation: VolumeW
     settleVolumeFlushes(core, nowMs);
     if (core.held.length > 0) startUnblockedVolumeOperations(core, nowMs);
     if (core.markPhase === 'writes') core.isDue = true;
-  } else if ((type === 'flush' && request === undefined) || type === 'even') {
-    core.markPhase = type === 'even' ? 'evened' : 'flushed';
+  } else if ((type === 'flush' && request === undefined) || type === 'settle') {
+    core.markPhase = type === 'settle' ? 'settled' : 'flushed';
     core.isDue = true;
   } else if (type === 'bye') stopVolumeWriter(core, 'closed');
   if (core.closing !== undefined) core.isDue = true;

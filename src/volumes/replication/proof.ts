@@ -9,7 +9,7 @@
  * database.
  *
  * So a copy has to prove its state at each handshake, from its own files:
- * - Its `even` mark identifies S. The record keeps the mark that the copy had when it fell behind (`since`), and each
+ * - Its synced mark identifies S. The record keeps the mark that the copy had when it fell behind (`since`), and each
  *   other copy keeps the mark that all of them had (`floor`). An earlier image has an earlier mark, or differs only in
  *   regions that are sent anyway.
  * - Between two marks, its `Progress` counts what it has acknowledged, and the writer keeps the same count.
@@ -29,7 +29,7 @@ export const UNKNOWN_COPY_SYNC_MARK = 1;
 
 /** The state that a copy has shown to this writer, in its last handshake and in its responses since. */
 export interface ExpectedCopyState {
-  even: number;
+  syncedMark: number;
   /** The highest mark of any write that the copy has acknowledged. */
   mark: number;
   /** The lower and upper bound for the `acknowledged` count in the copy's `Progress`. */
@@ -43,8 +43,14 @@ export interface ExpectedCopyState {
 export const copyReportsProgress = ({ acknowledged }: VolumeCopyHandshake): boolean => acknowledged !== undefined;
 
 export function expectedCopyStateFromHandshake(welcome: VolumeCopyHandshake): ExpectedCopyState {
-  const { even, acknowledged = 0 } = welcome;
-  return { even, mark: 0, acknowledged, acknowledgedAtMost: acknowledged, isCounted: copyReportsProgress(welcome) };
+  const { syncedMark, acknowledged = 0 } = welcome;
+  return {
+    syncedMark,
+    mark: 0,
+    acknowledged,
+    acknowledgedAtMost: acknowledged,
+    isCounted: copyReportsProgress(welcome),
+  };
 }
 
 const highestMark = ({ marks }: VolumeCopyHandshake): number =>
@@ -66,7 +72,7 @@ const exactCount = (
 export function isCopyRolledBack(welcome: VolumeCopyHandshake, expected: ExpectedCopyState | undefined): boolean {
   if (welcome.isMoved === true) return true;
   if (expected === undefined) return false;
-  if (welcome.even < expected.even || highestMark(welcome) < expected.mark) return true;
+  if (welcome.syncedMark < expected.syncedMark || highestMark(welcome) < expected.mark) return true;
   return (exactCount(welcome, expected) ?? Infinity) < expected.acknowledged;
 }
 
@@ -76,29 +82,31 @@ export function isCopyAheadOfWriter(
   writer: { mark: number; syncedMark: number },
   expected: ExpectedCopyState | undefined,
 ): boolean {
-  if (welcome.even > writer.syncedMark || highestMark(welcome) > writer.mark) return true;
+  if (welcome.syncedMark > writer.syncedMark || highestMark(welcome) > writer.mark) return true;
   return expected !== undefined && (exactCount(welcome, expected) ?? 0) > expected.acknowledgedAtMost;
 }
 
 /** Returns the mark from which an out-of-sync copy must be resynced, based on the state that its files prove. */
 export function resyncStartMarkOfCopy(entry: VolumeCopy, welcome: VolumeCopyHandshake, safe: VolumeSafeguards): number {
   const { since = UNKNOWN_COPY_SYNC_MARK, continuedFrom = Infinity } = entry;
-  return safe.isProven(welcome.even >= since && welcome.even <= continuedFrom) ? since : UNKNOWN_COPY_SYNC_MARK;
+  return safe.isProven(welcome.syncedMark >= since && welcome.syncedMark <= continuedFrom)
+    ? since
+    : UNKNOWN_COPY_SYNC_MARK;
 }
 
-interface CopyMarks {
-  even: number;
+export interface CopyMarks {
+  syncedMark: number;
   floor?: number | undefined;
   isMoved?: boolean;
 }
 
 /**
- * Whether an in-sync copy has the same watermark as the resync source, or the preceding watermark. Both are valid,
+ * Whether an in-sync copy has the same synced mark as the resync source, or the preceding synced mark. Both are valid,
  * because a writer may have died while it was sending a new mark.
  */
 export function isCopyInStepWithSource(copy: CopyMarks, source: CopyMarks): boolean {
   if (copy.isMoved === true || source.isMoved === true) return false;
-  return copy.even === source.even || copy.even === (source.floor ?? copy.even);
+  return copy.syncedMark === source.syncedMark || copy.syncedMark === (source.floor ?? copy.syncedMark);
 }
 
 /**
@@ -107,8 +115,8 @@ export function isCopyInStepWithSource(copy: CopyMarks, source: CopyMarks): bool
  */
 export function unsettledRegionsOfCopies(a: VolumeCopyHandshake, b: VolumeCopyHandshake): number[] {
   // A volume record from an older backup may list a copy as in sync although it has missed writes, and those writes are
-  // newer than that copy's `even` mark.
-  const since = Math.max(UNKNOWN_COPY_SYNC_MARK, Math.min(a.even, b.even));
+  // newer than that copy's synced mark.
+  const since = Math.max(UNKNOWN_COPY_SYNC_MARK, Math.min(a.syncedMark, b.syncedMark));
   const regions: number[] = [];
   for (let region = 0; region < Math.max(a.marks.length, b.marks.length); region += 1)
     if ((a.marks[region] ?? 0) >= since || (b.marks[region] ?? 0) >= since) regions.push(region);
@@ -122,10 +130,10 @@ export function newestVolumeCopy<C extends { node: string; welcome?: VolumeCopyH
 ): C {
   const hasCounts = copies.every(({ welcome }) => copyReportsProgress(welcome!));
   const rankOf = (copy: C): number[] => {
-    const { even, isMoved, flushGeneration = 0, flushId = 0, lost } = copy.welcome!;
+    const { syncedMark, isMoved, flushGeneration = 0, flushId = 0, lost } = copy.welcome!;
     const lastFlush = hasCounts ? [flushGeneration, flushId] : [];
     // Prefer a copy that has not lost power, because it still has the writes that were acknowledged without a flush.
-    return [even, Number(isMoved !== true), ...lastFlush, Number(!lost), Number(copy.node === node)];
+    return [syncedMark, Number(isMoved !== true), ...lastFlush, Number(!lost), Number(copy.node === node)];
   };
   return copies.reduce((best, copy) => {
     const rank = rankOf(copy);
@@ -143,8 +151,8 @@ export function newestVolumeCopy<C extends { node: string; welcome?: VolumeCopyH
 export function copyEntryAfterTakeover(entry: VolumeCopy, source: VolumeCopyHandshake): VolumeCopy {
   const { state, since = UNKNOWN_COPY_SYNC_MARK, continuedFrom = UNKNOWN_COPY_SYNC_MARK } = entry;
   if (state === 'whole') return entry;
-  if (Math.max(since, continuedFrom) > Math.max(UNKNOWN_COPY_SYNC_MARK, source.even))
-    return { ...entry, since: UNKNOWN_COPY_SYNC_MARK, continuedFrom: source.even };
+  if (Math.max(since, continuedFrom) > Math.max(UNKNOWN_COPY_SYNC_MARK, source.syncedMark))
+    return { ...entry, since: UNKNOWN_COPY_SYNC_MARK, continuedFrom: source.syncedMark };
   return source.isMoved === true && since !== UNKNOWN_COPY_SYNC_MARK
     ? { ...entry, since: UNKNOWN_COPY_SYNC_MARK }
     : entry;
@@ -167,6 +175,6 @@ export function copyEntryAfterReconnect(entry: VolumeCopy, welcome: VolumeCopyHa
   const { continuedFrom, setAsideAt, ...rest } = entry;
   if (continuedFrom === undefined) return entry;
   if (isCopyAheadOfVolume(entry, welcome))
-    return setAsideAt === welcome.even ? entry : { ...entry, setAsideAt: welcome.even };
-  return welcome.even > continuedFrom ? { ...rest, since: UNKNOWN_COPY_SYNC_MARK } : rest;
+    return setAsideAt === welcome.syncedMark ? entry : { ...entry, setAsideAt: welcome.syncedMark };
+  return welcome.syncedMark > continuedFrom ? { ...rest, since: UNKNOWN_COPY_SYNC_MARK } : rest;
 }

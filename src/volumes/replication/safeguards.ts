@@ -56,10 +56,10 @@ export const VOLUME_SAFEGUARDS = {
   /** A returning copy may have writes that no other copy has. */
   marksOfReturned: (marks: Float64Array): Float64Array => marks,
   /**
-   * Every copy that was ever complete has an in-sync watermark (`even`). A copy without a watermark has new files and
+   * Every copy that was ever complete has a synced mark. A copy without a synced mark has new files and
    * lacks all data, whatever the volume record says.
    */
-  isEmpty: (even: number): boolean => even === 0,
+  isEmpty: (syncedMark: number): boolean => syncedMark === 0,
   /**
    * A list of changed regions is valid against only one state, and a disk can be rolled back to an earlier one
    * (proof.ts).

@@ -31,15 +31,17 @@ import {
  */
 const isNewer = (core: VolumeWriterCore, { welcome }: VolumeCopyPeer): boolean => {
   const first = firstSyncMarkOfGeneration(core.record.generation);
-  return welcome!.even >= first || welcome!.marks.some((mark) => mark >= first);
+  return welcome!.syncedMark >= first || welcome!.marks.some((mark) => mark >= first);
 };
 
 /** Only copies that were in sync when this writer started have sent it a handshake so far. */
 function isWitnessFor(core: VolumeWriterCore, peer: VolumeCopyPeer, source: VolumeCopyPeer): boolean {
   const { isWhole, isUnproven, welcome } = peer;
-  const { lost, even } = source.welcome!;
+  const { lost, syncedMark } = source.welcome!;
   const areAble = core.hasBlockChecksums(peer) && core.hasBlockChecksums(source);
-  return core.safe.needsWitness(lost) && areAble && !isWhole && isUnproven !== true && welcome!.even === even;
+  return (
+    core.safe.needsWitness(lost) && areAble && !isWhole && isUnproven !== true && welcome!.syncedMark === syncedMark
+  );
 }
 
 export class VolumeWriterTakeover {
@@ -120,7 +122,7 @@ export class VolumeWriterTakeover {
     this.#hasMarked = true;
     core.state = 'starting';
     core.isDue = true;
-    core.syncedMark = Math.min(...whole.map(({ welcome }) => welcome!.even));
+    core.syncedMark = Math.min(...whole.map(({ welcome }) => welcome!.syncedMark));
     core.durableMark = core.syncedMark;
     for (let region = 0; region < core.marks.length; region += 1)
       for (const { welcome } of whole) core.marks[region] = Math.max(core.marks[region]!, welcome!.marks[region] ?? 0);

@@ -23,11 +23,11 @@ class Copy {
     });
   }
 
-  static async create(t: ExecutionContext, even = 5): Promise<Copy> {
+  static async create(t: ExecutionContext, syncedMark = 5): Promise<Copy> {
     const copy = new Copy(t);
     await copy.open();
-    const head = { generation: 1, even, life: volumeDisk.bootId(), writers: [] };
-    await new Promise((resolve) => copy.files.note(head, [[0, 5]], resolve));
+    const head = { generation: 1, syncedMark, bootId: volumeDisk.bootId(), writers: [] };
+    await new Promise((resolve) => copy.files.writeMarks(head, [[0, 5]], resolve));
     await copy.write(0, Buffer.alloc(3 * BLOCK, 'a'));
     return copy;
   }

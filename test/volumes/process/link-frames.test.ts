@@ -12,13 +12,20 @@ import type { MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/re
 /** Joins the parts of a frame and strips its length prefix. */
 const frameOf = (parts: Uint8Array[]): Buffer => Buffer.concat(parts).subarray(4);
 const SESSION = { generation: 3, session: 7 };
-const WELCOME = { type: 'welcome', session: 7, even: 5, busyMs: 0, lost: true, marks: Float64Array.of(4, 0) } as const;
+const WELCOME = {
+  type: 'welcome',
+  session: 7,
+  syncedMark: 5,
+  busyMs: 0,
+  lost: true,
+  marks: Float64Array.of(4, 0),
+} as const;
 const PROOF = { acknowledged: 9, flushGeneration: 3, flushId: 8, isMoved: true, isRebooted: false };
 
 const TO_COPY: [kind: number, MessageToVolumeCopy][] = [
   [0, { type: 'hello', ...SESSION, wantsProof: true }],
-  [5, { type: 'even', ...SESSION, id: 1, even: 5, hot: 0 }],
-  [8, { type: 'even', ...SESSION, id: 1, even: 5, hot: 0, floor: 4 }],
+  [5, { type: 'settle', ...SESSION, id: 1, syncedMark: 5, hot: 0 }],
+  [8, { type: 'settle', ...SESSION, id: 1, syncedMark: 5, hot: 0, floor: 4 }],
   [9, { type: 'legacyChecksums', ...SESSION, id: 1, at: 0, length: 4096, isQuick: true }],
   [10, { type: 'checksums', ...SESSION, id: 1, at: 0, length: 4096, isQuick: true }],
   [11, { type: 'adopt', ...SESSION, id: 1, at: 0, length: 4096, data: Buffer.of(1) }],

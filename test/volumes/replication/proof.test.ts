@@ -35,7 +35,7 @@ test('a volume copy that returns after a reboot gets only the blocks written mea
   volume.down.add('b');
   commit(volume, 5, 3);
   t.is(volume.states(), 'a whole, b behind');
-  volume.restart('b', { life: '2' });
+  volume.restart('b', { bootId: '2' });
   volume.reconnect('b');
   volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
@@ -50,7 +50,7 @@ test('a volume copy that was rolled back while it was out of sync is compared in
   commit(volume, 2, 2);
   volume.down.add('b');
   commit(volume, 5, 3);
-  volume.restart('b', { files: monday, life: '2' });
+  volume.restart('b', { files: monday, bootId: '2' });
   volume.reconnect('b');
   volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
@@ -64,7 +64,7 @@ test("a resync updates a volume region's write mark without copying data when tw
   const monday = volume.disks.get('b')!.image();
   commit(volume, 2, 2);
   commit(volume, 2, 1);
-  volume.restart('b', { files: monday, life: '2' });
+  volume.restart('b', { files: monday, bootId: '2' });
   volume.reconnect('b');
   volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
@@ -72,16 +72,16 @@ test("a resync updates a volume region's write mark without copying data when tw
   t.true(volume.disks.get('b')!.marks[2]! >= volume.disks.get('a')!.marks[2]!);
 });
 
-for (const [how, life] of [
+for (const [how, bootId] of [
   ['without its memory', '2'],
   ['with its memory', '1'],
 ] as const)
   test(`an in-sync volume copy that is rolled back ${how} by one write is marked as behind when it reconnects`, (t) => {
     const volume = filledVolume();
-    if (life === '1') volume.ask('write', 7, [5]);
+    if (bootId === '1') volume.ask('write', 7, [5]);
     const before = volume.disks.get('b')!.image();
     volume.ask('write', 7, [6]);
-    volume.restart('b', { files: before, life });
+    volume.restart('b', { files: before, bootId });
     volume.reconnect('b');
     t.is(volume.states(), 'a whole, b behind');
     volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
@@ -117,8 +117,8 @@ test('when two volume copies have the same write mark, a new writer continues fr
   const before = volume.disks.get('b')!.image();
   volume.ask('write', 7, [6]);
   volume.ask('flush');
-  volume.restart('a', { life: '2' });
-  volume.restart('b', { files: before, life: '2' });
+  volume.restart('a', { bootId: '2' });
+  volume.restart('b', { files: before, bootId: '2' });
   volume.open('b');
   t.deepEqual([...volume.ask('read', 7, 1)!.data!], [6]);
 });
@@ -129,14 +129,14 @@ test('a volume copy that is newer than its rolled-back volume receives no write,
   commit(volume, 2, 2);
   commit(volume, 3, 3);
   volume.down.add('b');
-  volume.restart('a', { files: monday, life: '2' });
+  volume.restart('a', { files: monday, bootId: '2' });
   volume.open('a');
   volume.restart('b', {});
   volume.reconnect('b');
   commit(volume, 2, 9);
   const newer = volume.disks.get('b')!;
   t.is(newer.writtenBytes, 0);
-  t.like(volume.record.copies[1], { state: 'behind', setAsideAt: newer.head!.even });
+  t.like(volume.record.copies[1], { state: 'behind', setAsideAt: newer.head!.syncedMark });
 
   volume.add('b');
   volume.pass(SETTLED_MS);
@@ -150,7 +150,7 @@ test('a volume copy that was only unreachable when a new writer took over is nei
   volume.down.add('a');
   volume.open('b');
   commit(volume, 3, 3);
-  volume.restart('a', { life: '2' });
+  volume.restart('a', { bootId: '2' });
   volume.reconnect('a');
   volume.pass(VOLUME_COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
@@ -213,7 +213,7 @@ test('after a failed fsync a volume copy returns no data, and rewrites its recen
   disk.refuse = () => undefined;
   t.like(exchange({ type: 'read', id: 2, at: 0, length: 1, ...first }), [{ error: 'failed', data: undefined }]);
   t.like(exchange({ type: 'flush', id: 3, ...first }), [{ error: 'failed' }]);
-  t.like(exchange({ type: 'even', id: 4, even: 2 ** 40, hot: 0, ...first }), [{ error: 'failed' }]);
+  t.like(exchange({ type: 'settle', id: 4, syncedMark: 2 ** 40, hot: 0, ...first }), [{ error: 'failed' }]);
 
   t.like(exchange({ type: 'hello', ...first, session: 2 }), [{ type: 'welcome', lost: true }]);
   t.like(

@@ -46,7 +46,7 @@ test('a takeover keeps all copies in sync if nothing was written shortly before 
 
 test('after a power cut of all copies, a block that only the other copy can verify is taken from there', (t) => {
   const volume = busyVolume();
-  for (const node of ['a', 'b']) volume.restart(node, { life: '2' });
+  for (const node of ['a', 'b']) volume.restart(node, { bootId: '2' });
   const source = volume.disks.get('a')!;
   source.data[0] = 99;
   source.unverified.add(0);
@@ -64,7 +64,7 @@ test('a copy that was behind before a power cut never overrules an unverified bl
   volume.pass(SETTLED_MS);
   volume.ask('write', VOLUME_BLOCK_BYTES, [3]);
   volume.down.clear();
-  volume.restart('a', { life: '2' });
+  volume.restart('a', { bootId: '2' });
   volume.disks.get('a')!.unverified.add(0);
   volume.open('a');
   volume.pass(SETTLED_MS);

@@ -63,7 +63,7 @@ export class Disk implements Files {
       this.data.set(data, work.at);
       for (const block of data.length < VOLUME_BLOCK_BYTES ? [] : blocksOf(work.at, data.length))
         for (const blocks of [this.unverified, this.damaged]) blocks.delete(block);
-    } else if (work.type === 'note') {
+    } else if (work.type === 'writeMarks') {
       this.head = work.head;
       for (const [region, mark] of work.marks) this.marks[region] = mark;
     } else if (work.type === 'adopt') {
@@ -134,16 +134,19 @@ export class Volume {
 
   add(node: string): void {
     this.disks.set(node, new Disk());
-    this.copies.set(node, new VolumeCopyProtocol({ regions: REGIONS, life: '1', origin: 'first', nowMs: this.nowMs }));
+    this.copies.set(
+      node,
+      new VolumeCopyProtocol({ regions: REGIONS, bootId: '1', origin: 'first', nowMs: this.nowMs }),
+    );
   }
 
   /**
-   * Restarts the node's process, with the given files or with its own. A different `life` means that the machine has
+   * Restarts the node's process, with the given files or with its own. A different `bootId` means that the machine has
    * rebooted.
    */
   restart(
     node: string,
-    { files, life = '1', origin = 'first' }: { files?: Files; life?: string; origin?: string },
+    { files, bootId = '1', origin = 'first' }: { files?: Files; bootId?: string; origin?: string },
   ): void {
     const disk = Object.assign(new Disk(), structuredClone(files ?? this.disks.get(node)!.image()));
     const { head, marks, progress } = disk;
@@ -151,7 +154,7 @@ export class Volume {
     this.disks.set(node, disk);
     this.copies.set(
       node,
-      new VolumeCopyProtocol({ ...stored, progress, regions: REGIONS, life, origin, nowMs: this.nowMs }),
+      new VolumeCopyProtocol({ ...stored, progress, regions: REGIONS, bootId, origin, nowMs: this.nowMs }),
     );
   }
 

@@ -88,7 +88,7 @@ test('a flush that one copy has missed is acknowledged only when the disks show 
   const a = volume.disks.get('a')!;
   const b = volume.disks.get('b')!;
   let isNewerAtAnswer = false;
-  volume.beforeAnswer = () => (isNewerAtAnswer = a.head!.even > b.head!.even);
+  volume.beforeAnswer = () => (isNewerAtAnswer = a.head!.syncedMark > b.head!.syncedMark);
   volume.pass(2 * VOLUME_COPY_UNRESPONSIVE_MS);
   t.deepEqual(volume.answers.get(3), { request: 3 });
   t.true(isNewerAtAnswer);
@@ -223,7 +223,7 @@ test('a volume grows while in use, and a new copy receives only the regions that
 });
 
 test('a volume copy that is notified of a new size allocates the marks for all new regions', (t) => {
-  const copy = new VolumeCopyProtocol({ regions: 1, life: '1', nowMs: 0 });
+  const copy = new VolumeCopyProtocol({ regions: 1, bootId: '1', nowMs: 0 });
   copy.grow(1000);
   const { marks } = copy;
   copy.receive('a', { type: 'hello', generation: 1, session: 1 }, 0);

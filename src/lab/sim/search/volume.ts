@@ -190,7 +190,7 @@ function traitsOf({ record, cuts }: SimVolume, { name, process, disk, hasCluster
   let traits = process === undefined ? TRAITS['is down'] : 0;
   const isBehind = record.copies.some(({ node, state }) => node === name && state === 'behind');
   if (isBehind) traits |= TRAITS['is behind'];
-  if (disk.stored !== undefined && disk.stored.head.life !== String(disk.life)) traits |= TRAITS['has lost power'];
+  if (disk.stored !== undefined && disk.stored.head.bootId !== String(disk.bootId)) traits |= TRAITS['has lost power'];
   for (const cut of cuts) if (cut.startsWith(name)) traits |= TRAITS['is cut off'];
   if (disk.isRolledBack) traits |= TRAITS['was rolled back'];
   if (!hasCluster) traits |= TRAITS['has no cluster'];

@@ -45,7 +45,7 @@ export interface VolumeCopyDiskImage {
   stored: SimVolumeCopyDisk['stored'];
   progress: VolumeCopyProgress | undefined;
   durableProgress: VolumeCopyProgress | undefined;
-  life: number;
+  bootId: number;
   origin: number;
   snapshots: SimSnapshot[];
 }
@@ -67,10 +67,10 @@ export class SimVolumeCopyDisk {
   readonly #underWay = new Set<VolumeCopyDiskOperation>();
   stored: { head: VolumeCopyHeader; marks: Float64Array } | undefined;
   /** The id of the machine's current boot, which changes when it loses power. */
-  life = 1;
+  bootId = 1;
   /** The id of the current set of files, which changes when they are replaced. */
   origin = 1;
-  /** The counter for `life` and `origin`, so that no id repeats after a rollback. */
+  /** The counter for `bootId` and `origin`, so that no id repeats after a rollback. */
   #lastNumber = 1;
   progress: VolumeCopyProgress | undefined;
   #durableProgress: VolumeCopyProgress | undefined;
@@ -103,7 +103,7 @@ export class SimVolumeCopyDisk {
   } {
     this.#underWay.add(work);
     const finished = this.#unsynced.length;
-    const syncs = work.type === 'sync' || work.type === 'syncChecksums' || work.type === 'note';
+    const syncs = work.type === 'sync' || work.type === 'syncChecksums' || work.type === 'writeMarks';
     const ms = this.slowMs * this.#prng.below(3) + (syncs ? 1 + this.#prng.below(8) : this.#prng.below(20) / 10);
     return { ms, end: () => (this.#underWay.delete(work) ? this.#end(work, finished) : undefined) };
   }
@@ -112,7 +112,7 @@ export class SimVolumeCopyDisk {
   stop(): void {
     for (const work of this.#underWay) {
       if (work.type === 'write' || work.type === 'zero') this.#write(work, () => this.#prng.chance(0.5));
-      if (work.type === 'note') this.#note(work, () => this.#prng.chance(0.5));
+      if (work.type === 'writeMarks') this.#writeMarks(work, () => this.#prng.chance(0.5));
     }
     this.#underWay.clear();
     const marks = this.stored?.marks.slice() ?? new Float64Array(this.cells.length / CELLS_PER_REGION);
@@ -121,7 +121,7 @@ export class SimVolumeCopyDisk {
 
   cutPower(): void {
     this.stop();
-    this.life = ++this.#lastNumber;
+    this.bootId = ++this.#lastNumber;
     if (this.#prng.chance(0.5)) this.#durableProgress = this.progress;
     this.progress = this.#durableProgress;
     for (const { cell, value } of this.#unsynced) if (this.#prng.chance(0.5)) this.#durable[cell] = value;
@@ -129,18 +129,18 @@ export class SimVolumeCopyDisk {
     this.#durable.forEach((value, cell) => (this.cells[cell] = value));
     const { head, marks } = this.stored ?? {};
     for (const cell of this.cells.keys())
-      if (head && marks![Math.floor(cell / CELLS_PER_REGION)]! >= head.even && this.#prng.chance(0.5))
+      if (head && marks![Math.floor(cell / CELLS_PER_REGION)]! >= head.syncedMark && this.#prng.chance(0.5))
         this.#unverified.add(cell);
   }
 
   /**
-   * Returns a disk cell that the copy claims is in sync (its `even` mark) but that a power cut would change; -1 if
+   * Returns a disk cell that the copy claims is in sync (its synced mark) but that a power cut would change; -1 if
    * there is none.
    */
   volatileCell(): number {
     const { head, marks } = this.stored!;
     return this.cells.findIndex(
-      (value, cell) => value !== this.#durable[cell] && marks[Math.floor(cell / CELLS_PER_REGION)]! < head.even,
+      (value, cell) => value !== this.#durable[cell] && marks[Math.floor(cell / CELLS_PER_REGION)]! < head.syncedMark,
     );
   }
 
@@ -152,7 +152,7 @@ export class SimVolumeCopyDisk {
       stored: this.stored,
       progress: this.progress,
       durableProgress: this.#durableProgress,
-      life: this.life,
+      bootId: this.bootId,
       origin: this.origin,
       snapshots: [...this.#cuts.all],
     });
@@ -167,7 +167,7 @@ export class SimVolumeCopyDisk {
     this.stored = image.stored;
     this.progress = image.progress;
     this.#durableProgress = image.durableProgress;
-    this.life = image.life;
+    this.bootId = image.bootId;
     this.origin = image.origin;
     this.isRolledBack = true;
     this.#cuts = new VolumeSnapshotChain(new Float64Array(0), image.snapshots, this.#safeguards);
@@ -178,7 +178,7 @@ export class SimVolumeCopyDisk {
   restoreFolder({ data, metadata }: Record<'data' | 'metadata', VolumeCopyDiskImage>): void {
     const { cells } = data;
     const origin = ++this.#lastNumber;
-    this.restore({ ...metadata, cells, durable: [...cells], unsynced: [], life: this.life, origin, snapshots: [] });
+    this.restore({ ...metadata, cells, durable: [...cells], unsynced: [], bootId: this.bootId, origin, snapshots: [] });
     // Regions that have data but are not marked as written get marked, as src/volumes/process/unmarked-data.ts does.
     const { marks } = this.stored!;
     for (const region of marks.keys())
@@ -228,8 +228,8 @@ export class SimVolumeCopyDisk {
       this.#unsynced.push(...this.#region(work.region).map((value, index) => ({ cell: first + index, value })));
       return {};
     }
-    if (work.type === 'note') {
-      this.#note(work, () => true);
+    if (work.type === 'writeMarks') {
+      this.#writeMarks(work, () => true);
       this.#cuts.noted(work.marks);
       return work.snapshot === undefined ? {} : { data: work.snapshot.about };
     }
@@ -271,7 +271,10 @@ export class SimVolumeCopyDisk {
     });
   }
 
-  #note({ head, marks, snapshot }: VolumeCopyDiskOperation & { type: 'note' }, isDone: () => boolean): void {
+  #writeMarks(
+    { head, marks, snapshot }: VolumeCopyDiskOperation & { type: 'writeMarks' },
+    isDone: () => boolean,
+  ): void {
     if (!this.#keep(marks, snapshot, isDone)) return;
     const old = this.stored;
     const stored = {
@@ -279,7 +282,7 @@ export class SimVolumeCopyDisk {
       marks: old?.marks ?? new Float64Array(this.cells.length / CELLS_PER_REGION),
     };
     for (const [region, mark] of marks) if (isDone()) stored.marks[region] = mark;
-    if ((stored.head?.even ?? 0) > (old?.head.even ?? 0)) this.isRolledBack = false;
+    if ((stored.head?.syncedMark ?? 0) > (old?.head.syncedMark ?? 0)) this.isRolledBack = false;
     if (stored.head !== undefined) this.stored = { head: stored.head, marks: stored.marks };
   }
 

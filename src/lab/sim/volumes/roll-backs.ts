@@ -57,7 +57,7 @@ export class VolumeRollbackFaults {
   #takeImages(): void {
     for (const { name, disk } of this.#sim.nodes.values()) {
       // Missing files are a separate fault with its own limits (`isSpare`).
-      if ((disk.stored?.head.even ?? 0) === 0) continue;
+      if ((disk.stored?.head.syncedMark ?? 0) === 0) continue;
       const images = this.#images.get(name) ?? [];
       this.#images.set(name, images);
       if (images.push(disk.image()) > IMAGES_MAX) images.splice(this.#prng.below(IMAGES_MAX), 1);
@@ -94,7 +94,7 @@ export class VolumeRollbackFaults {
     this.check();
     for (const { node, setAsideAt } of sim.record.copies) {
       const { disk, process } = sim.nodes.get(node)!;
-      if (setAsideAt === undefined || disk.stored?.head.even !== setAsideAt) continue;
+      if (setAsideAt === undefined || disk.stored?.head.syncedMark !== setAsideAt) continue;
       if (!this.#hasLostWrites)
         sim.report({ kind: 'diverged', message: `the copy on ${node} is set aside, but the volume has lost no write` });
       sim.stop(node, 'process');
@@ -117,13 +117,14 @@ export class VolumeRollbackFaults {
     const { record, nodes } = this.#sim;
     const inSync = record.copies.flatMap(({ node, state }) => (state === 'whole' ? [nodes.get(node)!.disk] : []));
     const rolledBack = inSync.filter(({ isRolledBack }) => isRolledBack);
-    const evenOf = ({ stored }: SimVolumeCopyDisk): number => stored?.head.even ?? 0;
+    const syncedMarkOf = ({ stored }: SimVolumeCopyDisk): number => stored?.head.syncedMark ?? 0;
     // Between two in-sync marks, only the file `progress` shows which volume copy is newer, and a power cut may revert
     // that file.
     const isUndecided = (disk: SimVolumeCopyDisk): boolean =>
-      disk.progress?.life !== String(disk.life) && rolledBack.some((other) => evenOf(other) >= evenOf(disk));
+      disk.progress?.bootId !== String(disk.bootId) &&
+      rolledBack.some((other) => syncedMarkOf(other) >= syncedMarkOf(disk));
     const isNoSource = (disk: SimVolumeCopyDisk): boolean =>
-      disk.isRolledBack || evenOf(disk) === 0 || isUndecided(disk);
+      disk.isRolledBack || syncedMarkOf(disk) === 0 || isUndecided(disk);
     if (rolledBack.length === 0 || !inSync.every(isNoSource)) return;
     this.#hasLostWrites = true;
     this.#checker.rolledBack(record.generation);

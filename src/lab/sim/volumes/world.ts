@@ -112,12 +112,12 @@ export class SimVolume extends SimRunner {
     const node = this.nodes.get(name)!;
     if (node.process !== undefined) return;
     const clock = this.world.clock({ driftPpm: this.#prng.below(2000) - 1000 });
-    const { stored, progress, life, origin } = node.disk;
+    const { stored, progress, bootId, origin } = node.disk;
     const copy = new VolumeCopyProtocol({
       ...(stored && { stored: { head: stored.head, marks: stored.marks.slice() } }),
       progress,
       regions: this.#regions,
-      life: String(life),
+      bootId: String(bootId),
       origin: String(origin),
       nowMs: clock.monotonicMs(),
       safeguards: this.#safeguards,
@@ -148,7 +148,7 @@ export class SimVolume extends SimRunner {
     const hasOther = ({ copies }: WriterVolumeRecord): boolean =>
       copies.some(
         ({ node, state }) =>
-          node !== name && state === 'whole' && (this.nodes.get(node)!.disk.stored?.head.even ?? 0) > 0,
+          node !== name && state === 'whole' && (this.nodes.get(node)!.disk.stored?.head.syncedMark ?? 0) > 0,
       );
     return [this.record, ...this.#asked].every(hasOther);
   }
@@ -286,14 +286,14 @@ export class SimVolume extends SimRunner {
       if (one.type === 'write' || one.type === 'zero') this.writing(names[1]);
       const { ms, end } = disk.begin(one);
       this.world.after(ms, () => {
-        const even = disk.stored?.head.even;
+        const syncedMark = disk.stored?.head.syncedMark;
         const result = end();
         if (result === undefined) return;
-        const cell = disk.stored?.head.even === even ? -1 : disk.volatileCell();
+        const cell = disk.stored?.head.syncedMark === syncedMark ? -1 : disk.volatileCell();
         if (cell !== -1)
           this.report({
             kind: 'lost',
-            message: `${names[1]} stores a new even mark, but its cell ${cell} is not durable`,
+            message: `${names[1]} stores a new synced mark, but its cell ${cell} is not durable`,
           });
         to.clock.run(() => {
           if (one.type === 'sync' && result.error !== undefined) to.hasFailedSync = true;
