@@ -1,7 +1,7 @@
 /** The proxies that `npm run bench -- ingress` compares, each with one thread, an access log, and the same routes. */
-import { execFileSync, fork, spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, fork, spawn, type ChildProcess, type StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,14 +9,21 @@ import { fileURLToPath } from 'node:url';
 import { currentBundleFolder } from '#src/cli/joined.ts';
 import { NODE_COMPILE_CACHE_DIRECTORY, GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
 import { LOW_MEMORY_V8_FLAGS } from '#src/drivers/companions.ts';
-import type { MessageFromIngressProxy, MessageToIngressProxy } from '#src/network/ingress/messages.ts';
+import type {
+  IngressProxySettings,
+  MessageFromIngressProxy,
+  MessageToIngressProxy,
+} from '#src/network/ingress/messages.ts';
 import { diffToRoutingTable, emptyKeyedRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
 import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
+import { freePort } from '#test/support/ingress-proxy.ts';
+import { NGINX, startNginx } from '#test/support/nginx.ts';
 
 export const HOST = '127.0.0.1';
 export const NAME = 'shop.example';
-const NGINX = { http: 27_480, https: 27_482 };
-const HAPROXY = { http: 27_481, https: 27_483 };
+/** The name of the contender that is no proxy (ingress-floor.ts). */
+export const FLOOR = 'bare Node';
+const QUIET: StdioOptions = ['ignore', 'ignore', 'inherit'];
 const START_MS_MAX = 20_000;
 
 export interface Contender {
@@ -40,7 +47,7 @@ export interface World {
 
 export async function startAll(world: World): Promise<Contender[]> {
   const found = [await kontiki(world)];
-  for (const start of [nginx, haproxy]) found.push(...(await start(world)));
+  for (const start of [nginx, haproxy, traefik, floor]) found.push(...(await start(world)));
   return found;
 }
 
@@ -82,7 +89,10 @@ export async function change({ child }: Contender, what: RoutingTableChange): Pr
 }
 
 /** Starts Kontiki's proxy without a routing table. */
-export async function startKontiki({ directory }: Pick<World, 'directory'>): Promise<Contender> {
+export async function startKontiki(
+  { directory }: Pick<World, 'directory'>,
+  settings: IngressProxySettings = {},
+): Promise<Contender> {
   const main = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
   // Bundles the modules as in an installed package, unless that is already done.
   execFileSync(process.execPath, [fileURLToPath(new URL('../../.build/join.ts', import.meta.url))]);
@@ -98,7 +108,7 @@ export async function startKontiki({ directory }: Pick<World, 'directory'>): Pro
     },
   });
   const tell = (message: MessageToIngressProxy): boolean => child.send(message);
-  tell({ type: 'listen', host: HOST, logFile: join(directory, 'kontiki.log') });
+  tell({ type: 'listen', host: HOST, logFile: join(directory, 'kontiki.log'), ...settings });
   for (;;) {
     const [message] = (await once(child, 'message')) as [MessageFromIngressProxy];
     if (message.type === 'listening') return { ...message, name: 'Kontiki', pid: child.pid ?? 0, child };
@@ -121,39 +131,66 @@ function pemFile({ directory, certificatePem, keyPem }: World): string {
   return file;
 }
 
+type Ports = Pick<Contender, 'http' | 'https'>;
+
+const freePorts = async (): Promise<Ports> => ({ http: await freePort(), https: await freePort() });
+
 async function nginx(world: World): Promise<Contender[]> {
-  if (!isInstalled('nginx', '-v')) return [];
+  if (!isInstalled(NGINX ?? 'nginx', '-v')) return [];
   const { directory, page, paths } = world;
-  const file = join(directory, 'nginx.conf');
-  mkdirSync(join(directory, 'tmp'), { recursive: true });
-  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
-    (name) => `${name}_temp_path ${directory}/tmp/${name};`,
+  const ports = await freePorts();
+  return await started(
+    'nginx',
+    startNginx({ directory, host: HOST, ports, backendPort: page, pemFile: pemFile(world), paths }),
+    ports,
   );
+}
+
+async function traefik(world: World): Promise<Contender[]> {
+  const { directory, page, paths } = world;
+  // Traefik tries its rules one by one, so thousands of paths on one host are no fair test of it.
+  if (paths.length > 0 || !isInstalled('traefik', 'version')) return [];
+  const ports = await freePorts();
+  const file = join(directory, 'traefik.yaml');
   const pem = pemFile(world);
+  const router = { rule: `Host(\`${NAME}\`)`, service: 'page' };
+  const routers = {
+    plain: { ...router, entryPoints: ['http'] },
+    secure: { ...router, entryPoints: ['https'], tls: {} },
+  };
+  const services = { page: { loadBalancer: { servers: [{ url: `http://${HOST}:${page}` }] } } };
   writeFileSync(
     file,
-    `daemon off; master_process off; pid ${directory}/nginx.pid; error_log ${directory}/error.log;
-events { worker_connections 1024; }
-http {
-  ${temporary.join('\n  ')}
-  access_log ${directory}/access.log combined buffer=64k flush=1s;
-  upstream page { server ${HOST}:${page}; keepalive 64; }
-  proxy_http_version 1.1; proxy_set_header Connection ""; proxy_buffering off;
-  proxy_set_header Host $host; proxy_set_header X-Real-IP $remote_addr; proxy_set_header X-Forwarded-For $remote_addr;
-  server {
-    listen ${HOST}:${NGINX.http}; listen ${HOST}:${NGINX.https} ssl; keepalive_requests 1000000;
-    ssl_certificate ${pem}; ssl_certificate_key ${pem};
-    ${[...paths, ''].map((path) => `location ${path}/ { proxy_pass http://page; }`).join('\n    ')}
-  }
-}
-`,
+    JSON.stringify({ http: { routers, services }, tls: { certificates: [{ certFile: pem, keyFile: pem }] } }),
   );
-  return await started('nginx', ['-c', file, '-e', join(directory, 'error.log')], NGINX);
+  const flags = [
+    `--entrypoints.http.address=${HOST}:${ports.http}`,
+    `--entrypoints.https.address=${HOST}:${ports.https}`,
+    `--providers.file.filename=${file}`,
+    `--accesslog.filepath=${directory}/traefik.log`,
+    '--accesslog.bufferingsize=500',
+    '--global.checknewversion=false',
+    '--global.sendanonymoususage=false',
+  ];
+  const child = spawn('traefik', flags, { stdio: 'ignore', env: { ...process.env, GOMAXPROCS: '1' } });
+  const found = await started('Traefik', child, ports);
+  // It listens before it has read its routes.
+  await sleep(3000);
+  return found;
+}
+
+async function floor(world: World): Promise<Contender[]> {
+  if (world.paths.length > 0) return [];
+  const ports = { http: 0, https: await freePort() };
+  const program = fileURLToPath(new URL('ingress-floor.ts', import.meta.url));
+  const args = [...LOW_MEMORY_V8_FLAGS, program, HOST, String(ports.https), pemFile(world)];
+  return await started(FLOOR, spawn(process.execPath, args, { stdio: QUIET }), ports);
 }
 
 async function haproxy(world: World): Promise<Contender[]> {
   if (!isInstalled('haproxy', '-v')) return [];
   const { directory, page, paths } = world;
+  const ports = await freePorts();
   const file = join(directory, 'haproxy.cfg');
   writeFileSync(join(directory, 'paths.map'), [...paths, ''].map((path) => `${path}/ page\n`).join(''));
   writeFileSync(
@@ -168,21 +205,20 @@ defaults
   timeout server 60s
   timeout connect 5s
 frontend web
-  bind ${HOST}:${HAPROXY.http}
-  bind ${HOST}:${HAPROXY.https} ssl crt ${pemFile(world)}
+  bind ${HOST}:${ports.http}
+  bind ${HOST}:${ports.https} ssl crt ${pemFile(world)} alpn h2,http/1.1
   use_backend %[path,map_beg(${directory}/paths.map)]
 backend page
   server page ${HOST}:${page}
 `,
   );
-  return await started('haproxy', ['-db', '-f', file], HAPROXY);
+  return await started('HAProxy', spawn('haproxy', ['-db', '-f', file], { stdio: QUIET }), ports);
 }
 
-async function started(name: string, args: string[], ports: typeof NGINX): Promise<Contender[]> {
-  const child = spawn(name, args, { stdio: ['ignore', 'ignore', 'inherit'] });
+async function started(name: string, child: ChildProcess, ports: Ports): Promise<Contender[]> {
   const began = performance.now();
   while (performance.now() - began < START_MS_MAX) {
-    const socket = connect(ports.http, HOST);
+    const socket = connect(ports.https, HOST);
     const isThere = await new Promise<boolean>((resolve) => {
       socket.on('connect', () => resolve(true));
       socket.on('error', () => resolve(false));

@@ -1,21 +1,24 @@
 /**
- * `npm run bench -- ingress` measures GETs of a page through the ingress proxy, compared with nginx and HAProxy where
+ * `npm run bench -- ingress` measures GETs of a page through the ingress proxy, compared with nginx, Traefik and HAProxy where
  * they are installed, each with one thread. The main result is the CPU time per request relative to nginx in the same
  * run. The proxies alternate in short rounds, so that background load affects all of them equally. A second table shows
  * the cost of a route change. It prints results and asserts nothing.
  */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { connect as connectHttp2 } from 'node:http2';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { HOST, NAME, startAll, type Contender, type World } from './ingress-contenders.ts';
+import { FLOOR, HOST, NAME, startAll, type Contender, type World } from './ingress-contenders.ts';
 import { ingressChanges } from './ingress-changes.ts';
 import { exactCpuSeconds, median, memoryMb, row, titles } from './load.ts';
 
-const CONNECTIONS = 32;
+/** The requests in flight: one on each HTTP/1.1 connection, and `STREAMS` on each HTTP/2 connection. */
+const IN_FLIGHT = 32;
+const STREAMS = 4;
 /** The number of warm-up requests after which V8 has compiled the proxy. */
 const WARM_REQUESTS = { '1 KB': 15_000, '1 MB': 100 };
 /** The number of rounds per proxy. Their median is reported. */
@@ -28,18 +31,20 @@ const PAGES = Object.fromEntries(
 
 interface Load {
   size: keyof typeof SIZES;
-  isSecure: boolean;
+  protocol: 'HTTP' | 'HTTPS' | 'HTTP/2';
   routes: 1 | 10_000;
   /** The number of requests in a round. */
   count: number;
 }
 
 const LOADS: Load[] = [
-  { size: '1 KB', isSecure: false, routes: 1, count: 2000 },
-  { size: '1 KB', isSecure: true, routes: 1, count: 1000 },
-  { size: '1 MB', isSecure: false, routes: 1, count: 60 },
-  { size: '1 MB', isSecure: true, routes: 1, count: 60 },
-  { size: '1 KB', isSecure: false, routes: 10_000, count: 2000 },
+  { size: '1 KB', protocol: 'HTTP', routes: 1, count: 2000 },
+  { size: '1 KB', protocol: 'HTTPS', routes: 1, count: 2000 },
+  { size: '1 KB', protocol: 'HTTP/2', routes: 1, count: 2000 },
+  { size: '1 MB', protocol: 'HTTP', routes: 1, count: 60 },
+  { size: '1 MB', protocol: 'HTTPS', routes: 1, count: 60 },
+  { size: '1 MB', protocol: 'HTTP/2', routes: 1, count: 60 },
+  { size: '1 KB', protocol: 'HTTP', routes: 10_000, count: 2000 },
 ];
 
 export async function ingressBench({ quick, only }: { quick: boolean; only?: string | undefined }): Promise<void> {
@@ -60,14 +65,15 @@ export async function ingressBench({ quick, only }: { quick: boolean; only?: str
   }).listen(0, HOST);
   await once(page, 'listening');
   const { port } = page.address() as AddressInfo;
-  if (only !== 'changes') await comparePages(port, quick);
+  const loads = LOADS.filter(({ size, protocol }) => only !== 'tls' || (size === '1 KB' && protocol !== 'HTTP'));
+  if (only !== 'changes') await comparePages(port, loads, quick);
   const directory = mkdtempSync(join(tmpdir(), 'kt-bench-ingress-'));
-  await ingressChanges(port, directory, quick);
+  if (only !== 'tls') await ingressChanges(port, directory, quick);
   rmSync(directory, { recursive: true, force: true });
   page.close();
 }
 
-async function comparePages(port: number, quick: boolean): Promise<void> {
+async function comparePages(port: number, loads: readonly Load[], quick: boolean): Promise<void> {
   const signed = await certificate();
   titles([
     'Page',
@@ -79,13 +85,13 @@ async function comparePages(port: number, quick: boolean): Promise<void> {
     'MB before',
     'MB after',
   ]);
-  for (const routes of [1, 10_000] as const) {
+  for (const routes of new Set(loads.map((one) => one.routes))) {
     const directory = mkdtempSync(join(tmpdir(), 'kt-bench-ingress-'));
     const paths = routes === 1 ? [] : Array.from({ length: routes }, (_, i) => `/shop-${i}`);
     let contenders: Contender[] = [];
     try {
       contenders = await startAll({ ...signed, directory, paths, page: port });
-      for (const load of LOADS.filter((one) => one.routes === routes))
+      for (const load of loads.filter((one) => one.routes === routes))
         await compare(contenders, load, quick ? ROUNDS.quick : ROUNDS.whole);
     } finally {
       for (const contender of contenders) await stop(contender);
@@ -112,19 +118,22 @@ async function certificate(): Promise<Pick<World, 'certificatePem' | 'keyPem'>> 
 async function compare(contenders: readonly Contender[], load: Load, rounds: number): Promise<void> {
   const measured = [];
   for (const contender of contenders) {
+    if (contender.name === FLOOR && (load.protocol === 'HTTP' || load.size !== '1 KB')) continue;
     const before = memoryMb(contender.pid);
-    await ask(contender, load, WARM_REQUESTS[load.size]);
-    measured.push({ contender, before, seconds: [] as number[], cpu: [] as number[] });
+    const lanes = openLanes(contender, load);
+    await ask(lanes, load, WARM_REQUESTS[load.size]);
+    measured.push({ contender, lanes, before, seconds: [] as number[], cpu: [] as number[] });
   }
   for (let round = 0; round < rounds; round += 1)
-    for (const { contender, seconds, cpu } of measured) {
+    for (const { contender, lanes, seconds, cpu } of measured) {
       const used = exactCpuSeconds(contender.pid);
       const began = performance.now();
-      await ask(contender, load, load.count);
+      await ask(lanes, load, load.count);
       seconds.push((performance.now() - began) / 1000);
       cpu.push(exactCpuSeconds(contender.pid) - used);
     }
-  const page = `${load.size}, ${load.isSecure ? 'HTTPS' : 'HTTP'}`;
+  for (const lane of measured.flatMap(({ lanes }) => lanes)) lane.close();
+  const page = `${load.size}, ${load.protocol}`;
   const usual = measured.find(({ contender }) => contender.name === 'nginx');
   for (const { contender, before, seconds, cpu } of measured) {
     const { name, pid } = contender;
@@ -134,29 +143,68 @@ async function compare(contenders: readonly Contender[], load: Load, rounds: num
   }
 }
 
-/** Sends `count` requests, with one in flight per connection. */
-async function ask({ http, https }: Contender, { size, isSecure, routes }: Load, count: number): Promise<void> {
+/** Carries one request at a time. Its connection lasts for all rounds, so that no round measures handshakes. */
+interface Lane {
+  get(target: string): Promise<void>;
+  close(): void;
+}
+
+const FIELDS = { 'user-agent': 'bench', accept: '*/*', 'accept-encoding': 'gzip' };
+const FIELD_LINES = Object.entries(FIELDS)
+  .map(([name, value]) => `${name}: ${value}\r\n`)
+  .join('');
+const UNVERIFIED = { servername: NAME, rejectUnauthorized: false };
+
+function openLanes(contender: Contender, { protocol }: Load): Lane[] {
+  if (protocol !== 'HTTP/2') return Array.from({ length: IN_FLIGHT }, () => http1Lane(contender, protocol === 'HTTPS'));
+  return Array.from({ length: IN_FLIGHT / STREAMS }, () => http2Lane(contender)).flatMap((lane) =>
+    Array.from({ length: STREAMS }, () => lane),
+  );
+}
+
+function http1Lane({ name, http, https }: Contender, isSecure: boolean): Lane {
+  const socket = isSecure ? connectSecurely({ host: HOST, port: https, ...UNVERIFIED }) : connect(http, HOST);
+  let waiting = Promise.withResolvers<void>();
+  socket.setNoDelay(true);
+  socket.on('data', (part: Buffer) => part.subarray(-END.length).equals(END) && waiting.resolve());
+  socket.on('error', (error) => waiting.reject(error));
+  socket.on('end', () => waiting.reject(new Error(`${name} closed a connection`)));
+  return {
+    get(target) {
+      waiting = Promise.withResolvers();
+      socket.write(`GET ${target} HTTP/1.1\r\nHost: ${NAME}\r\n${FIELD_LINES}\r\n`);
+      return waiting.promise;
+    },
+    close: () => socket.destroy(),
+  };
+}
+
+function http2Lane({ name, https }: Contender): Lane {
+  // The windows are those of Chromium.
+  const settings = { initialWindowSize: 6 * 1024 ** 2 };
+  const session = connectHttp2(`https://${HOST}:${https}`, { ...UNVERIFIED, settings });
+  session.on('connect', () => session.setLocalWindowSize(15 * 1024 ** 2));
+  return {
+    get: (target) =>
+      new Promise((resolve, reject) => {
+        const stream = session.request({ ':path': target, ':authority': NAME, ...FIELDS });
+        stream.on(
+          'response',
+          ({ ':status': status }) => status === 200 || reject(new Error(`${name} answered ${status}`)),
+        );
+        stream.on('error', reject).on('end', resolve).resume();
+      }),
+    close: () => session.destroy(),
+  };
+}
+
+async function ask(lanes: readonly Lane[], { size, routes }: Load, count: number): Promise<void> {
   let asked = 0;
-  const request = (): string =>
-    `GET /shop-${asked % routes}/cart?id=${asked}&size=${size.slice(2)} HTTP/1.1\r\nHost: ${NAME}\r\nUser-Agent: bench\r\n` +
-    'Accept: */*\r\nAccept-Encoding: gzip\r\n\r\n';
-  const one = (): Promise<void> =>
-    new Promise((resolve, reject) => {
-      const socket = isSecure
-        ? connectSecurely({ host: HOST, port: https, servername: NAME, rejectUnauthorized: false })
-        : connect(http, HOST);
-      socket.setNoDelay(true);
-      const next = (): void => {
-        asked += 1;
-        if (asked > count) socket.destroy();
-        else socket.write(request());
-      };
-      socket.on(isSecure ? 'secureConnect' : 'connect', next);
-      socket.on('data', (part: Buffer) => {
-        if (part.subarray(-END.length).equals(END)) next();
-      });
-      socket.on('error', reject);
-      socket.on('close', () => resolve());
-    });
-  await Promise.all(Array.from({ length: CONNECTIONS }, one));
+  const drive = async (lane: Lane): Promise<void> => {
+    while (asked < count) {
+      asked += 1;
+      await lane.get(`/shop-${asked % routes}/cart?id=${asked}&size=${size.slice(2)}`);
+    }
+  };
+  await Promise.all(lanes.map(drive));
 }
