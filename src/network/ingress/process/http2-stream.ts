@@ -133,8 +133,9 @@ export class Http2ClientStream implements DownstreamClient, ArraySetMember {
     this.#onSent = onSent;
     this.#trailers = trailers;
     if (!this.#isGone() && !this.#stream.writableEnded) this.#stream.end();
-    // The rest of the request's body is read and dropped.
-    this.#stream.resume();
+    // The rest of the request's body is read and dropped. A stream without one is left alone: it would be destroyed
+    // before its last write is done, and Node would build an error with a stack trace for each request.
+    if (!this.#stream.endAfterHeaders) this.#stream.resume();
     if (this.#stream.aborted) this.#sent(CLIENT_LEFT);
     else if (this.#pendingWrites === 0) this.#sent();
   }
@@ -192,7 +193,10 @@ export class Http2ClientStream implements DownstreamClient, ArraySetMember {
     this.#state = this.#stream.destroyed ? 'released' : 'sent';
     this.#sinceMs = coarseClock.nowMs;
     onSent?.(cutBecause);
-    if (this.#state === 'released') this.#owner.release(this);
+    if (this.#state !== 'released') return;
+    // Node's stream lives until the next full collection, and would keep the whole exchange alive with it.
+    this.#exchange = undefined;
+    this.#owner.release(this);
   }
 
   #isGone(): boolean {

@@ -78,6 +78,7 @@ export class PodHttp1Link implements UpstreamLink {
   #rest: Buffer = EMPTY;
   #body: Http1BodyReader | undefined;
   #isLast = false;
+  #hasSentBody = false;
   #status = 0;
   #isChunked = false;
   #isTunnel = false;
@@ -99,10 +100,6 @@ export class PodHttp1Link implements UpstreamLink {
       tls === undefined ? connect({ host, port, onread }) : connectSecurely({ host, port, ...tls.options });
     this.#socket = socket;
     socket.setNoDelay(true);
-    surviveWriteErrors(socket, () => {
-      this.#hasWriteFailed = true;
-      this.#isLast = true;
-    });
     socket.on(tls === undefined ? 'connect' : 'secureConnect', () => {
       this.isConnected = true;
       this.caller?.connected();
@@ -133,6 +130,12 @@ export class PodHttp1Link implements UpstreamLink {
   }
 
   write(slice: Buffer): boolean {
+    if (!this.#hasSentBody)
+      surviveWriteErrors(this.#socket, () => {
+        this.#hasWriteFailed = true;
+        this.#isLast = true;
+      });
+    this.#hasSentBody = true;
     return writeRequestBodyChunk(this.#socket, slice, this.#isChunked && !this.#isTunnel);
   }
 
