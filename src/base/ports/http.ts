@@ -202,6 +202,8 @@ export interface HttpFetchOptions {
    */
   isRepeatable?: boolean;
   timeoutMs: number;
+  /** If true, `timeoutMs` limits only the time in which no byte of either body moves, as a slow line needs. */
+  timeoutRestartsOnProgress?: boolean;
   bodyBytesMax: number;
 }
 
@@ -211,7 +213,10 @@ export interface HttpFetchResult {
   body: Uint8Array;
 }
 
-export interface HttpOpenOptions extends Omit<HttpFetchOptions, 'body' | 'bodyBytesMax' | 'isRepeatable'> {
+export interface HttpOpenOptions extends Omit<
+  HttpFetchOptions,
+  'body' | 'bodyBytesMax' | 'isRepeatable' | 'timeoutRestartsOnProgress'
+> {
   /** A streamed request body. It is sent with chunked encoding unless there is a `content-length` header. */
   body?: AsyncIterable<Uint8Array>;
 }

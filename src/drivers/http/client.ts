@@ -51,6 +51,8 @@ export function fetchHttpBuffered(options: HttpFetchOptions, { isKept = false } 
       () => fail(new Fault('HTTP_TIMEOUT', `${url} did not answer within ${timeoutMs} ms`, 'later')),
       timeoutMs,
     );
+    const onProgress =
+      options.timeoutRestartsOnProgress === true ? (): void => void (isOver || timer.refresh()) : undefined;
     function fail(error: Error): void {
       isOver = true;
       clearTimeout(timer);
@@ -75,6 +77,7 @@ export function fetchHttpBuffered(options: HttpFetchOptions, { isKept = false } 
       sent.once('response', (response) => {
         mayBeStale = false;
         readResponse(response, options).then(succeed, fail);
+        if (onProgress !== undefined) response.on('data', onProgress);
       });
       sent.on('error', (error: NodeJS.ErrnoException) => {
         // Our own abort, for example at the deadline, would look like a connection closed by the server.
@@ -83,10 +86,25 @@ export function fetchHttpBuffered(options: HttpFetchOptions, { isKept = false } 
         if (mayBeStale && (error.code === 'ECONNRESET' || error.code === 'EPIPE')) send(false);
         else fail(faultOf(error, url));
       });
-      return sent.end(body);
+      if (onProgress === undefined || body === undefined) return sent.end(body);
+      writeInPieces(sent, body, onProgress);
+      return sent;
     }
     if (pool === undefined) send(false);
     else leaveQueue = pool.enqueue(() => send(pool.agent));
+  });
+}
+
+const PIECE_BYTES = 64 * 1024;
+
+/** Sends a body piece by piece, because Node reports only the end of a write. */
+function writeInPieces(request: ClientRequest, body: Uint8Array, onProgress: () => void): void {
+  if (body.length <= PIECE_BYTES) return void request.end(body, onProgress);
+  request.write(body.subarray(0, PIECE_BYTES), (error) => {
+    // The request itself reports an error.
+    if (error) return;
+    onProgress();
+    writeInPieces(request, body.subarray(PIECE_BYTES), onProgress);
   });
 }
 
