@@ -303,6 +303,8 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
       ...(this.#options.policies === undefined ? {} : { policies: this.#options.policies }),
     };
     const companions = this.#options.companionsOf?.(name, { ...ports, clock });
+    /** A directory loses its unsynced writes only when a new process opens it. */
+    const openedDirectories = new Set<string>();
     const process: SimNodeProcess = {
       clock,
       disk,
@@ -322,6 +324,8 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
           usage: () => ({ cpuMicros: clock.monotonicMs() * 50, memoryBytes: 2 ** 27, isWhole: false }),
           openDirectory(path) {
             const known = node.directories.get(path);
+            if (known !== undefined && openedDirectories.has(path)) return known;
+            openedDirectories.add(path);
             const opened = createSimDisk({
               clock,
               prng: prng.fork(path),
