@@ -37,6 +37,9 @@ const isLoadedImage = objectShapeCheck({
   loadedAt: boundedStringCheck(64),
 });
 
+export const describeLoadedImage = ({ name, namespace }: Pick<LoadedImage, 'name' | 'namespace'>): string =>
+  namespace === undefined ? name : `${name} (namespace ${namespace})`;
+
 /**
  * The name under which engines store a loaded image. An engine has one set of names for all Pods, so an image that was
  * loaded for a namespace gets a name specific to that namespace. It can then neither replace nor pre-empt an image that
@@ -101,7 +104,8 @@ const readMap = (client: Pick<Client, 'get'>): Promise<ConfigMap | undefined> =>
     }),
   );
 
-function imagesIn(map: ConfigMap | undefined): LoadedImage[] {
+/** Faults: KUBELET_IMAGE if the list is corrupt. */
+export function parseLoadedImages(map: ConfigMap | undefined): LoadedImage[] {
   try {
     const all: unknown = JSON.parse(map?.data?.[KEY] ?? '[]');
     if (Array.isArray(all) && all.every(isLoadedImage)) return all as LoadedImage[];
@@ -118,7 +122,7 @@ function imagesIn(map: ConfigMap | undefined): LoadedImage[] {
 
 /** Reads the list of loaded images. Faults: ApiError, KUBELET_IMAGE. */
 export const readLoadedImages = async (client: Pick<Client, 'get'>): Promise<LoadedImage[]> =>
-  imagesIn(await readMap(client));
+  parseLoadedImages(await readMap(client));
 
 /** Applies `change` to the list, and stores and returns the result. Faults: ApiError, KUBELET_IMAGE. */
 export async function changeLoadedImages(
@@ -127,7 +131,7 @@ export async function changeLoadedImages(
 ): Promise<LoadedImage[]> {
   for (let attempt = 1; ; attempt += 1) {
     const stored = await readMap(client);
-    const next = change(imagesIn(stored));
+    const next = change(parseLoadedImages(stored));
     const metadata = stored?.metadata ?? { ...LOADED_IMAGES_CONFIG_MAP };
     const map: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { [KEY]: JSON.stringify(next) } };
     try {
@@ -152,7 +156,7 @@ export async function imageListWithoutNamespace(
   if (stored === undefined) return undefined;
   let all: LoadedImage[];
   try {
-    all = imagesIn(stored);
+    all = parseLoadedImages(stored);
   } catch {
     return undefined; // The nodes report it as the problem `loaded-images`.
   }

@@ -47,6 +47,8 @@ export interface ImageInstaller {
   refresh(): Promise<readonly LoadedImage[]>;
   /** Installs an image, and returns true if it had to be fetched. Faults: RUNTIME_IMAGE_PULL. */
   install(image: LoadedImage): Promise<boolean>;
+  /** Installs an image of the list from an archive, as from a backup, unless it is there. Faults: RUNTIME_IMAGE_LOAD. */
+  installFrom(image: LoadedImage, archive: AsyncIterable<Uint8Array>): Promise<void>;
   /** Loads an archive into this node, and adds its images to the list under the names that `choose` gives them. */
   add(
     archive: AsyncIterable<Uint8Array>,
@@ -61,6 +63,8 @@ interface InstallerOptions {
   client: Pick<Client, 'get' | 'create' | 'update'>;
   clock: Clock;
   log: Log;
+  /** Called when this node has got a loaded image. */
+  onInstalled?: ((image: LoadedImage) => void) | undefined;
 }
 
 export function createImageInstaller(options: InstallerOptions): ImageInstaller {
@@ -131,26 +135,27 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     return held.id;
   }
 
-  const note = (image: LoadedImage, imageId: string): void =>
+  function note(image: LoadedImage, imageId: string): void {
     receipts.set(loadedImageEngineName(image), { loadedAt: image.loadedAt, digest: image.digest, imageId });
+    options.onInstalled?.(image);
+  }
   const isSameLoad = (a: Pick<LoadedImage, 'digest' | 'loadedAt'> | undefined, b: LoadedImage): boolean =>
     a?.digest === b.digest && a.loadedAt === b.loadedAt;
   const listed = (name: string): LoadedImage | undefined => list.find((one) => loadedImageEngineName(one) === name);
 
-  async function fetchFrom(node: string, image: LoadedImage): Promise<void> {
+  /** Loads the archive of a listed image. `source` names where it comes from. */
+  async function loadListed(image: LoadedImage, archive: AsyncIterable<Uint8Array>, source: string): Promise<void> {
     const name = loadedImageEngineName(image);
     const { digest } = image;
     const choose: ArchivedImageChooser = async (found) => {
       if (!found.some((one) => one.digest === digest))
-        throw new Fault('KUBELET_NO_IMAGE', `${node} gave another image`, 'never');
+        throw new Fault('KUBELET_NO_IMAGE', `${source} gave another image`, 'never');
       if (!isSameLoad(listed(name), image))
         throw new Fault('RUNTIME_IMAGE_PULL', `${image.name} was loaded again or removed meanwhile`, 'later');
       return await Promise.resolve([{ digest, names: [name] }]);
     };
-    await withImageArchive(options, { node, wanted: { image: name, digest } }, (archive) =>
-      loadInTurn(archive, choose, async () => note(image, await idOf(name))),
-    );
-    log.info('installed a loaded image', { image: name, digest, from: node });
+    await loadInTurn(archive, choose, async () => note(image, await idOf(name)));
+    log.info('installed a loaded image', { image: name, digest, from: source });
   }
 
   /** Fetches an image from any node that has it, which is safe because the digest is verified. */
@@ -159,7 +164,8 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     let why = 'no connected node has it';
     for (const node of [peers.self, ...others.map(({ name }) => name)]) {
       try {
-        return await fetchFrom(node, image);
+        const wanted = { image: loadedImageEngineName(image), digest: image.digest };
+        return await withImageArchive(options, { node, wanted }, (archive) => loadListed(image, archive, node));
       } catch (error) {
         if (isFault(error, 'RUNTIME_IMAGE_PULL')) throw error;
         if (!isFault(error, 'KUBELET_NO_IMAGE')) why = `from ${node}: ${errorMessageOf(error)}`;
@@ -219,6 +225,13 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     stop: () => loop.stop(),
     refresh,
     install,
+    async installFrom(image, archive) {
+      await refresh();
+      await install(image).catch(async (error: unknown) => {
+        if (!isFault(error, 'RUNTIME_IMAGE_PULL')) throw error;
+        await loadListed(image, archive, 'the archive');
+      });
+    },
     async find(wanted, isFresh = false) {
       if (isCurrent && !isFresh && findLoadedImageForPod(list, wanted) === undefined) return undefined;
       const { promise, resolve } = Promise.withResolvers<unknown>();

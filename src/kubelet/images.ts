@@ -94,6 +94,8 @@ export function createClusterImageDistributor(options: {
   clock: Clock;
   log: Log;
   client: Pick<Client, 'get' | 'create' | 'update'>;
+  /** Called when this node has got a loaded image. */
+  onInstalled?: (image: LoadedImage) => void;
 }): ClusterImageDistributor {
   const { peers, runtime, log, client } = options;
   const receipts = runtime.imageReceipts;

@@ -189,7 +189,16 @@ class NodeKubelet implements Kubelet {
     this.#devicePlugins = plugins && createDevicePlugins({ plugins, clock, log, pods, changed });
     this.#devices = createDraDeviceDrivers({ plugins, client, log, nodeName, devicePlugins: this.#devicePlugins });
     this.#csi = plugins && createKubeletCsiManager({ ...options, plugins, nodeName, devices: this.#devices, changed });
-    this.images = createClusterImageDistributor({ peers, runtime: this.#runtime, clock, log, client });
+    this.images = createClusterImageDistributor({
+      peers,
+      runtime: this.#runtime,
+      clock,
+      log,
+      client,
+      onInstalled: (image) => {
+        for (const worker of this.#workers.all()) worker.imageLoaded(image);
+      },
+    });
     this.#testContainer = createSelfTestContainer({
       kubelet: () => this.#parts,
       runtime: given.runtime,

@@ -4,6 +4,8 @@
  * be finished is removed.
  */
 import test from 'ava';
+import { changeLoadedImages } from '#src/client/loaded-images.ts';
+import { createInstalledImageRecords } from '#src/drivers/engines/image-receipts.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import { formatTime } from '#src/api/object.ts';
@@ -364,6 +366,26 @@ test('a failing image pull reports ErrImagePull, then ImagePullBackOff, and the 
   host.programs.set('app', {});
   await pass(30_000);
   t.like(first(await pod()), { restartCount: 0, ready: true });
+});
+
+test('loading an image ends the back-off of a Pod that waits for it', async (t) => {
+  const imageReceipts = createInstalledImageRecords(undefined);
+  const listImages = () => Promise.resolve([{ id: 'sha256:1', names: ['app'], bytes: 1 }]);
+  const { create, pass, pod, admin, run, kubelet } = await bench(
+    t,
+    (h) => h.programs.set('app', { pull: 'fails' }),
+    undefined,
+    (runtime) => ({ ...runtime, imageReceipts, listImages }),
+  );
+  await create({ containers: [{ ...app(), imagePullPolicy: 'IfNotPresent' }] });
+  await pass(400_000);
+  t.like(first(await pod()), { state: { waiting: { reason: 'ImagePullBackOff' } } });
+  const image = { name: 'docker.io/library/app:latest', digest: 'sha256:1', imageId: 'sha256:1', loadedAt: 'now' };
+  await run(changeLoadedImages(admin, () => [image]));
+  await run(kubelet.images.installer!.refresh());
+  await run(kubelet.images.installer!.install(image));
+  await pass(3000);
+  t.like(first(await pod()), { ready: true });
 });
 
 for (const [image, reason, message] of [

@@ -114,6 +114,13 @@ export class PodContainers {
     if (isImageNew) this.#replaceIfChanged(tracked);
   }
 
+  /** Starts a container at once if it is waiting after a failed start. */
+  retryStart(tracked: TrackedContainer): void {
+    if (tracked.state.value !== 'failing') return;
+    tracked.timer?.cancel();
+    this.#pod.send(tracked, { type: 'TIMER.backoff' });
+  }
+
   #replaceIfChanged(tracked: TrackedContainer): void {
     const { spec, state, current } = tracked;
     if (tracked.isEphemeral || (tracked.isInit && !tracked.isSidecar)) return;

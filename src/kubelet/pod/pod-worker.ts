@@ -37,6 +37,7 @@ import {
   trackContainers,
   type TrackedContainer,
 } from './tracked.ts';
+import { findLoadedImageForPod, type LoadedImage } from '#src/client/loaded-images.ts';
 import { CONTAINER_GRACE_SECONDS_MIN, PodContainers } from './pod-containers.ts';
 import { EarlyPodTermination, POD_EVICTED_REASON, type PodWorkerContext } from './pod-worker-context.ts';
 import { PodSandbox } from './pod-sandbox.ts';
@@ -158,6 +159,14 @@ export class PodWorker implements PodWorkerContext {
     this.#heedPhase();
     this.report();
     this.#deadline.check();
+  }
+
+  /** Ends the back-off of the containers that wait for an image which this node has just got. */
+  imageLoaded(image: LoadedImage): void {
+    const { namespace = '' } = this.#pod.metadata;
+    for (const tracked of this.containers)
+      if (findLoadedImageForPod([image], { image: tracked.spec.image ?? '', namespace }) !== undefined)
+        this.#parts.retryStart(tracked);
   }
 
   /**
