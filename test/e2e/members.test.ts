@@ -109,10 +109,8 @@ test.serial(
         ['n1', 'n2', 'n3', 'n4'].map((name) => `${name} ${name === other ? 'silent' : 'alive'}`),
       );
       await eventually('the standby votes instead', 40_000, async () => (await membersOf(lab))[standby] === 'voter');
-      t.regex(
-        (await lab.kontiki('status')).stdout,
-        new RegExp(`${other} has been unreachable for \\d+s; promoting ${standby}`),
-      );
+      // The decision is recorded after the change.
+      await says(new RegExp(`${other} has been unreachable for \\d+s; promoting ${standby}`));
       // With a lifetime of one minute, the node's certificates are renewed immediately while it runs.
       appendFileSync(join(lab.data, `${other}.yaml`), 'certificates: { lifeMinutes: 1 }\n');
       t.is((await lab.kontiki('start', other)).code, 0);
