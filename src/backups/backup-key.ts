@@ -28,7 +28,7 @@ export function readBackupKey(text: string, name: string, keyId?: string): strin
   const [first] = keys;
   if (first !== undefined) return keys.find((key) => clusterKeyIdOf(key) === keyId) ?? first;
   const what =
-    "the file that 'kontiki snapshot save' wrote beside the backup, or pki.json of a data directory of that cluster";
+    "the file of 'kontiki backup schedule --key' or 'kontiki secrets key', the one that 'kontiki snapshot save' wrote beside the backup, or pki.json of a node of that cluster";
   throw new Fault('BACKUP_KEY', `${name} holds no key of a cluster; name ${what}`, 'never');
 }
 

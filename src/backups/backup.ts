@@ -1,5 +1,5 @@
 /**
- * A backup of the whole cluster state as one file, to be restored with `kontiki snapshot restore`:
+ * A backup of the whole cluster state as one file, which `kontiki backup` and `kontiki snapshot save` write:
  *
  *   one line of JSON (BackupHeader) · the store's snapshot · SHA-256 of all before, 64 hex digits and a line end
  *

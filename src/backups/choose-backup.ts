@@ -4,15 +4,14 @@ import { isInFuture } from '#src/base/stored-time.ts';
 import { backupKeyId } from './backup-key.ts';
 import { readBackupHeader, type BackupHeader } from './backup.ts';
 import type { BackupTarget } from './target.ts';
-import { backupTimeFromName, formatBackupTimestamp } from './write-and-prune.ts';
+import { backupTimeFromName, formatBackupTimestamp, parseBackupName } from './write-and-prune.ts';
 
-const BACKUP = /^kontiki-(\w+)-(\d{8}T\d{6}Z)\.backup$/;
 /** The number of backups per cluster, latest names first, whose headers are compared. */
 const COMPARED_MAX = 100;
 
 /** Returns the timestamp under which a backup's volumes are stored. */
 export const backupVolumeTimestamp = (name: string, { takenAtMs }: Pick<BackupHeader, 'takenAtMs'>): string =>
-  BACKUP.exec(name)?.[2] ?? formatBackupTimestamp(takenAtMs);
+  parseBackupName(name)?.time ?? formatBackupTimestamp(takenAtMs);
 
 interface Candidate {
   name: string;
@@ -30,10 +29,10 @@ export async function findLatestBackups(
   target: Pick<BackupTarget, 'place' | 'list' | 'open'>,
   { keys, own, nowMs }: { keys: readonly string[]; own?: { clusterId: string; keys: string[] }; nowMs: number },
 ): Promise<string[]> {
-  const names = (await target.list()).filter((name) => BACKUP.test(name)).toSorted();
+  const names = (await target.list()).filter((name) => parseBackupName(name) !== undefined).toSorted();
   if (names.length === 0) throw new Fault('BACKUP_ABSENT', `there is no backup in ${target.place}`, 'never');
   const last: Candidate[] = [];
-  for (const all of Map.groupBy(names, (name) => BACKUP.exec(name)?.[1]).values())
+  for (const all of Map.groupBy(names, (name) => parseBackupName(name)?.cluster).values())
     last.push(await lastWritten(target, all));
   if (last.length === 1) return [last[0]!.name];
 

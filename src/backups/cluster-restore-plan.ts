@@ -23,6 +23,7 @@ import { FIRST_KEY_RANGE_READ, UNLIMITED_RANGE_READ } from '#src/base/store/view
 import { isFault } from '#src/base/fault.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import type { LoadedImage } from '#src/client/loaded-images.ts';
 import { listNodeRecords } from '#src/cluster/record-data.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
@@ -44,6 +45,7 @@ import { BACKUP_STATUS_CONFIG_MAP } from './record.ts';
 import type { BackupVolumeContent } from './restore-claims.ts';
 import type { StoreValueDecryptor } from './encrypted-values.ts';
 import { isRestorePlaceholderClaim } from './set-aside.ts';
+import { loadedImagesIn } from './stored-image-list.ts';
 import { RESTORE_REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 const NODE_LEASES = 'kube-node-lease';
@@ -78,6 +80,9 @@ export type VolumeRestoreOutcome = { volume: string; claim: string } & (
 export interface ClusterRestorePlan extends BackupVolumePresence {
   namespaces: string[];
   objectCount: number;
+  nodeCount: number;
+  /** The loaded images that the cluster had. */
+  images: LoadedImage[];
   volumes: VolumeRestoreOutcome[];
   notes: string[];
   /** The operations to apply to the store before the node's data directory is built from it. */
@@ -102,6 +107,8 @@ export async function planClusterRestore(facts: ClusterRestoreInput): Promise<Cl
   return {
     namespaces: listed(facts, 'Namespace').map(nameOf),
     objectCount: store.range({ from: '/registry/', to: '/registry0', ...FIRST_KEY_RANGE_READ }).count,
+    nodeCount: listed(facts, 'Node').length,
+    images: loadedImagesIn(store, facts.open),
     volumes: volumes.fates,
     has: volumes.fates.flatMap(({ fate, volume }) => (fate === 'filled' ? [volume] : [])),
     lacks: lost.map(({ volume }) => volume),

@@ -82,3 +82,5 @@ export async function finishClusterRestore(client: Client): Promise<void> {
 }
 
 export const CLUSTER_RESTORE_RETRY_ADVICE = "If 'kontiki restore --cluster' has ended, repeat it.";
+/** The error in the progress of a restore whose run has ended with its node's process. A new run continues it. */
+export const CLUSTER_RESTORE_FORGOTTEN = 'the node has restarted';

@@ -1,22 +1,27 @@
 /**
- * The second half of `kontiki restore --cluster`, which runs on the restored node: it writes the backed-up data into
+ * The second half of `kontiki restore --cluster`, which runs on the restored node: it installs the loaded images, fills
  * the volumes, unblocks Pods and backups, and checks the result. A volume awaits its data while its PersistentVolume
  * has the annotation `AWAITS_RESTORE_ANNOTATION`, and no kubelet mounts it until then. So a run may be interrupted
  * anywhere, and the next run finishes the work.
  * Read next: cluster-restore-plan.ts (the first half).
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { findCondition, isConditionTrue } from '#src/api/object.ts';
+import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { isPodTerminal } from '#src/api/pod-state.ts';
 import { NAMESPACES, NODES, PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { AWAITS_RESTORE_ANNOTATION, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
+import {
+  describeLoadedImage,
+  findLoadedImageForPod,
+  type LoadedImage,
+  readLoadedImages,
+} from '#src/client/loaded-images.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import {
   finishClusterRestore,
@@ -25,8 +30,11 @@ import {
   type ClusterRestoreRecord,
   type VolumeDataRestore,
 } from './cluster-restore-record.ts';
-import { listUnreadyWorkloads } from './readiness.ts';
+import type { BackupImageReader } from './image-backups.ts';
+import { createPatientClient, type Patience, untilAnswered } from './patience.ts';
+import { describeUnreadyPod, isAwaitedPod, listUnreadyWorkloads } from './readiness.ts';
 import type { BackupVolumeReader } from './restore-executor.ts';
+import { RESTORE_REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 const READY_MS = 300_000;
 /**
@@ -36,12 +44,15 @@ const READY_MS = 300_000;
 const SETTLED_MS = 15_000;
 const POLL_MS = 1000;
 const CONFLICTS_MAX = 20;
+const WAITING_MAX = 10;
 
 export interface ClusterRestoreProgress {
   /** The completed steps, as lines for the user. */
   steps: string[];
   /** The volume whose data is currently being restored, with its progress. */
   filling?: { claim: string; doneBytes: number; usedBytes: number } | undefined;
+  /** What the restore is waiting for at the moment, one line for each Pod or workload. */
+  waiting?: string[] | undefined;
   end?: ClusterRestoreResult;
   /** The error that ended the restore early. */
   error?: string;
@@ -57,6 +68,8 @@ export interface ClusterRestoreResult {
   /** The claims whose restored volumes have fewer copies (replicas) than before the restore. */
   exposed: string[];
   unready: string[];
+  /** The loaded images that were not restored, with the reasons. Absent from a node of an earlier release. */
+  lostImages?: string[];
 }
 
 export interface ClusterRestoreOptions {
@@ -65,13 +78,25 @@ export interface ClusterRestoreOptions {
   restore: ClusterRestoreRecord;
   /** Opens the volume contents of the backup. It is not called if all volumes already have their data. */
   contents: () => Promise<Pick<BackupVolumeReader, 'fill' | 'drop'>>;
+  /** Opens the images of the backup. It is not called if the cluster has no loaded images. */
+  images?: () => Promise<Pick<BackupImageReader, 'install'>>;
   createEmpty: (to: VolumeDataRestore['to']) => Promise<void>;
   replicated: () => Promise<VolumeView[]>;
   progress: ClusterRestoreProgress;
 }
 
-export async function runClusterRestore(options: ClusterRestoreOptions): Promise<ClusterRestoreResult> {
-  const { client, restore, progress } = options;
+/** What Pods wait for in vain: the claims without data, as NAMESPACE/NAME, and the images that are not there. */
+interface Unrestored {
+  claims: ReadonlySet<string>;
+  images: LoadedImage[];
+}
+
+export async function runClusterRestore(given: ClusterRestoreOptions): Promise<ClusterRestoreResult> {
+  const { clock, restore, progress } = given;
+  const patience = { clock, say: (line: string) => void (progress.waiting = [line]) };
+  const client = createPatientClient(given.client, patience);
+  const options = { ...given, client, patience };
+  const lostImages = await installImages(options);
   const errors = await fillVolumes(options);
   // Remove the taint even after errors, so that other applications need not wait for a failed volume.
   await removeTaint(client, restore.node);
@@ -80,9 +105,10 @@ export async function runClusterRestore(options: ClusterRestoreOptions): Promise
   const volumes = await volumesByName(client);
   const lost = restore.lost.filter(({ volume }) => volumes.has(volume));
   progress.steps.push('waiting for the Pods');
-  const unready = await untilSettled(options, new Set([...errors.keys(), ...lost.map(({ claim }) => claim)]));
+  const claims = new Set([...errors.keys(), ...lost.map(({ claim }) => claim)]);
+  const unready = await untilSettled(options, { claims, images: [...lostImages.keys()] });
   const filled = restore.fills.filter(({ volume, claim }) => volumes.has(volume) && !errors.has(claim));
-  const views = new Map((await options.replicated()).map((view) => [view.id, view]));
+  const views = new Map((await untilAnswered(patience, options.replicated)).map((view) => [view.id, view]));
   const exposed: string[] = [];
   for (const { volume, claim, to } of filled.filter((one) => one.to.node === undefined)) {
     const copies = views.get(to.id)?.copies.filter((one) => one.state === 'whole' && one.isThere && !one.isEmpty) ?? [];
@@ -96,7 +122,36 @@ export async function runClusterRestore(options: ClusterRestoreOptions): Promise
     lost: lost.map(({ claim, why }) => `${claim}: ${why}`),
     exposed,
     unready,
+    lostImages: [...lostImages].map(([image, why]) => `${describeLoadedImage(image)}: ${why}`),
   };
+}
+
+type PatientOptions = ClusterRestoreOptions & { patience: Patience };
+
+/** Installs the cluster's loaded images on this node, and returns the errors. */
+async function installImages({
+  client,
+  images,
+  progress,
+  patience,
+}: PatientOptions): Promise<Map<LoadedImage, string>> {
+  const errors = new Map<LoadedImage, string>();
+  const listed = await readLoadedImages(client).catch((error: unknown) => {
+    if (!isFault(error, 'KUBELET_IMAGE')) throw error;
+    return []; // The list is corrupt, which the nodes report as a problem.
+  });
+  if (listed.length === 0 || images === undefined) return errors;
+  const reader = await images();
+  for (const [at, image] of listed.entries()) {
+    progress.waiting = [`loading the image ${describeLoadedImage(image)}`];
+    await untilAnswered(patience, () => reader.install(image)).catch((error: unknown) =>
+      errors.set(image, errorMessageOf(error)),
+    );
+    const outcome = errors.has(image) ? 'FAILED' : 'is loaded';
+    progress.steps.push(`image ${at + 1} of ${listed.length}: ${describeLoadedImage(image)} ${outcome}`);
+  }
+  progress.waiting = undefined;
+  return errors;
 }
 
 async function volumesByName(client: Client): Promise<Map<string, PersistentVolume>> {
@@ -105,7 +160,7 @@ async function volumesByName(client: Client): Promise<Map<string, PersistentVolu
 }
 
 /** Fills the volumes that await their data, and returns the errors keyed by claim. */
-async function fillVolumes(options: ClusterRestoreOptions): Promise<Map<string, string>> {
+async function fillVolumes(options: PatientOptions): Promise<Map<string, string>> {
   const { client, restore, progress } = options;
   const volumes = await volumesByName(client);
   const waiting = restore.fills.filter(
@@ -119,9 +174,13 @@ async function fillVolumes(options: ClusterRestoreOptions): Promise<Map<string, 
     progress.filling = filling;
     const count = `${restore.fills.length - waiting.length + at + 1} of ${restore.fills.length}`;
     try {
-      const work =
-        from === undefined ? options.createEmpty(to) : contents.fill(from, to, (bytes) => (filling.doneBytes += bytes));
-      await work.catch((error: unknown) => {
+      const work = (): Promise<void> => {
+        filling.doneBytes = 0;
+        return from === undefined
+          ? options.createEmpty(to)
+          : contents.fill(from, to, (bytes) => (filling.doneBytes += bytes));
+      };
+      await untilAnswered(options.patience, work).catch((error: unknown) => {
         // VOLUME_FILLED means that an earlier run was interrupted after the last byte but before it removed the
         // annotation.
         if (!isFault(error, 'VOLUME_FILLED')) throw error;
@@ -170,40 +229,44 @@ async function removeTaint(client: Client, name: string): Promise<void> {
   }
 }
 
-/**
- * Waits for the workloads, and returns those that are still not ready. `without` lists the claims that have no data.
- */
-async function untilSettled({ client, clock }: ClusterRestoreOptions, without: ReadonlySet<string>): Promise<string[]> {
+/** Waits for the workloads, except those of a rehearsal, and returns those that are still not ready. */
+async function untilSettled(
+  { client, clock, progress }: ClusterRestoreOptions,
+  without: Unrestored,
+): Promise<string[]> {
   const beganMs = clock.monotonicMs();
   for (let busyMs = beganMs; ; await pause(clock, POLL_MS)) {
-    const pods = (await client.list<Pod>(PODS, { isLean: true })).items.filter(isAwaited);
+    const pods = (await client.list<Pod>(PODS, { isLean: true })).items.filter(
+      (pod) => isAwaitedPod(pod) && pod.metadata.namespace !== RESTORE_REHEARSAL_NAMESPACE,
+    );
     // Check the Pods first, because a workload's status is that of the backup until its controller has seen them.
     const unready = pods.length > 0 ? pods.map((pod) => describePod(pod, without)) : await unreadyWorkloads(client);
+    progress.waiting = unready.slice(0, WAITING_MAX);
     const nowMs = clock.monotonicMs();
     if (pods.length === 0 || pods.some((pod) => obstacleOf(pod, without) === undefined)) busyMs = nowMs;
     if (unready.length === 0 || nowMs - busyMs > SETTLED_MS || nowMs - beganMs > READY_MS) return unready;
   }
 }
 
-const isAwaited = (pod: Pod): boolean =>
-  !isPodTerminal(pod) &&
-  pod.metadata.deletionTimestamp === undefined &&
-  !isConditionTrue(pod.status?.conditions, 'Ready');
-
 /** Returns the reason why a Pod will not become ready by waiting; undefined if it may. */
-function obstacleOf(pod: Pod, without: ReadonlySet<string>): string | undefined {
-  const claim = volumeClaimNamesOf(pod).find((name) => without.has(`${pod.metadata.namespace}/${name}`));
+function obstacleOf(pod: Pod, without: Unrestored): string | undefined {
+  const claim = volumeClaimNamesOf(pod).find((name) => without.claims.has(`${pod.metadata.namespace}/${name}`));
   if (claim !== undefined) return `its claim ${claim} is not restored`;
+  const { containers = [], initContainers = [] } = pod.spec ?? {};
+  for (const { image = '' } of [...initContainers, ...containers])
+    if (findLoadedImageForPod(without.images, { image, namespace: pod.metadata.namespace ?? '' }) !== undefined)
+      return `its loaded image ${image} is not restored`;
   const scheduled = findCondition(pod.status?.conditions, 'PodScheduled');
   return scheduled?.status === 'False' ? (scheduled.message ?? 'it cannot be scheduled') : undefined;
 }
 
-const describePod = (pod: Pod, without: ReadonlySet<string>): string =>
-  `Pod ${pod.metadata.namespace}/${pod.metadata.name}: ${obstacleOf(pod, without) ?? pod.status?.phase ?? 'Pending'}`;
+const describePod = (pod: Pod, without: Unrestored): string =>
+  `Pod ${pod.metadata.namespace}/${pod.metadata.name}: ${obstacleOf(pod, without) ?? describeUnreadyPod(pod)}`;
 
 async function unreadyWorkloads(client: Client): Promise<string[]> {
   const unready: string[] = [];
   for (const { metadata: { name = '' } = {} } of (await client.list(NAMESPACES, { isLean: true })).items)
-    for (const one of await listUnreadyWorkloads(client, name)) unready.push(`${one} (namespace ${name})`);
+    if (name !== RESTORE_REHEARSAL_NAMESPACE)
+      for (const one of await listUnreadyWorkloads(client, name)) unready.push(`${one} (namespace ${name})`);
   return unready;
 }

@@ -8,6 +8,7 @@ import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { LoadedImage } from '#src/client/loaded-images.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 import { objectKeyRange } from '#src/server/registry/keys.ts';
 import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
@@ -16,6 +17,7 @@ import type { BackupHeader, VerifiedBackup } from './backup.ts';
 import { loadStoreFromBackup } from './read-store.ts';
 import { createBackupDecryptor } from './encrypted-values.ts';
 import { restorableKinds, type RestorableObject, type ObjectWithKind } from './namespace.ts';
+import { LOADED_IMAGES_STORE_KEY, loadedImagesIn } from './stored-image-list.ts';
 
 const VOLUME_RECORDS = '/kontiki/volumes/';
 
@@ -30,6 +32,8 @@ export interface NamespaceBackup {
   volumes: ReadonlyMap<string, PersistentVolume>;
   /** The number of copies of each replicated volume, by its id. */
   copies: ReadonlyMap<string, number>;
+  /** The loaded images of the whole cluster. A saved state has none. */
+  images?: LoadedImage[];
 }
 
 const AROUND = [
@@ -52,7 +56,12 @@ export async function readNamespaceBackup(
   { name, crypto, clusterKey }: { name: string; crypto: Crypto; clusterKey: string },
 ): Promise<NamespaceBackup> {
   const around = BUILT_IN_KINDS.filter(({ resource, namespaced }) => !namespaced && AROUND.includes(resource));
-  const prefixes = ['/kontiki/seal', VOLUME_RECORDS, ...around.map((kind) => objectKeyRange(kind, undefined).from)];
+  const prefixes = [
+    '/kontiki/seal',
+    VOLUME_RECORDS,
+    LOADED_IMAGES_STORE_KEY,
+    ...around.map((kind) => objectKeyRange(kind, undefined).from),
+  ];
   const store = await loadStoreFromBackup(
     body(),
     (key) => key.includes(`/${name}/`) || prefixes.some((prefix) => key.startsWith(prefix)),
@@ -87,6 +96,7 @@ export async function readNamespaceBackup(
     around: whole.filter(({ kind }) => !['namespaces', 'persistentvolumes'].includes(kind.resource)),
     volumes: new Map(volumes.map((volume) => [volume.metadata.name ?? '', volume])),
     copies: new Map(records.map(({ id, wanted }) => [id, wanted])),
+    images: loadedImagesIn(store, open),
   };
 }
 

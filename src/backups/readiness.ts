@@ -1,9 +1,12 @@
 /** Checks whether restored workloads are ready. */
-import { isConditionTrue, type KubeObject } from '#src/api/object.ts';
+import { findCondition, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { DaemonSet, Deployment, StatefulSet } from '#src/api/objects/workloads.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, type ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
+
+const MESSAGE_LENGTH_MAX = 300;
 
 /** Lists the workloads and Pods of a namespace that are not ready, with their replica counts. */
 export async function listUnreadyWorkloads(client: Client, namespace: string): Promise<string[]> {
@@ -28,4 +31,21 @@ export async function listUnreadyWorkloads(client: Client, namespace: string): P
       unready.push(`Pod ${metadata.name}: ${status?.phase ?? 'Pending'}`);
   }
   return unready;
+}
+
+export const isAwaitedPod = (pod: Pod): boolean =>
+  !isPodTerminal(pod) &&
+  pod.metadata.deletionTimestamp === undefined &&
+  !isConditionTrue(pod.status?.conditions, 'Ready');
+
+/** Says what a Pod that is not ready waits for, from its status. */
+export function describeUnreadyPod({ status = {} }: Pod): string {
+  const scheduled = findCondition(status.conditions, 'PodScheduled');
+  if (scheduled?.status === 'False') return scheduled.message ?? 'it cannot be scheduled';
+  const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
+  const { name, state } = containers.find(({ ready }) => !ready) ?? {};
+  if (state?.running !== undefined) return `the container ${name} runs, and is not ready`;
+  const { reason, message } = state?.waiting ?? state?.terminated ?? {};
+  if (reason === undefined) return status.phase ?? 'Pending';
+  return `the container ${name}: ${reason}${message ? `: ${message.slice(0, MESSAGE_LENGTH_MAX)}` : ''}`;
 }

@@ -1,59 +1,125 @@
 /** The outcome of scheduled backups: the ConfigMap `backups-status`, which `kontiki status` shows. */
 import { isApiError } from '#src/api/api-error.ts';
+import { deepEqual } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
+import { Fault } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import type { BackupCoverage } from './coverage.ts';
+import type { BackupSettings } from './settings.ts';
+import type { WrittenBackup } from './write-and-prune.ts';
 
 export const BACKUP_STATUS_CONFIG_MAP = 'backups-status';
+const TEXT_LENGTH_MAX = 1000;
+const UNCOVERED_NAMES_MAX = 20;
 
 /** The stored status of scheduled backups. Times are in ISO 8601. */
 export interface BackupStatusRecord {
   /** The time of the last backup attempt, and the text of the settings at that time. */
-  triedAt?: string;
-  settings?: string;
+  triedAt?: string | undefined;
+  settings?: string | undefined;
   /** The time of the last backup that was written and read back successfully. */
-  goodAt?: string;
-  place?: string;
-  bytes?: string;
+  goodAt?: string | undefined;
+  place?: string | undefined;
+  bytes?: string | undefined;
   /**
    * Where the backup is: `data` for the same disk as the data, `other` for another disk. Absent for a bucket, and in
    * records of earlier releases.
    */
-  disk?: string;
+  disk?: string | undefined;
   /** The error of the last attempt; absent after a success. */
-  error?: string;
+  error?: string | undefined;
   /** The error that prevented the removal of older backups after a successful backup. */
-  trouble?: string;
+  trouble?: string | undefined;
   /** The next scheduled time, for display only. Whether a backup is due is derived from `triedAt`. */
-  next?: string;
+  next?: string | undefined;
   /** The node that wrote the last successful backup. */
-  node?: string;
+  node?: string | undefined;
   /**
    * The number of volumes in the last successful backup, the bytes of their content, and how many of those bytes were
    * new. Absent if it has no volumes.
    */
-  volumes?: string;
-  volumeBytes?: string;
-  newBytes?: string;
+  volumes?: string | undefined;
+  volumeBytes?: string | undefined;
+  newBytes?: string | undefined;
   /** The volumes that are missing from the last backup, with the reasons. They are retried. */
-  missing?: string;
+  missing?: string | undefined;
+  /** The same for loaded images. `omitsImages` is set if the settings exclude them. */
+  images?: string | undefined;
+  missingImages?: string | undefined;
+  omitsImages?: string | undefined;
+  /** The address at which the last successful backup was found again (`BackupAddress`). Earlier releases lack it. */
+  from?: string | undefined;
+  region?: string | undefined;
+  authority?: string | undefined;
+  /** What the last backup found out about its destination, one finding on each line (`PlaceFindings`). */
+  warnings?: string | undefined;
+  notes?: string | undefined;
+  /** What is missing of the last successful backup now, and when that was first seen. */
+  gone?: string | undefined;
+  goneAt?: string | undefined;
+  /** Why it is unknown whether that backup is still there. */
+  unchecked?: string | undefined;
   /** The claims that currently have no backup: their number, and the first names. */
-  uncovered?: string;
-  uncoveredClaims?: string;
+  uncovered?: string | undefined;
+  uncoveredClaims?: string | undefined;
   /**
    * A counter that is set while `kontiki backup now` waits for a backup, so that every leader sees the request. Each
    * request increments it until a backup is written.
    */
-  asked?: string;
+  asked?: string | undefined;
   /**
    * The last restore rehearsal (a test restore): its time, its namespace, and the seconds until its Pods were ready or
    * the reason why they were not.
    */
-  rehearsedAt?: string;
-  rehearsed?: string;
-  rehearsalSeconds?: string;
-  rehearsalError?: string;
+  rehearsedAt?: string | undefined;
+  rehearsed?: string | undefined;
+  rehearsalSeconds?: string | undefined;
+  rehearsalError?: string | undefined;
+}
+
+export const formatRecordTime = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+/, '');
+
+export const recordedText = (text: string): string => text.slice(0, TEXT_LENGTH_MAX);
+
+const recordedList = (items: readonly string[] = [], separator = '; '): string | undefined =>
+  items.length === 0 ? undefined : recordedText(items.join(separator));
+
+export function goodBackupFields(written: WrittenBackup, settings: BackupSettings): BackupStatusRecord {
+  const { volumes, images, isWithData, address } = written;
+  return {
+    goodAt: formatRecordTime(written.takenAtMs),
+    place: written.place,
+    bytes: String(written.bytes),
+    ...address,
+    ...(settings.directory !== undefined && isWithData !== undefined && { disk: isWithData ? 'data' : 'other' }),
+    ...(volumes && {
+      volumes: String(volumes.count),
+      volumeBytes: String(volumes.usedBytes),
+      newBytes: String(volumes.sentBytes),
+      missing: recordedList(volumes.failed),
+    }),
+    ...(images && { images: String(images.count), missingImages: recordedList(images.failed) }),
+    // A node of an earlier release reports no address, and saves no images.
+    ...((settings.images === false || address === undefined) && { omitsImages: 'true' }),
+    trouble: written.trouble && recordedText(written.trouble),
+    warnings: recordedList(written.warnings, '\n'),
+    notes: recordedList(written.notes, '\n'),
+  };
+}
+
+export function uncoveredFields(coverage: BackupCoverage, settings: BackupSettings | undefined): BackupStatusRecord {
+  const { directories, replicated, uncovered } = coverage;
+  const left = settings?.volumes === false ? [...replicated, ...directories.map(({ claim }) => claim)] : [];
+  const all = [...uncovered, ...left].toSorted();
+  if (all.length === 0) return { uncovered: undefined, uncoveredClaims: undefined };
+  return { uncovered: String(all.length), uncoveredClaims: all.slice(0, UNCOVERED_NAMES_MAX).join(', ') };
+}
+
+export function rehearsalFields(record: BackupStatusRecord): BackupStatusRecord {
+  const { rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError } = record;
+  return { rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError };
 }
 
 export async function readBackupStatusRecord(client: Client): Promise<BackupStatusRecord> {
@@ -68,19 +134,53 @@ export async function readBackupStatusRecord(client: Client): Promise<BackupStat
   }
 }
 
-/** Writes the backup status. Faults: Conflict if this node is no longer the leader. */
-export async function writeBackupStatusRecord(client: Client, record: BackupStatusRecord, term: number): Promise<void> {
-  const given = Object.entries(record).filter(([, value]) => value !== undefined);
-  const object: ConfigMap = {
-    apiVersion: 'v1',
-    kind: 'ConfigMap',
-    metadata: { name: BACKUP_STATUS_CONFIG_MAP, namespace: CLUSTER_SETTINGS_NAMESPACE },
-    data: Object.fromEntries(given) as Record<string, string>,
-  };
-  try {
-    await client.update(CONFIG_MAPS, object, { term });
-  } catch (error) {
-    if (!isApiError(error, 'NotFound')) throw error;
-    await client.create(CONFIG_MAPS, object, { term });
+/** Changes the stored status during one term of leadership, one change after the other. */
+export class BackupStatusWriter {
+  readonly #client: Client;
+  readonly #term: number;
+  #isOpen = true;
+  /** What is stored; undefined before the first read, and after a failed write. */
+  #stored: BackupStatusRecord | undefined;
+  #lastChange: Promise<unknown> = Promise.resolve();
+
+  constructor(client: Client, term: number) {
+    this.#client = client;
+    this.#term = term;
+  }
+
+  /** False once the term has ended. */
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  close(): void {
+    this.#isOpen = false;
+  }
+
+  /** Returns the new status. Faults: CLUSTER_NO_LEADER, or Conflict, if this node is no longer the leader. */
+  async amend(change: (known: BackupStatusRecord) => BackupStatusRecord): Promise<BackupStatusRecord> {
+    const done = this.#lastChange.then(async () => {
+      if (!this.#isOpen) throw new Fault('CLUSTER_NO_LEADER', 'the leader has just changed; try again', 'later');
+      const known = this.#stored ?? (await readBackupStatusRecord(this.#client));
+      const next = Object.fromEntries(Object.entries(change(known)).filter(([, value]) => value !== undefined));
+      this.#stored = undefined;
+      if (!deepEqual(next, known)) await this.#write(next as Record<string, string>);
+      this.#stored = next;
+      return next;
+    });
+    // The caller gets the error.
+    this.#lastChange = done.catch(() => undefined);
+    return await done;
+  }
+
+  async #write(data: Record<string, string>): Promise<void> {
+    const metadata = { name: BACKUP_STATUS_CONFIG_MAP, namespace: CLUSTER_SETTINGS_NAMESPACE };
+    const object: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data };
+    try {
+      await this.#client.update(CONFIG_MAPS, object, { term: this.#term });
+    } catch (error) {
+      if (!isApiError(error, 'NotFound')) throw error;
+      await this.#client.create(CONFIG_MAPS, object, { term: this.#term });
+    }
   }
 }

@@ -30,6 +30,7 @@ import {
   resolveOwnerReference,
   withRestoreValidation,
 } from './restore-executor.ts';
+import { createPatientClient } from './patience.ts';
 import { withRestoreLease } from './restore-lease.ts';
 import {
   claimBindingsOf,
@@ -194,9 +195,10 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
   const names = new Map<string, string>();
   const newVolume = (claim: string): string => names.getOrInsertComputed(claim, () => `pvc-${options.uuid()}`);
 
-  async function planSteps(): Promise<RestoreStep[]> {
-    const facts = await observe(options, { source, newVolume, isUndo: undo !== undefined });
-    const steps = planRestoreSteps({ ...facts, immutable: await immutableIn(planRestoreSteps(facts), options) });
+  async function planSteps(reader: Client): Promise<RestoreStep[]> {
+    const reading = { ...options, client: reader };
+    const facts = await observe(reading, { source, newVolume, isUndo: undo !== undefined });
+    const steps = planRestoreSteps({ ...facts, immutable: await immutableIn(planRestoreSteps(facts), reading) });
     const notes = (undo?.notes ?? []).map((text): RestoreStep => ({ type: 'note', text }));
     // The limit on saved states does not apply to an undo, because the user may need to undo the very restore that
     // reached the limit.
@@ -212,8 +214,8 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
     { number, continues, claims }: Extract<RestoreStep, { type: 'save' }>,
     holder: Client,
   ): Promise<void> {
-    const namespace = await client.get<Namespace>(NAMESPACES, to);
-    const live = await objectsIn(client, to);
+    const namespace = await holder.get<Namespace>(NAMESPACES, to);
+    const live = await objectsIn(holder, to);
     if (!deepEqual(claimBindingsOf(live), claims))
       throw new Fault(
         'RESTORE_CHANGED',
@@ -228,24 +230,26 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
       ...(continues !== undefined && { continues }),
       ...(undo && { undoes: undo.number }),
     };
-    await writePreRestoreState(holder, state, { namespace, live, volumes: await volumesOf(client) });
+    await writePreRestoreState(holder, state, { namespace, live, volumes: await volumesOf(holder) });
   }
 
-  const steps = await planSteps();
+  const steps = await planSteps(client);
   const about = { cluster, takenAt: new Date(takenAtMs).toISOString(), from: backup.name, to };
   return {
     plan: { ...about, ...(undo && { undoes: undo.number }), ...buildRestorePreview(steps) },
     run: async (say, wait) =>
-      await withRestoreLease({ client, clock, namespace: to, isForget: false, say, wait }, async (holder) =>
-        executeRestoreSteps(unchanged(steps, await planSteps()), {
-          client: holder,
-          clock,
-          namespace: to,
-          volumes,
-          before,
-          save,
-          say,
-        }),
+      await withRestoreLease(
+        { client: createPatientClient(client, { clock, say }), clock, namespace: to, isForget: false, say, wait },
+        async (holder) =>
+          executeRestoreSteps(unchanged(steps, await planSteps(holder)), {
+            client: holder,
+            clock,
+            namespace: to,
+            volumes,
+            before,
+            save,
+            say,
+          }),
       ),
   };
 }

@@ -7,125 +7,65 @@
  *   POST restores/look  {id}: its progress
  *   POST restores/cluster  {place}: continues the restore of the whole cluster (cluster-restore.ts); {}: its progress
  */
-import type { Peers } from '#src/base/ports/peers.ts';
-import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { pause } from '#src/base/loop.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
 import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
+import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
-import { openBackup, type BackupHeader } from './backup.ts';
-import { backupKeyId } from './backup-key.ts';
+import { openBackup } from './backup.ts';
 import {
-  chooseBackupWithVolumes,
-  findLatestBackups,
-  backupVolumeTimestamp,
-  type BackupVolumePresence,
-} from './choose-backup.ts';
-import { CLUSTER_RESTORE_RETRY_ADVICE, isRestoreRunning, readClusterRestore } from './cluster-restore-record.ts';
-import { runClusterRestore, type ClusterRestoreProgress } from './cluster-restore.ts';
-import { isCoveredByBackups } from './coverage.ts';
-import type { NamespaceBackup } from './namespace-backup.ts';
-import { isVolumeClaimItem } from './namespace.ts';
-import { listUnreadyWorkloads } from './readiness.ts';
-import { backupTimeFromName } from './write-and-prune.ts';
+  CLUSTER_RESTORE_FORGOTTEN,
+  CLUSTER_RESTORE_RETRY_ADVICE,
+  isRestoreRunning,
+  readClusterRestore,
+} from './cluster-restore-record.ts';
+import { type ClusterRestoreProgress, runClusterRestore } from './cluster-restore.ts';
+import type { BackupAtPlace, ImageBackups } from './image-backups.ts';
+import { type BackupPlaceOpener, locateBackups } from './locate.ts';
+import type { BackupPlace } from './place.ts';
+import { PlannedRestores } from './planned-restores.ts';
 import { readBackupStatusRecord } from './record.ts';
+import { withNamespaceImages } from './restore-images.ts';
+import {
+  type BackupListResponse,
+  checkRestoreRequest,
+  planIdIn,
+  type PlannedRestoreResponse,
+  type RestoreRequest,
+} from './restore-requests.ts';
+import { chooseNamespaceSource, describeStoredBackup, type RestoreSourceContext } from './restore-source.ts';
 import {
   planPreRestoreStateDeletion,
   planRestore,
   planRestoreUndo,
-  readNamespaceBackup,
-  type RestorePlan,
   type PreparedRestore,
   type RestoreOptions,
-  type VolumeContents,
 } from './restore.ts';
-import { checkBackupSettings, type BackupSettings, readS3Credentials, BACKUP_NOW_RPC } from './settings.ts';
+import {
+  BACKUP_NOW_RPC,
+  backupPlaceOf,
+  type BackupSettings,
+  checkBackupPlace,
+  checkBackupSettings,
+  readS3Credentials,
+} from './settings.ts';
 import type { BackupTarget } from './target.ts';
 import type { VolumeBackupService } from './volume-backups.ts';
-import type { BackupWriteRequest } from './writer.ts';
+import { backupTimeFromName } from './write-and-prune.ts';
 
-const METHOD = 'backups.restore';
+const RESTORE_RPC = 'backups.restore';
 const ASK_MS = 300_000;
 const NOW_MS = 30_000;
-const HELD_MAX = 16;
-const STEPS_MAX = 1000;
-/**
- * The time after which a restore stops waiting and reports the Pods that are still not ready, since some never will be.
- */
-const READY_MS = 300_000;
-const POLL_MS = 1000;
-const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
+const SIZES_AT_ONCE = 16;
+/** The remedies for a cluster without a schedule. */
+const SCHEDULE_FIRST = "set one with 'kontiki backup schedule PLACE --key FILE'";
+const NAME_A_PLACE = 'name the file or the folder with --from';
 
-export interface RestoreRequest {
-  namespace: string;
-  /** The namespace's name in this cluster; by default the same as in the backup. */
-  to?: string;
-  /**
-   * The location of the backups, if it is not this cluster's destination. A directory is on the node that receives the
-   * request.
-   */
-  place?:
-    | { directory: string }
-    | { s3: { endpoint: string; bucket: string; prefix: string; region: string }; id: string; secret: string };
-  /** The name of the backup file; by default the newest. */
-  backup?: string;
-  /** The encryption keys of another cluster, in hex. */
-  keys?: string[];
-  keepsNew?: boolean;
-  keepsVolumes?: boolean;
-  /** Restores a saved state instead of a backup: the state before the last restore, or the one with this number. */
-  undo?: true | number;
-  /** Deletes the saved states instead of restoring anything. */
-  forget?: true;
-}
-
-export interface PlannedRestoreResponse {
-  id: string;
-  backup: string;
-  plan: RestorePlan;
-}
-
-export interface RestoreProgress {
-  steps: string[];
-  /** The result of the restore; absent while it is running. */
-  end?: { troubles: string[]; unready: string[]; ms: number };
-  /** The error that ended the restore early. */
-  error?: string;
-}
-
-export interface BackupListResponse {
-  place: string;
-  backups: { name: string; takenAt: string; bytes: number }[];
-}
-
-export interface RestoreService {
-  list(): Promise<unknown>;
-  takeNow(): Promise<object>;
-  /** Returns the progress of a restore. `body` is the request body, as described at the top of this file. */
-  look(body: unknown): Promise<unknown>;
-  planOrRun(body: unknown): Promise<unknown>;
-  continueCluster(body: unknown): Promise<ClusterRestoreProgress>;
-  /** Plans a restore directly, for a rehearsal, which also deletes what it has created. */
-  open(request: RestoreRequest, more: Partial<RestoreOptions>): Promise<{ backup: string; restore: PreparedRestore }>;
-}
-
-interface Loaded extends BackupVolumePresence {
-  name: string;
-  backup: NamespaceBackup;
-  contents: VolumeContents;
-}
-
-interface Held {
-  restore: PreparedRestore;
-  progress?: RestoreProgress;
-}
-
-export function createRestoreService(options: {
+export interface RestoreServiceOptions {
   wire: Peers;
   membership: RaftMembership;
   client: Client;
@@ -133,230 +73,41 @@ export function createRestoreService(options: {
   crypto: Crypto;
   uuid: () => string;
   parse: (text: string) => unknown;
-  targetOf: (request: Pick<BackupWriteRequest, 'settings' | 'credentials'>) => BackupTarget;
-  volumes: VolumeBackupService;
+  openPlace: BackupPlaceOpener;
+  volumes: Pick<VolumeBackupService, 'contents' | 'createEmpty'>;
+  images: Pick<ImageBackups, 'open'>;
   replicated: () => Promise<VolumeView[]>;
   /** Returns all cluster encryption keys that this node has, in hex. */
   keys: () => string[];
   clusterId: string;
-}): RestoreService {
-  const { wire, membership, client, clock, crypto, volumes, clusterId } = options;
-  const held = new Map<string, Held>();
-  let clusterRun: ClusterRestoreProgress | undefined;
+}
 
-  async function ownSettings(): Promise<BackupSettings> {
-    const settings = await readClusterSettingsSection(client, 'backups');
-    if (settings !== undefined) return checkBackupSettings(options.parse(settings.text) ?? {});
-    const remedy = 'name the file or the folder with --from';
-    throw new Fault('RESTORE_NO_PLACE', `this cluster has no backup schedule: ${remedy}`, 'never');
+/** A request as it is passed to the node that can answer it. */
+type Question = { list: true } | { plan: RestoreRequest } | { run: string } | { look: string };
+
+export class RestoreService {
+  readonly #options: RestoreServiceOptions;
+  readonly #planned: PlannedRestores;
+  /** The last run of the cluster's restore in this process. */
+  #clusterRun: ClusterRestoreProgress | undefined;
+
+  constructor(options: RestoreServiceOptions) {
+    this.#options = options;
+    this.#planned = new PlannedRestores(options);
+    options.wire.onRequest(RESTORE_RPC, async (_from, payload) => await this.#answerHere(payload as Question));
   }
 
-  /** Returns the node that can access this cluster's backups; undefined if any node can. */
-  async function nodeFor({ directory, node }: BackupSettings): Promise<string | undefined> {
-    if (directory === undefined) return undefined;
-    const writer = node ?? (await readBackupStatusRecord(client)).node;
-    return writer === undefined ? undefined : findCurrentMember(membership.status(), writer);
+  async list(): Promise<unknown> {
+    return await this.#dispatch({ list: true });
   }
 
-  async function targetFor({ place }: Pick<RestoreRequest, 'place'>): Promise<BackupTarget> {
-    if (place === undefined) {
-      const settings = await ownSettings();
-      return options.targetOf({ settings, credentials: await readS3Credentials(client, settings) });
+  async takeNow(): Promise<object> {
+    const { client, membership, wire } = this.#options;
+    await this.#ownSettings(SCHEDULE_FIRST);
+    if (await isRestoreRunning(client)) {
+      const message = 'no backup is written until the restore of the cluster has finished';
+      throw new Fault('RESTORE_RUNNING', `${message}. ${CLUSTER_RESTORE_RETRY_ADVICE}`, 'never');
     }
-    const common = { schedule: '@daily' };
-    if ('directory' in place)
-      return options.targetOf({ settings: checkBackupSettings({ ...common, ...place }), credentials: undefined });
-    const { s3, id: accessKeyId, secret: secretAccessKey } = place;
-    const unused = { secret: 'none', key: 'none' };
-    const settings = checkBackupSettings({ ...common, s3: { ...s3, accessKeyId: unused, secretAccessKey: unused } });
-    return options.targetOf({ settings, credentials: { accessKeyId, secretAccessKey, region: s3.region } });
-  }
-
-  function keyFor({ clusterKey, keyId, clusterId: from }: BackupHeader, given: readonly string[] = []): string {
-    const known = [...given, ...options.keys()];
-    const found = clusterKey ?? known.find((key) => backupKeyId(key) === keyId);
-    if (found !== undefined) return found;
-    const message =
-      given.length === 0
-        ? `the backup is from the cluster ${from}, and this one does not have its key: name the file with --key`
-        : `the backup is from the cluster ${from}, and the file that --key names has another key`;
-    throw new Fault('BACKUP_KEY', `${message}; 'kontiki secrets key FILE' writes it there`, 'never');
-  }
-
-  async function open(
-    request: RestoreRequest,
-    more: Partial<RestoreOptions>,
-  ): Promise<{ backup: string; restore: PreparedRestore }> {
-    const { to = request.namespace, keepsNew = false, keepsVolumes = false } = request;
-    const target = await targetFor(request);
-    const own = { clusterId, keys: options.keys() };
-    const names =
-      request.backup === undefined
-        ? await findLatestBackups(target, { keys: request.keys ?? [], own, nowMs: clock.wallMs() })
-        : [request.backup];
-    const load = (name: string): Promise<Loaded> => loadNamespace(target, name, request);
-    const loadOther = (name: string): Promise<Loaded | undefined> =>
-      load(name).catch((error: unknown) => {
-        if (isFault(error, 'RESTORE_NO_NAMESPACE')) return undefined;
-        throw error;
-      });
-    const { chosen, note } = await chooseBackupWithVolumes(keepsVolumes ? [] : names, loadOther, await load(names[0]!));
-    const { name, backup, contents } = chosen;
-    const given = { client, clock, uuid: options.uuid, backup, to, keepsNew, keepsVolumes, volumes: contents };
-    const restore = await planRestore({ ...given, ...more });
-    if (note !== undefined) restore.plan.notes.push(note);
-    return { backup: name, restore };
-  }
-
-  function contentsOf(target: BackupTarget, name: string, header: BackupHeader, keys?: string[]): VolumeContents {
-    const time = backupVolumeTimestamp(name, header);
-    return volumes.contents({ place: target, clusterId: header.clusterId, clusterKey: keyFor(header, keys), time });
-  }
-
-  async function loadNamespace(target: BackupTarget, name: string, request: RestoreRequest): Promise<Loaded> {
-    const file = await openBackup(await target.open(name));
-    const clusterKey = keyFor(file.header, request.keys);
-    const backup = await readNamespaceBackup(file, { name: request.namespace, crypto, clusterKey });
-    const contents = contentsOf(target, name, file.header, request.keys);
-    const has: string[] = [];
-    const lacks: string[] = [];
-    for (const { object } of backup.objects.filter(isVolumeClaimItem)) {
-      const claim = object as PersistentVolumeClaim;
-      const volume = backup.volumes.get(claim.spec?.volumeName ?? '');
-      if (volume === undefined || !isCoveredByBackups(claim, volume)) continue;
-      const content = await contents.find(volume.spec?.csi?.volumeHandle ?? '');
-      (content === undefined ? lacks : has).push(volume.metadata.name ?? '');
-    }
-    return { name, backup, contents, has, lacks };
-  }
-
-  /**
-   * Returns the progress of the cluster restore. If the body has `place`, it first starts a run unless one is in
-   * progress.
-   */
-  async function continueCluster(body: unknown): Promise<ClusterRestoreProgress> {
-    const { place } = (body ?? {}) as Pick<RestoreRequest, 'place'>;
-    if (place === undefined) return clusterRun ?? { steps: [], error: 'the node has restarted' };
-    if (typeof place !== 'object' || place === null)
-      throw new Fault('CLUSTER_REQUEST', `place is ${JSON.stringify(place)}; it must have directory or s3`, 'never');
-    const restore = await readClusterRestore(client);
-    const target = await targetFor({ place });
-    if (clusterRun !== undefined && (clusterRun.end ?? clusterRun.error) === undefined) return clusterRun;
-    const progress: ClusterRestoreProgress = { steps: [] };
-    clusterRun = progress;
-    runClusterRestore({
-      client,
-      clock,
-      restore,
-      progress,
-      async contents() {
-        const { header } = await openBackup(await target.open(restore.backup));
-        return contentsOf(target, restore.backup, header);
-      },
-      createEmpty: (to) => volumes.createEmpty(to),
-      replicated: options.replicated,
-    }).then(
-      (end) => (progress.end = end),
-      (error: unknown) => (progress.error = errorMessageOf(error)),
-    );
-    return progress;
-  }
-
-  async function plan(request: RestoreRequest): Promise<PlannedRestoreResponse> {
-    const { namespace: to, undo, forget } = request;
-    const isLocal = (undo ?? forget) !== undefined;
-    const local = async (): Promise<PreparedRestore> =>
-      await (forget
-        ? planPreRestoreStateDeletion({ client, clock, to })
-        : planRestoreUndo({ client, clock, to, number: undo === true ? undefined : undo }));
-    const { backup, restore } = isLocal ? { backup: '', restore: await local() } : await open(request, {});
-    const id = `${nodeNameOfMember(wire.self)}/${options.uuid()}`;
-    held.set(id, { restore });
-    for (const [old, { progress }] of held) {
-      if (held.size <= HELD_MAX) break;
-      if (progress === undefined || progress.end !== undefined || progress.error !== undefined) held.delete(old);
-    }
-    return { id, backup, plan: restore.plan };
-  }
-
-  function heldAs(id: string): Held {
-    const found = held.get(id);
-    if (found !== undefined) return found;
-    throw new Fault('RESTORE_UNKNOWN', 'this plan is no longer known: the node has restarted; plan it again', 'never');
-  }
-
-  function run(id: string): RestoreProgress {
-    const one = heldAs(id);
-    if (one.progress !== undefined) return one.progress;
-    const progress: RestoreProgress = { steps: [] };
-    one.progress = progress;
-    const beganMs = clock.monotonicMs();
-    const reportStep = (step: string): void => void (progress.steps.length < STEPS_MAX && progress.steps.push(step));
-    const work = async (): Promise<void> => {
-      let unready: string[] = [];
-      const troubles = await one.restore.run(reportStep, async () => {
-        progress.steps.push('waits for the Pods');
-        unready = await untilReady(one.restore.plan.to);
-      });
-      progress.end = { troubles, unready, ms: Math.round(clock.monotonicMs() - beganMs) };
-    };
-    work().catch((error: unknown) => (progress.error = errorMessageOf(error)));
-    return progress;
-  }
-
-  async function untilReady(namespace: string): Promise<string[]> {
-    const untilMs = clock.monotonicMs() + READY_MS;
-    for (;;) {
-      const unready = await listUnreadyWorkloads(client, namespace);
-      if (unready.length === 0 || clock.monotonicMs() > untilMs) return unready;
-      await pause(clock, POLL_MS);
-    }
-  }
-
-  async function list(): Promise<BackupListResponse> {
-    const target = await targetFor({});
-    const names = (await target.list())
-      .filter((name) => backupTimeFromName(clusterId, name) !== undefined)
-      .toSorted()
-      .toReversed();
-    const backups = names.map(async (name) => ({
-      name,
-      takenAt: new Date(backupTimeFromName(clusterId, name) ?? 0).toISOString(),
-      bytes: (await target.open(name)).size,
-    }));
-    return { place: target.place, backups: await Promise.all(backups) };
-  }
-
-  type Question = { list: true } | { plan: RestoreRequest } | { run: string } | { look: string };
-
-  async function here(question: Question): Promise<unknown> {
-    if ('list' in question) return await list();
-    if ('plan' in question) return await plan(question.plan);
-    if ('run' in question) return run(question.run);
-    return heldAs(question.look).progress ?? { steps: [] };
-  }
-  wire.onRequest(METHOD, async (_from, payload) => await here(payload as Question));
-
-  async function dispatch(question: Question): Promise<unknown> {
-    const id = 'run' in question ? question.run : 'look' in question ? question.look : undefined;
-    const isOwn =
-      'list' in question ||
-      ('plan' in question && (question.plan.place ?? question.plan.undo ?? question.plan.forget) === undefined);
-    const node = id === undefined ? undefined : findCurrentMember(membership.status(), id.split('/')[0] ?? '');
-    const member = node ?? (isOwn ? await nodeFor(await ownSettings()) : undefined) ?? wire.self;
-    return member === wire.self
-      ? await here(question)
-      : await wire.request(member, METHOD, question, { timeoutMs: ASK_MS });
-  }
-
-  async function takeNow(): Promise<object> {
-    await ownSettings();
-    if (await isRestoreRunning(client))
-      throw new Fault(
-        'RESTORE_RUNNING',
-        `no backup is written until the restore of the cluster has finished. ${CLUSTER_RESTORE_RETRY_ADVICE}`,
-        'never',
-      );
     const { leader } = membership.status();
     if (leader === undefined)
       throw new Fault('CLUSTER_NO_LEADER', 'there is no leader at the moment; try again', 'later');
@@ -364,57 +115,153 @@ export function createRestoreService(options: {
     return ((await wire.request(leader, BACKUP_NOW_RPC, null, { timeoutMs: NOW_MS })) as object | null) ?? {};
   }
 
-  return {
-    open,
-    list: () => dispatch({ list: true }),
-    takeNow,
-    continueCluster,
-    look: async (body) => await dispatch({ look: idIn(body, 'id') }),
-    async planOrRun(body) {
-      const isPlan = (body as { run?: unknown } | null)?.run === undefined;
-      return await (isPlan ? dispatch({ plan: checked(body) }) : dispatch({ run: idIn(body, 'run') }));
-    },
-  };
-}
-
-function idIn(given: unknown, field: string): string {
-  const id = (given as Record<string, unknown> | null)?.[field];
-  if (typeof id === 'string') return id;
-  throw new Fault('CLUSTER_REQUEST', `${field}: the id of a plan is needed`, 'never');
-}
-
-/** Validates a restore request. Faults: CLUSTER_REQUEST, which names the invalid field. */
-function checked(given: unknown): RestoreRequest {
-  const request = (given ?? {}) as RestoreRequest;
-  for (const field of ['namespace', 'to'] as const) {
-    const value = request[field] ?? (field === 'to' ? request.namespace : undefined);
-    if (typeof value !== 'string' || !NAME.test(value))
-      throw new Fault(
-        'CLUSTER_REQUEST',
-        `${field} is ${JSON.stringify(value)}; it must be the name of a namespace`,
-        'never',
-      );
-    if (value === 'kube-system')
-      throw new Fault(
-        'CLUSTER_REQUEST',
-        "kube-system cannot be restored alone: 'kontiki snapshot restore' restores the whole cluster",
-        'never',
-      );
+  /** Returns the progress of a restore. `body` is the request body, as described at the top of this file. */
+  async look(body: unknown): Promise<unknown> {
+    return await this.#dispatch({ look: planIdIn(body, 'id') });
   }
-  const { backup, undo, forget } = request;
-  if (undo !== undefined && undo !== true && !Number.isSafeInteger(undo))
-    throw new Fault(
-      'CLUSTER_REQUEST',
-      `undo is ${JSON.stringify(undo)}; it must be true or the number of a saved state`,
-      'never',
+
+  async planOrRun(body: unknown): Promise<unknown> {
+    const isPlan = (body as { run?: unknown } | null)?.run === undefined;
+    return await this.#dispatch(isPlan ? { plan: checkRestoreRequest(body) } : { run: planIdIn(body, 'run') });
+  }
+
+  /** Plans a restore directly, as a rehearsal does, which also deletes what it has created. */
+  async open(
+    request: RestoreRequest,
+    more: Partial<RestoreOptions>,
+  ): Promise<{ backup: string; restore: PreparedRestore }> {
+    const { client, clock, uuid, volumes, images } = this.#options;
+    const { namespace, to = namespace, keepsNew = false, keepsVolumes = false } = request;
+    const wanted = { namespace, name: request.backup, needsVolumes: !keepsVolumes };
+    const { chosen, note } = await chooseNamespaceSource(await this.#sourceOf(request), wanted);
+    const { name, backup, stored } = chosen;
+    const given = { client, clock, uuid, backup, to, keepsNew, keepsVolumes, volumes: volumes.contents(stored) };
+    const restore = await planRestore({ ...given, ...more });
+    if (note !== undefined) restore.plan.notes.push(note);
+    const openImages = (): ReturnType<ImageBackups['open']> => images.open(stored);
+    return { backup: name, restore: await withNamespaceImages(restore, { client, backup, openImages }) };
+  }
+
+  /**
+   * Returns the progress of the cluster restore. If the body has `place`, it first starts a run unless one is in
+   * progress.
+   */
+  async continueCluster(body: unknown): Promise<ClusterRestoreProgress> {
+    const { client, clock, volumes, images, replicated } = this.#options;
+    const { place: given } = (body ?? {}) as { place?: unknown };
+    if (given === undefined) return this.#clusterRun ?? { steps: [], error: CLUSTER_RESTORE_FORGOTTEN };
+    const place = requirePlace(given);
+    const restore = await readClusterRestore(client);
+    const last = this.#clusterRun;
+    if (last !== undefined && (last.end ?? last.error) === undefined) return last;
+    const progress: ClusterRestoreProgress = { steps: [] };
+    this.#clusterRun = progress;
+    let stored: Promise<BackupAtPlace> | undefined;
+    const openStored = (): Promise<BackupAtPlace> => (stored ??= this.#openStored(place, restore.backup));
+    runClusterRestore({
+      client,
+      clock,
+      restore,
+      progress,
+      replicated,
+      contents: async () => volumes.contents(await openStored()),
+      images: async () => await images.open(await openStored()),
+      createEmpty: (to) => volumes.createEmpty(to),
+    }).then(
+      (end) => (progress.end = end),
+      (error: unknown) => (progress.error = errorMessageOf(error)),
     );
-  if (forget !== undefined && (forget !== true || undo !== undefined))
-    throw new Fault(
-      'CLUSTER_REQUEST',
-      `forget is ${JSON.stringify(forget)}; it must be true, and without undo`,
-      'never',
-    );
-  if (backup !== undefined && (typeof backup !== 'string' || backup === '' || /(^|\/)\.\.(\/|$)/.test(backup)))
-    throw new Fault('CLUSTER_REQUEST', `backup is ${JSON.stringify(backup)}; it must be the name of a file`, 'never');
-  return request;
+    return progress;
+  }
+
+  async #openStored(place: BackupPlace, backup: string): Promise<BackupAtPlace> {
+    const source = await this.#sourceOf({ place, backup });
+    return describeStoredBackup(source, backup, (await openBackup(await source.target.open(backup))).header);
+  }
+
+  async #sourceOf({
+    place,
+    backup,
+    keys = [],
+  }: Pick<RestoreRequest, 'place' | 'backup' | 'keys'>): Promise<RestoreSourceContext> {
+    const { clock, crypto, volumes, clusterId, openPlace } = this.#options;
+    const target =
+      place === undefined
+        ? await this.#ownTarget(NAME_A_PLACE)
+        : await locateBackups(openPlace, requirePlace(place), backup);
+    return { target, clock, crypto, volumes, keys, own: { clusterId, keys: this.#options.keys() } };
+  }
+
+  async #ownSettings(remedy: string): Promise<BackupSettings> {
+    const section = await readClusterSettingsSection(this.#options.client, 'backups');
+    if (section !== undefined) return checkBackupSettings(this.#options.parse(section.text) ?? {});
+    throw new Fault('RESTORE_NO_PLACE', `this cluster has no backup schedule: ${remedy}`, 'never');
+  }
+
+  async #ownTarget(remedy: string): Promise<BackupTarget> {
+    const settings = await this.#ownSettings(remedy);
+    return this.#options.openPlace(backupPlaceOf(settings, await readS3Credentials(this.#options.client, settings)));
+  }
+
+  async #dispatch(question: Question): Promise<unknown> {
+    const { wire, membership } = this.#options;
+    const node = await this.#nodeFor(question);
+    const member = (node === undefined ? undefined : findCurrentMember(membership.status(), node)) ?? wire.self;
+    if (member === wire.self) return await this.#answerHere(question);
+    return await wire.request(member, RESTORE_RPC, question, { timeoutMs: ASK_MS });
+  }
+
+  /** Returns the node that holds the plan, or the directory of this cluster's backups; undefined if any node will do. */
+  async #nodeFor(question: Question): Promise<string | undefined> {
+    if ('run' in question) return question.run.split('/')[0];
+    if ('look' in question) return question.look.split('/')[0];
+    if ('plan' in question && (question.plan.place ?? question.plan.undo ?? question.plan.forget) !== undefined)
+      return undefined;
+    const { directory, node } = await this.#ownSettings('plan' in question ? NAME_A_PLACE : SCHEDULE_FIRST);
+    return directory === undefined ? undefined : (node ?? (await readBackupStatusRecord(this.#options.client)).node);
+  }
+
+  async #answerHere(question: Question): Promise<unknown> {
+    if ('list' in question) return await this.#listHere();
+    if ('plan' in question) return await this.#planHere(question.plan);
+    return 'run' in question ? this.#planned.run(question.run) : this.#planned.progressOf(question.look);
+  }
+
+  async #planHere(request: RestoreRequest): Promise<PlannedRestoreResponse> {
+    const { client, clock, wire, uuid } = this.#options;
+    const { namespace: to, undo, forget } = request;
+    let backup = '';
+    let restore: PreparedRestore;
+    if (forget) restore = await planPreRestoreStateDeletion({ client, clock, to });
+    else if (undo === undefined) ({ backup, restore } = await this.open(request, {}));
+    else restore = await planRestoreUndo({ client, clock, to, number: undo === true ? undefined : undo });
+    const id = `${nodeNameOfMember(wire.self)}/${uuid()}`;
+    this.#planned.add(id, restore);
+    return { id, backup, plan: restore.plan };
+  }
+
+  async #listHere(): Promise<BackupListResponse> {
+    const target = await this.#ownTarget(SCHEDULE_FIRST);
+    const backups = (await target.list())
+      .toSorted()
+      .toReversed()
+      .flatMap((name) => {
+        const atMs = backupTimeFromName(this.#options.clusterId, name);
+        return atMs === undefined ? [] : [{ name, takenAt: new Date(atMs).toISOString(), bytes: 0 }];
+      });
+    for (let at = 0; at < backups.length; at += SIZES_AT_ONCE)
+      await Promise.all(
+        backups.slice(at, at + SIZES_AT_ONCE).map(async (one) => (one.bytes = (await target.open(one.name)).size)),
+      );
+    return { place: target.place, backups };
+  }
+}
+
+/** Faults: CLUSTER_REQUEST, which names the invalid field. */
+function requirePlace(given: unknown): BackupPlace {
+  try {
+    return checkBackupPlace(given);
+  } catch (error) {
+    throw new Fault('CLUSTER_REQUEST', errorMessageOf(error), 'never', error);
+  }
 }

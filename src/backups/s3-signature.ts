@@ -4,6 +4,8 @@ import { toHex } from '#src/base/sha256.ts';
 export interface S3Credentials {
   accessKeyId: string;
   secretAccessKey: string;
+  /** The token that belongs to a temporary key. */
+  sessionToken?: string | undefined;
   region: string;
 }
 
@@ -26,13 +28,14 @@ const BLOCK_BYTES = 64;
 /** Signs a request, and returns its URL with the query, and its headers. */
 export function signS3Request(
   { method, url, query, body, atMs, headers: more = {} }: Unsigned,
-  { accessKeyId, secretAccessKey, region }: S3Credentials,
+  { accessKeyId, secretAccessKey, sessionToken, region }: S3Credentials,
   sha256: Sha256Function,
 ): { url: string; headers: Record<string, string> } {
   const time = new Date(atMs).toISOString().replace(/[-:]|\.\d+/g, '');
   const day = time.slice(0, 8);
   const bodyHash = toHex(sha256(body));
-  const all = { ...more, host: url.host, 'x-amz-content-sha256': bodyHash, 'x-amz-date': time };
+  const token = sessionToken === undefined ? {} : { 'x-amz-security-token': sessionToken };
+  const all = { ...more, ...token, host: url.host, 'x-amz-content-sha256': bodyHash, 'x-amz-date': time };
   const headers = Object.fromEntries(Object.entries(all).toSorted(([a], [b]) => (a < b ? -1 : 1)));
   const names = Object.keys(headers).join(';');
   const queryText = Object.entries(query)

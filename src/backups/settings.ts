@@ -2,6 +2,7 @@
 import { isTimeZone, nextCronTime } from '#src/api/cron-times.ts';
 import { parseCron } from '#src/api/cron.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
+import { isRecord } from '#src/base/is-record.ts';
 import {
   isBooleanValue,
   objectShapeCheck,
@@ -16,6 +17,7 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { type BackupPlace, DEFAULT_BUCKET_REGION, type Bucket, type BucketPlace } from './place.ts';
 import type { S3Credentials } from './s3-signature.ts';
 
 /** The number of backups that are retained when the settings give neither a number nor an age. */
@@ -30,18 +32,10 @@ export interface SecretValueRef {
   key: string;
 }
 
-export interface S3Settings {
-  /** The server's http:// or https:// URL, without the bucket. */
-  endpoint: string;
-  bucket: string;
-  prefix: string;
-  region: string;
-  /** True if the bucket is the first part of the host name rather than of the path. */
-  virtualHost?: boolean;
+export interface S3Settings extends Bucket {
   accessKeyId: SecretValueRef;
   secretAccessKey: SecretValueRef;
-  /** The PEM of the only trusted CA; by default the machine's CAs are trusted. */
-  authority?: string;
+  sessionToken?: SecretValueRef;
 }
 
 export interface BackupSettings {
@@ -53,6 +47,10 @@ export interface BackupSettings {
   s3?: S3Settings;
   keep?: number;
   keepDays?: number;
+  /** In addition to those, the last backup of this many days is retained. */
+  keepDaily?: number;
+  /** If false, loaded images are left out. */
+  images?: boolean;
   /** If false, the content of replicated volumes is left out. */
   volumes?: boolean;
   /**
@@ -87,6 +85,8 @@ const TOP: SettingsFields = {
   s3: [optionalCheck(objectShapeCheck({})), 'endpoint, bucket, accessKeyId and secretAccessKey'],
   keep: [optionalCheck(isWithin(KEEP_MAX)), `a number of backups from 1 to ${KEEP_MAX}`],
   keepDays: [optionalCheck(isWithin(KEEP_DAYS_MAX)), `a number of days from 1 to ${KEEP_DAYS_MAX}`],
+  keepDaily: [optionalCheck(isWithin(KEEP_MAX)), `a number of days from 1 to ${KEEP_MAX}`],
+  images: [optionalCheck(isBooleanValue), 'true or false'],
   volumes: [optionalCheck(isBooleanValue), 'true or false'],
   rehearse: [
     optionalCheck(
@@ -96,7 +96,7 @@ const TOP: SettingsFields = {
   ],
 };
 
-const S3: SettingsFields = {
+const BUCKET: SettingsFields = {
   endpoint: [isUrl, 'https://HOST or https://HOST:PORT, without the bucket'],
   bucket: [(value) => typeof value === 'string' && /^[a-zA-Z0-9][\w.-]{1,253}$/.test(value), 'the name of a bucket'],
   prefix: [
@@ -105,13 +105,38 @@ const S3: SettingsFields = {
   ],
   region: [optionalCheck(NAME), 'the name of a region'],
   virtualHost: [optionalCheck(isBooleanValue), 'true or false'],
-  accessKeyId: [isSecretKey, SECRET_WANTED, 'hidden'],
-  secretAccessKey: [isSecretKey, SECRET_WANTED, 'hidden'],
   authority: [
     optionalCheck((value) => typeof value === 'string' && value.includes('BEGIN CERTIFICATE')),
     'a certificate in PEM',
   ],
 };
+
+const S3: SettingsFields = {
+  ...BUCKET,
+  accessKeyId: [isSecretKey, SECRET_WANTED, 'hidden'],
+  secretAccessKey: [isSecretKey, SECRET_WANTED, 'hidden'],
+  sessionToken: [optionalCheck(isSecretKey), SECRET_WANTED, 'hidden'],
+};
+
+/** Checks the place in a restore request by the rules of the settings. @throws Error that names the field. */
+export function checkBackupPlace(value: unknown): BackupPlace {
+  if (!isRecord(value) || !('directory' in value || 's3' in value))
+    throw new Error(`place is ${JSON.stringify(value)}; it must have directory or s3`);
+  if ('directory' in value) return { directory: checkBackupSettings({ schedule: '@daily', ...value }).directory! };
+  const text = boundedStringCheck(16_384);
+  validateSettingsFields('place', value, {
+    s3: [objectShapeCheck({}), 'endpoint and bucket'],
+    id: [text, 'the id of an access key', 'hidden'],
+    secret: [text, 'a secret access key', 'hidden'],
+    sessionToken: [optionalCheck(text), 'a session token', 'hidden'],
+  });
+  validateSettingsFields('s3', value['s3'], BUCKET);
+  const place = value as unknown as BucketPlace;
+  return {
+    ...place,
+    s3: { ...place.s3, prefix: place.s3.prefix ?? '', region: place.s3.region ?? DEFAULT_BUCKET_REGION },
+  };
+}
 
 /** Checks the settings and fills in defaults. @throws Error that names the field, its value and what it must be. */
 export function checkBackupSettings(value: unknown): BackupSettings {
@@ -126,7 +151,7 @@ export function checkBackupSettings(value: unknown): BackupSettings {
   return {
     ...rest,
     timeZone: given.timeZone ?? 'UTC',
-    ...(s3 && { s3: { ...s3, prefix: s3.prefix ?? '', region: s3.region ?? 'us-east-1' } }),
+    ...(s3 && { s3: { ...s3, prefix: s3.prefix ?? '', region: s3.region ?? DEFAULT_BUCKET_REGION } }),
     ...(given.keep === undefined && given.keepDays === undefined ? { keep: KEEP_DEFAULT } : {}),
   };
 }
@@ -161,7 +186,19 @@ export async function readS3Credentials(client: Client, { s3 }: BackupSettings):
   if (s3 === undefined) return undefined;
   const accessKeyId = await valueOf(client, s3.accessKeyId);
   const secretAccessKey = await valueOf(client, s3.secretAccessKey);
-  return { accessKeyId, secretAccessKey, region: s3.region };
+  const token = s3.sessionToken && { sessionToken: await valueOf(client, s3.sessionToken) };
+  return { accessKeyId, secretAccessKey, ...token, region: s3.region };
+}
+
+/** Returns the place that the settings name. `credentials` are those from `readS3Credentials`. */
+export function backupPlaceOf(
+  { directory = '', s3 }: Pick<BackupSettings, 'directory' | 's3'>,
+  credentials: S3Credentials | undefined,
+): BackupPlace {
+  if (s3 === undefined) return { directory };
+  const { accessKeyId: _id, secretAccessKey: _secret, sessionToken: _token, ...bucket } = s3;
+  const { accessKeyId: id = '', secretAccessKey: secret = '', sessionToken } = credentials ?? {};
+  return { s3: bucket, id, secret, ...(sessionToken !== undefined && { sessionToken }) };
 }
 
 /** The peer method that asks the leader for a backup now. The backup starts at the schedule's next poll. */

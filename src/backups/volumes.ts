@@ -11,21 +11,28 @@
  * older index.
  * Read next: volume-backups.ts (which node uploads the data).
  */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
+import { EMPTY_PACK, EXTENT_NUMBERS, overlayExtents, sortExtentsByPack, sortExtentsByPage } from './extents.ts';
 import { hmacSha256 } from './s3-signature.ts';
-import type { BackupFileStore } from './target.ts';
+import {
+  type BackupContentKey,
+  openBackupContent,
+  readSealedFile,
+  readWholeBackupFile,
+  sealBackupContent,
+  type SealedFolder,
+  writeSealedFile,
+} from './sealed-files.ts';
+import { type BackupFileStore, removeUnlockedFiles } from './target.ts';
 
 export const BACKUP_PAGE_BYTES = 4096;
 const PACK_PAGES = 2048;
 /**
- * The maximum number of extents in an index. Beyond it a volume is uploaded in full again, since the list would take
- * too much memory.
+ * The maximum number of extents in an index on which the next backup builds: 16 GB of scattered database pages. Beyond it
+ * a volume is uploaded in full again, since the list would take too much memory.
  */
-export const BACKUP_EXTENTS_MAX = 1_000_000;
-const NUMBERS = 4;
-/** The special pack file number that marks an extent of empty pages. */
-const EMPTY = 0xffff_ffff;
+export const BACKUP_EXTENTS_MAX = 2_000_000;
 /**
  * The minimum fraction of a pack file that must still be in use. A pack below it is rewritten, so that old content does
  * not take space forever.
@@ -40,8 +47,8 @@ const REPLACED_MAX = 64;
 const CHECKPOINT_RATIO = 1 / 16;
 /** The age at which unreferenced packs are deleted. Until then they may belong to an upload that can still resume. */
 const ABANDONED_MS = 86_400_000;
-const INDEX_BYTES_MAX = 128 * 1024 * 1024;
-const READ_BYTES = 8 * 1024 * 1024;
+/** What is read of an index at first; it holds the header of a volume with a thousand packs. */
+const HEADER_BYTES = 64 * 1024;
 const ZEROS = new Uint8Array(BACKUP_PAGE_BYTES);
 
 /** A contiguous range of a volume's content. Offset and length are multiples of 4096. */
@@ -79,33 +86,21 @@ export interface VolumeBackupIndex extends VolumeBackupIndexHeader {
   extents: Uint32Array;
 }
 
-export interface VolumeBackupKey {
-  keyId: string;
-  /** The encryption key, in hex. */
-  key: string;
-}
-
 /** Derives the encryption key of one volume, so that a node that uploads its data learns no other key. */
 export function deriveVolumeBackupKey(
   clusterKey: string,
   keyId: string,
   volume: string,
   crypto: Pick<Crypto, 'sha256'>,
-): VolumeBackupKey {
+): BackupContentKey {
   const text = new TextEncoder().encode(`kontiki volume backup v1 ${volume}`);
   return { keyId, key: hmacSha256(Uint8Array.fromHex(clusterKey), text, (bytes) => crypto.sha256(bytes)).toHex() };
 }
 
 type About = Pick<VolumeBackupIndexHeader, 'volume' | 'cut' | 'cutAt' | 'bytes'>;
 
-export interface VolumeBackupStore {
-  place: BackupFileStore;
-  /** The folder of the volume. */
-  folder: string;
-  crypto: Pick<Crypto, 'seal' | 'open'>;
-  key: VolumeBackupKey;
-  compression?: CompressionCodec | undefined;
-}
+/** The folder of one volume. */
+export type VolumeBackupStore = SealedFolder;
 
 /**
  * Uploads one volume. After an interruption, another call with the same snapshot resumes. Returns the index, and how many
@@ -132,6 +127,7 @@ export async function uploadVolumeBackup(
   },
 ): Promise<{ index: VolumeBackupIndex; sentBytes: number }> {
   const partial = `${about.cut}.partial`;
+  // An unreadable checkpoint only means that the upload starts again.
   const begun = await readVolumeBackupIndex(store, partial).catch(() => undefined);
   // Resume the upload only if its base snapshot is the same, because a diff against another snapshot covers different
   // ranges.
@@ -155,7 +151,7 @@ export async function uploadVolumeBackup(
     throw new Fault('BACKUP_BROKEN', `${store.folder}/${lost[0]}.pack is gone: the volume is written again`, 'later');
   }
   packer.sentBytes += await writeIndex(store, `${time}.index`, index);
-  await store.place.remove(`${store.folder}/${partial}`);
+  if (there.has(partial)) await store.place.remove(`${store.folder}/${partial}`);
   return { index, sentBytes: packer.sentBytes };
 }
 
@@ -211,10 +207,10 @@ class Packer {
       const page = bytes.subarray(at, at + BACKUP_PAGE_BYTES);
       const isEmpty = Buffer.compare(page, ZEROS) === 0;
       if (!isEmpty) {
-        if (this.#pages === PACK_PAGES) await this.flush();
+        if (this.#pages === PACK_PAGES) await this.#flushAndCheckpoint();
         this.#content.set(page, this.#pages * BACKUP_PAGE_BYTES);
       }
-      this.#note(place / BACKUP_PAGE_BYTES, isEmpty ? EMPTY : this.#packs.length, isEmpty ? 0 : this.#pages);
+      this.#note(place / BACKUP_PAGE_BYTES, isEmpty ? EMPTY_PACK : this.#packs.length, isEmpty ? 0 : this.#pages);
       if (!isEmpty) this.#pages += 1;
       if (!isAgain) this.#reached = place + BACKUP_PAGE_BYTES;
     }
@@ -222,13 +218,13 @@ class Packer {
 
   #note(page: number, pack: number, from: number): void {
     const extents = this.#extents;
-    const last = extents.length - NUMBERS;
+    const last = extents.length - EXTENT_NUMBERS;
     const length = extents[last + 1] ?? 0;
     const follows =
       last >= 0 &&
       extents[last]! + length === page &&
       extents[last + 2] === pack &&
-      (pack === EMPTY || extents[last + 3]! + length === from);
+      (pack === EMPTY_PACK || extents[last + 3]! + length === from);
     if (follows) extents[last + 1] = length + 1;
     else extents.push(page, 1, pack, from);
   }
@@ -237,16 +233,20 @@ class Packer {
     if (this.#pages === 0) return;
     const name = `${this.#about.cut}-${this.#attempt}-${this.#packs.length}`;
     const content = this.#content.subarray(0, this.#pages * BACKUP_PAGE_BYTES);
-    this.sentBytes += await writeSealed(this.#store, `${name}.pack`, content);
+    this.sentBytes += await writeSealedFile(this.#store, `${name}.pack`, content);
     this.#packs.push([name, this.#pages]);
     this.#pages = 0;
-    if (this.#extents.length > BACKUP_EXTENTS_MAX * NUMBERS)
+    if (this.#extents.length > BACKUP_EXTENTS_MAX * EXTENT_NUMBERS)
       throw new Fault(
         'BACKUP_SCATTERED',
         `the content of ${this.#about.volume} is too scattered for a backup`,
         'never',
       );
-    this.#unnoted += content.length;
+  }
+
+  async #flushAndCheckpoint(): Promise<void> {
+    await this.flush();
+    this.#unnoted += this.#content.length;
     if (this.#extents.length * Uint32Array.BYTES_PER_ELEMENT > this.#unnoted * CHECKPOINT_RATIO) return;
     this.#unnoted = 0;
     const header = headerOf(this.#about, this.#store.key.keyId, this.#packs, 0);
@@ -261,7 +261,7 @@ class Packer {
 
   /** Returns the packs and the sorted extents of everything that was added. */
   written(): Pick<VolumeBackupIndex, 'packs' | 'extents'> {
-    return { packs: this.#packs, extents: sorted(Uint32Array.from(this.#extents), 0) };
+    return { packs: this.#packs, extents: sortExtentsByPage(Uint32Array.from(this.#extents)) };
   }
 }
 
@@ -279,15 +279,6 @@ const headerOf = (
   usedBytes,
 });
 
-/** Sorts extents stably by one of their four numbers. */
-function sorted(extents: Uint32Array, by: number): Uint32Array {
-  const order = Array.from({ length: extents.length / NUMBERS }, (_, i) => i * NUMBERS);
-  order.sort((a, b) => extents[a + by]! - extents[b + by]! || a - b);
-  const result = new Uint32Array(extents.length);
-  for (const [i, from] of order.entries()) result.set(extents.subarray(from, from + NUMBERS), i * NUMBERS);
-  return result;
-}
-
 /** Builds an index from `base` overlaid with `fresh`. Packs with no needed content are left out. */
 export function mergeVolumeBackupIndexes(
   about: About,
@@ -301,49 +292,25 @@ export function mergeVolumeBackupIndexes(
     const there = known.get(pack[0]);
     return there ?? packs.push(pack) - 1;
   });
-  const all = overlay(base?.extents ?? new Uint32Array(), fresh.extents, (pack) => numbers[pack]!);
-  // Drop the empty extents, and keep only the packs that are needed.
-  const used = new Map<number, number>();
-  const kept: number[] = [];
+  const all = overlayExtents(base?.extents ?? new Uint32Array(), fresh.extents, numbers);
+  // Renumber the packs that are needed, and drop what lies beyond the volume's end.
+  const renumbered = new Int32Array(packs.length).fill(-1);
+  const needed: VolumeBackupIndexHeader['packs'] = [];
   let pages = 0;
-  for (let i = 0; i < all.length; i += NUMBERS) {
-    const [at = 0, length = 0, pack = 0, from = 0] = all.subarray(i, i + NUMBERS);
-    if (pack === EMPTY || at * BACKUP_PAGE_BYTES >= about.bytes) continue;
-    if (!used.has(pack)) used.set(pack, used.size);
-    kept.push(at, length, used.get(pack)!, from);
-    pages += length;
+  let end = 0;
+  for (; end < all.length && all[end]! * BACKUP_PAGE_BYTES < about.bytes; end += EXTENT_NUMBERS) {
+    const pack = all[end + 2]!;
+    if (renumbered[pack]! < 0) renumbered[pack] = needed.push(packs[pack]!) - 1;
+    all[end + 2] = renumbered[pack]!;
+    pages += all[end + 1]!;
   }
-  const needed = [...used.keys()].map((pack) => packs[pack]!);
-  return { ...headerOf(about, keyId, needed, pages * BACKUP_PAGE_BYTES), extents: Uint32Array.from(kept) };
-}
-
-/**
- * Overlays old extents with fresh ones. Both lists are sorted and free of overlaps. `packOf` maps an old pack's number
- * to its new one.
- */
-function overlay(old: Uint32Array, fresh: Uint32Array, packOf: (pack: number) => number): Uint32Array {
-  const result = [...fresh];
-  let first = 0;
-  for (let i = 0; i < old.length; i += NUMBERS) {
-    const [begin = 0, length = 0, pack = 0, place = 0] = old.subarray(i, i + NUMBERS);
-    const keep = (from: number, to: number): void => {
-      if (from < to) result.push(from, to - from, packOf(pack), place + from - begin);
-    };
-    while (first < fresh.length && fresh[first]! + fresh[first + 1]! <= begin) first += NUMBERS;
-    let from = begin;
-    for (let next = first; next < fresh.length && fresh[next]! < begin + length; next += NUMBERS) {
-      keep(from, fresh[next]!);
-      from = fresh[next]! + fresh[next + 1]!;
-    }
-    keep(from, begin + length);
-  }
-  return sorted(Uint32Array.from(result), 0);
+  return { ...headerOf(about, keyId, needed, pages * BACKUP_PAGE_BYTES), extents: all.subarray(0, end) };
 }
 
 /** Returns the numbers of the packs that are mostly unused. */
 function sparsePacks({ packs, extents, cut }: VolumeBackupIndex): number[] {
   const needed = packs.map(() => 0);
-  for (let i = 0; i < extents.length; i += NUMBERS) needed[extents[i + 2]!]! += extents[i + 1]!;
+  for (let i = 0; i < extents.length; i += EXTENT_NUMBERS) needed[extents[i + 2]!]! += extents[i + 1]!;
   const isSparse = (pack: number): boolean => needed[pack]! < packs[pack]![1] * USED_FRACTION_MIN;
   const isOld = (pack: number): boolean => !packs[pack]![0].startsWith(`${cut}-`);
   return [...needed.keys()].filter((pack) => isSparse(pack) && isOld(pack)).slice(0, REPLACED_MAX);
@@ -355,75 +322,17 @@ export async function* readVolumeBackupContent(
   { packs, extents }: Pick<VolumeBackupIndex, 'packs' | 'extents'>,
   { only, onRead }: { only?: ReadonlySet<number>; onRead?: ((bytes: number) => void) | undefined } = {},
 ): AsyncGenerator<BackupExtent, void, void> {
-  const byPack = sorted(extents, 2);
+  const byPack = sortExtentsByPack(extents, packs.length);
   let held: { pack: number; content: Uint8Array } | undefined;
-  for (let i = 0; i < byPack.length; i += NUMBERS) {
-    const [at = 0, length = 0, pack = 0, from = 0] = byPack.subarray(i, i + NUMBERS);
+  for (let i = 0; i < byPack.length; i += EXTENT_NUMBERS) {
+    const [at = 0, length = 0, pack = 0, from = 0] = byPack.subarray(i, i + EXTENT_NUMBERS);
     if (only?.has(pack) === false) continue;
-    if (held?.pack !== pack) held = { pack, content: await readSealed(store, `${packs[pack]![0]}.pack`) };
+    if (held?.pack !== pack) held = { pack, content: await readSealedFile(store, `${packs[pack]![0]}.pack`) };
     const bytes = held.content.subarray(from * BACKUP_PAGE_BYTES, (from + length) * BACKUP_PAGE_BYTES);
     onRead?.(bytes.length);
     yield { offset: at * BACKUP_PAGE_BYTES, bytes };
   }
 }
-
-/** The compression codec. If there is none, content is stored uncompressed. */
-export interface CompressionCodec {
-  pack(bytes: Uint8Array): Promise<Uint8Array>;
-  /** Decompresses bytes. Throws an Error for invalid data, and if the result would exceed `bytesMax`. */
-  unpack(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array>;
-}
-
-/** The possible values of the first byte of stored content, which indicates whether the rest is compressed. */
-const PLAIN = 0;
-const PACKED = 1;
-
-const contextOf = ({ folder }: VolumeBackupStore, name: string): string =>
-  `${folder.slice(folder.lastIndexOf('/') + 1)}/${name}`;
-
-async function sealed(store: VolumeBackupStore, name: string, content: Uint8Array): Promise<Uint8Array> {
-  const packed = (await store.compression?.pack(content)) ?? content;
-  const isSmaller = packed.length < content.length;
-  const chosen = isSmaller ? packed : content;
-  const bytes = new Uint8Array(chosen.length + 1);
-  bytes[0] = isSmaller ? PACKED : PLAIN;
-  bytes.set(chosen, 1);
-  return await store.crypto.seal(Uint8Array.fromHex(store.key.key), bytes, contextOf(store, name));
-}
-
-async function opened(store: VolumeBackupStore, name: string, bytes: Uint8Array): Promise<Uint8Array> {
-  const { crypto, key, folder, compression } = store;
-  try {
-    const plain = await crypto.open(Uint8Array.fromHex(key.key), bytes, contextOf(store, name));
-    const content = plain.subarray(1);
-    if (plain[0] === PLAIN) return content;
-    if (compression === undefined) throw new Error('this node has no compression');
-    return await compression.unpack(content, INDEX_BYTES_MAX);
-  } catch (error) {
-    const message = `${folder}/${name} cannot be read: ${errorMessageOf(error)}; it is damaged, or has another key`;
-    throw new Fault('BACKUP_BROKEN', message, 'never', error);
-  }
-}
-
-async function writeSealed(store: VolumeBackupStore, name: string, content: Uint8Array): Promise<number> {
-  const bytes = await sealed(store, name, content);
-  await store.place.put(`${store.folder}/${name}`, bytes);
-  return bytes.length;
-}
-
-async function readWhole(
-  { place, folder }: Pick<VolumeBackupStore, 'place' | 'folder'>,
-  name: string,
-): Promise<Uint8Array> {
-  const { size, read } = await place.open(`${folder}/${name}`);
-  if (size > INDEX_BYTES_MAX) throw new Fault('BACKUP_BROKEN', `${folder}/${name} has ${size} bytes`, 'never');
-  const bytes = new Uint8Array(size);
-  for (let at = 0; at < size; at += READ_BYTES) bytes.set(await read(at, Math.min(READ_BYTES, size - at)), at);
-  return bytes;
-}
-
-const readSealed = async (store: VolumeBackupStore, name: string): Promise<Uint8Array> =>
-  await opened(store, name, await readWhole(store, name));
 
 async function writeIndex(
   store: VolumeBackupStore,
@@ -432,7 +341,7 @@ async function writeIndex(
 ): Promise<number> {
   const line = new TextEncoder().encode(`${JSON.stringify(header)}\n`);
   const list = new Uint8Array(extents.buffer, extents.byteOffset, extents.byteLength);
-  const rest = await sealed(store, name, list);
+  const rest = await sealBackupContent(store, name, list);
   const bytes = new Uint8Array(line.length + rest.length);
   bytes.set(line);
   bytes.set(rest, line.length);
@@ -442,9 +351,9 @@ async function writeIndex(
 
 /** Reads and decrypts a volume index. Faults: BACKUP_BROKEN, and those of the destination if there is no index. */
 export async function readVolumeBackupIndex(store: VolumeBackupStore, name: string): Promise<VolumeBackupIndex> {
-  const bytes = await readWhole(store, name);
+  const bytes = await readWholeBackupFile(store, name);
   const header = headerIn(bytes, `${store.folder}/${name}`);
-  const list = await opened(store, name, bytes.subarray(bytes.indexOf(10) + 1));
+  const list = await openBackupContent(store, name, bytes.subarray(bytes.indexOf(10) + 1));
   return { ...header, extents: new Uint32Array(Uint8Array.from(list).buffer) };
 }
 
@@ -453,7 +362,10 @@ export async function readVolumeBackupIndexHeader(
   of: Pick<VolumeBackupStore, 'place' | 'folder'>,
   name: string,
 ): Promise<VolumeBackupIndexHeader> {
-  return headerIn(await readWhole(of, name), `${of.folder}/${name}`);
+  const path = `${of.folder}/${name}`;
+  const { size, read } = await of.place.open(path);
+  const head = await read(0, Math.min(size, HEADER_BYTES));
+  return headerIn(head.includes(10) ? head : await readWholeBackupFile(of, name), path);
 }
 
 function headerIn(bytes: Uint8Array, name: string): VolumeBackupIndexHeader {
@@ -484,27 +396,60 @@ export async function findVolumeBackupIndexAt(
     .at(-1);
 }
 
-/**
- * Removes the indexes of deleted backups, and then the packs that no index needs. If `isThere` is true, the cluster
- * still has the volume, and its newest content is always retained.
- */
+export interface VolumePruneRule {
+  /** The timestamps of the retained backups. */
+  times: ReadonlySet<string>;
+  /** True if the cluster still has the volume. Its newest content is then always retained. */
+  isThere: boolean;
+  nowMs: number;
+  /** If true, no pack is removed. Finding the unneeded packs reads the header of every retained index. */
+  keepsPacks?: boolean;
+}
+
+/** Removes the indexes that no retained backup uses, and then the packs that no index needs. */
 export async function pruneVolumeBackups(
   of: Pick<VolumeBackupStore, 'place' | 'folder'>,
-  { times, isThere, nowMs }: { times: ReadonlySet<string>; isThere: boolean; nowMs: number },
+  { times, isThere, nowMs, keepsPacks = false }: VolumePruneRule,
 ): Promise<void> {
   const { place, folder } = of;
   const names = await place.names(folder);
   const indexes = names.filter((name) => name.endsWith(INDEX)).toSorted();
-  const newest = isThere ? indexes.at(-1) : undefined;
-  const old = indexes.filter((name) => name !== newest && !times.has(name.slice(0, -INDEX.length)));
-  const isAbandoned = (name: string): boolean => nowMs - (backupSnapshotTakenAtMs(name) ?? nowMs) > ABANDONED_MS;
-  const others = names.filter((name) => !name.endsWith(INDEX) && isAbandoned(name));
-  if (old.length === 0 && !others.some((name) => name.endsWith('.partial'))) return;
+  const old = unusedIndexes(indexes, times).filter((name) => !isThere || name !== indexes.at(-1));
+  const locked = await removeUnlockedFiles(place, old, folder);
+  if (keepsPacks) return;
   const needed = new Set<string>();
-  for (const name of indexes)
-    if (!old.includes(name))
-      for (const [pack] of (await readVolumeBackupIndexHeader(of, name)).packs) needed.add(`${pack}.pack`);
-  for (const name of [...old, ...others.filter((one) => !needed.has(one))]) await place.remove(`${folder}/${name}`);
+  let lastCutMs = 0;
+  for (const name of new Set(indexes).difference(new Set(old)).union(new Set(locked))) {
+    const { packs, cut } = await readVolumeBackupIndexHeader(of, name);
+    for (const [pack] of packs) needed.add(`${pack}.pack`);
+    const cutMs = backupSnapshotTakenAtMs(cut) ?? 0;
+    if (cutMs <= nowMs) lastCutMs = Math.max(lastCutMs, cutMs);
+  }
+  // An upload can still resume unless a later one has finished, or a day has passed.
+  const unneeded = names.filter((name) => {
+    const cutMs = backupSnapshotTakenAtMs(name) ?? nowMs;
+    return !name.endsWith(INDEX) && !needed.has(name) && (cutMs < lastCutMs || nowMs - cutMs > ABANDONED_MS);
+  });
+  const { packs = [], checkpoints = [] } = Object.groupBy(unneeded.toSorted(), (name) =>
+    name.endsWith('.partial') ? 'checkpoints' : 'packs',
+  );
+  for (const name of checkpoints) await place.remove(`${folder}/${name}`);
+  await removeUnlockedFiles(place, packs, folder);
+}
+
+/**
+ * Returns the indexes, named TIME.index and sorted, that no backup of these times uses. A backup without an index of its
+ * own uses the one before it; the last index counts as used only by a backup of its own time.
+ */
+export function unusedIndexes(indexes: readonly string[], times: ReadonlySet<string>): string[] {
+  const used = new Set<string>();
+  let next = 0;
+  for (const wanted of [...times].map((time) => time + INDEX).toSorted()) {
+    while (next < indexes.length && indexes[next]! <= wanted) next += 1;
+    const index = indexes[next - 1];
+    if (index !== undefined && (next < indexes.length || index === wanted)) used.add(index);
+  }
+  return indexes.filter((name) => !used.has(name));
 }
 
 export const backupSnapshotName = (nowMs: number): string => `backup-${nowMs}`;

@@ -1,13 +1,14 @@
 /** Writes one scheduled backup, and then removes the backups that exceed the retention count or age. */
 import { errorMessageOf } from '#src/base/fault.ts';
 import { expiryCutoffMs, isInFuture, type ClockReading } from '#src/base/stored-time.ts';
+import type { BackupAddress } from './place.ts';
 import type { BackupSettings } from './settings.ts';
-import type { BackupTarget } from './target.ts';
+import { backupLocationOf, type BackupTarget, type PlaceFindings, removeUnlockedFiles } from './target.ts';
 
 const DAY_MS = 86_400_000;
 const ID_LENGTH = 8;
 
-export interface WrittenBackup {
+export interface WrittenBackup extends Partial<PlaceFindings> {
   /** The location of the file or object that was written. */
   place: string;
   bytes: number;
@@ -18,6 +19,10 @@ export interface WrittenBackup {
   trouble?: string;
   /** The result for the volumes; absent if the settings exclude them or the cluster has none. */
   volumes?: VolumeBackupSummary;
+  /** The result for the loaded images; absent if the settings exclude them or the cluster has none. */
+  images?: { count: number; failed: string[] };
+  /** The address at which the backup was found again. Absent if a node of an earlier release wrote it. */
+  address?: BackupAddress;
 }
 
 /** Formats a time as in backup names: `20260102T030405Z`. */
@@ -28,14 +33,25 @@ export function backupName(clusterId: string, atMs: number): string {
   return `kontiki-${clusterId.slice(0, ID_LENGTH)}-${formatBackupTimestamp(atMs)}.backup`;
 }
 
+/** Returns the parts of a scheduled backup's name; undefined for any other name. */
+export function parseBackupName(name: string): { cluster: string; time: string } | undefined {
+  const [, cluster, time = ''] = /^kontiki-(\w+)-(\d{8}T\d{6}Z)\.backup$/.exec(name) ?? [];
+  return cluster === undefined ? undefined : { cluster, time };
+}
+
+/** Returns the folder beside the backups in which a cluster keeps the content of its volumes or images. */
+export const backupContentFolder = (clusterId: string, content: 'volumes' | 'images'): string =>
+  `kontiki-${clusterId.slice(0, ID_LENGTH)}-${content}`;
+
 /** Parses the time in a backup's name; undefined if the name is not that of a backup of this cluster. */
 export function backupTimeFromName(clusterId: string, name: string): number | undefined {
-  const [, id, ...parts] = /^kontiki-(\w+)-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup$/.exec(name) ?? [];
-  if (id !== clusterId.slice(0, ID_LENGTH)) return undefined;
-  const [year, month, day, hour, minute, second] = parts;
-  const atMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
+  const parts = parseBackupName(name);
+  if (parts?.cluster !== clusterId.slice(0, ID_LENGTH)) return undefined;
+  const atMs = Date.parse(parts.time.replace(/(....)(..)(..)T(..)(..)/, '$1-$2-$3T$4:$5:'));
   return Number.isNaN(atMs) ? undefined : atMs;
 }
+
+export type BackupRetention = Pick<BackupSettings, 'keep' | 'keepDays' | 'keepDaily'>;
 
 /**
  * Returns the backups to delete once `newest` is known to be complete. `newest` itself is always kept. Backups dated in
@@ -44,49 +60,55 @@ export function backupTimeFromName(clusterId: string, name: string): number | un
 export function backupsToPrune(
   names: readonly string[],
   newest: string,
-  rule: Pick<BackupSettings, 'keep' | 'keepDays'> & { clusterId: string; now: ClockReading },
+  rule: BackupRetention & { clusterId: string; now: ClockReading },
 ): string[] {
-  const { clusterId, now, keep = Infinity, keepDays = Infinity } = rule;
+  const { clusterId, now, keep = Infinity, keepDays = Infinity, keepDaily = 0 } = rule;
   const ours = names.flatMap((name) => {
     const atMs = backupTimeFromName(clusterId, name);
     return atMs === undefined || name === newest ? [] : [{ name, atMs }];
   });
   const byAge = ours.toSorted((a, b) => b.atMs - a.atMs);
   const ahead = byAge.filter(({ atMs }) => isInFuture(atMs, now.nowMs));
+  const past = byAge.slice(ahead.length);
+  // Only days that have a backup count, so that a long outage does not use up the daily backups.
+  const days = Map.groupBy([{ name: newest, atMs: now.nowMs }, ...past], ({ atMs }) => Math.floor(atMs / DAY_MS));
+  const daily = new Set([...days.values()].slice(0, keepDaily).map(([last]) => last?.name));
   const expiredMs = expiryCutoffMs(keepDays * DAY_MS, now);
-  const old = byAge.slice(ahead.length).filter(({ atMs }, i) => i + 1 >= keep || atMs < expiredMs);
+  const old = past.filter(({ name, atMs }, i) => (i + 1 >= keep || atMs < expiredMs) && !daily.has(name));
   return [...ahead.slice(keep), ...old].map(({ name }) => name);
 }
 
-export const backupLocationOf = ({ place }: Pick<BackupTarget, 'place'>, name: string): string =>
-  `${place.replace(/\/$/, '')}/${name}`;
-
 export async function writeAndPruneBackups(options: {
   target: BackupTarget;
-  settings: Pick<BackupSettings, 'keep' | 'keepDays'>;
+  settings: BackupRetention;
   clusterId: string;
   now: ClockReading;
   chunks: AsyncIterable<Uint8Array>;
+  /** Runs when the backup is written. If it throws, no older backup is removed. */
+  confirm?: (name: string) => Promise<void>;
 }): Promise<WrittenBackup> {
   const { target, settings, clusterId, now, chunks } = options;
-  const { nowMs } = now;
-  const name = backupName(clusterId, nowMs);
+  const name = backupName(clusterId, now.nowMs);
+  // A place that cannot be listed gets no backup: a restore could not find it, and nothing could prune it.
+  const before = await target.list();
   // Remove leftovers first, since they may occupy the space that this backup needs.
-  const swept = await target.sweep((left) => backupTimeFromName(clusterId, left) !== undefined).catch(errorMessageOf);
+  let trouble = await target.sweep((left) => backupTimeFromName(clusterId, left) !== undefined).catch(errorMessageOf);
   const bytes = await target.write(name, chunks);
-  const removed = await removeOld().catch(errorMessageOf);
-  const trouble = removed ?? swept ?? undefined;
+  await options.confirm?.(name);
+  const old = backupsToPrune(before, name, { ...settings, clusterId, now }).toReversed();
+  const locked = await removeUnlockedFiles(target, old).catch((error: unknown) => {
+    trouble = errorMessageOf(error);
+    return [];
+  });
   return {
     place: backupLocationOf(target, name),
     bytes,
-    takenAtMs: nowMs,
-    ...(trouble === undefined ? {} : { trouble }),
+    takenAtMs: now.nowMs,
+    ...(typeof trouble === 'string' && { trouble }),
+    ...(locked.length > 0 && {
+      notes: [`Object Lock keeps ${locked.length} more than the retention rule, until their locks end`],
+    }),
   };
-
-  async function removeOld(): Promise<undefined> {
-    for (const old of backupsToPrune(await target.list(), name, { ...settings, clusterId, now }))
-      await target.remove(old);
-  }
 }
 
 /** The namespace into which a restore rehearsal (a test restore) restores its objects. Everything in it is deleted. */
@@ -102,6 +124,4 @@ export interface VolumeBackupSummary extends VolumeUploadStats {
   count: number;
   /** Volumes that are missing in this backup, with the reason. */
   failed: string[];
-  /** The error that prevented the removal of content that no backup needs. */
-  trouble?: string;
 }

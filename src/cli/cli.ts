@@ -194,7 +194,7 @@ const COMMANDS: Record<string, Command> = {
   },
   snapshot: {
     group: 'data',
-    summary: 'save, verify, rehearse or restore the whole state',
+    summary: 'save, verify, rehearse or restore the objects alone, without volumes or images',
     forms: async () => [
       { names: 'save FILE', flags: (await import('./commands/snapshot.ts')).SNAPSHOT_SAVE_FLAGS },
       { names: 'verify FILE', flags: (await import('./commands/snapshot.ts')).SNAPSHOT_VERIFY_FLAGS },

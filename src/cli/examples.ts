@@ -260,12 +260,14 @@ $ kontiki certs rotate clusterKey
 clusterKey: replaced by 421cf5d69a3aeb21. Backups from now on need this key: 'kontiki secrets key FILE' writes it`,
   },
   snapshot: {
-    about: 'See [back up](../operations.md#back-up). `save` writes the key for the encrypted Secrets to `FILE.key`.',
+    about:
+      'See [snapshots of the objects](../operations.md#snapshots-of-the-objects). `save` writes the key for the encrypted Secrets to `FILE.key`.',
     text: `
 $ kontiki snapshot save backup
 backup: 622455 bytes, 197 keys at revision 526 (index 383, term 4)
 cluster c2b21d60-a4ce-4238-bfa1-842183a52a15 (voters n1, n3, n2), taken by n1 at 2026-12-21T06:03:29Z; verified
 backup.key decrypts it: store it separately; a restore needs both files
+a snapshot has only objects; 'kontiki backup' also saves volumes and loaded images
 $ kontiki snapshot verify backup
 backup: 622455 bytes, 197 keys at revision 526 (index 383, term 4)
 …
@@ -286,6 +288,7 @@ $ kontiki backup schedule /mnt/backups --key cluster.key
 a writes a backup to /mnt/backups at '0 3 * * *'
 cluster.key decrypts every backup of this cluster; copy it off these machines
 backup: the last good one is 1s old, /mnt/backups/kontiki-650a23bb-20261221T101531Z.backup (718027 bytes); the next at 2026-12-22T03:00:00Z
+backup: to restore it: kontiki restore --cluster --from /mnt/backups --key cluster.key --host 192.0.2.1
 …
 $ kontiki backup list
 /mnt/backups

@@ -145,7 +145,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
     }),
     podsBefore: createPodsBefore({ client: ground.clientOf('system:apiserver', 'system:masters'), clock }),
   });
-  const backups = createServerBackups(ground, volumes);
+  const backups = createServerBackups(ground, volumes, kubelet.images.installer);
   const routes = createNodeRoutes(ground, {
     duties,
     kubelet,

@@ -3,6 +3,7 @@
  * real nodes, see test/e2e/cluster-restore.long.test.ts.
  */
 import test from 'ava';
+import { ApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -14,6 +15,7 @@ import { runClusterRestore, type ClusterRestoreResult } from '#src/backups/clust
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
+import { changeLoadedImages } from '#src/client/loaded-images.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import { listVolumeRecords } from '#src/volumes/records/records.ts';
@@ -146,6 +148,47 @@ test('a cluster restore with a failed volume stays unfinished, and the next run 
   t.deepEqual(outcome.failed, []);
   t.is(outcome.lost.length, 3);
   t.false(await run(isRestoreRunning(client)));
+});
+
+test('a cluster restore outlasts a silent leader, says what it waits for, and names an image that is lost', async (t) => {
+  const image = { name: 'docker.io/library/own:1', digest: 'd', imageId: 'd', loadedAt: '' };
+  const { world, plan } = await lostCluster(async ({ plane }) => {
+    await plane.run(changeLoadedImages(plane.admin, () => [image]));
+  });
+  t.deepEqual(plan.images, [image]);
+  await propose(world, plan.operations);
+  const { admin, clock, run } = world.plane;
+  let calls = 0;
+  const silence = new ApiError(503, 'ServiceUnavailable', 'the leader was silent');
+  const sometimes = <T>(request: () => Promise<T>): Promise<T> =>
+    (calls += 1) % 2 === 1 ? Promise.reject(silence) : request();
+  const waiting = new Set<string>();
+  const outcome = await run(
+    runClusterRestore({
+      client: {
+        ...admin,
+        get: (...all) => sometimes(() => admin.get(...all)),
+        list: (...all) => sometimes(() => admin.list(...all)),
+        patch: (...all) => sometimes(() => admin.patch(...all)),
+      },
+      clock,
+      restore: await run(readClusterRestore(admin)),
+      progress: {
+        steps: [],
+        set waiting(lines: string[] | undefined) {
+          for (const line of lines ?? []) waiting.add(line);
+        },
+      },
+      contents: () => Promise.resolve({ fill: () => Promise.resolve(), drop: () => Promise.resolve() }),
+      images: () => Promise.resolve({ install: () => Promise.reject(new Error('the backup does not have it')) }),
+      createEmpty: () => Promise.resolve(),
+      replicated: () => sometimes(() => Promise.resolve([])),
+    }),
+  );
+  t.deepEqual(outcome.lostImages, [`${image.name}: the backup does not have it`]);
+  t.false(await run(isRestoreRunning(admin)));
+  t.true(waiting.has('waiting for the cluster: the leader was silent'));
+  t.true(waiting.has('Pod shop/pinned: Pending'));
 });
 
 const fateOf = ({ volumes }: ClusterRestorePlan, claim: string): string | undefined =>

@@ -2,8 +2,9 @@
 import { promisify } from 'node:util';
 import { zstdCompress, zstdDecompress } from 'node:zlib';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import type { BackupFileStore } from '#src/backups/target.ts';
-import { deriveVolumeBackupKey, type CompressionCodec, type VolumeBackupStore } from '#src/backups/volumes.ts';
+import { backupAbsentFault, type BackupFileStore, type BackupTarget } from '#src/backups/target.ts';
+import type { CompressionCodec } from '#src/backups/sealed-files.ts';
+import { deriveVolumeBackupKey, type VolumeBackupStore } from '#src/backups/volumes.ts';
 
 export const crypto = createCrypto();
 export const compression: CompressionCodec = {
@@ -40,3 +41,22 @@ export const memoryStore = (files: Map<string, Uint8Array>): VolumeBackupStore =
   key,
   compression,
 });
+
+/** A whole destination in memory. `reads` counts the files that were opened. */
+export function memoryTarget(files: Map<string, Uint8Array>): BackupTarget & { reads: number } {
+  const store = memoryPlace(files);
+  const firstParts = (paths: string[]): string[] => [...new Set(paths.map((path) => path.split('/')[0]!))];
+  const target: BackupTarget & { reads: number } = {
+    ...store,
+    reads: 0,
+    open(name) {
+      target.reads += 1;
+      return files.has(name) ? store.open(name) : Promise.reject(backupAbsentFault('memory', name));
+    },
+    names: async (folder) => firstParts(await store.names(folder)),
+    list: () => Promise.resolve(firstParts([...files.keys()])),
+    write: async (name, chunks) => files.set(name, Buffer.concat(await Array.fromAsync(chunks))).get(name)!.length,
+    sweep: () => Promise.resolve(),
+  };
+  return target;
+}

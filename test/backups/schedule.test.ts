@@ -249,3 +249,22 @@ test('a namespace whose workloads are newer than the last backup is not rehearse
   await stage.pass(5000);
   t.like(await nextDay(), { rehearsed: 'shop', rehearsalError: undefined });
 });
+
+test('the status notices that the last good backup is gone, and a new one replaces it ten minutes later', async (t) => {
+  const stage = new Stage({ seed: 50, nodes: 1 });
+  await stage.cluster.up();
+  const operator = new Operator(stage);
+  const { clock } = stage.cluster.node('n1').process!;
+  const firstLine = async (): Promise<string> => describeBackups(await operator.record(), clock.wallMs())[0]!;
+  await operator.send('POST', MAPS, settingsOf("schedule: '0 3 1 6 *'\ndirectory: /backups\nrehearse: false\n"));
+  await stage.pass(40_000);
+  t.regex(await firstLine(), /^backup: the last good one/);
+  const [name = ''] = await operator.files('n1', '/backups');
+  await settle(stage.cluster.world, stage.cluster.node('n1').directories.get('/backups')!.remove(name));
+  await stage.pass(20_000);
+  t.regex(await firstLine(), /^BACKUP GONE: .* there is no \/backups\/kontiki-/);
+  clock.jumpWall(600_000);
+  await stage.pass(20_000);
+  t.regex(await firstLine(), /^backup: the last good one/);
+  t.is((await operator.files('n1', '/backups')).length, 1);
+});

@@ -37,7 +37,7 @@ const NOT_RUN: [RegExp, string][] = [
     'run by recovery.test.ts, on clusters that have lost something',
   ],
   [/^npx node test\/ring/, 'run by second-ring.test.ts'],
-  [/^kontiki restore /, 'needs a scheduled backup, as test/e2e/restored.ts has one'],
+  [/^kontiki restore (?!default )/, 'needs a scheduled backup, as test/e2e/restored.ts has one'],
   [/soak\.ts|^npm run test:long/, 'take hours'],
 ];
 /** Matches commands that run until Ctrl-C or in the background. */

@@ -1,11 +1,12 @@
 /** The steps of installed-steps.ts that need storage of their own: a small disk, a small store, a volume with one copy, a bucket. */
-import { PROJECT } from '#test/support/lab.ts';
+import { constants, copyFileSync } from 'node:fs';
+import { join as joinPath } from 'node:path';
+import { MINIO_ENVIRONMENT, S3_LOGIN, s3ServerProgram } from '#test/support/s3-servers.ts';
 import { DATA, REPAIR, type Site, type Step } from './installed-site.ts';
 
 const SETTINGS = '/etc/kontiki/node.yaml';
 const BUCKET = 'http://192.0.2.1:9000/backups/site/';
-/** The credentials that the package `s3rver` accepts. */
-const CREDENTIALS = 'AWS_ACCESS_KEY_ID=S3RVER AWS_SECRET_ACCESS_KEY=S3RVER';
+const CREDENTIALS = `AWS_ACCESS_KEY_ID=${S3_LOGIN.id} AWS_SECRET_ACCESS_KEY=${S3_LOGIN.secret}`;
 
 /** A Pod on `c` whose volume has no second copy. */
 const SINGLE_COPY = `
@@ -98,10 +99,11 @@ export const FULL_STORE: Step = {
 
 /** Serves /mnt/bucket by S3 on `a`. The folder outlives the machine, as a bucket would. */
 async function startBucket(site: Site): Promise<void> {
-  const server = `${PROJECT}/node_modules/.bin/node --openssl-legacy-provider ${PROJECT}/node_modules/s3rver/bin/s3rver.js`;
-  const flags = '--directory /mnt/bucket --address 192.0.2.1 --port 9000 --silent --configure-bucket backups';
-  await site.type(site.a, `mkdir -p /mnt/bucket; systemd-run --unit bucket ${server} ${flags}`);
-  await site.until(site.a, `curl --silent ${BUCKET}`);
+  copyFileSync(s3ServerProgram('MinIO') ?? 'minio', joinPath(site.machines.share, 'minio'), constants.COPYFILE_FICLONE);
+  const variables = Object.entries(MINIO_ENVIRONMENT).map(([name, value]) => `--setenv ${name}=${value}`);
+  const server = `/mnt/minio server --certs-dir /run/bucket --address 192.0.2.1:9000 /mnt/bucket`;
+  await site.type(site.a, `mkdir -p /mnt/bucket/backups; systemd-run --unit bucket ${variables.join(' ')} ${server}`);
+  await site.until(site.a, 'curl --silent --fail http://192.0.2.1:9000/minio/health/cluster');
 }
 
 export const BUCKET_RESTORE: Step = {

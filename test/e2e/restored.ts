@@ -5,7 +5,8 @@
  */
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { background, eventually, PROJECT, type Lab } from '#test/support/lab.ts';
+import { background, eventually, type Lab } from '#test/support/lab.ts';
+import { S3_LOGIN, startS3Server } from '#test/support/s3-servers.ts';
 
 /** A SQLite program that reports each row only after it is on disk. At start it prints what it found. */
 const DATABASE = `
@@ -102,31 +103,27 @@ spec:
 `;
 
 /**
- * An S3 server that fails after accepting a given number of files with volume content. It logs each file that it
- * accepts.
+ * A gateway to an S3 server, at the port 9000. It refuses files with volume content after it has accepted a given number,
+ * and logs each that it accepts.
  */
-const BUCKET = `
-const { createRequire } = require('node:module');
-const S3rver = createRequire(process.env.PROJECT + 'package.json')('s3rver');
-const [directory, packs] = process.argv.slice(1);
-const options = { port: 9000, address: '127.0.0.1', silent: true, directory, configureBuckets: [{ name: 'sails' }] };
-const server = new S3rver(options);
+const GATEWAY = `
+const { createServer, request } = require('node:http');
+const [endpoint, packs] = process.argv.slice(1);
 let left = Number(packs);
-server.middleware.unshift(async (context, next) => {
-  const isPack = context.method === 'PUT' && context.path.endsWith('.pack');
-  if (isPack && left === 0) process.exit();
-  await next();
-  if (!isPack) return;
-  left -= 1;
-  console.log('took', context.request.length);
-});
-server.run().then(() => console.log('listens'));
+createServer((asked, answer) => {
+  const { method, url, headers } = asked;
+  if (method === 'PUT' && url.endsWith('.pack')) {
+    if ((left -= 1) < 0) return asked.resume().on('end', () => answer.writeHead(403).end('<Error><Code>QuotaExceeded</Code></Error>'));
+    console.log('took', headers['content-length']);
+  }
+  asked.pipe(request(endpoint + url, { method, headers }, (got) => got.pipe(answer.writeHead(got.statusCode, got.headers))));
+}).listen(9000, '127.0.0.1', () => console.log('listens'));
 `;
 const CREDENTIALS = `
 apiVersion: v1
 kind: Secret
 metadata: { name: bucket, namespace: kube-system }
-stringData: { id: S3RVER, key: S3RVER }
+stringData: { id: ${S3_LOGIN.id}, key: ${S3_LOGIN.secret} }
 `;
 const TO_BUCKET = `
 schedule: '@daily'
@@ -134,7 +131,7 @@ rehearse: false
 keep: 2
 s3:
   endpoint: http://127.0.0.1:9000
-  bucket: sails
+  bucket: backups
   prefix: nightly/
   accessKeyId: { secret: bucket, key: id }
   secretAccessKey: { secret: bucket, key: key }
@@ -187,10 +184,10 @@ export async function bringShopBack(t: ExecutionContext, lab: Lab): Promise<void
     120_000,
     async () => (await logOf(lab.kubectl, 'deploy/uploads')).includes('uploaded 24') && (await sold()) > 3,
   );
+  const { endpoint, stop } = await startS3Server('MinIO', { lab });
+  t.teardown(stop);
   const bucket = async (packs: number): Promise<ReturnType<typeof background>> => {
-    const directory = join(lab.data, '../bucket');
-    const program = ['env', `PROJECT=${PROJECT}`, process.execPath, '-e', BUCKET, directory, String(packs)] as const;
-    const server = background(lab, ...program);
+    const server = background(lab, process.execPath, '-e', GATEWAY, endpoint, String(packs));
     await eventually('the bucket is open', 30_000, () => Promise.resolve(server.output().includes('listens')));
     return server;
   };
@@ -202,7 +199,8 @@ export async function bringShopBack(t: ExecutionContext, lab: Lab): Promise<void
   t.is((await lab.apply(settings(TO_BUCKET))).code, 0);
   const broken = await lab.kontiki('backup', 'now', '--json');
   const first = JSON.parse(broken.stdout) as Told;
-  t.regex(first.missing ?? '', /shop\/.*ECONNREFUSED/, 'the volumes that are missing are named');
+  t.regex(first.missing ?? '', /shop\/.*QuotaExceeded/, 'the volumes that are missing are named');
+  await breaking.end('SIGKILL');
   const server = await bucket(Infinity);
   const backUp = async (): Promise<Told> => {
     const { code, stdout, stderr } = await lab.kontiki('backup', 'now', '--json');

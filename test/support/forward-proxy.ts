@@ -11,7 +11,7 @@ export interface ForwardProxy {
 }
 
 /** Starts the proxy. It refuses tunnels to `denied.test` and never responds to tunnels to `silent.test`. */
-export async function startForwardProxy(): Promise<ForwardProxy> {
+export async function startForwardProxy(port = 0): Promise<ForwardProxy> {
   const asked: string[] = [];
   const note = (line: string, login: string | undefined): void =>
     void asked.push(login === undefined ? line : `${line} as ${atob(login.replace('Basic ', ''))}`);
@@ -27,10 +27,10 @@ export async function startForwardProxy(): Promise<ForwardProxy> {
   server.on('connect', ({ url = '', headers }, client) => {
     note(`CONNECT ${url}`, headers['proxy-authorization']);
     client.on('error', () => undefined);
-    const [host, port] = url.split(':');
+    const [host, targetPort] = url.split(':');
     if (host === 'silent.test') return void client.resume().once('end', () => client.destroy());
     if (host === 'denied.test') return void client.end('HTTP/1.1 403 Forbidden\r\n\r\n');
-    const target = connect(Number(port), '127.0.0.1').on('error', () => client.destroy());
+    const target = connect(Number(targetPort), '127.0.0.1').on('error', () => client.destroy());
     const accept = (greeting: Buffer): void => {
       client.write(Buffer.concat([Buffer.from('HTTP/1.1 200 OK\r\n\r\n'), greeting]));
       client.pipe(target).pipe(client);
@@ -40,6 +40,6 @@ export async function startForwardProxy(): Promise<ForwardProxy> {
     else accept(Buffer.alloc(0));
     client.once('close', () => target.destroy());
   });
-  await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
+  await new Promise<void>((resolve) => void server.listen(port, '127.0.0.1', resolve));
   return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, asked, close: () => void server.close() };
 }

@@ -2,12 +2,11 @@
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import { readDecryptedKeyFile } from '#src/host/locked-keys.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { backupKeyId, readBackupKey } from '#src/backups/backup-key.ts';
 import type { BackupHeader } from '#src/backups/backup.ts';
+import { readKeyFileText } from './restore-source.ts';
 
 const SUFFIX = '.key';
 
@@ -32,8 +31,7 @@ export async function saveBackupKey(backup: string, key: string): Promise<string
 }
 
 /** Reads a backup key from a file. Faults: BACKUP_KEY, KEY_FILE. */
-const keyIn = (path: string, keyId?: string): string =>
-  readBackupKey(new TextDecoder().decode(readDecryptedKeyFile(path, createCrypto())), path, keyId);
+const keyIn = (path: string, keyId?: string): string => readBackupKey(readKeyFileText(path), path, keyId);
 
 function isSameKey(path: string, key: string): boolean {
   try {

@@ -2,7 +2,8 @@
 import { mkdirSync, statSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
 import { readBackupKey } from '#src/backups/backup-key.ts';
-import { type BackupSettings, checkBackupSettings } from '#src/backups/settings.ts';
+import { type BucketPlace, formatBucketUrl, withFolderPrefix } from '#src/backups/place.ts';
+import { type BackupSettings, checkBackupSettings, type S3Settings } from '#src/backups/settings.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import {
@@ -20,7 +21,13 @@ import { abortOnInterrupt } from '../local/interruption.ts';
 import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
 import { DATA_FLAG, readIntegerFlag, type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
-import { isBucketUrl, parseS3BackupSource, resolveBackupPath } from './restore-source.ts';
+import {
+  BUCKET_FLAGS,
+  isBucketUrl,
+  parseS3BackupSource,
+  readBucketFlags,
+  resolveBackupPath,
+} from './restore-source.ts';
 import { fetchBackupKey } from './secrets.ts';
 
 const SECRET = 'backups-s3';
@@ -39,6 +46,9 @@ export const BACKUP_SCHEDULE_FLAGS = {
     meaning: "when, as five cron fields (default: as it is set, or '0 3 * * *' UTC)",
   },
   keep: { type: 'string', value: 'COUNT', meaning: 'how many backups to keep (default: as it is set, or 14)' },
+  'keep-days': { type: 'string', value: 'DAYS', meaning: 'keep the backups of this many days' },
+  'keep-daily': { type: 'string', value: 'DAYS', meaning: 'also keep the last backup of each of this many days' },
+  ...BUCKET_FLAGS,
   node: {
     type: 'string',
     value: 'NAME',
@@ -60,7 +70,8 @@ export async function scheduleBackups(
   const [place = ''] = flags.positionals;
   const keyFile = readTextFlag(flags, 'key', '');
   if (keyFile === '') throw new UsageError('--key FILE is required: without the key no backup can be restored');
-  const bucket = isBucketUrl(place) ? parseS3BackupSource(place, 'the place') : undefined;
+  const bucketFlags = readBucketFlags(flags, place);
+  const bucket = isBucketUrl(place) ? parseS3BackupSource(place, 'the place', bucketFlags) : undefined;
   const directory = bucket === undefined ? resolveBackupPath(place, 'the place') : '';
   if (bucket === undefined && resolve(keyFile).startsWith(directory + sep))
     throw new UsageError(
@@ -72,17 +83,16 @@ export async function scheduleBackups(
   const path = `/apis/${CLUSTER_SETTINGS_RESOURCE.group}/${CLUSTER_SETTINGS_RESOURCE.version}/${CLUSTER_SETTINGS_RESOURCE.resource}/${CLUSTER_SETTINGS_NAME}`;
   const present = (await api.get<{ spec?: { backups?: Partial<BackupSettings> } }>(path)).spec?.backups;
   const node = readTextFlag(flags, 'node', bucket === undefined ? (shape.nodes[0]?.name ?? '') : '');
-  const secretKey = (name: string): { secret: string; key: string } => ({ secret: SECRET, key: name });
   const backups = {
     schedule: readTextFlag(flags, 'at', present?.schedule ?? '0 3 * * *'),
-    ...(flags.values['keep'] !== undefined && { keep: readIntegerFlag(flags, 'keep', 0, { min: 1, max: 10_000 }) }),
+    ...retentionOf(flags),
     // In a merge patch, null removes a field.
     node: node === '' ? null : node,
     directory: bucket === undefined ? directory : null,
-    s3: bucket ? { ...bucket.place.s3, accessKeyId: secretKey('id'), secretAccessKey: secretKey('key') } : null,
+    s3: bucket ? bucketSettingsPatch(bucket.place, present?.s3) : null,
   };
   try {
-    checkBackupSettings(Object.fromEntries(Object.entries(backups).filter(([, value]) => value !== null)));
+    checkBackupSettings(JSON.parse(JSON.stringify(backups, (_name, value: unknown) => value ?? undefined)));
   } catch (error) {
     throw new UsageError(errorMessageOf(error).replace(/^'?schedule'?/, '--at'));
   }
@@ -114,7 +124,32 @@ export async function scheduleBackups(
   const writer = node === '' ? 'the leader' : node;
   console.log(`${writer} writes a backup to ${bucket === undefined ? directory : place} at '${backups.schedule}'`);
   console.log(`${keyFile} decrypts every backup of this cluster; copy it off these machines`);
+  if (bucket?.place.sessionToken !== undefined)
+    console.log('BACKUP uses a temporary key (AWS_SESSION_TOKEN): backups will fail when it expires');
   return first;
+}
+
+function retentionOf(flags: ParsedFlags): Record<string, number> {
+  const given = Object.entries({ keep: 'keep', keepDays: 'keep-days', keepDaily: 'keep-daily' })
+    .filter(([, flag]) => flags.values[flag] !== undefined)
+    .map(([field, flag]) => [field, readIntegerFlag(flags, flag, 0, { min: 1, max: 10_000 })] as const);
+  return Object.fromEntries(given);
+}
+
+/** Returns the merge patch for the settings of a bucket. The CA and the style of address stay for the same server. */
+export function bucketSettingsPatch({ s3, sessionToken }: BucketPlace, present: S3Settings | undefined): object {
+  const originsOf = (one: S3Settings): string[] =>
+    [one.endpoint, formatBucketUrl(one)].map((url) => new URL(url).origin);
+  const kept = present && originsOf(present).includes(new URL(formatBucketUrl(s3)).origin) ? present : undefined;
+  const isSameBucket = kept !== undefined && new URL(kept.endpoint).origin === s3.endpoint && kept.bucket === s3.bucket;
+  return {
+    authority: kept?.authority ?? null,
+    virtualHost: (isSameBucket && kept.virtualHost) || null,
+    ...withFolderPrefix(s3),
+    accessKeyId: { secret: SECRET, key: 'id' },
+    secretAccessKey: { secret: SECRET, key: 'key' },
+    sessionToken: sessionToken === undefined ? null : { secret: SECRET, key: 'token' },
+  };
 }
 
 /**
@@ -185,10 +220,15 @@ function holdsKey(file: string, key: string): boolean {
   }
 }
 
-async function storeCredentials(api: AdminApiClient, { id, secret }: { id: string; secret: string }): Promise<Undo> {
+async function storeCredentials(api: AdminApiClient, { id, secret, sessionToken }: BucketPlace): Promise<Undo> {
   const secrets = `/api/v1/namespaces/${CLUSTER_SETTINGS_NAMESPACE}/secrets`;
   const path = `${secrets}/${SECRET}`;
-  const data = { id: Buffer.from(id).toString('base64'), key: Buffer.from(secret).toString('base64') };
+  const base64 = (text: string): string => Buffer.from(text).toString('base64');
+  const data = {
+    id: base64(id),
+    key: base64(secret),
+    ...(sessionToken !== undefined && { token: base64(sessionToken) }),
+  };
   const before = await api.get(path).catch((error: unknown) => {
     if (!isFault(error, 'CLI_NOT_FOUND')) throw error;
   });

@@ -1,10 +1,17 @@
 /** `kontiki backup schedule|list|now`: schedules backups, lists them, or creates one immediately. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { BackupListResponse } from '#src/backups/restores.ts';
+import { formatMebibytes } from '#src/backups/inventory.ts';
+import type { BackupListResponse } from '#src/backups/restore-requests.ts';
 import { Fault } from '#src/base/fault.ts';
 import { formatTextTable } from '../help.ts';
 import { nodesByReachability, requestIfSupported } from '../local/admin.ts';
-import { describeBackups, fetchBackupStatus, type ScheduledBackupStatus } from '../local/backups.ts';
+import {
+  describeBackups,
+  fetchBackupStatus,
+  type RestoreHints,
+  restoreSiteFlags,
+  type ScheduledBackupStatus,
+} from '../local/backups.ts';
 import { clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, readTextFlag } from '../usage.ts';
 import { BACKUP_SCHEDULE_FLAGS, scheduleBackups } from './backup-schedule.ts';
@@ -17,7 +24,6 @@ const SILENT_MS = 120_000;
  * an earlier backup that is still running.
  */
 const WAIT_MS = 13 * 3_600_000;
-const MEBIBYTE = 1024 ** 2;
 
 export const BACKUP_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 
@@ -28,12 +34,15 @@ export async function backupCommand(args: string[]): Promise<number> {
   const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', DATA_FLAG.default));
   const isJson = flags.values['json'] === true;
   if (task === 'list') return await list(layout, isJson);
-  return printOutcome(
-    await (task === 'schedule'
-      ? scheduleBackups(layout, flags, (signal) => backUpNow(layout, signal))
-      : backUpNow(layout)),
-    isJson,
-  );
+  const outcome = await (task === 'schedule'
+    ? scheduleBackups(layout, flags, (signal) => backUpNow(layout, signal))
+    : backUpNow(layout));
+  const { key, authority } = flags.values;
+  return printOutcome(outcome, isJson, {
+    site: restoreSiteFlags(layout, readClusterTopology(layout)),
+    ...(typeof key === 'string' && { keyFile: key }),
+    ...(typeof authority === 'string' && { authorityFile: authority }),
+  });
 }
 
 const requestBackups = async (layout: ClusterFileLayout, method: string): Promise<unknown> =>
@@ -49,11 +58,7 @@ async function list(layout: ClusterFileLayout, isJson: boolean): Promise<number>
   if (isJson) console.log(JSON.stringify({ place, backups }, null, 2));
   else if (backups.length === 0) console.log(`there is no backup of this cluster in ${place}`);
   else {
-    const rows = backups.map(({ name, takenAt, bytes }) => [
-      takenAt.slice(0, 19),
-      `${(bytes / MEBIBYTE).toFixed(1)} MiB`,
-      name,
-    ]);
+    const rows = backups.map(({ name, takenAt, bytes }) => [takenAt.slice(0, 19), formatMebibytes(bytes), name]);
     console.log(`${place}\n${formatTextTable([['TAKEN', 'OBJECTS', 'NAME'], ...rows])}`);
   }
   return 0;
@@ -94,9 +99,9 @@ async function backUpNow(layout: ClusterFileLayout, signal?: AbortSignal): Promi
 }
 
 /** Prints the outcome of a backup, and returns the exit code. */
-function printOutcome(backups: ScheduledBackupStatus, isJson: boolean): number {
+function printOutcome(backups: ScheduledBackupStatus, isJson: boolean, hints: RestoreHints): number {
   if (isJson) console.log(JSON.stringify(backups, null, 2));
-  else for (const line of describeBackups(backups, Date.now())) console.log(line);
+  else for (const line of describeBackups(backups, Date.now(), hints)) console.log(line);
   if (backups.error !== undefined && isJson) throw new Fault('BACKUP_FAILED', backups.error, 'later');
-  return backups.error === undefined && backups.missing === undefined ? 0 : 1;
+  return (backups.error ?? backups.missing ?? backups.missingImages) === undefined ? 0 : 1;
 }

@@ -1,4 +1,4 @@
-/** Code shared by namespace and cluster restores: the --from and --key flags, and the confirmation prompt. */
+/** The flags that name a place of backups and their key, for schedules and restores, and the confirmation prompt. */
 import { statSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { createInterface } from 'node:readline/promises';
@@ -8,14 +8,28 @@ import { allClusterKeys } from '#src/cluster/own-key.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readDecryptedKeyFile } from '#src/host/locked-keys.ts';
-import type { RestoreRequest } from '#src/backups/restores.ts';
-import { Fault } from '#src/base/fault.ts';
-import { UsageError } from '../usage.ts';
+import { readTextFile } from '#src/host/user-files.ts';
+import {
+  type BackupPlace,
+  type Bucket,
+  type BucketPlace,
+  DEFAULT_BUCKET_REGION,
+  parseBucketUrl,
+  withFolderPrefix,
+} from '#src/backups/place.ts';
+import { decodeText } from '#src/base/text.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
 
-const MEBIBYTE = 1024 ** 2;
+export const BUCKET_FLAGS = {
+  region: { type: 'string', value: 'NAME', meaning: "the bucket's region (default: AWS_REGION, or us-east-1)" },
+  authority: { type: 'string', value: 'FILE', meaning: "the CA of a bucket's own certificate, in PEM" },
+} as const;
+
+type BucketFlags = Partial<Pick<Bucket, 'region' | 'authority'>>;
 
 export interface RestoreSource {
-  place: NonNullable<RestoreRequest['place']>;
+  place: BackupPlace;
   /** The name of the backup. If absent, the newest backup is used. */
   backup?: string;
 }
@@ -37,8 +51,10 @@ export function resolveBackupPath(place: string, name: string, wanted = FOLDER_O
 }
 
 /** Parses --from and --backup into a backup source. Faults: CLI_NO_FILE, UsageError. */
-export function parseBackupSource(from: string, backup: string): RestoreSource {
-  const source = isBucketUrl(from) ? parseS3BackupSource(from) : pathOf(from);
+export function parseBackupSource(from: string, backup: string, bucket: BucketFlags = {}): RestoreSource {
+  const source = isBucketUrl(from) ? parseS3BackupSource(from, '--from', bucket) : pathOf(from);
+  // A node of an earlier release does not add the slash itself.
+  if ('s3' in source.place && source.backup === undefined) source.place.s3 = withFolderPrefix(source.place.s3);
   if (backup === '') return source;
   if (source.backup !== undefined) throw new UsageError('--from already names a file; leave out --backup');
   return { ...source, backup };
@@ -53,27 +69,57 @@ function pathOf(from: string): RestoreSource {
     : { place: { directory: dirname(path) }, backup: basename(path) };
 }
 
-/** Parses an S3 URL into a backup source. `name` is what error messages call the argument. Faults: UsageError. */
+/**
+ * Parses an S3 URL into a backup source, with the login from the variables of AWS's tools. `name` is what error messages
+ * call the argument. Faults: UsageError.
+ */
 export function parseS3BackupSource(
   from: string,
   name = '--from',
-): RestoreSource & { place: Extract<RestoreSource['place'], { s3: unknown }> } {
-  if (!URL.canParse(from)) throw new UsageError(`${name} is '${from}'; it must be https://HOST/BUCKET/PREFIX/`);
-  const { origin, pathname } = new URL(from);
-  const [, bucket = '', ...rest] = decodeURIComponent(pathname).split('/');
-  const last = rest.at(-1) ?? '';
-  const isFile = last.endsWith('.backup');
-  const folders = (isFile ? rest.slice(0, -1) : rest).filter((part) => part !== '');
-  if (bucket === '')
-    throw new UsageError(`${name} is '${from}'; it must be https://HOST/BUCKET/ or https://HOST/BUCKET/PREFIX/`);
-  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_REGION: region = 'us-east-1' } = process.env;
-  if (!id || !secret)
-    throw new UsageError(`${name} names a bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_REGION)`);
-  const prefix = folders.map((part) => `${part}/`).join('');
-  return {
-    place: { s3: { endpoint: origin, bucket, prefix, region }, id, secret },
-    ...(isFile && { backup: last }),
-  };
+  { region = process.env['AWS_REGION'] || DEFAULT_BUCKET_REGION, authority }: BucketFlags = {},
+): RestoreSource & { place: BucketPlace } {
+  let parsed: ReturnType<typeof parseBucketUrl>;
+  try {
+    parsed = parseBucketUrl(from);
+  } catch (error) {
+    throw new UsageError(`${name} is '${from}'; it must be ${errorMessageOf(error)}`);
+  }
+  const { backup, ...bucket } = parsed;
+  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_SESSION_TOKEN: sessionToken } = process.env;
+  if (!id || !secret) throw new UsageError(`${name} names a bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY`);
+  const s3 = { ...bucket, region, ...(authority !== undefined && { authority }) };
+  return { place: { s3, id, secret, ...(sessionToken && { sessionToken }) }, ...(backup !== undefined && { backup }) };
+}
+
+/** Reads BUCKET_FLAGS for the place that the user has named. Faults: UsageError. */
+export function readBucketFlags(flags: ParsedFlags, place: string): BucketFlags {
+  const region = readTextFlag(flags, 'region', '');
+  const file = readTextFlag(flags, 'authority', '');
+  if (region + file !== '' && !isBucketUrl(place))
+    throw new UsageError(`--${region === '' ? 'authority' : 'region'} is for a bucket, given as a URL`);
+  return { ...(region !== '' && { region }), ...(file !== '' && { authority: readAuthority(file) }) };
+}
+
+function readAuthority(file: string): string {
+  try {
+    const text = readTextFile(file);
+    // Only the certificates are taken, so that a private key in the same file is not stored in the settings.
+    const certificates = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
+    if (certificates === null) throw new Error('it has no certificate in PEM');
+    return `${certificates.join('\n')}\n`;
+  } catch (error) {
+    throw new UsageError(`--authority is ${file}, which cannot be used: ${errorMessageOf(error)}`);
+  }
+}
+
+/** Reads a key file that may be locked with the operator's key, or saved in another encoding. Faults: BACKUP_KEY, KEY_FILE. */
+export function readKeyFileText(path: string): string {
+  const bytes = readDecryptedKeyFile(path, createCrypto());
+  try {
+    return decodeText(bytes);
+  } catch (error) {
+    throw new Fault('BACKUP_KEY', `${path} holds no key of a cluster: ${errorMessageOf(error)}`, 'never', error);
+  }
 }
 
 /**
@@ -85,7 +131,7 @@ export function readRestoreKeys(given: string, from: string): { keys?: string[] 
   const path = given === '' ? beside : resolve(given);
   if (given === '' && (from === '' || isBucketUrl(from) || !pathExistsOrThrow(beside))) return {};
   if (!pathExistsOrThrow(path)) throw new Fault('BACKUP_KEY', `${path} does not exist`, 'never');
-  const text = new TextDecoder().decode(readDecryptedKeyFile(path, createCrypto()));
+  const text = readKeyFileText(path);
   const first = readBackupKey(text, path);
   return {
     keys: [...new Set([first, ...allClusterKeys(JSON.parse(text) as ClusterKeyring)])].filter(
@@ -93,8 +139,6 @@ export function readRestoreKeys(given: string, from: string): { keys?: string[] 
     ),
   };
 }
-
-export const formatMebibytes = (bytes = 0): string => `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
 
 /** Asks the user a yes/no question. Returns false if stdin is not a terminal. */
 export async function promptForConfirmation(question: string): Promise<boolean> {

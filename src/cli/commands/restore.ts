@@ -2,11 +2,11 @@
  * `kontiki restore NAMESPACE`: restores one Namespace from a backup. It shows what would change, asks for confirmation,
  * and then applies the changes.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { formatMebibytes } from '#src/backups/inventory.ts';
 import type { RestoreChange } from '#src/backups/namespace.ts';
 import type { ClaimRestoreOutcome } from '#src/backups/restore-steps.ts';
 import type { RestorePlan } from '#src/backups/restore.ts';
-import type { PlannedRestoreResponse, RestoreProgress, RestoreRequest } from '#src/backups/restores.ts';
+import type { PlannedRestoreResponse, RestoreProgress, RestoreRequest } from '#src/backups/restore-requests.ts';
 import { Fault } from '#src/base/fault.ts';
 import { formatTextTable } from '../help.ts';
 import {
@@ -26,12 +26,18 @@ import {
   UsageError,
 } from '../usage.ts';
 import { withUserInvocation } from '../self.ts';
-import { formatMebibytes, parseBackupSource, promptForConfirmation, readRestoreKeys } from './restore-source.ts';
+import { followRestore } from './restore-progress.ts';
+import {
+  BUCKET_FLAGS,
+  parseBackupSource,
+  promptForConfirmation,
+  readBucketFlags,
+  readRestoreKeys,
+} from './restore-source.ts';
 
 /** The timeout for planning a restore, which reads the entire backup. */
 const PLAN_MS = 310_000;
 const ANSWER_MS = 30_000;
-const POLL_MS = 500;
 const NAMED_MAX = 8;
 
 export const RESTORE_NAMESPACE_FLAGS = {
@@ -48,6 +54,7 @@ export const RESTORE_NAMESPACE_FLAGS = {
     meaning: "a name from 'kontiki backup list' (default: the newest)",
   },
   key: { type: 'string', value: 'FILE', meaning: "the backup's key, if another cluster wrote it" },
+  ...BUCKET_FLAGS,
   'keep-new': { type: 'boolean', meaning: 'keep objects that were created after the backup' },
   'keep-volumes': { type: 'boolean', meaning: 'keep the data of existing claims' },
   undo: { type: 'boolean', meaning: 'return to the state before the last restore in place' },
@@ -72,12 +79,13 @@ export async function restoreCommand(args: string[]): Promise<number> {
   const [as, from, backup, key] = (['as', 'from', 'backup', 'key'] as const).map((name) =>
     readTextFlag(flags, name, ''),
   );
+  const bucket = readBucketFlags(flags, from ?? '');
   const request: RestoreRequest = {
     namespace,
     ...local,
     ...(as !== '' && { to: as }),
     ...(backup !== '' && { backup }),
-    ...(from && parseBackupSource(from, backup ?? '')),
+    ...(from && parseBackupSource(from, backup ?? '', bucket)),
     ...readRestoreKeys(key ?? '', from ?? ''),
     ...(flags.values['keep-new'] === true && { keepsNew: true }),
     ...(flags.values['keep-volumes'] === true && { keepsVolumes: true }),
@@ -215,15 +223,11 @@ async function follow(
   { id, plan, backup }: PlannedRestoreResponse,
   isJson: boolean,
 ): Promise<number> {
-  let { steps, end, error } = (await requestRestore(layout, shape, '', { run: id })) as RestoreProgress;
-  let printedCount = 0;
-  for (;;) {
-    if (!isJson) for (const step of steps.slice(printedCount)) console.log(`  ${step}`);
-    printedCount = steps.length;
-    if (end !== undefined || error !== undefined) break;
-    await sleep(POLL_MS);
-    ({ steps, end, error } = (await requestRestore(layout, shape, '/look', { id })) as RestoreProgress);
-  }
+  const { steps, end, error } = await followRestore({
+    request: async (isFirst) =>
+      (await requestRestore(layout, shape, isFirst ? '' : '/look', isFirst ? { run: id } : { id })) as RestoreProgress,
+    print: (line) => void (isJson || console.log(line)),
+  });
   if (isJson) console.log(JSON.stringify({ backup, plan, ...end, error }, null, 2));
   if (end === undefined) {
     const isSaved = steps.some((step) => step.startsWith('has saved'));

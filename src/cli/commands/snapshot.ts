@@ -126,8 +126,10 @@ async function save(args: string[]): Promise<number> {
   }
   const beside = await saveBackupKey(file, key);
   const advice = `${beside} decrypts it: store it separately; a restore needs both files`;
-  if (isJson) console.error(advice);
-  else console.log(advice);
+  const limit = withUserInvocation(
+    "a snapshot has only objects; 'kontiki backup' also saves volumes and loaded images",
+  );
+  for (const line of [advice, limit]) (isJson ? console.error : console.log)(line);
   return 0;
 }
 

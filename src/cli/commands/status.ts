@@ -14,7 +14,7 @@ import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { formatTextTable } from '../help.ts';
 import { noNodeRespondsFault, readAdminCredentials, sendRequestToNode } from '../local/admin.ts';
 import { printAgentStatus, readAgentStatusFile } from '../local/agent-status.ts';
-import { describeBackups, fetchDuplicateSettingsLines, fetchBackupStatus } from '../local/backups.ts';
+import { describeBackups, fetchDuplicateSettingsLines, fetchBackupStatus, restoreSiteFlags } from '../local/backups.ts';
 import type { NamedHealthReport } from '../local/health-lines.ts';
 import {
   type ClusterFileLayout,
@@ -364,7 +364,8 @@ export async function statusCommand(args: string[]): Promise<number> {
     }
     for (const line of [...evictions, ...tunnels]) printLine(line);
     for (const line of volumes) console.log(line);
-    for (const line of describeBackups(backups, Date.now())) console.log(line);
+    for (const line of describeBackups(backups, Date.now(), { site: restoreSiteFlags(layout, shape) }))
+      console.log(line);
     for (const line of settings) console.log(`settings: ${line}`);
     if (status.waiting !== null) printLine(`waiting: ${status.waiting}`);
     for (const sentence of status.absent) printLine(sentence);

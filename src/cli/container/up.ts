@@ -50,6 +50,8 @@ export interface NodeContainerStartOptions {
   flags: ParsedFlags;
   /** Throws if this machine cannot listen on the cluster's ports. */
   checkPorts(): Promise<void>;
+  /** Puts data into a new cluster's container before its nodes start. */
+  seed?: ((container: NodeContainer) => Promise<void>) | undefined;
 }
 
 export type NodeContainerStartResult =
@@ -91,6 +93,7 @@ export async function startClusterInContainer(start: NodeContainerStartOptions):
         'container',
         withUserInvocation("it has an earlier version of the program until you stop it ('kontiki down')"),
       );
+    if (isNew) await start.seed?.(container);
     const exitCode = await upInside(container, { shape: record.shape, flags, signal });
     if (exitCode !== 0) return { exitCode };
     await ensurePortForwarder(layout);

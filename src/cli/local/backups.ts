@@ -9,13 +9,20 @@ import {
   describeSettingsPrecedence,
   type SettingsSection,
 } from '#src/client/cluster-settings.ts';
+import { type InventoryItem, inventoryOfLastBackup } from '#src/backups/inventory.ts';
 import { BACKUP_STATUS_CONFIG_MAP, type BackupStatusRecord } from '#src/backups/record.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
-import { withUserInvocation } from '../self.ts';
+import { nodeContainerName } from '#src/drivers/system/node-container.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { KONTIKI_INVOCATION, withUserInvocation } from '../self.ts';
+import { quoteShellWord } from '../usage.ts';
 import { readAdminCredentials, sendRequestToNode } from './admin.ts';
 import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 
+export const BACKUP_STATUS_PATH = `/api/v1/namespaces/${CLUSTER_SETTINGS_NAMESPACE}/configmaps/${BACKUP_STATUS_CONFIG_MAP}`;
 const ANSWER_MS_MAX = 3000;
+const COVERAGE_ADVICE =
+  'backup: annotate a local-path claim with kontiki/backup=files to copy its files, or any claim with kontiki/backup=none if it needs no backup';
 
 export type ScheduledBackupStatus = Omit<BackupStatusRecord, 'settings' | 'bytes'> & { bytes?: number };
 
@@ -45,10 +52,9 @@ export async function fetchBackupStatusRecord(
 ): Promise<BackupStatusRecord | undefined> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;
-  const path = `/api/v1/namespaces/${CLUSTER_SETTINGS_NAMESPACE}/configmaps/${BACKUP_STATUS_CONFIG_MAP}`;
   const found = await sendRequestToNode(readAdminCredentials(layout), asked, {
     method: 'GET',
-    path,
+    path: BACKUP_STATUS_PATH,
     timeoutMs: ANSWER_MS_MAX,
   });
   return (found as { data?: BackupStatusRecord } | undefined)?.data;
@@ -85,55 +91,80 @@ export async function fetchDuplicateSettingsLines(
   return (await Promise.all(lines)).flat();
 }
 
-export function describeBackups(backups: ScheduledBackupStatus | undefined, nowMs: number): string[] {
+/** What the printed restore command needs beyond the backup's address. A file that is not known is a placeholder. */
+export interface RestoreHints {
+  keyFile?: string;
+  authorityFile?: string;
+  /** The flags that say where the restored cluster runs. */
+  site?: string[];
+}
+
+/** Returns the flags with which a restored cluster runs as this one does. */
+export function restoreSiteFlags(layout: ClusterFileLayout, { nodes: [own] }: ClusterTopology): string[] {
+  if (nodeContainerName() !== undefined || pathExistsOrThrow(layout.containerFile)) return ['--nodes-in', 'container'];
+  return ['--host', own?.host ?? '127.0.0.1'];
+}
+
+export function formatRestoreCommand(
+  { from = '', region, authority }: Pick<BackupStatusRecord, 'from' | 'region' | 'authority'>,
+  { keyFile = 'KEYFILE', authorityFile = 'CAFILE', site = [] }: RestoreHints,
+): string {
+  const words = [
+    '--from',
+    from,
+    ...(region === undefined ? [] : ['--region', region]),
+    ...(authority === undefined ? [] : ['--authority', authorityFile]),
+    '--key',
+    keyFile,
+    ...site,
+  ];
+  return `${KONTIKI_INVOCATION} restore --cluster ${words.map(quoteShellWord).join(' ')}`;
+}
+
+export function describeBackups(
+  backups: ScheduledBackupStatus | undefined,
+  nowMs: number,
+  hints: RestoreHints = {},
+): string[] {
   if (backups === undefined) return [];
-  const { goodAt, place, bytes, error, trouble, triedAt, next, disk } = backups;
+  const { goodAt, error, trouble, triedAt, disk, from, unchecked, warnings, notes } = backups;
   const age = (time: string): string => formatHumanDuration(Math.max(0, nowMs - Date.parse(time)));
-  const then = next === undefined ? '' : `; the next at ${next}`;
-  return [
-    goodAt === undefined
-      ? `backup: none has succeeded yet${then}`
-      : isInFuture(Date.parse(goodAt), nowMs)
-        ? `BACKUP of unknown age: the last good one is dated ${goodAt}, in the future, ${place}; check the clocks`
-        : `backup: the last good one is ${age(goodAt)} old, ${place} (${bytes} bytes)${then}`,
-    // Always remind the user of the backup key, because nothing else mentions it before a backup is needed.
-    ...(goodAt === undefined
-      ? []
-      : [
-          withUserInvocation(
-            "backup: a restore also needs the cluster's key; keep it elsewhere ('kontiki secrets key FILE')",
-          ),
-        ]),
-    ...(goodAt !== undefined && disk === 'data'
-      ? [
-          'BACKUP is on the same disk as the data, and would be lost with it: mount another disk or a share there, or use S3',
-        ]
-      : []),
-    ...(error === undefined ? [] : [`BACKUP FAILED ${age(triedAt ?? '')} ago: ${error}`]),
-    ...volumesOf(backups),
-    ...uncoveredOf(backups),
+  const lines = [
+    describeLastBackup(backups, nowMs, age),
+    unchecked && `backup: it is unknown whether it is still there: ${unchecked}`,
+    from && `backup: to restore it: ${formatRestoreCommand(backups, hints)}`,
+    ...describeInventory(inventoryOfLastBackup(backups)),
+    goodAt &&
+      disk === 'data' &&
+      'BACKUP is on the same disk as the data, and would be lost with it: mount another disk or a share there, or use S3',
+    error && `BACKUP FAILED ${age(triedAt ?? '')} ago: ${error}`,
     ...rehearsalOf(backups, age),
-    ...(trouble === undefined ? [] : [`BACKUP older ones were not removed: ${trouble}`]),
+    trouble && `BACKUP older ones were not removed: ${trouble}`,
+    ...(warnings?.split('\n') ?? []).map((warning) => `BACKUP in danger: ${warning}`),
+    ...(notes?.split('\n') ?? []).map((note) => `backup: ${note}`),
   ];
+  return lines.flatMap((line) => line || []);
 }
 
-const mebibytes = (bytes = '0'): string => `${(Number(bytes) / 1024 ** 2).toFixed(1)} MiB`;
-
-function volumesOf({ volumes, volumeBytes, newBytes, missing }: ScheduledBackupStatus): string[] {
-  const written = `${volumes} ${volumes === '1' ? 'volume' : 'volumes'}, ${mebibytes(volumeBytes)}; ${mebibytes(newBytes)} of it was new`;
-  return [
-    ...(volumes === undefined || volumes === '0' ? [] : [`backup: it has ${written}`]),
-    ...(missing === undefined ? [] : [`BACKUP lacks volumes, which will be retried: ${missing}`]),
-  ];
+function describeLastBackup(backups: ScheduledBackupStatus, nowMs: number, age: (time: string) => string): string {
+  const { goodAt, place, bytes, next, gone } = backups;
+  const then = next === undefined ? '' : `; the next at ${next}`;
+  if (goodAt === undefined) return `backup: none has succeeded yet${then}`;
+  if (gone !== undefined) return `BACKUP GONE: the one of ${goodAt} cannot be restored any more: ${gone}`;
+  if (isInFuture(Date.parse(goodAt), nowMs))
+    return `BACKUP of unknown age: the last good one is dated ${goodAt}, in the future, ${place}; check the clocks`;
+  return `backup: the last good one is ${age(goodAt)} old, ${place} (${bytes} bytes)${then}`;
 }
 
-function uncoveredOf({ uncovered, uncoveredClaims = '' }: ScheduledBackupStatus): string[] {
-  if (uncovered === undefined) return [];
-  const more = Number(uncovered) - uncoveredClaims.split(', ').length;
-  return [
-    `BACKUP does not cover the content of ${uncoveredClaims}${more > 0 ? ` and ${more} more claims` : ''}`,
-    'backup: annotate a local-path claim with kontiki/backup=files to copy its files, or any claim with kontiki/backup=none if it needs no backup',
-  ];
+function describeInventory(items: readonly InventoryItem[]): string[] {
+  const own = items.filter(({ state }) => state === 'keep it yourself').map(({ what }) => what);
+  const others = items.flatMap(({ kind, state, what }) => {
+    if (state === 'in the backup') return [`backup: it has ${what}`];
+    if (state === 'retried') return [`BACKUP lacks ${kind}, which will be retried: ${what}`];
+    return state === 'lost' ? [`BACKUP does not cover ${what}`, ...(kind === 'volumes' ? [COVERAGE_ADVICE] : [])] : [];
+  });
+  const reminder = withUserInvocation(`backup: a restore also needs ${own.join(', ')}; keep that off these machines`);
+  return own.length === 0 ? others : [reminder, ...others];
 }
 
 function rehearsalOf(

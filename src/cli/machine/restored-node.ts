@@ -1,5 +1,6 @@
 /** Builds the data directory of a new one-node cluster from the state of a backup. */
 import type { BackupHeader } from '#src/backups/backup.ts';
+import type { Disk } from '#src/base/ports/disk.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -23,16 +24,17 @@ export interface RestoredNode {
   runtime: NodeConfig['runtime'];
 }
 
-/**
- * Writes the restored node's data directory and settings. `knownRevision` is the last revision in the backup. Faults:
- * DISK_LOCKED, and those of `rebuildDataDirectory`.
- */
-export async function buildRestoredNode(
-  directory: string,
-  from: { store: KeyValueStore; header: BackupHeader; clusterKey: string; knownRevision: number; node: RestoredNode },
-): Promise<StoredNodeIdentity> {
-  const { store, header, clusterKey, knownRevision, node } = from;
-  const { name, host, port, peerPort } = node;
+export interface RestoredState {
+  store: KeyValueStore;
+  header: BackupHeader;
+  clusterKey: string;
+  /** The last revision in the backup. */
+  knownRevision: number;
+  node: RestoredNode;
+}
+
+/** Writes the restored node's data directory and settings. Faults: DISK_LOCKED, and those of `rebuildDataDirectory`. */
+export async function buildRestoredNode(directory: string, state: RestoredState): Promise<StoredNodeIdentity> {
   // Stop this directory's node first, because a systemd unit may be waiting for the data to appear.
   const supervisor = await findSupervisor(directory);
   await supervisor?.stop();
@@ -40,22 +42,31 @@ export async function buildRestoredNode(
   await disk.lock();
   gitIgnoreDirectory(directory);
   try {
-    const identity = await rebuildDataDirectory({
-      ports: { disk, log: createErrorsOnlyLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() },
-      store,
-      nodeName: name,
-      peerAddress: `${host}:${peerPort}`,
-      addresses: /^[\d.]+$/.test(host) ? { dnsNames: [], ipAddresses: [host] } : { dnsNames: [host], ipAddresses: [] },
-      clusterKey,
-      apiAddress: `${host}:${port}`,
-      term: header.term + 1,
-      knownRevision,
-    });
+    const identity = await writeRestoredNodeData(disk, state);
     // Write the settings as `up --host` does, so that `kontiki up` can start this node too.
     const file = supervisor?.settings ?? backgroundNodeLayout(directory).settings('');
-    await editNodeSettingsFile(file, (settings) => applyFirstStartSettings(settings, buildFirstNodeSettings(node)));
+    await editNodeSettingsFile(file, (settings) =>
+      applyFirstStartSettings(settings, buildFirstNodeSettings(state.node)),
+    );
     return identity;
   } finally {
     await disk.unlock();
   }
+}
+
+/** Writes the restored node's log, identity and keys. Faults: those of `rebuildDataDirectory`. */
+export async function writeRestoredNodeData(disk: Disk, state: RestoredState): Promise<StoredNodeIdentity> {
+  const { store, header, clusterKey, knownRevision, node } = state;
+  const { name, host, port, peerPort } = node;
+  return await rebuildDataDirectory({
+    ports: { disk, log: createErrorsOnlyLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() },
+    store,
+    nodeName: name,
+    peerAddress: `${host}:${peerPort}`,
+    addresses: /^[\d.]+$/.test(host) ? { dnsNames: [], ipAddresses: [host] } : { dnsNames: [host], ipAddresses: [] },
+    clusterKey,
+    apiAddress: `${host}:${port}`,
+    term: header.term + 1,
+    knownRevision,
+  });
 }

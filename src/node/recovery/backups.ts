@@ -16,11 +16,16 @@ import type { ServerContext } from '../shared-parts.ts';
 import type { ServerVolumes } from '../storage/volumes.ts';
 import { computeBackupCoverage, type BackupCoverage } from '#src/backups/coverage.ts';
 import { rehearseRestore, RESTORE_REHEARSAL_RPC } from '#src/backups/rehearsals.ts';
-import { createRestoreService } from '#src/backups/restores.ts';
+import { RestoreService } from '#src/backups/restores.ts';
 import { createBackupSchedule, type BackupSchedule } from '#src/backups/schedule.ts';
 import { createVolumeBackupService } from '#src/backups/volume-backups.ts';
 import { serveBackupWriteRequests } from '#src/backups/writer.ts';
-import { createS3BackupTarget } from '#src/backups/s3-target.ts';
+import { ImageBackups } from '#src/backups/image-backups.ts';
+import { createBackupPlaceOpener } from '#src/backups/locate.ts';
+import { readLoadedImages } from '#src/client/loaded-images.ts';
+import type { ImageInstaller } from '#src/kubelet/image-installer.ts';
+import { withImageArchive } from '#src/kubelet/image-transfer.ts';
+import type { VolumeView } from '#src/volumes/record.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import { defineClusterRoute, readJsonRequestBody } from '../routes/cluster-route.ts';
 
@@ -42,7 +47,11 @@ export interface ServerBackups {
   routes: NodeHttpRoute[];
 }
 
-export function createServerBackups(ground: ServerContext, volumes: ServerVolumes): ServerBackups {
+export function createServerBackups(
+  ground: ServerContext,
+  volumes: ServerVolumes,
+  installer: ImageInstaller | undefined,
+): ServerBackups {
   const { options, own, wire, peers, cache, replica, metrics, clientOf } = ground;
   const { ports, config, host } = options;
   const { clock, log } = ports;
@@ -64,48 +73,61 @@ export function createServerBackups(ground: ServerContext, volumes: ServerVolume
     await Promise.all([claims.caughtUp(), all.caughtUp()]);
     return computeBackupCoverage(claims.list(), all.list());
   }
-  const work = createVolumeBackupService({
+  const openPlace = createBackupPlaceOpener(ports, host.openDirectory);
+  const replicated = async (): Promise<VolumeView[]> => (await volumes.view()).volumes;
+  function ownKey(): { clusterKey: string; keyId: string } {
+    const { clusterKey } = keyringForStoreState(own.keys, replica.store);
+    return { clusterKey, keyId: backupKeyId(clusterKey) };
+  }
+  const volumeBackups = createVolumeBackupService({
     wire,
     peers,
     coverage,
     ports,
     clusterId,
+    openPlace,
+    ownKey,
     membership: replica.members,
     content: volumes.content,
     compression: host.compression,
-    list: async () => (await volumes.view()).volumes,
+    list: replicated,
     remove: async (volume) => {
       await wire.request(wire.self, VOLUME_REQUEST_RPC, { remove: volume }, { timeoutMs: CONFIRM_MS });
     },
-    bucket: (s3, credentials) => createS3BackupTarget({ settings: s3, credentials, ...ports }),
-    ownKey() {
-      const { clusterKey } = keyringForStoreState(own.keys, replica.store);
-      return { clusterKey, keyId: backupKeyId(clusterKey) };
-    },
   });
-  const targetOf = serveBackupWriteRequests({
+  const images = new ImageBackups({
+    peers,
+    installer,
+    withArchive: (from, take) => withImageArchive({ peers, runtime: ports.runtime }, from, take),
+    crypto: ports.crypto,
+    compression: host.compression,
+  });
+  serveBackupWriteRequests({
     wire,
     clock,
-    ports,
     chunks,
     clusterId,
-    volumes: work,
-    openDirectory: host.openDirectory,
+    openPlace,
+    ownKey,
+    images,
+    volumes: volumeBackups,
+    loadedImages: () => readLoadedImages(client),
     placeOf: host.placeOf,
   });
-  const restores = createRestoreService({
+  const restores = new RestoreService({
     wire,
     client,
     clock,
     parse,
-    targetOf,
+    openPlace,
     clusterId,
+    images,
+    replicated,
     membership: replica.members,
     crypto: ports.crypto,
     uuid: () => ports.random.uuid(),
-    volumes: work,
+    volumes: volumeBackups,
     keys: () => allClusterKeys(own.keys),
-    replicated: async () => (await volumes.view()).volumes,
   });
   wire.onRequest(RESTORE_REHEARSAL_RPC, async (_from, namespace) =>
     rehearseRestore(String(namespace), { client, clock, restores, dataplane: ports.dataplane }),

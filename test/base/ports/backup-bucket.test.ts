@@ -1,240 +1,291 @@
-/** Tests backups in an S3 bucket against a local S3 server, and the signing of requests (src/backups/writer.ts). */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import test from 'ava';
-import { createClock } from '#src/drivers/clock.ts';
-import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+/** Tests backups in a bucket against real S3 servers: MinIO and SeaweedFS. */
+import { hash } from 'node:crypto';
+import test, { type ExecutionContext } from 'ava';
+import { findLatestBackups } from '#src/backups/choose-backup.ts';
+import { type BackupPlaceOpener, createBackupPlaceOpener, locateBackups } from '#src/backups/locate.ts';
+import { listNeededFiles } from '#src/backups/needed-files.ts';
+import { type Bucket, type BucketPlace, parseBucketUrl } from '#src/backups/place.ts';
+import { signS3Request } from '#src/backups/s3-signature.ts';
+import type { BackupSettings, S3Settings } from '#src/backups/settings.ts';
+import { backupName, formatBackupTimestamp } from '#src/backups/write-and-prune.ts';
+import type { Http, HttpFetchOptions, HttpFetchResult } from '#src/base/ports/http.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import type { Http } from '#src/base/ports/http.ts';
-import { generateBackupChunks } from '#src/backups/backup.ts';
-import { writeAndPruneBackups } from '#src/backups/write-and-prune.ts';
-import { encodeS3Component, signS3Request } from '#src/backups/s3-signature.ts';
-import { createS3BackupTarget } from '#src/backups/s3-target.ts';
-import type { BackupTarget } from '#src/backups/target.ts';
-import { createStore } from '#src/consensus/store/store.ts';
-import { steadyAt } from '#test/support/clock-reading.ts';
+import { crypto } from '#test/backups/memory-place.ts';
+import { hurriedClock, refusal } from '#test/backups/s3-answers.ts';
+import { CLUSTER_ID, WriterLab } from '#test/backups/writer-lab.ts';
+import { needs } from '#test/support/needs.ts';
+import {
+  S3_DOMAIN,
+  S3_LOGIN,
+  type S3Server,
+  type S3ServerKind,
+  s3ServerProgram,
+  startS3Server,
+} from '#test/support/s3-servers.ts';
 
-interface Server {
-  run: () => Promise<{ port: number }>;
-  close: () => Promise<void>;
-}
-type ServerClass = new (options: object) => Server;
-/** The package has no types. */
-const S3rver = createRequire(import.meta.url)('s3rver') as ServerClass;
-
-const CLUSTER = '0123abcd-0000';
+const region = 'us-east-1';
 const DAY_MS = 86_400_000;
-const crypto = createCrypto();
-const directory = mkdtempSync(join(tmpdir(), 'kt-s3-'));
-const server = new S3rver({
-  port: 0,
-  address: '127.0.0.1',
-  silent: true,
-  directory,
-  configureBuckets: [{ name: 'backups' }],
-});
-let endpoint = '';
-test.before(async () => {
-  endpoint = `http://127.0.0.1:${(await server.run()).port}`;
-});
-test.after.always(async () => {
-  await server.close();
-  rmSync(directory, { recursive: true });
-});
-
-type Fetch = Http['fetch'];
+const CREDENTIALS = { accessKeyId: S3_LOGIN.id, secretAccessKey: S3_LOGIN.secret, region };
 const http = createHttp();
-/** A clock whose timers fire immediately. */
-const clock = {
-  ...createClock(),
-  after: (_ms: number, fire: () => void) => ({ cancel: clearImmediate.bind(undefined, setImmediate(fire)) }),
+
+const servers = new Map<S3ServerKind, Promise<S3Server>>();
+test.after.always(() => Promise.all([...servers.values()].map(async (server) => (await server).stop())));
+
+/** Declares a test that gets the server's URL, with a host name below which buckets can be named. */
+function withServer(
+  kind: S3ServerKind,
+  title: string,
+  body: (t: ExecutionContext, endpoint: string) => Promise<void>,
+): void {
+  needs(kind, s3ServerProgram(kind) !== undefined)(`${kind}: ${title}`, async (t) => {
+    t.timeout(240_000);
+    const { endpoint } = await servers.getOrInsertComputed(kind, () => startS3Server(kind));
+    await body(t, endpoint.replace('127.0.0.1', S3_DOMAIN));
+  });
+}
+
+/** Sends a request for any host name to loopback. */
+const fetchLocally: Http['fetch'] = async (asked) => {
+  const { host, hostname } = new URL(asked.url);
+  return await http.fetch({
+    ...asked,
+    url: asked.url.replace(hostname, '127.0.0.1'),
+    headers: { ...asked.headers, host },
+  });
 };
 
-const targetOf = ({
-  bucket = 'backups',
-  accessKeyId = 'S3RVER',
-  at = endpoint,
-  virtualHost = false,
-  fetch = (async (asked) => await http.fetch(asked)) as Fetch,
-} = {}): BackupTarget =>
-  createS3BackupTarget({
-    settings: { endpoint: at, bucket, prefix: 'a/b/', region: 'us-east-1', virtualHost },
-    credentials: { accessKeyId, secretAccessKey: 'S3RVER', region: 'us-east-1' },
-    http: { fetch },
-    crypto,
-    clock,
+/** `intercept` may answer in place of the server. */
+const openerWith = (intercept: (asked: HttpFetchOptions) => HttpFetchResult | undefined): BackupPlaceOpener =>
+  createBackupPlaceOpener(
+    { http: { fetch: async (asked) => intercept(asked) ?? (await fetchLocally(asked)) }, crypto, clock: hurriedClock },
+    undefined,
+  );
+const open = openerWith(() => undefined);
+
+const placeAt = (url: string): BucketPlace => ({ s3: { ...parseBucketUrl(url), region }, ...S3_LOGIN });
+
+const labAt = (s3: Omit<Bucket, 'region'>, more: Partial<BackupSettings> = {}, opener = open): WriterLab => {
+  const lab = new WriterLab(opener, { s3: { ...s3, region } as S3Settings, keep: 2, ...more }, CREDENTIALS);
+  lab.pages.set(3, 1);
+  return lab;
+};
+
+/** Sends a request as the bucket's administrator, and returns the response's text. */
+async function administer(method: string, address: string, { text = '', headers = {} } = {}): Promise<string> {
+  const url = new URL(address);
+  const body = Buffer.from(text);
+  const all = { ...headers, 'content-md5': hash('md5', body, 'base64') };
+  const request = { method, url, query: Object.fromEntries(url.searchParams), headers: all, body, atMs: Date.now() };
+  const signed = signS3Request(request, CREDENTIALS, (bytes) => crypto.sha256(bytes));
+  const answer = await fetchLocally({ method, ...signed, body, timeoutMs: 60_000, bodyBytesMax: 1e7 });
+  const said = Buffer.from(answer.body).toString();
+  if (answer.status >= 300) throw new Error(`${method} ${address}: ${said}`);
+  return said;
+}
+
+const storedVersions = async (bucket: string, suffix: string): Promise<number> =>
+  (await administer('GET', `${bucket}?versions`)).split(`${suffix}</Key>`).length - 1;
+
+const inHost = (endpoint: string): string => endpoint.replace('://', '://backups.');
+const SETTINGS: [title: string, s3: (endpoint: string) => Omit<Bucket, 'region'>][] = [
+  ['a folder', (endpoint) => ({ endpoint, bucket: 'backups', prefix: 'a/b/' })],
+  ['a prefix without a slash', (endpoint) => ({ endpoint, bucket: 'backups', prefix: 'production' })],
+  [
+    'the bucket in the host name',
+    (endpoint) => ({ endpoint, bucket: 'backups', prefix: 'hosted/', virtualHost: true }),
+  ],
+  ['the bucket in the host name, and no prefix', (endpoint) => parseBucketUrl(inHost(endpoint))],
+  [
+    'the bucket in the host name, and no slash',
+    (endpoint) => ({ endpoint, bucket: 'backups', prefix: 'bare', virtualHost: true }),
+  ],
+  // Earlier releases stored this for the address https://BUCKET.HOST/shown/.
+  [
+    'a folder that was taken for the bucket',
+    (endpoint) => ({ endpoint: inHost(endpoint), bucket: 'shown', prefix: '' }),
+  ],
+];
+
+for (const kind of ['MinIO', 'SeaweedFS'] as const) {
+  for (const [title, settingsFor] of SETTINGS)
+    withServer(kind, `backups to ${title} are pruned, and restore from the printed address`, async (t, endpoint) => {
+      const lab = labAt(settingsFor(endpoint));
+      await lab.backUp();
+      await lab.backUp();
+      lab.pages.set(9, 2);
+      const written = await lab.backUp();
+      t.like(written, { trouble: undefined, volumes: { count: 1 } });
+      t.deepEqual([written.warnings, written.notes], [[], []]);
+      const target = await locateBackups(open, placeAt(written.address!.from));
+      t.deepEqual(await findLatestBackups(target, { keys: [], nowMs: lab.nowMs }), [backupName(CLUSTER_ID, lab.nowMs)]);
+      t.is((await target.list()).filter((name) => /^kontiki-.*\.backup$/.test(name)).length, 2);
+      t.deepEqual(await lab.restoreVolume(target, lab.nowMs), lab.pages);
+    });
+
+  withServer(kind, 'a backup that fails verification or is interrupted leaves no object', async (t, endpoint) => {
+    const target = open(placeAt(`${endpoint}/backups/broken/`));
+    async function* parts(error?: Error): AsyncGenerator<Uint8Array> {
+      for (let i = 0; i < 17; i += 1) yield await Promise.resolve(new Uint8Array(1024 * 1024).fill(i));
+      if (error !== undefined) throw error;
+    }
+    await t.throwsAsync(target.write('broken', parts()), { code: 'BACKUP_BROKEN' });
+    await t.throwsAsync(target.write('ended', parts(new Error('the disk is gone'))), { message: 'the disk is gone' });
+    t.deepEqual(await target.list(), []);
   });
 
-const chunks = (): AsyncIterable<Uint8Array> => {
-  const facts = { clusterId: CLUSTER, node: 'a', takenAtMs: 0, term: 1, voters: ['a'], keys: { clusterKey: '00' } };
-  return generateBackupChunks(createStore(), facts, () => Promise.resolve());
-};
+  withServer(kind, 'files are listed by folder and read by range, and errors name the URL', async (t, endpoint) => {
+    const place = placeAt(`${endpoint}/backups/files/`);
+    const target = open(place);
+    const bytes = new Uint8Array(100_000).map((_, i) => i % 251);
+    await target.put('volumes/v/1.pack', bytes);
+    await target.put('volumes/v/2.pack', bytes.subarray(0, 10));
+    t.deepEqual(await target.names('volumes/v'), ['1.pack', '2.pack']);
+    t.deepEqual(await target.names('volumes'), ['v']);
+    const { size, read } = await target.open('volumes/v/1.pack');
+    t.is(size, bytes.length);
+    for (const at of [5000, 65_530, 90_000]) t.deepEqual(new Uint8Array(await read(at, 70)), bytes.slice(at, at + 70));
+    await target.remove('volumes/v/1.pack');
+    await t.throwsAsync(target.open('volumes/v/1.pack'), { code: 'BACKUP_ABSENT' });
+    await t.throwsAsync(open({ ...place, id: 'nobody' }).list(), {
+      message: /^GET http:\S+\/files\/: InvalidAccessKeyId/,
+    });
+    await t.throwsAsync(open(placeAt(`${endpoint}/missing/`)).list(), { message: /NoSuchBucket/ });
+  });
+}
 
-test.serial(
-  "S3 backups are written and pruned by the retention rule, and other clusters' backups are left alone",
-  async (t) => {
-    const target = targetOf();
-    const keep = (clusterId: string, day: number) =>
-      writeAndPruneBackups({ target, settings: { keep: 2 }, clusterId, now: steadyAt(day * DAY_MS), chunks: chunks() });
-    await keep('other000-1', 1);
-    for (const day of [2, 3, 4]) t.is((await keep(CLUSTER, day)).trouble, undefined);
-    t.deepEqual(await target.list(), [
-      'kontiki-0123abcd-19700104T000000Z.backup',
-      'kontiki-0123abcd-19700105T000000Z.backup',
-      'kontiki-other000-19700102T000000Z.backup',
-    ]);
+withServer('MinIO', 'a restore that finds nothing says where backups are', async (t, endpoint) => {
+  await administer('PUT', `${endpoint}/nearby`);
+  const team = `${endpoint}/nearby/team`;
+  await labAt(parseBucketUrl(`${team}/production/`)).backUp();
+  for (const wrong of ['/prod/', '/', '/production/daily/'])
+    await t.throwsAsync(locateBackups(open, placeAt(team + wrong)), {
+      message: `there is no backup in ${team}${wrong}; there are backups in ${team}/production/`,
+    });
+  await t.throwsAsync(labAt(parseBucketUrl(`${endpoint}/`)).backUp(), { message: /names no bucket/ });
+});
+
+withServer(
+  'MinIO',
+  'a backup that the listing does not show does not count, and replaces no older one',
+  async (t, endpoint) => {
+    let isBlind = false;
+    const empty = { status: 200, headers: {}, body: Buffer.from('<ListBucketResult/>') };
+    const opener = openerWith(({ method, url }) => {
+      isBlind ||= method === 'POST' && url.includes('20260103');
+      return isBlind && url.includes('list-type') ? empty : undefined;
+    });
+    const lab = labAt(parseBucketUrl(`${endpoint}/backups/blind/`), { keep: 1 }, opener);
+    const first = await lab.backUp();
+    await t.throwsAsync(lab.backUp(), { code: 'BACKUP_NOT_FOUND_AGAIN' });
+    await t.notThrowsAsync(open(placeAt(first.address!.from)).open(backupName(CLUSTER_ID, first.takenAtMs)));
   },
 );
 
-test.serial('an S3 backup that fails verification or is interrupted leaves no object in the bucket', async (t) => {
-  const target = targetOf();
-  const before = await target.list();
-  async function* many(): AsyncGenerator<Uint8Array> {
-    for (let i = 0; i < 17; i += 1) yield await Promise.resolve(new Uint8Array(1024 * 1024).fill(i));
-  }
-  await t.throwsAsync(target.write('broken', many()), { code: 'BACKUP_BROKEN' });
-  async function* ending(): AsyncGenerator<Uint8Array> {
-    yield* many();
-    throw new Error('the disk is gone');
-  }
-  await t.throwsAsync(target.write('ended', ending()), { message: 'the disk is gone' });
-  t.deepEqual(await target.list(), before);
-});
+async function createVersionedBucket(bucket: string): Promise<void> {
+  await administer('PUT', bucket);
+  const text = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>';
+  await administer('PUT', `${bucket}?versioning`, { text });
+}
 
-test.serial('S3 volume files are written in one piece, listed by folder and read by range', async (t) => {
-  const target = targetOf();
-  const bytes = new Uint8Array(100_000).map((_, i) => i % 251);
-  await target.put('volumes/v/1.pack', bytes);
-  await target.put('volumes/v/2.pack', bytes.subarray(0, 10));
-  t.deepEqual(await target.names('volumes/v'), ['1.pack', '2.pack']);
-  t.deepEqual(await target.names('volumes'), ['v']);
-  const { size, read } = await target.open('volumes/v/1.pack');
-  t.is(size, bytes.length);
-  t.deepEqual(new Uint8Array(await read(5000, 70)), bytes.slice(5000, 5070));
-  await target.remove('volumes/v/1.pack');
-  await target.remove('volumes/v/2.pack');
-  await t.throwsAsync(target.open('volumes/v/1.pack'), { code: 'BACKUP_ABSENT' });
-  t.deepEqual(await target.names('volumes'), []);
-});
+withServer(
+  'MinIO',
+  'in a bucket with versions, keep frees the space, and spares what somebody else deleted',
+  async (t, endpoint) => {
+    const bucket = `${endpoint}/versions`;
+    await createVersionedBucket(bucket);
+    const lab = labAt(parseBucketUrl(bucket));
+    await administer('DELETE', (await lab.backUp()).place);
+    for (let day = 0; day < 5; day += 1) t.deepEqual((await lab.backUp()).notes, []);
+    // The deleted backup has a version and a delete marker.
+    t.is(await storedVersions(bucket, '.backup'), 2 + 2);
+    t.is(await storedVersions(bucket, '.index'), 2);
+  },
+);
 
-const refusal = (status: number, code: string, message = ''): Awaited<ReturnType<Fetch>> => ({
-  status,
-  headers: {},
-  body: new TextEncoder().encode(
-    `<?xml version="1.0"?>\n<Error><Code>${code}</Code><Message>${message}</Message></Error>`,
-  ),
-});
+withServer(
+  'MinIO',
+  'a key that may not delete versions hides old backups, and says that they stay',
+  async (t, endpoint) => {
+    const bucket = `${endpoint}/hidden`;
+    await createVersionedBucket(bucket);
+    const opener = openerWith(({ url }) => (url.includes('versionId=') ? refusal(403, 'AccessDenied') : undefined));
+    const lab = labAt(parseBucketUrl(bucket), { keep: 1 }, opener);
+    await lab.backUp();
+    t.regex((await lab.backUp()).notes!.join('\n'), /^the bucket keeps the versions .* expires noncurrent versions/);
+    t.is((await open(placeAt(bucket)).list()).filter((name) => name.endsWith('.backup')).length, 1);
+  },
+);
 
-test.serial('S3 uploads include checksums for a bucket with Object Lock, and none for other buckets', async (t) => {
-  const sums: boolean[] = [];
-  const algorithms = new Map<string, boolean>();
-  // As in AWS, each part needs a checksum with the algorithm that was declared when the upload began.
-  const fetch: Fetch = async (asked) => {
-    const { searchParams } = new URL(asked.url);
-    const { headers = {} } = asked;
-    if (asked.method === 'PUT') {
-      const hasSum = headers['x-amz-checksum-sha256'] !== undefined;
-      sums.push(hasSum);
-      const why =
-        'Content-MD5 OR x-amz-checksum- HTTP header is required for Put Part requests with Object Lock parameters';
-      if (!hasSum) return refusal(400, 'InvalidRequest', why);
-      if (algorithms.get(searchParams.get('uploadId') ?? '') !== true)
-        return refusal(400, 'InvalidRequest', 'mismatch');
+withServer(
+  'MinIO',
+  'a lock covers all that the newest backup needs, and backups stay until their locks end',
+  async (t, endpoint) => {
+    const bucket = `${endpoint}/locked`;
+    await administer('PUT', bucket, { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } });
+    const lockFor = (days: number): Promise<string> =>
+      administer('PUT', `${bucket}?object-lock`, {
+        text: `<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>${days}</Days></DefaultRetention></Rule></ObjectLockConfiguration>`,
+      });
+    const lockedUntilMs = async (name: string): Promise<number> =>
+      Date.parse(/<RetainUntilDate>(.*?)</.exec(await administer('GET', `${bucket}/${name}?retention`))?.[1] ?? '');
+    const lab = labAt(parseBucketUrl(bucket), { keep: 1 });
+    lab.archives.set('v1', Buffer.from('an archive'));
+    await lockFor(1);
+    const first = await lab.backUp();
+    // A longer period stands for the days that pass between two backups.
+    await lockFor(10);
+    const second = await lab.backUp();
+    t.deepEqual(second.warnings, []);
+    t.regex(second.notes!.join('\n'), /^Object Lock keeps 1 more than the retention rule/);
+    const target = open(placeAt(bucket));
+    const { all } = await listNeededFiles(target, { clusterId: CLUSTER_ID, time: formatBackupTimestamp(lab.nowMs) });
+    t.is(all.length, 4);
+    const untilMs = await lockedUntilMs(backupName(CLUSTER_ID, lab.nowMs));
+    for (const name of all) {
+      const longerMs = (await lockedUntilMs(name)) - untilMs;
+      t.true(longerMs >= 0 && longerMs <= DAY_MS, name);
     }
-    const answer = await http.fetch(asked);
-    const [, id = ''] = /<UploadId>(.*?)</.exec(new TextDecoder().decode(answer.body)) ?? [];
-    if (searchParams.has('uploads')) algorithms.set(id, headers['x-amz-checksum-algorithm'] === 'SHA256');
-    return answer;
-  };
-  const target = targetOf({ fetch });
-  for (const name of ['locked-1', 'locked-2']) await target.write(name, chunks());
-  t.deepEqual(sums, [false, true, true]);
-  t.true((await target.list()).includes('locked-2'));
-  for (const name of ['locked-1', 'locked-2']) await target.remove(name);
-});
+    t.deepEqual(await lab.restoreVolume(target, first.takenAtMs), lab.pages);
 
-test.serial('an S3 request is retried when the server is busy, even if the error comes with status 200', async (t) => {
-  let count = 0;
-  const fetch: Fetch = async (asked) => {
-    count += 1;
-    if (count % 6 !== 0) return count % 2 === 0 ? refusal(503, 'SlowDown') : refusal(200, 'InternalError');
-    return await http.fetch(asked);
-  };
-  const target = targetOf({ fetch });
-  await target.write('slow', chunks());
-  t.true((await target.list()).includes('slow'));
-  await target.remove('slow');
-  const never = targetOf({
-    fetch: () => Promise.resolve(refusal(503, 'SlowDown', 'Please reduce your request rate.')),
-  });
-  await t.throwsAsync(never.list(), { message: /SlowDown: Please reduce/ });
-});
+    const headers = { 'x-amz-bypass-governance-retention': 'true' };
+    await administer('PUT', `${first.place}?retention`, { text: '<Retention></Retention>', headers });
+    await lab.backUp();
+    t.is(await storedVersions(bucket, '.backup'), 2, 'the first is removed when its lock has ended');
+  },
+);
 
-test.serial('S3 virtual-hosted addressing puts the bucket into the host name', async (t) => {
-  const { port } = new URL(endpoint);
-  const host = `backups.s3.amazonaws.com:${port}`;
-  const paths: string[] = [];
-  const fetch: Fetch = async (asked) => {
-    const url = new URL(asked.url);
-    t.is(url.host, host);
-    paths.push(url.pathname);
-    return await http.fetch({
-      ...asked,
-      url: asked.url.replace(host, `127.0.0.1:${port}`),
-      headers: { ...asked.headers, host },
-    });
-  };
-  const target = targetOf({ at: `http://s3.amazonaws.com:${port}`, virtualHost: true, fetch });
-  await target.write('named', chunks());
-  t.is(target.place, `http://${host}/a/b/`);
-  t.true((await targetOf().list()).includes('named'), 'it is the same bucket');
-  t.deepEqual([...new Set(paths)], ['/a/b/named']);
-  await target.remove('named');
-});
-
-test.serial('an S3 error names the URL and the reason', async (t) => {
-  await t.throwsAsync(targetOf({ bucket: 'missing' }).write('x', chunks()), {
-    code: 'BACKUP_S3',
-    message: /^POST http:.*\/missing\/a\/b\/x: NoSuchBucket: /,
-  });
-  await t.throwsAsync(targetOf({ accessKeyId: 'nobody' }).list(), { message: /InvalidAccessKeyId/ });
-});
-
-// The examples from AWS's "Signature Calculations for the Authorization Header: Transferring Payload in a Single
-// Chunk".
-const EXAMPLES: [path: string, query: Record<string, string>, headers: Record<string, string>, signature: string][] = [
-  ['/', { lifecycle: '' }, {}, 'fea454ca298b7da1c68078a5d1bdbfbbe0d65c699e0f91ac7a200a0136783543'],
-  ['/', { 'max-keys': '2', prefix: 'J' }, {}, '34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7'],
-  ['/test.txt', {}, { range: 'bytes=0-9' }, 'f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41'],
-];
-for (const [path, query, more, signature] of EXAMPLES)
-  test(`the S3 signature for ${path}?${Object.keys(query).join('&')} matches the AWS example`, (t) => {
-    const url = new URL(path, 'http://examplebucket.s3.amazonaws.com');
-    const request = { method: 'GET', url, query, headers: more, body: new Uint8Array(), atMs: Date.UTC(2013, 4, 24) };
-    const accessKeyId = 'AKIAIOSFODNN7EXAMPLE';
-    const secretAccessKey = 'wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY';
-    const { headers } = signS3Request(request, { accessKeyId, secretAccessKey, region: 'us-east-1' }, (bytes) =>
-      crypto.sha256(bytes),
+withServer(
+  'MinIO',
+  'a lifecycle rule that would delete backups is reported, and others are not',
+  async (t, endpoint) => {
+    const bucket = `${endpoint}/rules`;
+    await createVersionedBucket(bucket);
+    const expiry = '<Expiration><Days>30</Days></Expiration>';
+    const rules = [
+      ['harmful', 'site/', expiry],
+      ['elsewhere', 'logs/', expiry],
+      ['safe', '', '<NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays></NoncurrentVersionExpiration>'],
+    ].map(
+      ([id, prefix, action]) =>
+        `<Rule><ID>${id}</ID><Status>Enabled</Status><Filter><Prefix>${prefix}</Prefix></Filter>${action}</Rule>`,
     );
-    t.true(headers['authorization']?.endsWith(`Signature=${signature}`));
-  });
+    await administer('PUT', `${bucket}?lifecycle`, {
+      text: `<LifecycleConfiguration>${rules.join('')}</LifecycleConfiguration>`,
+    });
+    const { warnings = [] } = await labAt(parseBucketUrl(`${bucket}/site/`)).backUp();
+    t.regex(warnings.join('\n'), /^the bucket's lifecycle rule 'harmful' deletes objects by age[^\n]*$/);
+  },
+);
 
-test('S3 object names are percent-encoded as the signature requires', (t) => {
-  t.is(encodeS3Component("a b(c)*'!~-_.é/"), 'a%20b%28c%29%2A%27%21~-_.%C3%A9%2F');
-});
-
-test('an S3 listing follows all pages, and fails if they never end or the continuation token is missing', async (t) => {
-  const listing =
-    (pages: number, isNamed = true): Fetch =>
-    ({ url }) => {
-      const page = Number(new URL(url).searchParams.get('continuation-token') ?? 0) + 1;
-      const next = isNamed ? `<NextContinuationToken>${page}</NextContinuationToken>` : '';
-      const text = `<IsTruncated>${page < pages}</IsTruncated>${next}<Key>a/b/v/${page}.pack</Key>`;
-      return Promise.resolve({ status: 200, headers: {}, body: new TextEncoder().encode(text) });
-    };
-  t.is((await targetOf({ fetch: listing(150) }).names('v')).length, 150);
-  await t.throwsAsync(targetOf({ fetch: listing(Infinity) }).names('v'), { message: /has more than 2000 pages/ });
-  await t.throwsAsync(targetOf({ fetch: listing(2, false) }).names('v'), { message: /names no next page/ });
-});
+withServer(
+  'MinIO',
+  'uploads carry checksums once the server asks for them, as AWS does with Object Lock',
+  async (t, endpoint) => {
+    const why =
+      'Content-MD5 OR x-amz-checksum- HTTP header is required for Put Part requests with Object Lock parameters';
+    const opener = openerWith(({ method, headers = {} }) =>
+      method === 'PUT' && !('x-amz-checksum-sha256' in headers) ? refusal(400, 'InvalidRequest', why) : undefined,
+    );
+    t.like(await labAt(parseBucketUrl(`${endpoint}/backups/summed/`), {}, opener).backUp(), { volumes: { count: 1 } });
+  },
+);

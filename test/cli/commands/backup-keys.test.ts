@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { readKeyForBackup, saveBackupKey } from '#src/cli/commands/backup-keys.ts';
+import { readRestoreKeys } from '#src/cli/commands/restore-source.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
 import { writeNodeKeys, type NodeKeys } from '#src/cluster/identity.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -57,3 +58,16 @@ test("the backup status mentions that scheduled backups need the cluster's key",
   t.regex(good.join('\n'), /24h old, \/b\/x \(7 bytes\)\n.*needs the cluster's key.* secrets key FILE'/);
   t.is(describeBackups({ triedAt: time, error: 'no room' }, nowMs).length, 2);
 });
+
+for (const [title, encode] of [
+  ['UTF-16 with CRLF', (text: string) => Buffer.from(`\uFEFF${text.replaceAll('\n', '\r\n')}`, 'utf16le')],
+  ['UTF-8 with a byte order mark', (text: string) => Buffer.from(`\uFEFF${text}`)],
+] as const)
+  test(`a key file in ${title} is read`, (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'kt-key-'));
+    t.teardown(() => rmSync(folder, { recursive: true }));
+    const file = join(folder, 'cluster.key');
+    writeFileSync(file, encode(formatBackupKeyFile({ clusterId: 'c', clusterKey: KEY })));
+    t.deepEqual(readRestoreKeys(file, ''), { keys: [KEY] });
+    t.is(readKeyForBackup('backup', header, file), KEY);
+  });

@@ -1,7 +1,9 @@
 /** Tests how the backup commands validate the backup destination and the node that writes the backups. */
 import { resolve } from 'node:path';
 import test from 'ava';
-import { requireBackupServer, withScheduleRollback } from '#src/cli/commands/backup-schedule.ts';
+import { formatBucketUrl, parseBucketUrl } from '#src/backups/place.ts';
+import type { S3Settings } from '#src/backups/settings.ts';
+import { bucketSettingsPatch, requireBackupServer, withScheduleRollback } from '#src/cli/commands/backup-schedule.ts';
 import { parseBackupSource, resolveBackupPath } from '#src/cli/commands/restore-source.ts';
 import { snapshotCommand } from '#src/cli/commands/snapshot.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
@@ -33,3 +35,39 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const)
     await t.throwsAsync(changing, { message: /^interrupted before .*; the schedule is unchanged$/ });
     t.is(schedule, 'earlier');
   });
+
+test("a bucket's URL prints as it was given, and the name of a backup is split off", (t) => {
+  const name = 'kontiki-0123abcd-20260101T000000Z.backup';
+  for (const url of [
+    'https://h.test/b1/',
+    'https://h.test:9/b1/x/y/',
+    'https://b1.h.test/',
+    'https://b1.h.test/x/',
+    'http://192.0.2.1/b1/x',
+  ]) {
+    t.is(formatBucketUrl({ ...parseBucketUrl(url), region: '' }), url);
+    t.deepEqual(parseBucketUrl(url + name), { ...parseBucketUrl(url), backup: name });
+  }
+  for (const url of ['https://', 'https://host/', 'http://192.0.2.1:9000/', 'https://h.test/%zz'])
+    t.throws(() => parseBucketUrl(url), { code: 'BACKUP_URL' });
+});
+
+test("a new schedule keeps the bucket's CA and style of address only for the same server", (t) => {
+  const present = {
+    endpoint: 'https://h.test',
+    bucket: 'b1',
+    prefix: '',
+    virtualHost: true,
+    authority: 'PEM',
+  } as S3Settings;
+  const patchFor = (url: string): object =>
+    bucketSettingsPatch({ s3: { ...parseBucketUrl(url), region: 'r' }, id: '', secret: '' }, present);
+  t.like(patchFor('https://h.test/b1/new'), {
+    authority: 'PEM',
+    virtualHost: true,
+    prefix: 'new/',
+    sessionToken: null,
+  });
+  t.like(patchFor('https://b1.h.test/new/'), { authority: 'PEM', virtualHost: null });
+  t.like(patchFor('https://other.test/b1/'), { authority: null, virtualHost: null });
+});

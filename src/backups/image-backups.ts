@@ -1,0 +1,157 @@
+/**
+ * Copies loaded images from the nodes' engines into a backup, and from a backup into this node's engine, from which the
+ * other nodes fetch them.
+ * Read next: images.ts (the format), src/kubelet/image-installer.ts.
+ */
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { ArchivedImageChooser } from '#src/base/ports/runtime.ts';
+import { describeLoadedImage, type LoadedImage, loadedImageEngineName } from '#src/client/loaded-images.ts';
+import {
+  deriveImageBackupKey,
+  findStoredImages,
+  type ImageBackupStore,
+  readStoredImage,
+  type StoredImage,
+  storeImages,
+} from './images.ts';
+import type { CompressionCodec } from './sealed-files.ts';
+import type { BackupFileStore } from './target.ts';
+import { backupContentFolder } from './write-and-prune.ts';
+
+/** One backup at its destination. The id and the key are those of the cluster that wrote it. */
+export interface BackupAtPlace {
+  place: BackupFileStore;
+  clusterId: string;
+  clusterKey: string;
+  keyId: string;
+  time: string;
+}
+
+export interface BackupImageReader {
+  /** The digests of the images that the backup has. */
+  digests: ReadonlySet<string>;
+  /** Installs an image that is in the cluster's list. Faults: BACKUP_ABSENT, BACKUP_BROKEN, RUNTIME_*. */
+  install(image: LoadedImage): Promise<void>;
+  /** Loads an image of the backup for a namespace, as `kontiki image load` does. Faults: those of `install`. */
+  load(image: LoadedImage, namespace: string): Promise<void>;
+}
+
+export interface ImageBackupOptions {
+  peers: Peers;
+  /** Passes the archive of a node's image to `take`. Faults: KUBELET_NO_IMAGE, WIRE_*. */
+  withArchive: <T>(
+    from: { node: string; wanted: { image: string; digest: string } },
+    take: (archive: AsyncIterable<Uint8Array>) => Promise<T>,
+  ) => Promise<T>;
+  /** This node's image installer; undefined if its runtime has no images. */
+  installer:
+    | {
+        installFrom(image: LoadedImage, archive: AsyncIterable<Uint8Array>): Promise<void>;
+        add(
+          archive: AsyncIterable<Uint8Array>,
+          how: { namespace: string; choose: ArchivedImageChooser },
+        ): Promise<unknown>;
+      }
+    | undefined;
+  crypto: Crypto;
+  compression: CompressionCodec | undefined;
+}
+
+export class ImageBackups {
+  readonly #options: ImageBackupOptions;
+
+  constructor(options: ImageBackupOptions) {
+    this.#options = options;
+  }
+
+  /** Stores the images in a backup. `failed` names those that are missing, with the reasons. */
+  async save(
+    backup: BackupAtPlace,
+    { images, isRetry }: { images: readonly LoadedImage[]; isRetry: boolean },
+  ): Promise<{ count: number; failed: string[] }> {
+    const byDigest = new Map(images.map((image) => [image.digest, image]));
+    const reasons = await storeImages(this.#storeOf(backup), {
+      time: backup.time,
+      isRetry,
+      digests: new Set(byDigest.keys()),
+      withArchive: (digest, take) => this.#withArchive(byDigest.get(digest)!, take),
+    });
+    const failed = images
+      .filter(({ digest }) => reasons.has(digest))
+      .map((image) => `${describeLoadedImage(image)}: ${reasons.get(image.digest)}`);
+    return { count: images.length - failed.length, failed };
+  }
+
+  async open(backup: BackupAtPlace): Promise<BackupImageReader> {
+    const store = this.#storeOf(backup);
+    const stored = await storedImagesOf(backup);
+    const archiveOf = ({ digest }: LoadedImage): AsyncIterable<Uint8Array> => {
+      const image = stored.get(digest);
+      if (image === undefined) throw new Fault('BACKUP_ABSENT', 'the backup does not have it', 'never');
+      return readStoredImage(store, image);
+    };
+    return {
+      digests: new Set(stored.keys()),
+      install: async (image) => await this.#installer().installFrom(image, archiveOf(image)),
+      load: async (image, namespace) => {
+        await this.#installer().add(archiveOf(image), {
+          namespace,
+          async choose(found) {
+            if (!found.some(({ digest }) => digest === image.digest))
+              throw new Fault('BACKUP_BROKEN', 'its archive in the backup has another image', 'never');
+            return await Promise.resolve([{ digest: image.digest, names: [image.name] }]);
+          },
+        });
+      },
+    };
+  }
+
+  #storeOf(backup: BackupAtPlace): ImageBackupStore {
+    const { crypto, compression } = this.#options;
+    const folder = backupContentFolder(backup.clusterId, 'images');
+    return { place: backup.place, folder, crypto, compression, key: deriveImageBackupKey(backup, crypto) };
+  }
+
+  #installer(): NonNullable<ImageBackupOptions['installer']> {
+    const { installer, peers } = this.#options;
+    if (installer !== undefined) return installer;
+    const why = `the runtime of ${peers.self} has no images; run the node with docker or containerd`;
+    throw new Fault('RUNTIME_UNSUPPORTED', why, 'never');
+  }
+
+  /** Takes the archive from the first node that has the image. Servers come first, since they are trusted more. */
+  async #withArchive<T>(image: LoadedImage, take: (archive: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
+    const { peers } = this.#options;
+    const others = peers
+      .states()
+      .filter(({ name, connected }) => connected && name !== peers.self)
+      .toSorted((a, b) => Number(a.isAgent === true) - Number(b.isAgent === true));
+    const wanted = { image: loadedImageEngineName(image), digest: image.digest };
+    let why = "no connected node has it; load it again, or remove it with 'kontiki image rm'";
+    for (const node of [peers.self, ...others.map(({ name }) => name)])
+      try {
+        return await this.#options.withArchive({ node, wanted }, take);
+      } catch (error) {
+        if (!isFault(error, 'KUBELET_NO_IMAGE')) why = `from ${node}: ${errorMessageOf(error)}`;
+      }
+    throw new Fault('BACKUP_NO_IMAGE', why, 'later');
+  }
+}
+
+/** Returns the images that a backup has, by digest. With a damaged index it has none, and a restore names them as lost. */
+export async function storedImagesOf({
+  place,
+  clusterId,
+  keyId,
+  time,
+}: Omit<BackupAtPlace, 'clusterKey'>): Promise<Map<string, StoredImage>> {
+  try {
+    const { images } = await findStoredImages({ place, folder: backupContentFolder(clusterId, 'images') }, time);
+    return new Map(images.filter((image) => image.keyId === keyId).map((image) => [image.digest, image]));
+  } catch (error) {
+    if (!isFault(error, 'BACKUP_BROKEN')) throw error;
+    return new Map();
+  }
+}

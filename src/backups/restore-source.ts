@@ -1,0 +1,95 @@
+/** Finds and opens the backup that a restore in this cluster names, with its volumes and images. */
+import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import { backupKeyId } from './backup-key.ts';
+import { type BackupHeader, openBackup } from './backup.ts';
+import {
+  type BackupVolumePresence,
+  backupVolumeTimestamp,
+  chooseBackupWithVolumes,
+  findLatestBackups,
+} from './choose-backup.ts';
+import { isCoveredByBackups } from './coverage.ts';
+import type { BackupAtPlace } from './image-backups.ts';
+import { type NamespaceBackup, readNamespaceBackup } from './namespace-backup.ts';
+import { isVolumeClaimItem } from './namespace.ts';
+import type { BackupTarget } from './target.ts';
+import type { VolumeBackupService } from './volume-backups.ts';
+
+export interface RestoreSourceContext {
+  target: BackupTarget;
+  clock: Clock;
+  crypto: Crypto;
+  volumes: Pick<VolumeBackupService, 'contents'>;
+  /** This cluster's id, and all its keys that this node has, in hex. */
+  own: { clusterId: string; keys: string[] };
+  /** The keys of another cluster that the user has given. */
+  keys: readonly string[];
+}
+
+export interface NamespaceSource extends BackupVolumePresence {
+  /** The name of the backup's file. */
+  name: string;
+  backup: NamespaceBackup;
+  stored: BackupAtPlace;
+}
+
+/** Reads a namespace from the backup `name`, or else from the latest. `note` explains an unexpected choice. */
+export async function chooseNamespaceSource(
+  context: RestoreSourceContext,
+  wanted: { namespace: string; name: string | undefined; needsVolumes: boolean },
+): Promise<{ chosen: NamespaceSource; note?: string }> {
+  const { target, keys, own, clock } = context;
+  const names =
+    wanted.name === undefined ? await findLatestBackups(target, { keys, own, nowMs: clock.wallMs() }) : [wanted.name];
+  const load = (name: string): Promise<NamespaceSource> => loadNamespace(context, name, wanted.namespace);
+  const loadOther = (name: string): Promise<NamespaceSource | undefined> =>
+    load(name).catch((error: unknown) => {
+      if (isFault(error, 'RESTORE_NO_NAMESPACE')) return undefined;
+      throw error;
+    });
+  return await chooseBackupWithVolumes(wanted.needsVolumes ? names : [], loadOther, await load(names[0]!));
+}
+
+/** Returns where a backup's volumes and images are, and the key that opens them. Faults: BACKUP_KEY. */
+export function describeStoredBackup(
+  { target, keys, own }: RestoreSourceContext,
+  name: string,
+  header: BackupHeader,
+): BackupAtPlace {
+  const { clusterId } = header;
+  const clusterKey = header.clusterKey ?? [...keys, ...own.keys].find((key) => backupKeyId(key) === header.keyId);
+  if (clusterKey === undefined) {
+    const why =
+      keys.length === 0
+        ? 'this one does not have its key: name the file with --key'
+        : 'the file that --key names has another key';
+    const message = `the backup is from the cluster ${clusterId}, and ${why}`;
+    throw new Fault('BACKUP_KEY', `${message}; 'kontiki secrets key FILE' writes it there`, 'never');
+  }
+  const time = backupVolumeTimestamp(name, header);
+  return { place: target, clusterId, clusterKey, keyId: backupKeyId(clusterKey), time };
+}
+
+async function loadNamespace(context: RestoreSourceContext, name: string, namespace: string): Promise<NamespaceSource> {
+  const file = await openBackup(await context.target.open(name));
+  const stored = describeStoredBackup(context, name, file.header);
+  const backup = await readNamespaceBackup(file, {
+    name: namespace,
+    crypto: context.crypto,
+    clusterKey: stored.clusterKey,
+  });
+  const contents = context.volumes.contents(stored);
+  const has: string[] = [];
+  const lacks: string[] = [];
+  for (const { object } of backup.objects.filter(isVolumeClaimItem)) {
+    const claim = object as PersistentVolumeClaim;
+    const volume = backup.volumes.get(claim.spec?.volumeName ?? '');
+    if (volume === undefined || !isCoveredByBackups(claim, volume)) continue;
+    const content = await contents.find(volume.spec?.csi?.volumeHandle ?? '');
+    (content === undefined ? lacks : has).push(volume.metadata.name ?? '');
+  }
+  return { name, backup, stored, has, lacks };
+}

@@ -1,0 +1,138 @@
+/**
+ * What a bucket's own retention does to backups: versions keep deleted objects, Object Lock protects objects for a time
+ * from their upload, and lifecycle rules delete by age.
+ */
+import { errorMessageOf } from '#src/base/fault.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import { isFinalRefusal, type S3Client, textOf, undefinedIfRefused, xmlElements, xmlValues } from './s3-client.ts';
+import type { LockRenewals, PlaceFindings } from './target.ts';
+
+const DAY_MS = 86_400_000;
+const SAFE_RULE = 'a lifecycle rule that expires noncurrent versions';
+
+export class S3Retention {
+  readonly #client: S3Client;
+  readonly #crypto: Pick<Crypto, 'sha256'>;
+  #isVersioned: boolean | undefined;
+  /** Why deleted objects still take space, if that was seen. */
+  #hiddenWhy: string | undefined;
+  #lockWarning: string | undefined;
+
+  constructor(client: S3Client, crypto: Pick<Crypto, 'sha256'>) {
+    this.#client = client;
+    this.#crypto = crypto;
+  }
+
+  /**
+   * Deletes an object with all its versions. If the key may not delete versions, the object is only hidden, as is a
+   * locked one with `hide`. Versions of objects that somebody else has deleted are never touched: they are what
+   * versioning is for.
+   */
+  async remove(name: string, ifLocked: 'hide' | 'keep'): Promise<'removed' | 'locked'> {
+    let why = 'its key may not list them';
+    if (await this.#hasVersions())
+      try {
+        for (const versionId of await this.#versionsOf(name))
+          await this.#client.object(name, { method: 'DELETE', query: { versionId } });
+        return 'removed';
+      } catch (error) {
+        if (!isFinalRefusal(error)) throw error;
+        const isLocked = /\b(lock|locked|WORM|retention|legal hold)\b/i.test(error.message.replace(/^\S+ \S+/, ''));
+        if (isLocked && ifLocked === 'keep') return 'locked';
+        why = isLocked ? 'they are locked' : `its key may not delete them (${error.reason})`;
+      }
+    const { headers } = await this.#client.object(name, { method: 'DELETE' });
+    if (headers['x-amz-delete-marker'] === 'true') this.#hiddenWhy = why;
+    return 'removed';
+  }
+
+  /**
+   * Extends the locks of older files to that of the backup `name`, which needs them. The date is rounded up to a whole
+   * day, so that frequent backups renew each file only once a day.
+   */
+  async renewLocks(name: string, needed: () => Promise<string[]>, renewals: LockRenewals): Promise<void> {
+    if (!(await this.#hasVersions())) return;
+    try {
+      const lock = await this.#lockOf(name);
+      if (lock === undefined) return;
+      const until = new Date(Math.ceil(lock.untilMs / DAY_MS) * DAY_MS).toISOString();
+      const renewed = renewals.until(`${this.#client.url} ${lock.mode} ${until}`);
+      const body = new TextEncoder().encode(
+        `<Retention><Mode>${lock.mode}</Mode><RetainUntilDate>${until}</RetainUntilDate></Retention>`,
+      );
+      const headers = { 'x-amz-checksum-sha256': this.#crypto.sha256(body).toBase64() };
+      for (const file of await needed()) {
+        if (renewed.has(file)) continue;
+        const request = { method: 'PUT', query: { retention: '' }, headers, body };
+        await this.#client.object(file, request).catch(async (error: unknown) => {
+          // A lock that already lasts longer cannot be shortened.
+          if (((await this.#lockOf(file))?.untilMs ?? 0) < lock.untilMs) throw error;
+        });
+        renewed.add(file);
+      }
+    } catch (error) {
+      const config = await this.#client.configuration('object-lock').catch(() => undefined);
+      // Without the permission to read locks, a bucket that has only versions is refused in the same way.
+      if (config === undefined && isFinalRefusal(error) && error.message.startsWith('GET')) return;
+      this.#lockWarning = `the locks of older data that this backup needs were not renewed: ${errorMessageOf(error)}`;
+    }
+  }
+
+  async findings(): Promise<PlaceFindings> {
+    const rules = xmlElements((await this.#client.configuration('lifecycle')) ?? '', 'Rule');
+    const keyPrefix = `${await this.#client.keyPrefix()}kontiki-`;
+    const hidden = `the bucket keeps the versions of deleted backups, because ${this.#hiddenWhy}; ${SAFE_RULE} frees their space`;
+    const isCleanedUp = rules.some((rule) => appliesTo(rule, keyPrefix) && rule.includes('<NoncurrentVersionExpir'));
+    return {
+      warnings: [
+        ...rules.flatMap((rule) => describeHarmfulRule(rule, keyPrefix) ?? []),
+        this.#lockWarning ?? [],
+      ].flat(),
+      notes: this.#hiddenWhy === undefined || isCleanedUp ? [] : [hidden],
+    };
+  }
+
+  async #hasVersions(): Promise<boolean> {
+    this.#isVersioned ??= xmlValues((await this.#client.configuration('versioning')) ?? '', 'Status').length > 0;
+    return this.#isVersioned;
+  }
+
+  /** Lists an object's versions, oldest first, so that a refusal midway never uncovers an older one. */
+  async #versionsOf(name: string): Promise<string[]> {
+    const key = (await this.#client.keyPrefix()) + name;
+    const next = { 'key-marker': 'NextKeyMarker', 'version-id-marker': 'NextVersionIdMarker' };
+    const ids: string[] = [];
+    for await (const page of this.#client.pages(name, { versions: '' }, next))
+      for (const entry of xmlElements(page, '(?:Version|DeleteMarker)'))
+        if (xmlValues(entry, 'Key')[0] === key) ids.push(...xmlValues(entry, 'VersionId'));
+    return ids.toReversed();
+  }
+
+  async #lockOf(name: string): Promise<{ mode: string; untilMs: number } | undefined> {
+    const text = await this.#client
+      .object(name, { method: 'GET', query: { retention: '' } })
+      .then(textOf, (error: unknown) => {
+        if (isFinalRefusal(error) && error.status === 403) throw error;
+        return undefinedIfRefused(error);
+      });
+    const [mode] = xmlValues(text ?? '', 'Mode');
+    return mode ? { mode, untilMs: Date.parse(xmlValues(text ?? '', 'RetainUntilDate')[0] ?? '') } : undefined;
+  }
+}
+
+function appliesTo(rule: string, keyPrefix: string): boolean {
+  const [prefix = ''] = xmlValues(rule, 'Prefix');
+  // Backups have no tags.
+  if (xmlValues(rule, 'Status')[0] !== 'Enabled' || xmlValues(rule, 'Key').some((key) => key !== '')) return false;
+  return keyPrefix.startsWith(prefix) || prefix.startsWith(keyPrefix);
+}
+
+/** The newest backup needs data of any age, so a rule that removes or archives by age breaks all backups at once. */
+function describeHarmfulRule(rule: string, keyPrefix: string): string | undefined {
+  if (!appliesTo(rule, keyPrefix)) return undefined;
+  const isExpiring = xmlElements(rule, 'Expiration').some((one) => /<(Days|Date)>/.test(one));
+  const isArchiving = xmlElements(rule, 'Transition').some((one) => />(GLACIER|DEEP_ARCHIVE)</.test(one));
+  if (!isExpiring && !isArchiving) return undefined;
+  const [id = ''] = xmlValues(rule, 'ID');
+  return `the bucket's lifecycle rule '${id}' ${isExpiring ? 'deletes' : 'archives'} objects by age, and the newest backup needs old ones; replace it with ${SAFE_RULE}`;
+}

@@ -1,0 +1,113 @@
+/** The plan of `kontiki restore --cluster`: finds and reads the backup on this machine, and describes what comes back. */
+import { backupKeyId } from '#src/backups/backup-key.ts';
+import { openBackup, type BackupHeader } from '#src/backups/backup.ts';
+import { backupVolumeTimestamp, chooseBackupWithVolumes, findLatestBackups } from '#src/backups/choose-backup.ts';
+import {
+  planClusterRestore,
+  type ClusterRestorePlan,
+  type VolumeRestoreOutcome,
+} from '#src/backups/cluster-restore-plan.ts';
+import { createBackupDecryptor } from '#src/backups/encrypted-values.ts';
+import { storedImagesOf } from '#src/backups/image-backups.ts';
+import { formatMebibytes, type InventoryItem, inventoryOfImages } from '#src/backups/inventory.ts';
+import { createBackupPlaceOpener, locateBackups } from '#src/backups/locate.ts';
+import { loadStoreFromBackup } from '#src/backups/read-store.ts';
+import { findVolumeBackupIndex } from '#src/backups/volume-backups.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
+import { isInFuture } from '#src/base/stored-time.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
+import { createClock } from '#src/drivers/clock.ts';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import { createDisk } from '#src/drivers/disk/disk.ts';
+import { createHttp } from '#src/drivers/http/http.ts';
+import { createRandom } from '#src/drivers/random.ts';
+import { formatTextTable } from '../help.ts';
+import { withUserInvocation } from '../self.ts';
+import type { RestoreSource } from './restore-source.ts';
+
+export interface LoadedClusterBackup extends ClusterRestorePlan {
+  backup: string;
+  header: BackupHeader;
+  clusterKey: string;
+  store: KeyValueStore;
+  node: string;
+  /** The loaded images, by whether the backup has them. */
+  inventory: InventoryItem[];
+}
+
+/** Loads the backup and plans the restore. Faults: BACKUP_*, RESTORE_UNCLEAR. */
+export async function loadClusterBackup(
+  source: RestoreSource,
+  { name, keys }: { name: string; keys: string[] },
+): Promise<LoadedClusterBackup> {
+  const ports = { http: createHttp(), crypto: createCrypto(), clock: createClock() };
+  const target = await locateBackups(createBackupPlaceOpener(ports, createDisk), source.place, source.backup);
+  const random = createRandom();
+
+  async function load(backup: string): Promise<LoadedClusterBackup> {
+    const { header, body } = await openBackup(await target.open(backup)).catch((error: unknown) => {
+      if (!isFault(error, 'BACKUP_BROKEN')) throw error;
+      const message = `${error.message.replace('this file', backup)}; name an older one with --backup`;
+      throw new Fault(error.code, message, 'never', error);
+    });
+    const clusterKey = header.clusterKey ?? keys.find((key) => backupKeyId(key) === header.keyId);
+    if (clusterKey === undefined) {
+      const why = keys.length === 0 ? 'is encrypted' : 'has another key, of another cluster or from after a rotation';
+      const remedy = "--key names the file that 'kontiki secrets key FILE' wrote, or pki.json of one of its nodes";
+      throw new Fault('BACKUP_KEY', `${backup} ${why}; ${remedy}`, 'never');
+    }
+    const store = await loadStoreFromBackup(body());
+    const stored = { place: target, clusterId: header.clusterId, time: backupVolumeTimestamp(backup, header) };
+    const node = name || header.node;
+    const plan = await planClusterRestore({
+      store,
+      open: createBackupDecryptor(store, createCrypto(), clusterKey),
+      backup,
+      find: async (id) => (await findVolumeBackupIndex(stored, id))?.header,
+      node,
+      uuid: () => random.uuid(),
+      nowMs: Date.now(),
+    });
+    const images = await storedImagesOf({ ...stored, keyId: backupKeyId(clusterKey) });
+    const inventory = inventoryOfImages(plan.images, ({ digest }) => images.has(digest));
+    return { ...plan, backup, header, clusterKey, store, node, inventory };
+  }
+
+  const names =
+    source.backup === undefined ? await findLatestBackups(target, { keys, nowMs: Date.now() }) : [source.backup];
+  const { chosen, note } = await chooseBackupWithVolumes(names, load, await load(names[0]!));
+  const others = names.filter((one) => one !== chosen.backup);
+  if (note !== undefined) chosen.notes.push(note);
+  else if (others.length > 0)
+    chosen.notes.push(`the key also opens older backups of other clusters, for --backup: ${others.join(', ')}`);
+  if (isInFuture(chosen.header.takenAtMs, Date.now()))
+    chosen.notes.push("the backup is dated in the future: check this machine's clock first");
+  return chosen;
+}
+
+/** `start` says how the cluster starts. */
+export function describeClusterRestorePlan(plan: LoadedClusterBackup, start: string): string[] {
+  const { backup, header, namespaces, objectCount, volumes, notes, inventory } = plan;
+  const rows = volumes.map((one) => [one.claim, ...describeFate(one)]);
+  const images = inventory.map(({ what, state }) => [
+    what,
+    state === 'lost' ? 'NOT IN THE BACKUP: load it again afterwards' : state,
+  ]);
+  return [
+    `the cluster ${header.clusterId}, as it was at ${new Date(header.takenAtMs).toISOString().slice(0, 19)}Z (${backup})`,
+    `${objectCount} objects in the namespaces ${namespaces.join(', ')}`,
+    start,
+    ...(rows.length === 0 ? [] : ['', formatTextTable([['VOLUME', 'CONTENT', ''], ...rows]), '']),
+    ...(images.length === 0 ? [] : [formatTextTable([['LOADED IMAGE', 'CONTENT'], ...images]), '']),
+    ...notes.map((note) => withUserInvocation(`note: ${note}`)),
+  ];
+}
+
+function describeFate(one: VolumeRestoreOutcome): [string, string] {
+  if (one.fate === 'filled')
+    return [formatMebibytes(one.content.usedBytes), `as it was at ${one.content.cutAt.slice(0, 19)}Z`];
+  return [
+    { empty: 'empty', deleted: 'deleted', lost: 'NOT IN THE BACKUP', untouched: 'stays as it is' }[one.fate],
+    one.why,
+  ];
+}

@@ -1,0 +1,151 @@
+/** The real backup writer without a cluster: one volume with snapshots in memory, and images from given archives. */
+import { backupKeyId } from '#src/backups/backup-key.ts';
+import { generateBackupChunks } from '#src/backups/backup.ts';
+import { ImageBackups } from '#src/backups/image-backups.ts';
+import type { BackupPlaceOpener } from '#src/backups/locate.ts';
+import type { BackupSettings } from '#src/backups/settings.ts';
+import type { BackupTarget } from '#src/backups/target.ts';
+import {
+  type BackedUpVolumeContent,
+  createVolumeBackupService,
+  type VolumeBackupService,
+} from '#src/backups/volume-backups.ts';
+import { BACKUP_PAGE_BYTES, type BackupExtent } from '#src/backups/volumes.ts';
+import { formatBackupTimestamp, type WrittenBackup } from '#src/backups/write-and-prune.ts';
+import {
+  BACKUP_CHECK_RPC,
+  BACKUP_WRITE_RPC,
+  type BackupCheckResult,
+  type BackupWriteRequest,
+  serveBackupWriteRequests,
+} from '#src/backups/writer.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { LoadedImage } from '#src/client/loaded-images.ts';
+import { createStore } from '#src/consensus/store/store.ts';
+import { createRandom } from '#src/drivers/random.ts';
+import type { VolumeView } from '#src/volumes/record.ts';
+import { chunked } from '#test/support/image-archives.ts';
+import { compression, crypto } from './memory-place.ts';
+
+export const CLUSTER_ID = '0123abcd-0000';
+const clusterKey = 'ab'.repeat(32);
+const OWN_KEY = { clusterKey, keyId: backupKeyId(clusterKey) };
+
+/** The pages of a volume. Each is filled with one number. */
+export type Pages = Map<number, number>;
+
+export class WriterLab {
+  nowMs = Date.UTC(2026, 0, 1);
+  readonly pages: Pages = new Map();
+  /** The cluster's loaded images, by digest. An image without an archive is on no node. */
+  readonly archives = new Map<string, Buffer | undefined>();
+  readonly #snapshots = new Map<string, Pages>();
+  readonly #handlers = new Map<string, (from: string, payload: unknown) => Promise<unknown>>();
+  readonly #request: BackupWriteRequest;
+  readonly #volumes: VolumeBackupService;
+  readonly #images: ImageBackups;
+  #filled: Pages = new Map();
+  #installed = Buffer.alloc(0);
+
+  constructor(
+    openPlace: BackupPlaceOpener,
+    settings: Partial<BackupSettings>,
+    credentials?: BackupWriteRequest['credentials'],
+  ) {
+    this.#request = { settings: { schedule: '@daily', timeZone: 'UTC', ...settings }, credentials };
+    const onRequest = (method: string, handle: never): void => void this.#handlers.set(method, handle);
+    const wire = { self: 'a', states: () => [], onRequest } as unknown as Peers;
+    const clock = { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs } as Clock;
+    const common = { wire, peers: wire, openPlace, compression, clusterId: CLUSTER_ID, ownKey: () => OWN_KEY };
+    this.#volumes = createVolumeBackupService({
+      ...common,
+      ports: { crypto, clock, random: createRandom() },
+      membership: { status: () => ({ voters: [], votersOutgoing: [], learners: [] }) } as never,
+      coverage: () => Promise.resolve({ directories: [], replicated: [], uncovered: [] }),
+      content: this.#content(),
+      list: () => Promise.resolve([{ id: 'pvc-1', claim: 'shop/db', copies: [] } as unknown as VolumeView]),
+      remove: () => Promise.resolve(),
+    });
+    this.#images = new ImageBackups({
+      ...common,
+      crypto,
+      withArchive: async ({ wanted }, take) => {
+        const archive = this.archives.get(wanted.digest);
+        if (archive === undefined) throw new Fault('KUBELET_NO_IMAGE', 'a has no such image', 'never');
+        return await take(chunked(archive, 70_001));
+      },
+      installer: {
+        installFrom: async (_image, archive) => void (this.#installed = Buffer.concat(await Array.fromAsync(archive))),
+        add: () => Promise.resolve(),
+      },
+    });
+    const facts = { clusterId: CLUSTER_ID, node: 'a', term: 1, voters: ['a'], keys: { clusterKey } };
+    serveBackupWriteRequests({
+      ...common,
+      clock,
+      placeOf: undefined,
+      volumes: this.#volumes,
+      images: this.#images,
+      loadedImages: () => Promise.resolve([...this.archives.keys()].map(imageOf)),
+      chunks: () => generateBackupChunks(createStore(), { ...facts, takenAtMs: this.nowMs }, () => Promise.resolve()),
+    });
+  }
+
+  /** Lets time pass, and writes a backup. */
+  async backUp(afterMs = 86_400_000): Promise<WrittenBackup> {
+    this.nowMs += afterMs;
+    return (await this.#handlers.get(BACKUP_WRITE_RPC)!('a', this.#request)) as WrittenBackup;
+  }
+
+  async check({ takenAtMs, images }: WrittenBackup): Promise<BackupCheckResult> {
+    const request = { ...this.#request, takenAtMs, content: { volumeCount: 1, hasImages: images !== undefined } };
+    return (await this.#handlers.get(BACKUP_CHECK_RPC)!('a', request)) as BackupCheckResult;
+  }
+
+  async restoreVolume(place: BackupTarget, takenAtMs: number): Promise<Pages> {
+    const contents = this.#volumes.contents(storedAt(place, takenAtMs));
+    await contents.fill('pvc-1', { id: 'new', bytes: 2 ** 30, copies: 1, shared: false });
+    return this.#filled;
+  }
+
+  async restoreImage(place: BackupTarget, takenAtMs: number, digest: string): Promise<Buffer> {
+    await (await this.#images.open(storedAt(place, takenAtMs))).install(imageOf(digest));
+    return this.#installed;
+  }
+
+  #content(): BackedUpVolumeContent {
+    const snapshots = this.#snapshots;
+    const recordOf = (id: string): never => ({ id, at: '', bytes: 2 ** 30, nodes: ['a'] }) as never;
+    return {
+      snapshot: (_volume, name) => Promise.resolve((snapshots.set(name, new Map(this.pages)), recordOf(name))),
+      list: () => Promise.resolve([...snapshots.keys()].map(recordOf)),
+      drop: (_volume, name) => Promise.resolve(void snapshots.delete(name)),
+      read({ name, since = '' }) {
+        const changed = [...snapshots.get(name)!].filter(([page, value]) => snapshots.get(since)?.get(page) !== value);
+        return ReadableStream.from(changed.toSorted(([a], [b]) => a - b).map(extentOf));
+      },
+      fill: async (_volume, content) => {
+        this.#filled = new Map();
+        for await (const { offset, bytes } of content)
+          for (let at = 0; at < bytes.length; at += BACKUP_PAGE_BYTES)
+            this.#filled.set((offset + at) / BACKUP_PAGE_BYTES, Buffer.from(bytes.subarray(at, at + 4)).readUInt32LE());
+      },
+    };
+  }
+}
+
+const imageOf = (digest: string): LoadedImage => ({ name: `app:${digest}`, digest, imageId: digest, loadedAt: '' });
+
+const storedAt = (place: BackupTarget, takenAtMs: number) => ({
+  place,
+  clusterId: CLUSTER_ID,
+  time: formatBackupTimestamp(takenAtMs),
+  ...OWN_KEY,
+});
+
+const extentOf = ([page, value]: [number, number]): BackupExtent => ({
+  offset: page * BACKUP_PAGE_BYTES,
+  bytes: new Uint8Array(new Uint32Array(BACKUP_PAGE_BYTES / 4).fill(value).buffer),
+});
