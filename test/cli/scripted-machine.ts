@@ -8,6 +8,8 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { loopback } from '#test/support/loopback.ts';
 
+type Script = (path: string) => object | undefined | Promise<object>;
+
 export const STATUS = '/cluster/v1/status';
 export const NO_ANSWER = new Promise<object>(() => undefined);
 export const IDENTITY = { nodeName: 'a', clusterId: 'c1', incarnation: 1 };
@@ -26,7 +28,9 @@ export function statusOfA({ leader = 'a', down = [] as string[] } = {}): object 
 /** Starts the node. This process holds the directory, as a running node does. `requests` has `METHOD PATH` of each. */
 export async function startScriptedMachine(
   t: ExecutionContext,
-  answer: (path: string) => object | undefined | Promise<object>,
+  answer: Script,
+  /** The answers of `b`, which the kubeconfig then names too. */
+  answerOfB?: Script,
 ): Promise<{ layout: ClusterFileLayout; requests: string[]; stop: () => Promise<void> }> {
   const directory = mkdtempSync(join(tmpdir(), 'kt-scripted-'));
   const requests: string[] = [];
@@ -40,8 +44,12 @@ export async function startScriptedMachine(
     'client-certificate-data': base64(client.certificatePem),
     'client-key-data': base64(client.privateKeyPem),
   };
-  const cluster = { server: server.url, 'certificate-authority-data': base64(server.authorityPem) };
-  writeFileSync(join(directory, 'kubeconfig'), JSON.stringify({ clusters: [{ cluster }], users: [{ user }] }));
+  const urls = { a: server.url, ...(answerOfB && { b: (await loopback(t, ({ url }) => answerOfB(url))).url }) };
+  const clusters = Object.entries(urls).map(([name, url]) => ({
+    name: `kontiki-${name}`,
+    cluster: { server: url, 'certificate-authority-data': base64(server.authorityPem) },
+  }));
+  writeFileSync(join(directory, 'kubeconfig'), JSON.stringify({ clusters, users: [{ user }] }));
   writeFileSync(join(directory, 'identity.json'), JSON.stringify(IDENTITY));
   const disk = createDisk(directory);
   await disk.lock();

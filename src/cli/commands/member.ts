@@ -104,21 +104,21 @@ async function change(flags: ParsedFlags, action: MembershipAction, name: string
   if (volumesLeft.length > 0)
     console.error(`keep the disk of ${nodeNameOfMember(name)}: it has ${volumesLeft.join(', ')}`);
   const left = action === 'remove' ? await podsOn(layout, shape, nodeNameOfMember(name)) : 0;
-  if (left > 0) console.error(leftBehind(nodeNameOfMember(name), left));
+  if (left !== 0) console.error(leftBehind(nodeNameOfMember(name), left));
   return 0;
 }
 
-/** Counts the Pods on a lost node that have not terminated. */
-async function podsOn(layout: ClusterFileLayout, shape: ClusterTopology, node: string): Promise<number> {
+/** Counts the Pods on a lost node that have not terminated; undefined if no node answers. */
+async function podsOn(layout: ClusterFileLayout, shape: ClusterTopology, node: string): Promise<number | undefined> {
   const ended = 'status.phase!=Succeeded,status.phase!=Failed';
   const path = `/api/v1/pods?fieldSelector=${encodeURIComponent(`spec.nodeName=${node},${ended}`)}`;
   const [first] = await nodesByReachability(layout, shape);
   const list = first && (await sendRequestToNode(readAdminCredentials(layout), first, { method: 'GET', path }));
-  return (list as { items?: unknown[] } | undefined)?.items?.length ?? 0;
+  return (list as { items?: unknown[] } | undefined)?.items?.length;
 }
 
-function leftBehind(node: string, count: number): string {
-  const pods = count === 1 ? '1 Pod belongs' : `${count} Pods belong`;
+function leftBehind(node: string, count: number | undefined): string {
+  const pods = count === undefined ? 'Pods may belong' : count === 1 ? '1 Pod belongs' : `${count} Pods belong`;
   return (
     `${pods} to ${node}, which is now disconnected from the cluster. If it rejoins ('kontiki join --anew'), it keeps them. ` +
     `Otherwise stop it and its containers, then run 'kubectl delete node ${node}' to replace them elsewhere; ` +

@@ -1,34 +1,9 @@
-/**
- * The report of `kontiki recover`: what the surviving data directories contain, and whether their cluster is still
- * running on other machines, in which case no recovery is needed.
- */
-import { memberNameOf, type StoredNodeIdentity } from '#src/cluster/identity.ts';
+/** The report of `kontiki recover`: what the surviving data directories contain. */
+import { memberNameOf } from '#src/cluster/identity.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
-import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { DataDirectoryState } from '#src/node/recovery/recover.ts';
 import { formatTextTable } from '../help.ts';
 import { describeMissingRaftEntries, type OpenedDataDirectory } from '../local/data-directory.ts';
-import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
-import { fetchClusterStatusView } from '../local/view.ts';
-
-/**
- * Returns the name of the cluster's leader, found through the kubeconfig in the node's directory, or undefined if no
- * leader can be reached from here.
- */
-export async function findRunningLeader(
-  directory: string,
-  { clusterId }: StoredNodeIdentity,
-): Promise<string | undefined> {
-  const layout = clusterFileLayoutOf(directory);
-  if (!pathExistsOrThrow(layout.kubeconfig)) return undefined;
-  try {
-    const { leader } = await fetchClusterStatusView(layout, readClusterTopology(layout));
-    // Compare the cluster id, because a cluster restored from a backup accepts the same certificates.
-    return leader?.clusterId === clusterId ? leader.name : undefined;
-  } catch {
-    return undefined; // A damaged kubeconfig must not block a recovery.
-  }
-}
 
 /** The maximum number of keys that are listed as possibly corrupted by a damaged snapshot. */
 const DOUBTFUL_NAMED = 20;

@@ -34,9 +34,9 @@ import { hasNodeIdentity, nodeStartAdvice } from '../machine/machine.ts';
 import { findSupervisor, type Supervisor } from '../machine/supervisor.ts';
 import { withUserInvocation } from '../self.ts';
 import { JSON_FLAG, quoteShellWord, readFlags, readTextFlag, UsageError } from '../usage.ts';
+import { observeClusterLiveness } from './recover-guard.ts';
 import {
   buildRecoveryReport,
-  findRunningLeader,
   formatRecoveryTable,
   QUORUM_SURVIVES_MESSAGE,
   type RecoveryReport,
@@ -104,11 +104,14 @@ export async function recoverCommand(args: string[]): Promise<number> {
 async function pauseUnit(directory: string, force: boolean): Promise<Supervisor[]> {
   const supervisor = hasNodeIdentity(directory) ? await findSupervisor(directory) : undefined;
   if (supervisor?.unit === undefined || !(await readSystemdUnitState(supervisor.unit)).isActive) return [];
-  const leader = force
+  const cluster = force
     ? undefined
-    : await findRunningLeader(directory, readNodeIdentityFile(clusterFileLayoutOf(directory)));
-  if (leader !== undefined) {
-    const message = `this cluster is running, and ${leader} leads it, so there is nothing to recover; if this node fails, let it rejoin (see 'A lost disk' in docs/repair.md)`;
+    : await observeClusterLiveness(directory, readNodeIdentityFile(clusterFileLayoutOf(directory)));
+  if (cluster !== undefined && cluster.state !== 'lost') {
+    const message =
+      cluster.state === 'unknown'
+        ? cluster.why
+        : `this cluster is running, and ${cluster.leader} leads it, so there is nothing to recover; if this node fails, let it rejoin (see 'A lost disk' in docs/repair.md)`;
     throw new Fault('CLI_CLUSTER_LIVES', `${message}; to create a second cluster anyway, add --force`, 'never');
   }
   await supervisor.stop();
@@ -174,9 +177,12 @@ async function isWanted(
     if (yes) throw new Fault('CLI_QUORUM_LEFT', `${QUORUM_SURVIVES_MESSAGE}; to recover anyway, add --force`, 'never');
     return false;
   }
-  const leader = force ? undefined : await findRunningLeader(best.opened.path, best.opened.identity);
-  if (leader !== undefined) {
-    const lives = `this cluster is still running without these directories, and ${leader} leads it: start the node again, or let it rejoin (see 'A lost disk' in docs/repair.md)`;
+  const cluster = force ? undefined : await observeClusterLiveness(best.opened.path, best.opened.identity);
+  if (cluster !== undefined && cluster.state !== 'lost') {
+    const lives =
+      cluster.state === 'unknown'
+        ? cluster.why
+        : `this cluster is still running without these directories, and ${cluster.leader} leads it: start the node again, or let it rejoin (see 'A lost disk' in docs/repair.md)`;
     if (yes) throw new Fault('CLI_CLUSTER_LIVES', `${lives}; to create a second cluster anyway, add --force`, 'never');
     say(`\n${lives}`);
     return false;

@@ -68,11 +68,11 @@ export async function nodeRoleCommand(args: string[]): Promise<number> {
  * Validates the join token before anything is changed, because a node whose token is rejected later would be left
  * outside its cluster.
  */
-async function requireGoodToken(joining: JoinTarget, role: Role): Promise<void> {
+export async function requireGoodToken(joining: JoinTarget, role: Role): Promise<void> {
   await checkJoinToken({ ...joining, http: createHttp(), crypto: createCrypto(), clock: createClock() }, role).catch(
     (error: unknown) => {
-      // A server of an earlier release does not support the token check.
-      if (!isFault(error, 'CLUSTER_JOIN_REFUSED') || error.message.includes('(401)')) throw error;
+      // A server of an earlier release lacks the route, or takes the request for a malformed one.
+      if (!isFault(error, 'CLUSTER_JOIN_REFUSED') || !/refused the join \((400|404)\)/.test(error.message)) throw error;
     },
   );
 }

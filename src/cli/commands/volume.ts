@@ -142,7 +142,7 @@ async function changeCopies(
         `the copy on ${second} was removed meanwhile; the copy on ${first} is kept`,
         'never',
       );
-    const text = progressOf(copy, given.isForced);
+    const text = describeMoveProgress(copy, given.isForced);
     if (text === undefined) return await ask(removal);
     if (text !== shown) {
       console.error(text);
@@ -163,8 +163,9 @@ const snapshotsText = (count: number): string => `${count} ${count === 1 ? 'snap
  * Describes the progress of a new volume copy, or returns undefined once the copy is complete enough for the move to
  * continue.
  */
-function progressOf(copy: VolumeCopyView, isForced: boolean): string | undefined {
+export function describeMoveProgress(copy: VolumeCopyView, isForced: boolean): string | undefined {
   const { node, state, isUnconfirmed, missingMiB, missingSnapshots, receivedMiB = 0 } = copy;
+  if (!copy.isThere) return `waiting for ${node}, which does not answer`;
   if (state !== 'whole' || isUnconfirmed === true)
     return `the copy on ${node} is being filled${missingMiB === undefined ? '' : `: ${missingMiB} MiB are left`}`;
   if (missingSnapshots === undefined || isForced) return undefined;

@@ -96,6 +96,7 @@ function dataOf(path: string): KubeconfigData {
 }
 
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
+const NOT_FOUND = 404;
 
 interface NodeRequest {
   method: string;
@@ -104,7 +105,10 @@ interface NodeRequest {
   timeoutMs?: number;
 }
 
-/** Sends one request to one node. Returns undefined if the node does not respond. */
+/**
+ * Sends one request to one node, for a display. Returns undefined if the node does not respond or refuses. A guard must
+ * use `getIfExists` or `requestWithFailover`, which never take a missing answer for "no".
+ */
 export async function sendRequestToNode(
   credentials: Credentials,
   node: TopologyNode,
@@ -143,6 +147,8 @@ export interface NodeStatusResponses {
   troubles: Map<string, string>;
   /** The nodes that refuse a certificate which other nodes accept, each with the reason. */
   odd: ReadonlyMap<string, string>;
+  /** The nodes that did not answer in time. Their machines may be off, or they may be busy. */
+  late: ReadonlySet<string>;
 }
 
 /**
@@ -173,11 +179,11 @@ async function fetchStatusesOnce(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
   timeoutMs?: number,
-): Promise<NodeStatusResponses & { /** Nodes that did not answer in time. */ late: ReadonlySet<string> }> {
+): Promise<NodeStatusResponses> {
   const credentials = readAdminCredentials(layout);
   const odd = new Map<string, string>();
-  const asked: NodeStatusResponses = { answers: new Map(), troubles: new Map(), odd };
   const late = new Set<string>();
+  const asked: NodeStatusResponses = { answers: new Map(), troubles: new Map(), odd, late };
   const wait = timeoutMs === undefined ? {} : { timeoutMs };
   const fetchStatus = async (node: TopologyNode): Promise<void> => {
     try {
@@ -322,7 +328,8 @@ export async function requestWithFailover(
       const body = JSON.parse(new TextDecoder().decode(answer.body)) as { message?: string };
       if (answer.status === 200) return body;
       // A node answers 503 when it knows no leader; another node may know one.
-      if (answer.status !== 503) throw new Fault('CLI_REFUSED', body.message ?? `status ${answer.status}`, 'never');
+      if (answer.status !== 503)
+        throw new Fault('CLI_REFUSED', body.message ?? `status ${answer.status}`, 'never', answer.status);
       refusal ??= `${node.name} cannot now: ${body.message ?? 'status 503'}`;
     } catch (error) {
       if (isFault(error, 'CLI_REFUSED')) throw error;
@@ -334,6 +341,20 @@ export async function requestWithFailover(
     throw new Fault('CLI_NO_ANSWER', outage ?? [refusal, ...failures].join('; '), 'later');
   }
   throw noNodeRespondsFault(layout, shape, failures);
+}
+
+/** Reads an object. Undefined means that a node has said that it does not exist. Faults: CLI_NO_ANSWER, CLI_REFUSED. */
+export async function getIfExists(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  { path, timeoutMs }: { path: string; timeoutMs: number },
+): Promise<unknown> {
+  try {
+    return await requestWithFailover(layout, shape, { method: 'GET', path, body: undefined, timeoutMs });
+  } catch (error) {
+    if (isFault(error, 'CLI_REFUSED') && error.cause === NOT_FOUND) return undefined;
+    throw error;
+  }
 }
 
 /** Opens a streaming response from the first node that provides one. Faults: CLI_NO_ANSWER. */

@@ -45,7 +45,7 @@ export async function fetchBackupStatus(
  * Fetches the stored status of scheduled backups from `node`, which is the leader or another node that responds.
  * Returns undefined if there is no status or the node does not respond.
  */
-export async function fetchBackupStatusRecord(
+async function fetchBackupStatusRecord(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
   node: string,

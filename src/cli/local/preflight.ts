@@ -99,9 +99,9 @@ export function measureDiskSyncP99Ms(directory: string, rounds = 32): number {
 }
 
 /** Whether a TCP connection to this host and port succeeds. */
-export function isPortListening(host: string, port: number): Promise<boolean> {
+export function isPortListening(host: string, port: number, timeoutMs = 500): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect({ host, port, timeout: 500 });
+    const socket = connect({ host, port, timeout: timeoutMs });
     const finish = (result: boolean): void => {
       socket.destroy();
       resolve(result);

@@ -4,6 +4,8 @@
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import type { BackupStatusRecord } from '#src/backups/record.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { parseSingleYamlDocument } from '#src/base/yaml-document.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
@@ -13,8 +15,8 @@ import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { describeVolumeLossIfNodeLeaves } from '#src/volumes/records/reports.ts';
-import { requestWithFailover } from '../local/admin.ts';
-import { fetchBackupStatusRecord } from '../local/backups.ts';
+import { getIfExists, requestWithFailover } from '../local/admin.ts';
+import { BACKUP_STATUS_PATH } from '../local/backups.ts';
 import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
 import { fetchClusterStatusView } from '../local/view.ts';
 import { readNodeIdentityFile } from '../machine/anew.ts';
@@ -39,6 +41,7 @@ export interface UninstallMembership {
  */
 export async function assessUninstallRisks(
   layout: ClusterFileLayout,
+  timeoutMs = TIMEOUT_MS,
 ): Promise<{ membership?: UninstallMembership; risks: string[] }> {
   const { directory } = layout;
   const local = localVolumesIn(directory).map(
@@ -69,18 +72,28 @@ export async function assessUninstallRisks(
   // Another machine has joined under this name, so the cluster's data about that name does not describe this node.
   if (!isMember && members.some((one) => nodeNameOfMember(one) === name)) return { risks: [...local, ...unchecked] };
 
-  const request = { method: 'GET', path: '/cluster/v1/volumes', body: undefined, timeoutMs: TIMEOUT_MS };
+  const request = { method: 'GET', path: '/cluster/v1/volumes', body: undefined, timeoutMs };
   const { volumes } = (await requestWithFailover(layout, readClusterTopology(layout), request)) as VolumesView;
   const copies = volumes
     .flatMap((volume) => describeVolumeLossIfNodeLeaves(name, volume))
     .map((lost) => `${name} has ${lost}; move it first with 'kontiki volume move'`);
   const quorum = uninstallQuorumRisk(leader.replica, member);
   const membership = { name, canLeave: quorum === undefined, isMember, hasOthers: members.length > 1 };
-  const record = membership.hasOthers
-    ? await fetchBackupStatusRecord(layout, readClusterTopology(layout), leader.name)
-    : undefined;
-  const backups = uninstallBackupRisk(record?.settings ?? '', name);
+  const backups = membership.hasOthers ? await fetchBackupRisk(layout, name, timeoutMs) : undefined;
   return { membership, risks: [quorum, ...local, ...copies, backups].filter((risk) => risk !== undefined) };
+}
+
+async function fetchBackupRisk(
+  layout: ClusterFileLayout,
+  name: string,
+  timeoutMs: number,
+): Promise<string | undefined> {
+  try {
+    const found = await getIfExists(layout, readClusterTopology(layout), { path: BACKUP_STATUS_PATH, timeoutMs });
+    return uninstallBackupRisk((found as { data?: BackupStatusRecord } | undefined)?.data?.settings ?? '', name);
+  } catch (error) {
+    return `it is unknown whether ${name} writes the scheduled backups: ${errorMessageOf(error)}`;
+  }
 }
 
 /**

@@ -1,4 +1,8 @@
 /** `kontiki upgrade --plan`: shows what a rolling upgrade of all machines would do. It changes nothing. */
+import type { ConfigMap } from '#src/api/objects/namespace.ts';
+import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
+import { inventoryOfImages } from '#src/backups/inventory.ts';
+import { type LoadedImage, parseLoadedImages } from '#src/client/loaded-images.ts';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { STORE_COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
@@ -6,7 +10,7 @@ import { findProgramCommit } from '#src/host/commit.ts';
 import type { DoctorReport } from '#src/node/health/examination.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
 import { formatTextTable } from '../help.ts';
-import { noNodeRespondsFault, readAdminCredentials, requestWithFailover, sendRequestToNode } from '../local/admin.ts';
+import { getIfExists, noNodeRespondsFault, requestWithFailover } from '../local/admin.ts';
 import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
 import { formatDiagnosticLines, groupDiagnosticsByHosts } from '../machine/findings.ts';
@@ -14,6 +18,9 @@ import { assessRestartSafety } from './health.ts';
 import type { ReleaseFile } from './release-file.ts';
 
 const EXAMINE_MS = 60_000;
+const READ_MS = 20_000;
+/** The releases that know no images that were loaded for one namespace. */
+const WITHOUT_NAMESPACE_IMAGES = /^0\.[12]\./;
 /** The Raft log command version from which Secrets are stored encrypted. */
 const SEALED_VERSION = 3;
 
@@ -56,9 +63,19 @@ export async function showUpgradePlan(
     version: formatKontikiVersion(findProgramCommit()),
     commandVersionMax: STORE_COMMAND_VERSIONS.max,
   };
-  const plan = buildUpgradePlan(view, { target, findings, machines: await machinesOf(layout, shape) });
+  // Without a leader nothing can be read, and the plan begins with that problem.
+  const isLed = view.voice.replica.leader !== undefined;
+  const machines = isLed ? await machinesOf(layout, shape) : [];
+  const images = isLed && WITHOUT_NAMESPACE_IMAGES.test(target.version) ? await loadedImagesOf(layout, shape) : [];
+  const plan = buildUpgradePlan(view, { target, findings, machines, images });
   console.log(isJson ? JSON.stringify(plan, null, 2) : textOf(plan));
   return plan.before.length === 0 ? 0 : 1;
+}
+
+async function loadedImagesOf(layout: ClusterFileLayout, shape: ClusterTopology): Promise<LoadedImage[]> {
+  const { namespace, name } = LOADED_IMAGES_CONFIG_MAP;
+  const path = `/api/v1/namespaces/${namespace}/configmaps/${name}`;
+  return parseLoadedImages((await getIfExists(layout, shape, { path, timeoutMs: READ_MS })) as ConfigMap | undefined);
 }
 
 /** Lists all Node objects with their releases. Nodes that are not Raft members only run Pods. */
@@ -66,9 +83,7 @@ async function machinesOf(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
 ): Promise<{ name: string; release: string }[]> {
-  const [asked] = shape.nodes;
-  const list =
-    asked && (await sendRequestToNode(readAdminCredentials(layout), asked, { method: 'GET', path: '/api/v1/nodes' }));
+  const list = await getIfExists(layout, shape, { path: '/api/v1/nodes', timeoutMs: READ_MS });
   const { items = [] } = (list ?? {}) as {
     items?: { metadata: { name: string }; status?: { nodeInfo?: { kubeletVersion?: string } } }[];
   };
@@ -88,9 +103,14 @@ const RANKS: readonly UpgradePlanNode['role'][] = ['agent', 'standby', 'voter', 
 
 export function buildUpgradePlan(
   view: Pick<ClusterStatusView, 'answers' | 'leader' | 'voice' | 'silent' | 'older'>,
-  of: { target: Target; findings: DoctorReport['nodes']; machines: readonly { name: string; release: string }[] },
+  of: {
+    target: Target;
+    findings: DoctorReport['nodes'];
+    machines: readonly { name: string; release: string }[];
+    images?: readonly LoadedImage[];
+  },
 ): UpgradePlan {
-  const { target, findings, machines } = of;
+  const { target, findings, machines, images = [] } = of;
   const { voters = [], learners = [], leader, commandVersion = 0 } = view.voice?.replica ?? {};
   const releaseOf = (name: string): string | null => view.answers.get(name)?.version ?? null;
   const members = [...voters, ...learners].map((id): UpgradePlanNode => {
@@ -109,12 +129,20 @@ export function buildUpgradePlan(
   const errors = [...groupDiagnosticsByHosts(findings)].flatMap(([name, found]) =>
     found.filter(({ level }) => level === 'error').map(({ check, measured }) => `${name}: ${check}: ${measured}`),
   );
+  const isKnown = ({ namespace }: LoadedImage): boolean =>
+    namespace === undefined || !WITHOUT_NAMESPACE_IMAGES.test(target.version);
+  const lost = inventoryOfImages(images, isKnown)
+    .filter(({ state }) => state === 'lost')
+    .map(
+      ({ what }) =>
+        `${target.version} would not find the image ${what}; load it without --namespace, and remove this one`,
+    );
   return {
     to: isNew ? target.version : null,
     nodes,
     formats: formatsOf(target, { commandVersion, isNew }),
     unavailable: unavailableIn(voters.length, nodes),
-    before: [...(trouble === undefined ? [] : [trouble]), ...errors],
+    before: [...(trouble === undefined ? [] : [trouble]), ...lost, ...errors],
     findings: Object.fromEntries(
       Object.entries(findings).flatMap(([name, found]) => {
         const shown = found.filter(({ level }) => level !== 'ok');

@@ -243,7 +243,7 @@ export class ServerVolumes {
    * unless `isAccepted` is true.
    */
   async beforeRemoval(node: string, isAccepted: boolean): Promise<string[]> {
-    const { volumes } = this.#records.local().records.length === 0 ? { volumes: [] } : await this.view();
+    const { volumes } = await this.view();
     const lost = volumes.flatMap((volume) => describeVolumeLossIfNodeLeaves(node, volume));
     if (lost.length > 0 && !isAccepted)
       throw new Fault(

@@ -130,3 +130,19 @@ test('the upgrade plan merges identical findings from several machines', (t) => 
   });
   t.deepEqual(plan.before, ['a and b: ports of c: no answer']);
 });
+
+test('the plan of a downgrade names the loaded images that the older release would not find', (t) => {
+  const image = { name: 'docker.io/library/app:1', digest: 'd', imageId: 'd', loadedAt: '' };
+  const before = (version: string): string[] =>
+    buildUpgradePlan(seen({ voters: ['a'], version: '0.3.0+bbb' }), {
+      target: { version, commandVersionMax: 3 },
+      findings: {},
+      machines: [],
+      images: [image, { ...image, namespace: 'shop' }],
+    }).before;
+  t.regex(
+    before('0.2.0+98305fa').join('\n'),
+    /^0.2.0\+98305fa would not find the image \S+ \(namespace shop\);[^\n]*$/,
+  );
+  t.deepEqual(before('0.3.0+ccc'), []);
+});
