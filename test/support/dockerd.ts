@@ -8,17 +8,19 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connectDockerEngine, pingDockerEngine } from '#src/drivers/docker/docker.ts';
 import type { DockerEngine } from '#src/drivers/docker/engine.ts';
-import { findProgram } from '#src/drivers/system/commands.ts';
+import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
+import { listMountsBelow } from '#src/drivers/volumes/tmpfs.ts';
 import { hasContainerd } from './containerd.ts';
 
 const START_MS = 60_000;
 
 export const hasDockerd = (): boolean => hasContainerd() && findProgram('dockerd') !== undefined;
 
-/** Starts dockerd without networks. It only pulls images and starts no containers. */
+/** Starts dockerd without networks. `settings` is its daemon.json; the default suits an engine that only pulls images. */
 export async function startDockerd(
   beside: (program: string, args: string[]) => [string, string[]],
   containerdSocket: string,
+  settings: object = { 'storage-driver': 'vfs' },
 ): Promise<{ engine: DockerEngine; stop(): Promise<void> }> {
   const directory = mkdtempSync(join(tmpdir(), 'kt-dd-'));
   const at = (name: string): string => join(directory, name);
@@ -29,12 +31,11 @@ export async function startDockerd(
     'data-root': at('data'),
     'exec-root': at('exec'),
     pidfile: at('pid'),
-    'storage-driver': 'vfs',
     bridge: 'none',
     iptables: 'false',
     ip6tables: 'false',
   };
-  writeFileSync(at('config.json'), '{}');
+  writeFileSync(at('config.json'), JSON.stringify(settings));
   const args = Object.entries(options).map(([name, value]) => `--${name}=${value}`);
   const log = openSync(at('log'), 'w');
   const child = spawn(...beside(findProgram('dockerd') ?? '', args), { stdio: ['ignore', log, log] });
@@ -57,6 +58,8 @@ export async function startDockerd(
     async stop() {
       child.kill();
       await ended;
+      for (const path of listMountsBelow(directory).toReversed())
+        await runSystemCommand(findProgram('umount') ?? '', ['-l', path]);
       rmSync(directory, { recursive: true, force: true });
     },
   };

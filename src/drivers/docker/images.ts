@@ -133,8 +133,9 @@ export function createDockerImages(
 }
 
 /** Returns the names of the images that the engine found in the archive. */
-async function loadArchive({ streams }: DockerEngine, archive: AsyncIterable<Uint8Array>): Promise<string[]> {
+async function loadArchive({ calls, streams }: DockerEngine, archive: AsyncIterable<Uint8Array>): Promise<string[]> {
   const names: string[] = [];
+  const broken = new Map<string, string>();
   try {
     const progress = await streams.loadImage(Readable.from(archive, { objectMode: false }));
     for await (const line of parseJsonLines(progress as unknown as AsyncIterable<Buffer>)) {
@@ -142,7 +143,7 @@ async function loadArchive({ streams }: DockerEngine, archive: AsyncIterable<Uin
       if (why !== undefined) throw new Fault('RUNTIME_IMAGE_LOAD', why, 'never');
       const { stream = '' } = line as { stream?: string };
       // With the containerd image store this is an ordinary line, after "Loaded image" (moby#48293).
-      if (stream.startsWith('Error unpacking image')) throw new Fault('RUNTIME_IMAGE_LOAD', stream.trim(), 'never');
+      if (stream.startsWith('Error unpacking image')) broken.set(names.at(-1) ?? '', stream.trim());
       const name = /^Loaded image(?: ID)?: (\S+)/.exec(stream)?.[1];
       if (name !== undefined) names.push(name);
     }
@@ -150,6 +151,13 @@ async function loadArchive({ streams }: DockerEngine, archive: AsyncIterable<Uin
     if (error instanceof Fault) throw error;
     throw new Fault('RUNTIME_IMAGE_LOAD', `the engine does not take it: ${dockerErrorMessage(error)}`, 'never', error);
   }
+  // The engine keeps such an image, and Pods would find it and fail. A failed removal must not hide the cause.
+  for (const name of broken.keys())
+    await calls
+      .getImage(name)
+      .remove()
+      .catch(() => undefined);
+  if (broken.size > 0) throw new Fault('RUNTIME_IMAGE_LOAD', [...broken.values()].join('; '), 'never');
   if (names.length === 0)
     throw new Fault('RUNTIME_IMAGE_LOAD', 'no image was in it; `docker save` writes what is needed', 'never');
   return names;

@@ -19,7 +19,8 @@ const EXIT_POLLS_MAX = 250;
 const START_POLL_MS = 250;
 const START_POLLS_MAX = 240;
 const KILLED = 137;
-const CANNOT_RUN = 126;
+/** The exit codes of a command that could not start. For a missing one Docker 20.10 gives 126, and Docker 28 gives 127. */
+const CANNOT_RUN = [126, 127];
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, ms));
 
@@ -163,10 +164,10 @@ export async function startDockerExec(
     await ended.promise;
     for (let looks = 0; looks < EXIT_POLLS_MAX; looks += 1) {
       const { ExitCode, Running, Pid } = await callDockerEngine(engine, what, exec.inspect());
-      // The exit code CANNOT_RUN means a failure to start only if there is no PID, because a command that ran may exit
+      // An exit code in CANNOT_RUN means a failure to start only if there is no PID, because a command that ran may exit
       // with the same code.
       if (!Running && ExitCode !== null)
-        return { exitCode: ExitCode, ...(Pid === 0 && ExitCode === CANNOT_RUN && { isStartFailure: true }) };
+        return { exitCode: ExitCode, ...(Pid === 0 && CANNOT_RUN.includes(ExitCode) && { isStartFailure: true }) };
       if (cancelled) return { exitCode: KILLED };
       await pause(EXIT_POLL_MS);
     }
