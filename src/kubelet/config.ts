@@ -22,6 +22,8 @@ export interface KubeletConfig {
   /** The address of the node, for status.hostIP. */
   hostIp: string;
   labels: Record<string, string>;
+  /** True if a cloud-controller-manager initializes the Node and adds its addresses. */
+  hasCloudProvider?: boolean;
   cpuMillis: number;
   memoryBytes: number;
   /** The part of `cpuMillis` and `memoryBytes` that is not offered to Pods; by default nothing. */

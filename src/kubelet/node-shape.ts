@@ -18,6 +18,15 @@ import {
   patchedExtendedResources,
 } from './node-conditions.ts';
 
+/** Keeps Pods off a new Node until the cloud-controller-manager has given it its zone and addresses, and removes this. */
+const UNINITIALIZED_TAINT = {
+  key: 'node.cloudprovider.kubernetes.io/uninitialized',
+  value: 'true',
+  effect: 'NoSchedule',
+};
+/** Tells the cloud-controller-manager which of the machine's addresses must stay its InternalIP. */
+const PROVIDED_NODE_IP_ANNOTATION = 'alpha.kubernetes.io/provided-node-ip';
+
 export interface ObservedNodeState {
   health: KubeletNodeHealth;
   annotations: Record<string, string>;
@@ -44,6 +53,7 @@ export function buildKubeletNode(config: KubeletConfig, facts: ObservedNodeState
     [CACHE_TTL_ANNOTATION]: '0',
     ...others,
     ...facts.annotations,
+    ...(config.hasCloudProvider && { [PROVIDED_NODE_IP_ANNOTATION]: config.hostIp }),
     ...(problems.length > 0 && { [NODE_PROBLEMS_ANNOTATION]: JSON.stringify(problems) }),
   };
   return {
@@ -64,7 +74,11 @@ export function buildKubeletNode(config: KubeletConfig, facts: ObservedNodeState
       },
       annotations,
     },
-    spec: { ...before?.spec, podCIDR: podCidr, podCIDRs },
+    spec: {
+      ...(before === undefined && config.hasCloudProvider ? { taints: [UNINITIALIZED_TAINT] } : before?.spec),
+      podCIDR: podCidr,
+      podCIDRs,
+    },
     status: statusOf(config, { ...facts, health: { ...facts.health, limits } }, before?.status),
   };
 }
@@ -94,10 +108,7 @@ function statusOf(config: KubeletConfig, facts: ObservedNodeState, before: NodeS
     conditions: [...foreignNodeConditions(before).filter(({ type }) => !own.some((one) => one.type === type)), ...own],
     images: facts.images,
     daemonEndpoints: { kubeletEndpoint: { Port: facts.port ?? 0 } },
-    addresses: [
-      { type: 'InternalIP', address: config.hostIp },
-      { type: 'Hostname', address: config.nodeName },
-    ],
+    addresses: addressesOf(config, before?.addresses),
     nodeInfo: {
       machineID: system.machineId,
       systemUUID: system.machineId,
@@ -111,6 +122,19 @@ function statusOf(config: KubeletConfig, facts: ObservedNodeState, before: NodeS
       architecture: system.architecture,
     },
   };
+}
+
+/** A cloud's addresses stay as long as their first InternalIP is the node's own, since Pod traffic is routed there. */
+function addressesOf(
+  config: KubeletConfig,
+  before: NodeStatus['addresses'] = [],
+): NonNullable<NodeStatus['addresses']> {
+  if (config.hasCloudProvider && before.find(({ type }) => type === 'InternalIP')?.address === config.hostIp)
+    return before;
+  return [
+    { type: 'InternalIP', address: config.hostIp },
+    { type: 'Hostname', address: config.nodeName },
+  ];
 }
 
 function resourcesOf(

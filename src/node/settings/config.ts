@@ -94,6 +94,8 @@ export interface NodeConfig {
   /** The settings of the ingress proxy. */
   ingress?: IngressSettings;
   labels: Record<string, string>;
+  /** Set if a cloud-controller-manager initializes this node, as with the kubelet's `--cloud-provider=external`. */
+  cloudProvider?: 'external';
   logLevel: 'debug' | 'info' | 'warn' | 'error';
   dns: DnsSettings;
   /** Whether the leader runs its controllers in a separate process; by default only in a large cluster. */
@@ -183,6 +185,7 @@ export function parseNodeConfig(input: unknown): NodeConfig {
     'images',
     'ingress',
     'labels',
+    'cloudProvider',
     'dns',
     'logLevel',
     'audit',
@@ -253,6 +256,8 @@ export function parseNodeConfig(input: unknown): NodeConfig {
   if (role === 'agent') config.role = role;
   if (given['reserved'] !== undefined) config.reserved = parseReservedResources(given['reserved']);
   if (given['maxPods'] !== undefined) config.maxPods = parseMaxPods(given['maxPods']);
+  if (given['cloudProvider'] !== undefined)
+    config.cloudProvider = requireEnumSetting(given['cloudProvider'], 'cloudProvider', ['external'] as const);
   if (given['store'] !== undefined) config.store = parseStoreSettings(given['store']);
   if (given['controllers'] !== undefined) config.controllers = parseControllerSettings(given['controllers']);
   if (given['scheduler'] !== undefined) config.scheduler = schedulerOf(given['scheduler']);

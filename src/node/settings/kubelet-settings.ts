@@ -24,6 +24,7 @@ export function kubeletSettings(
     }) as Service[],
     hostIp: addresses.node,
     labels: config.labels,
+    hasCloudProvider: config.cloudProvider !== undefined,
     ...nodeCapacityOf(config, host),
     reserved: config.reserved,
     diskBytes: Math.floor((host.diskBytes ?? 0) / config.hostShare.count),

@@ -181,6 +181,7 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     /'hostShare\.cuont' is 2/,
   ],
   ['more Pods than a node has addresses', { ...base, maxPods: 500 }, /'maxPods' is 500; it must be .* from 1 to 250/],
+  ['a cloud provider by its name', { ...base, cloudProvider: 'aws' }, /'cloudProvider' is .*aws.*external/],
   ['memory without its unit', { ...base, reserved: { memory: 512 } }, /'reserved\.memory' is 512; .*such as 512Mi/],
   [
     'memory in a unit that Kubernetes does not have',
