@@ -17,7 +17,7 @@ import type { ReconcileWakeSource } from '#actors/controllers/wakes.ts';
 import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { LOCAL_PATH_DRIVER, LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
+import { localPathOf } from '#src/api/local-path.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import { PERSISTENT_VOLUME_STATES } from './life.ts';
@@ -43,7 +43,7 @@ export const persistentVolumeController = defineController<
   wakes: [byClaims(), byNodes(), byAttachments()],
   observe(volume, informers) {
     const { namespace, name = '' } = volume.spec?.claimRef ?? {};
-    const node = nodeOf(volume);
+    const node = localPathOf(volume)?.node;
     return {
       volume,
       claim: informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).get(namespace, name),
@@ -134,10 +134,6 @@ function byAttachments(): ReconcileWakeSource {
   };
 }
 
-function nodeOf({ spec }: PersistentVolume): string | undefined {
-  return spec?.csi?.driver === LOCAL_PATH_DRIVER ? spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] : undefined;
-}
-
 function byClaims(): ReconcileWakeSource {
   return (informers, wake) => {
     informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).onChange((type, claim) => {
@@ -156,7 +152,7 @@ function byNodes(): ReconcileWakeSource {
     informers.nodes.onChange((type, { metadata }) => {
       if (type !== 'DELETED') return;
       for (const volume of informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).list())
-        if (nodeOf(volume) === metadata.name) wake(volume.metadata.name ?? '');
+        if (localPathOf(volume)?.node === metadata.name) wake(volume.metadata.name ?? '');
     });
   };
 }

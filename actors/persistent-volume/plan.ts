@@ -2,7 +2,8 @@
 import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { LOCAL_PATH_DRIVER, LOCAL_PATH_FINALIZER, PV_PROTECTION_FINALIZER } from '#src/api/volume-binding.ts';
+import { localPathOf } from '#src/api/local-path.ts';
+import { LOCAL_PATH_FINALIZER, PV_PROTECTION_FINALIZER } from '#src/api/volume-binding.ts';
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { msUntilPeriodicWorkDue } from '#src/base/stored-time.ts';
 import type { PlannedEvent, ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
@@ -100,7 +101,7 @@ function planReclaim(volume: PersistentVolume, nowMs: number): PersistentVolumeP
   if (spec.persistentVolumeReclaimPolicy === 'Retain') return withStatus(volume, 'released', 'Released');
   const maker = metadata.annotations?.[PROVISIONED_BY_ANNOTATION];
   // Leave a volume that an external provisioner created to that provisioner, which deletes it.
-  const isOurs = spec.csi?.driver === LOCAL_PATH_DRIVER || metadata.finalizers?.includes(CSI_FINALIZER) === true;
+  const isOurs = localPathOf(volume) !== undefined || metadata.finalizers?.includes(CSI_FINALIZER) === true;
   if (maker !== undefined && !isOurs) return withStatus(volume, 'released', 'Released');
   if (isOurs && spec.persistentVolumeReclaimPolicy === 'Delete') {
     const leftMs = msUntilPeriodicWorkDue(

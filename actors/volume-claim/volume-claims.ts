@@ -9,6 +9,7 @@ import { buildLocalPathVolume, localPathRejectionReason } from '#actors/volume-c
 import { CSI_SIDECARS_ANNOTATION } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { isApiError } from '#src/api/api-error.ts';
+import { localPathOf } from '#src/api/local-path.ts';
 import {
   findMatchingVolume,
   isClaimBound,
@@ -136,8 +137,7 @@ export function planVolumeClaim(facts: VolumeClaimInput, { nowMs }: ReconcilePla
   const { expand } = facts.maker ?? {};
   if (expand !== undefined && wantsMore(claim, volume) && facts.storageClass?.allowVolumeExpansion === true)
     return { state: 'growing', intents: [{ kind: 'growVolume', node: expand, volume }] };
-  const isForResizer =
-    expand === undefined && wantsMore(claim, volume) && volume.spec?.csi?.driver !== LOCAL_PATH_DRIVER;
+  const isForResizer = expand === undefined && wantsMore(claim, volume) && localPathOf(volume) === undefined;
   const notes = isForResizer
     ? [normal('ExternalExpanding', 'waiting for an external controller to expand this PVC')]
     : [];

@@ -27,7 +27,7 @@ export const LOCAL_PATH_EXISTED_MARKER = `${LOCAL_PATH_DRIVER}/used`;
  * The annotation on a volume whose data a cluster restore has yet to bring back. No Pod can use the volume until then.
  */
 export const AWAITS_RESTORE_ANNOTATION = 'kontiki/awaits-restore';
-/** The key in `csi.volumeAttributes` that names the node with a local-path volume's directory. */
+/** The key in `csi.volumeAttributes` that names the node, in a local-path volume of an earlier release. */
 export const LOCAL_PATH_NODE_ATTRIBUTE = 'node';
 /** Matches the handle of a local-path volume, which can never be a Pod's uid or a path. */
 export const LOCAL_PATH_HANDLE_PATTERN = /^pvc-[a-z0-9-]{1,200}$/;

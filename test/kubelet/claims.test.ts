@@ -4,6 +4,7 @@
  */
 import test from 'ava';
 import { ApiError, isApiError } from '#src/api/api-error.ts';
+import { LOCAL_PATH_NODE_ANNOTATION } from '#src/api/local-path.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -78,6 +79,26 @@ test("a claim's directory outlives its Pods, and is removed with its PersistentV
   await b.pass(2_000);
   t.deepEqual([...b.host.emptyDirs.keys()], ['pvc-kept/data']);
   t.deepEqual((await b.run(b.admin.list(PERSISTENT_VOLUMES))).items, []);
+});
+
+test('a local-path volume with a `local` source is created, marked and removed by its node like one of an earlier release', async (t) => {
+  const b = await bench(t);
+  const term = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['n1'] }] };
+  const nodeAffinity = { required: { nodeSelectorTerms: [term] } };
+  await addBound(b, 'data', { local: { path: '/before/the/move/pvc-data/data' }, nodeAffinity });
+  const body = { metadata: { annotations: { [LOCAL_PATH_NODE_ANNOTATION]: 'n1' } } };
+  await b.run(b.admin.patch(PERSISTENT_VOLUMES, 'data', { type: 'merge', body }));
+  await b.create(using('data'));
+  await b.pass(2_000);
+  t.is((await b.pod()).status?.phase, 'Running');
+  t.deepEqual([...b.host.emptyDirs.keys()], ['pvc-data/data']);
+  const marked = { metadata: { annotations: { [LOCAL_PATH_EXISTED_MARKER]: 'yes' } } };
+  t.like(await b.run(b.admin.get(PERSISTENT_VOLUMES, 'data')), marked);
+  await b.remove(1);
+  await b.pass(5_000);
+  await b.run(b.admin.delete(PERSISTENT_VOLUMES, 'data'));
+  await b.pass(2_000);
+  t.deepEqual([b.host.emptyDirs.size, (await b.run(b.admin.list(PERSISTENT_VOLUMES))).items], [0, []]);
 });
 
 test('a volume whose directory is lost is not recreated empty: its Pod stays Pending, and an Event gives the remedy', async (t) => {

@@ -4,7 +4,13 @@ import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { storageClassNameOf, volumeClaimNamesOf, waitsForFirstConsumer } from '#src/api/volume-binding.ts';
+import { localPathOf } from '#src/api/local-path.ts';
+import {
+  LOCAL_PATH_DRIVER,
+  storageClassNameOf,
+  volumeClaimNamesOf,
+  waitsForFirstConsumer,
+} from '#src/api/volume-binding.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { createUserScopedLister, truncateLists } from '../lists.ts';
@@ -114,7 +120,11 @@ export function summarizeVolume(volume: PersistentVolume): VolumeSummary {
     storageClass: storageClassNameOf(volume),
     ...(claimRef?.name === undefined ? {} : { claim: { namespace: claimRef.namespace ?? '', name: claimRef.name } }),
     afterwards: spec.persistentVolumeReclaimPolicy ?? 'Retain',
-    source: csi?.driver ?? Object.keys(spec).find((field) => !NO_SOURCE.includes(field)) ?? '',
+    source:
+      (localPathOf(volume) && LOCAL_PATH_DRIVER) ??
+      csi?.driver ??
+      Object.keys(spec).find((field) => !NO_SOURCE.includes(field)) ??
+      '',
     nodes: [...new Set(expressions.filter(({ operator }) => operator === 'In').flatMap(({ values = [] }) => values))],
   };
 }

@@ -9,17 +9,16 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { localPathOf } from '#src/api/local-path.ts';
 import {
   AWAITS_RESTORE_ANNOTATION,
   claimNameOf,
   foreignEphemeralClaimError,
   isClaimBound,
   LOCAL_PATH_DATA_DIRECTORY,
-  LOCAL_PATH_DRIVER,
   LOCAL_PATH_EXISTED_MARKER,
   LOCAL_PATH_FINALIZER,
   LOCAL_PATH_HANDLE_PATTERN,
-  LOCAL_PATH_NODE_ATTRIBUTE,
   PV_PROTECTION_FINALIZER,
 } from '#src/api/volume-binding.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
@@ -81,34 +80,36 @@ export async function openClaimVolume(
   if (misuse !== undefined) return refuse(misuse, 'never');
   if (claim.spec?.accessModes?.includes('ReadWriteOncePod') === true && isUsedByOthers(place, name))
     return refuse('volume uses the ReadWriteOncePod access mode and is already in use by another pod');
-  if (volumeMode === 'Block' && local !== undefined) {
+  const directory = localPathOf(volume);
+  if (volumeMode === 'Block' && local !== undefined && directory === undefined) {
     await volumes.openHostPath({ path: local.path, type: 'BlockDevice' });
     return local.path;
   }
-  if (volumeMode === 'Block' && (csi === undefined || csi.driver === LOCAL_PATH_DRIVER))
+  if (volumeMode === 'Block' && (csi === undefined || directory !== undefined))
     return refuse(`persistentvolume "${volumeName}" has volumeMode Block, which only csi and local volumes can have`);
   if (hostPath !== undefined) {
     await volumes.openHostPath({ path: hostPath.path, type: hostPath.type ?? '' });
     return hostPath.path;
   }
   const { fsGroup, fsGroupChangePolicy } = pod.spec?.securityContext ?? {};
-  if (local !== undefined) {
+  if (local !== undefined && directory === undefined) {
     await volumes.openHostPath({ path: local.path, type: 'Directory' });
     // As in Kubernetes, fsGroup is not applied again while any Pod is using the files.
     if (fsGroup !== undefined && !place.isReadOnly && !place.isRunning && !isUsedByOthers(place, name))
       await volumes.giveToGroup({ path: local.path, fsGroup, unlessRootHas: fsGroupChangePolicy === 'OnRootMismatch' });
     return local.path;
   }
-  if (csi === undefined) return refuse('this kind of volume is not supported here', 'never');
-  if (csi.driver !== LOCAL_PATH_DRIVER)
+  if (directory === undefined) {
+    if (csi === undefined) return refuse('this kind of volume is not supported here', 'never');
     return await place.publish(await csiVolumeOf(volume, { ...place, node: nodeName }));
-  const home = csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] ?? '';
-  if (home !== nodeName) return refuse(`persistentvolume "${volumeName}" is on the node ${home}`, 'never');
-  if (!LOCAL_PATH_HANDLE_PATTERN.test(csi.volumeHandle))
-    return refuse(`volumeHandle "${csi.volumeHandle}" is not the name of a volume`, 'never');
+  }
+  if (directory.node !== nodeName)
+    return refuse(`persistentvolume "${volumeName}" is on the node ${directory.node}`, 'never');
+  if (!LOCAL_PATH_HANDLE_PATTERN.test(directory.handle))
+    return refuse(`volumeHandle "${directory.handle}" is not the name of a volume`, 'never');
   try {
     const made = await volumes.makeEmptyDir({
-      podUid: csi.volumeHandle,
+      podUid: directory.handle,
       name: LOCAL_PATH_DATA_DIRECTORY,
       medium: '',
       ...(fsGroup === undefined ? {} : { fsGroup }),
@@ -185,8 +186,7 @@ export async function reconcileMountedClaim(
 }
 
 /** Returns true if the PersistentVolume is a local-path directory on this node. */
-const isHere = ({ spec }: PersistentVolume, nodeName: string): boolean =>
-  spec?.csi?.driver === LOCAL_PATH_DRIVER && spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === nodeName;
+const isHere = (volume: PersistentVolume, nodeName: string): boolean => localPathOf(volume)?.node === nodeName;
 
 /** Expands the file system of a claim's volume, while it is in use, after the volume has been enlarged. */
 async function expandClaimVolume(
@@ -249,12 +249,13 @@ export function createVolumeRemover(options: {
     return isHere(volume, nodeName) && isFree && deletionTimestamp !== undefined;
   };
 
-  const remove = async ({ metadata, spec }: PersistentVolume): Promise<void> => {
+  const remove = async (volume: PersistentVolume): Promise<void> => {
+    const { metadata, spec } = volume;
     const { name = '', uid = '' } = metadata;
     if (busy.has(uid)) return;
     busy.add(uid);
     try {
-      const handle = spec?.csi?.volumeHandle ?? '';
+      const handle = localPathOf(volume)?.handle ?? '';
       if (spec?.persistentVolumeReclaimPolicy === 'Delete' && LOCAL_PATH_HANDLE_PATTERN.test(handle))
         await directories.remove(handle);
       const body = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [LOCAL_PATH_FINALIZER] } };

@@ -2,7 +2,8 @@
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { LOCAL_PATH_DRIVER, LOCAL_PATH_NODE_ATTRIBUTE, REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
+import { localPathOf } from '#src/api/local-path.ts';
+import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import { type VolumeRecord, volumeSnapshotsToKeep } from '#src/volumes/record.ts';
 
 /** The maximum number of warnings, since clients limit the size of response headers. */
@@ -29,8 +30,7 @@ export function cordonWarnings(
     return [`${node} has ${what}, and a drain moves no copies: run 'kontiki volume move ${name} ${node} NODE' first`];
   });
   for (const volume of cluster.volumes) {
-    const { driver, volumeAttributes } = volume.spec?.csi ?? {};
-    if (driver !== LOCAL_PATH_DRIVER || volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] !== node) continue;
+    if (localPathOf(volume)?.node !== node) continue;
     const name = claimOf(volume) ?? volume.metadata.name;
     if (volume.status?.phase === 'Bound')
       warnings.push(`${node} has the local-path volume of ${name}: its Pods cannot run on another node`);

@@ -8,12 +8,8 @@ import type {
   VolumeAttachment,
 } from '#src/api/objects/storage.ts';
 import { NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import {
-  LOCAL_PATH_DRIVER,
-  LOCAL_PATH_NODE_ATTRIBUTE,
-  REPLICATED_VOLUME_DRIVER,
-  storageClassNameOf,
-} from '#src/api/volume-binding.ts';
+import { localPathOf } from '#src/api/local-path.ts';
+import { REPLICATED_VOLUME_DRIVER, storageClassNameOf } from '#src/api/volume-binding.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { ServerContext } from '../shared-parts.ts';
@@ -99,10 +95,9 @@ export class VolumeObjects {
 
   /** Returns the `namespace/name` of each claim whose local-path volume is on the node. */
   localPathClaimsOn(node: string): string[] {
-    return this.#volumes.list().flatMap(({ spec }) => {
-      const isOnNode =
-        spec?.csi?.driver === LOCAL_PATH_DRIVER && spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === node;
-      return isOnNode && spec.claimRef ? [`${spec.claimRef.namespace}/${spec.claimRef.name}`] : [];
+    return this.#volumes.list().flatMap((volume) => {
+      const { claimRef } = volume.spec ?? {};
+      return localPathOf(volume)?.node === node && claimRef ? [`${claimRef.namespace}/${claimRef.name}`] : [];
     });
   }
 

@@ -6,7 +6,7 @@ import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { PERSISTENT_VOLUMES, PODS, VOLUME_ATTACHMENTS, VOLUME_CLAIMS, type ResourceRef } from '#src/api/resources.ts';
-import { LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
+import { localPathOf } from '#src/api/local-path.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { assert } from '#src/base/fault.ts';
@@ -106,8 +106,9 @@ export function createNodeRelationCheck(reader: StoreReader, decoded: DecodedObj
   }
 
   function usesVolume(node: string, name: string): boolean {
-    const { csi, claimRef } = find<PersistentVolume>(PERSISTENT_VOLUMES, undefined, name)?.spec ?? {};
-    if (csi?.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === node) return true;
+    const volume = find<PersistentVolume>(PERSISTENT_VOLUMES, undefined, name);
+    if (localPathOf(volume)?.node === node) return true;
+    const { claimRef } = volume?.spec ?? {};
     return (
       claimRef?.namespace !== undefined &&
       isUsed(node, { resource: 'persistentvolumeclaims', namespace: claimRef.namespace, name: claimRef.name ?? '' })

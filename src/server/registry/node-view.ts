@@ -7,7 +7,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { toPodNetworkView } from '#src/api/network-pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
+import { localPathOf } from '#src/api/local-path.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { NotPermittedError } from './authorization-queries.ts';
 import { isRequestAuthorized } from './authorize.ts';
@@ -95,9 +95,7 @@ async function unlessRefused<T>(
 /** Returns a Pod or a volume as the node may see it; undefined if the node may not see it at all. */
 function shownTo(kind: ApiKind, node: string, raw: RawObject): RawObject | undefined {
   if (kind.resource === 'pods') return (raw.object(true) as Pod).spec?.nodeName === node ? raw : reducedPod(kind, raw);
-  return (raw.object(true) as PersistentVolume).spec?.csi?.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === node
-    ? raw
-    : undefined;
+  return localPathOf(raw.object(true) as PersistentVolume)?.node === node ? raw : undefined;
 }
 
 function reducedPod(kind: ApiKind, raw: RawObject): RawObject {

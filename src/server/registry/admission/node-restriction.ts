@@ -11,7 +11,8 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
-import { LOCAL_PATH_EXISTED_MARKER, LOCAL_PATH_FINALIZER, LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
+import { localPathOf } from '#src/api/local-path.ts';
+import { LOCAL_PATH_EXISTED_MARKER, LOCAL_PATH_FINALIZER } from '#src/api/volume-binding.ts';
 import {
   API_ADDRESS_ANNOTATION,
   isKubeletSettableLabel,
@@ -167,7 +168,7 @@ function keepMetadata({ subresource, options, object, old }: AdmissionAttributes
 function checkVolume(node: string, write: AdmissionAttributes): string | undefined {
   const { object, old } = write;
   if (object === undefined || old === undefined) return undefined;
-  const isHeld = (old as PersistentVolume).spec?.csi?.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === node;
+  const isHeld = localPathOf(old as PersistentVolume)?.node === node;
   const [before = [], after = []] = [old.metadata.finalizers, object.metadata.finalizers];
   const isKept =
     deepEqual(after, before) ||
