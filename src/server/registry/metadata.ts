@@ -27,14 +27,14 @@ export const unsentSystemFields = ({ metadata }: NamedObject): SystemField[] =>
 
 /** Returns the metadata that results from writing a subresource. */
 export function metadataAfterSubresourceWrite(
-  kind: ApiKind,
-  subresource: string,
+  { kind, subresource, isPut }: { kind: ApiKind; subresource: string; isPut: boolean },
   sent: Metadata,
   current: Metadata,
 ): Metadata {
-  // A status update that omits finalizers must not remove the stored ones.
+  // A PUT of the status that omits finalizers must not remove the stored ones. After a patch they are missing only if it
+  // removed the last one, as a cloud's load balancer controller does through a Service's status.
   const parts = writableMetadataParts(kind, subresource).filter(
-    (part) => part !== 'finalizers' || sent.finalizers !== undefined,
+    (part) => part !== 'finalizers' || !isPut || sent.finalizers !== undefined,
   );
   return { ...current, ...Object.fromEntries(parts.map((part) => [part, sent[part]])) };
 }

@@ -102,7 +102,7 @@ function begin(core: RegistryCore, view: StoreView, asked: RegistryWriteRequest,
   const isPut = change.isPut === true;
   checkPreconditions(asked, isPut, produced.object, old);
   if (subresource === '' && isExternalWrite(asked)) refuseDeletionMarks(asked, produced.object, old);
-  const updated = carryOver(kind, subresource, produced.object, old);
+  const updated = carryOver({ kind, subresource, isPut }, produced.object, old);
   return {
     core,
     request: asked,
@@ -191,10 +191,15 @@ function refuseDeletionMarks(
 }
 
 /** The sent object with the stored values of all fields that the caller may not change. */
-function carryOver(kind: ApiKind, subresource: string, wanted: NamedObject, current: NamedObject): NamedObject {
+function carryOver(
+  write: { kind: ApiKind; subresource: string; isPut: boolean },
+  wanted: NamedObject,
+  current: NamedObject,
+): NamedObject {
+  const { kind, subresource } = write;
   const sent = wanted.metadata;
   const fields = SUBRESOURCE_FIELDS[subresource];
-  const metadata = subresource === '' ? sent : metadataAfterSubresourceWrite(kind, subresource, sent, current.metadata);
+  const metadata = subresource === '' ? sent : metadataAfterSubresourceWrite(write, sent, current.metadata);
   const updated = subresource === '' ? { ...wanted } : { ...current };
   const from = wanted as unknown as Record<string, unknown>;
   const into = updated as unknown as Record<string, unknown>;

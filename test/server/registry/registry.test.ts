@@ -872,3 +872,17 @@ test('a core Event and an events.k8s.io Event are the same object in two version
   const selected = await f.run(f.admin.list(old, { fieldSelector: 'involvedObject.name=p' }));
   t.is(selected.items.length, 1);
 });
+
+test("a patch of the status can remove a Service's last finalizer, and a PUT of the status that omits it does not", async (t) => {
+  const { admin } = await apiFixture();
+  const place = { namespace: 'default' };
+  const metadata = { name: 'web', ...place, finalizers: ['service.kubernetes.io/load-balancer-cleanup'] };
+  await admin.create<Service>(SERVICES, { metadata, spec: { ports: [{ port: 80 }] } });
+  await admin.delete(SERVICES, 'web', place);
+  const status = { ...place, subresource: 'status' };
+  const stored = await admin.get<Service>(SERVICES, 'web', place);
+  const put = await admin.update<Service>(SERVICES, { ...stored, metadata: { name: 'web', ...place } }, status);
+  t.deepEqual(put.metadata.finalizers, metadata.finalizers);
+  await admin.patch(SERVICES, 'web', { type: 'strategic', body: { metadata: { finalizers: null } } }, status);
+  t.true(isApiError(await t.throwsAsync(admin.get(SERVICES, 'web', place)), 'NotFound'));
+});
