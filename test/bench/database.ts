@@ -136,6 +136,20 @@ export async function pgbenchRates(
   return rates.map((seen) => seen.map(median));
 }
 
+/** Runs PostgreSQL on a replicated volume, fills pgbench's tables, and returns the database's URL. */
+export async function deployDatabase(
+  lab: Lab,
+  { scale, gibibytes }: { scale: number; gibibytes: number },
+): Promise<string> {
+  await lab.apply(SET.replace('storage: 1Gi', `storage: ${gibibytes}Gi`));
+  const { address } = await whereIs(lab, NODES);
+  await answer(lab, address, 'select 1');
+  const [url = ''] = urlOf(address);
+  const { code, stderr } = await lab.exec('pgbench', url, '--initialize', '--quiet', '--scale', `${scale}`);
+  if (code !== 0) throw new Error(stderr);
+  return url;
+}
+
 export async function databaseBench({ losses }: { losses: number }): Promise<void> {
   const missing = missingHere();
   if (missing !== undefined) throw new Error(missing);
@@ -145,10 +159,7 @@ export async function databaseBench({ losses }: { losses: number }): Promise<voi
   try {
     const up = await lab.up();
     if (up.code !== 0) throw new Error(up.stderr);
-    await lab.apply(SET);
-    const { address } = await whereIs(lab, NODES);
-    await answer(lab, address, 'select 1');
-    await lab.exec('pgbench', ...urlOf(address), '--initialize', '--quiet', '--scale', `${SCALE}`);
+    await deployDatabase(lab, { scale: SCALE, gibibytes: 1 });
     const seconds: number[] = [];
     const rates: number[] = [];
     const parts: Loss['parts'][] = [];

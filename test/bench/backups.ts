@@ -1,0 +1,113 @@
+/**
+ * Measures what frequent backups cost a busy database. Two equal clusters run PostgreSQL on a replicated volume, and
+ * pgbench loads them in alternating rounds. One of them begins each round with a backup of the previous round's changes,
+ * so a round stands for one period of a schedule. Needs root, FUSE, loop devices and PostgreSQL.
+ */
+import { join } from 'node:path';
+import type { ScheduledBackupStatus } from '#src/cli/local/backups.ts';
+import { missingHere } from '#src/volumes/process/device.ts';
+import { createLab, type Lab, type Output } from '#test/support/lab.ts';
+import { deployDatabase, hasPostgres } from './database.ts';
+import { median, row, titles } from './load.ts';
+import { cpuOf, familyOf } from './processes.ts';
+
+const CLIENTS = 4;
+const MIB = 1024 ** 2;
+/** pgbench's tables take about this much for each unit of scale. */
+const SCALE_MIB = 15;
+
+interface Site {
+  lab: Lab;
+  url: string;
+  rates: number[];
+  /** The processor time of the nodes and their companions for each transaction. */
+  cpuMs: number[];
+}
+
+function outputOf({ code, stdout, stderr }: Output): string {
+  if (code !== 0) throw new Error(stdout + stderr);
+  return stdout;
+}
+
+export async function backupsBench({ quick }: { quick: boolean }): Promise<void> {
+  const missing = missingHere() ?? (hasPostgres() ? undefined : 'PostgreSQL and pgbench are not installed');
+  if (missing !== undefined) throw new Error(missing);
+  const { scale, seconds } = quick ? { scale: 10, seconds: 30 } : { scale: 680, seconds: 300 };
+  const labs: Lab[] = [];
+  async function startSite(): Promise<Site> {
+    const lab = await createLab({ runtime: 'process', nodes: 2 });
+    labs.push(lab);
+    outputOf(await lab.up());
+    const url = await deployDatabase(lab, { scale, gibibytes: 1 + Math.ceil((2 * scale * SCALE_MIB) / 1024) });
+    return { lab, url, rates: [], cpuMs: [] };
+  }
+  try {
+    const plain = await startSite();
+    const saved = await startSite();
+    const backups = {
+      schedule: '0 3 1 1 *',
+      directory: join(saved.lab.data, '../backups'),
+      node: 'n1',
+      rehearse: false,
+    };
+    outputOf(
+      await saved.lab.kubectl(
+        'patch',
+        'settings',
+        'cluster',
+        '--type=merge',
+        '-p',
+        JSON.stringify({ spec: { backups } }),
+      ),
+    );
+    await backUp(saved.lab);
+    for (const site of [plain, saved]) await runPgbench(site, seconds);
+    const written: Awaited<ReturnType<typeof backUp>>[] = [];
+    for (let round = 0; round < 3; round += 1) {
+      await measure(plain, seconds, () => Promise.resolve());
+      await measure(saved, seconds, async () => void written.push(await backUp(saved.lab)));
+    }
+    console.log(
+      `pgbench at scale ${scale} with ${CLIENTS} clients, and a backup every ${seconds} s; medians of 3 rounds\n`,
+    );
+    titles(['', 'without backups', 'with backups', 'ratio']);
+    for (const [title, field] of [
+      ['transactions a second', 'rates'],
+      ["the nodes' processor time for a transaction, ms", 'cpuMs'],
+    ] as const)
+      row([title, median(plain[field]), median(saved[field]), median(saved[field]) / median(plain[field])]);
+    const middle = (field: keyof (typeof written)[number]): string =>
+      median(written.map((one) => one[field])).toFixed(1);
+    console.log(
+      `\na backup takes ${middle('seconds')} s, and writes ${middle('newMib')} MiB for a volume of ${middle('usedMib')} MiB`,
+    );
+  } finally {
+    for (const lab of labs) await lab.close();
+  }
+}
+
+async function backUp(lab: Lab): Promise<{ seconds: number; newMib: number; usedMib: number }> {
+  const beganMs = performance.now();
+  const { newBytes, volumeBytes } = JSON.parse(
+    outputOf(await lab.kontiki('backup', 'now', '--json')),
+  ) as ScheduledBackupStatus;
+  return {
+    seconds: (performance.now() - beganMs) / 1000,
+    newMib: Number(newBytes) / MIB,
+    usedMib: Number(volumeBytes) / MIB,
+  };
+}
+
+/** Returns the transactions per second. */
+async function runPgbench({ lab, url }: Site, seconds: number): Promise<number> {
+  const output = outputOf(await lab.exec('pgbench', url, '-c', `${CLIENTS}`, '-T', `${seconds}`));
+  return Number(/^tps = ([\d.]+)/m.exec(output)?.[1]);
+}
+
+async function measure(site: Site, seconds: number, beside: () => Promise<void>): Promise<void> {
+  const pids = familyOf((await site.lab.status()).nodes.flatMap(({ pid }) => pid ?? []));
+  const before = cpuOf(pids);
+  const [rate] = await Promise.all([runPgbench(site, seconds), beside()]);
+  site.rates.push(rate);
+  site.cpuMs.push(((cpuOf(pids) - before) * 1000) / (rate * seconds));
+}
