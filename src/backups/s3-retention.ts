@@ -17,6 +17,7 @@ export class S3Retention {
   /** Why deleted objects still take space, if that was seen. */
   #hiddenWhy: string | undefined;
   #lockWarning: string | undefined;
+  #areLocksUnknown = false;
 
   constructor(client: S3Client, crypto: Pick<Crypto, 'sha256'>) {
     this.#client = client;
@@ -51,10 +52,13 @@ export class S3Retention {
    * day, so that frequent backups renew each file only once a day.
    */
   async renewLocks(name: string, needed: () => Promise<string[]>, renewals: LockRenewals): Promise<void> {
-    if (!(await this.#hasVersions())) return;
+    if (!(await this.#hasVersions()) && this.#hiddenWhy === undefined) return;
+    const lock = await this.#lockOf(name).catch((error: unknown) => {
+      if (!isFinalRefusal(error)) throw error;
+      this.#areLocksUnknown = true;
+    });
+    if (lock === undefined) return;
     try {
-      const lock = await this.#lockOf(name);
-      if (lock === undefined) return;
       const until = new Date(Math.ceil(lock.untilMs / DAY_MS) * DAY_MS).toISOString();
       const renewed = renewals.until(`${this.#client.url} ${lock.mode} ${until}`);
       const body = new TextEncoder().encode(
@@ -71,9 +75,6 @@ export class S3Retention {
         renewed.add(file);
       }
     } catch (error) {
-      const config = await this.#client.configuration('object-lock').catch(() => undefined);
-      // Without the permission to read locks, a bucket that has only versions is refused in the same way.
-      if (config === undefined && isFinalRefusal(error) && error.message.startsWith('GET')) return;
       this.#lockWarning = `the locks of older data that this backup needs were not renewed: ${errorMessageOf(error)}`;
     }
   }
@@ -88,7 +89,12 @@ export class S3Retention {
         ...rules.flatMap((rule) => describeHarmfulRule(rule, keyPrefix) ?? []),
         this.#lockWarning ?? [],
       ].flat(),
-      notes: this.#hiddenWhy === undefined || isCleanedUp ? [] : [hidden],
+      notes: [
+        ...(this.#hiddenWhy === undefined || isCleanedUp ? [] : [hidden]),
+        ...(this.#areLocksUnknown
+          ? ["the bucket's key may not read locks; if there are any, those of older data lapse"]
+          : []),
+      ],
     };
   }
 

@@ -49,6 +49,7 @@ const CHECKPOINT_RATIO = 1 / 16;
 const ABANDONED_MS = 86_400_000;
 /** What is read of an index at first; it holds the header of a volume with a thousand packs. */
 const HEADER_BYTES = 64 * 1024;
+const HEADER_READ_BYTES_MAX = 4 * 1024 * 1024;
 const ZEROS = new Uint8Array(BACKUP_PAGE_BYTES);
 
 /** A contiguous range of a volume's content. Offset and length are multiples of 4096. */
@@ -364,8 +365,11 @@ export async function readVolumeBackupIndexHeader(
 ): Promise<VolumeBackupIndexHeader> {
   const path = `${of.folder}/${name}`;
   const { size, read } = await of.place.open(path);
-  const head = await read(0, Math.min(size, HEADER_BYTES));
-  return headerIn(head.includes(10) ? head : await readWholeBackupFile(of, name), path);
+  for (let length = HEADER_BYTES; length <= HEADER_READ_BYTES_MAX; length *= 8) {
+    const head = await read(0, Math.min(size, length));
+    if (head.includes(10) || length >= size) return headerIn(head, path);
+  }
+  return headerIn(await readWholeBackupFile(of, name), path);
 }
 
 function headerIn(bytes: Uint8Array, name: string): VolumeBackupIndexHeader {
@@ -430,11 +434,12 @@ export async function pruneVolumeBackups(
     const cutMs = backupSnapshotTakenAtMs(name) ?? nowMs;
     return !name.endsWith(INDEX) && !needed.has(name) && (cutMs < lastCutMs || nowMs - cutMs > ABANDONED_MS);
   });
-  const { packs = [], checkpoints = [] } = Object.groupBy(unneeded.toSorted(), (name) =>
+  const { packs = [], checkpoints = [] } = Object.groupBy(unneeded, (name) =>
     name.endsWith('.partial') ? 'checkpoints' : 'packs',
   );
   for (const name of checkpoints) await place.remove(`${folder}/${name}`);
-  await removeUnlockedFiles(place, packs, folder);
+  // Renewed locks do not end in the order of age, so each pack is tried.
+  for (const name of packs) await removeUnlockedFiles(place, [name], folder);
 }
 
 /**

@@ -9,6 +9,7 @@ import {
   findVolumeBackupIndexAt,
   BACKUP_PAGE_BYTES,
   readVolumeBackupIndex,
+  readVolumeBackupIndexHeader,
   pruneVolumeBackups,
   uploadVolumeBackup,
   type BackupExtent,
@@ -109,4 +110,18 @@ test('volume backups written by the first release that had them still restore co
       .toSorted();
   t.deepEqual(await told('20260101T000000Z'), ['0 write 1 w', '7 write 2 w', '8 write 3 w']);
   t.deepEqual(await told('20260102T000000Z'), ['0 write 1 w', '7 write 4 w']);
+});
+
+test('the header of an index with thousands of packs is read without the rest of the file', async (t) => {
+  const packs = Array.from({ length: 5000 }, (_, at) => [`backup-1767225600000-0123abcd-${at}`, 2048]);
+  const line = Buffer.from(`${JSON.stringify({ format: 'kontiki-volume', version: 1, packs })}\n`);
+  const file = Buffer.concat([line], 8_000_000);
+  let readBytes = 0;
+  const read = (at: number, length: number): Promise<Uint8Array> => {
+    readBytes += length;
+    return Promise.resolve(file.subarray(at, at + length));
+  };
+  const place = { ...memoryPlace(new Map()), open: () => Promise.resolve({ size: file.length, read }) };
+  t.is((await readVolumeBackupIndexHeader({ place, folder: FOLDER }, '1.index')).packs.length, packs.length);
+  t.true(readBytes < 1_000_000, `${readBytes} bytes`);
 });

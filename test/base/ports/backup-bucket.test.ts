@@ -208,10 +208,15 @@ withServer(
   async (t, endpoint) => {
     const bucket = `${endpoint}/hidden`;
     await createVersionedBucket(bucket);
-    const opener = openerWith(({ url }) => (url.includes('versionId=') ? refusal(403, 'AccessDenied') : undefined));
+    const opener = openerWith(({ url }) =>
+      /versionId=|retention=/.test(url) ? refusal(403, 'AccessDenied') : undefined,
+    );
     const lab = labAt(parseBucketUrl(bucket), { keep: 1 }, opener);
     await lab.backUp();
-    t.regex((await lab.backUp()).notes!.join('\n'), /^the bucket keeps the versions .* expires noncurrent versions/);
+    t.regex(
+      (await lab.backUp()).notes!.join('\n'),
+      /^the bucket keeps the versions .* expires noncurrent versions.*\n.* may not read locks/,
+    );
     t.is((await open(placeAt(bucket)).list()).filter((name) => name.endsWith('.backup')).length, 1);
   },
 );
