@@ -5,6 +5,7 @@
  * Read next: volume-upload.ts (one volume), volumes.ts (the format), src/volumes/records/volume-content.ts (snapshots).
  */
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { findCurrentMember } from '#src/cluster/member-names.ts';
@@ -46,6 +47,8 @@ const UPLOAD_RPC = 'backups.volume';
 /** How long a backup waits for another server's upload. The upload itself goes on, and the next attempt follows it. */
 const UPLOAD_WAIT_MS = 6 * 3_600_000;
 const SNAPSHOTS_AT_ONCE = 8;
+const LINK_TRIES = 3;
+const LINK_RETRY_MS = 2000;
 
 export type BackedUpVolumeContent = Pick<VolumeContentClient, 'snapshot' | 'list' | 'read' | 'drop' | 'fill'>;
 
@@ -132,7 +135,8 @@ export class VolumeBackupService {
     const work = async (): Promise<void> => {
       for (let view = waiting.shift(); view !== undefined; view = waiting.shift())
         try {
-          const { id, at, bytes } = await this.#content().snapshot(view.id, name);
+          const volume = view.id;
+          const { id, at, bytes } = await this.#whileLinkBreaks(() => this.#content().snapshot(volume, name));
           volumes.push({ ...view, snapshot: { name: id, at, bytes } });
         } catch (error) {
           failed.push(`${view.claim}: ${errorMessageOf(error)}`);
@@ -187,7 +191,7 @@ export class VolumeBackupService {
   /** Uploads a volume from this node, after any earlier upload of it, whose snapshots it would otherwise drop. */
   async uploadHere(place: BackupFileStore, task: UploadTask): Promise<VolumeUploadStats> {
     const context = { ...this.#options.ports, store: this.#storeOf(place, task), content: this.#content() };
-    const start = (): Promise<VolumeUploadStats> => uploadVolume(context, task);
+    const start = (): Promise<VolumeUploadStats> => this.#whileLinkBreaks(() => uploadVolume(context, task));
     const upload = this.#uploads.get(task.volume)?.then(start, start) ?? start();
     this.#uploads.set(task.volume, upload);
     try {
@@ -240,6 +244,18 @@ export class VolumeBackupService {
     const { content, wire } = this.#options;
     if (content !== undefined) return content;
     throw new Fault('BACKUP_NO_VOLUMES', `${wire.self} cannot host replicated volumes: name another node`, 'elsewhere');
+  }
+
+  /** Repeats work whose connection to a volume process has ended. A snapshot keeps its name, and an upload resumes. */
+  async #whileLinkBreaks<T>(work: () => Promise<T>): Promise<T> {
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        return await work();
+      } catch (error) {
+        if (!isFault(error, 'VOLUME_LINK') || attempt === LINK_TRIES) throw error;
+      }
+      await pause(this.#options.ports.clock, LINK_RETRY_MS);
+    }
   }
 
   #storeOf(place: BackupFileStore, { folder, key }: Pick<UploadTask, 'folder' | 'key'>): VolumeBackupStore {

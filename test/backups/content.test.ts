@@ -61,6 +61,14 @@ test('an image that no node has is named as missing, unless an earlier backup ha
   t.regex(failed.join('\n'), /^app:v2: no connected node has it;[^\n]*$/);
 });
 
+test('a backup outlasts a connection to a volume that breaks twice, and names the volume if that goes on', async (t) => {
+  const { lab } = labWith({ keep: 2 });
+  lab.brokenReads = 2;
+  t.is((await lab.backUp()).volumes?.count, 1);
+  lab.brokenReads = 3;
+  t.deepEqual((await lab.backUp()).volumes?.failed, ['shop/db: the connection has ended']);
+});
+
 for (const suffix of ['.pack', '.chunk'])
   test(`a ${suffix} file that is deleted at the destination is noticed, and the next backup is whole`, async (t) => {
     const { files, target, lab } = labWith({ keep: 2 });

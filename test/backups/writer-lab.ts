@@ -20,7 +20,6 @@ import {
   serveBackupWriteRequests,
 } from '#src/backups/writer.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { LoadedImage } from '#src/client/loaded-images.ts';
 import { createStore } from '#src/consensus/store/store.ts';
@@ -28,6 +27,7 @@ import { createRandom } from '#src/drivers/random.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import { chunked } from '#test/support/image-archives.ts';
 import { compression, crypto } from './memory-place.ts';
+import { hurriedClock } from './s3-answers.ts';
 
 export const CLUSTER_ID = '0123abcd-0000';
 const clusterKey = 'ab'.repeat(32);
@@ -39,6 +39,8 @@ export type Pages = Map<number, number>;
 export class WriterLab {
   nowMs = Date.UTC(2026, 0, 1);
   readonly pages: Pages = new Map();
+  /** How many of the next reads of the volume fail. */
+  brokenReads = 0;
   /** The cluster's loaded images, by digest. An image without an archive is on no node. */
   readonly archives = new Map<string, Buffer | undefined>();
   readonly #snapshots = new Map<string, Pages>();
@@ -57,7 +59,7 @@ export class WriterLab {
     this.#request = { settings: { schedule: '@daily', timeZone: 'UTC', ...settings }, credentials };
     const onRequest = (method: string, handle: never): void => void this.#handlers.set(method, handle);
     const wire = { self: 'a', states: () => [], onRequest } as unknown as Peers;
-    const clock = { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs } as Clock;
+    const clock = { ...hurriedClock, wallMs: () => this.nowMs, monotonicMs: () => this.nowMs };
     const common = { wire, peers: wire, openPlace, compression, clusterId: CLUSTER_ID, ownKey: () => OWN_KEY };
     this.#volumes = createVolumeBackupService({
       ...common,
@@ -122,7 +124,8 @@ export class WriterLab {
       snapshot: (_volume, name) => Promise.resolve((snapshots.set(name, new Map(this.pages)), recordOf(name))),
       list: () => Promise.resolve([...snapshots.keys()].map(recordOf)),
       drop: (_volume, name) => Promise.resolve(void snapshots.delete(name)),
-      read({ name, since = '' }) {
+      read: ({ name, since = '' }) => {
+        if ((this.brokenReads -= 1) >= 0) throw new Fault('VOLUME_LINK', 'the connection has ended', 'later');
         const changed = [...snapshots.get(name)!].filter(([page, value]) => snapshots.get(since)?.get(page) !== value);
         return ReadableStream.from(changed.toSorted(([a], [b]) => a - b).map(extentOf));
       },
