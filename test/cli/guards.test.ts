@@ -1,15 +1,20 @@
 /** Tests that a late or missing answer passes no guard of a command, and ends no restore. See also upgrade/guard.test.ts. */
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
+import { createServer as createHttpsServer } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
 import test from 'ava';
 import { Fault } from '#src/base/fault.ts';
 import { observeClusterLiveness } from '#src/cli/commands/recover-guard.ts';
 import { followRestore } from '#src/cli/commands/restore-progress.ts';
+import { requireGoodToken } from '#src/cli/commands/role.ts';
 import { describeMoveProgress } from '#src/cli/commands/volume.ts';
 import { BACKUP_STATUS_PATH } from '#src/cli/local/backups.ts';
 import { assessUninstallRisks } from '#src/cli/uninstall/risks.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
+import { formatJoinToken } from '#src/cluster/join.ts';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import { servedAs } from '#test/support/served-as.ts';
 import { IDENTITY, NO_ANSWER, startScriptedMachine, STATUS, statusOfA } from './scripted-machine.ts';
 
 const VOLUMES = '/cluster/v1/volumes';
@@ -56,6 +61,29 @@ test("with a damaged kubeconfig, recover goes ahead only if the other nodes' por
   await once(peer.close(), 'close');
   t.like(await observeClusterLiveness(layout.directory, identity), { state: 'lost' });
 });
+
+for (const [status, passes] of [
+  [503, false],
+  [429, false],
+  [500, false],
+  [401, false],
+  [404, true],
+] as const)
+  test(`role ${passes ? 'goes on' : 'stops'} if the check of its token is answered with ${status}`, async (t) => {
+    const { authorityPem, certificatePem, privateKeyPem } = await servedAs();
+    const server = createHttpsServer({ cert: certificatePem, key: privateKeyPem }, ({ url }, answer) => {
+      if (url?.startsWith('/cluster/v1/ca') === true) answer.end(authorityPem);
+      else answer.writeHead(status).end('{"message":"no"}');
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    t.teardown(() => server.close());
+    const token = formatJoinToken(createCrypto(), authorityPem, 'secret');
+    const check = requireGoodToken(
+      { server: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, token },
+      'agent',
+    );
+    await (passes ? t.notThrowsAsync(check) : t.throwsAsync(check, { code: 'CLUSTER_JOIN_REFUSED' }));
+  });
 
 test('volume move keeps the old copy while the node of the new one does not answer', (t) => {
   const copy = { node: 'b', state: 'whole', isThere: false } as const;
