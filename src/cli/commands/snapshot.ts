@@ -1,4 +1,4 @@
-/** `kontiki snapshot save|verify|rehearse|restore`: backups of the whole state. */
+/** `kontiki snapshot save|verify|rehearse|restore`: files with the cluster's objects, without volumes or images. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { request } from 'node:https';

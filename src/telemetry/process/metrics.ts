@@ -271,7 +271,7 @@ export const BUILTIN_METRIC_RULES: PrometheusRuleGroupSpec[] = [
         // Allow time for the next backup to finish.
         for: '1h',
         summary: 'The last backup is {{ $value | humanizeDuration }} old',
-        help: 'kontiki status shows why a scheduled one failed; kontiki snapshot save FILE makes one. Without a schedule, clusters that never had one are not reported.',
+        help: 'kontiki status shows why a scheduled one failed; kontiki backup now makes one. Without a schedule, clusters that never had one are not reported.',
       }),
     ],
   },
