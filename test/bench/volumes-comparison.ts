@@ -1,7 +1,6 @@
 /**
  * Measures what the background comparison of volume copies costs PostgreSQL, by alternating runs with and without a
- * comparison pass on the same volume. This is the worst case, since the regions were just written and have no stored
- * checksums.
+ * comparison pass on the same volume.
  */
 import { FIRST_COPY_VERIFY_DELAY_MS } from '#src/volumes/replication/verification.ts';
 import { until, type VolumeWorld } from '../volumes/process-world.ts';

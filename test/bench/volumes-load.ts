@@ -1,59 +1,56 @@
-/**
- * The load for `volumes.ts`. It reads and writes one folder sequentially, as a database would, and prints one figure
- * per kind of operation.
- */
+/** The load for `volumes.ts`. It runs one kind of work in a folder, as a database would, and prints its rate. */
 import { execFileSync } from 'node:child_process';
-import { closeSync, fdatasyncSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs';
+import { closeSync, fdatasyncSync, fstatSync, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 
-const [folder = '.', ms = '1000', mb = '64'] = process.argv.slice(2);
+const [work = '', folder = '.', ms = '1000', mb = '64'] = process.argv.slice(2);
 const MB = 2 ** 20;
-const BLOCK = 8192;
-const bytes = Number(mb) * MB;
-const large = Buffer.alloc(MB, 'kontiki');
+const BLOCK = 4096;
+/** Small writes and reads stay within the first 64 MB, like a database's hot pages. */
+const HOT_BLOCKS = (64 * MB) / BLOCK;
+const READS = 4000;
+const path = join(folder, 'data');
 const small = Buffer.alloc(BLOCK, 'volumes');
 
-/** Repeats `work` for the configured time and returns the calls per second. */
-function rate(work: (n: number) => void): number {
-  const start = performance.now();
-  let n = 0;
-  while (performance.now() - start < Number(ms)) work(n++);
-  return (n * 1000) / (performance.now() - start);
+/** Returns how many of these units per second `run` gets done. It returns their number. */
+function rateOf(run: (startMs: number) => number): number {
+  const startMs = performance.now();
+  return (run(startMs) * 1000) / (performance.now() - startMs);
 }
 
-const path = join(folder, 'data');
-const place = (): number => Math.floor(Math.random() * (bytes / BLOCK)) * BLOCK;
-const start = performance.now();
-const file = openSync(path, 'w+');
-for (let at = 0; at < bytes; at += MB) writeSync(file, large, 0, MB, at);
-fdatasyncSync(file);
-const sequentialWrite = bytes / MB / ((performance.now() - start) / 1000);
-
-const synced = (at: () => number): number =>
-  rate(() => {
-    writeSync(file, small, 0, BLOCK, at());
-    fdatasyncSync(file);
+const syncedWrites = (file: number, at: () => number): number =>
+  rateOf((startMs) => {
+    let count = 0;
+    for (; performance.now() - startMs < Number(ms); count += 1) {
+      writeSync(file, small, 0, BLOCK, at());
+      fdatasyncSync(file);
+    }
+    return count;
   });
-let end = bytes;
-const syncedAppends = synced(() => (end += BLOCK) - BLOCK);
-const syncedOverwrites = synced(place);
-const randomWrite = (rate(() => void writeSync(file, small, 0, BLOCK, place())) * BLOCK) / MB;
-fdatasyncSync(file);
-const randomRead = (rate(() => void readSync(file, small, 0, BLOCK, place())) * BLOCK) / MB;
-let at = 0;
-const sequentialRead = rate(() => void readSync(file, large, 0, MB, (at = (at + MB) % bytes)));
-closeSync(file);
 
-// Bypasses the page cache, as for data that is larger than memory.
-const direct = (block: string, count: number): number => {
-  const begun = performance.now();
-  execFileSync('dd', [`if=${path}`, 'of=/dev/null', 'iflag=direct', `bs=${block}`, `count=${count}`], {
-    stdio: 'ignore',
-  });
-  return count / ((performance.now() - begun) / 1000);
+/** `sequentialWrite` creates the file that the others use. */
+const WORK: Record<string, (file: number) => number> = {
+  sequentialWrite: (file) =>
+    rateOf(() => {
+      const large = Buffer.alloc(MB, 'kontiki');
+      for (let count = 0; count < Number(mb); count += 1) writeSync(file, large, 0, MB, count * MB);
+      fdatasyncSync(file);
+      return Number(mb);
+    }),
+  syncedOverwrites: (file) => syncedWrites(file, () => Math.floor(Math.random() * HOT_BLOCKS) * BLOCK),
+  syncedAppends(file) {
+    let end = fstatSync(file).size;
+    return syncedWrites(file, () => (end += BLOCK) - BLOCK);
+  },
+  directReads: () =>
+    rateOf(() => {
+      execFileSync('dd', [`if=${path}`, 'of=/dev/null', 'iflag=direct', `bs=${BLOCK}`, `count=${READS}`], {
+        stdio: 'ignore',
+      });
+      return READS;
+    }),
 };
-const uncachedLarge = direct('1M', bytes / MB);
-const uncachedSmall = direct('8k', 2000);
-unlinkSync(path);
-const figures = { syncedAppends, syncedOverwrites, sequentialWrite, randomWrite, sequentialRead, randomRead };
-console.log(JSON.stringify({ ...figures, uncachedLarge, uncachedSmall }));
+
+const file = openSync(path, work === 'sequentialWrite' ? 'w+' : 'r+');
+console.log(WORK[work]!(file));
+closeSync(file);

@@ -1,8 +1,7 @@
 /**
- * Compares replicated volumes with one and two copies to a plain directory on the same disk, in alternating rounds. It
- * also measures ext4 on a loop device, a layer that every volume has and the directory lacks. Both copies are on this
- * disk, which syncs them one after the other, and the first line shows that cost without any volume. Needs root, FUSE
- * and loop devices.
+ * Compares a replicated volume with two copies to ext4 on a plain loop device, in alternating rounds. Both copies are on
+ * this disk, which syncs them one after the other, and the first line shows that cost without any volume. Needs root,
+ * FUSE and loop devices.
  */
 import { execFile } from 'node:child_process';
 import {
@@ -22,33 +21,29 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { runVolumeCommand } from '#src/volumes/process/commands.ts';
 import { format, missingHere, mountDevice, unmount } from '#src/volumes/process/device.ts';
-import { VolumeWorld } from '../volumes/process-world.ts';
+import { type VolumeNode, VolumeWorld } from '../volumes/process-world.ts';
 import { hasPostgres, pgbenchRates } from './database.ts';
 import { comparisonRows } from './volumes-comparison.ts';
 import { sharedRows } from './volumes-shared.ts';
-import { cpuSeconds, median, memoryMb, row, titles } from './load.ts';
+import { cpuSeconds, median, row, titles } from './load.ts';
 
 const LOAD = fileURLToPath(new URL('volumes-load.ts', import.meta.url));
 const VOLUME_BYTES = 2 ** 30;
-const FILE_MB = 64;
+const FILE_MB = 256;
 const IDLE_MS = 5000;
-/**
- * The time until the volume process is idle. Before that it checksums what was written and releases memory
- * (src/host/idle-gc.ts).
- */
+/** The time after which an idle volume process has released its memory (src/host/idle-gc.ts). */
 const SETTLED_MS = 75_000;
-const CLIENTS = [1, 8];
+const MORE_VOLUMES = 20;
+const CLIENTS = [1, 4];
+/** The kinds of work in volumes-load.ts, in the order in which they run. */
 const UNITS = {
-  syncedAppends: '8 KB appended and synced, a second',
-  syncedOverwrites: '8 KB written in place and synced, a second',
   sequentialWrite: 'written in one go and synced, MB/s',
-  randomWrite: '8 KB written at random, MB/s',
-  sequentialRead: 'read in one go, MB/s',
-  randomRead: '8 KB read at random, MB/s',
-  uncachedLarge: 'read in one go past the cache, MB/s',
-  uncachedSmall: '8 KB read past the cache, a second',
+  syncedOverwrites: '4 KiB written in place and synced, a second',
+  syncedAppends: '4 KiB appended and synced, a second',
+  directReads: '4 KiB read with O_DIRECT, a second',
 };
-type Figures = Record<keyof typeof UNITS, number>;
+
+type Place = readonly [name: string, path: string];
 
 export async function volumesBench({
   quick,
@@ -66,7 +61,7 @@ export async function volumesBench({
 }): Promise<void> {
   const missing = missingHere();
   if (missing !== undefined) throw new Error(missing);
-  const [rounds, ms] = quick ? [1, 500] : [3, 700];
+  const [rounds, ms] = quick ? [1, 500] : [5, 1500];
   const elsewhere = second === undefined ? undefined : mkdtempSync(join(second, 'kt-volumes-'));
   const world = await VolumeWorld.startIn(elsewhere === undefined ? {} : { n2: elsewhere }, 'n1', 'n2');
   const [node] = world.nodes;
@@ -81,54 +76,72 @@ export async function volumesBench({
     const one = await syncsOfDisk(plain, ['a'], ms);
     const two = await syncsOfDisk(plain, ['a', 'b'], ms);
     console.log(
-      `8 KB written in place and synced, a second: ${one.toFixed(0)} in one plain file, ${two.toFixed(0)} in two at the same time`,
+      `4 KiB written in place and synced, a second: ${one.toFixed(0)} in one plain file, ${two.toFixed(0)} in two at the same time`,
     );
     writeFileSync(image, '');
     truncateSync(image, VOLUME_BYTES);
     loop = (await runVolumeCommand('losetup', ['--find', '--show', '--direct-io=on', image])).trim();
     await format(loop, 'ext4');
     await mountDevice(loop, 'ext4', `${image}.mounted`, []);
-    const places: [string, string][] = [
-      ['plain', plain],
+    const places: Place[] = [
       ['loop device', `${image}.mounted`],
+      ['two copies', await publishNew(node!, 'pvc-measured', VOLUME_BYTES)],
     ];
-    for (const copies of [1, 2]) {
-      const id = `pvc-${copies}`;
-      const capacityRange = { requiredBytes: VOLUME_BYTES };
-      await node!.call('Controller/CreateVolume', { name: id, capacityRange, parameters: { copies: String(copies) } });
-      places.push([`${copies} ${copies === 1 ? 'copy' : 'copies'}`, await node!.publish(id)]);
-    }
-    if (only === 'database') {
-      titles(['median, and its part of plain', ...places.map(([name]) => name)]);
-      await databaseRows(places, rounds);
-      return;
-    }
-    const seen = new Map<string, Figures[]>(places.map(([name]) => [name, []]));
-    for (let round = 0; round < rounds; round += 1)
-      for (const [name, path] of places) {
-        const { stdout } = await promisify(execFile)(process.execPath, [LOAD, path, `${ms}`, `${FILE_MB}`]);
-        seen.get(name)!.push(JSON.parse(stdout) as Figures);
-      }
-    titles(['median, and its part of plain', ...places.map(([name]) => name)]);
-    for (const [key, text] of Object.entries(UNITS)) {
-      const figures = places.map(([name]) => median(seen.get(name)!.map((one) => one[key as keyof Figures])));
-      row([text, ...besideFirst(figures)]);
-    }
-    if (only === '' && hasPostgres()) await databaseRows(places, rounds);
-    await sleep(SETTLED_MS);
-    for (const { name, pid } of world.nodes) {
-      const before = cpuSeconds(pid);
-      await sleep(IDLE_MS);
-      const idle = ((cpuSeconds(pid) - before) * 1000) / (IDLE_MS / 1000);
-      console.log(
-        `process of ${name}: ${ownMemoryMb(pid).toFixed(0)} MB of its own, ${memoryMb(pid).toFixed(0)} MB with the pages of programs that ` +
-          `others have in memory, too; idle ${idle.toFixed(1)} ms of processor time a second`,
-      );
-    }
+    titles(['median, and its part of the loop device', ...places.map(([name]) => name)]);
+    if (only !== 'database') await byteRows(world, places, { rounds, ms });
+    if (only === 'database' || (only === '' && hasPostgres())) await databaseRows(places, rounds);
+    if (only === '' && !quick) await memoryRows(world);
   } finally {
     await unmount(`${image}.mounted`);
     if (loop !== undefined) await runVolumeCommand('losetup', ['-d', loop]);
     await world.end();
+  }
+}
+
+async function publishNew(node: VolumeNode, name: string, requiredBytes: number): Promise<string> {
+  await node.call('Controller/CreateVolume', { name, capacityRange: { requiredBytes }, parameters: { copies: '2' } });
+  return await node.publish(name);
+}
+
+async function byteRows(
+  world: VolumeWorld,
+  places: readonly Place[],
+  { rounds, ms }: { rounds: number; ms: number },
+): Promise<void> {
+  const used = (): number => world.nodes.reduce((sum, { pid }) => sum + cpuSeconds(pid), 0);
+  /** For each kind of work, the processor seconds of both volume processes for one of its units. */
+  const costs = new Map<string, number[]>();
+  for (const [work, text] of Object.entries(UNITS)) {
+    const rates = places.map((): number[] => []);
+    for (let round = 0; round < rounds; round += 1)
+      for (const [index, [, path]] of places.entries()) {
+        const before = used();
+        const { stdout } = await promisify(execFile)(process.execPath, [LOAD, work, path, `${ms}`, `${FILE_MB}`]);
+        rates[index]!.push(Number(stdout));
+        const units = work === 'sequentialWrite' ? FILE_MB : (Number(stdout) * ms) / 1000;
+        if (index > 0) costs.set(work, [...(costs.get(work) ?? []), (used() - before) / units]);
+      }
+    row([text, ...besideFirst(rates.map(median))]);
+  }
+  const costOf = (work: keyof typeof UNITS): number => median(costs.get(work)!);
+  row(['both processes, s for a GiB written in one go', '', (costOf('sequentialWrite') * 1024).toFixed(1)]);
+  row(['both processes, µs for a synced write', '', (costOf('syncedOverwrites') * 1e6).toFixed(0)]);
+}
+
+async function memoryRows(world: VolumeWorld): Promise<void> {
+  await sleep(SETTLED_MS);
+  const before = world.nodes.map(({ pid }) => ownMemoryMb(pid));
+  for (let count = 0; count < MORE_VOLUMES; count += 1) await publishNew(world.nodes[0]!, `pvc-${count}`, 2 ** 26);
+  await sleep(SETTLED_MS);
+  for (const [index, { name, pid }] of world.nodes.entries()) {
+    const each = (ownMemoryMb(pid) - before[index]!) / MORE_VOLUMES;
+    const cpuBefore = cpuSeconds(pid);
+    await sleep(IDLE_MS);
+    const idle = ((cpuSeconds(pid) - cpuBefore) * 1000) / (IDLE_MS / 1000);
+    console.log(
+      `process of ${name}: ${before[index]!.toFixed(0)} MB of its own, and ${each.toFixed(1)} MB for each of ${MORE_VOLUMES} more volumes; ` +
+        `then idle ${idle.toFixed(1)} ms of processor time a second`,
+    );
   }
 }
 
@@ -145,7 +158,7 @@ const ownMemoryMb = (pid: number): number =>
  * Returns how many times per second the disk can write and sync all of these files together, as two volume copies do.
  */
 async function syncsOfDisk(folder: string, names: string[], ms: number): Promise<number> {
-  const block = Buffer.alloc(8192, 'volumes');
+  const block = Buffer.alloc(4096, 'volumes');
   const files = names.map((name) => openSync(join(folder, name), 'w+'));
   const write = (): unknown => files.map((file) => writeSync(file, block, 0, block.length, 0));
   const sync = async (): Promise<unknown> => await Promise.all(files.map((file) => promisify(fdatasync)(file)));
@@ -167,7 +180,7 @@ const besideFirst = (figures: number[]): string[] =>
     index === 0 ? figure.toFixed(0) : `${figure.toFixed(0)} (${(figure / figures[0]!).toFixed(2)})`,
   );
 
-async function databaseRows(places: readonly [name: string, path: string][], rounds: number): Promise<void> {
+async function databaseRows(places: readonly Place[], rounds: number): Promise<void> {
   const paths = places.map(([, path]) => path);
   const rates = await pgbenchRates(paths, { clients: CLIENTS, rounds, seconds: 5 });
   for (const [index, clients] of CLIENTS.entries())
