@@ -64,7 +64,7 @@ const SMALL_BYTES = 64 * 1024;
 
 /**
  * The disk operations that a copy requests:
- * - `writeMarks` durably writes the header and the marks of regions. `fresh` regions had no mark and receive small writes, so
+ * - `writeMarks` durably writes the header and the marks of regions. `fresh` regions had no mark and receive small appends, so
  *   the disk may preallocate them. With `snapshot`, the snapshot is taken first, and the result has data if the copy
  *   keeps it.
  * - `sync` makes all finished writes durable, and `syncChecksums` their checksums. Those are needed only for a new synced
@@ -148,6 +148,8 @@ export class VolumeCopyProtocol {
   /** Writes that are queued or in flight, numbered in order of arrival. */
   readonly #unwritten = new Map<MessageToVolumeCopy, number>();
   #lastWrite = 0;
+  /** The offsets at which the last writes have ended. A write that begins at one of them continues a log. */
+  readonly #writeEnds = new Float64Array(32).fill(-1);
   #isWritingHeader = false;
   #isSyncing = false;
   #out: VolumeCopyOutput = { messages: [], work: [] };
@@ -216,6 +218,7 @@ export class VolumeCopyProtocol {
     } else {
       if (message.type === 'write') {
         this.#unwritten.set(message, ++this.#lastWrite);
+        this.#writeEnds[this.#lastWrite % this.#writeEnds.length] = message.at + message.length;
         if (this.#safe.isMarked(this.#isMarked(message))) {
           this.#write(message);
           return;
@@ -464,11 +467,12 @@ export class VolumeCopyProtocol {
         this.grow(last + 1);
         const isSmall = message.data !== undefined && message.length < SMALL_BYTES;
         const isNext = first > 0 && this.#marks[first - 1]! >= message.mark;
+        const isAppend = isSmall && this.#writeEnds.includes(message.at);
         const ahead = isNext ? (isSmall ? AHEAD_SMALL : AHEAD_LARGE) : 0;
         const end = Math.min(last + ahead, this.#marks.length - 1);
         for (let region = first; region <= end; region += 1) {
           marks.set(region, Math.max(message.mark, marks.get(region) ?? 0, this.#marks[region]!));
-          if (isSmall && this.#marks[region] === 0) fresh.add(region);
+          if (isAppend && this.#marks[region] === 0) fresh.add(region);
         }
       } else if (!this.#lost) this.#head = { ...this.#head, bootId: this.#bootId };
     }

@@ -184,6 +184,17 @@ test('when a write that was acknowledged early fails on every disk, the writer s
   t.is(volume.writer.endReason, 'lost');
 });
 
+test('a copy preallocates new regions for small appends, but not for scattered writes', (t) => {
+  const volume = new Volume('a');
+  volume.open('a');
+  for (const at of [10, 2 * VOLUME_REGION_BYTES - 1, 2 * VOLUME_REGION_BYTES]) volume.ask('write', at, [1]);
+  volume.pass(20_000);
+  const fresh = (): number[] => volume.disks.get('a')!.work.flatMap((work) => ('fresh' in work ? work.fresh : []));
+  t.deepEqual(fresh(), []);
+  for (const at of [6 * VOLUME_REGION_BYTES - 1, 6 * VOLUME_REGION_BYTES]) volume.ask('write', at, [1]);
+  t.deepEqual(fresh(), [6, 7]);
+});
+
 test('a discard zeroes the range on all copies, and does not touch regions that were never written', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');

@@ -20,9 +20,7 @@ import {
   type SimFsNode,
 } from './files.ts';
 
-const MIB = 1024 ** 2;
 const GIB = 1024 ** 3;
-const ZEROS = Buffer.alloc(MIB);
 
 /** The kinds of disk call. `names` covers all calls that take a path. */
 export type VolumeDiskCallKind = 'read' | 'write' | 'sync' | 'names';
@@ -41,8 +39,6 @@ export class SimVolumeDisk {
   /** The rate at which the disk reads and syncs data. Writes only reach the page cache. */
   bytesPerMs = Infinity;
   canPunch = true;
-  /** If true, zeros take no space, as on a file system with compression. That keeps large volumes cheap to simulate. */
-  compresses = false;
   /** Called before each directory change and each sync, the moments when a crash does the most harm. */
   beforeChange: (() => void) | undefined;
   readonly #name: string;
@@ -288,9 +284,7 @@ export class SimVolumeDisk {
   #carryOut(write: VolumeFileWrite, nowMs: number): void {
     const file = this.#files.get(write.file)!;
     file.modifiedMs = nowMs;
-    if ('data' in write && this.compresses && write.data.length === MIB && ZEROS.equals(write.data))
-      file.punch(write.at, MIB);
-    else if ('data' in write) this.#write(file, write.data, write.at);
+    if ('data' in write) this.#write(file, write.data, write.at);
     else if (this.canPunch && !this.#fails('write')) file.punch(write.at, write.zeros);
     else this.#write(file, Buffer.alloc(write.zeros), write.at);
   }

@@ -27,7 +27,7 @@ export async function crashWhileBusy(sim: VolumeProcessSim, _small: SimVolumeCla
   const { network } = sim;
   const { bytesPerMs } = network;
   network.bytesPerMs = bytesPerMsOf(100);
-  for (const { disk } of sim.nodes) Object.assign(disk, { totalBytes: 1024 ** 4, compresses: true });
+  for (const { disk } of sim.nodes) disk.totalBytes = 1024 ** 4;
   const claim = await createSimClaim(sim, LARGE_REGIONS);
   await replicate(sim, claim);
   const writer = sim.pick(holdersOf(sim, claim));
