@@ -61,7 +61,8 @@ export class WriteThread {
       const length = 'data' in step ? part!.length : step.zeros;
       batch.table.set([taken, step.descriptor, at, length, part ? bytes : -1, 0], this.#running.length * ROW.size);
       this.#running.push(request);
-      if (part !== undefined) batch.data.set(part, bytes);
+      // `set` would copy unaligned data to shared memory byte by byte.
+      if (part !== undefined) Buffer.prototype.copy.call(part, batch.data, bytes);
       bytes += part?.length ?? 0;
       request.takenBytes += length;
       if ('data' in step && request.takenBytes < step.data.length) break;

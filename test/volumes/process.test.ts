@@ -29,7 +29,7 @@ import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
 import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp, trim } from '#src/volumes/process/device.ts';
-import { releaseReadBuffer } from '#src/volumes/process/read-buffers.ts';
+import { releaseBuffer } from '#src/volumes/process/buffer-pool.ts';
 import { FuseRequestBuffers } from '#src/volumes/process/fuse.ts';
 import { trimVolume } from '#src/volumes/process/trim.ts';
 import { RemovedVolumeCopies } from '#src/volumes/process/removed-copies.ts';
@@ -763,7 +763,7 @@ test("a volume's read buffer stays intact until it is released, and releasing a 
   const read = async (at: number, length: number): Promise<Uint8Array> =>
     await new Promise((resolve) => files.blocks.read(at, length, ({ data }) => resolve(data!)));
   const fromLink = Buffer.alloc(MB, 'x');
-  releaseReadBuffer(fromLink.subarray(0, 4096));
+  releaseBuffer(fromLink.subarray(0, 4096));
   const kept = new Map<number, Uint8Array>();
   const memories = new Set<ArrayBufferLike>();
   for (let count = 0; count < 300; count += 1) {
@@ -775,7 +775,7 @@ test("a volume's read buffer stays intact until it is released, and releasing a 
         return t.fail(`what was read at ${from} has changed`);
       if (kept.size < 5 && from !== at) continue;
       kept.delete(from);
-      releaseReadBuffer(data);
+      releaseBuffer(data);
     }
   }
   await files.close();

@@ -20,7 +20,7 @@ import type { CopyDamage, DamagedBlocks } from './damage.ts';
 import { sparseWritesOf } from './extents.ts';
 import { diskErrorOf, readFileRange, readFully, syncFile, writeFiles } from './file-io.ts';
 import type { LegacyBlockCheck } from './legacy-checksums.ts';
-import { releaseReadBuffer, takeReadBuffer } from './read-buffers.ts';
+import { releaseBuffer, takeBuffer } from './buffer-pool.ts';
 
 const ZEROS = Buffer.alloc(VOLUME_REGION_BYTES);
 
@@ -76,7 +76,7 @@ export class BlockFile {
   /** Reads and verifies all blocks that the range touches. Damaged data yields an error, and is never returned. */
   read(at: number, length: number, finished: Finished): void {
     const start = at - (at % VOLUME_BLOCK_BYTES);
-    const blocks = takeReadBuffer(Math.ceil((at + length - start) / VOLUME_BLOCK_BYTES) * VOLUME_BLOCK_BYTES);
+    const blocks = takeBuffer(Math.ceil((at + length - start) / VOLUME_BLOCK_BYTES) * VOLUME_BLOCK_BYTES);
     const data = blocks.subarray(at - start, at - start + length);
     forEachSpan(
       spansOf(start, blocks.length),
@@ -90,7 +90,7 @@ export class BlockFile {
       void this.inspect(region).then(
         ({ data, states }) => {
           data.copy(into, 0, first * VOLUME_BLOCK_BYTES);
-          releaseReadBuffer(data);
+          releaseBuffer(data);
           const own = states.subarray(first, first + count);
           if (own.some(isBlockDamaged)) finished({ error: 'damaged' });
           else finished(own.includes(BLOCK_STATE.unverified) ? { isUnverified: true } : {});
@@ -164,7 +164,7 @@ export class BlockFile {
       next.hashes[index] = this.hashOf(old.data, index);
       if (!isWhole) next.states[index] = isBlockDamaged(old.states[index]) ? BLOCK_STATE.lost : old.states[index]!;
     }
-    releaseReadBuffer(old.data);
+    releaseBuffer(old.data);
     return await new Promise((resolve) => this.#store(page, { span, data, next }, resolve));
   }
 
@@ -193,7 +193,7 @@ export class BlockFile {
     });
   }
 
-  /** Reads a region, and verifies each of its blocks. The caller may release the data (read-buffers.ts). */
+  /** Reads a region, and verifies each of its blocks. The caller may release the data (buffer-pool.ts). */
   async inspect(region: number): Promise<InspectedRegion> {
     try {
       return await this.#checksums.exclusively(region, (page) => this.#inspect(page, wholeOf(region)));
@@ -206,7 +206,7 @@ export class BlockFile {
   async #inspect(page: ChecksumPage, span: Pick<Span, 'region' | 'first' | 'count'>): Promise<InspectedRegion> {
     const { region, first, count } = span;
     const at = region * VOLUME_REGION_BYTES + first * VOLUME_BLOCK_BYTES;
-    const data = await readFileRange(this.#parts.data, at, takeReadBuffer(count * VOLUME_BLOCK_BYTES));
+    const data = await readFileRange(this.#parts.data, at, takeBuffer(count * VOLUME_BLOCK_BYTES));
     const { hashes, states } = createBlockChecksums(count);
     for (let index = 0; index < count; index += 1) {
       hashes[index] = this.hashOf(data, index);
@@ -233,15 +233,15 @@ export class BlockFile {
     const known = isQuick && !this.damaged.has(region) ? await this.#checksums.exclusively(region, stored) : undefined;
     if (known !== undefined) return known;
     const { data, ...checksums } = await this.inspect(region);
-    releaseReadBuffer(data);
+    releaseBuffer(data);
     return checksums;
   }
 
   /** Whether a region holds only zeros, whatever its checksums say. */
   async isZero(region: number): Promise<boolean> {
-    const data = takeReadBuffer(VOLUME_REGION_BYTES);
+    const data = takeBuffer(VOLUME_REGION_BYTES);
     const isZero = ZEROS.equals(await readFileRange(this.#parts.data, region * VOLUME_REGION_BYTES, data));
-    releaseReadBuffer(data);
+    releaseBuffer(data);
     return isZero;
   }
 

@@ -6,6 +6,7 @@ import { closeSync, constants, openSync, writeSync, writevSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';
 import { once } from 'node:events';
 import { errorMessageOf } from '#src/base/fault.ts';
+import { releaseBuffer, takeBuffer } from './buffer-pool.ts';
 
 export const FUSE_FILE_ERRNO = { EIO: 5, ENOENT: 2, EINVAL: 22, ENOSPC: 28, ENOSYS: 38, EOPNOTSUPP: 95 } as const;
 
@@ -15,7 +16,6 @@ const PAGE_BYTES = 4096;
 const BUFFER_BYTES = WRITE_BYTES_MAX + PAGE_BYTES;
 /** Requests are read consecutively into blocks of this size. A block is reused when none of its requests is needed any more. */
 const BLOCK_BYTES = 1024 * 1024;
-const SPARE_MAX = 1;
 /** The maximum number of requests that the kernel sends without waiting for responses. */
 const BACKGROUND_MAX = 64;
 
@@ -80,9 +80,6 @@ interface Block {
   isReusable: boolean;
 }
 
-/** The free blocks, shared by all volumes. */
-const spare: Block[] = [];
-
 /** The buffers for requests. A write's data stays where it was read until it is freed. */
 export class FuseRequestBuffers {
   #block: Block | undefined;
@@ -92,7 +89,7 @@ export class FuseRequestBuffers {
   place(): Buffer {
     let block = this.#block;
     if (block === undefined || block.at + BUFFER_BYTES > BLOCK_BYTES) {
-      block = spare.pop() ?? { buffer: Buffer.allocUnsafeSlow(BLOCK_BYTES), at: 0, writes: 0, isReusable: true };
+      block = { buffer: takeBuffer(BLOCK_BYTES), at: 0, writes: 0, isReusable: true };
       this.#block = block;
     }
     return block.buffer.subarray(block.at, block.at + BUFFER_BYTES);
@@ -116,7 +113,7 @@ export class FuseRequestBuffers {
     block.isReusable &&= isReusable;
     if (block.writes > 0 || !block.isReusable) return;
     block.at = 0;
-    if (block !== this.#block && spare.length < SPARE_MAX) spare.push(block);
+    if (block !== this.#block) releaseBuffer(block.buffer);
   }
 }
 

@@ -8,6 +8,7 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { DiskError, MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
+import { takeBuffer } from './buffer-pool.ts';
 
 /** The maximum frame size, enough for the marks of a volume of 8 TiB. */
 const FRAME_BYTES_MAX = 64 * 1024 * 1024;
@@ -135,27 +136,33 @@ export const decodeMessageToVolumeCopy = (frame: Buffer): { volume: string; mess
 export const decodeMessageFromVolumeCopy = (frame: Buffer): { volume: string; message: MessageFromVolumeCopy } =>
   decode(FROM_COPY, frame) as { volume: string; message: MessageFromVolumeCopy };
 
-/** Splits a byte stream into frames, without their length prefix. Faults: VOLUME_FRAME. */
+/**
+ * Splits a byte stream into frames, without their length prefix. A frame that spans several chunks has a buffer of the
+ * pool to itself, which its receiver may release. Faults: VOLUME_FRAME.
+ */
 export function createFrameSplitter(take: (frame: Buffer) => void): (chunk: Buffer) => void {
-  let chunks: Buffer[] = [];
-  let have = 0;
-  let wanted = 4;
+  const prefix = Buffer.alloc(4);
+  /** The buffer that is being filled: the next length prefix, or its frame. */
+  let target: Buffer = prefix;
+  let filled = 0;
   return (chunk) => {
-    chunks.push(chunk);
-    have += chunk.length;
-    if (have < wanted) return;
-    let rest = chunks.length === 1 ? chunk : Buffer.concat(chunks, have);
-    while (rest.length >= 4) {
-      const length = rest.readUInt32LE(0);
+    for (let at = 0; at < chunk.length;) {
+      const count = chunk.copy(target, filled, at);
+      at += count;
+      filled += count;
+      if (filled < target.length) return;
+      const complete = target;
+      target = prefix;
+      filled = 0;
+      if (complete !== prefix) {
+        take(complete);
+        continue;
+      }
+      const length = prefix.readUInt32LE(0);
       if (length > FRAME_BYTES_MAX)
         throw new Fault('VOLUME_FRAME', `a message has ${length} bytes; at most ${FRAME_BYTES_MAX} are taken`, 'never');
-      wanted = 4 + length;
-      if (rest.length < wanted) break;
-      take(rest.subarray(4, wanted));
-      rest = rest.subarray(wanted);
-      wanted = 4;
+      if (at + length > chunk.length) target = takeBuffer(length);
+      else take(chunk.subarray(at, (at += length)));
     }
-    have = rest.length;
-    chunks = have === 0 ? [] : [rest];
   };
 }

@@ -17,6 +17,7 @@ import type {
 } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
+import { releaseBuffer } from './buffer-pool.ts';
 import {
   createFrameSplitter,
   decodeMessageFromVolumeCopy,
@@ -28,6 +29,7 @@ import {
 } from './link-frames.ts';
 
 const RETRY_MS = 500;
+const UNANSWERED_MAX = 1024;
 /** Stands in place of a volume for the link that carries the file requests of shared volumes. */
 export const FILES_LINK = '';
 
@@ -175,6 +177,7 @@ export class VolumeLinks {
       socket.close();
       return;
     }
+    const written = new WriteBuffers();
     let hadFiles = false;
     socket.onClose(() => this.#events.left(from, hadFiles));
     const send = createSender(socket, this.#clock);
@@ -191,14 +194,12 @@ export class VolumeLinks {
         );
         return;
       }
-      this.#events.received(
-        from,
-        volume,
-        message,
-        (answer) =>
-          send(encodeMessageFromVolumeCopy(volume, answer), answer.type === 'done' && answer.mayWait === true),
-        isAgent,
-      );
+      written.note(volume, message);
+      const answer = (response: MessageFromVolumeCopy): void => {
+        written.answered(volume, response);
+        send(encodeMessageFromVolumeCopy(volume, response), response.type === 'done' && response.mayWait === true);
+      };
+      this.#events.received(from, volume, message, answer, isAgent);
     });
   }
 
@@ -267,6 +268,26 @@ export class VolumeLinks {
       if (isSharedFilesMessage(message)) this.#events.filesAnswered(node, volume, message.data);
       else this.#events.answered(node, volume, message);
     });
+  }
+}
+
+/** Returns the buffers of the writes that have arrived on one link to the pool, once the copy has answered them. */
+class WriteBuffers {
+  readonly #unanswered = new Map<number, { volume: string; session: number; data: Uint8Array }>();
+
+  note(volume: string, message: MessageToVolumeCopy): void {
+    // Some writes get no response, such as those of an earlier session. Their buffers are left to the garbage collector.
+    if (message.type === 'hello' || this.#unanswered.size >= UNANSWERED_MAX) this.#unanswered.clear();
+    if (message.type === 'write' && message.data !== undefined)
+      this.#unanswered.set(message.id, { volume, session: message.session, data: message.data });
+  }
+
+  answered(volume: string, response: MessageFromVolumeCopy): void {
+    if (response.type !== 'done') return;
+    const write = this.#unanswered.get(response.id);
+    if (write?.volume !== volume || write.session !== response.session) return;
+    this.#unanswered.delete(response.id);
+    releaseBuffer(write.data);
   }
 }
 

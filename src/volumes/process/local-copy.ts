@@ -20,7 +20,7 @@ import { diskErrorOf } from './file-io.ts';
 import { legacyChecksumsOf } from './legacy-checksums.ts';
 import type { VolumeStoragePorts } from './machine.ts';
 import { VolumeCopyProgressFile } from './progress-file.ts';
-import { releaseReadBuffer } from './read-buffers.ts';
+import { releaseBuffer } from './buffer-pool.ts';
 import { ScrubSchedule } from './scrub.ts';
 import { VolumeCopySnapshotFiles } from './snapshot-files.ts';
 import type { SnapshotHolders } from './snapshot-healing.ts';
@@ -234,7 +234,7 @@ export class LocalVolumeCopy {
       case 'legacyChecksums':
         return blocks.read(work.at, work.length, ({ data, error }) => {
           const checksums = data && legacyChecksumsOf(data, work.isQuick);
-          if (data !== undefined) releaseReadBuffer(data);
+          if (data !== undefined) releaseBuffer(data);
           finished(checksums === undefined ? { error: error! } : { data: checksums });
         });
       case 'writeMarks':

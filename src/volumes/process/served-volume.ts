@@ -14,7 +14,7 @@ import {
 } from '#src/volumes/replication/writer.ts';
 import { FUSE_FILE_ERRNO } from './fuse.ts';
 import type { VolumeFuseFile, VolumeKernel } from './machine.ts';
-import { releaseReadBuffer } from './read-buffers.ts';
+import { releaseBuffer } from './buffer-pool.ts';
 
 const ERRORS: Record<NonNullable<VolumeWriterResponse['error']>, number> = {
   full: FUSE_FILE_ERRNO.ENOSPC,
@@ -247,7 +247,7 @@ export class ServedVolume {
     } else if (error === undefined) {
       this.file.answer(request, data);
       // The kernel has copied the data, so the buffer can be reused.
-      if (data !== undefined) releaseReadBuffer(data);
+      if (data !== undefined) releaseBuffer(data);
     } else {
       this.#hasFailed = true;
       this.file.fail(request, ERRORS[error]);

@@ -22,7 +22,7 @@ import { BLOCKS_PER_REGION } from './checksum-page.ts';
 import type { VolumeCopyFiles } from './copy-files.ts';
 import { differingExtents } from './extents.ts';
 import { deleteFolder, listFolderIfExists, undefinedIfFilesDamaged, undefinedIfPathMissing } from './folders.ts';
-import { releaseReadBuffer } from './read-buffers.ts';
+import { releaseBuffer } from './buffer-pool.ts';
 import { ReceivedVolumeSnapshots } from './received-snapshots.ts';
 import { blocksOfOtherHolders, completeRegion, intactExtentsOf, type SnapshotHolders } from './snapshot-healing.ts';
 
@@ -303,7 +303,7 @@ export class VolumeCopySnapshotFiles {
       if (found === undefined) continue;
       if (found.region.states.some((state) => state !== BLOCK_STATE.verified))
         await this.#heal(snapshot, region, found);
-      releaseReadBuffer(found.region.data);
+      releaseBuffer(found.region.data);
     }
     await this.received.scrub(region);
   }
@@ -409,7 +409,7 @@ async function openSaved(context: BlockFileContext, folder: string): Promise<Blo
 async function moveRegion(region: number, from: BlockFile, to: BlockFile): Promise<void> {
   const found = await from.inspect(region);
   await to.save(region, found);
-  releaseReadBuffer(found.data);
+  releaseBuffer(found.data);
 }
 
 /** Stands for a region that the disk cannot read. */
