@@ -4,6 +4,7 @@
  */
 import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -21,6 +22,12 @@ const FIXTURE = fileURLToPath(new URL('../fixtures/volume-copies-1.tgz', import.
 
 /** An archive of a volume and its record, in which the copies have a `progress` file, a `floor` and an `origin`. */
 const FIXTURE_WITH_PROOF = fileURLToPath(new URL('../fixtures/volume-copies-2.tgz', import.meta.url));
+
+/** Archives of a block volume with a snapshot, and of its record, keyed by the volume. */
+const FIXTURES_WITH_CHECKSUMS = {
+  'pvc-sums': { name: 'volume-copies-3.tgz', release: '0.3' },
+  'pvc-checksums': { name: 'volume-copies-4.tgz', release: '0.4' },
+};
 
 const roomsOf = ({ nodes }: VolumeWorld): NodeStorageReports =>
   new Map(
@@ -53,6 +60,28 @@ async function exchange(node: VolumeNode, id: string, text: string): Promise<str
 const isWhole = (world: VolumeWorld, id: string): boolean =>
   buildVolumeView(world.records.get(id)!, roomsOf(world), world.cluster).loss === 'any node may be lost';
 
+async function checkFixtureWithChecksums(
+  t: ExecutionContext,
+  node: VolumeNode,
+  { id, name }: { id: string; name: string },
+): Promise<void> {
+  const { world } = node;
+  const textsOf = (image: Buffer): string[] =>
+    [0, MB, 2 * MB].map((at) => image.toString('latin1', at, at + 20).trim());
+  execFileSync('tar', ['-xzf', fileURLToPath(new URL(`../fixtures/${name}`, import.meta.url)), '-C', world.directory]);
+  store(world, JSON.parse(readFileSync(join(world.directory, 'record.json'), 'utf8')) as VolumeRecord);
+  t.deepEqual(textsOf(await readFile(await node.publish(id, { block: {} }))), [
+    'Tuesday',
+    'unchanged',
+    'also unchanged',
+  ]);
+  await until('both copies', () => isWhole(world, id));
+  await node.withdraw(id);
+  const snapshot = Buffer.alloc(16 * MB);
+  for await (const { offset, bytes } of node.content.read({ volume: id, name: 'monday' })) snapshot.set(bytes, offset);
+  t.deepEqual(textsOf(snapshot), ['Monday', 'unchanged', 'also unchanged']);
+}
+
 export const HISTORY_STORIES: Record<string, (t: ExecutionContext) => Promise<void>> = {
   'a volume and a snapshot of the release before open as they were; a copy whose files are deleted is filled again': (
     t,
@@ -82,6 +111,13 @@ export const HISTORY_STORIES: Record<string, (t: ExecutionContext) => Promise<vo
       await n1!.withdraw('pvc-old');
       t.true(readFileSync(n1!.path('volumes/copies/pvc-old/data')).includes('Saturday'));
     }),
+
+  ...Object.fromEntries(
+    Object.entries(FIXTURES_WITH_CHECKSUMS).map(([id, { name, release }]) => [
+      `a volume and a snapshot with the checksums of release ${release} open as they were`,
+      (t: ExecutionContext) => inWorld(t, ['n1', 'n2'], (n1) => checkFixtureWithChecksums(t, n1!, { id, name })),
+    ]),
+  ),
 
   'copies with a proof open from an archive, and one with old data under current marks is compared and corrected': (
     t,

@@ -52,3 +52,24 @@ test('a lost volume snapshot is marked not ready, and Events about set-aside and
     [false, true],
   );
 });
+
+test('the repair of a damaged copy is an Event of its claim for an hour', async (t) => {
+  const { clock, move } = byHand();
+  const messages: string[] = [];
+  const notices = createVolumeEventReporter({
+    client: {} as Client,
+    clock,
+    events: { record: (_subject, { reason, message }) => void messages.push(`${reason}: ${message}`) },
+    claimOf: () => ({ metadata: { name: 'db' } }),
+    nodeOf: () => undefined,
+  });
+  const damage = { damagedBlocks: 0, repairedBlocks: 4, repairedAtMs: [clock.wallMs()] };
+  const view = { ...VIEW, setAside: [], lostSnapshots: [], copies: [{ ...VIEW.copies[0]!, damage }] };
+  for (const afterMs of [0, 3_600_000]) {
+    move(afterMs);
+    await notices.report([view]);
+  }
+  t.deepEqual(messages, [
+    'CopyRepaired: damaged blocks of shop/db on n1 were repaired from another copy (4 so far): check the disk of n1',
+  ]);
+});

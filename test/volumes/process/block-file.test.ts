@@ -1,12 +1,19 @@
 /** Tests of a copy's blocks and their checksums, on the real disk. */
-import { closeSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { crc32 } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import type { VolumeCopyFiles } from '#src/volumes/process/copy-files.ts';
-import { VOLUME_BLOCK_BYTES as BLOCK, type VolumeDiskResult } from '#src/volumes/replication/messages.ts';
+import {
+  VOLUME_BLOCK_BYTES as BLOCK,
+  VOLUME_REGION_BYTES,
+  type VolumeDiskResult,
+} from '#src/volumes/replication/messages.ts';
 import { openCopyFiles } from '../copy-files.ts';
 
 /** A copy whose region 0 has the mark 5. It counts as settled if `even` is higher. */
@@ -130,4 +137,32 @@ test('a damaged block is healed only with the content that its checksum describe
   t.is(await copy.read(0), 'damaged');
   await copy.files.blocks.heal(0, Buffer.alloc(BLOCK, 'a'));
   t.is(await copy.read(0), 'a');
+});
+
+test('the checksums of release 0.3 protect a copy until it has new ones', async (t) => {
+  const copy = new Copy(t);
+  const fixture = fileURLToPath(new URL('../../fixtures/volume-copies-3.tgz', import.meta.url));
+  mkdirSync(copy.folder, { recursive: true });
+  execFileSync('tar', ['-xzf', fixture, '-C', copy.folder, '--strip-components=4', 'n1']);
+  copy.rot(VOLUME_REGION_BYTES + 100);
+  await copy.open();
+  t.deepEqual([await copy.read(0), await copy.read(VOLUME_REGION_BYTES)], ['T', 'damaged']);
+  const head = { ...copy.files.stored!.head, bootId: volumeDisk.bootId(), origin: undefined };
+  await new Promise((resolve) => copy.files.writeMarks(head, [], resolve));
+  rmSync(join(copy.folder, 'sums'));
+  copy.rot(0);
+  await copy.open();
+  t.deepEqual([await copy.read(0), await copy.read(VOLUME_REGION_BYTES)], ['damaged', 'damaged']);
+});
+
+test('what an earlier release has written after a downgrade is unverified, and not damaged', async (t) => {
+  const copy = await Copy.create(t, 6);
+  // That release stores the same header under the next sequence number.
+  const slot = readFileSync(join(copy.folder, 'marks')).subarray(BLOCK, 2 * BLOCK);
+  slot.writeDoubleLE(2, 0);
+  slot.writeUInt32LE(crc32(slot.subarray(16, 16 + slot.readUInt32LE(8)), 2), 12);
+  copy.overwrite('marks', 0, slot);
+  copy.overwrite('data', 0, Buffer.from('o'));
+  await copy.open();
+  t.deepEqual([await copy.read(0), await copy.read(BLOCK)], ['o?', 'a']);
 });

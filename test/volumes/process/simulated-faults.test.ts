@@ -303,7 +303,7 @@ for (const [crash, title] of [
   ['power of all', 'all nodes lose power'],
 ] as const)
   story(`a large volume that was written all over is mounted within 10 s over a slow link after ${title}`, (scene) =>
-    crashWhileBusy(scene.sim, scene.claim, { regions: 300, crash }),
+    crashWhileBusy(scene.sim, scene.claim, { regions: 1000, crash }),
   );
 
 story("a bulk writer on a slow link keeps its copies, and does not delay another volume's commits", async (scene) => {
@@ -391,4 +391,29 @@ story('an upgrade does not stop the Pods of a node whose disk hangs', async ({ s
   const isFlushed = await Promise.race([pod.act(true).then(() => !pod.hasCrashed), sim.sleep(5000)]);
   sim.expect(isFlushed === true, 'the Pod cannot flush');
   resume();
+});
+
+story('a volume and a snapshot without checksums gain them in the background', async ({ sim, claim, n2 }) => {
+  await claim.pod!.write(200, 1, sim.next());
+  await takeSimClaimSnapshot(sim, claim, false);
+  await claim.pod!.write(200, 1, sim.next());
+  await moveSimPodTo(sim, claim, undefined);
+  const copy = simCopyFolderPath(claim.id);
+  const folders = [copy, `${copy}/cuts/${sim.record(claim.id)!.snapshots[0]!.mark}`];
+  for (const node of sim.nodes) {
+    node.killProcess();
+    for (const folder of folders) node.disk.putBack(`${folder}/checksums`, undefined);
+  }
+  await sim.sleep(15 * 60_000);
+  sim.hasRotted = true;
+  for (const folder of folders) n2.disk.fileAt(`${folder}/data`)!.rot(200 * SIM_DISK_PAGE_BYTES);
+  await sim.sleep(7 * 60_000);
+  sim.expectEqual(
+    'the repaired blocks',
+    sim
+      .view(claim.id)!
+      .copies.map(({ damage }) => damage?.repairedBlocks ?? 0)
+      .toSorted((a, b) => a - b),
+    [0, 2],
+  );
 });
