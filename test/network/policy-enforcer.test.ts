@@ -61,3 +61,31 @@ test("NetworkPolicy rules are applied before a Pod is connected, even before the
   t.deepEqual(seen.slice(-2), ['rules for 10.1.0.2,10.1.0.3,10.1.0.4', 'connected 10.1.0.4']);
   network.stop();
 });
+
+test('the rule that admits the Ingress proxies gains the address of a server that joins', async (t) => {
+  const f = objectsFixture();
+  let admitted: readonly string[] | undefined;
+  const dataplane: Dataplane = {
+    ...createSimDataplane(createSimDataplaneHost()),
+    async applyPolicies(policies) {
+      admitted = policies[0]?.ingress?.[0]?.peers?.ips;
+    },
+    attachPod: async () => undefined,
+  };
+  const { clock, log } = f;
+  const cache = createServerCache({ client: f.admin, clock, log, random: createSimRandom(createPrng(1)) });
+  const network = createNetworkPolicyEnforcer({ cache, clock, log, dataplane, nodeName: 'n1' });
+  network.start();
+  const create = (resource: typeof PODS, object: object) => f.run(f.admin.create(resource, object as KubeObject));
+  const from = [{ namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'ingress-nginx' } } }];
+  await create(POLICIES, { metadata: { name: 'p', ...place }, spec: { podSelector: {}, ingress: [{ from }] } });
+  const spec = { nodeName: 'n1', containers: [{ name: 'c', image: 'i' }] };
+  const { metadata } = await create(PODS, { metadata: { name: 'web', ...place }, spec });
+  await f.run(network.guarded(dataplane).attachPod({ podUid: metadata?.uid ?? '', ip: '10.1.0.2', netnsPath: '' }));
+  t.deepEqual(admitted, []);
+  const labels = { 'node-role.kubernetes.io/control-plane': '' };
+  await create({ ...PODS, resource: 'nodes' }, { metadata: { name: 'n2', labels }, spec: { podCIDR: '10.1.2.0/24' } });
+  await f.run(new Promise<void>((resolve) => clock.after(2000, resolve)));
+  t.deepEqual(admitted, ['10.1.2.1']);
+  network.stop();
+});

@@ -5,7 +5,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { buildRoutingTable } from '#src/network/ingress/table.ts';
-import { explainUrlRouting, type UrlRoutingVerdict } from '#src/node/health/why/urls.ts';
+import { explainUrlRouting, type UrlExplanationInputs, type UrlRoutingVerdict } from '#src/node/health/why/urls.ts';
 import {
   buildEntryPointTable,
   explainUnservedRoutes,
@@ -87,7 +87,7 @@ const nodeOf = (address: string, ports: string, open = ''): Node => ({
   status: { addresses: [{ type: 'InternalIP', address }] },
 });
 
-function explain(url: string): UrlRoutingVerdict {
+function explain(url: string, network?: UrlExplanationInputs['network']): UrlRoutingVerdict {
   const data = (name: string): Record<string, string> => ({ 'tls.crt': btoa(name), 'tls.key': btoa('key') });
   const { table } = buildRoutingTable({
     ingresses,
@@ -99,6 +99,7 @@ function explain(url: string): UrlRoutingVerdict {
   return explainUrlRouting(new URL(url), {
     table,
     pods,
+    network,
     services: SERVICES.map((name) => service('', name)),
     nowMs: 100 * DAY_MS,
     ways: listIngressEntryPoints(undefined, { nodes: [nodeOf('192.0.2.1', '80,443')], services: [], service, slices }),
@@ -111,6 +112,19 @@ function explain(url: string): UrlRoutingVerdict {
     }),
   });
 }
+
+test('`kontiki net why URL` names the NetworkPolicy that blocks a proxy, and the rule that admits it', (t) => {
+  const far = nodeOf('192.0.2.9', '80,443');
+  const labels = { 'node-role.kubernetes.io/control-plane': '' };
+  const { passes, decides, steps } = explain('https://shop.example/', {
+    nodes: [{ ...far, metadata: { name: 'far', labels }, spec: { podCIDR: '10.0.9.0/24' } }],
+    policies: [{ metadata: { name: 'closed', namespace }, spec: { podSelector: {} } }],
+    namespaces: [],
+  });
+  t.false(passes);
+  t.regex(decides, /^502: the proxy of far cannot reach port 8080: NetworkPolicy default\/closed has no rule/);
+  t.regex(steps.at(-1) ?? '', /^allow ingress from .*ingress-nginx/);
+});
 
 const CASES: [url: string, passes: boolean, decides: RegExp, steps: RegExp[]][] = [
   [
