@@ -4,23 +4,14 @@
  * only `test:long` runs it.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import {
-  closeSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-  writeSync,
-} from 'node:fs';
+import { closeSync, openSync, readdirSync, readFileSync, renameSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
-import { canMakeNetns, eventually, PROJECT, type Lab, type Output } from '#test/support/lab.ts';
+import { hasCommit, unpackRelease } from '#test/support/earlier-release.ts';
+import { canMakeNetns, eventually, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 
@@ -312,15 +303,11 @@ real('volume verify reports copies that differ, and they are equal once the wron
   }),
 );
 
-const hasEarlier = spawnSync('git', ['cat-file', '-e', `${EARLIER}^{commit}`], { cwd: PROJECT }).status === 0;
-
-needs(`root, FUSE, loop devices and the commit ${EARLIER}`, canRun && hasEarlier, { serial: true })(
+needs(`root, FUSE, loop devices and the commit ${EARLIER}`, canRun && hasCommit(EARLIER), { serial: true })(
   "a rolling upgrade with a volume in use resyncs none of the volume's old regions",
   (t) =>
     onSite(t, async (site) => {
-      mkdirSync(site.path('earlier'));
-      execFileSync('sh', ['-c', `git archive ${EARLIER} | tar -x -C "$0"`, site.path('earlier')], { cwd: PROJECT });
-      symlinkSync(join(PROJECT, 'node_modules'), site.path('earlier/node_modules'));
+      unpackRelease(EARLIER, site.path('earlier'));
       for (const machine of MACHINES) site.earlier.add(machine);
       await site.start();
       await site.inPod(
