@@ -1,0 +1,150 @@
+/**
+ * Upgrades three machines one by one from the last release without block checksums, while PostgreSQL commits to a
+ * replicated volume and Pods append to a shared one.
+ */
+import { readFileSync } from 'node:fs';
+import type { ExecutionContext } from 'ava';
+import { CHECKSUMS_FILE } from '#src/volumes/process/checksum-epochs.ts';
+import { CHECKSUM_SLOT_BYTES } from '#src/volumes/process/checksum-page.ts';
+import { VOLUME_BLOCK_BYTES } from '#src/volumes/replication/messages.ts';
+import { hasPostgres } from '#test/bench/database.ts';
+import { type DiskMachine, DiskMachines, whyNoDiskMachines } from '#test/support/disk-machines.ts';
+import { hasCommit } from '#test/support/earlier-release.ts';
+import { eventually, MAIN } from '#test/support/lab.ts';
+import { needs } from '#test/support/needs.ts';
+import { POSTGRES_SCRIPT, PostgresClient } from './volume-postgres-workload.ts';
+import { DEADLINE_MS, VolumeUnderTest } from './volume-under-test.ts';
+
+const EARLIER = 'b16e4b65';
+const FILE_BYTES = 4 * 2 ** 20;
+const APPEND_SCRIPT = 'while :; do echo line >>log; sync log; sleep 0.5; done';
+const SNAPSHOT = { apiGroup: 'snapshot.storage.k8s.io', kind: 'VolumeSnapshot', name: 'monday' };
+
+const contentOf = (text: string): string => `yes '${text}' | head -c ${FILE_BYTES}`;
+const writeFile = (volume: VolumeUnderTest, text: string): Promise<string> =>
+  volume.exec(`${contentOf(text)} | dd of=file conv=notrunc,fsync bs=1M iflag=fullblock status=none; sync .`);
+/** Throws unless the file has this content. The read bypasses the page cache. */
+const checkFile = (volume: VolumeUnderTest, text: string): Promise<string> =>
+  volume.exec(`[ "$(dd if=file iflag=direct bs=1M | cksum)" = "$(${contentOf(text)} | cksum)" ]`);
+
+interface Cluster {
+  t: ExecutionContext;
+  machines: DiskMachines;
+  db: VolumeUnderTest;
+  shared: VolumeUnderTest;
+  postgres: PostgresClient;
+}
+
+/** Restarts the nodes in this order with another release, as docs/repair.md describes. */
+async function roll({ t, db, shared, postgres }: Cluster, order: readonly DiskMachine[], main: string): Promise<void> {
+  for (const machine of order) {
+    await machine.kontiki('down', '--keep');
+    machine.main = main;
+    await machine.kontiki('up');
+    await postgres.progress();
+    await db.inSync();
+    await shared.inSync();
+    t.deepEqual(await postgres.audit(), { lost: [], isBalanced: true });
+    t.log(`${machine.name}: commits stalled for ${Math.round(postgres.takeLongestStallMs())} ms`);
+  }
+}
+
+/** Waits until a block of the file has gained a checksum in the background, damages it, and reads the file. */
+async function expectRotRepaired({ db }: Cluster, text: string): Promise<void> {
+  const { writer } = await db.placement();
+  const blocks = await db.findBlocks(writer, text);
+  const offset = blocks[Math.floor(blocks.length / 2)]!;
+  const slot = (offset / VOLUME_BLOCK_BYTES) * CHECKSUM_SLOT_BYTES;
+  await eventually('the block has a checksum', DEADLINE_MS, () => {
+    const checksum = readFileSync(db.fileOn(writer, CHECKSUMS_FILE)).subarray(slot, slot + CHECKSUM_SLOT_BYTES);
+    return Promise.resolve(checksum.some((byte) => byte !== 0));
+  });
+  const repaired = await db.repairedOn(writer, 0);
+  db.rot(writer, [offset]);
+  await checkFile(db, text);
+  await db.repairedOn(writer, repaired + 1);
+}
+
+async function expectUndisturbedPods({ t, machines, shared, postgres }: Cluster): Promise<void> {
+  const countLines = async (): Promise<number> => Number(await shared.exec('wc -l <log'));
+  const lines = await countLines();
+  await eventually('the shared file grows', DEADLINE_MS, async () => (await countLines()) > lines);
+  const restarts = await machines.kubectl(['get', 'pods', '-o', 'jsonpath={..restartCount}']);
+  t.deepEqual({ restarts, disconnects: postgres.disconnects }, { restarts: '0 0 0', disconnects: 0 });
+}
+
+async function expectSnapshotRestored({ machines }: Cluster): Promise<void> {
+  const restored = new VolumeUnderTest(machines, 'restored');
+  await restored.claim('256Mi', { dataSource: SNAPSHOT });
+  await restored.deploy({ idle: 'exec sleep infinity' });
+  await checkFile(restored, 'written on monday');
+}
+
+/** Starts the earlier release with its Pods and a snapshot, plays `story`, and checks all the data. */
+async function fromEarlierRelease(t: ExecutionContext, story: (cluster: Cluster) => Promise<void>): Promise<void> {
+  t.timeout(1_800_000);
+  await DiskMachines.with(async (machines) => {
+    const db = new VolumeUnderTest(machines, 'db');
+    const shared = new VolumeUnderTest(machines, 'shared');
+    await db.claim('256Mi');
+    await shared.claim('64Mi', { accessModes: ['ReadWriteMany'] });
+    await Promise.all([db.deploy({ postgres: POSTGRES_SCRIPT }), shared.deploy({ append: APPEND_SCRIPT }, 2)]);
+    await using postgres = await PostgresClient.start(machines);
+    await db.inSync();
+    await writeFile(db, 'written on monday');
+    await machines.apply({
+      apiVersion: `${SNAPSHOT.apiGroup}/v1`,
+      kind: SNAPSHOT.kind,
+      metadata: { name: SNAPSHOT.name },
+      spec: { source: { persistentVolumeClaimName: db.name } },
+    });
+    await eventually('the snapshot is ready', DEADLINE_MS, async () =>
+      (await machines.kubectl(['get', 'volumesnapshots', '-o', 'jsonpath={..readyToUse}'])).includes('true'),
+    );
+    await writeFile(db, 'written on tuesday');
+
+    const cluster = { t, machines, db, shared, postgres };
+    await story(cluster);
+    await expectUndisturbedPods(cluster);
+    await expectSnapshotRestored(cluster);
+    for (const volume of [db, shared]) {
+      t.regex(await volume.verify(), /are equal/);
+      await volume.stopAndCompareCopies();
+    }
+  }, EARLIER);
+}
+
+async function writerFirst({ machines, db }: Cluster): Promise<DiskMachine[]> {
+  const { writer } = await db.placement();
+  return [writer, ...machines.all.filter((machine) => machine !== writer)];
+}
+
+const missing =
+  whyNoDiskMachines() ?? (hasPostgres() && hasCommit(EARLIER) ? undefined : `PostgreSQL and the commit ${EARLIER}`);
+const real = needs(missing ?? 'machines', missing === undefined, { serial: true });
+
+real("Pods keep running through an upgrade that ends with the writer's node, and old blocks gain checksums", (t) =>
+  fromEarlierRelease(t, async (cluster) => {
+    await roll(cluster, (await writerFirst(cluster)).toReversed(), MAIN);
+    await expectRotRepaired(cluster, 'written on tuesday');
+  }),
+);
+
+real("Pods keep running through an upgrade that begins with the writer's node, a downgrade and a second upgrade", (t) =>
+  fromEarlierRelease(t, async (cluster) => {
+    const { db } = cluster;
+    const order = await writerFirst(cluster);
+    const earlier = order[0]!.main;
+    await roll(cluster, order, MAIN);
+    await expectRotRepaired(cluster, 'written on tuesday');
+
+    await roll(cluster, order, earlier);
+    await writeFile(db, 'written on wednesday');
+    await roll(cluster, order, MAIN);
+    // The earlier release has left outdated checksums behind, which must not count as damage.
+    await checkFile(db, 'written on wednesday');
+    await db.verify();
+    t.is(await db.repairedOn(order[0]!, 1), 1);
+    await expectRotRepaired(cluster, 'written on wednesday');
+  }),
+);
