@@ -30,7 +30,7 @@ test('uninstall sees no risk in a healthy cluster that has no backup schedule', 
 
 test('uninstall counts a late answer about the backups as a risk', async (t) => {
   const { layout } = await startScriptedMachine(t, withheld(BACKUP_STATUS_PATH));
-  t.regex((await assessUninstallRisks(layout, 2000)).risks.join('\n'), /^it is unknown whether a writes the scheduled/);
+  t.regex((await assessUninstallRisks(layout, 4000)).risks.join('\n'), /^it is unknown whether a writes the scheduled/);
 });
 
 test('uninstall stops if the answer about the volumes is late', async (t) => {

@@ -4,6 +4,7 @@ const REAL_PROGRAMS: [string, RegExp][] = [
   ['browsers', /playwright-core|launchBrowser|dashboardLab/],
   ['clusters', /\bcreateLab(?:WithoutTurn)?\b[^;]*support\/lab\.ts|support\/(?:quick-commands|ring-run|machines)\.ts/],
   ['container engines', /support\/(?:engine|dockerd|containerd|registry)\.ts/],
+  ['S3 servers', /support\/s3-servers\.ts/],
   ['programs of others', /needs\(\s*['"`][^'"`]*(?:Docker|kubectl|prometheus|pebble|npm|nft|WireGuard)|clients\//],
 ];
 
