@@ -32,7 +32,7 @@ needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
       await lab.exec('sh', '-c', 'umask 077; exec "$@"', 'sh', process.execPath, MAIN, ...args, '--data', lab.data);
     try {
       await lab.exec('git', 'init', '-q', project);
-      t.regex((await up(...lab.upCommand)).stdout, /60 s \+ 10 s/);
+      t.regex((await up(...lab.upCommand)).stdout, /after 60 s, and its Pods move 10 s later/);
       await lab.kontiki('secrets', 'key', join(project, 'cluster.key'));
       const taken = await lab.exec('git', '-C', project, 'ls-files', '--others', '--exclude-standard');
       t.notRegex(taken.stdout, /data\/|cluster\.key/);
@@ -48,7 +48,11 @@ needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
       t.regex((await up('up', '--detach')).stderr, /'reserved\.memory' is "1000Ti"; it must be less than the \d+Mi/);
       writeFileSync(settings, edited);
       appendFileSync(settings, 'reserved: { memory: 100Mi }\nmaxPods: 200\n');
-      t.regex((await up('up', '--detach')).stdout, /60 s \+ 10 s/, 'the times of the cluster, not the default ones');
+      t.regex(
+        (await up('up', '--detach')).stdout,
+        /after 60 s, and its Pods move 10 s later/,
+        'the times of the cluster, not the default ones',
+      );
 
       for (const [name, code] of [
         ['api.example.com', 0],
