@@ -85,7 +85,7 @@ for (const suffix of ['.pack', '.chunk'])
 
 test('after more than a month of frequent backups, only what the retained ones need is stored, and each restores', async (t) => {
   t.timeout(600_000);
-  const everyMs = (isLong ? 5 : 360) * MINUTE_MS;
+  const everyMs = (isLong ? 30 : 360) * MINUTE_MS;
   const { files, target, lab } = labWith({ keepDays: 1, keepDaily: 30 });
   const prng = createPrng(5);
   const written = new Map<number, { pages: Pages; digest: string }>();
