@@ -2,15 +2,11 @@
  * The local-path provisioner, whose volumes are directories on one node. The node creates the directory when the first
  * Pod mounts it. Pure.
  */
+import { asLocalPathVolume } from '#src/api/local-path.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
-import {
-  LOCAL_PATH_DRIVER,
-  LOCAL_PATH_FINALIZER,
-  LOCAL_PATH_NODE_ATTRIBUTE,
-  PV_PROTECTION_FINALIZER,
-} from '#src/api/volume-binding.ts';
-import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
+import { LOCAL_PATH_DRIVER, LOCAL_PATH_FINALIZER, PV_PROTECTION_FINALIZER } from '#src/api/volume-binding.ts';
+import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 
 const MODES = ['ReadWriteOnce', 'ReadWriteOncePod'];
 
@@ -32,14 +28,11 @@ export function localPathRejectionReason(
 
 export function buildLocalPathVolume(
   claim: PersistentVolumeClaim,
-  node: Node,
-  storageClass: StorageClass,
+  { node, nodes, storageClass }: { node: Node; nodes: readonly Node[]; storageClass: StorageClass },
 ): PersistentVolume {
   const { namespace = '', name = '', uid = '', resourceVersion = '' } = claim.metadata;
   const volume = `pvc-${uid}`;
-  const nodeName = node.metadata.name ?? '';
-  const host = node.metadata.labels?.[HOSTNAME_LABEL] ?? nodeName;
-  return {
+  const made: PersistentVolume = {
     apiVersion: 'v1',
     kind: 'PersistentVolume',
     metadata: {
@@ -54,16 +47,7 @@ export function buildLocalPathVolume(
       storageClassName: storageClass.metadata.name ?? '',
       persistentVolumeReclaimPolicy: storageClass.reclaimPolicy ?? 'Delete',
       claimRef: { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name, uid, resourceVersion },
-      csi: {
-        driver: LOCAL_PATH_DRIVER,
-        volumeHandle: volume,
-        volumeAttributes: { [LOCAL_PATH_NODE_ATTRIBUTE]: nodeName },
-      },
-      nodeAffinity: {
-        required: {
-          nodeSelectorTerms: [{ matchExpressions: [{ key: HOSTNAME_LABEL, operator: 'In', values: [host] }] }],
-        },
-      },
     },
   };
+  return asLocalPathVolume(made, { handle: volume, node, nodes });
 }

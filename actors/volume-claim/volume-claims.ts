@@ -287,8 +287,8 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
       const annotations = { [PROVISIONER]: provisioner, 'volume.beta.kubernetes.io/storage-provisioner': provisioner };
       await write([patch(object, { metadata: { annotations } })]);
     },
-    async provision({ node, storageClass }, { object, write, note }) {
-      const volume = buildLocalPathVolume(object, node, storageClass);
+    async provision({ node, storageClass }, { object, write, note, context }) {
+      const volume = buildLocalPathVolume(object, { node, nodes: context.informers.nodes.list(), storageClass });
       await write([{ verb: 'create', resource: PERSISTENT_VOLUMES, object: volume }]);
       const message = `Successfully provisioned volume ${volume.metadata.name}`;
       note({ type: 'Normal', reason: 'ProvisioningSucceeded', message });

@@ -4,6 +4,7 @@
  * Pods are scheduled again. It writes nothing.
  * Read next: cluster-restore.ts (fills the volumes once the node runs), cluster-restore-record.ts.
  */
+import { LOCAL_PATH_NODE_ANNOTATION, volumeIdentityOf } from '#src/api/local-path.ts';
 import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import { controllerOf, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -177,7 +178,7 @@ async function planVolumes(
   for (const volume of volumes) {
     const { claimRef, csi } = volume.spec ?? {};
     if (claimRef === undefined) continue;
-    const from = csi?.volumeHandle ?? '';
+    const from = volumeIdentityOf(volume).volumeHandle ?? '';
     const record = csi?.driver === REPLICATED_VOLUME_DRIVER ? records.get(from) : undefined;
     const named = claims.get(keyOf({ metadata: claimRef }));
     // A claim with another uid was created after the deletion of this volume's claim.
@@ -234,7 +235,8 @@ async function fateOf(
   of: { claim: PersistentVolumeClaim | undefined; record: VolumeRecord | undefined; find: ClusterRestoreInput['find'] },
 ): Promise<VolumeRestoreOutcome> {
   const { claim, record, find } = of;
-  const { claimRef = {}, csi, hostPath, local } = volume.spec ?? {};
+  const { claimRef = {}, hostPath, local } = volume.spec ?? {};
+  const { driver, volumeHandle = '' } = volumeIdentityOf(volume);
   const about = { volume: nameOf(volume), claim: keyOf({ metadata: claimRef }) };
   if (isRestorePlaceholderClaim(about.claim))
     return {
@@ -243,7 +245,7 @@ async function fateOf(
       why: "volumes that were saved for --undo are not in backups; see '--forget'",
     };
   const isWanted = claim !== undefined && needsBackup(claim) && claimRef.namespace !== RESTORE_REHEARSAL_NAMESPACE;
-  if (csi?.driver !== REPLICATED_VOLUME_DRIVER && csi?.driver !== LOCAL_PATH_DRIVER) {
+  if (driver !== REPLICATED_VOLUME_DRIVER && driver !== LOCAL_PATH_DRIVER) {
     if (isWanted && (hostPath ?? local) !== undefined)
       return { ...about, fate: 'lost', why: 'it was a directory of a lost machine, which backups do not copy' };
     return { ...about, fate: 'untouched', why: 'its data is outside the cluster' };
@@ -251,14 +253,14 @@ async function fateOf(
   if (claim === undefined && isVolumeDeletedWithClaim(volume))
     return { ...about, fate: 'deleted', why: 'its claim was being deleted' };
   try {
-    const content = await find(csi.volumeHandle);
+    const content = await find(volumeHandle);
     if (content !== undefined) return { ...about, fate: 'filled', content };
   } catch (error) {
     // One damaged volume must not keep the rest of the cluster from being restored.
     if (!isFault(error, 'BACKUP_BROKEN')) throw error;
     return { ...about, fate: 'lost', why: error.message };
   }
-  if (claim === undefined || (csi.driver === REPLICATED_VOLUME_DRIVER && record === undefined))
+  if (claim === undefined || (driver === REPLICATED_VOLUME_DRIVER && record === undefined))
     return { ...about, fate: 'untouched', why: 'it was not in use' };
   if (!isWanted) return { ...about, fate: 'empty', why: 'its claim needs no backup' };
   const isUnused =
@@ -270,7 +272,8 @@ async function fateOf(
 }
 
 function moveDirectory({ metadata, spec }: PersistentVolume, to: { node: string; isEmpty: boolean }): void {
-  spec!.csi!.volumeAttributes = { ...spec!.csi!.volumeAttributes, [LOCAL_PATH_NODE_ATTRIBUTE]: to.node };
+  if (spec!.csi) spec!.csi.volumeAttributes = { ...spec!.csi.volumeAttributes, [LOCAL_PATH_NODE_ATTRIBUTE]: to.node };
+  else metadata.annotations = { ...metadata.annotations, [LOCAL_PATH_NODE_ANNOTATION]: to.node };
   const host = { key: HOSTNAME_LABEL, operator: 'In', values: [to.node] };
   spec!.nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [host] }] } };
   if (to.isEmpty) delete metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER];

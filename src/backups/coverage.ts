@@ -2,15 +2,10 @@
  * Determines which claims have their content in backups: claims of replicated volumes, and `local-path` claims that
  * request a copy of their files. Pure.
  */
+import { localPathOf } from '#src/api/local-path.ts';
 import { controllerOf } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import {
-  isClaimBound,
-  LOCAL_PATH_DRIVER,
-  LOCAL_PATH_EXISTED_MARKER,
-  LOCAL_PATH_NODE_ATTRIBUTE,
-  REPLICATED_VOLUME_DRIVER,
-} from '#src/api/volume-binding.ts';
+import { isClaimBound, LOCAL_PATH_EXISTED_MARKER, REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import type { LocalPathDirectory } from './claim-files.ts';
 import { RESTORE_REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
@@ -20,8 +15,8 @@ import { RESTORE_REHEARSAL_NAMESPACE } from './write-and-prune.ts';
  */
 export const BACKUP_ANNOTATION = 'kontiki/backup';
 
-export const requestsFileBackup = ({ metadata }: PersistentVolumeClaim, { spec }: PersistentVolume): boolean =>
-  spec?.csi?.driver === LOCAL_PATH_DRIVER && metadata.annotations?.[BACKUP_ANNOTATION] === 'files';
+export const requestsFileBackup = ({ metadata }: PersistentVolumeClaim, volume: PersistentVolume): boolean =>
+  localPathOf(volume) !== undefined && metadata.annotations?.[BACKUP_ANNOTATION] === 'files';
 
 export const isCoveredByBackups = (claim: PersistentVolumeClaim, volume: PersistentVolume): boolean =>
   volume.spec?.csi?.driver === REPLICATED_VOLUME_DRIVER || requestsFileBackup(claim, volume);
@@ -33,8 +28,8 @@ export const needsBackup = (claim: PersistentVolumeClaim): boolean =>
 export const missingBackupContentReason = (claim: PersistentVolumeClaim, volume: PersistentVolume): string =>
   isCoveredByBackups(claim, volume) ? 'the backup has no content of this volume' : notBackedUpReason(volume);
 
-export const notBackedUpReason = ({ spec }: PersistentVolume): string =>
-  spec?.csi?.driver === LOCAL_PATH_DRIVER
+export const notBackedUpReason = (volume: PersistentVolume): string =>
+  localPathOf(volume) !== undefined
     ? `a local-path claim is in backups only with the annotation ${BACKUP_ANNOTATION}=files`
     : 'only replicated and local-path volumes can be in backups';
 
@@ -61,11 +56,11 @@ export function computeBackupCoverage(
     if (volume === undefined || !isClaimBound(one) || namespace === RESTORE_REHEARSAL_NAMESPACE) continue;
     if (!needsBackup(one)) continue;
     const claim = `${namespace}/${name}`;
-    const { volumeHandle: id = '', volumeAttributes = {} } = volume.spec?.csi ?? {};
+    const { handle: id = '', node = '' } = localPathOf(volume) ?? {};
     if (!isCoveredByBackups(one, volume)) coverage.uncovered.push(claim);
     else if (!requestsFileBackup(one, volume)) coverage.replicated.push(claim);
     else if (volume.metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER] !== undefined)
-      coverage.directories.push({ claim, id, node: volumeAttributes[LOCAL_PATH_NODE_ATTRIBUTE] ?? '' });
+      coverage.directories.push({ claim, id, node });
   }
   return coverage;
 }

@@ -2,6 +2,7 @@
  * Decides which volume each claim gets in a restore. A claim never gets another claim's volume. Pure.
  * Read next: restore-plan.ts.
  */
+import { asLocalPathVolume, localPathOf, volumeIdentityOf } from '#src/api/local-path.ts';
 import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import { deepCopy } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -12,12 +13,11 @@ import {
   LOCAL_PATH_DRIVER,
   LOCAL_PATH_EXISTED_MARKER,
   LOCAL_PATH_FINALIZER,
-  LOCAL_PATH_NODE_ATTRIBUTE,
   PV_PROTECTION_FINALIZER,
   REPLICATED_VOLUME_DRIVER,
   storageClassNameOf,
 } from '#src/api/volume-binding.ts';
-import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
+import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { isCoveredByBackups, missingBackupContentReason, needsBackup } from './coverage.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
 import type { RestorableObject } from './namespace.ts';
@@ -122,7 +122,7 @@ export function unrestoredDataReason(
   if (plan.type === 'fill' || then === undefined || facts.isUndo || facts.isQuiet || !needsBackup(claim))
     return undefined;
   const isEmpty = plan.type === 'create' && plan.fate.fate === 'empty';
-  const { driver } = then.spec?.csi ?? {};
+  const { driver } = volumeIdentityOf(then);
   if (!isEmpty && (facts.keepsVolumes || (driver !== REPLICATED_VOLUME_DRIVER && driver !== LOCAL_PATH_DRIVER)))
     return undefined;
   if (driver === LOCAL_PATH_DRIVER && then.metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER] === undefined)
@@ -134,13 +134,13 @@ export function unrestoredDataReason(
  * Returns a caveat for a local-path volume, whose directory only its node can see. The PersistentVolume may still exist
  * although the node or the directory is gone.
  */
-function doubtAbout({ metadata, spec }: PersistentVolume, ready: readonly Node[]): Pick<ClaimRestoreOutcome, 'doubt'> {
-  if (spec?.csi?.driver !== LOCAL_PATH_DRIVER) return {};
-  const home = spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] ?? '';
+function doubtAbout(volume: PersistentVolume, ready: readonly Node[]): Pick<ClaimRestoreOutcome, 'doubt'> {
+  const home = localPathOf(volume)?.node;
+  if (home === undefined) return {};
   const node = ready.find((one) => one.metadata.name === home);
   const doubt = `NOT CHECKED whether its directory is still on ${home}`;
   if (node === undefined) return { doubt: `${doubt}, which is not ready or was removed` };
-  const isYounger = (node.metadata.creationTimestamp ?? '') > (metadata.creationTimestamp ?? '');
+  const isYounger = (node.metadata.creationTimestamp ?? '') > (volume.metadata.creationTimestamp ?? '');
   return {
     doubt: isYounger ? `${doubt}, which joined after the volume was made: a new disk has none of its data` : doubt,
   };
@@ -198,7 +198,8 @@ function fillOf(
   if (then === undefined) return 'it had no volume yet';
   if (!isCoveredByBackups(claim, then)) return missingBackupContentReason(claim, then);
   const { claimRef: _claim, csi, nodeAffinity: _nodes, ...spec } = then.spec ?? {};
-  const { driver = '', volumeHandle: from = '', fsType } = csi ?? {};
+  const { driver = '', volumeHandle: from = '' } = volumeIdentityOf(then);
+  const { fsType } = csi ?? {};
   const content = facts.contents.get(from);
   if (content === undefined) return missingBackupContentReason(claim, then);
   const provisioner =
@@ -224,8 +225,7 @@ function fillOf(
   );
   const { labels } = then.metadata;
   const nodeName = node?.metadata.name ?? '';
-  const host = { key: HOSTNAME_LABEL, operator: 'In', values: [node?.metadata.labels?.[HOSTNAME_LABEL] ?? nodeName] };
-  const volume: PersistentVolume = {
+  const made: PersistentVolume = {
     apiVersion: 'v1',
     kind: 'PersistentVolume',
     metadata: {
@@ -243,15 +243,10 @@ function fillOf(
       capacity: { storage: formatQuantity({ ...parseQuantity(bytes), format: 'BinarySI' }) },
       persistentVolumeReclaimPolicy: isRetained && !facts.isQuiet ? 'Retain' : 'Delete',
       claimRef: restorePlaceholderClaimRef('filling', facts.to, name),
-      csi: {
-        driver,
-        volumeHandle: id,
-        ...(fsType && { fsType }),
-        ...(node && { volumeAttributes: { [LOCAL_PATH_NODE_ATTRIBUTE]: nodeName } }),
-      },
-      ...(node && { nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [host] }] } } }),
+      csi: { driver, volumeHandle: id, ...(fsType && { fsType }) },
     },
   };
+  const volume = node ? asLocalPathVolume(made, { handle: id, node, nodes: facts.nodes }) : made;
   const shared = claim.spec?.accessModes?.some((mode) => mode === 'ReadWriteMany' || mode === 'ReadOnlyMany') === true;
   const to = { id, bytes, copies, shared, ...(node && { node: nodeName }) };
   return { type: 'fill', claim: name, from, volume, to, cutAt: content.cutAt, usedBytes: content.usedBytes };
@@ -262,7 +257,7 @@ function fillOf(
  * such volumes finds them on one node, or else the first schedulable node.
  */
 function nodeFor(volumes: readonly (PersistentVolume | undefined)[], nodes: readonly Node[]): Node | undefined {
-  const homes = volumes.map((volume) => volume?.spec?.csi?.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE]);
+  const homes = volumes.map((volume) => localPathOf(volume)?.node);
   const [home] = homes.flatMap((name) => nodes.find(({ metadata }) => metadata.name === name) ?? []);
   return home ?? nodes.find(({ spec }) => spec?.unschedulable !== true && (spec?.taints ?? []).length === 0);
 }

@@ -6,6 +6,7 @@
  *   3. After any step, a new plan leads to the same end state, or back to the saved state.
  * Read next: restore-claims.ts (the volume of each claim), restore-steps.ts.
  */
+import { volumeIdentityOf } from '#src/api/local-path.ts';
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -251,7 +252,7 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
     if (claim !== undefined)
       (isBound ? steps.afterClaims : steps.reserve).unshift({ type: 'park', claim, volume: name });
     else if (isUnusedRestoredVolume(volume, to) && !named.has(name))
-      steps.unused.push({ type: 'dropUnused', volume: name, id: volume.spec?.csi?.volumeHandle ?? name });
+      steps.unused.push({ type: 'dropUnused', volume: name, id: volumeIdentityOf(volume).volumeHandle ?? name });
   }
   return steps;
 }

@@ -1,4 +1,5 @@
 /** Finds and opens the backup that a restore in this cluster names, with its volumes and images. */
+import { volumeIdentityOf } from '#src/api/local-path.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -88,7 +89,7 @@ async function loadNamespace(context: RestoreSourceContext, name: string, namesp
     const claim = object as PersistentVolumeClaim;
     const volume = backup.volumes.get(claim.spec?.volumeName ?? '');
     if (volume === undefined || !isCoveredByBackups(claim, volume)) continue;
-    const content = await contents.find(volume.spec?.csi?.volumeHandle ?? '');
+    const content = await contents.find(volumeIdentityOf(volume).volumeHandle ?? '');
     (content === undefined ? lacks : has).push(volume.metadata.name ?? '');
   }
   return { name, backup, stored, has, lacks };

@@ -4,6 +4,7 @@
  * interrupted restore is simply run again.
  * Read next: namespace.ts (which objects, in which form), saved-states.ts (what `--undo` returns to).
  */
+import { volumeIdentityOf } from '#src/api/local-path.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual, isConditionTrue } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
@@ -284,7 +285,7 @@ async function observe(
     if ((await found(client.get(one.kind, one.object.metadata?.name ?? ''))) === undefined) missing.push(one);
   const contents = new Map<string, BackupVolumeContent>();
   for (const { volumeName = '' } of wanted) {
-    const id = backup.volumes.get(volumeName)?.spec?.csi?.volumeHandle;
+    const id = volumeIdentityOf(backup.volumes.get(volumeName)).volumeHandle;
     const content = id === undefined ? undefined : await options.volumes.find(id);
     if (content !== undefined) contents.set(id!, content);
   }

@@ -1,4 +1,5 @@
 /** The components that run and connect Pods on every node, whether server or agent. */
+import { LOCAL_PATH_ROOT_ANNOTATION } from '#src/api/local-path.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { NodeCache } from '#src/client/cache.ts';
@@ -116,6 +117,7 @@ export function createNodeKubelet(
       annotations: async () => ({
         ...nodeNetworkAnnotations(await (capabilities ?? ports.dataplane.capabilities())),
         ...nodeAddressAnnotations(addresses.machine, own.identity.role === 'agent' ? undefined : addresses.api),
+        ...(ports.volumes.root !== undefined && { [LOCAL_PATH_ROOT_ANNOTATION]: ports.volumes.root }),
         ...ground.annotations?.(),
       }),
       // Service addresses are not reachable from the container engine's own network.

@@ -8,6 +8,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { localPathOf } from '#src/api/local-path.ts';
 import { AWAITS_RESTORE_ANNOTATION, LOCAL_PATH_EXISTED_MARKER } from '#src/api/volume-binding.ts';
 import { planClusterRestore, type ClusterRestorePlan } from '#src/backups/cluster-restore-plan.ts';
 import { CLUSTER_RESTORE_TAINT, isRestoreRunning, readClusterRestore } from '#src/backups/cluster-restore-record.ts';
@@ -93,8 +94,8 @@ test('a cluster restore plan names each volume without data, moves the others to
   t.not(data.spec?.csi?.volumeHandle, data.metadata.name, 'a disk that turns up later is not overwritten');
   t.like(await volumeOf(world, 'files'), {
     metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: '', [LOCAL_PATH_EXISTED_MARKER]: 'yes' } },
-    spec: { csi: { volumeAttributes: { node: 'new' } } },
   });
+  t.is(localPathOf(await volumeOf(world, 'files'))?.node, 'new');
   t.like(await volumeOf(world, 'cache'), {
     metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: undefined, [LOCAL_PATH_EXISTED_MARKER]: undefined } },
   });

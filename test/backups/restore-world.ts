@@ -3,6 +3,7 @@
  * two fake storage drivers. The content of a volume is a string, which is deleted with its PersistentVolume as real
  * data would be.
  */
+import { LOCAL_PATH_ROOT_ANNOTATION } from '#src/api/local-path.ts';
 import { readFileSync } from 'node:fs';
 import { parseAllDocuments } from 'yaml';
 import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
@@ -82,7 +83,13 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
     plane.kubelet.accepts = (pod) => pod.spec?.nodeName !== undefined;
     plane.controllers.start(1);
     const ready = { type: 'Ready', status: 'True', lastHeartbeatTime: formatTime(plane.clock.wallMs()) };
-    const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' }, status: { conditions: [ready] } };
+    const annotations = { [LOCAL_PATH_ROOT_ANNOTATION]: '/volumes' };
+    const node = {
+      apiVersion: 'v1',
+      kind: 'Node',
+      metadata: { name: 'n1', annotations },
+      status: { conditions: [ready] },
+    };
     const definitions = SNAPSHOTS.split('\n').filter((line) => line.includes('"CustomResourceDefinition"'));
     return await RestoreWorld.on(plane, [JSON.stringify(node), ...definitions]);
   }

@@ -41,6 +41,8 @@ interface OwnedVolume extends VolumeName {
 }
 
 export interface Volumes {
+  /** The folder that has one folder for each owner of volumes; absent if they are not on a real disk. */
+  readonly root?: string;
   /**
    * Creates the Pod's directory, which backup agents expect in `/var/lib/kubelet/pods` for every running Pod. For a
    * static Pod they look under the hash of its manifest, which is its uid without dashes. Idempotent; `remove` deletes

@@ -18,6 +18,7 @@ export function commonVolumeMethods(
 ): Omit<Volumes, 'write' | 'makeEmptyDir' | 'mountImage' | 'remove'> {
   // The methods are async, so that file system errors reject the promise instead of being thrown.
   return {
+    root: files.root,
     makePodFolder: async (pod) => files.podFolders.make(pod),
     saveNote: async (podUid, text) => files.podFolders.saveNote(podUid, text),
     readNotes: () => files.podFolders.readNotes(),

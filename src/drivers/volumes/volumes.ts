@@ -24,6 +24,7 @@ import { secretFolderOf } from './secret-memory.ts';
 import { syncVolumeDataLinks } from './visible-files.ts';
 
 export interface VolumeFiles {
+  root: string;
   podFolders: PodFolders;
   /** Writes a volume's files. `memory` is the tmpfs for a new volume; if absent, the volume is on disk. */
   write(volume: { podUid: string; name: string; files: Record<string, VolumeFile>; memory?: string | undefined }): {
@@ -86,6 +87,7 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
   const podFolders = createPodFolders(directory, pods);
 
   return {
+    root: directory,
     podFolders,
     at,
     folders: foldersOf,
