@@ -2,6 +2,7 @@
 import { parseCidr } from '#src/api/cidr.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import { isRecord } from '#src/base/is-record.ts';
+import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 import type { IngressSettings } from '#src/network/ingress/messages.ts';
 
 export type FailInvalidSetting = (field: string, value: unknown, want: string) => never;
@@ -80,9 +81,13 @@ function addressesOf(given: unknown, fail: FailWith): string[] {
         : undefined;
     if (address === undefined) return fail(`ingress.addresses[${i}]`, value, want);
     const isWildcard = address === '0.0.0.0' || address === '::';
-    return isWildcard
-      ? fail(`ingress.addresses[${i}]`, value, 'one address, which Ingresses can show in their status')
-      : address;
+    if (isWildcard)
+      return fail(`ingress.addresses[${i}]`, value, 'one address, which Ingresses can show in their status');
+    const range = address === '255.255.255.255' ? 'the broadcast address' : localAddressRangeOf(address);
+    // A tunnel or balancer on the same machine may connect to a loopback address.
+    return range === undefined || range.includes('loopback')
+      ? address
+      : fail(`ingress.addresses[${i}]`, value, `an address that visitors can connect to, and this one is ${range}`);
   });
   return [...new Set(addresses)];
 }

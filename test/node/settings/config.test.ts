@@ -145,6 +145,16 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     /'ingress\.addresses\[0\]' is "0::0"; it must be one address/,
   ],
   [
+    'a multicast address in ingress.addresses',
+    { ...base, ingress: { addresses: ['127.0.0.1', '239.1.1.1'] } },
+    /'ingress\.addresses\[1\]' is "239\.1\.1\.1"; it must be an address that visitors can connect to, .* multicast/,
+  ],
+  [
+    'a link-local address in ingress.addresses',
+    { ...base, ingress: { addresses: ['fe80::1'] } },
+    /'ingress\.addresses\[0\]' is "fe80::1"; .* in the link-local range/,
+  ],
+  [
     'too few workers',
     { ...base, ingress: { workers: 0 } },
     /'ingress\.workers' is 0; it must be a whole number from 1 to 64/,
