@@ -12,7 +12,7 @@ import type { EndpointHints, EndpointSlice, Service, ServicePort } from '#src/ap
 import { isDnsServedByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { DataplanePolicyRule } from '#src/base/ports/dataplane.ts';
 import { runsIngressProxy } from './ingress/announce.ts';
-import { ingressProxyIps, nodeSourceIpOf } from './ingress/proxy-identity.ts';
+import { ADMIT_INGRESS_PROXY_REMEDY, ingressProxyIps, nodeSourceIpOf } from './ingress/proxy-identity.ts';
 import { hostAddressOfNode } from './node-facts.ts';
 import { podNetworkPathsFrom, TUNNEL_REASON_MESSAGE } from './pod-paths.ts';
 import {
@@ -89,7 +89,7 @@ export type NetworkPolicyFacts = Pick<NetworkFlowInputs, 'pods' | 'nodes' | 'pol
 export function explainBlockedIngressProxies(
   facts: NetworkPolicyFacts,
   endpoints: readonly { host: string; port: number }[],
-): string | undefined {
+): { cause: string; remedy: string } | undefined {
   if (facts.policies.length === 0) return undefined;
   const proxies = facts.nodes.filter(runsIngressProxy);
   for (const { host, port } of endpoints) {
@@ -102,19 +102,27 @@ export function explainBlockedIngressProxies(
       const ip = nodeSourceIpOf(node);
       // A Pod is never kept from its own machine.
       if (ip === undefined || hostAddressOfNode(node) === machine) return [];
-      const verdict = judge({ ...facts, pods: [pod] }, 'ingress', pod, {
-        ip,
-        port,
-        protocol: 'TCP',
-        pod,
-        node: undefined,
-      });
-      return verdict.passes ? [] : [{ name: node.metadata.name, text: verdict.text }];
+      const flow = { ip, port, protocol: 'TCP', pod, node: undefined };
+      const verdict = judge({ ...facts, pods: [pod] }, 'ingress', pod, flow);
+      return verdict.passes ? [] : [{ name: node.metadata.name, text: verdict.text, flow }];
     });
     if (blocked[0] === undefined) continue;
-    return `the proxy of ${blocked.map(({ name }) => name).join(', ')} cannot reach port ${port}: ${blocked[0].text}`;
+    const policies = facts.policies.map(withoutIngressPorts);
+    const isOnlyPortMissing = judge({ ...facts, policies, pods: [pod] }, 'ingress', pod, blocked[0].flow).passes;
+    return {
+      cause: `the proxy of ${blocked.map(({ name }) => name).join(', ')} cannot reach port ${port}: ${blocked[0].text}`,
+      remedy: isOnlyPortMissing
+        ? `allow TCP port ${port} for the proxies, which are admitted only on other ports; a policy's \`ports\` are those of the Pod, not of the Service`
+        : ADMIT_INGRESS_PROXY_REMEDY,
+    };
   }
   return undefined;
+}
+
+function withoutIngressPorts(policy: NetworkPolicy): NetworkPolicy {
+  const { spec } = policy;
+  if (spec?.ingress === undefined) return policy;
+  return { ...policy, spec: { ...spec, ingress: spec.ingress.map(({ from = [] }) => ({ from })) } };
 }
 
 const find = <T extends Pod | Service>(all: readonly T[], { namespace, name }: NetworkFlowObjectRef): T | undefined =>

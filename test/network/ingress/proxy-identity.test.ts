@@ -43,9 +43,22 @@ for (const [title, peer, admits] of PEERS)
       { metadata: { name: 'p', namespace: 'shop' }, spec: { podSelector: {}, ingress: [{ from: [peer] }] } },
     ];
     t.is(
-      explainBlockedIngressProxies({ policies, nodes, namespaces, pods: [pod] }, [{ host: '10.64.1.2', port: 80 }]),
+      explainBlockedIngressProxies({ policies, nodes, namespaces, pods: [pod] }, [{ host: '10.64.1.2', port: 80 }])
+        ?.cause,
       admits
         ? undefined
         : 'the proxy of n2 cannot reach port 80: NetworkPolicy shop/p has no rule for it (ingress of web)',
     );
   });
+
+test('the remedy names the port if a NetworkPolicy admits the proxies only on other ports', (t) => {
+  const remedyFor = (namespace: string, port: number | string): string => {
+    const ingress = [{ from: [{ namespaceSelector: named(namespace) }], ports: [{ port }] }];
+    const policies = [{ metadata: { name: 'p', namespace: 'shop' }, spec: { podSelector: {}, ingress } }];
+    const endpoints = [{ host: '10.64.1.2', port: 8080 }];
+    return explainBlockedIngressProxies({ policies, nodes, namespaces, pods: [pod] }, endpoints)?.remedy ?? '';
+  };
+  t.regex(remedyFor('ingress-nginx', 80), /^allow TCP port 8080 /);
+  t.regex(remedyFor('ingress-nginx', 'http'), /^allow TCP port 8080 /);
+  t.regex(remedyFor('other', 8080), /^allow ingress from `namespaceSelector/);
+});

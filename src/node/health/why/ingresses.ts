@@ -13,7 +13,6 @@ import { explainBlockedIngressProxies } from '#src/network/explain-flow.ts';
 import { ACME_ANNOTATION, requestsAcmeCertificate } from '#src/network/ingress/acme/wanted.ts';
 import { customHeadersKeyOf } from '#src/network/ingress/annotations.ts';
 import { INGRESS_CLASS_NAME, ingressClassNameOf, isOwnIngress } from '#src/network/ingress/classes.ts';
-import { ADMIT_INGRESS_PROXY_REMEDY } from '#src/network/ingress/proxy-identity.ts';
 import { buildRoutingTable, certificateProblemIn } from '#src/network/ingress/table.ts';
 import type { ActorReport, ExplanationSources, ObjectDiagnosis } from './finding.ts';
 import type { ExplainerObjectReader } from './read-objects.ts';
@@ -113,8 +112,8 @@ export async function explainBlockingPolicies(
     if (blocked === undefined) return undefined;
     return {
       state: 'answers 502',
-      waitsFor: `a rule that admits the proxies; ${blocked}`,
-      remedy: ADMIT_INGRESS_PROXY_REMEDY,
+      waitsFor: `a rule that admits the proxies; ${blocked.cause}`,
+      remedy: blocked.remedy,
     };
   } catch (error) {
     if (isApiError(error) && error.status === 403) return ', unless a NetworkPolicy blocks it, which you may not check';

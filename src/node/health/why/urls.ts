@@ -10,7 +10,6 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { tryCompileRegexp } from '#src/base/re2.ts';
 import { explainBlockedIngressProxies, type NetworkPolicyFacts } from '#src/network/explain-flow.ts';
-import { ADMIT_INGRESS_PROXY_REMEDY } from '#src/network/ingress/proxy-identity.ts';
 import { type CompiledRoutePattern, createRouteMatcher, type RouteMatchRequest } from '#src/network/ingress/match.ts';
 import { createPortRouter, type PortRouteMatch } from '#src/network/ingress/port-routing.ts';
 import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
@@ -91,8 +90,8 @@ export function explainUrlRouting(url: URL, facts: UrlExplanationInputs): UrlRou
   const endpoints = route.backends.flatMap(({ pool }) => facts.table.pools[pool]?.endpoints ?? []);
   const blocked = facts.network && explainBlockedIngressProxies({ ...facts.network, pods: facts.pods }, endpoints);
   if (blocked !== undefined) {
-    steps.push(ADMIT_INGRESS_PROXY_REMEDY);
-    return ends(false, `502: ${blocked}`);
+    steps.push(blocked.remedy);
+    return ends(false, `502: ${blocked.cause}`);
   }
   if (certificate?.trouble !== undefined) return ends(false, certificate.trouble);
   return ends(true, ruleOf(route));
