@@ -19,7 +19,7 @@ import {
   validHeaderValue,
 } from './annotation-values.ts';
 import { parseHeaderSnippet } from './header-snippets.ts';
-import { hasOnlyKnownNginxVariables } from './nginx-variables.ts';
+import { unknownNginxVariablesIn } from './nginx-variables.ts';
 import {
   ROUTE_RETRIES_MAX,
   type HeaderEdit,
@@ -133,7 +133,7 @@ const READERS: Readonly<Record<string, AnnotationReader>> = {
   'upstream-vhost': (value, { ignore }) =>
     /^[\w.:-]+$/.test(value) ? { upstreamHost: value } : ignore('upstream-vhost', 'a name of a host'),
   'upstream-hash-by': (value, { ignore }) =>
-    value !== '' && hasOnlyKnownNginxVariables(value)
+    value !== '' && unknownNginxVariablesIn(value).length === 0
       ? { hashBy: value }
       : ignore('upstream-hash-by', 'a text with supported variables, such as $request_uri'),
   'x-forwarded-prefix': (value, { ignore }) =>
@@ -186,9 +186,10 @@ export function proxySettingsFromAnnotations(
       const isClosing = isProtecting || Object.keys(guarded).length > 0;
       const whose = guarded.closedPaths === undefined ? 'its paths' : 'the paths that it protects';
       const effect = isClosing ? `${whose} answer 503 until it is removed` : 'it has no effect';
+      const cause = parseIfSnippet(name, get);
       problems.push({
         reason: isClosing ? 'NoProtection' : 'UnsupportedAnnotation',
-        message: `annotation ${key} is not supported: ${effect}`,
+        message: `annotation ${key} is not supported: ${effect}${typeof cause === 'string' ? ` (${cause})` : ''}`,
       });
     }
   }
@@ -206,9 +207,14 @@ export function proxySettingsFromAnnotations(
   return { handling, problems, get };
 }
 
+function parseIfSnippet(name: string, get: IngressAnnotationContext['get']): HeaderEdit[] | string | undefined {
+  return isSnippetAnnotation(name) || name === 'auth-snippet' ? parseHeaderSnippet(get(name) ?? '') : undefined;
+}
+
 /** Returns what an annotation does to headers; undefined unless it is a snippet that does nothing else. */
 function headerEditsIn(name: string, get: IngressAnnotationContext['get']): HeaderEdit[] | undefined {
-  return isSnippetAnnotation(name) || name === 'auth-snippet' ? parseHeaderSnippet(get(name) ?? '') : undefined;
+  const edits = parseIfSnippet(name, get);
+  return typeof edits === 'string' ? undefined : edits;
 }
 
 /**

@@ -4,37 +4,81 @@
  */
 import { type HttpHeaderField, isHopByHopField } from './head.ts';
 import { applyHeaderChange } from './header-changes.ts';
-import { expandNginxVariables, hasOnlyKnownNginxVariables, type NginxVariableSource } from './nginx-variables.ts';
+import { expandNginxVariables, type NginxVariableSource, unknownNginxVariablesIn } from './nginx-variables.ts';
 import type { HeaderChange, HeaderEdit } from './route.ts';
 
-/** Matches one token of nginx's configuration: a comment, `;`, a quoted string, or a word. */
-const TOKEN = /\s*(?:#.*|(;)|"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|((?:\$\{\w+\}|[^\s;{}"'])+))/gy;
+/** Matches one token of nginx's configuration: a comment, the end of a directive, a quoted string, or a word. */
+const TOKEN = /(\s*)(?:#.*|([;{}])|"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|((?:\$\{\w+\}|[^\s;{}"'])+))/gy;
+/** Matches words that, at the start of a line, are a directive rather than an argument of the line before. */
+const DIRECTIVE_NAME = /^(?:[a-z]+_\w+|allow|deny|internal|modsecurity|return)$/;
 const NAME = /^[\w.][\w.-]*$/;
 /** The statuses for which `add_header` applies without `always`. */
 const SUCCESSES = new Set([200, 201, 204, 206, 301, 302, 303, 304, 307, 308]);
 
-/** Returns what a snippet does to headers, or undefined if it does anything else or uses an unknown variable. */
-export function parseHeaderSnippet(snippet: string): HeaderEdit[] | undefined {
-  const text = snippet.trimEnd();
-  const edits: HeaderEdit[] = [];
-  let words: string[] = [];
-  let end = 0;
-  for (const { 0: token, 1: semicolon, 2: doubled, 3: single, 4: bare } of text.matchAll(TOKEN)) {
-    end += token.length;
-    const word = (doubled ?? single)?.replaceAll(/\\(["'\\])/g, '$1') ?? bare;
-    if (word !== undefined) words.push(word);
-    if (semicolon === undefined) continue;
-    const more = editsOf(words);
-    if (more === undefined) return undefined;
-    // Recipes for WebSockets set Upgrade and Connection, which the proxy does itself.
-    edits.push(...more.filter(({ name }) => /^host$/i.test(name) || !isHopByHopField(name.toLowerCase())));
-    words = [];
-  }
-  const isValid = edits.every(({ name, value }) => NAME.test(name) && hasOnlyKnownNginxVariables(value));
-  return isValid && end === text.length && words.length === 0 ? edits : undefined;
+interface Directive {
+  /** The source text, with the space and comments before it. */
+  text: string;
+  /** What it does to headers, or why it is no header directive. */
+  edits: HeaderEdit[] | string;
 }
 
-function editsOf([directive, ...words]: readonly string[]): HeaderEdit[] | undefined {
+/** Returns what a snippet does to headers. If it does anything else or has a mistake, returns the first cause. */
+export function parseHeaderSnippet(snippet: string): HeaderEdit[] | string {
+  const all: HeaderEdit[] = [];
+  for (const { edits } of directivesOf(snippet)) {
+    if (typeof edits === 'string') return edits;
+    // Recipes for WebSockets set Upgrade and Connection, which the proxy does itself.
+    all.push(...edits.filter(({ name }) => /^host$/i.test(name) || !isHopByHopField(name.toLowerCase())));
+  }
+  const [unknown] = all.flatMap(({ value }) => unknownNginxVariablesIn(value));
+  return unknown === undefined ? all : `the variable ${quoted(unknown)} is unknown`;
+}
+
+/** Removes the well-formed header directives from a snippet, also inside of blocks. */
+export const withoutHeaderDirectives = (snippet: string): string =>
+  directivesOf(snippet)
+    .map(({ text, edits }) => (typeof edits === 'string' ? text : '\n'))
+    .join('');
+
+const quoted = (word: string): string => JSON.stringify(word.slice(0, 64));
+
+/** Splits a snippet after each `;` and brace. The last part includes any text that cannot be read. */
+function directivesOf(snippet: string): Directive[] {
+  const source = snippet.trimEnd();
+  const directives: Directive[] = [];
+  let words: string[] = [];
+  let isRunOn = false;
+  let start = 0;
+  let end = 0;
+  for (const [token, space = '', mark, doubled, single, bare] of source.matchAll(TOKEN)) {
+    end += token.length;
+    isRunOn ||= words.length > 0 && space.includes('\n') && DIRECTIVE_NAME.test(bare ?? '');
+    const word = (doubled ?? single)?.replaceAll(/\\(["'\\])/g, '$1') ?? bare;
+    if (word !== undefined) words.push(word);
+    if (mark === undefined) continue;
+    directives.push({ text: source.slice(start, end), edits: checkedEditsOf(words, mark === ';' && !isRunOn) });
+    [words, isRunOn, start] = [[], false, end];
+  }
+  const text = source.slice(start);
+  if (end < source.length) directives.push({ text, edits: 'a quote is not closed' });
+  else if (words.length > 0) directives.push({ text, edits: checkedEditsOf(words, false) });
+  return directives;
+}
+
+function checkedEditsOf(words: readonly string[], isTerminated: boolean): Directive['edits'] {
+  const [directive] = words;
+  if (directive === undefined) return 'a ";" or a brace has no directive';
+  const edits = editsOf(words);
+  if (edits === undefined) return `the directive ${quoted(directive)} does not set headers`;
+  if (!isTerminated) return `a ";" is missing after ${directive}`;
+  if (typeof edits === 'string') return `${directive} takes ${edits}`;
+  const mayEndInWildcard = directive === 'more_clear_headers';
+  const bad = edits.find(({ name }) => !NAME.test(mayEndInWildcard ? name.replace(/\*$/, '') : name));
+  return bad === undefined ? edits : `${quoted(bad.name)} in ${directive} is not a header name`;
+}
+
+/** Returns a directive's edits, the arguments that it takes if it has others, or undefined if it is not for headers. */
+function editsOf([directive, ...words]: readonly string[]): HeaderEdit[] | string | undefined {
   const [name = '', value = '', flag] = words;
   const lines = (of: HeaderEdit['of']): HeaderEdit[] =>
     words.map((line) => {
@@ -43,19 +87,21 @@ function editsOf([directive, ...words]: readonly string[]): HeaderEdit[] | undef
     });
   switch (directive) {
     case 'proxy_set_header':
-      return words.length === 2 ? [{ of: 'request', name, value }] : undefined;
+      return words.length === 2 ? [{ of: 'request', name, value }] : 'a name and a value';
     case 'more_set_input_headers':
       return lines('request');
     case 'add_header':
       if (words.length === 2) return [{ of: 'success', name, value, isAdded: true }];
-      return words.length === 3 && flag === 'always' ? [{ of: 'response', name, value, isAdded: true }] : undefined;
+      return words.length === 3 && flag === 'always'
+        ? [{ of: 'response', name, value, isAdded: true }]
+        : 'a name, a value and optionally "always"';
     case 'more_set_headers':
       return lines('response');
     case 'more_clear_headers':
     case 'proxy_hide_header':
       return words.map((one) => ({ of: 'response', name: one, value: '' }));
     case 'proxy_http_version':
-      return name === '1.1' ? [] : undefined;
+      return name === '1.1' ? [] : 'only 1.1';
     default:
       return undefined;
   }
@@ -74,7 +120,12 @@ export function applyResponseHeaderEdits(
   source: NginxVariableSource,
 ): readonly HttpHeaderField[] {
   const due = edits.filter(({ of }) => of === 'response' || (of === 'success' && SUCCESSES.has(status)));
-  return applyHeaderChange(fields, changeOf(due, source));
+  const named = due.flatMap((edit) => {
+    if (!edit.name.endsWith('*')) return edit;
+    const prefix = edit.name.slice(0, -1).toLowerCase();
+    return fields.filter(({ key }) => key.startsWith(prefix)).map(({ name }) => ({ ...edit, name }));
+  });
+  return applyHeaderChange(fields, changeOf(named, source));
 }
 
 function changeOf(edits: readonly HeaderEdit[], source: NginxVariableSource): HeaderChange {

@@ -66,8 +66,8 @@ function readerOf(variable: string): ReadVariable | undefined {
   return kind === 'arg' ? (source) => valueIn(queryOf(source).split('&'), rest) : undefined;
 }
 
-export const hasOnlyKnownNginxVariables = (text: string): boolean =>
-  [...text.matchAll(VARIABLE)].every(([, braced, bare]) => readerOf(braced ?? bare ?? '') !== undefined);
+export const unknownNginxVariablesIn = (text: string): string[] =>
+  [...text.matchAll(VARIABLE)].flatMap(([whole, braced, bare]) => (readerOf(braced ?? bare ?? '') ? [] : whole));
 
 /** Replaces the known variables in a text, and leaves others as they are. */
 export const expandNginxVariables = (text: string, source: NginxVariableSource): string =>

@@ -102,6 +102,7 @@ export interface HeaderChange {
 export interface HeaderEdit {
   /** `success` is a response with a status for which nginx's `add_header` applies. */
   of: 'request' | 'response' | 'success';
+  /** In a removal from a response, a final `*` matches any rest. */
   name: string;
   /** It may have variables of nginx. An empty value removes the header, unless it is added. */
   value: string;

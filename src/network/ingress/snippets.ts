@@ -3,7 +3,7 @@
  * paths, though, so the proxy blocks those paths. Pure.
  */
 import { tryCompileRegexp } from '#src/base/re2.ts';
-import { parseHeaderSnippet } from './header-snippets.ts';
+import { withoutHeaderDirectives } from './header-snippets.ts';
 import type { RouteProxySettings } from './route.ts';
 
 /**
@@ -12,6 +12,8 @@ import type { RouteProxySettings } from './route.ts';
  */
 const REFUSING =
   /(?:^|[\s;{}])(?:deny|return\s+[45]\d\d|internal|auth_(?!request_set\b|\w+\s+off\b)\w+|ssl_verify_client|access_by_lua\w*|modsecurity\w*)(?=[\s;{]|$)/;
+/** Matches a comment, or captures a quoted string on one line, in which `#` starts no comment. */
+const STRING_OR_COMMENT = /("(?:\\.|[^"\\\n])*"?|'(?:\\.|[^'\\\n])*'?)|(?<!\S)#.*/g;
 /** Matches a `location` block without nested blocks. */
 const LOCATION = /(?<![^\s;{}])location\s+(?:(=|~\*|~|\^~)\s*)?("[^"]*"|'[^']*'|[^\s{}]+)\s*\{([^{}]*)\}/g;
 
@@ -27,8 +29,7 @@ export function pathsBlockedBySnippet(
   snippet: string,
 ): Pick<RouteProxySettings, 'closed' | 'closedPaths'> {
   // A header's value may be a word such as `deny`.
-  if (parseHeaderSnippet(snippet) !== undefined) return {};
-  const code = snippet.replaceAll(/(?<!\S)#.*$/gm, '');
+  const code = withoutHeaderDirectives(snippet).replaceAll(STRING_OR_COMMENT, '$1');
   const closedPaths: string[] = [];
   const rest = code.replaceAll(LOCATION, (whole, sign: string | undefined, place: string, body: string) => {
     if (!REFUSING.test(body)) return '';

@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:tls';
 import test from 'ava';
 import type { Ingress } from '#src/api/objects/networking.ts';
-import { parseHeaderSnippet } from '#src/network/ingress/header-snippets.ts';
 import { emptyKeyedRoutingTable } from '#src/network/ingress/parts.ts';
 import { createPodBalancer } from '#src/network/ingress/process/balance.ts';
 import { IngressRouteIndex } from '#src/network/ingress/sites.ts';
@@ -50,7 +49,10 @@ test('snippets and custom-headers change the headers of requests and responses',
   const { http, use } = await proxyLab(t);
   const port = await pod(t, (request, response) => {
     response.statusCode = request.url === '/missing' ? 404 : 200;
-    echo(request, response.setHeader('X-Powered-By', 'PHP').setHeader('X-Frame-Options', 'ALLOWALL'));
+    echo(
+      request,
+      response.setHeader('X-Powered-By', 'PHP').setHeader('X-Debug-Id', 'PHP').setHeader('X-Frame-Options', 'ALLOWALL'),
+    );
   });
   const { table, problems } = built(
     [port],
@@ -62,7 +64,7 @@ test('snippets and custom-headers change the headers of requests and responses',
         # A comment; deny all;
         more_set_headers "X-Frame-Options: deny" 'X-Seen: \${host}!';
         add_header Cache-Control immutable;
-        proxy_hide_header X-Powered-By;
+        proxy_hide_header X-Powered-By; more_clear_headers "x-DEBUG*";
         proxy_http_version 1.1; proxy_set_header Connection $connection_upgrade;
         proxy_set_header X-Tenant $remote_user; proxy_set_header X-Copy "$http_x_in $arg_q $cookie_c";
         proxy_set_header Accept-Encoding "";`,
@@ -85,17 +87,26 @@ test('snippets and custom-headers change the headers of requests and responses',
       t.true(answer.includes(`\r\n${line}\r\n`), `${line} in ${answer}`);
 });
 
-for (const snippet of [
-  'add_header A b',
-  'add_header A "b;',
-  'add_header A $upstream_addr;',
-  'add_header "A B" c;',
-  'more_set_headers -s 404 "A: b";',
-  'if ($arg_a) { add_header A b; }',
-  'add_header A b; rewrite ^ /x;',
-])
-  test(`a snippet is not taken for one that only sets headers: ${snippet}`, (t) =>
-    t.is(parseHeaderSnippet(snippet), undefined));
+const CAUSES: [snippet: string, cause: string][] = [
+  ['add_header A b', 'a ";" is missing after add_header'],
+  ['more_set_headers "A: b"\nmore_set_headers "C: d";', 'a ";" is missing after more_set_headers'],
+  ['add_header A "b;', 'a quote is not closed'],
+  ['add_header A $upstream_addr;', 'the variable "$upstream_addr" is unknown'],
+  ['add_header "A B" c;', '"A B" in add_header is not a header name'],
+  ['proxy_hide_header A*;', '"A*" in proxy_hide_header is not a header name'],
+  ['proxy_set_header A;', 'proxy_set_header takes a name and a value'],
+  ['more_set_headers -s 404 "A: b";', '"-s" in more_set_headers is not a header name'],
+  ['if ($arg_a) { add_header A b; }', 'the directive "if" does not set headers'],
+  ['add_header A b; rewrite ^ /x;', 'the directive "rewrite" does not set headers'],
+];
+for (const [snippet, cause] of CAUSES)
+  test(`a snippet has no effect, and its Event names the cause: ${JSON.stringify(snippet)}`, (t) => {
+    const { table, problems } = built([80], ingress({ 'configuration-snippet': snippet }));
+    t.is(table.routes[0]?.handling.headerEdits, undefined);
+    t.deepEqual(problems, [
+      `annotation nginx.ingress.kubernetes.io/configuration-snippet is not supported: it has no effect (${cause})`,
+    ]);
+  });
 
 test('an auth-snippet that sets headers reaches the login service, and any other closes the path', async (t) => {
   const { http, use } = await proxyLab(t);

@@ -203,7 +203,7 @@ const WRONG: [given: Given, message: RegExp][] = [
     /^Secret none does not exist: x\.example has a certificate that no browser trusts$/,
   ],
   [{ annotations: { 'proxy-body-size': '8 apples' } }, /proxy-body-size: "8 apples" is not a size such as 8m$/],
-  [{ annotations: { 'configuration-snippet': 'x' } }, /configuration-snippet is not supported: it has no effect$/],
+  [{ annotations: { 'configuration-snippet': 'x' } }, /configuration-snippet is not supported: it has no effect \(/],
   [
     { annotations: { 'auth-tls-secret': 'x' } },
     /auth-tls-secret: "x" is not a Secret in the namespace of the Ingress with certificates in its key 'ca.crt'$/,
@@ -300,7 +300,14 @@ test("auth-tls-secret makes the Ingress's hosts request a client certificate fro
 
 const SNIPPETS: [isClosing: boolean, snippet: string][] = [
   [false, 'add_header X-Frame-Options deny;'],
+  [false, 'add_header X-Frame-Options deny always;\nclient_max_body_size 5m;'],
+  [false, 'if ($arg_a) { proxy_set_header X-Zone internal; }'],
   [true, 'add_header X-Frame-Options sameorigin; deny all;'],
+  [true, 'add_header X-Frame-Options deny\ndeny all;'],
+  [true, 'more_set_headers "A: b"\ndeny all;'],
+  [true, 'add_header A "b;\ndeny all;'],
+  [true, 'set $color "is #fff"; deny all;'],
+  [true, "expires 1h; # it's private\ndeny all; # it's so"],
   [true, 'allow 10.0.0.0/8;\ndeny all;'],
   [true, 'location / { if ($http_x_key != "a") { return 403; } }'],
   [true, 'if ($http_x_key != "a") { return 403; }'],
