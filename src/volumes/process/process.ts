@@ -12,7 +12,7 @@
  */
 import { dirname, join } from 'node:path';
 import { pause } from '#src/base/loop.ts';
-import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
@@ -21,6 +21,7 @@ import type { AgentVolumePermission } from '#src/volumes/records/messages.ts';
 import { isVolumeFromBeforeRestore } from '#src/volumes/records/lineage.ts';
 import { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 import { AgentVolumeAccess } from './agent-access.ts';
+import { VolumeCallQueue } from './call-queue.ts';
 import {
   type ReportedVolumeState,
   type VolumeControlMessage,
@@ -34,18 +35,13 @@ import type { LocalVolumeCopy } from './local-copy.ts';
 import { NodeVolumeCopies } from './own-copies.ts';
 import { VolumeSnapshotRepair } from './snapshot-repair.ts';
 import type { SnapshotHolders } from './snapshot-healing.ts';
+import { VolumeStateReporter } from './state-reporter.ts';
 import type { ServedVolume } from './served-volume.ts';
 import { SharedVolumeGrower } from '#src/volumes/shared/growth.ts';
 import type { SharedVolumes, VolumeProcessPorts } from './machine.ts';
 import type { InheritedVolume } from './handover.ts';
 import { VOLUME_SERVE_TIMEOUT_MS, VOLUME_WRITER_CLOSE_TIMEOUT_MS, VolumeWriters } from './writers.ts';
 
-const STATE_MS = 100;
-/**
- * The delay before state is reported to the node while volumes are being written, because their state then changes
- * constantly.
- */
-const BUSY_STATE_MS = 1000;
 export interface VolumesProcessOptions {
   /** The node's data directory. */
   directory: string;
@@ -73,6 +69,9 @@ const GUESTS_MS = 2000;
 /** No handover begins while an operation has been waiting for the disk this long. */
 const SLOW_DISK_MS = 3000;
 
+/** Until the first records arrive, the process touches no copy, and the volumes that it has inherited wait. */
+type Phase = { name: 'awaiting records'; inherited: readonly InheritedVolume[] } | { name: 'running' };
+
 export class VolumesProcess {
   readonly clock: Clock;
   readonly #machine: VolumeProcessPorts;
@@ -86,35 +85,28 @@ export class VolumesProcess {
   readonly #records = new Map<string, VolumeRecord>();
   readonly #copies: NodeVolumeCopies;
   readonly #writers: VolumeWriters;
-  /** Serializes the calls for each volume. */
-  readonly #queues = new Map<string, Promise<unknown>>();
-  /** The number of calls for each volume, including the running one. */
-  readonly #calls = new Map<string, number>();
+  readonly #calls = new VolumeCallQueue();
   readonly #idleRepair: IdleVolumeRepair;
   readonly #snapshotRepair: VolumeSnapshotRepair;
   readonly #problems = new VolumeProcessProblems();
   /** The program that the node has last named as the successor. */
   #successor: readonly string[] | undefined;
-  #isHandingOver = false;
-  /** Set while a successor starts. Resolves if the handover fails and this process has to continue. */
-  #failedHandover: Promise<void> | undefined;
   /** Resolves when the next volume records arrive from the node. */
   #learning = Promise.withResolvers<void>();
   readonly #shares: SharedVolumes;
   readonly #growth: SharedVolumeGrower;
-  #reporting: Timer | undefined;
-  #reported = '';
-  #hasStarted = false;
-  readonly #started = Promise.withResolvers<void>();
+  readonly #reporter: VolumeStateReporter;
+  #phase: Phase = { name: 'awaiting records', inherited: [] };
+  /** Resolves when the volumes of the previous process are served again. */
+  readonly #resumed = Promise.withResolvers<void>();
 
   readonly #program: string;
   readonly #serveCsi: VolumesProcessOptions['serveCsi'];
   readonly #gone: () => void;
   #csi: ReturnType<VolumesProcessOptions['serveCsi']> | undefined;
-  #inherited: readonly InheritedVolume[] = [];
   readonly #answerFor: VolumesProcessOptions['answerFor'];
   /** Closes the socket on which the node requests volume content. */
-  #closePieces: (() => void) | undefined;
+  #closeContentSocket: (() => void) | undefined;
 
   constructor({ directory, program, machine, log, serveCsi, answerFor, gone }: VolumesProcessOptions) {
     const { clock } = machine;
@@ -142,7 +134,7 @@ export class VolumesProcess {
       },
       unbind: (id, path) => this.#writers.unbind(id, path),
       seal: (id, path) => this.#writers.seal(id, path),
-      inTurn: (id, work) => this.#serialized(`${id}/files`, work),
+      inTurn: (id, work) => this.#calls.run(`${id}/files`, work),
       isWriter: (id) => this.#writers.served.get(id)?.volume.hasEnded === false,
       wantLinks: () => this.#wantLinks(),
       isLinked: (name) => this.#links.isOpen(name, FILES_LINK),
@@ -160,14 +152,15 @@ export class VolumesProcess {
     });
     this.#control = new VolumeControlSocket(
       machine,
-      (message) => void this.#heard(message).catch((error) => log(errorMessageOf(error))),
+      (message) => void this.#handleNodeMessage(message).catch((error) => log(errorMessageOf(error))),
     );
+    this.#reporter = new VolumeStateReporter({ clock, control: this.#control, collect: () => this.#state(), log });
     this.#copies = new NodeVolumeCopies(machine, this.#folder, {
       recordOf: (id) => this.#records.get(id),
       newest: (id) => this.ask({ record: id }),
       cluster: () => this.#cluster,
       incarnation: () => this.#incarnation,
-      isKnowing: () => this.#control.isConnected && this.#hasStarted,
+      isKnowing: () => this.#control.isConnected && this.#phase.name === 'running',
       opened: (id) => {
         this.#writers.served.get(id)?.volume.linked(this.#node);
         this.#snapshotRepair.wake();
@@ -178,14 +171,14 @@ export class VolumesProcess {
       },
       holdersOf: (id) => this.#snapshotHoldersOf(id),
       problems: this.#problems,
-      changed: () => this.#reportState(),
+      changed: () => this.#reporter.changed(),
       log: (message) => this.#warn(message),
     });
     this.#idleRepair = new IdleVolumeRepair({
       clock,
       node,
       records: this.#records,
-      isWanted: (id) => this.#isHandingOver || this.#calls.get(id)! > 1,
+      isWanted: (id) => this.#calls.isAwaited(id),
       isDamaged: (id) => this.#copies.open.get(id)?.files.blocks.damaged.hasAny === true,
       lend: (id, work) => this.lend(id, work),
       log,
@@ -196,7 +189,7 @@ export class VolumesProcess {
       snapshotsOf: (id) => this.#copies.open.get(id)?.snapshots,
       read: (read) => answerFor(undefined)({ read }, (async function* () {})()),
       problems: this.#problems,
-      changed: () => this.#reportState(BUSY_STATE_MS),
+      changed: () => this.#reporter.busy(),
     });
     const agents = new AgentVolumeAccess({
       clock,
@@ -243,10 +236,10 @@ export class VolumesProcess {
       ask: (question) => this.ask(question),
       change: (id, to) => this.change(id, to),
       release: (id, name) => this.release(id, name),
-      inTurn: (id, work) => this.#serialized(id, work),
+      inTurn: (id, work) => this.#calls.run(id, work),
       wantLinks: () => this.#wantLinks(),
-      changed: () => this.#reportState(),
-      busy: () => this.#reportState(BUSY_STATE_MS),
+      changed: () => this.#reporter.changed(),
+      busy: () => this.#reporter.busy(),
       warn: (message) => this.#warn(message),
     });
   }
@@ -269,9 +262,9 @@ export class VolumesProcess {
       await this.#shares.sealAll();
       await kernel.cleanUp(join(this.#folder, 'files'));
     }
-    this.#inherited = inherited ?? [];
+    this.#phase = { name: 'awaiting records', inherited: inherited ?? [] };
     const pieces = join(this.#folder, 'pieces.sock');
-    this.#closePieces = await network.answerLocally(pieces, () => this.#answerFor(undefined));
+    this.#closeContentSocket = await network.answerLocally(pieces, () => this.#answerFor(undefined));
     await this.#control.listen(join(this.#folder, 'control.sock'));
     this.#copies.start();
     this.#writers.start();
@@ -293,10 +286,10 @@ export class VolumesProcess {
     for (const endMs = this.clock.monotonicMs() + GUESTS_MS; this.#links.hasGuests && this.clock.monotonicMs() < endMs;)
       await pause(this.clock, 20);
     this.#writers.stopTimers();
-    this.#reporting?.cancel();
+    this.#reporter.stop();
     this.#links.close();
     this.#control.close();
-    this.#closePieces?.();
+    this.#closeContentSocket?.();
     await this.#copies.close();
   }
 
@@ -318,22 +311,14 @@ export class VolumesProcess {
   async #handOverWhenDiskResponds(program: readonly string[]): Promise<void> {
     this.#successor = program;
     while (this.#copies.stalledMs >= SLOW_DISK_MS && this.#successor === program) await pause(this.clock, SLOW_DISK_MS);
-    if (this.#successor === program) await this.#handOver(program);
+    if (this.#successor !== program) return;
+    await this.#resumed.promise;
+    await this.#calls.suspendFor(() => this.#handOver(program));
+    this.#gone();
   }
 
-  /** Hands all volumes to a new program. Resolves when it has them. */
+  /** Hands all volumes to a new program. Resolves when it has them. No call may be running. */
   async #handOver(program: readonly string[]): Promise<void> {
-    // First finishes adopting the previous process's volumes, and all running calls.
-    await this.#started.promise;
-    this.#isHandingOver = true;
-    while (this.#queues.size > 0) await Promise.all(this.#queues.values());
-    this.#isHandingOver = false;
-    // The successor inherits only the volumes that are mounted at this point. A call that mounted another volume while
-    // the successor starts would leave that volume without a process to serve it, so the upgrade would break it. New
-    // calls therefore wait. If the handover succeeds, their callers repeat them against the successor. If it fails,
-    // they continue here.
-    const failed = Promise.withResolvers<void>();
-    this.#failedHandover = failed.promise;
     const held: InheritedVolume[] = [
       ...[...this.#writers.served.values()].flatMap(({ volume, device: loop }) =>
         loop === undefined || volume.hasEnded
@@ -364,18 +349,11 @@ export class VolumesProcess {
       this.#growth.stop();
       this.#links.close();
       this.#control.close();
-      this.#closePieces?.();
+      this.#closeContentSocket?.();
       await this.#endCsi();
       await this.#copies.close();
     };
-    try {
-      await this.#machine.handOver(program, dirname(this.#folder), { held: () => held, letGo });
-    } catch (error) {
-      this.#failedHandover = undefined;
-      failed.resolve();
-      throw error;
-    }
-    this.#gone();
+    await this.#machine.handOver(program, dirname(this.#folder), { held: () => held, letGo });
   }
 
   get node(): string {
@@ -436,20 +414,20 @@ export class VolumesProcess {
   /** Mounts a volume's file system, formatting a new volume first. */
   async stage(wanted: Omit<StagedVolume, 'published'>): Promise<void> {
     if ((await this.record(wanted.id)).shared === true)
-      await this.#serialized(`${wanted.id}/files`, () => this.#shares.stage(wanted));
+      await this.#calls.run(`${wanted.id}/files`, () => this.#shares.stage(wanted));
     else await this.#writers.stage(wanted);
   }
 
   async publish(id: string, path: string, isReadOnly: boolean): Promise<void> {
     if (this.#shares.has(id)) {
-      await this.#serialized(`${id}/files`, () => this.#shares.publish(id, path, isReadOnly));
+      await this.#calls.run(`${id}/files`, () => this.#shares.publish(id, path, isReadOnly));
       this.#problems.ended('mountPoints', path);
     } else await this.#writers.publish(id, path, isReadOnly);
   }
 
   async unpublish(id: string, path: string): Promise<void> {
     if (this.#shares.has(id)) {
-      await this.#serialized(`${id}/files`, () => this.#shares.unpublish(id, path));
+      await this.#calls.run(`${id}/files`, () => this.#shares.unpublish(id, path));
     } else await this.#writers.unpublish(id, path);
   }
 
@@ -461,7 +439,7 @@ export class VolumesProcess {
 
   async unstage(id: string, path: string): Promise<void> {
     // The shared volume's file server keeps running while other nodes use the files.
-    if (this.#shares.has(id)) await this.#serialized(`${id}/files`, () => this.#shares.unstage(id, path));
+    if (this.#shares.has(id)) await this.#calls.run(`${id}/files`, () => this.#shares.unstage(id, path));
     else await this.#writers.unstage(id, path);
   }
 
@@ -475,7 +453,7 @@ export class VolumesProcess {
   }
 
   async expand(id: string, bytes: number): Promise<number> {
-    return await this.#serialized(id, async () => {
+    return await this.#calls.run(id, async () => {
       const until = this.clock.monotonicMs() + VOLUME_SERVE_TIMEOUT_MS;
       // The shared volume's file server may be on another node, which grows the volume as soon as the size in the
       // volume record changes.
@@ -536,25 +514,17 @@ export class VolumesProcess {
     this.#links.wanted = targets.filter(({ node }) => node !== this.#node);
   }
 
-  async #serialized<T>(id: string, work: () => Promise<T>): Promise<T> {
-    const before = this.#queues.get(id) ?? this.#failedHandover ?? Promise.resolve();
-    const turn = before.then(work, work);
-    const settled = turn.catch(() => undefined);
-    this.#queues.set(id, settled);
-    this.#calls.set(id, (this.#calls.get(id) ?? 0) + 1);
-    try {
-      return await turn;
-    } finally {
-      const left = this.#calls.get(id)! - 1;
-      if (left > 0) this.#calls.set(id, left);
-      else this.#calls.delete(id);
-      if (this.#queues.get(id) === settled) this.#queues.delete(id);
-    }
-  }
-
   // ── the node ────────────────────────────────────────────────────────────────────────────────
 
-  async #heard({ hello, records, cluster, peers, succeed, end, ping }: VolumeControlMessage): Promise<void> {
+  async #handleNodeMessage({
+    hello,
+    records,
+    cluster,
+    peers,
+    succeed,
+    end,
+    ping,
+  }: VolumeControlMessage): Promise<void> {
     if (ping === true) {
       // Probe the disk, because the threads that read and write the copies may hang while this thread still runs.
       // The ping is answered even after an error, because the node stops sending pings while several are unanswered.
@@ -577,11 +547,14 @@ export class VolumesProcess {
         pid: this.#machine.pid,
         program: this.#program,
       });
-      this.#reported = '';
-      this.#reportState();
+      this.#reporter.resend();
     }
     if (peers !== undefined) this.#links.addresses = peers;
-    if (records === undefined) return;
+    if (records !== undefined) await this.#learnAll(records, cluster);
+  }
+
+  /** Takes the list of all records that concern this node. The first list starts the inherited and recorded mounts. */
+  async #learnAll(records: readonly VolumeRecord[], cluster: string | undefined): Promise<void> {
     // The volume records of a restored cluster have older revisions than the cached ones.
     if (cluster !== undefined && (this.#cluster ?? cluster) !== cluster) {
       this.#records.clear();
@@ -600,12 +573,13 @@ export class VolumesProcess {
     }
     for (const record of records) this.#learn(record);
     this.#wantLinks();
-    if (this.#hasStarted) return;
-    this.#hasStarted = true;
-    await this.#writers.goOn(this.#inherited);
-    await this.#shares.goOn(this.#inherited);
+    if (this.#phase.name === 'running') return;
+    const { inherited } = this.#phase;
+    this.#phase = { name: 'running' };
+    await this.#writers.goOn(inherited);
+    await this.#shares.goOn(inherited);
     await this.#writers.mountAgain();
-    this.#started.resolve();
+    this.#resumed.resolve();
     await this.#shares.mountAgain();
   }
 
@@ -623,23 +597,6 @@ export class VolumesProcess {
     this.#growth.check(id);
     this.#learning.resolve();
     this.#learning = Promise.withResolvers();
-  }
-
-  /** Sends the state of the volumes to the node if it has changed. The node uses it for status and metrics. */
-  #reportState(afterMs = STATE_MS): void {
-    this.#reporting ??= this.clock.after(afterMs, () => {
-      this.#reporting = undefined;
-      void this.#state().then(
-        (state) => {
-          const text = JSON.stringify(state);
-          if (text === this.#reported || !this.#control.isConnected) return;
-          this.#reported = text;
-          this.#control.sendToNode({ state });
-          // A copy may have been closed meanwhile. That must not crash the process, which also runs the writers.
-        },
-        (error: unknown) => this.#log(`the state of the copies is not known: ${errorMessageOf(error)}`),
-      );
-    });
   }
 
   async #state(): Promise<Record<string, ReportedVolumeState>> {
