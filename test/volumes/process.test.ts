@@ -74,6 +74,7 @@ real('the CSI driver has the calls that the specification requires, and refuses 
     t.deepEqual(await node.call('Identity/Probe', {}), {});
     for (const method of ['Controller/CreateVolume', 'Controller/DeleteVolume', 'Node/NodeUnpublishVolume'])
       await t.throwsAsync(node.call(method, {}), { message: /INVALID_ARGUMENT.* requires the field/ });
+    await t.throwsAsync(node.call('Controller/ListSnapshots', {}), { message: /INVALID_ARGUMENT.* source_volume_id/ });
     await create(node, 'sane', 1);
     await t.throwsAsync(create(node, 'sane', 1, 128 * MB), { message: /ALREADY_EXISTS/ });
     const validate = (capability: object) =>

@@ -240,8 +240,9 @@ export const createCsiCallHandlers = (volumes: VolumesProcess, filling: Filling 
       await dropVolumeSnapshot(volumes, ...partsOf(id));
       return {};
     },
-    /** Snapshots are recorded per volume, so listing those of all volumes is not supported. */
     async ListSnapshots({ snapshotId: id, sourceVolumeId, startingToken, maxEntries }) {
+      if (id === '' && sourceVolumeId === '')
+        refuse('snapshots are listed for one volume at a time: set source_volume_id or snapshot_id');
       const [volume, name] = id === '' ? [sourceVolumeId, undefined] : partsOf(id);
       const record = volume === '' ? undefined : await found(volumes, volume);
       const all = (record?.snapshots ?? []).filter((one) => name === undefined || one.id === name);
