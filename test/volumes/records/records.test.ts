@@ -463,6 +463,16 @@ test('describeVolumeLossIfNodeLeaves lists the volumes and snapshots of a leavin
   t.deepEqual(lost('a', {}, { even: 0 }), ['the last whole copy of pvc-1']);
 });
 
+test('the guard of member remove does not count a copy whose node gave no answer', (t) => {
+  const record = { ...FREE, formatted: true, revision: 1 };
+  const report = { freeBytes: 0, reportsCopies: true, states: { 'pvc-1': { revision: 1, copy: FACTS } } };
+  const lostIfAnswering = (...nodes: string[]): string[] =>
+    describeVolumeLossIfNodeLeaves('a', buildVolumeView(record, new Map(nodes.map((node) => [node, report])), 'now'));
+  t.deepEqual(lostIfAnswering('a', 'b'), []);
+  t.deepEqual(lostIfAnswering('a'), ['the last whole copy of pvc-1']);
+  t.deepEqual(lostIfAnswering(), ['the last whole copy of pvc-1']);
+});
+
 test("after a cluster restore, a new machine with the name of a lost machine is not treated as holding a volume's last copy", (t) => {
   const record = { ...FREE, formatted: true, revision: 1, cluster: 'before' };
   const lostWithMark = (even: number): string[] => {
