@@ -16,7 +16,7 @@ const ROOTLESS = '/usr/share/docker.io/contrib/dockerd-rootless.sh';
  * slirp4netns. The test needs no outside connection, and on machines without udev only root may open /dev/net/tun.
  */
 const ROOTLESSKIT =
-  'rootlesskit --copy-up=/etc --copy-up=/run --propagation=rslave unshare --net env _DOCKERD_ROOTLESS_CHILD=1'.split(
+  'rootlesskit --copy-up=/etc --copy-up=/run --propagation=rslave unshare --net env _DOCKERD_ROOTLESS_CHILD=1 DOCKERD_ROOTLESS_ROOTLESSKIT_NET=none'.split(
     ' ',
   );
 /**
