@@ -270,6 +270,22 @@ real('a damaged file system is not mounted, and its repair reaches both copies',
   }),
 );
 
+real('a repair does not overwrite a block of the file system that no copy can read', (t) =>
+  inWorld(t, ['n1'], async (node) => {
+    await create(node!, 'rotten', 1);
+    await sh(await node!.publish('rotten'), 'echo monday >file');
+    await node!.withdraw('rotten');
+    const folder = node!.path('volumes/copies/rotten');
+    const inodeBlock = Number(/block (\d+),/.exec(await sh(folder, "/sbin/debugfs -R 'imap /file' data"))![1]);
+    const disk = openSync(join(folder, 'data'), 'r+');
+    writeSync(disk, 'x', inodeBlock * 4096 + 4095);
+    closeSync(disk);
+    await t.throwsAsync(node!.stage('rotten'), { message: /cannot be read .* restore a backup/ });
+    await t.throwsAsync(node!.content.repair('rotten', undefined), { code: 'VOLUME_UNREADABLE' });
+    t.is(await sh(folder, "/sbin/debugfs -n -R 'cat /file' data"), 'monday');
+  }),
+);
+
 real('an unused volume gets its missing copy rebuilt, and a Pod does not have to wait for the rebuild', (t) =>
   inWorld(t, ['n1', 'n2'], async (n1, n2) => {
     await create(n1!, 'lacking', 1);

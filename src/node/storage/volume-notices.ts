@@ -90,7 +90,7 @@ export function createVolumeEventReporter(options: {
           if (damage !== undefined && Math.abs(clock.wallMs() - (damage.repairedAtMs.at(-1) ?? 0)) < REPAIR_NEWS_MS)
             onClaim(
               'CopyRepaired',
-              `damaged blocks of ${name} on ${node} were repaired from another copy (${damage.repairedBlocks} so far): check the disk of ${node}`,
+              `damaged blocks of ${name} on ${node} were rewritten (${damage.repairedBlocks} so far): check the disk of ${node}`,
             );
           if (isEmpty === true) onClaim('CopyLost', `the files of ${name} on ${node} are gone`);
           const cordoned = options.nodeOf(node);

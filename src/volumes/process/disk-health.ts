@@ -19,7 +19,10 @@ export function reportDiskHealth(
   for (const [id, { damage, stalledMs }] of copies) {
     const { damagedBlocks = 0, repairedAtMs = [] } = damage.report ?? {};
     if (damagedBlocks > 0)
-      damaged.set(id, `the copy on this node has ${damagedBlocks} damaged ${damagedBlocks === 1 ? 'block' : 'blocks'}`);
+      damaged.set(
+        id,
+        `the copy on this node, with its snapshots, has ${damagedBlocks} damaged ${damagedBlocks === 1 ? 'block' : 'blocks'}`,
+      );
     repairs += repairedAtMs.filter((atMs) => atMs <= wallMs && wallMs - atMs < WEEK_MS).length;
     isStalled ||= stalledMs >= STALLED_MS;
   }

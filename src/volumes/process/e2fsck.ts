@@ -11,7 +11,12 @@ const UNCORRECTED = 4;
 const RUNS_MAX = 4;
 /** A badly damaged file system causes megabytes of output, of which the end is kept. */
 const OUTPUT_CHARS_MAX = 16_384;
+const READ_ERROR = /Error reading block \d+|Input\/output error/;
 
+/**
+ * Faults: VOLUME_UNREADABLE if e2fsck could not read a block. With `-y` it would overwrite that block, which can cost all
+ * files, and a snapshot that lacks the block cannot undo this.
+ */
 async function e2fsck(options: string[], device: string): Promise<{ code: number; output: string }> {
   const child = spawn('e2fsck', [...options, device], {
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -20,10 +25,21 @@ async function e2fsck(options: string[], device: string): Promise<{ code: number
     killSignal: 'SIGKILL',
   });
   let output = '';
-  for (const stream of [child.stdout, child.stderr])
-    stream.setEncoding('utf8').on('data', (text: string) => (output = (output + text).slice(-OUTPUT_CHARS_MAX)));
+  let readError: string | undefined;
+  const append = (text: string): void => {
+    readError ??= READ_ERROR.exec(output + text)?.[0];
+    output = (output + text).slice(-OUTPUT_CHARS_MAX);
+  };
+  for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', append);
   const code = await new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve));
   if (code === null) throw new Fault('VOLUME_COMMAND', `e2fsck was ended by ${child.signalCode}`, 'later');
+  if (readError !== undefined)
+    throw new Fault(
+      'VOLUME_UNREADABLE',
+      `a part of the file system cannot be read (${readError}), and a repair would overwrite it. ` +
+        "Bring back the nodes that 'kontiki volume' shows as away; if no copy has the damaged blocks, restore a backup",
+      'later',
+    );
   // The device's name would mislead: it is detached afterwards, and may then belong to another volume.
   return { code, output: output.replaceAll(`${device}: `, '').replaceAll(device, 'the volume').trim() };
 }
@@ -36,7 +52,7 @@ function firstLinesOf(output: string): string {
 
 /**
  * Makes the repairs that are safe without an administrator. Faults: VOLUME_NEEDS_REPAIR with e2fsck's findings if others
- * are needed, VOLUME_COMMAND.
+ * are needed, VOLUME_UNREADABLE, VOLUME_COMMAND.
  */
 export async function checkExt4(device: string, { isForced }: { isForced: boolean }): Promise<void> {
   const { code, output } = await e2fsck(isForced ? ['-f', '-p'] : ['-p'], device);
@@ -46,12 +62,15 @@ export async function checkExt4(device: string, { isForced }: { isForced: boolea
   throw new Fault('VOLUME_COMMAND', `e2fsck exited with code ${code}: ${firstLinesOf(output)}`, 'later');
 }
 
-/** Makes all repairs, including those that drop damaged files. */
+/** Makes all repairs, including those that drop damaged files. Faults: VOLUME_UNREADABLE, before any such repair. */
 export async function repairExt4(device: string): Promise<FileSystemRepairResult> {
-  let findings = '';
+  // These two runs destroy nothing. The first reads the journal, and the second all other metadata.
+  const safe = await e2fsck(['-p'], device);
+  await e2fsck(['-f', '-n'], device);
+  let findings = (safe.code & CORRECTED) === 0 ? '' : safe.output;
   for (let run = 1; run <= RUNS_MAX; run += 1) {
     const { code, output } = await e2fsck(['-f', '-y'], device);
-    if (code === 0) return run === 1 ? { outcome: 'clean', output } : { outcome: 'repaired', output: findings };
+    if (code === 0) return findings === '' ? { outcome: 'clean', output } : { outcome: 'repaired', output: findings };
     findings = `${findings}\n${output}`.slice(-OUTPUT_CHARS_MAX).trim();
     if ((code & ~(CORRECTED | UNCORRECTED)) !== 0) break;
   }

@@ -37,7 +37,8 @@ const KINDS = {
   damagedBlocks: {
     part,
     effect: 'Reads of these blocks fail unless another copy has them.',
-    remedy: "Bring back the nodes that 'kontiki volume' shows as away. If no copy has the blocks, restore a backup.",
+    remedy:
+      "Bring back the nodes that 'kontiki volume' shows as away. If no copy has the blocks, restore a backup, or delete the snapshot that has them.",
     afterMs: 60_000,
   },
   failingDisk: {

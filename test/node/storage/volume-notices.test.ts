@@ -70,6 +70,6 @@ test('the repair of a damaged copy is an Event of its claim for an hour', async 
     await notices.report([view]);
   }
   t.deepEqual(messages, [
-    'CopyRepaired: damaged blocks of shop/db on n1 were repaired from another copy (4 so far): check the disk of n1',
+    'CopyRepaired: damaged blocks of shop/db on n1 were rewritten (4 so far): check the disk of n1',
   ]);
 });
