@@ -34,6 +34,8 @@ export interface BackupStatusRecord {
   trouble?: string | undefined;
   /** The next scheduled time, for display only. Whether a backup is due is derived from `triedAt`. */
   next?: string | undefined;
+  /** Which backups the current settings keep, for display only. Earlier releases lack it. */
+  retention?: string | undefined;
   /** The node that wrote the last successful backup. */
   node?: string | undefined;
   /**

@@ -32,7 +32,7 @@ import {
 import { nextRehearsalNamespace, RESTORE_REHEARSAL_RPC, type RestoreRehearsalResult } from './rehearsals.ts';
 import { BACKUPS_HELD, BACKUPS_NOT_SCHEDULED, reportBackupProblems } from './schedule-problems.ts';
 import { BACKUP_NOW_RPC, type BackupSettings, checkBackupSettings, readS3Credentials } from './settings.ts';
-import type { WrittenBackup } from './write-and-prune.ts';
+import { describeRetention, type WrittenBackup } from './write-and-prune.ts';
 import {
   BACKUP_CHECK_RPC,
   BACKUP_WRITE_RPC,
@@ -180,6 +180,7 @@ class LeaderSchedule {
     const known = await this.#status.amend((now) => ({
       ...(outcome === undefined ? now : { ...outcome, asked: now.asked === before.asked ? undefined : now.asked }),
       ...uncovered,
+      retention: stored.settings && describeRetention(stored.settings),
       ...rehearsalFields(now),
     }));
     const { settings } = stored;

@@ -53,6 +53,14 @@ export function backupTimeFromName(clusterId: string, name: string): number | un
 
 export type BackupRetention = Pick<BackupSettings, 'keep' | 'keepDays' | 'keepDaily'>;
 
+/** Says which backups `backupsToPrune` leaves. */
+export function describeRetention({ keep, keepDays, keepDaily }: BackupRetention): string {
+  const days = (count: number): string => (count === 1 ? '1 day' : `${count} days`);
+  const newest = keep === undefined ? 'all' : `the newest ${keep}`;
+  const age = keepDays === undefined ? '' : ` that are at most ${days(keepDays)} old`;
+  return newest + age + (keepDaily === undefined ? '' : `, and one a day for ${days(keepDaily)}`);
+}
+
 /**
  * Returns the backups to delete once `newest` is known to be complete. `newest` itself is always kept. Backups dated in
  * the future are counted separately, so that they never displace correctly dated backups.

@@ -52,6 +52,7 @@ test('the configured node writes backups on schedule, also after the leader is l
   const record = await operator.record();
   t.is(record['place'], `/backups/${first[0]}`);
   t.is(record['error'], undefined);
+  t.true(describeBackups(record, 0).includes('backup: the schedule keeps the newest 2'));
 
   const disk = stage.cluster.node(writer).directories.get('/backups');
   const file = await settle(stage.cluster.world, disk!.open(first[0] ?? ''));

@@ -58,7 +58,7 @@ export const BACKUP_SCHEDULE_FLAGS = {
 } as const;
 
 /**
- * Saves the backup key and stores the backup schedule. Backup settings that the flags do not name are left unchanged.
+ * Saves the backup key and stores the backup schedule. Other backup settings are left unchanged.
  * The schedule is verified by running its first backup, whose outcome is returned. Faults: BACKUP_FAILED, after the
  * earlier settings have been restored; Ctrl-C and SIGTERM restore them too.
  */
@@ -85,7 +85,7 @@ export async function scheduleBackups(
   const node = readTextFlag(flags, 'node', bucket === undefined ? (shape.nodes[0]?.name ?? '') : '');
   const backups = {
     schedule: readTextFlag(flags, 'at', present?.schedule ?? '0 3 * * *'),
-    ...retentionOf(flags),
+    ...retentionPatch(flags),
     // In a merge patch, null removes a field.
     node: node === '' ? null : node,
     directory: bucket === undefined ? directory : null,
@@ -129,11 +129,16 @@ export async function scheduleBackups(
   return first;
 }
 
-function retentionOf(flags: ParsedFlags): Record<string, number> {
+/**
+ * Returns the merge patch for the retention. Of `keep` and `keepDays` the stricter one wins, so an earlier value of the
+ * one would delete backups that the other is now asked to keep. A flag for either therefore replaces both.
+ */
+export function retentionPatch(flags: ParsedFlags): Record<string, number | null> {
   const given = Object.entries({ keep: 'keep', keepDays: 'keep-days', keepDaily: 'keep-daily' })
     .filter(([, flag]) => flags.values[flag] !== undefined)
     .map(([field, flag]) => [field, readIntegerFlag(flags, flag, 0, { min: 1, max: 10_000 })] as const);
-  return Object.fromEntries(given);
+  const hasLimit = given.some(([field]) => field !== 'keepDaily');
+  return { ...(hasLimit && { keep: null, keepDays: null }), ...Object.fromEntries(given) };
 }
 
 /** Returns the merge patch for the settings of a bucket. The CA and the style of address stay for the same server. */

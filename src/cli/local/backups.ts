@@ -127,12 +127,13 @@ export function describeBackups(
   hints: RestoreHints = {},
 ): string[] {
   if (backups === undefined) return [];
-  const { goodAt, error, trouble, triedAt, disk, from, unchecked, warnings, notes } = backups;
+  const { goodAt, error, trouble, triedAt, disk, from, unchecked, warnings, notes, retention } = backups;
   const age = (time: string): string => formatHumanDuration(Math.max(0, nowMs - Date.parse(time)));
   const lines = [
     describeLastBackup(backups, nowMs, age),
     unchecked && `backup: it is unknown whether it is still there: ${unchecked}`,
     from && `backup: to restore it: ${formatRestoreCommand(backups, hints)}`,
+    retention && `backup: the schedule keeps ${retention}`,
     ...describeInventory(inventoryOfLastBackup(backups)),
     goodAt &&
       disk === 'data' &&

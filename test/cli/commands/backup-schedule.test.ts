@@ -3,9 +3,17 @@ import { resolve } from 'node:path';
 import test from 'ava';
 import { formatBucketUrl, parseBucketUrl } from '#src/backups/place.ts';
 import type { S3Settings } from '#src/backups/settings.ts';
-import { bucketSettingsPatch, requireBackupServer, withScheduleRollback } from '#src/cli/commands/backup-schedule.ts';
+import { describeRetention } from '#src/backups/write-and-prune.ts';
+import {
+  BACKUP_SCHEDULE_FLAGS,
+  bucketSettingsPatch,
+  requireBackupServer,
+  retentionPatch,
+  withScheduleRollback,
+} from '#src/cli/commands/backup-schedule.ts';
 import { parseBackupSource, resolveBackupPath } from '#src/cli/commands/restore-source.ts';
 import { snapshotCommand } from '#src/cli/commands/snapshot.ts';
+import { readFlags } from '#src/cli/usage.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 
 test('a backup location with an unsupported URL scheme is rejected with the expected format, and a colon in a file name is accepted', async (t) => {
@@ -70,4 +78,18 @@ test("a new schedule keeps the bucket's CA and style of address only for the sam
   });
   t.like(patchFor('https://b1.h.test/new/'), { authority: 'PEM', virtualHost: null });
   t.like(patchFor('https://other.test/b1/'), { authority: null, virtualHost: null });
+});
+
+test('--keep and --keep-days each remove the other limit, and no flag removes the daily backups', (t) => {
+  const patchFor = (...args: string[]): object => retentionPatch(readFlags(args, BACKUP_SCHEDULE_FLAGS));
+  t.deepEqual(patchFor('--keep-days', '1', '--keep-daily', '30'), { keep: null, keepDays: 1, keepDaily: 30 });
+  t.deepEqual(patchFor('--keep', '100'), { keep: 100, keepDays: null });
+  t.deepEqual(patchFor('--keep', '5', '--keep-days', '2'), { keep: 5, keepDays: 2 });
+  t.deepEqual(patchFor('--keep-daily', '7'), { keepDaily: 7 });
+  t.deepEqual(patchFor(), {});
+});
+
+test('the description of a retention names every limit', (t) => {
+  t.is(describeRetention({ keepDays: 1, keepDaily: 30 }), 'all that are at most 1 day old, and one a day for 30 days');
+  t.is(describeRetention({ keep: 2, keepDays: 7 }), 'the newest 2 that are at most 7 days old');
 });
