@@ -99,6 +99,9 @@ export async function planClusterRestore(facts: ClusterRestoreInput): Promise<Cl
   const lost = volumes.fates.flatMap((one): UnrestorableVolume[] =>
     one.fate === 'lost' ? [{ volume: one.volume, claim: one.claim, why: one.why }] : [],
   );
+  // A volume with missing files is still tried, so that the restore can be repeated once they are back.
+  const filled = volumes.fates.filter((one) => one.fate === 'filled');
+  const damaged = filled.filter(({ content }) => content.damage !== undefined);
   const record = {
     apiVersion: 'v1',
     kind: 'ConfigMap',
@@ -111,8 +114,8 @@ export async function planClusterRestore(facts: ClusterRestoreInput): Promise<Cl
     nodeCount: listed(facts, 'Node').length,
     images: loadedImagesIn(store, facts.open),
     volumes: volumes.fates,
-    has: volumes.fates.flatMap(({ fate, volume }) => (fate === 'filled' ? [volume] : [])),
-    lacks: lost.map(({ volume }) => volume),
+    has: filled.filter((one) => !damaged.includes(one)).map(({ volume }) => volume),
+    lacks: [...lost, ...damaged].map(({ volume }) => volume),
     notes: [...nodes.notes, ...pods.notes, ...claims.notes, ...volumes.notes],
     operations: [
       ...claims.operations,

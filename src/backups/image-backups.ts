@@ -140,7 +140,10 @@ export class ImageBackups {
   }
 }
 
-/** Returns the images that a backup has, by digest. With a damaged index it has none, and a restore names them as lost. */
+/**
+ * Returns the images of which a backup has all chunks, by digest. With a damaged index it has none. A restore names the
+ * others as lost.
+ */
 export async function storedImagesOf({
   place,
   clusterId,
@@ -148,8 +151,11 @@ export async function storedImagesOf({
   time,
 }: Omit<BackupAtPlace, 'clusterKey'>): Promise<Map<string, StoredImage>> {
   try {
-    const { images } = await findStoredImages({ place, folder: backupContentFolder(clusterId, 'images') }, time);
-    return new Map(images.filter((image) => image.keyId === keyId).map((image) => [image.digest, image]));
+    const folder = backupContentFolder(clusterId, 'images');
+    const { images } = await findStoredImages({ place, folder }, time);
+    const there = new Set(await place.names(folder));
+    const whole = images.filter((image) => image.keyId === keyId && image.chunks.every((name) => there.has(name)));
+    return new Map(whole.map((image) => [image.digest, image]));
   } catch (error) {
     if (!isFault(error, 'BACKUP_BROKEN')) throw error;
     return new Map();

@@ -36,6 +36,8 @@ export interface BackupVolumeContent {
   cutAt: string;
   bytes: number;
   usedBytes: number;
+  /** Why the content cannot be restored, although the backup lists it. */
+  damage?: string;
 }
 
 export interface ClaimRestoreInput {
@@ -202,6 +204,7 @@ function fillOf(
   const { fsType } = csi ?? {};
   const content = facts.contents.get(from);
   if (content === undefined) return missingBackupContentReason(claim, then);
+  if (content.damage !== undefined) return content.damage;
   const provisioner =
     facts.classes.find(({ metadata }) => metadata.name === storageClassNameOf(claim))?.provisioner ?? driver;
   if (provisioner !== driver)

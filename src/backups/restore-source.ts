@@ -90,7 +90,7 @@ async function loadNamespace(context: RestoreSourceContext, name: string, namesp
     const volume = backup.volumes.get(claim.spec?.volumeName ?? '');
     if (volume === undefined || !isCoveredByBackups(claim, volume)) continue;
     const content = await contents.find(volumeIdentityOf(volume).volumeHandle ?? '');
-    (content === undefined ? lacks : has).push(volume.metadata.name ?? '');
+    (content === undefined || content.damage !== undefined ? lacks : has).push(volume.metadata.name ?? '');
   }
   return { name, backup, stored, has, lacks };
 }

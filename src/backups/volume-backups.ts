@@ -15,6 +15,7 @@ import type { VolumeContentClient } from '#src/volumes/records/volume-content.ts
 import { backUpClaimFiles, type LocalPathDirectory, restoreClaimFiles } from './claim-files.ts';
 import type { BackupCoverage } from './coverage.ts';
 import type { BackupPlaceOpener } from './locate.ts';
+import type { BackupVolumeContent } from './restore-claims.ts';
 import type { BackupVolumeReader } from './restore-executor.ts';
 import type { RestoreVolumeDataStep } from './restore-steps.ts';
 import type { S3Credentials } from './s3-signature.ts';
@@ -74,7 +75,7 @@ export interface BackupVolumeSnapshots {
 }
 
 /** Finds the index of a volume's content in the backup of this cluster and time. Faults: BACKUP_BROKEN. */
-export async function findVolumeBackupIndex(
+async function findVolumeBackupIndex(
   { place, clusterId, time }: { place: BackupFileStore; clusterId: string; time: string },
   id: string,
 ): Promise<{ folder: string; name: string; header: VolumeBackupIndexHeader } | undefined> {
@@ -83,6 +84,20 @@ export async function findVolumeBackupIndex(
   return name === undefined
     ? undefined
     : { folder, name, header: await readVolumeBackupIndexHeader({ place, folder }, name) };
+}
+
+/** Returns what a backup has of a volume, for the plan of a restore. Faults: BACKUP_BROKEN for a damaged index. */
+export async function findVolumeBackupContent(
+  of: { place: BackupFileStore; clusterId: string; time: string },
+  id: string,
+): Promise<BackupVolumeContent | undefined> {
+  const found = await findVolumeBackupIndex(of, id);
+  if (found === undefined) return undefined;
+  const { folder, header } = found;
+  const there = new Set(await of.place.names(folder));
+  const absent = header.packs.map(([name]) => `${name}.pack`).filter((name) => !there.has(name));
+  if (absent.length === 0) return header;
+  return { ...header, damage: `${absent.length} of its files are missing, such as ${folder}/${absent[0]}` };
 }
 
 export interface VolumeBackupOptions {
@@ -225,7 +240,7 @@ export class VolumeBackupService {
   contents(of: { place: BackupFileStore; clusterId: string; clusterKey: string; time: string }): BackupVolumeReader {
     const { peers, ports, list, remove } = this.#options;
     return {
-      find: async (id) => (await findVolumeBackupIndex(of, id))?.header,
+      find: (id) => findVolumeBackupContent(of, id),
       fill: async (id, { node, ...to }, onRead) => {
         const found = await findVolumeBackupIndex(of, id);
         if (found === undefined) throw new Fault('BACKUP_ABSENT', `the backup has no volume ${id}`, 'never');

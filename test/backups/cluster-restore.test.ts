@@ -17,6 +17,7 @@ import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { changeLoadedImages } from '#src/client/loaded-images.ts';
+import type { BackupVolumeContent } from '#src/backups/restore-claims.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import { listVolumeRecords } from '#src/volumes/records/records.ts';
@@ -31,6 +32,7 @@ const propose = async ({ plane }: RestoreWorld, operations: StoreOperation[]): P
 /** Simulates a lost cluster whose backup has the content of `data` and `files`, and a damaged index for `broken`. */
 async function lostCluster(
   beforeBackup?: (world: RestoreWorld) => Promise<void>,
+  content: BackupVolumeContent = CONTENT,
 ): Promise<{ world: RestoreWorld; plan: ClusterRestorePlan }> {
   const world = await RestoreWorld.create();
   await world.apply(
@@ -62,7 +64,7 @@ async function lostCluster(
     backup: 'monday.backup',
     async find(id) {
       if (claimOf.get(id) === 'broken') throw new Fault('BACKUP_BROKEN', 'not a volume index', 'never');
-      return await Promise.resolve(['data', 'files'].includes(claimOf.get(id)!) ? CONTENT : undefined);
+      return await Promise.resolve(['data', 'files'].includes(claimOf.get(id)!) ? content : undefined);
     },
     node: 'new',
     uuid: world.uuid,
@@ -99,6 +101,14 @@ test('a cluster restore plan names each volume without data, moves the others to
   t.like(await volumeOf(world, 'cache'), {
     metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: undefined, [LOCAL_PATH_EXISTED_MARKER]: undefined } },
   });
+});
+
+test('a volume whose files are missing counts as lacking, but is still tried, so that a repeated restore can fill it', async (t) => {
+  const { world, plan } = await lostCluster(undefined, { ...CONTENT, damage: 'a file is missing' });
+  const volume = await world.volumeOf('data');
+  t.true(plan.lacks.includes(volume));
+  t.deepEqual(plan.has, []);
+  t.is(plan.volumes.find((one) => one.volume === volume)?.fate, 'filled');
 });
 
 test('a cluster restore plan reports a replicated volume that has no PersistentVolume, and drops its volume record', async (t) => {

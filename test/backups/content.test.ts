@@ -70,7 +70,7 @@ test('a backup outlasts a connection to a volume that breaks twice, and names th
 });
 
 for (const suffix of ['.pack', '.chunk'])
-  test(`a ${suffix} file that is deleted at the destination is noticed, and the next backup is whole`, async (t) => {
+  test(`a ${suffix} file that is deleted at the destination is noticed, also by a restore's plan, and the next backup is whole`, async (t) => {
     const { files, target, lab } = labWith({ keep: 2 });
     lab.archives.set('v1', await archiveOf(1));
     lab.pages.set(7, 1);
@@ -78,6 +78,8 @@ for (const suffix of ['.pack', '.chunk'])
     t.deepEqual(await lab.check(first), {});
     files.delete([...files.keys()].find((name) => name.endsWith(suffix))!);
     t.regex((await lab.check(first)).gone ?? '', /^1 of its files are missing/);
+    const left = suffix === '.pack' ? { hasVolume: false, images: ['v1'] } : { hasVolume: true, images: [] };
+    t.deepEqual(await lab.plan(target, first.takenAtMs), left);
     const second = await lab.backUp();
     t.deepEqual(await lab.check(second), {});
     t.deepEqual(await lab.restoreVolume(target, second.takenAtMs), lab.pages);

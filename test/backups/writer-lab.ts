@@ -106,6 +106,14 @@ export class WriterLab {
     return (await this.#handlers.get(BACKUP_CHECK_RPC)!('a', request)) as BackupCheckResult;
   }
 
+  /** Returns what the plan of a restore finds in a backup. */
+  async plan(place: BackupTarget, takenAtMs: number): Promise<{ hasVolume: boolean; images: string[] }> {
+    const stored = storedAt(place, takenAtMs);
+    const content = await this.#volumes.contents(stored).find('pvc-1');
+    const hasVolume = content !== undefined && content.damage === undefined;
+    return { hasVolume, images: [...(await this.#images.open(stored)).digests] };
+  }
+
   async restoreVolume(place: BackupTarget, takenAtMs: number): Promise<Pages> {
     const contents = this.#volumes.contents(storedAt(place, takenAtMs));
     await contents.fill('pvc-1', { id: 'new', bytes: 2 ** 30, copies: 1, shared: false });

@@ -12,7 +12,7 @@ import { storedImagesOf } from '#src/backups/image-backups.ts';
 import { formatMebibytes, type InventoryItem, inventoryOfImages } from '#src/backups/inventory.ts';
 import { createBackupPlaceOpener, locateBackups } from '#src/backups/locate.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
-import { findVolumeBackupIndex } from '#src/backups/volume-backups.ts';
+import { findVolumeBackupContent } from '#src/backups/volume-backups.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
@@ -63,7 +63,7 @@ export async function loadClusterBackup(
       store,
       open: createBackupDecryptor(store, createCrypto(), clusterKey),
       backup,
-      find: async (id) => (await findVolumeBackupIndex(stored, id))?.header,
+      find: (id) => findVolumeBackupContent(stored, id),
       node,
       uuid: () => random.uuid(),
       nowMs: Date.now(),
@@ -104,6 +104,7 @@ export function describeClusterRestorePlan(plan: LoadedClusterBackup, start: str
 }
 
 function describeFate(one: VolumeRestoreOutcome): [string, string] {
+  if (one.fate === 'filled' && one.content.damage !== undefined) return ['INCOMPLETE', one.content.damage];
   if (one.fate === 'filled')
     return [formatMebibytes(one.content.usedBytes), `as it was at ${one.content.cutAt.slice(0, 19)}Z`];
   return [
