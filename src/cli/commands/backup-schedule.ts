@@ -111,16 +111,24 @@ export async function scheduleBackups(
   if (isInContainer) mkdirSync(directory, { recursive: true, mode: 0o700 });
 
   await saveKey(keyFile, key);
-  const first = await withScheduleRollback(place, async (undoSteps, interrupted) => {
-    if (bucket !== undefined) undoSteps.push(await storeCredentials(api, bucket.place));
-    undoSteps.push(() => api.text('PATCH', path, inversePatch({ spec: { backups } }, { spec: { backups: present } })));
-    await api.text('PATCH', path, { spec: { backups } });
-    const outcome = await backUpNow(interrupted);
-    if (outcome.error !== undefined) throw new Error(outcome.error);
-    if (isInContainer && !pathExistsOrThrow(outcome.place ?? ''))
-      throw new Error('the nodes run in a container, whose engine has another folder of this name than this computer');
-    return outcome;
-  });
+  const first = await withScheduleRollback(
+    place,
+    async (undoSteps, interrupted) => {
+      if (bucket !== undefined) undoSteps.push(await storeCredentials(api, bucket.place));
+      undoSteps.push(() =>
+        api.text('PATCH', path, inversePatch({ spec: { backups } }, { spec: { backups: present } })),
+      );
+      await api.text('PATCH', path, { spec: { backups } });
+      const outcome = await backUpNow(interrupted);
+      if (outcome.error !== undefined) throw new Error(outcome.error);
+      if (isInContainer && !pathExistsOrThrow(outcome.place ?? ''))
+        throw new Error(
+          'the nodes run in a container, whose engine has another folder of this name than this computer',
+        );
+      return outcome;
+    },
+    present && backUpNow,
+  );
   const writer = node === '' ? 'the leader' : node;
   console.log(`${writer} writes a backup to ${bucket === undefined ? directory : place} at '${backups.schedule}'`);
   console.log(`${keyFile} decrypts every backup of this cluster; copy it off these machines`);
@@ -159,11 +167,14 @@ export function bucketSettingsPatch({ s3, sessionToken }: BucketPlace, present: 
 
 /**
  * Runs `change`. If `change` fails, runs the undo steps that it has registered. Ctrl-C and SIGTERM do not end the
- * process but abort `interrupted`, so that a write in progress finishes before it is undone. Faults: BACKUP_FAILED.
+ * process but abort `interrupted`, so that a write in progress finishes before it is undone. `backUpAsBefore` then runs
+ * the earlier schedule, since the status would report the refused one as a problem until the next backup.
+ * Faults: BACKUP_FAILED.
  */
 export async function withScheduleRollback<T>(
   place: string,
   change: (undoSteps: Undo[], interrupted: AbortSignal) => Promise<T>,
+  backUpAsBefore?: (interrupted: AbortSignal) => Promise<ScheduledBackupStatus>,
 ): Promise<T> {
   const interrupted = abortOnInterrupt();
   const undoSteps: Undo[] = [];
@@ -173,18 +184,22 @@ export async function withScheduleRollback<T>(
     const why = interrupted.aborted
       ? `interrupted before the first backup to ${place} had finished`
       : `no backup was written to ${place}: ${errorMessageOf(error)}`;
-    throw new Fault('BACKUP_FAILED', `${why}; ${await undo(undoSteps)}`, 'later', error);
+    const confirm = interrupted.aborted ? undefined : backUpAsBefore?.bind(undefined, interrupted);
+    throw new Fault('BACKUP_FAILED', `${why}; ${await undo(undoSteps, confirm)}`, 'later', error);
   }
 }
 
 /** Runs the steps that restore the earlier backup schedule, and returns a message that says whether that worked. */
-async function undo(steps: readonly Undo[]): Promise<string> {
+async function undo(steps: readonly Undo[], backUp?: () => Promise<ScheduledBackupStatus>): Promise<string> {
   try {
     for (const step of steps) await step();
-    return 'the schedule is unchanged';
   } catch (error) {
     return `the earlier schedule could not be put back (${errorMessageOf(error)}); check 'kubectl get settings cluster -o yaml'`;
   }
+  if (backUp === undefined) return 'the schedule is unchanged';
+  console.error('the new schedule has failed; waiting for a backup by the earlier one');
+  const { error } = await backUp().catch((cause: unknown) => ({ error: errorMessageOf(cause) }));
+  return `the schedule is unchanged${error === undefined ? '' : `, but its backup is not confirmed: ${error}`}`;
 }
 
 /** Returns the merge patch (RFC 7386) that reverts `patch`. */

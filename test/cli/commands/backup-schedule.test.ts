@@ -93,3 +93,24 @@ test('the description of a retention names every limit', (t) => {
   t.is(describeRetention({ keepDays: 1, keepDaily: 30 }), 'all that are at most 1 day old, and one a day for 30 days');
   t.is(describeRetention({ keep: 2, keepDays: 7 }), 'the newest 2 that are at most 7 days old');
 });
+
+test.serial(
+  'after a refused schedule the earlier one writes a backup, which replaces the failure in the status',
+  async (t) => {
+    const steps: string[] = [];
+    const refuse = (outcome: { error?: string }): Promise<unknown> =>
+      withScheduleRollback(
+        '/new',
+        (undoSteps) => {
+          undoSteps.push(() => Promise.resolve(steps.push('undo')));
+          return Promise.reject(new Error('denied'));
+        },
+        () => Promise.resolve((steps.push('backup'), outcome)),
+      );
+    await t.throwsAsync(refuse({}), { message: /denied; the schedule is unchanged$/ });
+    t.deepEqual(steps, ['undo', 'backup']);
+    await t.throwsAsync(refuse({ error: 'no room' }), {
+      message: /unchanged, but its backup is not confirmed: no room$/,
+    });
+  },
+);
