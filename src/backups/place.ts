@@ -58,6 +58,7 @@ export function parseBucketUrl(text: string): Omit<Bucket, 'region'> & { backup?
   const url = URL.parse(text);
   const path = url && decodedPathOf(url);
   if (url === null || path === null) throw wrong;
+  if (/[?#]/.test(text)) throw new Fault('BACKUP_URL', `${wrong.message}, without '?' or '#'`, 'never');
   const backup = (SCHEDULED_NAME.exec(path) ?? /[^/]+\.backup$/.exec(path))?.[0];
   const folder = path.slice(0, path.length - (backup?.length ?? 0));
   const [, bucket, prefix = ''] = /^([a-zA-Z\d][\w.-]+)(?:\/(.*))?$/s.exec(folder) ?? [];

@@ -56,7 +56,14 @@ test("a bucket's URL prints as it was given, and the name of a backup is split o
     t.is(formatBucketUrl({ ...parseBucketUrl(url), region: '' }), url);
     t.deepEqual(parseBucketUrl(url + name), { ...parseBucketUrl(url), backup: name });
   }
-  for (const url of ['https://', 'https://host/', 'http://192.0.2.1:9000/', 'https://h.test/%zz'])
+  for (const url of [
+    'https://',
+    'https://host/',
+    'http://192.0.2.1:9000/',
+    'https://h.test/%zz',
+    'https://h.test/b1/a#b',
+    'https://h.test/b1/a?c',
+  ])
     t.throws(() => parseBucketUrl(url), { code: 'BACKUP_URL' });
 });
 
