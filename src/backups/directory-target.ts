@@ -1,12 +1,20 @@
 /** A directory as the destination of backups. */
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
-import { Fault } from '#src/base/fault.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
 import { type BackupTarget, verifyWrittenBackup, backupAbsentFault } from './target.ts';
 
 const PARTIAL = '.partial';
 
 /** Stores backups as files in a directory. A file has the suffix `.partial` until it has been read back. */
 export function createDirectoryBackupTarget(disk: Disk, path: string): BackupTarget {
+  async function withFile<T>(name: string, work: (file: DiskFile) => Promise<T>): Promise<T> {
+    const file = await disk.open(name);
+    try {
+      return await work(file);
+    } finally {
+      await file.close();
+    }
+  }
   return {
     place: path,
     async write(name, chunks) {
@@ -56,20 +64,23 @@ export function createDirectoryBackupTarget(disk: Disk, path: string): BackupTar
     },
     async open(name) {
       if (!(await disk.exists(name))) throw backupAbsentFault(path, name);
-      const each = async <T>(work: (file: DiskFile) => Promise<T>): Promise<T> => {
-        const file = await disk.open(name);
-        try {
-          return await work(file);
-        } finally {
-          await file.close();
-        }
-      };
       return {
-        size: await each((file) => file.size()),
-        read: async (offset, length) => await each((file) => file.read(offset, length)),
+        size: await withFile(name, (file) => file.size()),
+        read: async (offset, length) => await withFile(name, (file) => file.read(offset, length)),
       };
     },
     names: async (folder) => await disk.list(folder),
+    async sizes(folder, suffix) {
+      const sizes = new Map<string, number>();
+      for (const name of (await disk.list(folder)).filter((one) => one.endsWith(suffix)))
+        try {
+          sizes.set(name, await withFile(`${folder}/${name}`, (file) => file.size()));
+        } catch (error) {
+          // The file may have been pruned since the listing.
+          if (!isFault(error, 'DISK_NOT_FOUND')) throw error;
+        }
+      return sizes;
+    },
     async remove(name) {
       await disk.remove(name);
       await disk.syncDirectory(name.slice(0, Math.max(0, name.lastIndexOf('/'))));

@@ -12,6 +12,7 @@ import {
   deriveImageBackupKey,
   findStoredImages,
   type ImageBackupStore,
+  listStoredChunks,
   readStoredImage,
   type StoredImage,
   storeImages,
@@ -153,7 +154,7 @@ export async function storedImagesOf({
   try {
     const folder = backupContentFolder(clusterId, 'images');
     const { images } = await findStoredImages({ place, folder }, time);
-    const there = new Set(await place.names(folder));
+    const there = await listStoredChunks({ place, folder });
     const whole = images.filter((image) => image.keyId === keyId && image.chunks.every((name) => there.has(name)));
     return new Map(whole.map((image) => [image.digest, image]));
   } catch (error) {

@@ -64,6 +64,11 @@ export async function findStoredImages(
   return index === undefined ? { images: [] } : { index, images: await readIndex(of, index) };
 }
 
+/** Returns the names of the chunks at the destination. An empty file counts as missing. */
+export async function listStoredChunks({ place, folder }: ImageFolder): Promise<Set<string>> {
+  return new Set([...(await place.sizes(folder, CHUNK))].flatMap(([name, size]) => (size > 0 ? [name] : [])));
+}
+
 /**
  * Makes the backup of this time have these images. `withArchive` is called only for an image that is not stored whole.
  * Returns the reasons why images are missing, by digest.
@@ -82,7 +87,7 @@ export async function storeImages(
     withArchive: <T>(digest: string, take: (archive: AsyncIterable<Uint8Array>) => Promise<T>) => Promise<T>;
   },
 ): Promise<Map<string, string>> {
-  const there = new Set(await store.place.names(store.folder));
+  const there = await listStoredChunks(store);
   const before = await findStoredImages(store, time).catch((error: unknown) => {
     if (!(error instanceof Fault) || error.code !== 'BACKUP_BROKEN') throw error;
     return undefined; // A new index replaces the damaged one.

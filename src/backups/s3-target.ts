@@ -106,6 +106,17 @@ class S3BackupTarget implements BackupTarget {
     return await this.#namesBelow(`${folder}/`);
   }
 
+  async sizes(folder: string, suffix: string): Promise<Map<string, number>> {
+    const { length } = `${await this.#client.keyPrefix()}${folder}/`;
+    const sizes = new Map<string, number>();
+    for await (const page of this.#listingOf(`${folder}/`))
+      for (const object of xmlElements(page, 'Contents')) {
+        const name = xmlValues(object, 'Key')[0]?.slice(length) ?? '';
+        if (name.endsWith(suffix)) sizes.set(name, Number(xmlValues(object, 'Size')[0]));
+      }
+    return sizes;
+  }
+
   async remove(name: string): Promise<void> {
     await this.#retention.remove(name, 'hide');
   }
@@ -138,12 +149,16 @@ class S3BackupTarget implements BackupTarget {
     }
   }
 
+  #listingOf(below: string): AsyncIterable<string> {
+    const query = { 'list-type': '2', delimiter: '/' };
+    return this.#client.pages(below, query, { 'continuation-token': 'NextContinuationToken' });
+  }
+
   /** Lists the names below a prefix, up to the next '/'. */
   async #namesBelow(below: string): Promise<string[]> {
     const { length } = (await this.#client.keyPrefix()) + below;
-    const query = { 'list-type': '2', delimiter: '/' };
     const names: string[] = [];
-    for await (const page of this.#client.pages(below, query, { 'continuation-token': 'NextContinuationToken' }))
+    for await (const page of this.#listingOf(below))
       for (const key of [...xmlValues(page, 'Key'), ...xmlValues(page, 'Prefix')])
         if (key.length > length) names.push(key.slice(length).replace(/\/$/, ''));
     return names;

@@ -29,6 +29,7 @@ import {
   backupSnapshotName,
   backupSnapshotTakenAtMs,
   deriveVolumeBackupKey,
+  findDamagedPacks,
   findVolumeBackupIndexAt,
   pruneVolumeBackups,
   readVolumeBackupContent,
@@ -94,10 +95,9 @@ export async function findVolumeBackupContent(
   const found = await findVolumeBackupIndex(of, id);
   if (found === undefined) return undefined;
   const { folder, header } = found;
-  const there = new Set(await of.place.names(folder));
-  const absent = header.packs.map(([name]) => `${name}.pack`).filter((name) => !there.has(name));
+  const absent = await findDamagedPacks({ place: of.place, folder }, header);
   if (absent.length === 0) return header;
-  return { ...header, damage: `${absent.length} of its files are missing, such as ${folder}/${absent[0]}` };
+  return { ...header, damage: `${absent.length} of its files are missing or damaged, such as ${folder}/${absent[0]}` };
 }
 
 export interface VolumeBackupOptions {

@@ -13,6 +13,7 @@ import { EXTENT_NUMBERS } from './extents.ts';
 import {
   BACKUP_EXTENTS_MAX,
   backupSnapshotTakenAtMs,
+  findDamagedPacks,
   readVolumeBackupIndex,
   readVolumeBackupIndexHeader,
   uploadVolumeBackup,
@@ -101,15 +102,14 @@ async function chooseBaseIndex(
   { time, snapshot }: VolumeUpload,
   snapshots: readonly VolumeSnapshotRecord[],
 ): Promise<VolumeBackupIndex | undefined> {
-  const there = new Set(await store.place.names(store.folder));
-  const indexes = [...there].filter((name) => name.endsWith('.index')).toSorted();
+  const indexes = (await store.place.names(store.folder)).filter((name) => name.endsWith('.index')).toSorted();
   // An index that was written while a clock was ahead sorts as the latest long after its snapshot is gone.
   for (const name of new Set([indexes.at(-1), indexes.findLast((one) => one <= `${time}.index`)])) {
     const index = name === undefined ? undefined : await readUnlessUnusable(store, name);
     if (index === undefined || index.cut === snapshot.name) continue;
     if (!snapshots.some((one) => one.id === index.cut && isReadable(one))) continue;
-    // A pack may have been deleted at the destination, as by a lifecycle rule.
-    const isWhole = index.packs.every(([pack]) => there.has(`${pack}.pack`));
+    // A pack may have been deleted or truncated at the destination, as by a lifecycle rule or a failed copy.
+    const isWhole = (await findDamagedPacks(store, index)).length === 0;
     // The extent list of a volume with scattered writes grows until a full upload resets it.
     return isWhole && index.extents.length < BACKUP_EXTENTS_MAX * EXTENT_NUMBERS ? index : undefined;
   }

@@ -70,8 +70,8 @@ export interface VolumeBackupIndexHeader {
   usedBytes: number;
   /** Identifies the cluster key from which this volume's key is derived. */
   keyId: string;
-  /** The packs that the index needs, each with its number of pages. */
-  packs: [name: string, pages: number][];
+  /** The packs that the index needs, each with its number of pages and its size. Earlier releases wrote no size. */
+  packs: [name: string, pages: number, bytes?: number][];
   /**
    * For an upload in progress, the volume offset up to which all differences from the older snapshot have been written.
    */
@@ -234,8 +234,9 @@ class Packer {
     if (this.#pages === 0) return;
     const name = `${this.#about.cut}-${this.#attempt}-${this.#packs.length}`;
     const content = this.#content.subarray(0, this.#pages * BACKUP_PAGE_BYTES);
-    this.sentBytes += await writeSealedFile(this.#store, `${name}.pack`, content);
-    this.#packs.push([name, this.#pages]);
+    const bytes = await writeSealedFile(this.#store, `${name}.pack`, content);
+    this.sentBytes += bytes;
+    this.#packs.push([name, this.#pages, bytes]);
     this.#pages = 0;
     if (this.#extents.length > BACKUP_EXTENTS_MAX * EXTENT_NUMBERS)
       throw new Fault(
@@ -370,6 +371,18 @@ export async function readVolumeBackupIndexHeader(
     if (head.includes(10) || length >= size) return headerIn(head, path);
   }
   return headerIn(await readWholeBackupFile(of, name), path);
+}
+
+/** Returns the files of the packs that are missing, empty, or of another size than was written. */
+export async function findDamagedPacks(
+  { place, folder }: Pick<VolumeBackupStore, 'place' | 'folder'>,
+  { packs }: Pick<VolumeBackupIndexHeader, 'packs'>,
+): Promise<string[]> {
+  const sizes = await place.sizes(folder, '.pack');
+  return packs.flatMap(([name, _pages, written]) => {
+    const size = sizes.get(`${name}.pack`) ?? 0;
+    return size > 0 && size === (written ?? size) ? [] : [`${name}.pack`];
+  });
 }
 
 function headerIn(bytes: Uint8Array, name: string): VolumeBackupIndexHeader {

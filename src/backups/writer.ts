@@ -105,7 +105,8 @@ class BackupWriter {
       if (content === undefined) return {};
       const found = await listNeededFiles(target, { clusterId, time: formatBackupTimestamp(takenAtMs) });
       const [first] = found.absent;
-      if (first !== undefined) return { gone: `${found.absent.length} of its files are missing, such as ${first}` };
+      if (first !== undefined)
+        return { gone: `${found.absent.length} of its files are missing or damaged, such as ${first}` };
       if (found.volumeCount < content.volumeCount)
         return { gone: `only ${found.volumeCount} of its ${content.volumeCount} volumes are left` };
       return content.hasImages && found.imageCount === 0 ? { gone: 'its images are missing' } : {};

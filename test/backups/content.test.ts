@@ -69,20 +69,23 @@ test('a backup outlasts a connection to a volume that breaks twice, and names th
   t.deepEqual((await lab.backUp()).volumes?.failed, ['shop/db: the connection has ended']);
 });
 
-for (const suffix of ['.pack', '.chunk'])
-  test(`a ${suffix} file that is deleted at the destination is noticed, also by a restore's plan, and the next backup is whole`, async (t) => {
+for (const [suffix, bytesLeft] of [['.pack'], ['.pack', 0], ['.pack', 30], ['.chunk'], ['.chunk', 0]] as const)
+  test(`a ${suffix} file that is ${bytesLeft === undefined ? 'deleted' : `cut to ${bytesLeft} bytes`} at the destination is noticed, also by a restore's plan, and the next backup is whole`, async (t) => {
     const { files, target, lab } = labWith({ keep: 2 });
     lab.archives.set('v1', await archiveOf(1));
     lab.pages.set(7, 1);
     const first = await lab.backUp();
     t.deepEqual(await lab.check(first), {});
-    files.delete([...files.keys()].find((name) => name.endsWith(suffix))!);
+    const [path, bytes] = [...files].find(([name]) => name.endsWith(suffix))!;
+    if (bytesLeft === undefined) files.delete(path);
+    else files.set(path, bytes.subarray(0, bytesLeft));
     t.regex((await lab.check(first)).gone ?? '', /^1 of its files are missing/);
     const left = suffix === '.pack' ? { hasVolume: false, images: ['v1'] } : { hasVolume: true, images: [] };
     t.deepEqual(await lab.plan(target, first.takenAtMs), left);
     const second = await lab.backUp();
     t.deepEqual(await lab.check(second), {});
     t.deepEqual(await lab.restoreVolume(target, second.takenAtMs), lab.pages);
+    t.true(lab.archives.get('v1')!.equals(await lab.restoreImage(target, second.takenAtMs, 'v1')));
   });
 
 test('after more than a month of frequent backups, only what the retained ones need is stored, and each restores', async (t) => {

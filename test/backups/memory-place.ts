@@ -30,6 +30,10 @@ export function memoryPlace(files: Map<string, Uint8Array>): BackupFileStore {
       Promise.resolve(
         [...files.keys()].flatMap((name) => (name.startsWith(`${folder}/`) ? [name.slice(folder.length + 1)] : [])),
       ),
+    sizes(folder, suffix) {
+      const found = [...files].filter(([name]) => name.startsWith(`${folder}/`) && name.endsWith(suffix));
+      return Promise.resolve(new Map(found.map(([name, { length }]) => [name.slice(folder.length + 1), length])));
+    },
     remove: (name) => Promise.resolve(void files.delete(name)),
   };
 }

@@ -13,7 +13,7 @@ import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { TAR_ARCHIVES } from '#src/drivers/archives.ts';
 import { restoreClaimFiles } from '#src/backups/claim-files.ts';
 import { planRestoreUndo } from '#src/backups/restore.ts';
-import { readVolumeBackupIndex } from '#src/backups/volumes.ts';
+import { findDamagedPacks, readVolumeBackupIndex } from '#src/backups/volumes.ts';
 import { memoryStore } from './memory-place.ts';
 import { RestoreWorld } from './restore-world.ts';
 
@@ -55,6 +55,7 @@ test("a claim's files are restored from an earlier release's backup with their c
   } as unknown as ByteStream;
   const peers = { openStream: () => Promise.resolve(stream) } as unknown as Peers;
   const index = await readVolumeBackupIndex(store, '20260101T000000Z.index');
+  t.deepEqual(await findDamagedPacks(store, index), [], 'packs without a recorded size are not taken for damaged');
   await restoreClaimFiles(store, { peers, index, directory: { id: 'v', node: 'n1' } });
   t.is(readFileSync(join(folder, 'sub/gap'), 'latin1'), `before${'\0'.repeat(20_000)}after`);
   t.is(readFileSync(join(folder, 'secret'), 'utf8'), 'ahoy');

@@ -141,6 +141,7 @@ for (const kind of ['MinIO', 'SeaweedFS'] as const) {
     await target.put('volumes/v/2.pack', bytes.subarray(0, 10));
     t.deepEqual(await target.names('volumes/v'), ['1.pack', '2.pack']);
     t.deepEqual(await target.names('volumes'), ['v']);
+    t.deepEqual(Object.fromEntries(await target.sizes('volumes/v', '.pack')), { '1.pack': bytes.length, '2.pack': 10 });
     const { size, read } = await target.open('volumes/v/1.pack');
     t.is(size, bytes.length);
     for (const at of [5000, 65_530, 90_000]) t.deepEqual(new Uint8Array(await read(at, 70)), bytes.slice(at, at + 70));
