@@ -39,17 +39,17 @@ export function applyHeaderChange(
 
 function prepare({ set = [], add = [], remove = [] }: HeaderChange): Prepared {
   const ready = { set: set.flatMap(fieldOf), add: add.flatMap(fieldOf) };
-  const removed = remove.map((name) => name.toLowerCase()).filter((key) => !isFraming(key));
+  const removed = remove.map((name) => name.toLowerCase()).filter((key) => !isFramingField(key));
   return { ...ready, gone: new Set([...ready.set.map(({ key }) => key), ...removed]) };
 }
 
 function fieldOf({ name, value }: { name: string; value: string }): HttpHeaderField[] {
   const key = name.toLowerCase();
-  if (!NAME.test(name) || isFraming(key)) return [];
+  if (!NAME.test(name) || isFramingField(key)) return [];
   // A line break in a value would begin another field.
   const bytes = Buffer.from(value).toString('latin1');
   return [{ name, key, value: trimFieldValue(bytes.replaceAll(/[^\t -~\x80-\xff]/g, ' ')) }];
 }
 
 /** Only the proxy writes the header fields that frame a message. */
-const isFraming = (key: string): boolean => key !== 'host' && isHopByHopField(key);
+export const isFramingField = (key: string): boolean => key !== 'host' && isHopByHopField(key);

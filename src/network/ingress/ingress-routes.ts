@@ -22,6 +22,7 @@ import {
   proxySettingsFromAnnotations,
 } from './annotations.ts';
 import { isCanaryIngress } from './canary.ts';
+import { isFramingField } from './header-changes.ts';
 import { normalizeIngressRulePath } from './path.ts';
 import { parseServiceDnsName, resolveBackendPool, type ServiceBackendPool, type ServiceLookup } from './pools.ts';
 import type {
@@ -225,13 +226,18 @@ function customHeadersOf(
   if (configMap === undefined) return {};
   const [namespace = '', name] = customHeadersKeyOf(ingress)?.split('/') ?? [];
   const found = name === undefined ? undefined : configMap(namespace, name);
+  const annotation = `${NGINX_ANNOTATION_PREFIX}custom-headers`;
   if (found === undefined) {
-    const annotation = `${NGINX_ANNOTATION_PREFIX}custom-headers`;
     const message = `annotation ${annotation}: "${ingress.metadata.annotations?.[annotation]}" is not a ConfigMap that exists in the namespace of the Ingress`;
     problems.push({ reason: 'BadAnnotation', message });
   }
   // Every key of a ConfigMap is a valid name of a header.
   const set = Object.entries(found?.data ?? {}).map(([key, value]) => ({ name: key, value }));
+  const ignored = set.flatMap((header) => (isFramingField(header.name.toLowerCase()) ? header.name : []));
+  if (ignored.length > 0) {
+    const message = `annotation ${annotation}: remove ${ignored.join(', ')} from ConfigMap ${name}; only the proxy sets such headers`;
+    problems.push({ reason: 'UnsupportedAnnotation', message });
+  }
   return set.length === 0 ? {} : { responseHeaders: { set } };
 }
 

@@ -148,6 +148,16 @@ test('custom-headers cannot read a ConfigMap of another namespace', (t) => {
   t.regex(problems.join(), /is not a ConfigMap that exists in the namespace of the Ingress/);
 });
 
+test('custom-headers reports the headers that only the proxy sets', (t) => {
+  const { reports } = buildRoutingTable({
+    ...referencesTo([80]),
+    configMap: () => ({ metadata: {}, data: { A: '1', 'Content-Length': '5' } }),
+    classes: [],
+    ingresses: [ingress({ 'custom-headers': 'headers' })],
+  });
+  t.regex(reports[0]?.problems[0]?.message ?? '', /custom-headers: remove Content-Length from ConfigMap headers;/);
+});
+
 test('upstream-hash-by sends requests with the same key to the same Pod', async (t) => {
   const { http, use } = await proxyLab(t);
   const ports = await Promise.all(['a', 'b', 'c'].map((name) => pod(t, (_, response) => response.end(name))));
