@@ -18,7 +18,6 @@ import {
 import { compression, crypto, FOLDER, key, memoryPlace } from './memory-place.ts';
 
 const PAGES = isLong ? 6000 : 2000;
-const FIXTURE = new URL('../fixtures/volume-backup.json', import.meta.url);
 type Content = Map<number, Uint8Array>;
 
 /** Returns a highly compressible page that identifies the write that produced it. */
@@ -97,20 +96,27 @@ for (const seed of isLong ? [1, 2, 3] : [1])
   });
 
 /**
- * The fixture was written by `uploadVolumeBackup` of the first release with volume backups. It has two nightly backups, and the
+ * Each fixture was written by `uploadVolumeBackup` of the first release with its format. It has two nightly backups, and the
  * second reuses a pack of the first.
  */
-test('volume backups written by the first release that had them still restore completely', async (t) => {
-  const fixture = JSON.parse(readFileSync(FIXTURE, 'utf8')) as Record<string, string>;
-  const files = new Map(Object.entries(fixture).map(([name, text]) => [name, Uint8Array.fromBase64(text)]));
-  const place = memoryPlace(files);
-  const told = async (time: string) =>
-    [...(await restored(place, time))]
-      .map(([page, bytes]) => `${page} ${Buffer.from(bytes.subarray(0, 9)).toString()}`)
-      .toSorted();
-  t.deepEqual(await told('20260101T000000Z'), ['0 write 1 w', '7 write 2 w', '8 write 3 w']);
-  t.deepEqual(await told('20260102T000000Z'), ['0 write 1 w', '7 write 4 w']);
-});
+for (const [format, file] of [
+  ['without', 'volume-backup.json'],
+  ['with', 'volume-backup-with-sizes.json'],
+])
+  test(`stored volume backups ${format} the sizes of their packs restore completely`, async (t) => {
+    const fixture = JSON.parse(readFileSync(new URL(`../fixtures/${file}`, import.meta.url), 'utf8')) as Record<
+      string,
+      string
+    >;
+    const files = new Map(Object.entries(fixture).map(([name, text]) => [name, Uint8Array.fromBase64(text)]));
+    const place = memoryPlace(files);
+    const told = async (time: string) =>
+      [...(await restored(place, time))]
+        .map(([page, bytes]) => `${page} ${Buffer.from(bytes.subarray(0, 9)).toString()}`)
+        .toSorted();
+    t.deepEqual(await told('20260101T000000Z'), ['0 write 1 w', '7 write 2 w', '8 write 3 w']);
+    t.deepEqual(await told('20260102T000000Z'), ['0 write 1 w', '7 write 4 w']);
+  });
 
 test('the header of an index with thousands of packs is read without the rest of the file', async (t) => {
   const packs = Array.from({ length: 5000 }, (_, at) => [`backup-1767225600000-0123abcd-${at}`, 2048]);
