@@ -79,7 +79,7 @@ export async function executeMembershipRequest(
     return removed(agent.name);
   }
   const name = findCurrentMember(status, asked) ?? asked;
-  if (action === 'remove') requireStill(status, asked);
+  if (action === 'remove') requireNotLeaving(status, asked);
   if (action === 'transfer') return await transfer(membership, status, name);
   if (action === 'remove' && name === asked && !isMember(status, name)) {
     // The member is already removed. The request was repeated because its response was lost, perhaps on a link of the
@@ -174,7 +174,7 @@ function isMember({ voters, learners }: ReplicaStatus, name: string): boolean {
  * Rejects the request while the member's removal is still uncommitted. The member's vote may be needed to commit it,
  * and an operator who was told that it is removed might switch it off.
  */
-function requireStill({ leaving }: ReplicaStatus, asked: string): void {
+export function requireNotLeaving({ leaving }: ReplicaStatus, asked: string): void {
   const found = leaving.find((id) => id === asked || nodeNameOfMember(id) === asked);
   if (found === undefined) return;
   const message = `${found} is being removed, and is needed until the others have agreed on it; ask again in a moment`;

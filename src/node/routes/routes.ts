@@ -35,7 +35,7 @@ import type { EncryptionAtRest } from '#src/server/registry/encryption/encryptio
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import { checkPeerAddress, sha256HexOfText, checkMemberName, parseJoinRequest } from '#src/cluster/join.ts';
-import { executeMembershipRequest, parseMembershipRequest } from '#src/cluster/operations.ts';
+import { executeMembershipRequest, parseMembershipRequest, requireNotLeaving } from '#src/cluster/operations.ts';
 import { createSecretsRoutes } from './secrets-routes.ts';
 import { noLeaderReason } from '../health/status.ts';
 import type { ServerVolumes } from '../storage/volumes.ts';
@@ -97,6 +97,8 @@ export function clusterRoutes(options: RouteOptions): NodeHttpRoute[] {
       const body = await readJsonRequestBody(request);
       const { action, name } = parseMembershipRequest(body);
       const isAccepted = (body as { leaveVolumes?: unknown }).leaveVolumes === true;
+      // The check of the volumes needs a quorum too, but cannot say why there is none.
+      if (action === 'remove') members.requireRemovalPossible(name);
       const volumesLeft = action === 'remove' ? await volumes.beforeRemoval(nodeNameOfMember(name), isAccepted) : [];
       return { message: await members.change(body), ...(volumesLeft.length > 0 && { volumesLeft }) };
     }),
@@ -235,6 +237,8 @@ interface MemberChanges {
   join(body: unknown): Promise<unknown>;
   /** Promotes, demotes or removes a member, or makes a similar change. Returns a sentence that says what was done. */
   change(body: unknown): Promise<unknown>;
+  /** Faults: CLUSTER_NO_LEADER, CLUSTER_REMOVING. */
+  requireRemovalPossible(name: string): void;
 }
 
 /** Handles membership changes, which only the leader makes. Any other node forwards the request to it. */
@@ -250,14 +254,18 @@ function createMemberChanges(options: {
   const { ports, keys, records, membership, wire, clientAddress } = options;
   const { clock, crypto } = ports;
 
+  function requireLeader(): string {
+    const { leader } = membership.status();
+    if (leader !== undefined) return leader;
+    const why = noLeaderReason(membership, wire) ?? 'the leader has just changed; try again';
+    throw new Fault('CLUSTER_NO_LEADER', why, 'later');
+  }
+
   /** Does the work here if this node is the leader, and otherwise forwards the request to the leader. */
   async function byLeader(method: string, body: unknown, work: (body: unknown) => Promise<unknown>): Promise<unknown> {
-    const { leader, self } = membership.status();
-    if (leader === undefined) {
-      const why = noLeaderReason(membership, wire) ?? 'the leader has just changed; try again';
-      throw new Fault('CLUSTER_NO_LEADER', why, 'later');
-    }
-    return leader === self ? await work(body) : await wire.request(leader, method, body, { timeoutMs: TIMEOUT_MS });
+    const leader = requireLeader();
+    if (leader === membership.status().self) return await work(body);
+    return await wire.request(leader, method, body, { timeoutMs: TIMEOUT_MS });
   }
 
   const admit = (body: unknown): Promise<unknown> =>
@@ -294,6 +302,10 @@ function createMemberChanges(options: {
     async join(body) {
       parseJoinRequest(body);
       return await byLeader(JOIN_METHOD, body, admit);
+    },
+    requireRemovalPossible(name) {
+      requireLeader();
+      requireNotLeaving(membership.status(), name);
     },
     async change(body) {
       parseMembershipRequest(body);
