@@ -3,6 +3,7 @@
  */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
+import { getPriority } from 'node:os';
 import { text } from 'node:stream/consumers';
 import test from 'ava';
 import { isMachineOverloaded } from '#src/host/low-priority.ts';
@@ -34,7 +35,7 @@ test("a stopping node lowers the priority of its process and its own session, bu
 });
 
 test('on a busy machine a stopping node keeps its priority, so that it still exits in time', async (t) => {
-  t.deepEqual(await after(true, '0.50 0.10 0.10 900/1000 4242'), { nice: 0, sessionToo: false });
+  t.deepEqual(await after(true, '0.50 0.10 0.10 900/1000 4242'), { nice: getPriority(), sessionToo: false });
   for (const [loads, want] of [
     ['1.90 0.10 0.10 3/500 4242', false],
     ['2.10 0.10 0.10 1/500 4242', true],
