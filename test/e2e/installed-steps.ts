@@ -181,7 +181,7 @@ export const STEPS: Step[] = [
       const [down = '', verify = '', dump = '', up = ''] = manual.commands(REPAIR, 'A damaged disk');
       await site.type(c, down);
       await site.type(c, verify);
-      t.regex(await site.type(c, dump), /\b100\b/);
+      t.regex(await site.type(c, dump), /^\d+ {2}term \d+ /m);
       const segment = `$(find ${DATA}/consensus -name 'segment-*' | sort | tail -n 1)`;
       await site.type(c, `printf 'damage' | dd of=${segment} bs=1 seek=9000 conv=notrunc`);
       t.regex(await site.refused(c, verify), /offset/);
