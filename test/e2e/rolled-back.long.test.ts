@@ -4,7 +4,7 @@
  * only `test:long` runs it.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { closeSync, openSync, readdirSync, readFileSync, renameSync, rmSync, writeSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
@@ -14,6 +14,7 @@ import { hasCommit, unpackRelease } from '#test/support/earlier-release.ts';
 import { canMakeNetns, eventually, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
+import { openCopyFiles } from '#test/volumes/copy-files.ts';
 
 const EARLIER = '98305fa8';
 const PORTS: Record<string, number> = { a: 6443, b: 6543, c: 6643 };
@@ -213,7 +214,7 @@ const WAYS: Record<string, (site: Site) => Promise<void>> = {
   },
   async 'an old data disk under a node that keeps its identity'(site) {
     await leaveImageBehind(site);
-    for (const name of ['data', 'marks', 'sums', 'progress'])
+    for (const name of ['data', 'marks', 'checksums', 'checksum-epochs', 'progress'])
       execFileSync('cp', [join(site.copyOn('image'), name), join(site.copyOn('b'), name)]);
     await site.on('b', 'up');
   },
@@ -250,10 +251,10 @@ async function findDifference(site: Site): Promise<void> {
 
   await site.deletePod();
   await site.on('b', 'down');
-  const file = openSync(join(site.copyOn('b'), 'data'), 'r+');
-  writeSync(file, 'wrong', 100);
-  closeSync(file);
-  rmSync(join(site.copyOn('b'), 'sums'));
+  const files = await openCopyFiles(site.copyOn('b'));
+  const data = Buffer.from('wrong');
+  t.deepEqual(await new Promise((resolve) => files.blocks.write({ at: 100, length: data.length, data }, resolve)), {});
+  await files.close();
   await site.on('b', 'up');
   await site.inSync();
   const different = await site.run('a', 'volume', 'verify', 'data');
