@@ -40,7 +40,7 @@ const FOLLOW_MS = 30_000;
 const SERVER_WAIT_MS = 3000;
 /**
  * The timeout for a server's response headers: a little longer than a server takes for any request (REQUEST_DEADLINE_MS
- * in gate.ts).
+ * in src/server/apiserver/gate/permit.ts).
  */
 const HEAD_TIMEOUT_MS = 70_000;
 

@@ -27,7 +27,7 @@ import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { ClusterRecords, RegisteredAgent } from '#src/cluster/records.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
-import { serveAgentApiRequests } from '#src/server/apiserver/carried.ts';
+import { serveAgentApiRequests } from '#src/server/apiserver/agent-requests.ts';
 import { AGENT_REPORT_RPC, type AgentReport, type ServerAddressList } from './agent-report.ts';
 import { reachablePeers } from './peer-liveness.ts';
 

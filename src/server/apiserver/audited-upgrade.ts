@@ -5,21 +5,21 @@ import type { RequestAuditRecord } from './audit/audit.ts';
 const SWITCHING_PROTOCOLS = 101;
 
 /** Wraps an upgrade so that the protocol switch is recorded in the audit trail. */
-export function withUpgradeAudit(upgrade: HttpUpgrade, trail: RequestAuditRecord | undefined): HttpUpgrade {
-  if (trail === undefined) return upgrade;
+export function withUpgradeAudit(upgrade: HttpUpgrade, auditRecord: RequestAuditRecord | undefined): HttpUpgrade {
+  if (auditRecord === undefined) return upgrade;
   return {
     request: upgrade.request,
     async acceptWebSocket(protocol) {
       const socket = await upgrade.acceptWebSocket(protocol);
-      trail.started(SWITCHING_PROTOCOLS);
+      auditRecord.started(SWITCHING_PROTOCOLS);
       return socket;
     },
     acceptRaw(headers) {
-      trail.started(SWITCHING_PROTOCOLS);
+      auditRecord.started(SWITCHING_PROTOCOLS);
       return upgrade.acceptRaw(headers);
     },
     refuse: (status, headers, body) => {
-      trail.answered(status, headers['content-type'] ?? '', body);
+      auditRecord.answered(status, headers['content-type'] ?? '', body);
       upgrade.refuse(status, headers, body);
     },
   };

@@ -13,7 +13,7 @@ const BEARER = /^bearer +(\S+) *$/i;
 export interface AuthenticatedCaller {
   identity: Identity;
   /** The authenticated user, when `identity` is an impersonated user. */
-  behind?: Identity;
+  impersonator?: Identity;
 }
 
 /**
@@ -79,7 +79,7 @@ export function isImpersonating({ headers }: HttpRequest): boolean {
 
 function applyImpersonation(registry: Registry, request: HttpRequest, identity: Identity): AuthenticatedCaller {
   const as = isImpersonating(request) ? impersonatedIn(request) : undefined;
-  return as === undefined ? { identity } : { identity: registry.impersonate(identity, as), behind: identity };
+  return as === undefined ? { identity } : { identity: registry.impersonate(identity, as), impersonator: identity };
 }
 
 /** Parses the impersonation headers. @throws ApiError 400. */

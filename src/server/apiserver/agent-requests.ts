@@ -24,7 +24,7 @@ export function serveAgentApiRequests(options: {
 }): void {
   const { peers, clock, nodeOf, handle } = options;
   peers.onStream(AGENT_API_STREAM_METHOD, (from, header, stream) => {
-    const { method, url, headers } = checked(header);
+    const { method, url, headers } = parseRequestHead(header);
     const announced = Number(headers['content-length'] ?? Infinity) || 0;
     const request: HttpRequest = {
       method,
@@ -40,7 +40,7 @@ export function serveAgentApiRequests(options: {
   });
 }
 
-function checked(header: unknown): AgentApiRequestHead {
+function parseRequestHead(header: unknown): AgentApiRequestHead {
   const { method, url, headers } = (header ?? {}) as Partial<AgentApiRequestHead>;
   const isHeaders = typeof headers === 'object' && Object.values(headers).every((value) => typeof value === 'string');
   if (typeof method === 'string' && typeof url === 'string' && url.startsWith('/') && isHeaders)
