@@ -2,6 +2,7 @@
  * The architecture as lint rules: who may import whom, where a package lives, and what
  * only a port may do. Each message gives the reason and the replacement.
  */
+import { ALIAS_RULES } from './aliases.js';
 import { COPY_RULES } from './copies.js';
 import { FILE_RULES } from './files.js';
 import { LAYOUT_RULES } from './layout.js';
@@ -280,7 +281,7 @@ function globalsUsedIn(context, program) {
 const portsOnly = {
   create(context) {
     const place = placeOf(context.filename);
-    if (!place || [...PROGRAMS, 'federation/workloads'].includes(place)) return {};
+    if (!place || PROGRAMS.includes(place)) return {};
     return {
       Program(node) {
         for (const statement of node.body) {
@@ -410,6 +411,7 @@ export default {
     'ports-only': portsOnly,
     'whole-files': wholeFiles,
     'one-way-out': oneWayOut,
+    ...ALIAS_RULES,
     ...COPY_RULES,
     ...FILE_RULES,
     ...LAYOUT_RULES,

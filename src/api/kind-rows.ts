@@ -15,6 +15,7 @@ import * as events from './tables/events.ts';
 import * as extensions from './tables/extensions.ts';
 import * as nodes from './tables/nodes.ts';
 import * as pods from './tables/pods.ts';
+import { defaultTablePrinter } from './tables/printer.ts';
 import * as services from './tables/services.ts';
 import * as workloads from './tables/workloads.ts';
 
@@ -201,7 +202,7 @@ const FIRST_ROWS: readonly ApiKindDefinition[] = [
     categories: ['api-extensions'],
     subresources: [STATUS_SUBRESOURCE],
     generationFields: ['spec'],
-    ...extensions.customResourceDefinition,
+    ...defaultTablePrinter,
   },
   {
     group: 'apiregistration.k8s.io',

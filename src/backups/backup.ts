@@ -7,13 +7,12 @@
  * That key is not in the file (backup-key.ts). Version 1, written by earlier releases, has that key in its header, and
  * unencrypted Secrets.
  */
-import { keyringForStoreState } from '#src/cluster/own-key.ts';
+import { keyringForStoreState, clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
-import { backupKeyId } from './backup-key.ts';
 import type { ClusterKeyring } from '#src/cluster/identity.ts';
 
 export interface BackupHeader {
@@ -28,7 +27,7 @@ export interface BackupHeader {
   voters: string[];
   /** The cluster key; only in version 1. */
   clusterKey?: string;
-  /** The id of the key that decrypts the backup (`backupKeyId`); only in version 2. */
+  /** The id of the key that decrypts the backup (`clusterKeyIdOf`); only in version 2. */
   keyId?: string;
 }
 
@@ -52,7 +51,7 @@ export async function* generateBackupChunks(
     ...known,
     index: capture.appliedIndex,
     revision: capture.revision,
-    keyId: backupKeyId(keyringForStoreState(keys, store).clusterKey),
+    keyId: clusterKeyIdOf(keyringForStoreState(keys, store).clusterKey),
   };
   const hash = createSha256();
   try {

@@ -1,7 +1,7 @@
 /** Chooses which backup at a destination is restored when the user names none. */
 import { Fault } from '#src/base/fault.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
-import { backupKeyId } from './backup-key.ts';
+import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { readBackupHeader, type BackupHeader } from './backup.ts';
 import type { BackupTarget } from './target.ts';
 import { backupTimeFromName, formatBackupTimestamp, parseBackupName } from './write-and-prune.ts';
@@ -36,11 +36,11 @@ export async function findLatestBackups(
     last.push(await lastWritten(target, all));
   if (last.length === 1) return [last[0]!.name];
 
-  const ids = new Set((keys.length > 0 ? keys : (own?.keys ?? [])).map(backupKeyId));
+  const ids = new Set((keys.length > 0 ? keys : (own?.keys ?? [])).map(clusterKeyIdOf));
   const isOwn = ({ name }: Candidate): boolean =>
     keys.length === 0 && own !== undefined && backupTimeFromName(own.clusterId, name) !== undefined;
   const opens = ({ header }: Candidate): boolean =>
-    ids.has(header?.keyId ?? (header?.clusterKey === undefined ? '' : backupKeyId(header.clusterKey)));
+    ids.has(header?.keyId ?? (header?.clusterKey === undefined ? '' : clusterKeyIdOf(header.clusterKey)));
   const timeOf = ({ header }: Candidate): number =>
     header === undefined || isInFuture(header.takenAtMs, nowMs) ? 0 : header.takenAtMs;
   const meant = last

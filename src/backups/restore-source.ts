@@ -4,7 +4,7 @@ import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { backupKeyId } from './backup-key.ts';
+import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { type BackupHeader, openBackup } from './backup.ts';
 import {
   type BackupVolumePresence,
@@ -61,7 +61,7 @@ export function describeStoredBackup(
   header: BackupHeader,
 ): BackupAtPlace {
   const { clusterId } = header;
-  const clusterKey = header.clusterKey ?? [...keys, ...own.keys].find((key) => backupKeyId(key) === header.keyId);
+  const clusterKey = header.clusterKey ?? [...keys, ...own.keys].find((key) => clusterKeyIdOf(key) === header.keyId);
   if (clusterKey === undefined) {
     const why =
       keys.length === 0
@@ -71,7 +71,7 @@ export function describeStoredBackup(
     throw new Fault('BACKUP_KEY', `${message}; 'kontiki secrets key FILE' writes it there`, 'never');
   }
   const time = backupVolumeTimestamp(name, header);
-  return { place: target, clusterId, clusterKey, keyId: backupKeyId(clusterKey), time };
+  return { place: target, clusterId, clusterKey, keyId: clusterKeyIdOf(clusterKey), time };
 }
 
 async function loadNamespace(context: RestoreSourceContext, name: string, namespace: string): Promise<NamespaceSource> {

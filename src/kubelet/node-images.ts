@@ -2,7 +2,7 @@
 import type { ContainerImage } from '#src/api/objects/node.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
-import { fullName } from './images.ts';
+import { fullImageName } from '#src/base/image-reference.ts';
 
 /**
  * The limits on `status.images`: Kubernetes' nodeStatusMaxImages, and twice Kubernetes' limit on names, since each name
@@ -22,7 +22,7 @@ export interface NodeImageList {
 
 /** Lists an image under the engine's names and under its full names, since Pods may use either form. */
 function shown({ names, bytes }: { names: string[]; bytes: number }): ContainerImage {
-  const all = new Set([...names, ...names.filter((name) => !name.includes('@')).map(fullName)]);
+  const all = new Set([...names, ...names.filter((name) => !name.includes('@')).map(fullImageName)]);
   return { names: [...all].slice(0, NAMES_MAX), sizeBytes: bytes };
 }
 

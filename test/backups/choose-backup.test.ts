@@ -1,6 +1,6 @@
 /** Tests which backup is restored when the user does not name one. */
 import test from 'ava';
-import { backupKeyId } from '#src/backups/backup-key.ts';
+import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { chooseBackupWithVolumes, findLatestBackups } from '#src/backups/choose-backup.ts';
 import { backupName } from '#src/backups/write-and-prune.ts';
 import { memoryPlace } from './memory-place.ts';
@@ -12,7 +12,7 @@ const OTHER_KEY = 'cd'.repeat(32);
 function placeWith(...backups: { cluster: string; day: number; index: number; key?: string }[]) {
   const files = new Map<string, Uint8Array>();
   for (const { cluster, day, index, key = KEY } of backups) {
-    const header = { format: 'kontiki-snapshot', takenAtMs: day * DAY_MS, index, keyId: backupKeyId(key) };
+    const header = { format: 'kontiki-snapshot', takenAtMs: day * DAY_MS, index, keyId: clusterKeyIdOf(key) };
     files.set(backupName(cluster, day * DAY_MS), new TextEncoder().encode(`${JSON.stringify(header)}\n`));
   }
   return { ...memoryPlace(files), files, list: () => Promise.resolve([...files.keys()]) };

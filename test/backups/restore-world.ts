@@ -30,7 +30,7 @@ import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { generateBackupChunks, openBackup } from '#src/backups/backup.ts';
 import { readNamespaceBackup, type NamespaceBackup } from '#src/backups/namespace-backup.ts';
-import type { VolumeContents } from '#src/backups/restore.ts';
+import type { BackupVolumeReader } from '#src/backups/restore-executor.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 
 const KEY = 'ab'.repeat(32);
@@ -57,7 +57,7 @@ spec:
 
 export interface Backup {
   backup: NamespaceBackup;
-  volumes: VolumeContents;
+  volumes: BackupVolumeReader;
 }
 
 /** The parts of a control plane that the fake drivers and the backups use. */
@@ -178,7 +178,7 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
     });
     const crypto = createSimCrypto({ clock, prng: createPrng(1) });
     const then = new Map(this.content);
-    const volumes: VolumeContents = {
+    const volumes: BackupVolumeReader = {
       find: (id) =>
         Promise.resolve(then.has(id) ? { cutAt: '2026-01-01T00:00:00Z', bytes: 2 ** 30, usedBytes: 5 } : undefined),
       fill: async (id, to) => {

@@ -4,13 +4,8 @@ import { parseAllDocuments } from 'yaml';
 import type { KubeObject } from '#src/api/object.ts';
 import { findKindByName } from '#src/api/kinds.ts';
 import { generateBackupChunks, openBackup } from '#src/backups/backup.ts';
-import {
-  planRestore,
-  readNamespaceBackup,
-  type RestorePlan,
-  type RestoreOptions,
-  type VolumeContents,
-} from '#src/backups/restore.ts';
+import { planRestore, readNamespaceBackup, type RestorePlan, type RestoreOptions } from '#src/backups/restore.ts';
+import type { BackupVolumeReader } from '#src/backups/restore-executor.ts';
 import { nextRehearsalNamespace, rehearseRestore } from '#src/backups/rehearsals.ts';
 import type { RestoreService } from '#src/backups/restores.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
@@ -64,7 +59,7 @@ spec:
   template: { spec: { restartPolicy: Never, containers: [{ name: c, image: import:1 }] } }
 `;
 const KEY = 'ab'.repeat(32);
-const NO_VOLUMES: VolumeContents = {
+const NO_VOLUMES: BackupVolumeReader = {
   find: () => Promise.resolve(undefined),
   fill: () => Promise.reject(new Error('there is nothing to fill')),
   drop: () => Promise.resolve(),
@@ -251,7 +246,7 @@ const used = async (t: ExecutionContext, mode: string, shared: boolean): Promise
     );
   t.like(await claimOf(), { spec: { volumeName: 'old' }, status: { phase: 'Bound' } });
   const filled: [string, string, boolean][] = [];
-  const volumes: VolumeContents = {
+  const volumes: BackupVolumeReader = {
     find: (id) =>
       Promise.resolve(id === 'pvc-old' ? { cutAt: '2026-01-01T00:00:00Z', bytes: 2 ** 30, usedBytes: 5 } : undefined),
     fill: (id, to) => Promise.resolve(void filled.push([id, to.id, to.shared])),

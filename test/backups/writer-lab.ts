@@ -1,5 +1,5 @@
 /** The real backup writer without a cluster: one volume with snapshots in memory, and images from given archives. */
-import { backupKeyId } from '#src/backups/backup-key.ts';
+import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { generateBackupChunks } from '#src/backups/backup.ts';
 import { ImageBackups } from '#src/backups/image-backups.ts';
 import type { BackupPlaceOpener } from '#src/backups/locate.ts';
@@ -31,7 +31,7 @@ import { hurriedClock } from './s3-answers.ts';
 
 export const CLUSTER_ID = '0123abcd-0000';
 const clusterKey = 'ab'.repeat(32);
-const OWN_KEY = { clusterKey, keyId: backupKeyId(clusterKey) };
+const OWN_KEY = { clusterKey, keyId: clusterKeyIdOf(clusterKey) };
 
 /** The pages of a volume. Each is filled with one number. */
 export type Pages = Map<number, number>;

@@ -10,7 +10,8 @@ import { fileURLToPath } from 'node:url';
 import { createClock } from '#src/drivers/clock.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { createRangeQueryCache } from '#src/telemetry/api/query-cache.ts';
-import { evaluatePromql, PROMQL_QUERY_LIMITS, readExpression, type QueryTime } from '#src/telemetry/promql/promql.ts';
+import { evaluatePromql, PROMQL_QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
+import { parsePromql } from '#src/telemetry/promql/read.ts';
 import type { MetricSample, SeriesStore } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -203,7 +204,7 @@ async function refreshed(store: SeriesStore, endMs: number): Promise<number> {
     const began = cpuMs();
     await memory.evaluate({
       query: text,
-      expression: readExpression(text),
+      expression: parsePromql(text),
       scope: '',
       source: store,
       time: { startMs: START_MS, endMs: nowMs, stepMs },

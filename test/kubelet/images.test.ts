@@ -19,7 +19,7 @@ import { createPulledImages } from '#src/drivers/engines/pulled-images.ts';
 import { buildTarArchive } from '#src/drivers/engines/tar.ts';
 import { createImageAccessControl } from '#src/drivers/image-access.ts';
 import { createImagePuller } from '#src/drivers/image-puller.ts';
-import { createClusterImageDistributor, fullName, isRegistryUnavailable } from '#src/kubelet/images.ts';
+import { createClusterImageDistributor, isRegistryUnavailable } from '#src/kubelet/images.ts';
 import { type LoadedImage, withLoadedImages } from '#src/client/loaded-images.ts';
 import type { KubeletDependencies } from '#src/kubelet/parts.ts';
 import { ensurePodImage, type PodImageRequest } from '#src/kubelet/pull.ts';
@@ -347,10 +347,10 @@ test('a namespace may have at most 200 loaded images', (t) => {
   t.throws(() => withLoadedImages(full, [image(200)]), { message: /a namespace may have 200 loaded images/ });
 });
 
-test('fullName normalizes equivalent image names, and isRegistryUnavailable matches network errors but not denied pulls', (t) => {
+test('fullImageName normalizes equivalent image names, and isRegistryUnavailable matches network errors but not denied pulls', (t) => {
   for (const name of ['app', 'app:latest', 'library/app', 'docker.io/app', 'docker.io/library/app:latest'])
-    t.is(fullName(name), 'docker.io/library/app:latest', name);
-  t.is(fullName('localhost:5000/app'), 'localhost:5000/app:latest');
+    t.is(fullImageName(name), 'docker.io/library/app:latest', name);
+  t.is(fullImageName('localhost:5000/app'), 'localhost:5000/app:latest');
   for (const said of ['Get "https://x/v2/": dial tcp: lookup x: no such host', 'the registry of x does not answer'])
     t.true(isRegistryUnavailable(said), said);
   for (const said of ['pull access denied for x', 'manifest unknown', 'unauthorized: authentication required'])

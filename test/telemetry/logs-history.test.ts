@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import type { ContainerLogLine } from '#src/telemetry/logs/line.ts';
-import { openLogHistory, type LogHistory, type Source } from '#src/telemetry/logs/store/history.ts';
+import { openLogHistory, type LogHistory } from '#src/telemetry/logs/store/history.ts';
+import type { LogSource } from '#src/telemetry/logs/store/sources.ts';
 import { readContainerRunLogLines } from '#src/telemetry/logs/store/ranges.ts';
 import { type LogSearchCriteria, searchLogHistory } from '#src/telemetry/logs/store/search.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -31,7 +32,7 @@ function createWorld(t: ExecutionContext, limits = { bytesMax: 1 << 30, ageMsMax
   return world;
 }
 
-function sourceIn(history: LogHistory, pod = 'web-1', labels: Record<string, string> = { app: 'web' }): Source {
+function sourceIn(history: LogHistory, pod = 'web-1', labels: Record<string, string> = { app: 'web' }): LogSource {
   const run = { namespace: 'shop', pod, podUid: `uid-${pod}`, container: 'main', attempt: 0 };
   return history.sourceOf(run, { uid: run.podUid, namespace: 'shop', name: pod, labels });
 }
@@ -291,7 +292,7 @@ function smallHistory(t: ExecutionContext) {
     openLogHistory({ directory, limits: SMALL, now: () => steadyAt(Date.UTC(2030, 0, 1)), log });
   const history = open();
   t.teardown(() => rmSync(directory, { recursive: true }));
-  const write = (namespace: string, pod: string, count: number): Source => {
+  const write = (namespace: string, pod: string, count: number): LogSource => {
     const run = { namespace, pod, podUid: `${namespace}-${pod}`, container: 'main', attempt: 0 };
     const source = history.sourceOf(run, { uid: run.podUid, namespace, name: pod, labels: {} });
     const textOf = (at: number): string =>

@@ -21,7 +21,8 @@ import type { VolumeTlsCredentials } from '#src/base/ports/volume-network.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createVolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
 import { createVolumeContentClient, type VolumeContentClient } from '#src/volumes/records/volume-content.ts';
-import { SERVES, STORAGE_REPORT_TIMEOUT_MS } from '#src/volumes/records/controller.ts';
+import { STORAGE_REPORT_TIMEOUT_MS } from '#src/volumes/records/controller.ts';
+import { RUNNING_VOLUME_WRITER_STATES } from '#src/volumes/records/reports.ts';
 import type { VolumeClusterClient } from '#src/volumes/records/messages.ts';
 import { memoryLog } from '../support/memory-log.ts';
 import { PREFIX } from '../support/reap.ts';
@@ -325,7 +326,7 @@ export class VolumeWorld {
     if (home === undefined || (change?.to.writer ?? home.name) === home.name) return;
     const state = home.state[before!.id]?.state;
     if (state === undefined) await sleep(STORAGE_REPORT_TIMEOUT_MS);
-    else if (SERVES.has(state)) throw new Error(`${before!.id} is served by ${home.name}`);
+    else if (RUNNING_VOLUME_WRITER_STATES.has(state)) throw new Error(`${before!.id} is served by ${home.name}`);
   }
 
   answer(question: object): VolumeRecord | undefined {

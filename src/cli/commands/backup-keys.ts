@@ -4,7 +4,8 @@ import { resolve } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
-import { backupKeyId, readBackupKey } from '#src/backups/backup-key.ts';
+import { readBackupKey } from '#src/backups/backup-key.ts';
+import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import type { BackupHeader } from '#src/backups/backup.ts';
 import { readKeyFileText } from './restore-source.ts';
 
@@ -54,7 +55,7 @@ export function readKeyForBackup(backup: string, { clusterId, keyId }: BackupHea
   if (!pathExistsOrThrow(path) || statSync(path).isDirectory())
     throw new Fault('BACKUP_KEY', `the backup is encrypted, and its key is not in ${path}; ${where}`, 'never');
   const key = keyIn(path, keyId);
-  if (backupKeyId(key) !== keyId) {
+  if (clusterKeyIdOf(key) !== keyId) {
     const why = "does not hold this backup's key; it is from another cluster, or from before or after a key rotation";
     throw new Fault('BACKUP_KEY', `${path} ${why}; ${where}`, 'never');
   }

@@ -1,5 +1,5 @@
 /** The plan of `kontiki restore --cluster`: finds and reads the backup on this machine, and describes what comes back. */
-import { backupKeyId } from '#src/backups/backup-key.ts';
+import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { openBackup, type BackupHeader } from '#src/backups/backup.ts';
 import { backupVolumeTimestamp, chooseBackupWithVolumes, findLatestBackups } from '#src/backups/choose-backup.ts';
 import {
@@ -50,7 +50,7 @@ export async function loadClusterBackup(
       const message = `${error.message.replace('this file', backup)}; name an older one with --backup`;
       throw new Fault(error.code, message, 'never', error);
     });
-    const clusterKey = header.clusterKey ?? keys.find((key) => backupKeyId(key) === header.keyId);
+    const clusterKey = header.clusterKey ?? keys.find((key) => clusterKeyIdOf(key) === header.keyId);
     if (clusterKey === undefined) {
       const why = keys.length === 0 ? 'is encrypted' : 'has another key, of another cluster or from after a rotation';
       const remedy = "--key names the file that 'kontiki secrets key FILE' wrote, or pki.json of one of its nodes";
@@ -68,7 +68,7 @@ export async function loadClusterBackup(
       uuid: () => random.uuid(),
       nowMs: Date.now(),
     });
-    const images = await storedImagesOf({ ...stored, keyId: backupKeyId(clusterKey) });
+    const images = await storedImagesOf({ ...stored, keyId: clusterKeyIdOf(clusterKey) });
     const inventory = inventoryOfImages(plan.images, ({ digest }) => images.has(digest));
     return { ...plan, backup, header, clusterKey, store, node, inventory };
   }

@@ -6,11 +6,11 @@ import { dirname, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { keyringForStoreState } from '#src/cluster/own-key.ts';
+import { keyringForStoreState, clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { type OutputChunkWriter, prepareOutputFile } from '#src/host/output-file.ts';
-import { backupKeyId, formatBackupKeyFile, readBackupKey } from '#src/backups/backup-key.ts';
+import { formatBackupKeyFile, readBackupKey } from '#src/backups/backup-key.ts';
 import { generateBackupChunks, openBackup, type VerifiedBackup } from '#src/backups/backup.ts';
 import { isNodeName, NODE_NAME_REQUIREMENT_TEXT } from '#src/node/settings/config.ts';
 import {
@@ -120,7 +120,7 @@ async function save(args: string[]): Promise<number> {
       error,
     );
   });
-  if (backupKeyId(readBackupKey(key, file)) !== header.keyId) {
+  if (clusterKeyIdOf(readBackupKey(key, file)) !== header.keyId) {
     const message = `${file} was saved while the cluster's key was replaced, and its key is gone; remove it, and save another`;
     throw new Fault('CLI_NO_KEY', message, 'later');
   }

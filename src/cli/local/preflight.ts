@@ -5,7 +5,8 @@ import { get } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { createDockerClient, engineAddress } from '#src/drivers/docker/engine.ts';
+import { createDockerClient } from '#src/drivers/docker/engine.ts';
+import { resolveDockerEngineAddress } from '#src/drivers/docker/engine-address.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { probeListenError } from '#src/host/own-addresses.ts';
 
@@ -23,7 +24,7 @@ const ENGINE_TIMEOUT_MS = 3000;
 export async function detectContainerEngine(): Promise<DetectedContainerEngine> {
   let where: string | undefined;
   try {
-    ({ where } = engineAddress());
+    ({ where } = resolveDockerEngineAddress());
     const version = await engineVersion();
     return { text: `docker ${version}`, version, forbidden: false };
   } catch (error) {
@@ -45,7 +46,7 @@ export async function detectContainerEngine(): Promise<DetectedContainerEngine> 
  * which dockerode handles.
  */
 async function engineVersion(): Promise<string> {
-  const { socketPath, remote } = engineAddress();
+  const { socketPath, remote } = resolveDockerEngineAddress();
   if (socketPath === undefined)
     return (await createDockerClient({ ...remote, timeout: ENGINE_TIMEOUT_MS }).version()).Version;
   return await new Promise((resolve, reject) => {

@@ -8,10 +8,9 @@ import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { parseYamlBody } from '#src/server/apiserver/body.ts';
-import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
+import { allClusterKeys, keyringForStoreState, clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { VOLUME_REQUEST_RPC } from '#src/volumes/records/messages.ts';
 import { generateBackupChunks } from '#src/backups/backup.ts';
-import { backupKeyId } from '#src/backups/backup-key.ts';
 import type { ServerContext } from '../shared-parts.ts';
 import type { ServerVolumes } from '../storage/volumes.ts';
 import { computeBackupCoverage, type BackupCoverage } from '#src/backups/coverage.ts';
@@ -77,7 +76,7 @@ export function createServerBackups(
   const replicated = async (): Promise<VolumeView[]> => (await volumes.view()).volumes;
   function ownKey(): { clusterKey: string; keyId: string } {
     const { clusterKey } = keyringForStoreState(own.keys, replica.store);
-    return { clusterKey, keyId: backupKeyId(clusterKey) };
+    return { clusterKey, keyId: clusterKeyIdOf(clusterKey) };
   }
   const volumeBackups = createVolumeBackupService({
     wire,

@@ -11,7 +11,8 @@ import type { HttpRequest } from '#src/base/ports/http.ts';
 import { type ParsedJson, parseStrictJson } from '#src/base/strict-json.ts';
 import type { PatchType } from '#src/client/client.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
-import { readYamlBody, YamlProblem } from './yaml-body.ts';
+import { readYamlBody } from './yaml-body.ts';
+import { YamlParseError } from '#src/base/kubernetes-yaml.ts';
 
 /** The limit of Kubernetes for request bodies. */
 export const API_BODY_BYTES_MAX = 3 * 1024 * 1024;
@@ -115,7 +116,7 @@ export function parseYamlBody(bytes: Uint8Array): ParsedJson {
   try {
     return readYamlBody(bytes);
   } catch (error) {
-    if (error instanceof YamlProblem) throw badRequest(`error converting YAML to JSON: ${error.message}`);
+    if (error instanceof YamlParseError) throw badRequest(`error converting YAML to JSON: ${error.message}`);
     throw error;
   }
 }

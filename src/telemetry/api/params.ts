@@ -1,6 +1,7 @@
 /** Parses the parameters of Prometheus' HTTP API. Errors use Prometheus' wording where clients depend on it. */
 import { parsePrometheusDuration } from '#src/telemetry/durations.ts';
-import { PromqlQueryError, readExpression } from '../promql/promql.ts';
+import { PromqlQueryError } from '../promql/promql.ts';
+import { parsePromql } from '../promql/read.ts';
 import type { SeriesLabelMatcher } from '../series/series.ts';
 
 /** The parameters of one request, sent in the URL or as a form. A name may occur several times. */
@@ -71,7 +72,7 @@ export const invalidParameterError = (name: string, why: string): PromqlQueryErr
 
 /** Reads the matchers of one selector. @throws PromqlQueryError bad_data. */
 export function parseSeriesSelector(text: string): SeriesLabelMatcher[] {
-  const found = readExpression(text);
+  const found = parsePromql(text);
   if (found.type !== 'selector' || found.rangeMs !== undefined)
     throw invalidParameterError('match[]', `${text} is no selector`);
   return [...found.matchers];

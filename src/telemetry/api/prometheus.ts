@@ -11,9 +11,9 @@ import {
   evaluatePromql,
   PROMQL_QUERY_LIMITS,
   PromqlQueryError,
-  readExpression,
   type QueryTime,
 } from '../promql/promql.ts';
+import { parsePromql } from '../promql/read.ts';
 import type { SeriesLabelMatcher, SeriesStore, TimeSeries } from '../series/series.ts';
 import { type ClusterPrometheusViewSources, createClusterPrometheusViews } from './cluster-views.ts';
 import { METRICS_RESPONSE_MS_MAX, type PrometheusResponseData, truncateToLimit } from './data.ts';
@@ -148,7 +148,7 @@ export function createPrometheusApi(
     const lookbackMs = params.durationMs('lookback_delta') ?? PROMQL_QUERY_LIMITS.lookbackMs;
     const limits = { ...PROMQL_QUERY_LIMITS, clock, samplesMax: SAMPLES_MAX, timeoutMs, lookbackMs };
     const text = params.needed('query');
-    const expression = readExpression(text);
+    const expression = parsePromql(text);
     const { warnings, missing, resultType, result } = await ('timeMs' in time
       ? evaluatePromql(expression, time, source, limits)
       : ranges.evaluate({

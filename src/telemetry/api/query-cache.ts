@@ -6,7 +6,8 @@
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { QueryResultPoint } from '../promql/answer.ts';
-import { evaluatePromql, type Expression, type PromqlQueryLimits, type PromqlResult } from '../promql/promql.ts';
+import { evaluatePromql, type PromqlQueryLimits, type PromqlResult } from '../promql/promql.ts';
+import type { PromqlExpression } from '../promql/tree.ts';
 import { seriesKeyOf } from '../series/labels.ts';
 import type { SeriesLabels, SeriesSource } from '../series/series.ts';
 
@@ -45,7 +46,7 @@ export interface RangeQueryCache {
    * range. @throws PromqlQueryError
    */
   evaluate(asked: {
-    expression: Expression;
+    expression: PromqlExpression;
     query: string;
     scope: string;
     time: QueryTimeRange;

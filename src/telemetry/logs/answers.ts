@@ -8,7 +8,8 @@ import {
   type LogSearchRequest,
 } from '#src/telemetry/log-requests.ts';
 import type { StoredLogLine } from './line.ts';
-import type { LogHistory, Run } from './store/history.ts';
+import type { LogHistory } from './store/history.ts';
+import type { DescribedContainerRun } from './store/sources.ts';
 import { compileLogSearch } from './store/line-match.ts';
 import { readContainerRunLogLines } from './store/ranges.ts';
 import { searchLogHistory } from './store/search.ts';
@@ -34,8 +35,8 @@ export function handleLogFollow(history: LogHistory, nodeName: string, question:
   const isSought = createContainerRunFilter(question);
   const match = compileLogSearch(question, history.grams);
   const cursor: LogCursor = {};
-  const lines: (StoredLogLine & { run: Run })[] = [];
-  const runs: Run[] = [];
+  const lines: (StoredLogLine & { run: DescribedContainerRun })[] = [];
+  const runs: DescribedContainerRun[] = [];
   for (const source of history.sources.values()) {
     const from = before === undefined ? source.next : (before[source.id] ?? 0);
     cursor[source.id] = Math.max(from, source.next);
@@ -58,8 +59,8 @@ export function handleLogFollow(history: LogHistory, nodeName: string, question:
 }
 
 function answerOf(
-  lines: readonly (StoredLogLine & { run: Run })[],
-  runs: readonly Run[],
+  lines: readonly (StoredLogLine & { run: DescribedContainerRun })[],
+  runs: readonly DescribedContainerRun[],
 ): Pick<LogResponse, 'runs' | 'lines'> {
   const places = new Map(runs.map((run, at) => [run, at]));
   return {

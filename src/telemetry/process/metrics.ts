@@ -15,7 +15,7 @@ import { KubeStateMetrics, type KubeStateObjectChange } from '../kube-state/kube
 import { createNotificationDelivery } from '../notify/destinations.ts';
 import { createAlertNotifier } from '../notify/notify.ts';
 import { createAlertRouter } from '../notify/router.ts';
-import { readExpression } from '../promql/promql.ts';
+import { parsePromql } from '../promql/read.ts';
 import { createPrometheusRuleEvaluator, type PrometheusRuleEvaluator } from '../rules/evaluator.ts';
 import { parsePrometheusRuleGroups, PROMETHEUS_RULES_MAX, type PrometheusRuleSource } from '../rules/groups.ts';
 import { createScrapeRequester } from '../scrape/request.ts';
@@ -162,8 +162,7 @@ function readRules(objects: readonly PrometheusRuleSource[]): {
   return { groups, problems };
 }
 
-const groupsFrom = (object: PrometheusRuleSource) =>
-  parsePrometheusRuleGroups(object, (query) => readExpression(query));
+const groupsFrom = (object: PrometheusRuleSource) => parsePrometheusRuleGroups(object, (query) => parsePromql(query));
 
 const alert = (
   name: string,

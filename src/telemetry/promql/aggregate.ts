@@ -10,7 +10,6 @@ import {
   ABSENT_SAMPLE_VALUE,
   absentSampleRow,
   areAllSamplesAbsent,
-  keyOf,
   labelKeyWith,
   METRIC_NAME_LABEL,
   omitSeriesLabels,
@@ -19,6 +18,7 @@ import {
   requireDistinctWithoutMetricName,
   withLabel,
 } from './rows.ts';
+import { seriesKeyOf } from '../series/labels.ts';
 import { quantileOf } from './sums.ts';
 import { QueryStepTotals } from './totals.ts';
 import { type AggregateExpression, stripParentheses } from './tree.ts';
@@ -108,7 +108,7 @@ function groupsOf(rows: readonly PromqlRow[], grouping: Grouping): Group[] {
   const groups = new Map<string, Group>();
   for (const row of rows) {
     const left = grouping.without ? omitSeriesLabels(row.labels, excluded) : undefined;
-    const key = left === undefined ? labelKeyWith(row.labels, grouping.labels) : keyOf(left);
+    const key = left === undefined ? labelKeyWith(row.labels, grouping.labels) : seriesKeyOf(left);
     const group = groups.get(key);
     if (group === undefined)
       groups.set(key, { labels: left ?? pickSeriesLabels(row.labels, grouping.labels), rows: [row] });
@@ -213,7 +213,7 @@ export function promqlCountValues(
       const labels = grouping.without
         ? omitSeriesLabels(all, excluded)
         : pickSeriesLabels(all, [...grouping.labels, label]);
-      const key = keyOf(labels);
+      const key = seriesKeyOf(labels);
       const counter = counts.get(key) ?? { labels, values: absentSampleRow(steps) };
       counts.set(key, counter);
       counter.values[step] = counter.values[step] === ABSENT_SAMPLE_VALUE ? 1 : (counter.values[step] ?? 0) + 1;

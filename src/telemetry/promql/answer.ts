@@ -1,7 +1,8 @@
 /** Converts result rows into the response format of Prometheus' HTTP API. */
 import type { SeriesLabels } from '../series/series.ts';
 import { formatSampleValue } from './literals.ts';
-import { ABSENT_SAMPLE_VALUE, keyOf, type PromqlRow } from './rows.ts';
+import { ABSENT_SAMPLE_VALUE, type PromqlRow } from './rows.ts';
+import { seriesKeyOf } from '../series/labels.ts';
 import type { QueryStepGrid } from './windows.ts';
 
 /** One value: its time in seconds since 1970, and the value as text. */
@@ -27,7 +28,7 @@ export function toVectorResult(rows: readonly PromqlRow[], { startMs }: QuerySte
 /** Builds the result of a range query, sorted by labels. Steps without a value are omitted. */
 export function toMatrixResult(rows: readonly PromqlRow[], { startMs, stepMs }: QueryStepGrid): QueryResult {
   const result = rows
-    .map((row) => ({ row, key: keyOf(row.labels) }))
+    .map((row) => ({ row, key: seriesKeyOf(row.labels) }))
     .toSorted((a, b) => (a.key < b.key ? -1 : 1))
     .map(({ row }) => {
       const points: QueryResultPoint[] = [];

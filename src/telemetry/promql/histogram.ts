@@ -3,11 +3,11 @@ import {
   ABSENT_SAMPLE_VALUE,
   absentSampleRow,
   areAllSamplesAbsent,
-  keyOf,
   METRIC_NAME_LABEL,
   omitSeriesLabels,
   type PromqlRow,
 } from './rows.ts';
+import { seriesKeyOf } from '../series/labels.ts';
 
 interface Buckets {
   labels: PromqlRow['labels'];
@@ -63,7 +63,7 @@ function histogramsIn(rows: readonly PromqlRow[]): Buckets[] {
     const bound = boundOf(row.labels['le'] ?? '');
     if (bound === undefined) continue;
     const labels = omitSeriesLabels(row.labels, NOT_OF_HISTOGRAM);
-    const key = keyOf(labels);
+    const key = seriesKeyOf(labels);
     const histogram = found.get(key) ?? { labels, buckets: [] };
     histogram.buckets.push({ bound, values: row.values });
     found.set(key, histogram);

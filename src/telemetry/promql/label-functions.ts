@@ -1,7 +1,8 @@
 /** The functions label_replace, label_join and sorting by labels, which read no values. */
 import { compileRegexp, type Regexp, RegexpError } from '#src/base/re2.ts';
 import { PromqlQueryError } from './problems.ts';
-import { keyOf, mergeRowsByLabels, type PromqlRow, withLabel } from './rows.ts';
+import { mergeRowsByLabels, type PromqlRow, withLabel } from './rows.ts';
+import { seriesKeyOf } from '../series/labels.ts';
 
 /**
  * Sets the target label if the whole source value matches. In the replacement, `$1` and `$name` refer to capture
@@ -90,7 +91,7 @@ export function sortByLabels(rows: readonly PromqlRow[], names: readonly string[
       const order = natural(a.labels[name] ?? '', b.labels[name] ?? '');
       if (order !== 0) return order * sign;
     }
-    return (keyOf(a.labels) < keyOf(b.labels) ? -1 : 1) * sign;
+    return (seriesKeyOf(a.labels) < seriesKeyOf(b.labels) ? -1 : 1) * sign;
   });
 }
 

@@ -7,7 +7,6 @@ import {
   areAllSamplesAbsent,
   duplicateLabelsetError,
   formatSeriesLabels,
-  keyOf,
   labelKeyWith,
   labelKeyWithout,
   mergeRowsByLabels,
@@ -17,6 +16,7 @@ import {
   type PromqlRow,
   withLabel,
 } from './rows.ts';
+import { seriesKeyOf } from '../series/labels.ts';
 import type { ArithmeticOperator, ComparisonOperator, SetOperator, VectorMatching } from './tree.ts';
 
 const EQUAL: VectorMatching = { on: false, labels: [], many: undefined, include: [] };
@@ -147,7 +147,7 @@ class Results {
     const swapped = this.#matching.many === 'right';
     const met = this.#matching.many === undefined ? this.#metAt(signature) : undefined;
     const labels = this.#labels(many, one);
-    const key = keyOf(labels);
+    const key = seriesKeyOf(labels);
     const result = this.#byKey.get(key) ?? { labels, values: absentSampleRow(steps), signatures: [] };
     for (let step = 0; step < steps; step++) {
       const from = many.values[step] ?? ABSENT_SAMPLE_VALUE;

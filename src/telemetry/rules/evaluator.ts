@@ -8,7 +8,8 @@ import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ClusterSeriesSource, PrefetchingSeriesSource } from '../api/all-nodes-source.ts';
 import type { PrometheusRuleGroupView } from '../api/views.ts';
-import { evaluatePromql, type Expression, PROMQL_QUERY_LIMITS, type PromqlQueryLimits } from '../promql/promql.ts';
+import { evaluatePromql, PROMQL_QUERY_LIMITS, type PromqlQueryLimits } from '../promql/promql.ts';
+import type { PromqlExpression } from '../promql/tree.ts';
 import {
   type MetricSample,
   type SeriesLabels,
@@ -37,14 +38,14 @@ const KNOWN_MS_MAX = 10 * 60_000;
 const UNSURE_MS_MAX = 10 * 60_000;
 
 interface RuleState extends PrometheusRuleHealth {
-  rule: PrometheusRule<Expression>;
+  rule: PrometheusRule<PromqlExpression>;
   alerts: Map<string, Alert>;
   /** The samples that the rule stored in its last evaluation, keyed by labels. */
   stored: Map<string, MetricSample>;
 }
 
 export interface PrometheusRuleEvaluator {
-  use(groups: readonly PrometheusRuleGroup<Expression>[]): void;
+  use(groups: readonly PrometheusRuleGroup<PromqlExpression>[]): void;
   views(): PrometheusRuleGroupView[];
   /** Returns all alerts that are firing or were recently resolved. */
   alerts(): Alert[];
@@ -87,7 +88,7 @@ export function createPrometheusRuleEvaluator(options: EvaluatorOptions): Promet
 class GroupLoop {
   readonly #options: EvaluatorOptions;
   readonly #source: SeriesSource & Partial<PrefetchingSeriesSource>;
-  readonly #group: PrometheusRuleGroup<Expression>;
+  readonly #group: PrometheusRuleGroup<PromqlExpression>;
   readonly #text: string;
   readonly #rules: RuleState[];
   readonly #limits: PromqlQueryLimits;
@@ -100,7 +101,7 @@ class GroupLoop {
   #atMs = 0;
   #seconds = 0;
 
-  constructor(options: EvaluatorOptions, group: PrometheusRuleGroup<Expression>, before: GroupLoop | undefined) {
+  constructor(options: EvaluatorOptions, group: PrometheusRuleGroup<PromqlExpression>, before: GroupLoop | undefined) {
     this.#options = options;
     this.#source = options.source.inRounds?.() ?? options.source;
     this.#group = group;
@@ -130,7 +131,7 @@ class GroupLoop {
     this.#loop.start(this.#waitMs());
   }
 
-  isLike(group: PrometheusRuleGroup<Expression>): boolean {
+  isLike(group: PrometheusRuleGroup<PromqlExpression>): boolean {
     return textOf(group) === this.#text;
   }
 
@@ -222,7 +223,7 @@ class GroupLoop {
 
   /** Returns the alerts after one evaluation, with the queries in their templates resolved. */
   async #next(
-    rule: PrometheusRule<Expression>,
+    rule: PrometheusRule<PromqlExpression>,
     before: ReadonlyMap<string, Alert>,
     at: Parameters<typeof alertsAfterEvaluation>[2],
   ): Promise<Map<string, Alert>> {
@@ -241,7 +242,7 @@ class GroupLoop {
    * `lastMs` is the last time at which an unresolved alert was firing.
    */
   async #earlier(
-    { name, forMs }: PrometheusRule<Expression>,
+    { name, forMs }: PrometheusRule<PromqlExpression>,
     nowMs: number,
   ): Promise<{ of: (labels: SeriesLabels) => PreviousAlertState | undefined; lastMs: number | undefined }> {
     const matchers = [
@@ -297,7 +298,7 @@ class GroupLoop {
   }
 }
 
-const textOf = ({ rules, ...group }: PrometheusRuleGroup<Expression>): string =>
+const textOf = ({ rules, ...group }: PrometheusRuleGroup<PromqlExpression>): string =>
   JSON.stringify([group, rules.map((rule) => ruleText(rule))]);
 
 const ruleText = ({
@@ -308,11 +309,11 @@ const ruleText = ({
   annotations,
   forMs,
   keepFiringForMs,
-}: PrometheusRule<Expression>): string =>
+}: PrometheusRule<PromqlExpression>): string =>
   JSON.stringify([name, isAlert, query, labels, annotations, forMs, keepFiringForMs]);
 
 const recorded = (
-  { name, labels: own }: PrometheusRule<Expression>,
+  { name, labels: own }: PrometheusRule<PromqlExpression>,
   found: readonly PrometheusRuleSample[],
 ): MetricSample[] =>
   found.map(({ labels, value }) => {

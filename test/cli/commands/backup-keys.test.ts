@@ -11,10 +11,11 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
 import type { BackupHeader } from '#src/backups/backup.ts';
-import { backupKeyId, formatBackupKeyFile } from '#src/backups/backup-key.ts';
+import { formatBackupKeyFile } from '#src/backups/backup-key.ts';
+import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 
 const KEY = 'ab'.repeat(32);
-const header = { clusterId: 'c', keyId: backupKeyId(KEY) } as BackupHeader;
+const header = { clusterId: 'c', keyId: clusterKeyIdOf(KEY) } as BackupHeader;
 const directory = mkdtempSync(join(tmpdir(), 'kt-backup-keys-'));
 test.after.always(() => rmSync(directory, { recursive: true }));
 

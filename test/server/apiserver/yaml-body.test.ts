@@ -1,6 +1,7 @@
 /** Tests that YAML request bodies, in the forms that people save them, are parsed as kubectl parses the same file. */
 import test from 'ava';
-import { readYamlBody, YamlProblem } from '#src/server/apiserver/yaml-body.ts';
+import { readYamlBody } from '#src/server/apiserver/yaml-body.ts';
+import { YamlParseError } from '#src/base/kubernetes-yaml.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const read = (text: string | Uint8Array): unknown =>
@@ -75,7 +76,7 @@ const refused: [what: string, text: string | Uint8Array, message: RegExp][] = [
 for (const [what, text, message] of refused) {
   test(`readYamlBody rejects ${what}`, (t) => {
     const error = t.throws(() => readYamlBody(typeof text === 'string' ? bytes(text) : text), {
-      instanceOf: YamlProblem,
+      instanceOf: YamlParseError,
       message,
     });
     t.notRegex(error?.message ?? '', /YAML\.|parseAll|call stack/);

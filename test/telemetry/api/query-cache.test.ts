@@ -5,9 +5,9 @@ import {
   evaluatePromql,
   PROMQL_QUERY_LIMITS,
   PromqlQueryError,
-  readExpression,
   type PromqlResult,
 } from '#src/telemetry/promql/promql.ts';
+import { parsePromql } from '#src/telemetry/promql/read.ts';
 import type { SeriesSource } from '#src/telemetry/series/series.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { END_MS, makeSeries, memorySource, START_MS } from '#test/telemetry/promql-data.ts';
@@ -48,7 +48,7 @@ function lab(missing: string[] = []) {
     ask: async (query: string) => {
       const endMs = Math.floor(hand.clock.wallMs() / STEP_MS) * STEP_MS;
       const time = { startMs: Math.max(START_MS, endMs - 60 * MINUTE), endMs, stepMs: STEP_MS };
-      const expression = readExpression(query);
+      const expression = parsePromql(query);
       read.length = 0;
       const remembered = await outcome(memory.evaluate({ expression, query, scope: '', time, source, limits }));
       return { remembered, whole: await outcome(evaluatePromql(expression, time, series, limits)) };
@@ -101,7 +101,7 @@ test('the range cache serves no steps from the future after the clock is set bac
     const source = memorySource([
       { labels: { __name__: 'x' }, times: Float64Array.of(START_MS), values: Float64Array.of(value) },
     ]);
-    return await memory.evaluate({ expression: readExpression('x'), query: 'x', scope: '', time, source, limits });
+    return await memory.evaluate({ expression: parsePromql('x'), query: 'x', scope: '', time, source, limits });
   };
   const first = await ask(1);
   t.deepEqual(await ask(2), first);

@@ -9,10 +9,10 @@ import {
   formatPromqlQuery,
   PROMQL_QUERY_LIMITS,
   PromqlQueryError,
-  readExpression,
   type PromqlResult,
   type QueryTime,
 } from '#src/telemetry/promql/promql.ts';
+import { parsePromql } from '#src/telemetry/promql/read.ts';
 import type { SeriesLabels, TimeSeries } from '#src/telemetry/series/series.ts';
 import { memorySource, seriesOf } from '#test/telemetry/promql-data.ts';
 
@@ -205,7 +205,7 @@ for (const [text, message] of [
   [`x${' '.repeat(300_000)}`, /more than 200000/],
 ] as const)
   test(`the parse error for ${JSON.stringify(text.slice(0, 30))} gives its position and cause`, (t) => {
-    const error = t.throws(() => readExpression(text), { instanceOf: PromqlQueryError });
+    const error = t.throws(() => parsePromql(text), { instanceOf: PromqlQueryError });
     t.is(error?.errorType, 'bad_data');
     if (typeof message === 'string') t.is(error?.message, message);
     else t.regex(error?.message ?? '', message);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { createSeriesRequestHandlers } from '#src/telemetry/api/peer-handlers.ts';
 import { createClusterSeriesSource } from '#src/telemetry/api/all-nodes-source.ts';
-import { readExpression } from '#src/telemetry/promql/promql.ts';
+import { parsePromql } from '#src/telemetry/promql/read.ts';
 import { createPrometheusRuleEvaluator, type PrometheusRuleEvaluator } from '#src/telemetry/rules/evaluator.ts';
 import { BUILTIN_METRIC_RULES } from '#src/telemetry/process/metrics.ts';
 import { parsePrometheusRuleGroups } from '#src/telemetry/rules/groups.ts';
@@ -40,7 +40,7 @@ function lab(t: ExecutionContext) {
     rmSync(directory, { recursive: true, force: true });
   });
   const groups = (rules: PrometheusRuleSpec[]) =>
-    parsePrometheusRuleGroups({ file: 'a/b', groups: [{ name: 'g', rules }] }, (query) => readExpression(query));
+    parsePrometheusRuleGroups({ file: 'a/b', groups: [{ name: 'g', rules }] }, (query) => parsePromql(query));
   return {
     hand,
     store,
@@ -195,7 +195,7 @@ test('CertificateExpires fires when a renewal is overdue, not when a certificate
 
 test('the built-in rules parse, and each alert has a summary, a description and a severity', (t) => {
   for (const { rules } of parsePrometheusRuleGroups({ file: 'own', groups: BUILTIN_METRIC_RULES }, (query) =>
-    readExpression(query),
+    parsePromql(query),
   ))
     for (const { isAlert, annotations, labels } of rules)
       if (isAlert) {

@@ -5,7 +5,7 @@
 import { readdirSync, readlinkSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerRun } from '../line.ts';
-import type { Source } from '../store/history.ts';
+import type { LogSource } from '../store/sources.ts';
 import type { LogFollower } from './follower.ts';
 
 /** Two changes of the directory within this interval may have the same modification time. */
@@ -23,7 +23,7 @@ export interface FollowedLog {
   path: string;
   /** The engine's id of the container. */
   id: string;
-  source?: Source;
+  source?: LogSource;
   follower?: LogFollower;
   /** The time until which the node is polled for the reason why the previous run ended. */
   noteUntilMs: number;

@@ -3,7 +3,7 @@
  * Kubernetes.
  */
 import { protobufFields, ProtobufWriter } from '#src/base/protobuf.ts';
-import type { Run } from '../store/history.ts';
+import type { DescribedContainerRun } from '../store/sources.ts';
 import {
   runLogPostAndClassify,
   type LogDestination,
@@ -52,7 +52,7 @@ function recordTo(record: ProtobufWriter, line: OutgoingLogLine): void {
   record.fixed64(11, at);
 }
 
-function attributesOf(run: Run, node: string): Record<string, string | number> {
+function attributesOf(run: DescribedContainerRun, node: string): Record<string, string | number> {
   const labels = Object.entries(run.labels).map(([name, value]) => [`k8s.pod.label.${name}`, value]);
   return {
     'service.name': run.labels['app.kubernetes.io/name'] ?? run.labels['app'] ?? run.container,

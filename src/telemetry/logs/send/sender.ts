@@ -9,7 +9,8 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { telemetryReceiverName, type TelemetryReceiverState } from '#src/telemetry/receiver-state.ts';
-import type { LogHistory, Source } from '../store/history.ts';
+import type { LogHistory } from '../store/history.ts';
+import type { LogSource } from '../store/sources.ts';
 import { readContainerRunLogLines } from '../store/ranges.ts';
 import type { LogDestination } from './outcome.ts';
 import type { OutgoingLogLine } from './sent-line.ts';
@@ -45,7 +46,7 @@ export interface LogDestinationSender {
 export interface LogSenderOptions {
   name: string;
   destination: LogDestination;
-  isSought: (source: Source) => boolean;
+  isSought: (source: LogSource) => boolean;
   history: LogHistory;
   nodeName: string;
   clock: Clock;

@@ -1,9 +1,9 @@
 /** An outgoing log line, with the metadata of its container. */
 import type { StoredLogLine } from '../line.ts';
-import type { Run } from '../store/history.ts';
+import type { DescribedContainerRun } from '../store/sources.ts';
 
 export interface OutgoingLogLine extends StoredLogLine {
-  run: Run;
+  run: DescribedContainerRun;
   node: string;
 }
 

@@ -5,7 +5,8 @@
 import type { StoredLogLine } from '../line.ts';
 import { logBlockLines, unpackLogBlock } from './block.ts';
 import type { LogSegment } from './segment.ts';
-import type { LogHistory, Source } from './history.ts';
+import type { LogHistory } from './history.ts';
+import type { LogSource } from './sources.ts';
 
 /**
  * Reads about `linesMax` lines, starting at line number `from`. Lines that are no longer stored are skipped, which
@@ -13,7 +14,7 @@ import type { LogHistory, Source } from './history.ts';
  */
 export function readContainerRunLogLines(
   history: LogHistory,
-  source: Source,
+  source: LogSource,
   from: number,
   linesMax: number,
 ): StoredLogLine[] {
@@ -32,7 +33,7 @@ export function readContainerRunLogLines(
 }
 
 /** Reads lines of the newest file, and those that are not written yet. */
-function newestLines(history: LogHistory, source: Source, from: number, linesMax: number): StoredLogLine[] {
+function newestLines(history: LogHistory, source: LogSource, from: number, linesMax: number): StoredLogLine[] {
   const { id, next, pending } = source;
   const written = next - pending.length;
   const found = from < written ? linesIn(history.current(), id, from, linesMax) : [];

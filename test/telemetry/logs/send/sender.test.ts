@@ -20,7 +20,8 @@ import { createOtlpLogDestination } from '#src/telemetry/logs/send/otlp.ts';
 import type { LogDestination, LogSendOutcome } from '#src/telemetry/logs/send/outcome.ts';
 import { createLogDestinationSender, type LogDestinationSender } from '#src/telemetry/logs/send/sender.ts';
 import type { OutgoingLogLine } from '#src/telemetry/logs/send/sent-line.ts';
-import { openLogHistory, type LogHistory, type Source } from '#src/telemetry/logs/store/history.ts';
+import { openLogHistory, type LogHistory } from '#src/telemetry/logs/store/history.ts';
+import type { LogSource } from '#src/telemetry/logs/store/sources.ts';
 import { protobufFields } from '#src/base/protobuf.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -256,7 +257,7 @@ test('the log sender resumes after a restart, waits while the receiver is down, 
       isSought: () => true,
       random: () => 1,
     });
-  const write = (history: LogHistory, source: Source, from: number, count: number): void => {
+  const write = (history: LogHistory, source: LogSource, from: number, count: number): void => {
     const lines = Array.from({ length: count }, (_, at) => ({ ...lineOf(from + at), text: `${from + at}` }));
     history.append(source, lines, `${from + count}`);
     history.flush();
