@@ -42,7 +42,7 @@ const STEPS_MAX = 1000;
  * it.
  */
 export const IMPOSSIBLE_TRANSITION =
-  'impossible transition: a mistake of the program, or a status that was edited by hand';
+  'impossible transition of an object status: either a bug, or the status was edited by hand';
 
 /** A live actor as `kontiki actors` prints it. */
 export interface ActorView extends Partial<StateMachineDecision> {
@@ -331,14 +331,14 @@ class Host<I extends ActorIntent> implements ActorHost {
   #failed(key: string, with_: { actor: Actor; memory: ActorMemory; intent: ActorIntent; error: unknown }): void {
     const { actor, memory, intent, error } = with_;
     if (isWriteFencedError(error)) {
-      this.#log.info('the term has ended; leaving the duties', { term: this.#term });
+      this.#log.info('this node is no longer the leader; stopping the controller', { term: this.#term });
       return;
     }
     const wasBackingOff = actor.state === 'backingOff';
     const message = errorMessageOf(error);
     // A conflict only means that the cache was stale. The next reconcile repairs it, so the operator needs no warning.
     const isStale = isApiError(error, 'Conflict') || isApiError(error, 'NotFound');
-    this.#log[isStale ? 'debug' : 'warn']('an intent failed', { key, intent: intent.kind, error: message });
+    this.#log[isStale ? 'debug' : 'warn']('a controller action failed', { key, action: intent.kind, error: message });
     memory.cancel('due', 'recheck');
     const { snapshot } = this.#send(memory, { type: 'REFUSED', failure: { intent: intent.kind, message }, isStale });
     actor.refusal = message;

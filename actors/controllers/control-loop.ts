@@ -78,7 +78,11 @@ export function createKeyedLoop(context: ControllerContext, parts: KeyedControlL
   const refresh = (): void => {
     if (term === 0) return;
     queue.addAll(keys()).catch((error: unknown) => {
-      log.error('not everything could be looked at', { queue: name, error: errorMessageOf(error) }, NOT_LISTED);
+      log.error(
+        'failed to queue all objects for reconciliation',
+        { queue: name, error: errorMessageOf(error) },
+        NOT_LISTED,
+      );
     });
   };
   return {
@@ -121,7 +125,10 @@ export function createSweepLoop(
     run: () => sweep(office),
     pauseMs: config.sweepMs,
     failed: (error) =>
-      log.warn('a sweep failed; the next one tries again', { sweep: name, error: errorMessageOf(error) }),
+      log.warn('a periodic controller task failed; retrying at the next interval', {
+        task: name,
+        error: errorMessageOf(error),
+      }),
     log,
     problem: {
       part: `controller ${name}`,

@@ -238,7 +238,7 @@ export function createControllers(setup: ControllersSetup): Controllers {
 
   /** Starts one controller per event-loop turn, since each scans all of its objects. */
   const begin = async (term: number, ofRun: number) => {
-    log.info('leader duties begin', { term });
+    log.info('starting the controllers', { term });
     const starts = [
       ...hosts.map(({ host, keys }) => () => {
         host.start(term);

@@ -245,7 +245,7 @@ class Collector {
   ): Promise<void> {
     const { name = '', namespace, uid = '', resourceVersion = '' } = object.metadata ?? {};
     const log = this.#context.log.scope('garbage-collector');
-    log.debug('deleting what nobody owns', {
+    log.debug('deleting an object whose owners no longer exist', {
       resource: groupQualifiedResourceName(kind),
       object: objectCacheKey(object),
     });

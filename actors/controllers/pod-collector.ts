@@ -60,7 +60,7 @@ export function collectGarbagePods(context: ControllerContext): ControlLoop {
       if ((await findStoredObject(client, NODES, { name })) !== undefined) return;
       await removeOrphans(informers.pods.byIndex(BY_NODE_NAME_INDEX, name).slice(0, PODS_PER_SWEEP), term);
     } catch (error) {
-      context.log.scope('sweeps').info('the Pods of a node that is gone wait for the next sweep', {
+      context.log.scope('sweeps').info('failed to delete the Pods of a deleted node; retrying later', {
         node: name,
         error: errorMessageOf(error),
       });

@@ -164,7 +164,7 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
       meters.retried();
       log.problems.failed(problem, errorMessageOf(error), name);
       delayMs = backoffMs({ firstMs: QUEUE_RETRY_MIN_MS, maxMs: QUEUE_RETRY_MAX_MS }, key.failures);
-      log.warn('handling failed; trying again', {
+      log.warn('failed to reconcile an object; retrying', {
         queue: setup.name,
         key: name,
         delayMs,

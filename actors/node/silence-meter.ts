@@ -95,7 +95,7 @@ export function createNodeHeartbeatMonitor(setup: {
     pauseMs: pauseMs(),
     log,
     failed: (error: unknown) =>
-      log.debug('the silence of nodes is not confirmed yet', { error: errorMessageOf(error) }),
+      log.debug('failed to confirm missed node heartbeats with a quorum; retrying', { error: errorMessageOf(error) }),
     problem: {
       part: 'node-health',
       effect: 'Nodes that have failed stay Ready, and their Pods are not replaced.',

@@ -81,14 +81,14 @@ export function createPodBinder(setup: { client: Client; clock: Clock; log: Log;
     try {
       const results = await client.batch([...writes], { term });
       const failed = results.find((result) => !result.ok);
-      if (failed?.ok === false) log.debug('a Pod could not be written', { error: errorMessageOf(failed.error) });
+      if (failed?.ok === false) log.debug('failed to update a Pod', { error: errorMessageOf(failed.error) });
     } catch (error) {
-      log.debug('Pods could not be written', { error: errorMessageOf(error) });
+      log.debug('failed to update a batch of Pods', { error: errorMessageOf(error) });
     }
   };
   const refused: PodBinder['refused'] = (binding, error, failed) => {
     if (!isApiError(error, 'NotFound'))
-      log.warn('a binding failed', { pod: binding.info.key, error: errorMessageOf(error) }, NOT_BOUND);
+      log.warn('failed to bind a Pod to its node', { pod: binding.info.key, error: errorMessageOf(error) }, NOT_BOUND);
     failed(binding);
   };
   /** Sends all bindings in `open`, and removes a binding from that set once its outcome is known. */
@@ -125,7 +125,7 @@ export function createPodBinder(setup: { client: Client; clock: Clock; log: Log;
       };
       const onDoubt = (error: unknown): void => {
         const pods = [...open].slice(0, 10).map(({ info }) => info.key);
-        log.warn('nobody knows whether Pods were bound; their nodes keep the room until that is clear', {
+        log.warn('the outcome of Pod bindings is unknown; their resources stay reserved', {
           pods: pods.join(', '),
           error: errorMessageOf(error),
         });

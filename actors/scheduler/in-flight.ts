@@ -38,7 +38,7 @@ export class InFlightBindings {
     const doubt = Promise.withResolvers<void>();
     const ended: Promise<void> = work(doubt.resolve)
       .catch((error: unknown) =>
-        this.#log.error('a batch of bindings failed', { error: errorMessageOf(error) }, NOT_BOUND),
+        this.#log.error('failed to bind a batch of Pods', { error: errorMessageOf(error) }, NOT_BOUND),
       )
       .finally(() => this.#open.delete(ended));
     this.#open.add(ended);

@@ -177,7 +177,7 @@ function refuseAfterError(
   error: unknown,
   { watch, log }: { watch: SchedulerClusterWatch; log: Log },
 ): SchedulingDecision[] {
-  log.warn('a Pod could not be placed', { pod: pods[0]?.key ?? '', error: errorMessageOf(error) });
+  log.warn('failed to schedule a Pod', { pod: pods[0]?.key ?? '', error: errorMessageOf(error) });
   for (const { key } of pods) watch.restore(key);
   return pods.map(() => ({
     refused: { message: `the scheduler failed on this Pod: ${errorMessageOf(error)}`, by: [] },

@@ -183,7 +183,7 @@ export class SchedulerPolicyHost {
     const { file, mode } = this.#setup;
     // Log the error only when it changes, since thousands of Pods may cause the same error.
     if (this.#status.error !== error)
-      this.#log.warn('a scheduling policy failed; the default goes on', { file, mode, error });
+      this.#log.warn('a custom scheduling policy failed; using the default policy', { file, mode, error });
     if (this.#status.state === 'failed') this.#log.problems.failed(POLICY_FAILS, error, file);
     this.#status = { ...this.#status, error, errors: this.#status.errors + 1 };
   }
@@ -237,7 +237,7 @@ export class SchedulerPolicyHost {
       const { error: _error, ...status } = this.#status;
       this.#status = { ...status, state: 'ready', schedulerName };
       this.#log.problems.ended(POLICY_FAILS, file);
-      this.#log.info('a scheduling policy is in force', { file, mode: this.#setup.mode, schedulerName });
+      this.#log.info('loaded a custom scheduling policy', { file, mode: this.#setup.mode, schedulerName });
       this.#setup.onReady?.(schedulerName);
     } catch (error) {
       run.stop();

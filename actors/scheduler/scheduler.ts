@@ -154,7 +154,9 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
       const thisRun = run;
       const work = term === 0 ? Promise.resolve() : pass.run(term, () => thisRun === run);
       void work
-        .catch((error: unknown) => log.error('a pass failed', { error: errorMessageOf(error) }, PASS_FAILED))
+        .catch((error: unknown) =>
+          log.error('a scheduling cycle failed', { error: errorMessageOf(error) }, PASS_FAILED),
+        )
         .finally(() => {
           isBusy = false;
           wake();
@@ -221,7 +223,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
         void watch.caughtUp().then(() => {
           if (thisRun !== run) return;
           term = newTerm;
-          log.info('scheduling begins', { term });
+          log.info('starting the scheduler', { term });
           placer.start();
           addAll(() => true);
         });

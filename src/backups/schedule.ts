@@ -219,13 +219,13 @@ class LeaderSchedule {
         wasApart: known.disk === 'other' && isPlaceOf(known, settings),
         ...(due === 'finish' && { unfinishedMs: Date.parse(known.goodAt ?? '') }),
       });
-      log.info('a backup was written', { place: written.place, bytes: written.bytes });
-      if (written.trouble !== undefined) log.warn('older backups were not removed', { error: written.trouble });
+      log.info('a backup was written', { location: written.place, bytes: written.bytes });
+      if (written.trouble !== undefined) log.warn('failed to remove old backups', { error: written.trouble });
       this.#checkedMs.content = clock.monotonicMs();
       return { ...tried, ...goodBackupFields(written, settings), node: nodeNameOfMember(member) };
     } catch (error) {
       const message = recordedText(errorMessageOf(error));
-      log.warn('no backup was written', { error: message });
+      log.warn('failed to write a backup', { error: message });
       return { ...known, ...tried, error: message, trouble: undefined };
     }
   }
@@ -317,7 +317,7 @@ class LeaderSchedule {
     if (namespace === undefined || member === undefined) return {};
     const answer = await wire.request(member, RESTORE_REHEARSAL_RPC, namespace, { timeoutMs: REHEARSAL_MS });
     const { isGood, ms, why = '' } = answer as RestoreRehearsalResult;
-    log.info('a backup was rehearsed', { namespace, isGood, ms, why });
+    log.info('finished a test restore of a backup', { namespace, passed: isGood, tookMs: ms, reason: why });
     if (isGood) return { rehearsed: namespace, rehearsalSeconds: String(Math.ceil(ms / 1000)) };
     return { rehearsed: namespace, rehearsalError: recordedText(why) };
   }

@@ -21,8 +21,8 @@ export function createLogFromWriter(parts: {
  * Formats a problem's cause as `message (pod web): error`. The retry delay is left out, since it would change the text
  * each time.
  */
-function causeOf(message: string, { error, why, inMs: _inMs, ...others }: LogFields = {}): string {
+function causeOf(message: string, { error, reason, retryInMs: _retryInMs, ...others }: LogFields = {}): string {
   const about = Object.entries(others).flatMap(([name, value]) => (value === undefined ? [] : `${name} ${value}`));
-  const reason = error ?? why;
-  return `${message}${about.length === 0 ? '' : ` (${about.join(', ')})`}${reason === undefined ? '' : `: ${reason}`}`;
+  const detail = error ?? reason;
+  return `${message}${about.length === 0 ? '' : ` (${about.join(', ')})`}${detail === undefined ? '' : `: ${detail}`}`;
 }

@@ -95,7 +95,7 @@ export function superviseChild(options: {
           lastRunMs = Math.min(clock.monotonicMs() - beganMs, STEADY_MS);
           if (lastRunMs < STEADY_MS) end.reject(new Error(why));
           else {
-            log.warn(`${what} ended; it is started again`, { why, inMs: retryMs });
+            log.warn(`${what} exited; restarting it`, { reason: why, retryInMs: retryMs });
             end.resolve(retryMs);
           }
         },
@@ -119,9 +119,9 @@ export function superviseChild(options: {
     retryMsMax: options.retryMsMax,
     failed(error: unknown, inMs: number) {
       hasFailed = true;
-      log.warn(`${what} ${state === 'ended' ? 'ended; it is started again' : 'does not start'}`, {
-        why: errorMessageOf(error),
-        inMs,
+      log.warn(`${what} ${state === 'ended' ? 'exited; restarting it' : 'failed to start'}`, {
+        error: errorMessageOf(error),
+        retryInMs: inMs,
       });
     },
   });

@@ -112,7 +112,7 @@ export function createInformer<T extends KubeObject>(setup: InformerSetup<T>): I
  */
 export function createHandlerErrorLogger({ log, resource: { resource } }: { log: Log; resource: ResourceRef }) {
   return (error: unknown): void => {
-    log.scope('informer').error('a change handler threw', { resource, error: errorMessageOf(error) });
+    log.scope('informer').error('an informer event handler failed', { resource, error: errorMessageOf(error) });
   };
 }
 
@@ -315,7 +315,9 @@ class Reflector<T extends KubeObject> implements Informer<T> {
       }
     } catch (error) {
       if (isApiError(error) && error.status === 410) {
-        this.#log.info('the watch fell below the history; listing again', { resource: this.resource.resource });
+        this.#log.info('the resourceVersion of a watch is too old; listing again', {
+          resource: this.resource.resource,
+        });
         return 'expired';
       }
       throw error;
@@ -348,7 +350,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
     const delayMs = baseMs + this.#setup.random.below(baseMs);
     // Without a leader every informer of every node would log this several times a minute; the node itself logs it once.
     const level = isLeaderless ? 'debug' : 'warn';
-    this.#log[level]('list or watch failed; trying again', {
+    this.#log[level]('list or watch failed; retrying', {
       resource: this.resource.resource,
       delayMs,
       error: errorMessageOf(error),

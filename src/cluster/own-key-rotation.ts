@@ -169,7 +169,8 @@ export function createClusterKeyRotation(options: {
         ],
       };
     });
-    if (isDone) log.info("the cluster key was replaced; 'kontiki secrets key FILE' writes it, for backups", { id });
+    if (isDone)
+      log.info("the cluster key was rotated; export it with 'kontiki secrets key FILE' to decrypt backups", { id });
   }
 
   async function sealedRoots(

@@ -190,7 +190,7 @@ export function createTrustRotator(options: {
       if (role === 'leader') await ownKey.step();
       if (sealed !== undefined && !isQuiet) await step(sealed);
     } catch (error) {
-      log.debug('the trust roots are not replaced yet; trying again', { why: errorMessageOf(error) }, NOT_ROTATED);
+      log.debug('failed to rotate the trust roots; retrying', { error: errorMessageOf(error) }, NOT_ROTATED);
     }
   }
 
@@ -262,8 +262,8 @@ const formerOf = (crypto: Crypto, { rotations }: TrustBundle): string =>
   rotations?.client?.state === 'signing' ? caCommonNameOf(crypto, rotations.client.former) : '';
 
 const STEP_MESSAGES = {
-  begin: 'a trust root is old, and is being replaced',
-  sign: 'the next trust root signs now',
+  begin: 'rotating a trust root because of its age',
+  sign: 'the new trust root is now used for signing',
   distrust: 'the old trust root is no longer trusted',
 };
 

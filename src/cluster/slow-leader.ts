@@ -155,8 +155,8 @@ export function createSlowLeaderMonitor(options: {
       log.info(reason);
       await options.note(reason);
     } catch (error) {
-      log.info('leadership stays where it is, though the disk is full or slow, or the links are', {
-        why: errorMessageOf(error),
+      log.info('failed to transfer leadership away from this node, which has a disk or network problem', {
+        error: errorMessageOf(error),
       });
     }
   }

@@ -65,8 +65,8 @@ export function createUnstartedMemberRemover(options: {
         await records.note({ atMs: clock.wallMs(), reason });
       } catch (error) {
         log.info(
-          'a member that never started was not removed yet',
-          { member: id, why: errorMessageOf(error) },
+          'failed to remove a member that joined but never started',
+          { member: id, error: errorMessageOf(error) },
           NOT_REMOVED,
         );
       }

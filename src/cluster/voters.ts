@@ -297,10 +297,10 @@ export function createVoterManager(options: {
     if (decision.type === 'change') {
       try {
         await membership.setVoters(decision.voters, decision.reason);
-        log.info('voters changed', { voters: decision.voters.join(','), why: decision.reason });
+        log.info('changed the voting members', { voters: decision.voters.join(','), reason: decision.reason });
         await options.note(decision.reason);
       } catch (error) {
-        log.info('voters not changed', { why: errorMessageOf(error) }, VOTERS_STAY);
+        log.info('failed to change the voting members', { error: errorMessageOf(error) }, VOTERS_STAY);
       }
     }
     const isWaited = status.voters.length < 3 || status.learners.some((id) => status.progress[id]?.caughtUp === false);

@@ -69,7 +69,7 @@ export function createContainerLogs(options: {
    */
   const follow = (): void => {
     for (const [name, path] of files)
-      once('the log of a container has no place among those of its node', () => giveName(path, join(directory, name)));
+      once('failed to link a container log into the Pod log directory', () => giveName(path, join(directory, name)));
   };
 
   /** Mirrors names from `directory` in the machine's log directory. Only links that this node created are changed. */
@@ -93,7 +93,7 @@ export function createContainerLogs(options: {
     },
     show(logs) {
       const wanted = namesOf(logs, files);
-      once('collectors find no logs of containers', () => {
+      once('failed to publish container logs for log collectors', () => {
         if (!isKnown) for (const one of [PODS, CONTAINERS]) mkdirSync(join(directory, one), { recursive: true });
         const before = isKnown ? [...files.keys(), ...links.keys()] : namesBelow(directory);
         const isWanted = (name: string): boolean => wanted.files.has(name) || wanted.links.has(name);
@@ -108,7 +108,7 @@ export function createContainerLogs(options: {
       follow();
       if (isAlone) {
         const shown = new Set([...links.keys(), ...[...files.keys()].map((name) => dirname(dirname(name)))]);
-        once(`the logs of containers are in ${directory} and not in ${hostFolder}`, () => {
+        once(`failed to link container logs into ${hostFolder}; they are only in ${directory}`, () => {
           if (!isKnown) removeDangling(hostFolder, directory);
           for (const name of hostTexts.difference(shown)) removeOwnLink(join(hostFolder, name), join(directory, name));
           publish([...shown.difference(hostTexts)]);

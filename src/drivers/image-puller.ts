@@ -58,7 +58,7 @@ export function createImagePuller<Found extends EnsuredImage>(
         if (!isFault(error, 'RUNTIME_IMAGE_PULL')) throw error;
         failures.push(error);
         if (login !== undefined)
-          log.debug('a login does not get the image', {
+          log.debug('failed to pull an image with one of the registry credentials', {
             image,
             registry: login.registry,
             error: errorMessageOf(error),

@@ -88,7 +88,7 @@ async function makeRuntime(
     } catch (error) {
       // A bug in this program must not be mistaken for a machine without an engine.
       if (choice.wanted === 'docker' || !isFault(error)) throw error;
-      log.info('containers are processes of this host', { because: errorMessageOf(error) });
+      log.info('Docker is unavailable; running containers as host processes', { error: errorMessageOf(error) });
     }
   }
   const runtime = createProcessRuntime({
@@ -135,8 +135,8 @@ async function dockerRuntime(
   } catch (error) {
     // The node's containers keep running in the engine, so the node waits for it and is not ready in the meantime.
     if (!isKept) throw error;
-    log.warn('the containers of this node are with a Docker engine that does not answer; waiting for it', {
-      because: errorMessageOf(error),
+    log.warn("waiting for Docker, which runs this node's containers and is not responding", {
+      error: errorMessageOf(error),
     });
   }
   const data = resolve(directory);

@@ -120,8 +120,8 @@ export class ClusterHostedFederationMember {
       await this.#open(membership, this.#term);
     } catch (error) {
       this.#log.warn(
-        'the member of the federation did not start; trying again',
-        { why: errorMessageOf(error) },
+        "failed to start this cluster's federation member; retrying",
+        { error: errorMessageOf(error) },
         NOT_STARTED,
       );
       this.#later();
@@ -154,7 +154,10 @@ export class ClusterHostedFederationMember {
       });
       this.#running = { term, member, links, end: onMember(member) };
       member.start();
-      this.#log.info('this node runs the member of the federation', { federation: membership.federationName, term });
+      this.#log.info('this node now represents its cluster in the federation', {
+        federation: membership.federationName,
+        term,
+      });
     } catch (error) {
       await links.close();
       throw error;
@@ -170,7 +173,7 @@ export class ClusterHostedFederationMember {
 
   #ended(member: FederationMember | undefined, why: string): void {
     if (member === undefined || this.#running?.member !== member) return;
-    this.#log.info('the member of the federation has ended here', { why });
+    this.#log.info('this node no longer represents its cluster in the federation', { reason: why });
     const running = this.#running;
     this.#work = this.#work.then(async () => {
       if (this.#running === running) await this.#end(running);

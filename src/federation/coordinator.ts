@@ -236,7 +236,7 @@ export class FederationCoordinator {
     const { ports, reader, proposer } = this.#options;
     const self = this.#membership();
     if (self === undefined) return;
-    ports.log.scope('federation').warn('this cluster was removed from its federation', { why });
+    ports.log.scope('federation').warn('this cluster was removed from its federation', { reason: why });
     // The write is conditional, because the membership may have ended or been replaced in the meantime. If it fails,
     // the other clusters report the removal again.
     const conditions = [keyUnchangedCondition(reader.local(), FEDERATION_SELF_KEY)];

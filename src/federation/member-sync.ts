@@ -112,7 +112,11 @@ export function startFederationMemberSync(options: FederationMemberSyncOptions):
       try {
         await work(federation.reader.local());
       } catch (error) {
-        log.debug('a duty for the federation waits', { work: work.name, why: errorMessageOf(error) }, DUTY_WAITS);
+        log.debug(
+          'a federation sync task failed; retrying',
+          { task: work.name, error: errorMessageOf(error) },
+          DUTY_WAITS,
+        );
       }
     }
   }

@@ -131,7 +131,7 @@ export function withSharedStateWriteChecks(peers: Peers, { clusterOf, view, log,
     if (why === undefined) return;
     if (nowMs() - (said.get(from) ?? -Infinity) > LOG_AGAIN_MS) {
       said.set(from, nowMs());
-      log.warn('refused a write of a cluster to records of another cluster', { cluster: from, why });
+      log.warn("refused a cluster's write to federation records that it does not own", { cluster: from, reason: why });
     }
     throw new Fault('FEDERATION_NOT_YOURS', `cluster ${from} may not write this: ${why}`, 'never');
   }

@@ -61,7 +61,7 @@ export function keepKubeconfigUpdated(options: {
     pauseMs: CHECK_MS,
     failed(error) {
       const why = errorMessageOf(error);
-      if (why !== reported) log.warn('the kubeconfig of this node is not up to date', { why });
+      if (why !== reported) log.warn('failed to update the kubeconfig of this node', { error: why });
       reported = why;
     },
     log,

@@ -39,7 +39,7 @@ export async function saveNodeAddresses(
       `${host === WILDCARD_LISTEN_ADDRESS ? '127.0.0.1' : host}:${port}\n`,
     );
   } catch (error) {
-    log.warn('failed to save the address of this node for commands', { error: errorMessageOf(error) }, NOT_NOTED);
+    log.warn("failed to save this node's address for the kontiki CLI", { error: errorMessageOf(error) }, NOT_NOTED);
   }
 }
 

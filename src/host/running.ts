@@ -97,13 +97,13 @@ function stopOnSignals(
     const usedBefore = process.cpuUsage();
     const step = createShutdownStepRunner({ clock: createClock(), log });
     const giveUp = (): void => {
-      log.error('a part of this node did not stop in time; exiting anyway');
+      log.error('the shutdown timed out; exiting anyway');
       finish(1);
     };
     let deadline = setTimeout(giveUp, STOP_DEADLINE_MS);
     try {
       // Leadership is handed over before systemd is queried, because that query takes longer than an election.
-      await step('hand leadership over', async () => await beginStop?.(), HAND_OVER_MS);
+      await step('transfer leadership', async () => await beginStop?.(), HAND_OVER_MS);
       const isDown = await isGoingDown();
       // The priority is not lowered when the machine is shutting down, because others are then waiting for the Pods to
       // terminate.
@@ -114,11 +114,11 @@ function stopOnSignals(
         deadline = setTimeout(giveUp, STOP_DEADLINE_MS + TERMINATE_PODS_TIMEOUT_MS);
       }
       await node.stop({ isGoingDown: isDown });
-      await step('keep compiled code', async () => await stopped?.(), KEEP_CODE_MS);
+      await step('save the compile cache', async () => await stopped?.(), KEEP_CODE_MS);
       const { user, system } = process.cpuUsage(usedBefore);
-      log.debug('this process ends', {
+      log.debug('exiting', {
         tookMs: Math.round(performance.now() - beganMs),
-        processorMs: Math.round((user + system) / 1000),
+        cpuMs: Math.round((user + system) / 1000),
       });
       finish(0);
     } catch (error) {

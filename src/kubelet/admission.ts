@@ -123,7 +123,10 @@ export async function tryAdmitPod(
     if (refusal.isHeld) worker.reports.event('Warning', refusal.reason, refusal.message);
     else worker.ending.reject(refusal.reason, refusal.message);
   } catch (error) {
-    log.debug('a pod is not admitted yet', { pod: worker.pod.metadata.name, error: errorMessageOf(error) });
+    log.debug('failed to run the admission checks for a Pod; retrying', {
+      pod: worker.pod.metadata.name,
+      error: errorMessageOf(error),
+    });
   }
   return false;
 }

@@ -105,7 +105,11 @@ export function createDraDeviceDrivers(options: {
       });
   };
 
-  const sweep = createPodResourceSweeper({ log, failure: 'devices are not given back', takeBack: unprepare });
+  const sweep = createPodResourceSweeper({
+    log,
+    failure: 'failed to release the devices of a Pod',
+    takeBack: unprepare,
+  });
 
   return {
     async register(plugin) {
@@ -154,7 +158,7 @@ export function createDraDeviceDrivers(options: {
           sweep(new Set(notes.map(({ podUid }) => podUid)).difference(podUids));
         })
         .catch((error: unknown) =>
-          log.warn('devices in use are not known', { error: errorMessageOf(error) }, NOT_RELEASED),
+          log.warn('failed to read the saved list of devices in use', { error: errorMessageOf(error) }, NOT_RELEASED),
         );
     },
   };
@@ -219,7 +223,7 @@ export function createPodResourceSweeper(options: {
       takeBack(podUid)
         .catch((error: unknown) => {
           const why = errorMessageOf(error);
-          if (reported.get(podUid) !== why) log.warn(`${failure}; trying again`, { pod: podUid, error: why });
+          if (reported.get(podUid) !== why) log.warn(`${failure}; retrying`, { pod: podUid, error: why });
           reported.set(podUid, why);
           log.problems.failed(NOT_RELEASED, `${failure}: ${why}`, podUid);
         })

@@ -155,7 +155,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
       return await Promise.resolve([{ digest, names: [name] }]);
     };
     await loadInTurn(archive, choose, async () => note(image, await idOf(name)));
-    log.info('installed a loaded image', { image: name, digest, from: source });
+    log.info("installed an image that was added with 'kontiki image load'", { image: name, digest, from: source });
   }
 
   /** Fetches an image from any node that has it, which is safe because the digest is verified. */

@@ -143,7 +143,7 @@ export function createClusterImageDistributor(options: {
         if (node === peers.self) return await agreeOn(image);
         return (await peers.request(node, 'kubelet.image.resolve', image, { timeoutMs: 2 * LIST_MS })) as Agreed | null;
       } catch (error) {
-        log.debug('a node does not resolve an image', { image, node, error: errorMessageOf(error) });
+        log.debug('failed to look up an image on another node', { image, node, error: errorMessageOf(error) });
       }
     }
     return null;
@@ -267,7 +267,7 @@ export function createClusterImageDistributor(options: {
             return { node, name };
           } catch (error) {
             if (!isFault(error, 'KUBELET_NO_IMAGE'))
-              log.debug('a node does not give an image', { image, node, error: errorMessageOf(error) });
+              log.debug('failed to fetch an image from another node', { image, node, error: errorMessageOf(error) });
           }
         }
       }

@@ -54,7 +54,7 @@ export class OrphanedPodCleaner {
       const holders = [...seen.sandboxes, ...seen.containers].map(({ podUid }) => podUid);
       this.#sweepVolumes(new Set([...explained, ...holders])).catch((error: unknown) => {
         this.#hasSweptVolumes = false;
-        log.warn('volumes of deleted pods stay', { error: errorMessageOf(error) }, LEFTOVERS);
+        log.warn('failed to remove the volumes of deleted Pods', { error: errorMessageOf(error) }, LEFTOVERS);
       });
     }
     for (const sandbox of [...seen.sandboxes, ...lostSandboxes(seen)]) {
@@ -63,7 +63,11 @@ export class OrphanedPodCleaner {
       this.#removeSandbox(sandbox, seen)
         .then(removed)
         .catch((error: unknown) =>
-          log.warn('a sandbox stays', { sandbox: sandbox.id, error: errorMessageOf(error) }, LEFTOVERS),
+          log.warn(
+            'failed to remove an orphaned sandbox',
+            { sandbox: sandbox.id, error: errorMessageOf(error) },
+            LEFTOVERS,
+          ),
         )
         .finally(() => this.#removing.delete(sandbox.id));
     }

@@ -77,7 +77,7 @@ export function createNodeLeaseRenewalLoop(options: {
       options.renewed();
       return nextLeaseRenewalDelayMs({ ...config, leaseRenewMs: intervalMs }, clock.wallMs());
     },
-    failed: (error: unknown) => log.debug('the Lease waits for the API', { error: errorMessageOf(error) }),
+    failed: (error: unknown) => log.debug('failed to renew the node Lease; retrying', { error: errorMessageOf(error) }),
     problem: {
       part: 'node-status',
       effect: 'The node will count as not ready, and its Pods will be replaced.',

@@ -114,7 +114,7 @@ export function createNodeObjectUpdater(options: NodeObjectUpdaterOptions): Node
       // The Lease is started only now, so that a node whose status was never accepted sends no heartbeats.
       if (!isStopped) lease.start(0);
     },
-    failed: (error) => log.debug('the node status waits for the API', { error: errorMessageOf(error) }),
+    failed: (error) => log.debug('failed to update the node status; retrying', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'node-status',

@@ -83,7 +83,8 @@ export class PodSync {
         this.#isLooking = true;
         await this.#reconcileOnce().finally(() => (this.#isLooking = false));
       },
-      failed: (error) => log.warn('the runtime does not answer; looking again', { error: errorMessageOf(error) }),
+      failed: (error) =>
+        log.warn('the container runtime is not responding; retrying', { error: errorMessageOf(error) }),
       log,
       problem: {
         part: 'container-runtime',
@@ -262,12 +263,16 @@ export class PodSync {
     const worker = new PodWorker(kubelet, pod, seen);
     workers.set(uid, worker);
     if (seen.sandboxes.length > 0)
-      kubelet.log.info('adopted a pod that ran on', { pod: name, containers: seen.containers.length });
+      kubelet.log.info('adopted a Pod that was already running', { pod: name, containers: seen.containers.length });
     else starts.begin(uid);
     kubelet.metrics
       .pod('create', () => worker.activate())
       .catch((error: unknown) =>
-        kubelet.log.error('a pod could not be taken up', { pod: name, error: errorMessageOf(error) }, POD_FAILED),
+        kubelet.log.error(
+          'failed to start the worker of a Pod',
+          { pod: name, error: errorMessageOf(error) },
+          POD_FAILED,
+        ),
       );
   }
 
@@ -281,7 +286,9 @@ export class PodSync {
         await staticPods.read;
         this.#isProven = true;
       } catch (error) {
-        kubelet.log.debug('no confirmed list of this node yet', { error: errorMessageOf(error) });
+        kubelet.log.debug("failed to get an up-to-date list of this node's Pods; retrying", {
+          error: errorMessageOf(error),
+        });
         await pause(kubelet.clock, RESYNC_RETRY_MS);
       }
     }

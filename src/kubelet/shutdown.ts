@@ -116,14 +116,19 @@ class Shutdown {
       !(isPodBeingDeleted(pod) && workers.has(uid));
     if (await this.#until(leftMs(), () => group.every(isReleased))) return;
     const pods = group.filter((worker) => !isReleased(worker)).map(({ pod }) => pod.metadata.name);
-    kubelet.log.warn('pods were not released in time; their volumes move when this node counts as lost', {
-      pods: pods.join(' '),
-    });
+    kubelet.log.warn(
+      'timed out releasing Pods at shutdown; their volumes fail over once this node is marked unreachable',
+      {
+        pods: pods.join(' '),
+      },
+    );
   }
 
   async finish(): Promise<void> {
     if (await this.#report(REPORT_MS_MAX)) return;
-    this.#parts.kubelet.log.warn('the API did not take the last statuses; pods move when this node counts as lost');
+    this.#parts.kubelet.log.warn(
+      'failed to write the final Pod statuses at shutdown; the Pods are replaced once this node is marked unreachable',
+    );
   }
 
   /** Returns true once the API has the current status of the Node and of all Pods. */

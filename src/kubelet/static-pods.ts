@@ -121,7 +121,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
       if (kept) next.set(name, kept);
     }
     if (problems.length > 0 && problems.join('\n') !== reported)
-      log.warn('static pods cannot be read', { problems: problems.join('; ') });
+      log.warn('failed to read some static Pod manifests', { problems: problems.join('; ') });
     reported = problems.join('\n');
     reportOrClearProblem(log.problems, WRONG_FILE, problems.length === 0 ? undefined : problems.join('; '));
     const uids = (pods: Map<string, Pod>): string => [...pods.values()].map(({ metadata }) => metadata.uid).join();
@@ -136,7 +136,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
     clock,
     run: () => files && reloadFiles(files),
     pauseMs: POLL_MS,
-    failed: (error) => log.warn('static pods cannot be read', { error: errorMessageOf(error) }),
+    failed: (error) => log.warn('failed to read the static Pod manifests', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'static-pods',
@@ -188,7 +188,7 @@ function createMirrors({ client, clock, log, stored }: StaticPodOptions): Mirror
    */
   function reportLater(error: unknown): void {
     if (!isApiError(error, 'AlreadyExists'))
-      log.debug('the mirror of a static pod waits for the API', { error: errorMessageOf(error) });
+      log.debug('failed to sync the mirror Pod of a static Pod; retrying', { error: errorMessageOf(error) });
   }
 
   async function create(pod: Pod): Promise<void> {

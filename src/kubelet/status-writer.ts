@@ -82,14 +82,20 @@ export function createPodStatusWriter(options: { client: Client; clock: Clock; l
           isApiError(result.error, 'Invalid')
         ) {
           if (!result.ok && !isApiError(result.error, 'NotFound'))
-            log.debug('a status was not taken', { pod: pod?.metadata.name, error: errorMessageOf(result.error) });
+            log.debug('failed to update the status of a Pod', {
+              pod: pod?.metadata.name,
+              error: errorMessageOf(result.error),
+            });
           continue;
         }
         retry(pod);
         delayMs = RETRY_MS;
       }
     } catch (error) {
-      log.debug('statuses wait for the API', { count: wave.length, error: errorMessageOf(error) });
+      log.debug('failed to update a batch of Pod statuses; retrying', {
+        count: wave.length,
+        error: errorMessageOf(error),
+      });
       for (const pod of wave) retry(pod);
       delayMs = RETRY_MS;
     }

@@ -76,7 +76,7 @@ export function createDebouncedApplier(options: {
       }
     },
     failed: (error: unknown) =>
-      log.warn(`${options.what} could not be applied; trying again`, { error: errorMessageOf(error) }),
+      log.warn(`failed to update ${options.what}; retrying`, { error: errorMessageOf(error) }),
   });
 
   // The loop starts idle, because there is nothing to apply before the first change.

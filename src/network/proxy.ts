@@ -151,7 +151,7 @@ export function createServiceProxy(options: ProxyOptions): ServiceProxy {
     await Promise.all([services.synced(), slices.synced(), nodes.synced(), policies.synced()]);
     isSynced = true;
     await dataplane.acquire();
-    log.info('this node owns the data plane of its host');
+    log.info('this node now manages the Service rules and Pod routes of its host');
     services.onChange((_, service, previous) => {
       rules.changed();
       if ([service, previous].some((one) => one?.spec?.type === 'LoadBalancer')) balancers.changed();
@@ -198,7 +198,12 @@ export function createServiceProxy(options: ProxyOptions): ServiceProxy {
     start() {
       for (const copy of [services, slices, nodes, policies]) copy.start();
       own().catch((error: unknown) => {
-        if (!isStopped) log.error('the data plane cannot be owned', { error: errorMessageOf(error) }, NOT_OWNED);
+        if (!isStopped)
+          log.error(
+            'failed to take over the Service rules and Pod routes of this host',
+            { error: errorMessageOf(error) },
+            NOT_OWNED,
+          );
       });
     },
     hasBegun: () => isSynced && (!dataplane.owns() || rules.hasTried()),

@@ -39,7 +39,7 @@ export function startKubeletServer(options: {
     else if (got !== undefined) kubelet.servedAt(got);
   };
   start().catch((error: unknown) =>
-    ports.log.warn('the kubelet has no HTTP server of its own', { error: errorMessageOf(error) }, NO_SERVER),
+    ports.log.warn("failed to start the kubelet's HTTP server", { error: errorMessageOf(error) }, NO_SERVER),
   );
 }
 

@@ -234,7 +234,7 @@ function sequenceOf(
   const { own, replica, federation, apiServer, apiWorkers, certificates, kubelet, kubeletServer, proxy, dns } = parts;
   const { kubeletPort: port } = options.host;
   return [
-    { stop: () => step('close the links', () => parts.wire.close()) },
+    { stop: () => step('close the peer connections', () => parts.wire.close()) },
     { stop: () => step('close the audit log', async () => await parts.auditLog?.close()) },
     // The listeners are opened by a later step, but closed only after the Raft log, so that clients get responses for
     // as long as possible.
@@ -242,8 +242,8 @@ function sequenceOf(
       async stop() {
         apiWorkers.stop();
         await Promise.all([
-          step('close the DNS', () => dns.stop()),
-          step('close the data plane', () => proxy.stop()),
+          step('stop the DNS server', () => dns.stop()),
+          step('stop the Service proxy', () => proxy.stop()),
           step('close the kubelet’s server', () => kubeletServer.stop()),
           step('close the API', () => apiServer.stop(), CLOSE_API_TIMEOUT_MS),
         ]);
@@ -253,12 +253,12 @@ function sequenceOf(
       start: () => replica.start(),
       async stop() {
         // Requests are drained first, because once the log is closed the outcome of their writes is unknown.
-        await step('answer the requests under way', () => apiServer.settle(), DRAIN_API_TIMEOUT_MS);
+        await step('finish the API requests in flight', () => apiServer.settle(), DRAIN_API_TIMEOUT_MS);
         // Leadership is transferred once more, in case this node was re-elected since the handover.
-        await step('close the log', () => replica.stop({ transfer: true }), CLOSE_RAFT_LOG_TIMEOUT_MS);
+        await step('close the Raft log', () => replica.stop({ transfer: true }), CLOSE_RAFT_LOG_TIMEOUT_MS);
       },
     },
-    { start: () => federation.start(), stop: () => step('end the part in the federation', () => federation.stop()) },
+    { start: () => federation.start(), stop: () => step('disconnect from the federation', () => federation.stop()) },
     parts.voters,
     parts.silence,
     parts.registration,

@@ -48,6 +48,7 @@ export function createShutdownStepRunner({ clock, log }: { clock: Clock; log: Lo
  * cluster what will happen to the node's Pods.
  */
 export async function announceStop(step: RunShutdownStep, kubelet: Kubelet, isGoingDown: boolean): Promise<void> {
-  if (isGoingDown) await step('hand the Pods and volumes over', () => kubelet.endPods(), TERMINATE_PODS_TIMEOUT_MS);
+  if (isGoingDown)
+    await step('terminate the Pods and release their volumes', () => kubelet.endPods(), TERMINATE_PODS_TIMEOUT_MS);
   else await step('extend the Lease', () => kubelet.extendLease(), EXTEND_LEASE_MS);
 }

@@ -21,7 +21,7 @@ test('a single failure is not reported as a Problem, however much time passes', 
 test('log lines tagged with a Problem kind raise that Problem, which expires when the lines stop', (t) => {
   const { log, move, causes } = lab();
   const kind = { ...kindOf(), expiresMs: 30_000 };
-  const fail = (): void => log.scope('dns').warn('no answer', { server: 'a', error: 'timeout', inMs: 5 }, kind);
+  const fail = (): void => log.scope('dns').warn('no answer', { server: 'a', error: 'timeout', retryInMs: 5 }, kind);
   fail();
   move(10_000);
   fail();

@@ -57,7 +57,7 @@ const EVENTS: Record<string, Event> = {
     isPlanned: true,
     staysUp: true,
     async happen(machine) {
-      const proxies = (): number => machine.log().split('traffic from outside is taken').length;
+      const proxies = (): number => machine.log().split('the Ingress proxy is listening').length;
       await machine.stopNode();
       const before = proxies();
       await machine.startNode();

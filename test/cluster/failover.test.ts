@@ -13,6 +13,6 @@ test('the followers of an idle leader do not start elections at the same moment 
     await stage.pass(200);
     t.not(stage.leader?.name ?? name, name, `seed ${seed}`);
     const { lines } = stage.cluster.node(stage.leader!.name).process!.log;
-    t.true(lines.some(({ fields }) => fields['why'] === `the link to ${name} has closed`));
+    t.true(lines.some(({ fields }) => fields['reason'] === `the link to ${name} has closed`));
   }
 });

@@ -38,7 +38,7 @@ export async function controllerProcess(t: ExecutionContext, lab: Lab): Promise<
     );
   const get = async <T>(path: string): Promise<T> => JSON.parse(await kubectl('get', '--raw', path)) as T;
   try {
-    await logged('the controllers move to a process of their own');
+    await logged('moving the controllers to a separate process');
     const shadow = async () => (await get<{ policies: SchedulerPolicyReport[] }>('/cluster/v1/scheduling')).policies[0];
     await eventually('the policy is loaded', 30_000, async () => (await shadow())?.state === 'ready');
     await kubectl('wait', '--for=condition=Ready', 'node/c', '--timeout=60s');
@@ -48,7 +48,7 @@ export async function controllerProcess(t: ExecutionContext, lab: Lab): Promise<
 
     const { pid } = await get<{ pid: number }>('/cluster/v1/status');
     process.kill(controllerProcessOf(pid), 'SIGKILL');
-    await logged("the controllers move to the server's thread");
+    await logged('moving the controllers back into the server process');
     await kubectl('scale', 'deployment/web', '--replicas=3');
     await kubectl('rollout', 'status', 'deployment/web', '--timeout=120s');
     const { problems } = await get<{ problems: { part: string; cause: string }[] }>('/cluster/v1/status');

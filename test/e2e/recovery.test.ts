@@ -112,12 +112,9 @@ async function loseLog(t: ExecutionContext, lab: Lab): Promise<void> {
   const damaged = await lab.kontiki('start', 'n3');
   t.is(damaged.code, 0, damaged.stderr);
   const told = (): string => readFileSync(join(lab.data, 'n3.log'), 'utf8');
-  t.regex(
-    told(),
-    /the log was damaged; this node does not lead until the leader has refilled it.*offset \d+, index \d+/,
-  );
+  t.regex(told(), /the Raft log was damaged; this node cannot become leader.*offset \d+, index \d+/);
   t.is((await lab.kubectl('create', 'configmap', 'after-damage')).code, 0);
-  await eventually('n3 is refilled', 20_000, async () => told().includes('has been refilled by the leader'));
+  await eventually('n3 is refilled', 20_000, async () => told().includes('restored the damaged Raft log'));
   const refilled = await lab.kubectlAt('n3', 'get', 'configmap', 'meanwhile', 'after-damage', '-o', 'name');
   t.is(refilled.stdout, 'configmap/meanwhile\nconfigmap/after-damage\n', refilled.stderr);
 }

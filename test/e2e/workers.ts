@@ -47,7 +47,7 @@ export async function workers(t: ExecutionContext, lab: Lab): Promise<void> {
   /** Returns the pid of the `nth` worker to accept connections. */
   const worker = async (nth: number): Promise<number | undefined> => {
     await eventually('a worker takes connections', 60_000, () =>
-      Promise.resolve(server.output().split('an API worker accepts connections').length > nth),
+      Promise.resolve(server.output().split('an API worker is ready').length > nth),
     );
     return processIn(join(data, 'api-worker'));
   };

@@ -274,7 +274,7 @@ test('the series store rejects and counts new series beyond its limit, and exist
       Array.from({ length: 1000 }, (_, at) => ({ labels: labels(String(at)), value: 1 })),
     );
   t.like(store.stats(), { series: 100, samples: 200, refused: 1800 });
-  t.is(log.lines.filter(({ message }) => message.includes('no more than 100 series')).length, 1);
+  t.is(log.lines.filter(({ message }) => message.includes('the limit of 100 series; dropping')).length, 1);
 });
 
 test('series that ended long ago are evicted from a full store to make space for new ones', async (t) => {
@@ -413,7 +413,7 @@ for (const [what, damage] of [
     t.is((await read(next, X, fromMs))['a']?.length, 240);
     next.check(steadyAt(fromMs + HOUR_MS));
     t.true(existsSync(`${path}.damaged`));
-    t.true(log.lines.some(({ level, message }) => level === 'error' && message.includes('moved aside')));
+    t.true(log.lines.some(({ level, message }) => level === 'error' && message.includes('moved it aside')));
     next.close();
     t.is((await read(open(), X, fromMs))['a']?.length, 240);
   });

@@ -872,7 +872,7 @@ test('a volume process does not talk to a peer with a different protocol version
     opened: ignored,
     log: (line: string) => void said.push(line),
   };
-  const told = ' runs another release: copies there wait until both nodes have the same';
+  const told = ' runs a different release; volume replication to it is paused until the releases match';
   const home = new VolumeLinks(machine, events);
   const writer = new VolumeLinks(machine, events);
   t.teardown(() => [home, writer].forEach((links) => links.close()));

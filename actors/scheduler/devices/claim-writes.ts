@@ -79,7 +79,7 @@ export function createResourceClaimWriter(setup: {
    */
   const write = async (users: Users, errand: LeaderWriteContext): Promise<Map<PodInfo, Error>> => {
     const onDoubt = (error: unknown): void =>
-      log.warn('nobody knows whether devices were put on record; their Pods wait until that is clear', {
+      log.warn('the outcome of ResourceClaim updates is unknown; their Pods stay pending', {
         claims: [...users.keys()].slice(0, 10).join(', '),
         error: errorMessageOf(error),
       });

@@ -2,6 +2,7 @@
 import type { ExpiringProblemKind, Problems } from './problems.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
+/** The usual fields are `error` for what failed, `reason` for why something was done, and `retryInMs`. */
 export type LogFields = Record<string, string | number | boolean | undefined>;
 
 /** Writes one log line. A failure that can persist passes a `problem`, so that it is also reported outside the log. */

@@ -78,7 +78,7 @@ export async function runExperimentLocally(
   let cluster: LocalLabCluster | undefined;
   const { promise: ended, resolve: end } = Promise.withResolvers<'ended'>();
   onEarlyEnd(() => {
-    note('the nodes end; what was played is kept');
+    note('stopping the nodes; results so far are saved');
     (cluster?.abandon() ?? Promise.resolve()).then(
       () => end('ended'),
       (error: unknown) => {

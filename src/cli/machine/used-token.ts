@@ -29,7 +29,10 @@ export async function removeUsedJoinToken(
 ): Promise<void> {
   const isOwn = (file: string): boolean => resolve(file).startsWith(resolve(data) + sep);
   const stays = (file: string, why: string): void =>
-    log.warn('this node has joined and no longer needs its join token; remove it from this machine', { file, why });
+    log.warn('this node has joined and no longer needs its join token; remove it from this machine', {
+      file,
+      reason: why,
+    });
   let file = settingsFile;
   try {
     const settings = settingsFile === '' ? undefined : readSettingsDocument(settingsFile).document;

@@ -53,7 +53,7 @@ async function pretendNodes(
   });
   pods.start();
   const nodes = new FakeNodes({ ...api, objects, listeners }, (error) =>
-    log.warn('a pretended node failed to report', { error: errorMessageOf(error) }),
+    log.warn('failed to update the status of a simulated node', { error: errorMessageOf(error) }),
   );
   for (const name of await nodes.addNumbered(count))
     // Remove the taint that admission adds to a new Node, because the controller that normally removes it may be

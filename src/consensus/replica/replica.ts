@@ -172,7 +172,7 @@ class Member implements Replica, ReplicaContext {
     if (transfer) await this.handOver();
     this.#halt(new Fault('REPLICA_STOPPED', `the replica of ${this.self} stopped`, 'elsewhere'));
     const closed = this.#closeLog().catch((error: unknown) => {
-      this.log.warn('the log did not close', { why: errorMessageOf(error) });
+      this.log.warn('failed to close the Raft log', { error: errorMessageOf(error) });
     });
     await Promise.race([closed, pause(this.clock, CLOSE_TIMEOUT_MS)]);
   }
@@ -191,7 +191,7 @@ class Member implements Replica, ReplicaContext {
 
   fail(error: unknown): void {
     if (this.#stage === 'stopped') return;
-    this.log.error('this replica stops', { why: errorMessageOf(error) });
+    this.log.error('stopping Raft on this node after a fatal error', { error: errorMessageOf(error) });
     const message = `the replica of ${this.self} stops: ${errorMessageOf(error)}`;
     const fault = new Fault('REPLICA_FAILED', message, 'elsewhere', error);
     this.#halt(fault);

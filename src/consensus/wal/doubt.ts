@@ -47,14 +47,16 @@ export async function saveTornWriteMarker(
     return earlier;
   const { index, term } = cutOff;
   place.log.info(
-    'the last write was cut off; until others have shown that nothing of it was acknowledged, this node votes only for members that have it',
+    'the last Raft log write is incomplete; this node votes only for members that have those entries, until they are known to be uncommitted',
     { index, term },
   );
   try {
     await writeWalMarker(place.disk, path, { index, term });
   } catch (error) {
     if (!isFault(error, 'DISK_FULL')) throw error;
-    place.log.warn('no space to note how far the last write went', { reason: errorMessageOf(error) });
+    place.log.warn('no disk space to record the index of an incomplete Raft log write', {
+      error: errorMessageOf(error),
+    });
   }
   return { index, term };
 }

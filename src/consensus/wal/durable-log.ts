@@ -291,7 +291,8 @@ export class WalEndMarkerWriter {
     } catch (error) {
       // This is not fatal. The marker only helps a later start distinguish damage from a torn tail; the log itself is
       // intact.
-      if (this.#failures === 0) this.#log.warn('could not note the end of the log', { reason: errorMessageOf(error) });
+      if (this.#failures === 0)
+        this.#log.warn('failed to record the end position of the Raft log', { error: errorMessageOf(error) });
       this.#log.problems.failed(NOT_NOTED, errorMessageOf(error));
       this.#failures += 1;
     }

@@ -251,7 +251,7 @@ function checkTail(
   }
   if (torn || at.bytes.subarray(at.position, at.position + 4).some((byte) => byte !== 0)) {
     place.mark?.('wal: torn tail cut');
-    place.log.info('cut a batch that was not wholly written when the node stopped', {
+    place.log.info('truncated an incomplete write at the end of the Raft log', {
       segment: at.segment,
       offset: at.position,
       index: lastIndexOf(found) + 1,

@@ -81,7 +81,7 @@ export async function recordLostWalEntries(
     });
   } catch (error) {
     if (!isFault(error, 'DISK_FULL')) throw error;
-    place.log.warn('no space to note what the disk has lost', { reason: errorMessageOf(error) });
+    place.log.warn('no disk space to record which Raft entries were lost', { error: errorMessageOf(error) });
   }
 }
 
@@ -169,11 +169,14 @@ export async function swapInRepairedWal(place: WalContext): Promise<void> {
   await disk.syncDirectory(directory);
   await note(place, { ...built, stage: 'refilling' });
   place.mark?.('wal: damaged log salvaged');
-  place.log.error('the log was damaged; this node does not lead until the leader has refilled it', {
-    repairTo: built.repairTo,
-    why: built.why,
-    kept: `${directory}/${ASIDE}`,
-  });
+  place.log.error(
+    'the Raft log was damaged; this node cannot become leader until the leader has resent the lost entries',
+    {
+      repairTo: built.repairTo,
+      reason: built.why,
+      savedIn: `${directory}/${ASIDE}`,
+    },
+  );
 }
 
 async function fill(

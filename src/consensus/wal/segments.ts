@@ -218,7 +218,7 @@ export class WalSegmentFiles {
   async #roomForNotes(slot: DiskFile): Promise<void> {
     const size = await slot.size();
     if (size >= 2 * walSectorBytes) return;
-    await this.#whenThereIsSpace('the notes of the log', () =>
+    await this.#whenThereIsSpace('the metadata files of the Raft log', () =>
       slot.write(size, [new Uint8Array(2 * walSectorBytes - size)]),
     );
   }
@@ -279,7 +279,7 @@ export class WalSegmentFiles {
   /** Prepares a spare file in advance, so that starting a new segment does not wait for one. */
   async prepareSpare(): Promise<void> {
     if (this.#spares.length > 0 || this.keptBytes > 0) return;
-    await this.#whenThereIsSpace('a spare log file', async () => {
+    await this.#whenThereIsSpace('a spare Raft log segment', async () => {
       this.#spares.push(await this.#makeFile(this.#spareFile(), this.#segmentBytes, { isForLater: true }));
     });
   }
@@ -290,7 +290,7 @@ export class WalSegmentFiles {
    */
   async fillReserve(): Promise<void> {
     if (this.#hasReserve || this.keptBytes > 0) return;
-    await this.#whenThereIsSpace('the reserve of the log', async () => {
+    await this.#whenThereIsSpace('the emergency reserve file of the Raft log', async () => {
       const filling = noise(Math.min(this.#segmentBytes, zeros.length));
       await this.#makeFile(walSpaceReserveFile, this.#segmentBytes, { filling, isForLater: true });
       this.#hasReserve = true;
@@ -404,7 +404,7 @@ export class WalSegmentFiles {
     } catch (error) {
       if (isFault(error, 'WAL_CLOSED')) return;
       if (!isFault(error, 'DISK_FULL')) throw error;
-      this.#place.log.warn(`no space for ${what}`, { reason: errorMessageOf(error) });
+      this.#place.log.warn(`no disk space for ${what}`, { error: errorMessageOf(error) });
     }
   }
 }

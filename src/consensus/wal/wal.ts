@@ -117,7 +117,7 @@ async function mendNewest(place: WalContext): Promise<boolean> {
   if (snapshot === undefined) return false;
   const path = `${place.directory}/${snapshot.file}`;
   if (!(await place.disk.exists(path)) || !(await repairSnapshotFile(place.disk, path, snapshot))) return false;
-  place.log.warn('a snapshot had a wrong byte; it was repaired, and its SHA-256 matches again', { path });
+  place.log.warn('repaired a corrupt byte in a Raft snapshot; its SHA-256 matches again', { path });
   return true;
 }
 

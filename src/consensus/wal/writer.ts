@@ -143,7 +143,7 @@ export class WalWriter implements Wal {
   async saveSnapshot(meta: SnapshotMeta, chunks: SnapshotChunks, offer?: SnapshotOffer): Promise<void> {
     this.#checkOpen();
     if (meta.index <= (this.#durable.snapshot?.meta.index ?? 0)) {
-      this.#place.log.info('ignored a snapshot that is not newer than ours', { index: meta.index });
+      this.#place.log.info('ignored a Raft snapshot that is not newer than the local one', { index: meta.index });
       for await (const chunk of chunks) void chunk; // Consume the stream anyway, so that any other reader of it gets all chunks.
       if (!this.#savingSnapshot) this.#segments.keptBytes = 0;
       return;
@@ -322,7 +322,7 @@ export class WalWriter implements Wal {
       if (!isFault(error, 'DISK_FULL')) throw error;
       const freed = await this.#segments.freeReserve();
       if (freed) this.#place.mark?.('wal: reserve given up for a snapshot');
-      if (freed) this.#place.log.warn('the disk is full; the reserve was given up to save a snapshot');
+      if (freed) this.#place.log.warn('the disk is full; using the reserved space to save a Raft snapshot');
       // Retry even if there was no reserve to free: the disk-full error may have come from another part of the same
       // batch, which has been rejected by now.
       return await work();
@@ -353,8 +353,8 @@ export class WalWriter implements Wal {
     // DISK_LOCKED is not reported as an error. It means that another process now holds the disk and writes the log, as
     // happens when the leader that held the disk is replaced.
     const isTaken = isFault(cause, 'DISK_LOCKED');
-    this.#place.log[isTaken ? 'info' : 'error']('the log cannot be written any more', {
-      reason: errorMessageOf(cause),
+    this.#place.log[isTaken ? 'info' : 'error']('the Raft log is no longer writable', {
+      error: errorMessageOf(cause),
     });
   }
 

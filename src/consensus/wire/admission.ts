@@ -123,7 +123,7 @@ export function rejectDuplicatePeerProcess(
   current.whenAlive(() => {
     if (peer.link !== current || peer.copies.includes(other.incarnation)) return;
     peer.copies = [...peer.copies, other.incarnation].slice(-COPIES_MAX);
-    log.warn('two processes of one node live at the same time', { peer: peer.name }, TWICE);
+    log.warn('two running processes claim to be the same node', { peer: peer.name }, TWICE);
   });
   throw new Fault(
     'WIRE_DUPLICATE',

@@ -78,7 +78,7 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
     const stream = begin(id);
     const accept = once(() => send(['a', id]));
     handler(header, acceptedByUse(stream, accept)).then(accept, (error: unknown) => {
-      if (!isFault(error)) log.warn('a stream handler failed', { method, error: errorMessageOf(error) });
+      if (!isFault(error)) log.warn('failed to handle a stream from a peer', { method, error: errorMessageOf(error) });
       send(refusalOf(id, error));
       stream.fail(new Fault('WIRE_CANCELLED', 'refused', 'never'));
     });
@@ -107,7 +107,7 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
     try {
       handle(decodeBulkFrame(frame));
     } catch (error) {
-      log.warn('a bulk link is closed', { peer, error: errorMessageOf(error) });
+      log.warn('closed the bulk data connection to a peer after an error', { peer, error: errorMessageOf(error) });
       link.close(errorMessageOf(error));
     }
   });

@@ -338,7 +338,10 @@ class Dialer {
       if (peer.loggedReason !== errorMessageOf(error)) {
         // Warn only about certificate errors, which do not fix themselves. A peer that is down is reported elsewhere.
         const level = isFault(error, 'NETWORK_CERTIFICATE') ? 'warn' : 'debug';
-        this.#options.log[level]('cannot connect; trying again', { peer: peer.name, error: errorMessageOf(error) });
+        this.#options.log[level]('cannot connect to a peer; retrying', {
+          peer: peer.name,
+          error: errorMessageOf(error),
+        });
       }
       peer.loggedReason = errorMessageOf(error);
       this.#dialIn(peer, this.#backoffOf(peer));

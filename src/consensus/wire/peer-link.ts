@@ -154,7 +154,7 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
       // the link.
       if (!isFault(error)) throw error;
       const level = options.isRefusalReported?.(error.message) === true ? 'debug' : 'warn';
-      log[level]('a peer link is refused', { peer, code: error.code, error: error.message });
+      log[level]('a peer connection was refused', { peer, code: error.code, error: error.message });
       end(error.message);
     }
   });

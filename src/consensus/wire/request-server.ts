@@ -32,7 +32,8 @@ export function createPeerRequestServer({
   let serving = 0;
 
   function refuse(id: number, method: string, error: unknown): void {
-    if (!isFault(error)) log.error('a request handler failed', { method, error: errorMessageOf(error) }, HANDLER_FAILS);
+    if (!isFault(error))
+      log.error('failed to handle a request from a peer', { method, error: errorMessageOf(error) }, HANDLER_FAILS);
     const fault = isFault(error)
       ? error
       : new Fault('WIRE_HANDLER', `${method} failed: ${errorMessageOf(error)}`, 'never');

@@ -91,8 +91,7 @@ export function createHistoryRecorder({
     if (known !== undefined && known >= compactedRevision && known <= revision) return known;
     const reach = (await send('objects.reach', null)) as ObjectHistoryRange | null;
     if (reach !== null && reach.revision >= compactedRevision && reach.revision <= revision) return reach.revision;
-    if (reach !== null)
-      log.info('the object history starts again: the store no longer has all changes since the last recorded one');
+    if (reach !== null) log.info('the object history has a gap: some changes were compacted before they were recorded');
     await send('objects.begin', { sinceMs: clock.wallMs(), revision } satisfies ObjectHistoryRange);
     return revision;
   }
@@ -143,7 +142,7 @@ export function createHistoryRecorder({
     clock,
     run: async () => ((await again()) >= BUSY_CHANGES ? BUSY_EVERY_MS : EVERY_MS),
     pauseMs: EVERY_MS,
-    failed: (error) => log.debug('failed to record object changes; retrying', { why: errorMessageOf(error) }),
+    failed: (error) => log.debug('failed to record object changes; retrying', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'object-history',

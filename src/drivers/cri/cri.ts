@@ -238,7 +238,7 @@ function createEventPoller(
     clock: unrefClock,
     run: round,
     pauseMs: POLL_MS,
-    failed: (error) => log.debug('the engine cannot be queried', { error: errorMessageOf(error) }),
+    failed: (error) => log.debug('failed to query the container runtime', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'container-runtime',

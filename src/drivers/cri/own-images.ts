@@ -25,7 +25,7 @@ export async function buildCriDemoImage(socketPath: string, log: Log): Promise<v
     };
     await pipeline(hashed(streamTarArchive(demoImageTarEntries())), createWriteStream(layer));
     await importImages(socketPath, demoArchive(layer, hash.digest('hex')));
-    log.info('made the image kontiki/demo', { bytes: statSync(layer).size });
+    log.info('built the image kontiki/demo', { bytes: statSync(layer).size });
   } finally {
     rmSync(directory, { recursive: true });
   }

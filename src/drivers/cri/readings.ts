@@ -74,7 +74,7 @@ export function createCriContainerReader(engine: CriEngine, log: Log): CriContai
     const state = containerStateFromCri(status, { sandboxId: parsed.sandboxID ?? '', pid: parsed.pid });
     if (state.state === 'running')
       await rotateLog(id, status.logPath).catch((error: unknown) =>
-        log.debug('a log grows on', { container: id, error: errorMessageOf(error) }),
+        log.debug('failed to rotate a container log', { container: id, error: errorMessageOf(error) }),
       );
     if (state.state !== 'exited') return state;
     const whole = { ...withOomKilledReason(state), ...(await terminationMessageOf(status, state)) };

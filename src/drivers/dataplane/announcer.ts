@@ -81,7 +81,7 @@ export function createAddressAnnouncer(programs: { ip: string; nft: string }, lo
             throw error;
           },
         );
-        if (!devices.has(address)) log.info('answers for the address of a load balancer', { address, device });
+        if (!devices.has(address)) log.info('announcing a LoadBalancer address from this node', { address, device });
         devices.set(address, device);
         // The ARP announcement is repeated at every renewal, because after a link outage neighbours may still have
         // cached another machine for this address.

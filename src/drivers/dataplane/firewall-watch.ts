@@ -49,7 +49,7 @@ export function createFirewallWatch(nft: string, log: Log): FirewallWatch {
       passedMs = performance.now();
       await runReportingProblem(log, FIREWALL_UNREAD, async () => {
         if (await allowPodForwardingInFirewall(nft, network))
-          log.info('let Pod traffic pass the firewall of this host');
+          log.info('added rules to the host firewall to allow Pod traffic');
       });
     },
     pollSoon() {

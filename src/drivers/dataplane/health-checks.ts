@@ -38,7 +38,7 @@ export function createHealthCheckServers(log: Log): HealthCheckServers {
     });
     entry.server.on('error', (error) => {
       log.warn(
-        'a health check of a Service cannot be served',
+        'failed to listen on the healthCheckNodePort of a Service',
         { port: check.port, error: error.message },
         NO_HEALTH_CHECK,
       );

@@ -193,7 +193,7 @@ export function createHostPortRuleWriter(options: {
       () => log.problems.ended(NOT_APPLIED),
       (error: unknown) => {
         log.problems.failed(NOT_APPLIED, errorMessageOf(error));
-        log.warn('the rules of host ports could not be applied; trying again', { error: errorMessageOf(error) });
+        log.warn('failed to apply the hostPort rules; retrying', { error: errorMessageOf(error) });
       },
     );
     return writing;

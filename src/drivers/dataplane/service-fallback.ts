@@ -54,7 +54,8 @@ export function createFallbackServiceProxy(
 
   return {
     async serve(network, { services, nodeIps }, cause) {
-      if (state !== 'on') log.warn('the rules of Services were refused; using the userspace proxy', { error: cause });
+      if (state !== 'on')
+        log.warn('failed to apply the nftables rules for Services; using the userspace proxy', { error: cause });
       state = 'on';
       await route('replace', network);
       await listeners.apply(
@@ -78,7 +79,7 @@ export function createFallbackServiceProxy(
       await listeners.close();
       for (const kind of [PROXIED, STALE]) log.problems.ended(kind);
       await route('del', network).catch((error: unknown) => {
-        if (wasOn) log.warn('the route of the userspace proxy was not removed', { error: errorMessageOf(error) });
+        if (wasOn) log.warn('failed to remove the route of the userspace proxy', { error: errorMessageOf(error) });
       });
     },
   };

@@ -56,7 +56,7 @@ export function createDualStackServiceRules(
     if (isIpv6Over) return;
     if (hasIpv6Entries(readIpv6ProcTable('self', 'ipv6_route'), clusterNetDevicePrefix(clusterId))) {
       await removeClusterIpv6(tools, clusterId);
-      log.info('IPv6 is off: removed what Pods and Services had of it');
+      log.info('IPv6 is disabled; removed the IPv6 configuration of Pods and Services');
     }
     isIpv6Over = true;
   }

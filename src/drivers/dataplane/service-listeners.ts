@@ -71,7 +71,7 @@ export function createServiceListeners(
     } catch (error) {
       const { message } = error as Error;
       if (!failed.has(key))
-        log.warn('a service address cannot be listened on', { service: service.id, address: key, error: message });
+        log.warn('failed to listen on a Service address', { service: service.id, address: key, error: message });
       failed.add(key);
       log.problems.failed(NOT_LISTENING, `Service ${service.id}: ${message}`, key);
     }

@@ -142,7 +142,9 @@ export function createServiceTableWriter(options: { nft: string; log: Log; famil
           return;
         }
       } catch (error) {
-        log.info('a change of the Services was refused; all are written', { error: errorMessageOf(error) });
+        log.info('an incremental update of the Service rules failed; rewriting all rules', {
+          error: errorMessageOf(error),
+        });
       }
       const wasRemoved = (await isIntact(network)) === false;
       await writeAll(network, services);

@@ -52,7 +52,10 @@ export async function listenServiceTcp(
     const endpoint = endpoints[(start + failures.length) % Math.max(1, endpoints.length)];
     if (!endpoint || failures.length >= endpoints.length) {
       if (failures.length > 0)
-        log.debug('no endpoint took a connection', { service: address.service.id, failures: failures.join('; ') });
+        log.debug('failed to connect to any endpoint of a Service', {
+          service: address.service.id,
+          failures: failures.join('; '),
+        });
       client.resetAndDestroy();
       return;
     }

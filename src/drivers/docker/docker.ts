@@ -325,7 +325,7 @@ async function listedContainer(
     return info && (await stateOf(host, info));
   } catch (error) {
     host.log.warn(
-      'a container cannot be inspected',
+      'failed to inspect a container',
       { container: listed.Id, error: errorMessageOf(error) },
       NOT_INSPECTED,
     );

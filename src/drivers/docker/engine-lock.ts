@@ -110,6 +110,6 @@ async function drop({ calls }: DockerEngine, id: string, { name, log }: { name: 
     .remove({ force: true })
     .catch((error: unknown) => {
       if (dockerErrorStatus(error) !== 404)
-        log.warn('a container that stands for a right stays', { name, error: errorMessageOf(error) });
+        log.warn('failed to remove a container that is used as a lock', { name, error: errorMessageOf(error) });
     });
 }

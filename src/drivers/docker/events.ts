@@ -71,7 +71,7 @@ export function createDockerEventSource(options: {
     session = own;
     read(own)
       .catch((error: unknown) => {
-        if (session === own) log.debug('the event stream of the engine broke', { error: errorMessageOf(error) });
+        if (session === own) log.debug('the Docker event stream was interrupted', { error: errorMessageOf(error) });
       })
       .finally(() => {
         if (session !== own) return;

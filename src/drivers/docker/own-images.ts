@@ -88,7 +88,7 @@ export function createBuiltInImages(
           await awaitDockerStream(engine, 'import', importing, DOCKER_LOCK_HOLD_MS_MAX),
           DEMO_IMAGE,
         );
-        log.info('made the image kontiki/demo', { milliseconds: Date.now() - begun });
+        log.info('built the image kontiki/demo', { tookMs: Date.now() - begun });
         await removeOldDemos(engine, log);
       },
     });
@@ -109,7 +109,7 @@ async function removeOldDemos(engine: DockerEngine, log: Log): Promise<void> {
       .getImage(Id)
       .remove()
       .catch((error: unknown) =>
-        log.debug('an old demo image stays', { image: Id, because: dockerErrorMessage(error) }),
+        log.debug('failed to remove an old demo image', { image: Id, error: dockerErrorMessage(error) }),
       );
   }
 }

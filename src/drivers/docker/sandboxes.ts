@@ -113,11 +113,12 @@ async function runPauseContainer(
     writeFiles(host, spec, state.ip);
     return await withHostPorts(host, state, spec);
   } catch (error) {
-    await made
-      .remove({ force: true })
-      .catch((failure: unknown) =>
-        log.warn('a sandbox that did not start stays', { sandbox: made.id, error: dockerErrorMessage(failure) }),
-      );
+    await made.remove({ force: true }).catch((failure: unknown) =>
+      log.warn('failed to remove a sandbox that did not start', {
+        sandbox: made.id,
+        error: dockerErrorMessage(failure),
+      }),
+    );
     throw error;
   }
 }

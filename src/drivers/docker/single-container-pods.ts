@@ -107,7 +107,10 @@ export function createSandboxlessPods(
     try {
       if (member?.pid !== undefined) keepNetnsOpen(lone, member.pid);
     } catch (error) {
-      log.debug('the network of a pod is not held', { sandbox: lone.id, error: errorMessageOf(error) });
+      log.debug('failed to keep the network namespace of a Pod open', {
+        sandbox: lone.id,
+        error: errorMessageOf(error),
+      });
     }
   }
 
@@ -170,7 +173,7 @@ export function createSandboxlessPods(
         writeJsonFileAtomic(join(directoryOf(lone), FILE), { spec, createdAtMs, machine: madeIn, isStopped });
       } catch (error) {
         // The disk is full, or the file was removed. After a restart the node will simply stop the sandbox again.
-        log.debug('that a sandbox was stopped is not noted', { sandbox: lone.id, error: errorMessageOf(error) });
+        log.debug('failed to record that a sandbox was stopped', { sandbox: lone.id, error: errorMessageOf(error) });
       }
     },
     async remove(lone) {

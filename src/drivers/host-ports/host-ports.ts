@@ -98,7 +98,7 @@ export function createHostPorts(log: Log, rules?: HostPortRules): HostPorts {
         } catch (error) {
           if (!part.isOptional)
             failures.push(`hostPort ${port.hostPort}/${port.protocol} cannot be opened: ${errorMessageOf(error)}`);
-          log.debug('a hostPort cannot be opened', { port: key, error: errorMessageOf(error) });
+          log.debug('failed to open a hostPort', { port: key, error: errorMessageOf(error) });
         }
       }
       if (own.size > before) await lead();

@@ -33,9 +33,13 @@ export function linkKubeletDirectories(options: { directory: string; log: Log; h
       symlinkSync(own, at);
     }
     if (taken.length > 0)
-      log.info(`programs outside of the cluster find this node in ${directory}: others have ${taken.join(', ')}`);
+      log.info(
+        `kubelet plug-ins on the host must use ${directory}; these standard paths are already in use: ${taken.join(', ')}`,
+      );
   } catch (error) {
-    log.info(`programs outside of the cluster find this node in ${directory} alone`, { error: errorMessageOf(error) });
+    log.info(`failed to link the standard kubelet paths; kubelet plug-ins on the host must use ${directory}`, {
+      error: errorMessageOf(error),
+    });
   }
 }
 

@@ -39,7 +39,7 @@ export function listenForPlugins(
     take.then(
       (accept) => accept(socket),
       (error: unknown) => {
-        log.error('plug-ins are not answered', { error: errorMessageOf(error) }, NOT_SERVED);
+        log.error('failed to start the gRPC server for kubelet plug-ins', { error: errorMessageOf(error) }, NOT_SERVED);
         socket.destroy();
       },
     );
@@ -60,7 +60,7 @@ export function listenForPlugins(
     await chmod(path, 0o600);
   };
   const begun = begin().catch((error: unknown) =>
-    log.warn('no plug-in of devices finds this node', { socket: path, error: errorMessageOf(error) }, NOT_SERVED),
+    log.warn('failed to open the device plug-in socket', { socket: path, error: errorMessageOf(error) }, NOT_SERVED),
   );
   return () => {
     isStopped = true;

@@ -97,11 +97,11 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
           await callAt(path, 'pluginregistration.Registration/NotifyRegistrationStatus', answer, REGISTER_MS);
           if (error !== '') throw new Error(error);
           known.info = info;
-          log.info('a plug-in is registered', { type: info.type, name: info.name });
+          log.info('registered a kubelet plug-in', { type: info.type, name: info.name });
         } catch (error) {
           known.notBeforeMs = performance.now() + RETRY_MS;
           log.warn(
-            'a plug-in is not registered',
+            'failed to register a kubelet plug-in',
             { socket: basename(path), error: errorMessageOf(error) },
             NOT_REGISTERED,
           );

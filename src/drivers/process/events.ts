@@ -98,11 +98,7 @@ export function createProcessExitEvents(files: ProcessRuntimeFiles, log: Log): E
     try {
       act();
     } catch (error) {
-      log.warn(
-        'the state of containers cannot be read; looking again',
-        { error: errorMessageOf(error) },
-        STATE_UNREADABLE,
-      );
+      log.warn('failed to read the container states; retrying', { error: errorMessageOf(error) }, STATE_UNREADABLE);
     }
   }
 

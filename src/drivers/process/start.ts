@@ -87,7 +87,7 @@ export async function startShim(
     env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', ...NODE_LIBRARY_PATH_ENV },
   });
   shim.on('error', (error) =>
-    log.error('a shim could not be started', { container: id, error: error.message }, NO_SHIM),
+    log.error('failed to start a container shim', { container: id, error: error.message }, NO_SHIM),
   );
   shim.unref();
   await untilStarted(files, id);

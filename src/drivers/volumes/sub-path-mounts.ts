@@ -80,7 +80,11 @@ export function createSubPathMounts(directory: string, log: Log): SubPathMounts 
   if (canBind && existsSync(directory))
     for (const podUid of readdirSync(directory))
       clear(podUid).catch((error: unknown) =>
-        log.warn('a mount stays', { pod: podUid, error: errorMessageOf(error) }, MOUNT_STAYS),
+        log.warn(
+          'failed to unmount a leftover subPath mount',
+          { pod: podUid, error: errorMessageOf(error) },
+          MOUNT_STAYS,
+        ),
       );
 
   return {

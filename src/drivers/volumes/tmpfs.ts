@@ -46,7 +46,7 @@ export function createMemoryVolumes(log: Log): MemoryVolumes {
         ]);
       } catch (error) {
         log.warn(
-          'an emptyDir of medium Memory is stored on disk: it cannot be mounted',
+          'failed to mount tmpfs for an emptyDir with medium Memory; using the disk',
           { error: errorMessageOf(error) },
           NO_TMPFS,
         );

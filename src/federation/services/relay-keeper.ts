@@ -76,7 +76,10 @@ export class RelaySupervisor {
         await announce(this.#port);
         this.#announcing.stop();
       },
-      failed: (error) => log.warn('the relay is not announced yet', { why: errorMessageOf(error) }),
+      failed: (error) =>
+        log.warn('failed to publish the address of the cross-cluster Service relay; retrying', {
+          error: errorMessageOf(error),
+        }),
       log,
       problem: {
         part: 'federation-relay',

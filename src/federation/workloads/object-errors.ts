@@ -47,7 +47,7 @@ export class PropagationErrors {
       this.#now.set(`${what} ${key}`, why);
       this.#log.problems.failed(OBJECT_WAITS, why, key);
       if (this.#before.get(`${what} ${key}`) === why) return;
-      this.#log.warn('failed to reconcile a federated object', { object: key, what, why });
+      this.#log.warn('failed to reconcile a federated object', { object: key, what, error: why });
     }
   }
 

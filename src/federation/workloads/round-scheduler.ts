@@ -39,7 +39,7 @@ export class FederationSyncScheduler {
       run: () => this.#poll(),
       pauseMs: ROUND_MS,
       retryMs: RETRY_ROUND_MS,
-      failed: (error) => log.warn(`${what} wait`, { why: errorMessageOf(error) }),
+      failed: (error) => log.warn(`failed to sync the ${what}; retrying`, { error: errorMessageOf(error) }),
       log,
       problem: {
         part: 'federation',

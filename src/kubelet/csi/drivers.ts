@@ -43,7 +43,8 @@ export function createCsiDriverRegistry(options: {
       await writeCsiNodeMetadata(client, nodeName, [...drivers.values()]);
       await writeCsiNode(client, nodeName, { drivers: [...drivers.values()], isComplete });
     },
-    failed: (error) => log.debug('the drivers of this node are not shown yet', { error: errorMessageOf(error) }),
+    failed: (error) =>
+      log.debug("failed to publish this node's CSI drivers; retrying", { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'csi-drivers',

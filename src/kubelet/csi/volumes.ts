@@ -175,7 +175,7 @@ export function createCsiVolumes(options: {
     await allDone(own.map((note) => inSequence(keyOf(note), () => unmount(note))));
   };
 
-  const sweep = createPodResourceSweeper({ log, failure: 'a volume stays mounted', takeBack: unmountAll });
+  const sweep = createPodResourceSweeper({ log, failure: 'failed to unmount a CSI volume', takeBack: unmountAll });
 
   return {
     async recover() {
@@ -183,7 +183,7 @@ export function createCsiVolumes(options: {
         for (const note of (await folder.notes()) as CsiMountRecord[])
           if ('handle' in note) notes.set(idOf(note), note);
       } catch (error) {
-        log.error('what was mounted before is not known', { error: errorMessageOf(error) }, MOUNTS_UNKNOWN);
+        log.error('failed to read the saved list of CSI mounts', { error: errorMessageOf(error) }, MOUNTS_UNKNOWN);
       }
       isRecovered = true;
       recovered.resolve();

@@ -57,11 +57,12 @@ export function createDevicePlugins(options: {
       for (const { name } of registry.list()) {
         if (noted.has(name)) continue;
         noted.add(name);
-        folder
-          .save(noteOf(name), { pluginResource: name })
-          .catch((error: unknown) =>
-            log.warn('a resource is not noted', { resource: name, error: errorMessageOf(error) }),
-          );
+        folder.save(noteOf(name), { pluginResource: name }).catch((error: unknown) =>
+          log.warn('failed to save the resource name of a device plug-in', {
+            resource: name,
+            error: errorMessageOf(error),
+          }),
+        );
       }
       options.changed();
     },
@@ -78,7 +79,7 @@ export function createDevicePlugins(options: {
     try {
       notes = (await folder.notes()) as object[];
     } catch (error) {
-      log.error('who has which devices is not known', { error: errorMessageOf(error) }, ALLOCATIONS_UNKNOWN);
+      log.error('failed to read the saved device allocations', { error: errorMessageOf(error) }, ALLOCATIONS_UNKNOWN);
     }
     const names = notes.flatMap((note) => ('pluginResource' in note ? String(note.pluginResource) : []));
     for (const name of names) noted.add(name);

@@ -116,7 +116,7 @@ export function createDevicePluginRegistry(options: {
       },
       ended(why) {
         if (resources.get(name) !== resource || resource.plugin === undefined) return;
-        log.warn('a plug-in of devices is gone; its devices wait for it', {
+        log.warn('a device plug-in disconnected; its devices are unavailable until it registers again', {
           resource: name,
           error: errorMessageOf(why),
         });
@@ -124,7 +124,7 @@ export function createDevicePluginRegistry(options: {
       },
     });
     resource.end = end ?? resource.end;
-    log.info('a plug-in of devices is registered', { resource: name });
+    log.info('registered a device plug-in', { resource: name });
   };
 
   return {
@@ -132,7 +132,7 @@ export function createDevicePluginRegistry(options: {
       const { version, endpoint, resourceName: name, options: given } = request as Registration;
       const why = objectionTo(request as Registration);
       if (why !== undefined) {
-        log.warn('a plug-in of devices is refused', { resource: name, error: why }, REFUSED);
+        log.warn('refused the registration of a device plug-in', { resource: name, error: why }, REFUSED);
         throw new Fault('KUBELET_PLUGIN', why, 'never');
       }
       const path = plugins.folder.hostPath(`device-plugins/${endpoint}`);

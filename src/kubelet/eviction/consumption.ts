@@ -41,7 +41,10 @@ export async function measurePodConsumption(
     if (shortage === 'disk' || shortage === 'imageDisk')
       return { worker, pod, used: await diskBytesOf(worker, shortage, now, meters), requested, message: '' };
   } catch (error) {
-    meters.log.debug('a pod cannot be measured', { pod: pod.metadata.name, error: errorMessageOf(error) });
+    meters.log.debug('failed to measure the resource usage of a Pod', {
+      pod: pod.metadata.name,
+      error: errorMessageOf(error),
+    });
   }
   return { worker, pod, used: 0, requested, message: '' };
 }

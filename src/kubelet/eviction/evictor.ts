@@ -128,11 +128,15 @@ export function createEvictor(options: {
   async function evictOne(now: HostFreeResources, shortage: PressureResource, words: string): Promise<void> {
     const victim = await firstToGo(now, shortage);
     if (!victim) {
-      log.warn('this machine runs short, and no Pod may be ended for it', { shortage, why: words.trim() }, NO_VICTIM);
+      log.warn(
+        'this node is under resource pressure, but no Pod can be evicted',
+        { resource: shortage, reason: words.trim() },
+        NO_VICTIM,
+      );
       return;
     }
     if (!(await mates.isTurnOf(evictionRankOf(victim), shortage))) return;
-    log.warn('a pod is evicted', { pod: victim.pod.metadata.name, shortage, because: words });
+    log.warn('evicting a Pod', { pod: victim.pod.metadata.name, resource: shortage, reason: words });
     evictedMs = clock.monotonicMs();
     options.evicted(SIGNALS[shortage]);
     victim.worker.ending.endEarly({ reason: 'Evicted', message: words + victim.message, isDisruption: true }, 0);
@@ -162,7 +166,7 @@ export function createEvictor(options: {
     clock,
     run: () => room && checkPressure(room),
     pauseMs: CHECK_MS,
-    failed: (error) => log.debug('this machine cannot be measured', { error: errorMessageOf(error) }),
+    failed: (error) => log.debug('failed to measure the resource usage of this node', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'eviction',
@@ -191,7 +195,7 @@ async function removeImages(
   for (let removed = 0; needsImageCleanup(now, removed === 0 ? 'high' : 'low') && removed < IMAGES_MAX; removed += 1) {
     const image = await runtime.removeUnusedImage().catch((error: unknown) => {
       // Removing an image can fail, for example on a disk that cannot be written to. The node then has to evict Pods.
-      log.warn('an image that no container uses cannot be removed', { error: errorMessageOf(error) }, IMAGE_STAYS);
+      log.warn('failed to remove an unused image', { error: errorMessageOf(error) }, IMAGE_STAYS);
       return undefined;
     });
     if (image === undefined) break;

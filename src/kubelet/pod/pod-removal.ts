@@ -79,7 +79,7 @@ export async function deletePodFromApi({ client, log }: KubeletDependencies, { m
     });
   } catch (error) {
     if (isApiError(error, 'NotFound') || isApiError(error, 'Conflict')) return true;
-    log.debug('the last delete waits for the API', { pod: name, error: String(error) });
+    log.debug('failed to delete a terminated Pod from the API; retrying', { pod: name, error: String(error) });
     return false;
   }
   return true;

@@ -136,7 +136,7 @@ export class PodSandbox {
         await part();
       } catch (error) {
         log.warn(
-          'an adopted pod is incomplete; it keeps running as it is',
+          "failed to restore part of a running Pod's setup after a node restart; the Pod keeps running",
           {
             pod: this.#pod.pod.metadata.name,
             error: errorMessageOf(error),
@@ -215,7 +215,10 @@ export class PodSandbox {
         try {
           if (['initializing', 'running'].includes(this.#pod.phase)) await this.#mountEach({ anew: false });
         } catch (error) {
-          log.debug('volumes are not refreshed', { pod: this.#pod.pod.metadata.name, error: errorMessageOf(error) });
+          log.debug('failed to refresh the volumes of a Pod', {
+            pod: this.#pod.pod.metadata.name,
+            error: errorMessageOf(error),
+          });
         }
         if (!this.#pod.closed) this.refreshVolumes();
       }),
@@ -267,7 +270,7 @@ export class PodSandbox {
         return false;
       }
       this.#pod.reports.event('Warning', ...failureOf(error));
-      this.#kubelet.log.warn('a pod cannot be prepared', {
+      this.#kubelet.log.warn('failed to set up a Pod', {
         pod: pod.metadata.name,
         node: config.nodeName,
         error: errorMessageOf(error),
@@ -332,7 +335,7 @@ export class PodSandbox {
           const netnsPath = sandboxes.find(({ id }) => id === this.#state?.id)?.netnsPath;
           if (netnsPath !== undefined) await this.connect(netnsPath);
         } catch (error) {
-          log.debug('an adopted pod is not connected yet', {
+          log.debug('failed to reconnect a running Pod to the network; retrying', {
             pod: this.#pod.pod.metadata.name,
             error: errorMessageOf(error),
           });
@@ -366,7 +369,9 @@ export class PodSandbox {
       for (const { id } of old)
         await runtime
           .removeSandbox(id)
-          .catch((error: unknown) => log.warn('a lost sandbox stays', { sandbox: id, error: errorMessageOf(error) }));
+          .catch((error: unknown) =>
+            log.warn('failed to remove a dead sandbox', { sandbox: id, error: errorMessageOf(error) }),
+          );
       await this.#endEarlier().catch(() => undefined); // An error is ignored here; the next attempt to create a sandbox reports it.
     };
   }
@@ -403,7 +408,7 @@ export class PodSandbox {
       await dataplane.detachPod(this.#pod.uid);
       await runtime.stopSandbox(sandbox.id);
     } catch (error) {
-      if (isFirst) warn('the sandbox of a finished pod does not end yet; trying again', error);
+      if (isFirst) warn('failed to stop the sandbox of a finished Pod; retrying', error);
       this.#state = sandbox;
       return;
     }
@@ -412,7 +417,7 @@ export class PodSandbox {
     const volumes = this.#kubelet.csi?.unpublish(this.#pod.uid) ?? Promise.resolve();
     for (const result of await Promise.allSettled([volumes, this.#kubelet.devices.unprepare(this.#pod.uid)]))
       if (result.status === 'rejected')
-        warn('a finished pod has not given all of its volumes and devices back yet', result.reason);
+        warn('failed to release the volumes or devices of a finished Pod', result.reason);
   }
 
   /** Removes everything that the runtime has of this Pod. */

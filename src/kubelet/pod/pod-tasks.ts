@@ -48,7 +48,7 @@ export class PodTasks {
     try {
       await work();
     } catch (error) {
-      this.#log.error('a pod intent failed', { pod: this.#podName, error: errorMessageOf(error) }, STEP_FAILS);
+      this.#log.error('a Pod lifecycle step failed', { pod: this.#podName, error: errorMessageOf(error) }, STEP_FAILS);
     }
   }
 }

@@ -429,11 +429,7 @@ export class PodWorker implements PodWorkerContext {
       this.dispatch({ type: 'CLEANED' });
     } catch (error) {
       const pod = this.#pod.metadata.name;
-      this.#kubelet.log.warn(
-        'a pod could not be cleaned up; trying again',
-        { pod, error: errorMessageOf(error) },
-        NOT_CLEANED,
-      );
+      this.#kubelet.log.warn('failed to clean up a Pod; retrying', { pod, error: errorMessageOf(error) }, NOT_CLEANED);
       this.reports.event(
         'Warning',
         'FailedCleanUp',

@@ -96,7 +96,7 @@ export function watchStorageLimits(options: {
       const excess = await check();
       if (excess !== undefined && !stopped) options.evict(excess);
     },
-    failed: (error) => log.debug('what a pod has on disk cannot be measured', { error: errorMessageOf(error) }),
+    failed: (error) => log.debug('failed to measure the disk usage of a Pod', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'eviction',

@@ -72,7 +72,11 @@ export class ContainerStopRecord {
     this.#saved = this.#saved
       .then(() => volumes.saveNote(this.#podUid, JSON.stringify(this.#stops)))
       .catch((error: unknown) =>
-        log.warn('failed to save the cause of a stop', { pod: this.#podUid, error: errorMessageOf(error) }, NOT_SAVED),
+        log.warn(
+          'failed to save the reason for stopping a container',
+          { pod: this.#podUid, error: errorMessageOf(error) },
+          NOT_SAVED,
+        ),
       );
   }
 }

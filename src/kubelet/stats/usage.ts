@@ -52,7 +52,7 @@ export function createResourceUsageMeter(options: {
   async function sample(): Promise<ResourceUsageSample> {
     const containers = await measureContainers().catch((error: unknown) => {
       // The node can still be measured without its containers.
-      options.log.debug('containers cannot be measured', { error: errorMessageOf(error) });
+      options.log.debug('failed to measure the resource usage of containers', { error: errorMessageOf(error) });
       return [];
     });
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs(), own: options.own?.(), containers };

@@ -102,7 +102,7 @@ export function createBackupAgentVolumeMounts(options: {
     } catch (error) {
       if (!hasReported)
         log.warn(
-          'backup agents do not find the volumes of Pods',
+          'failed to expose Pod volumes at the host path that backup agents read',
           { error: errorMessageOf(error) },
           HOST_PATHS_INCOMPLETE_PROBLEM,
         );
@@ -139,7 +139,11 @@ export function createBackupAgentVolumeMounts(options: {
     sweep(podUids) {
       known()
         .then((all) => sweep(new Set([...all.values()].map((one) => one.shownPodUid)).difference(podUids)))
-        .catch((error: unknown) => log.warn('volumes that are shown are not known', { error: errorMessageOf(error) }));
+        .catch((error: unknown) =>
+          log.warn('failed to list the Pod volumes that are exposed to backup agents', {
+            error: errorMessageOf(error),
+          }),
+        );
     },
   };
 }

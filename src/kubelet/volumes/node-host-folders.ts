@@ -52,7 +52,7 @@ export function createPerNodeHostPaths(options: {
     } catch (error) {
       if (!reported.has(path))
         log.warn(
-          `Pods do not see the files of this node at ${path}`,
+          `failed to make this node's files available to hostPath volumes at ${path}`,
           { error: errorMessageOf(error) },
           HOST_PATHS_INCOMPLETE_PROBLEM,
         );

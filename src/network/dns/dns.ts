@@ -164,7 +164,7 @@ export function createClusterDns(options: {
         options
           .claimAddress(ip)
           .catch((error: unknown) =>
-            log.debug('the address of kube-dns is not claimed', { error: errorMessageOf(error) }),
+            log.debug('failed to assign the kube-dns address to this host', { error: errorMessageOf(error) }),
           );
     },
   };

@@ -113,7 +113,10 @@ export function createDnsForwarder(options: {
         // A resolver that responded with an error is not avoided, because it may be the only one that knows other
         // names.
         if (!hasAnswered) failedAtMs.set(nameOf(server), clock.monotonicMs());
-        log.debug('a resolver was of no help', { resolver: nameOf(server), why: errorMessageOf(error) });
+        log.debug('a query to an upstream DNS server failed', {
+          resolver: nameOf(server),
+          error: errorMessageOf(error),
+        });
         // Asking the same server again would give the same answer.
         if (servers.length === 1 && hasAnswered) break;
       }
@@ -150,7 +153,7 @@ export function createDnsForwarder(options: {
       const servers = upstreams().servers.map(nameOf).join(', ');
       if (circle === undefined || nowMs - circle.atMs > REPORT_AGAIN_MS)
         log.warn(
-          'a resolver of this machine asks this node what it is asked by it; set dns.upstream',
+          'DNS forwarding loop: an upstream server sends queries back to this node; set dns.upstream',
           { servers },
           LOOP,
         );
@@ -278,7 +281,9 @@ function createResolver(options: {
       return await send(target, question, { way: 'tcp', edns });
     } catch (error) {
       if (((reply[6] ?? 0) << 8) + (reply[7] ?? 0) === 0) throw error;
-      log.debug('a resolver cuts its answers, and is not reached by TCP', { why: errorMessageOf(error) });
+      log.debug('an upstream DNS response was truncated, and the retry over TCP failed', {
+        error: errorMessageOf(error),
+      });
       return reply;
     }
   }
@@ -298,7 +303,7 @@ function createResolver(options: {
   }
 
   function remember(target: DatagramTarget, memory: Memory, ms: number): void {
-    log.info('a resolver knows no EDNS', { resolver: nameOf(target) });
+    log.info('an upstream DNS server does not support EDNS', { resolver: nameOf(target) });
     memory.plainUntilMs = clock.monotonicMs() + ms;
     memory.takesEdns = false;
     memory.silences = 0;

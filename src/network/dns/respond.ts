@@ -128,7 +128,7 @@ export function createDnsResponder(options: {
       const response = await resolveAsync(asked, pod);
       reply = response && encodeDnsReply(asked, response);
     } catch (error) {
-      log.warn('a question could not be answered', { name: asked.question.name, error: errorMessageOf(error) });
+      log.warn('failed to answer a DNS query', { name: asked.question.name, error: errorMessageOf(error) });
     }
     counts[reply ? 'forwarded' : 'cluster'] += 1;
     send(reply ?? otherwise());

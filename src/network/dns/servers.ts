@@ -91,9 +91,9 @@ export function createNodeDnsServers(options: ServerOptions): NodeDnsServers {
       servers.set(ip, await listen(options, ip, STANDARD_DNS_PORT));
       failures.delete(ip);
       foreign.delete(ip);
-      log.info('answering names', { address: `${ip}:${STANDARD_DNS_PORT}` });
+      log.info('the DNS server is listening', { address: `${ip}:${STANDARD_DNS_PORT}` });
     } catch (error) {
-      if (!failures.has(ip)) log.warn('names are not answered', { address: ip, error: errorMessageOf(error) });
+      if (!failures.has(ip)) log.warn('the DNS server failed to listen', { address: ip, error: errorMessageOf(error) });
       if (isFault(error, 'DNS_OTHER_CLUSTER')) foreign.set(ip, clock.monotonicMs());
       else if (!isFault(error, 'DNS_LEFT')) foreign.delete(ip);
       const isHelped = foreign.has(ip) && own.isOpen();
@@ -166,7 +166,7 @@ function createOwnServer(options: ServerOptions): {
         // This is only a debug message: while kube-dns has its address, only Pods that were configured earlier need
         // this server.
         if (message !== trouble)
-          options.log.debug('names are not answered at the address of the node', { error: message });
+          options.log.debug("the DNS server failed to listen on the node's address", { error: message });
         trouble = isFault(error) && error.retry === 'never' ? undefined : message;
       }
     },

@@ -138,7 +138,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
     nodes,
     nodeName,
     annotation: INGRESS_PORTS_ANNOTATION,
-    what: 'where this node accepts external traffic',
+    what: 'the published Ingress ports of this node',
   });
   const announce = (): void => announcer.say(ports, { [INGRESS_ADDRESSES_ANNOTATION]: addresses });
   const runner = createIngressProxySupervisor({
@@ -163,7 +163,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
   const applier = createDebouncedApplier({
     clock,
     log,
-    what: 'the table of Ingresses',
+    what: 'the Ingress routing table',
     repairMs: REPAIR_MS,
     apply,
     problem: {

@@ -179,7 +179,7 @@ export function createIngressObjectCache(options: {
       'problem' in found ? `Secret ${defaultCertificate} ${found.problem}` : undefined,
     );
     if ('problem' in found)
-      options.log.warn(`the default certificate is not shown: Secret ${defaultCertificate} ${found.problem}`);
+      options.log.warn(`cannot use the default TLS certificate: Secret ${defaultCertificate} ${found.problem}`);
     const certificate: IngressCertificate = {
       secret: defaultCertificate,
       names: [],

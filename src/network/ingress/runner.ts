@@ -88,7 +88,7 @@ export function createIngressProxySupervisor(options: {
     else if (message.type === 'addresses') {
       log.problems.ended(INGRESS_ADDRESS_CLOSED);
       for (const [address, why] of Object.entries(message.problems)) {
-        log.warn('an address of ingress.addresses is not open; retrying', { address, why });
+        log.warn('failed to listen on an address in ingress.addresses; retrying', { address, error: why });
         log.problems.failed(INGRESS_ADDRESS_CLOSED, why, `address ${address}`);
       }
       addresses = message.open;
@@ -96,12 +96,12 @@ export function createIngressProxySupervisor(options: {
     } else if (message.type === 'listeners') {
       log.problems.ended(PORT_CLOSED);
       for (const [port, why] of Object.entries(message.problems)) {
-        log.warn('a port of a Gateway is not open; retrying', { host, port, why });
+        log.warn('failed to listen on a Gateway port; retrying', { host, port, error: why });
         log.problems.failed(PORT_CLOSED, why, `port ${port}`);
       }
       options.onListeners?.(message.problems);
     } else {
-      log.info('traffic from outside is taken', { host, http: message.http, https: message.https });
+      log.info('the Ingress proxy is listening', { host, http: message.http, https: message.https });
       ports = `${message.http},${message.https}`;
       options.onPorts(ports, addresses);
     }
@@ -120,7 +120,7 @@ export function createIngressProxySupervisor(options: {
     clock,
     log,
     command: COMMAND,
-    what: 'the proxy for Ingresses',
+    what: 'the Ingress proxy',
     needs: { isSmall: true, endMsMax: KILL_MS },
     retryMs: RETRY_MS,
     retryMsMax: RETRY_MS_MAX,

@@ -268,11 +268,11 @@ export function createAgent(options: NodeOptions): AgentNode {
     ingress.stop();
     kubelet.stop();
     network.stop();
-    await step('close the DNS', () => dns.stop());
-    await step('close the data plane', () => proxy.stop());
+    await step('stop the DNS server', () => dns.stop());
+    await step('stop the Service proxy', () => proxy.stop());
     servers.stop();
-    await step('keep what was read', () => memory.stop());
-    await step('close the links', () => wire.close());
+    await step('save the cached API objects', () => memory.stop());
+    await step('close the peer connections', () => wire.close());
     log.info('stopped', { node: config.name });
   }
 

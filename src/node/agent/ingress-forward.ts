@@ -80,7 +80,7 @@ export function createAgentIngressForwarder(options: {
       try {
         listener = await relay.listen({ host, ports, targetsKnown });
       } catch (error) {
-        log.info('this agent does not serve Ingress traffic', { why: errorMessageOf(error) });
+        log.info('this agent does not serve Ingress traffic', { error: errorMessageOf(error) });
       }
     },
     leaveOpen: async () => await listener?.leaveToStandIn(),

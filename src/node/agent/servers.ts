@@ -104,8 +104,8 @@ export function createAgentServerSelector(options: {
   }
 
   function choose(name: string): void {
-    if (current === undefined) log.info('this agent has found a server', { server: name });
-    else if (name !== current) log.info('this agent switched to another server', { server: name, before: current });
+    if (current === undefined) log.info('this agent connected to a server', { server: name });
+    else if (name !== current) log.info('this agent switched to another server', { server: name, previous: current });
     current = name;
   }
 
@@ -185,7 +185,7 @@ export function createAgentServerSelector(options: {
         else return take(name, answer);
       } catch (error) {
         if (isFault(error, 'CLUSTER_OLD_COPY') || isFault(error, 'CLUSTER_NAME_TAKEN')) options.onRemoved(error);
-        log.debug('failed to send a report to a server', { server: name, why: errorMessageOf(error) });
+        log.debug('failed to send a report to a server', { server: name, error: errorMessageOf(error) });
       }
     }
     if (unled !== undefined) return unled();

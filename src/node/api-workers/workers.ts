@@ -140,7 +140,11 @@ export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog
     if (!worker.isReady) return;
     worker.quietLooks += 1;
     if (worker.quietLooks < LOST_POLLS) return;
-    log.warn('an API worker hangs and is being replaced', { quietMs: worker.quietLooks * POLL_MS }, WORKER_HANGS);
+    log.warn(
+      'an API worker hangs and is being replaced',
+      { unresponsiveMs: worker.quietLooks * POLL_MS },
+      WORKER_HANGS,
+    );
     worker.kept.stop();
     forget(worker);
     worker.kept.start(RETRY_MS);
@@ -161,14 +165,14 @@ export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog
           send,
           outage: () => noLeaderReason(replica.members, wire),
           failed(why) {
-            log.info('an API worker is reloading the state', { why });
+            log.info('an API worker is reloading the state', { reason: why });
             send({ type: 'end' });
           },
         });
         return;
       case 'ready':
         worker.isReady = true;
-        log.info('an API worker accepts connections', { of: count });
+        log.info('an API worker is ready', { workers: count });
         return;
       case 'log':
         writeRelayedLogLine(log, message);
@@ -180,7 +184,7 @@ export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog
         records.access.used(message.fingerprint, message.client, clock.wallMs()).catch((error: unknown) => {
           log.debug('failed to record the use of a kubeconfig', {
             name: message.client.name,
-            why: errorMessageOf(error),
+            error: errorMessageOf(error),
           });
         });
         return;

@@ -169,7 +169,10 @@ export function createControllerProcessLink(
     kept.stop();
     close();
     failure = why;
-    log.warn('the controller process is ended, and started again later', { why, inMs: CONTROLLER_PROCESS_RETRY_MS });
+    log.warn('stopping the controller process; it will be restarted later', {
+      reason: why,
+      retryInMs: CONTROLLER_PROCESS_RETRY_MS,
+    });
     kept.start(CONTROLLER_PROCESS_RETRY_MS);
     changed();
   }

@@ -102,11 +102,11 @@ export function createMovableControllerManager(options: MovableControllerManager
     if (office !== own || result?.ok !== true) return;
     if (link.state === 'ready') {
       own.place = 'process';
-      log.info('the controllers move to a process of their own', { term, ...options.size() });
+      log.info('moving the controllers to a separate process', { term, ...options.size() });
       link.work(term, options.revision());
     } else {
       own.place = 'thread';
-      log.info("the controllers move to the server's thread", { term, ...options.size() });
+      log.info('moving the controllers back into the server process', { term, ...options.size() });
       thread.start(gate.open(term));
     }
   }

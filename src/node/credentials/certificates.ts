@@ -199,8 +199,8 @@ export function createNodeCertificates(
     failed(error) {
       if (isAnyDue()) failures += 1;
       const why = errorMessageOf(error);
-      log[isAnyDue() && why !== lastWarning ? 'warn' : 'debug']('the certificates of this node are not up to date', {
-        why,
+      log[isAnyDue() && why !== lastWarning ? 'warn' : 'debug']('failed to renew the certificates of this node', {
+        error: why,
       });
       lastWarning = why;
     },
@@ -224,7 +224,9 @@ export function createNodeCertificates(
           break;
         }
         if (clock.monotonicMs() >= untilMs) {
-          log.warn('the certificate of this node lacks an address until there is a leader');
+          log.warn(
+            "this node's certificate is expired or lacks its current address, and cannot be renewed until there is a leader",
+          );
           break;
         }
         await pause(clock, STORE_POLL_MS);

@@ -42,14 +42,17 @@ export function createEncryptionAtRestWorker(options: {
     if (wanted <= cleaned || !(await replica.state.purge())) return;
     await writeFileAtomic(disk, CLEANED, `${wanted}\n`);
     cleaned = wanted;
-    log.info('older logs and snapshots are removed from this disk', { index: wanted });
+    log.info('removed the Raft logs and snapshots from before the last encryption change', { index: wanted });
   }
 
   const loop = createLoop({
     clock,
     run: purgeOldVersions,
     pauseMs: POLL_MS,
-    failed: (error) => log.warn('older logs are not removed yet', { why: errorMessageOf(error) }),
+    failed: (error) =>
+      log.warn('failed to remove the Raft logs from before the last encryption change; retrying', {
+        error: errorMessageOf(error),
+      }),
     log,
     problem: {
       part: 'encryption',

@@ -84,7 +84,7 @@ export function createClusterKeySync(options: {
         const { key } = (await wire.request(member, METHOD, { id }, { timeoutMs: TIMEOUT_MS })) as { key: string };
         if (clusterKeyIdOf(key) === id) return key;
       } catch (error) {
-        log.debug("this member does not give the cluster's key", { member, why: errorMessageOf(error) });
+        log.debug('failed to fetch the cluster key from a member', { member, error: errorMessageOf(error) });
       }
     }
     return undefined;

@@ -62,7 +62,7 @@ class Age {
       run: () => this.#reconcile(),
       pauseMs: POLL_MS,
       failed: (error) =>
-        options.log.debug('failed to mark the status of other clusters as stale', { why: errorMessageOf(error) }),
+        options.log.debug('failed to mark the status of other clusters as stale', { error: errorMessageOf(error) }),
       log: options.log,
       problem: {
         part: 'federation',

@@ -136,7 +136,7 @@ export class NodeFederatedServices {
     } catch (error) {
       options.ports.log
         .scope('federation')
-        .warn('failed to clean up after leaving the federation', { why: errorMessageOf(error) });
+        .warn('failed to clean up after leaving the federation', { error: errorMessageOf(error) });
     } finally {
       this.#isLeaving = false;
     }

@@ -69,8 +69,8 @@ export function createNodeHealthMonitor(options: {
     const begun = [...next].flatMap(([key, problem]) => (known.has(key) ? [] : problem));
     const over = [...known].flatMap(([key, problem]) => (next.has(key) ? [] : problem));
     known = next;
-    for (const { part, cause, effect } of begun) log.warn('a problem has begun', { part, cause, effect });
-    for (const { part } of over) log.info('a problem has ended', { part });
+    for (const { part, cause, effect } of begun) log.warn('node problem detected', { part, cause, effect });
+    for (const { part } of over) log.info('node problem resolved', { part });
     for (const { part } of [...begun, ...over])
       gauge.set({ part }, now.filter((problem) => problem.part === part).length);
     if (begun.length + over.length > 0) options.onChange();

@@ -122,12 +122,13 @@ export function crossHostSelfTestProbe(parts: MachinesProbeParts): SelfTestProbe
       await client.patch(NODES, nodeName, { type: 'merge', body: { metadata: { annotations } } });
     } catch (error) {
       // If publishing fails, the next self-test round tries again. The kubelet reports a Node that cannot be written.
-      log.debug('the result of the self-test is not published', { error: errorMessageOf(error) });
+      log.debug('failed to publish the result of the network self-test', { error: errorMessageOf(error) });
       return;
     }
     for (const { name, route } of changes)
-      if (route.isTunnelled) log.info('changing to the direct route: the tunnel carries no packets', { node: name });
-      else log.info(`changing to the tunnel: ${TUNNEL_REASON_MESSAGE}`, { node: name });
+      if (route.isTunnelled)
+        log.info('switching Pod traffic to a direct route: the tunnel carries no packets', { node: name });
+      else log.info(`switching Pod traffic to the tunnel: ${TUNNEL_REASON_MESSAGE}`, { node: name });
   }
 
   /**

@@ -69,7 +69,7 @@ export function createLeaderDuties(options: LeaderDutiesOptions, controllers: Co
         endDuties();
         firstObjects.start();
         office = clock.after(DUTIES_LATER_MS, () => {
-          log.info('leader duties begin', { term });
+          log.info('this node is the leader; starting the leader-only components', { term });
           isAtWork = true;
           endpoints.start();
           controllers.start(term);

@@ -135,7 +135,10 @@ export function createAgentReportServer(options: {
     try {
       await records.report(name, current);
     } catch (error) {
-      log.debug('failed to record the certificate of an agent; retrying', { agent: name, why: errorMessageOf(error) });
+      log.debug('failed to record the certificate of an agent; retrying', {
+        agent: name,
+        error: errorMessageOf(error),
+      });
     } finally {
       noting.delete(member);
     }

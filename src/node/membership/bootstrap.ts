@@ -73,7 +73,9 @@ export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeId
   const { wrong, doubtful } = addressRangeConflicts(own.identity.ranges, await subnetsOf(ports));
   if (wrong.length > 0) ports.log.problems.failed(RANGE_CONFLICT, wrong.join('; '));
   for (const conflict of [...wrong, ...doubtful])
-    ports.log.warn(`this cluster keeps its address ranges, which only a new cluster can change: ${conflict}`);
+    ports.log.warn(
+      `ignoring the configured address ranges, which cannot change after a cluster is created: ${conflict}`,
+    );
   return own;
 }
 
@@ -134,7 +136,7 @@ async function bootstrap({
   for (const conflict of doubtful) ports.log.warn(conflict);
   const hidden = hostRoutesShadowedBy(ranges, routes).join();
   if (hidden !== '')
-    ports.log.warn("the cluster's ranges overlap routes of this machine; hosts with their addresses are not reached", {
+    ports.log.warn('the Pod or Service CIDR overlaps routes of this machine; hosts in the overlap are unreachable', {
       ...ranges,
       routes: hidden,
     });
@@ -150,7 +152,7 @@ async function bootstrap({
   // The cluster's initial data is kept in a file until the store has it, so that a crash in between loses nothing.
   await writeFileAtomic(ports.disk, 'birth.json', `${JSON.stringify(encodeNewCluster(newCluster))}\n`);
   await writeNodeIdentity(ports.disk, newCluster.identity, newCluster.keys);
-  ports.log.info('a new cluster', {
+  ports.log.info('created a new cluster', {
     cluster: newCluster.identity.clusterId,
     pods: ranges.pods,
     services: ranges.services,
@@ -280,7 +282,7 @@ async function joinAgain(
       await removeWal({ disk, directory: CONSENSUS_DIRECTORY });
     return own;
   } catch (error) {
-    log.info('this node resumes its interrupted join', { why: errorMessageOf(error) });
+    log.info('this node resumes its interrupted join', { error: errorMessageOf(error) });
     return { ...known, newCluster: undefined };
   }
 }

@@ -109,7 +109,7 @@ export async function prepareNetwork(
   const moving = sharedApiAddressOf(config, identity);
   if (moving !== undefined && !isRouted)
     ports.log.warn(
-      `this node cannot answer for ${moving.ip} (setting network.clientAddress): that needs root, ip and nft`,
+      `this node cannot hold the virtual IP ${moving.ip} (setting network.clientAddress): that needs root, ip and nft`,
       {},
       NO_CLIENT_ADDRESS,
     );

@@ -71,10 +71,13 @@ export function createNodeRegistration(options: RegistrationOptions): NodeRegist
       if (!peer.connected || stopped) continue;
       try {
         await wire.request(peer.name, 'cluster.address', options.start.peerAddress, { timeoutMs: ADDRESS_TIMEOUT_MS });
-        log.info('sent the new address of this node to the leader', { through: peer.name });
+        log.info('sent the new address of this node to the leader', { via: peer.name });
         return;
       } catch (error) {
-        log.debug('failed to send the new address', { through: peer.name, why: errorMessageOf(error) });
+        log.debug('failed to send the new address of this node to the leader', {
+          via: peer.name,
+          error: errorMessageOf(error),
+        });
       }
     }
   }
@@ -124,7 +127,7 @@ export function createNodeRegistration(options: RegistrationOptions): NodeRegist
       if (isFault(error, 'CLUSTER_OLD_COPY') || isFault(error, 'CLUSTER_NAME_TAKEN')) {
         loop.stop();
         options.onFatal(error);
-      } else log.debug('not registered yet', { why: errorMessageOf(error) });
+      } else log.debug('failed to register this node with the cluster; retrying', { error: errorMessageOf(error) });
     },
     log,
     problem: {

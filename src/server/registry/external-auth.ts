@@ -65,7 +65,7 @@ function createTokenWebhook(
     } catch (error) {
       // The error is safe to log, since it does not contain the token.
       log.warn(
-        'the webhook for tokens does not answer; a token that only it knows is refused',
+        'the token authentication webhook failed; tokens that depend on it are rejected',
         {
           url: server.url,
           error: errorMessageOf(error),

@@ -76,7 +76,8 @@ export function createQuotaStatusReconciler(core: RegistryCore): QuotaStatusReco
     clock: core.clock,
     run: () => round(office),
     pauseMs: QUOTA_STATUS_SYNC_MS,
-    failed: (error) => core.log.warn('quotas are not counted; trying again', { error: errorMessageOf(error) }),
+    failed: (error) =>
+      core.log.warn('failed to update ResourceQuota usage; retrying', { error: errorMessageOf(error) }),
     log: core.log,
     problem: {
       part: 'quotas',

@@ -51,7 +51,7 @@ export function createAuthorizationWebhook(
       return verdict;
     } catch (error) {
       log.warn(
-        'the authorization webhook does not answer; what it would have to allow is refused',
+        'the authorization webhook failed; requests that depend on it are denied',
         {
           url: server.url,
           error: errorMessageOf(error),

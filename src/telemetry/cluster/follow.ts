@@ -70,7 +70,7 @@ export function followClusterForTelemetry(options: {
     wrong(object, error) {
       const message = errorMessageOf(error);
       if (leads) mistaken(object, 'InvalidSettings', message);
-      if (message !== warned) log.warn('the settings of telemetry do not count', { error: message });
+      if (message !== warned) log.warn('ignoring invalid telemetry settings', { error: message });
       log.problems.failed(WRONG_SETTINGS, message);
       warned = message;
     },
@@ -242,7 +242,9 @@ function createMirror(options: {
       if (messages > 1) sending.soon(gatherMs);
     },
     failed: (error) =>
-      log.debug('the state of the cluster was not accepted; sending it again', { error: errorMessageOf(error) }),
+      log.debug('failed to send the cluster state to the telemetry process; retrying', {
+        error: errorMessageOf(error),
+      }),
     log,
     problem: {
       part: 'telemetry',

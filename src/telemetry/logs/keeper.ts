@@ -84,7 +84,7 @@ export class LogCollector {
 
   async #runRound(): Promise<number | void> {
     const hasMore = await this.#work();
-    if (this.#hasReported) this.#options.log.info('the output of containers is kept again');
+    if (this.#hasReported) this.#options.log.info('resumed storing container logs');
     this.#hasReported = false;
     // A container that writes continuously is read without a pause.
     if (hasMore) return 0;
@@ -92,7 +92,7 @@ export class LogCollector {
 
   #failed(error: unknown): void {
     const why = errorMessageOf(error);
-    if (!this.#hasReported) this.#options.log.warn('the output of containers is not kept at the moment', { why });
+    if (!this.#hasReported) this.#options.log.warn('cannot store container logs at the moment', { reason: why });
     this.#hasReported = true;
     this.#recover(error);
   }
@@ -138,7 +138,7 @@ export class LogCollector {
         history.abandon();
       }
     } catch (again) {
-      this.#options.log.error('the history of logs cannot be repaired', { why: errorMessageOf(again) });
+      this.#options.log.error('failed to repair the container log store', { error: errorMessageOf(again) });
     }
   }
 

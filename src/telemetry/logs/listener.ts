@@ -51,11 +51,10 @@ export function createTelemetryListener<T extends { port: number }>(options: {
       if (asked === wanted) server = opened;
       else opened.close();
       log.problems.ended(problem);
-      if (server !== undefined) log.info(`${what} are received`, { port });
+      if (server !== undefined) log.info(`listening for ${what}`, { port });
     } catch (error) {
       if (asked === wanted) {
-        if (!hasWarned)
-          log.warn(`${what} are not received; the port is tried again`, { port, why: errorMessageOf(error) });
+        if (!hasWarned) log.warn(`failed to listen for ${what}; retrying`, { port, error: errorMessageOf(error) });
         hasWarned = true;
         log.problems.failed(problem, errorMessageOf(error));
         retry = clock.after(TELEMETRY_LISTEN_RETRY_MS, () => void open());

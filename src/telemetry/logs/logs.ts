@@ -58,7 +58,7 @@ export function createLogSubsystem(
   const receiver = createTelemetryListener<{ port: number; sharedKey?: string }>({
     clock,
     log,
-    what: 'lines of the forward protocol',
+    what: 'logs over the Fluentd forward protocol',
     listen: (wanted) =>
       createFluentdForwardServer({
         ...wanted,
@@ -130,7 +130,7 @@ export function createLogSubsystem(
     } catch (error) {
       receiver.use(undefined);
       log.problems.failed(NO_SHARED_KEY, errorMessageOf(error));
-      log.warn('the forward protocol is not received', { port, why: errorMessageOf(error) });
+      log.warn('failed to start the Fluentd forward receiver', { port, error: errorMessageOf(error) });
     }
   }
 

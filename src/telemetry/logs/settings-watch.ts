@@ -58,13 +58,13 @@ export function watchLogSettings(options: {
     retryMs: FAILED_MS,
     failed(error) {
       const why = errorMessageOf(error);
-      const until = used === '' ? '; until it is right, no output is read' : '';
+      const until = used === '' ? '; no container logs are collected until they are fixed' : '';
       // All failures to get a response, such as a missing leader, are treated as the same error, because they are not
       // settings errors and their message keeps changing.
       const what = isAnswered ? why : 'no answer';
-      if (what === lastSent) log.debug('the settings of logs are asked for again', { why });
-      else if (isAnswered) log.warn(`the settings of logs are not used${until}`, { why });
-      else log.info('the settings of logs cannot be read yet', { why });
+      if (what === lastSent) log.debug('still cannot load the log collection settings; retrying', { reason: why });
+      else if (isAnswered) log.warn(`ignoring invalid log collection settings${until}`, { reason: why });
+      else log.info('failed to read the log collection settings; retrying', { error: why });
       lastSent = what;
     },
     log,

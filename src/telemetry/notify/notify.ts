@@ -102,7 +102,7 @@ export function createAlertNotifier(options: {
       post.isFailing = false;
       post.sent += firing.length + resolved.length;
       log.problems.ended(NOT_DELIVERED, nameOf(receiver));
-      log.info('alerts were told', {
+      log.info('sent alerts', {
         to: nameOf(receiver),
         firing: message.firing.length,
         resolved: message.resolved.length,
@@ -113,8 +113,8 @@ export function createAlertNotifier(options: {
       const retryMs = post.backoff.fail();
       log.warn('failed to send alerts; retrying', {
         to: nameOf(receiver),
-        why: errorMessageOf(error),
-        inMs: retryMs,
+        error: errorMessageOf(error),
+        retryInMs: retryMs,
       });
       if (posts.get(keyOf(receiver)) === post) post.timer = clock.after(retryMs, () => void send(post));
     } finally {
@@ -168,7 +168,7 @@ export function createAlertNotifier(options: {
     } catch (error) {
       Object.assign(post, { sentMs: 0, isFailing: true });
       log.problems.failed(NOT_DELIVERED, errorMessageOf(error), nameOf(receiver));
-      log.warn('failed to notify an Alertmanager', { to: receiver.alertmanager, why: errorMessageOf(error) });
+      log.warn('failed to notify an Alertmanager', { to: receiver.alertmanager, error: errorMessageOf(error) });
       again(RETRY_MS);
     } finally {
       post.isSending = false;

@@ -155,13 +155,13 @@ export function createAlertRouter(options: {
       const name = nameOf(group);
       log.problems.ended(NOT_DELIVERED, name);
       sent.set(name, (sent.get(name) ?? 0) + shown.firing.length + shown.resolved.length);
-      log.info('alerts were told', { to: `${routing.name}: ${route.receiver}`, firing: shown.firing.length });
+      log.info('sent alerts', { to: `${routing.name}: ${route.receiver}`, firing: shown.firing.length });
     } catch (error) {
       group.isFailing = true;
       log.problems.failed(NOT_DELIVERED, errorMessageOf(error), nameOf(group));
       const place = { to: `${routing.name}: ${route.receiver}, ${to.type}` };
       const retryMs = group.backoff.fail();
-      log.warn('failed to send alerts; retrying', { ...place, why: errorMessageOf(error), inMs: retryMs });
+      log.warn('failed to send alerts; retrying', { ...place, error: errorMessageOf(error), retryInMs: retryMs });
       if (groups.get(group.key) === group) group.timer = clock.after(retryMs, () => void send(group));
     } finally {
       group.isSending = false;
@@ -178,7 +178,7 @@ export function createAlertRouter(options: {
       for (const routing of routings)
         for (const [key, found] of find(routing, alerts)) {
           if (next.size >= GROUPS_MAX) {
-            if (!hasWarned) log.warn('some alerts are not sent: there are too many groups', { most: GROUPS_MAX });
+            if (!hasWarned) log.warn('some alerts are not sent: there are too many groups', { limit: GROUPS_MAX });
             hasWarned = true;
             log.problems.failed(TOO_MANY_GROUPS, `there are more than ${GROUPS_MAX} groups of alerts`);
             break;

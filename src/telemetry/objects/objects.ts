@@ -71,7 +71,8 @@ export function createObjectHistorySubsystem({
     clock,
     run: () => history.tidy(),
     pauseMs: TIDY_MS,
-    failed: (error) => log.warn('old changes of objects are not removed', { why: errorMessageOf(error) }),
+    failed: (error) =>
+      log.warn('failed to remove expired entries from the object history', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'object-history',
@@ -86,7 +87,7 @@ export function createObjectHistorySubsystem({
    */
   const catchUp = async (): Promise<void> => {
     await askNode('objects.record', null, { timeoutMs: ASK_NODE_MS }).catch((error: unknown) =>
-      log.debug('failed to send the newest object changes', { why: errorMessageOf(error) }),
+      log.debug('failed to send the newest object changes', { error: errorMessageOf(error) }),
     );
   };
 

@@ -104,7 +104,7 @@ export function createTelemetryProcess(options: {
         open.push(part);
         Object.assign(questions, part.questions);
       } catch (error) {
-        log.error(`${name} cannot be kept`, { error: errorMessageOf(error) });
+        log.error(`failed to open the telemetry store for ${name}`, { error: errorMessageOf(error) });
         log.problems.failed(PART_CLOSED, errorMessageOf(error), name);
       }
     }
@@ -127,7 +127,7 @@ export function createTelemetryProcess(options: {
       try {
         await part.close();
       } catch (error) {
-        log.warn('a part did not close well', { error: errorMessageOf(error) });
+        log.warn('failed to close a telemetry store', { error: errorMessageOf(error) });
       }
     }
     ended();

@@ -165,15 +165,15 @@ class Sink {
       this.#dropped += before + count - this.#queue.samples;
       if (dropped > 0)
         this.#log.warn(
-          'samples were dropped: a store was away too long',
-          { store: this.#store.url, dropped },
+          'dropped samples: the remote write endpoint was unavailable for too long',
+          { url: this.#store.url, dropped },
           SAMPLES_DROPPED,
         );
     } catch (error) {
       this.#dropped += before + count - this.#queue.samples;
       this.#log.warn(
-        'samples for another store are lost',
-        { store: this.#store.url, error: errorMessageOf(error) },
+        'dropped samples: failed to queue them for remote write',
+        { url: this.#store.url, error: errorMessageOf(error) },
         SAMPLES_DROPPED,
       );
     }
@@ -193,8 +193,8 @@ class Sink {
       }
     } catch (error) {
       this.#log.warn(
-        'waiting samples cannot be read',
-        { store: this.#store.url, error: errorMessageOf(error) },
+        'failed to read the remote write queue',
+        { url: this.#store.url, error: errorMessageOf(error) },
         STORE_DOWN,
       );
       waitMs = this.#backoff.fail();
@@ -237,15 +237,27 @@ class Sink {
       }
       if (status !== 429 && status < 500) {
         this.#dropped += samples;
-        this.#log.warn('a store refused samples', { store: url, status, said }, SAMPLES_DROPPED);
+        this.#log.warn(
+          'dropped samples that the remote write endpoint rejected',
+          { url, status, response: said },
+          SAMPLES_DROPPED,
+        );
         return undefined;
       }
-      this.#log.debug('a store takes no samples at present', { store: url, status, said }, STORE_DOWN);
+      this.#log.debug(
+        'the remote write endpoint returned an error; retrying',
+        { url, status, response: said },
+        STORE_DOWN,
+      );
       const ownMs = this.#backoff.fail();
       return Math.min(retryAfterMs ?? ownMs, RETRY_MS_MAX);
     } catch (error) {
       this.#isFailing = true;
-      this.#log.debug('a store does not answer', { store: url, error: errorMessageOf(error) }, STORE_DOWN);
+      this.#log.debug(
+        'failed to reach the remote write endpoint; retrying',
+        { url, error: errorMessageOf(error) },
+        STORE_DOWN,
+      );
       return this.#backoff.fail();
     }
   }

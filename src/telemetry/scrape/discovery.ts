@@ -62,7 +62,7 @@ export function createScrapeTargetDiscoverer(options: {
     } catch (error) {
       const problem = `${nameOf(discovery)}: ${errorMessageOf(error)}`;
       if (problem !== source.problem)
-        log.warn('failed to refresh the scrape targets', { pool: job.pool, why: problem });
+        log.warn('failed to refresh the scrape targets', { pool: job.pool, error: problem });
       source.problem = problem;
     }
     if (![...sources.values()].includes(source)) return;

@@ -142,11 +142,7 @@ export class SampleHistory {
     const { path, log } = this.#options;
     try {
       const file = quarantineSeriesDatabase(path);
-      log.error(
-        'the history of metrics is damaged: it was moved aside, and a new one was started',
-        { file, reason },
-        DAMAGED,
-      );
+      log.error('the metrics database is damaged; moved it aside and created a new one', { file, reason }, DAMAGED);
     } catch (error) {
       this.#complain(`${reason}; it cannot be moved aside: ${errorMessageOf(error)}`);
     }
@@ -188,8 +184,8 @@ export class SampleHistory {
     // SQLite reports a full disk through several different errors, so the free space is included.
     const problem = `${message}; the disk has ${freeDiskMb(this.#options.path)} MB free`;
     if (this.#problem === undefined)
-      this.#options.log.warn('the history of metrics cannot be written; the newest samples stay in memory', {
-        problem,
+      this.#options.log.warn('failed to write the metrics database; the newest samples stay in memory', {
+        error: problem,
       });
     this.#problem = problem;
     this.#options.log.problems.failed(NOT_WRITTEN, problem);
@@ -214,7 +210,7 @@ export class SampleHistory {
       return false;
     }
     this.#catalog.unsaved = [];
-    if (this.#problem !== undefined) this.#options.log.info('the history of metrics is written again');
+    if (this.#problem !== undefined) this.#options.log.info('resumed writing the metrics database');
     this.#problem = undefined;
     this.#options.log.problems.ended(NOT_WRITTEN);
     return true;

@@ -88,7 +88,7 @@ export class SeriesRetention {
       const isTooMuch = database.bytes() > bytesMax;
       if (!isTooOld && !isTooMuch) break;
       if (!isTooOld)
-        log.info('the history of metrics is full: its oldest part is deleted', {
+        log.info('the metrics database is full; deleting the oldest samples', {
           until: new Date(endMs).toISOString(),
         });
       database.transaction(() => database.run('removeWindow', oldest.window));
@@ -117,7 +117,9 @@ export class SeriesRetention {
     const ended = [...this.#catalog.all()].filter(({ id, open }) => open === undefined && id !== lastId);
     const oldest = ended.toSorted((a, b) => a.untilMs - b.untilMs).slice(0, Math.ceil(seriesMax * FORGOTTEN_SHARE));
     if (oldest.length > 0)
-      log.info(`there are ${seriesMax} series: those that ended first are forgotten`, { count: oldest.length });
+      log.info(`reached the limit of ${seriesMax} series; deleting the oldest inactive series`, {
+        count: oldest.length,
+      });
     this.#forget(database, oldest);
   }
 

@@ -143,7 +143,7 @@ class Store implements SeriesStore {
       return this.#catalog.create(labels, timeMs);
     this.#refused++;
     if (!this.#saidRefused)
-      log.warn(`no more than ${seriesMax} series are kept: samples of new ones are dropped`, {
+      log.warn(`reached the limit of ${seriesMax} series; dropping the samples of new series`, {
         metric: labels['__name__'],
       });
     this.#saidRefused = true;

@@ -55,13 +55,13 @@ export function createTraceSubsystem(options: TelemetrySubsystemOptions): Teleme
   const server = createTelemetryListener<{ port: number }>({
     clock,
     log,
-    what: 'spans, log records and metrics of OpenTelemetry',
+    what: 'OpenTelemetry data over HTTP',
     listen: ({ port }) => createOtlpServer({ port, podAt, signals }),
   });
   const grpcServer = createTelemetryListener<{ port: number }>({
     clock,
     log,
-    what: 'requests of OpenTelemetry over gRPC',
+    what: 'OpenTelemetry data over gRPC',
     // The gRPC server is loaded lazily, because few nodes receive anything and HTTP/2 takes memory.
     listen: async ({ port }) => {
       const { createOtlpGrpcServer } = await import('#src/telemetry/otlp/grpc.ts');
@@ -72,7 +72,7 @@ export function createTraceSubsystem(options: TelemetrySubsystemOptions): Teleme
     clock,
     run: () => spans.tidy(),
     pauseMs: TIDY_MS,
-    failed: (error) => log.warn('old spans are not removed', { why: errorMessageOf(error) }),
+    failed: (error) => log.warn('failed to remove expired trace spans', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'traces',

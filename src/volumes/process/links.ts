@@ -209,7 +209,7 @@ export class VolumeLinks {
       try {
         split(chunk);
       } catch (error) {
-        this.#events.log(`the link with ${node} ends: ${errorMessageOf(error)}`);
+        this.#events.log(`closing the volume replication connection to ${node}: ${errorMessageOf(error)}`);
         socket.close();
       }
     });
@@ -218,7 +218,7 @@ export class VolumeLinks {
   #notifyOther(node: string): void {
     if (this.#others.has(node)) return;
     this.#others.add(node);
-    this.#events.log(`${node} runs another release: copies there wait until both nodes have the same`);
+    this.#events.log(`${node} runs a different release; volume replication to it is paused until the releases match`);
   }
 
   #connectAll(): void {

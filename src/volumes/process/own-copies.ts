@@ -193,7 +193,7 @@ export class NodeVolumeCopies {
     for (const { name } of discarded.filter((one) => one.node === node))
       void this.#serialized(id, () => this.#setAside.discard(id, name)).then(
         () => this.#on.changed(),
-        (error: unknown) => this.#on.log(`a copy of ${id} is not discarded: ${errorMessageOf(error)}`),
+        (error: unknown) => this.#on.log(`failed to discard a copy of volume ${id}: ${errorMessageOf(error)}`),
       );
     this.#takeEarly(id);
   }
@@ -239,7 +239,8 @@ export class NodeVolumeCopies {
         this.#compared.set(id, { revision });
       } catch (error) {
         const trouble = errorMessageOf(error);
-        if (this.#compared.get(id)?.trouble !== trouble) this.#on.log(`the copy of ${id} cannot be opened: ${trouble}`);
+        if (this.#compared.get(id)?.trouble !== trouble)
+          this.#on.log(`failed to open the local copy of volume ${id}: ${trouble}`);
         this.#compared.set(id, { revision, trouble });
       }
       this.#on.changed();
@@ -303,7 +304,8 @@ export class NodeVolumeCopies {
       await this.#close(id);
     }
     this.#unnamed.delete(id);
-    if (await this.#removed.takeBack(record, this.#node)) this.#on.log(`the removed copy of ${id} is used again`);
+    if (await this.#removed.takeBack(record, this.#node))
+      this.#on.log(`restored the previously removed local copy of volume ${id}`);
     const isBehind = copies.some(({ node, state }) => node === this.#node && state === 'behind');
     await readVolumeCopyMetadata(this.#disk, folder).catch(async (error: unknown) => {
       if (!isBehind || !(isFault(error, 'VOLUME_DAMAGED') || error instanceof SyntaxError)) throw error;
@@ -340,7 +342,10 @@ export class NodeVolumeCopies {
     // Damaged files may still hold the data, so they are set aside too.
     const facts = await readVolumeCopyMetadata(this.#disk, folder).catch(() => undefined);
     if (facts?.even === 0) await this.#removed.add(id, this.#clock.wallMs());
-    else this.#on.log(`the copy of ${id} is set aside in ${await this.#setAside.add(id, this.#on.cluster())}: ${why}`);
+    else
+      this.#on.log(
+        `moved the local copy of volume ${id} to ${await this.#setAside.add(id, this.#on.cluster())}: ${why}`,
+      );
   }
 
   /**

@@ -197,9 +197,9 @@ export class VolumeCopySnapshotFiles {
 
   async #lose(region: number, why: string): Promise<void> {
     for (const snapshot of this.#chain.lose(region)) {
-      this.#log(`the snapshot ${snapshot.name} is dropped on this node: ${why}`);
+      this.#log(`dropped this node's copy of the volume snapshot ${snapshot.name}: ${why}`);
       await markDropped(this.#disk, snapshot).catch((error: unknown) =>
-        this.#log(`${snapshot.folder}: ${errorMessageOf(error)}`),
+        this.#log(`failed to mark the snapshot in ${snapshot.folder} as dropped: ${errorMessageOf(error)}`),
       );
     }
     this.#removeDropped();

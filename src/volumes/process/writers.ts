@@ -192,7 +192,7 @@ export class VolumeWriters {
       this.#reportLeftOver(id, await this.#kernel.seal(path, join(this.#folder, 'left-over', id)));
       this.#host.problems.ended('mountPoints', path);
     } catch (error) {
-      this.#host.log(`failed to block ${path}: ${errorMessageOf(error)}`);
+      this.#host.log(`failed to block writes to the mount point ${path}: ${errorMessageOf(error)}`);
       this.#host.problems.failed('mountPoints', path, errorMessageOf(error));
       if (this.#kernel.isMounted(path)) throw error;
     }
@@ -201,7 +201,7 @@ export class VolumeWriters {
   #reportLeftOver(id: string, kept: string | undefined): void {
     if (kept === undefined) return;
     this.#host.warn(
-      `files that were written below the mount point of ${id}, and not to the volume, are kept in ${kept}`,
+      `found files that were written to the mount point of ${id} while it was unmounted; they are kept in ${kept}`,
     );
   }
 
@@ -213,7 +213,9 @@ export class VolumeWriters {
       // If this fails, the volume is released when it is detached from this node, or by `#releaseUnused`.
       await this.#host
         .release(id, this.#host.node())
-        .catch((error: unknown) => this.#host.log(`${id} is still recorded as written here: ${errorMessageOf(error)}`));
+        .catch((error: unknown) =>
+          this.#host.log(`failed to release volume ${id} from this node: ${errorMessageOf(error)}`),
+        );
     });
   }
 
@@ -287,7 +289,7 @@ export class VolumeWriters {
         this.#host
           .inTurn(id, async () => (isUnused(id) ? await this.#host.release(id, node) : undefined))
           .catch((error: unknown) =>
-            this.#host.log(`${id} is still recorded as written here: ${errorMessageOf(error)}`),
+            this.#host.log(`failed to release volume ${id} from this node: ${errorMessageOf(error)}`),
           );
     }
   }
@@ -298,14 +300,14 @@ export class VolumeWriters {
    */
   #unmountFailed(volume: ServedVolume, why: string): void {
     const { id } = volume;
-    this.#host.log(`${id} can no longer be written here: ${why}`);
+    this.#host.log(`volume ${id} is no longer writable on this node: ${why}`);
     this.#host.shares.diskEnded(id);
     if (this.#host.records.get(id)?.shared === true) return;
     this.#host
       .inTurn(id, async () => {
         if (this.served.get(id)?.volume === volume) await this.#withdraw(id, true);
       })
-      .catch((error: unknown) => this.#host.log(`${id} is still mounted here: ${errorMessageOf(error)}`));
+      .catch((error: unknown) => this.#host.log(`failed to unmount volume ${id}: ${errorMessageOf(error)}`));
   }
 
   /** Flushes the unsynced writes of this node's Pods to the copies. */
@@ -458,7 +460,9 @@ export class VolumeWriters {
       change: (revision, to) => {
         this.#host
           .ask({ change: { id, revision, to } })
-          .catch((error: unknown) => this.#host.log(`${id}: ${errorMessageOf(error)}`));
+          .catch((error: unknown) =>
+            this.#host.log(`failed to update the record of volume ${id}: ${errorMessageOf(error)}`),
+          );
       },
       ended: (reason) => {
         if (reason !== 'closed') this.#unmountFailed(volume, reason);
@@ -538,7 +542,9 @@ export class VolumeWriters {
               await volume.file.serve();
             })
             .catch((error: unknown) => {
-              this.#host.log(`${id} is not taken over: ${errorMessageOf(error)}`);
+              this.#host.log(
+                `failed to take over volume ${id} from the previous volume process: ${errorMessageOf(error)}`,
+              );
               // The volume is mounted again below.
               this.served.get(id)?.volume.abandon();
             }),
@@ -563,7 +569,7 @@ export class VolumeWriters {
             await this.#bind(staged, loop, path, isReadOnly);
           }
         })
-        .catch((error: unknown) => this.#host.log(`${id} is not mounted again: ${errorMessageOf(error)}`));
+        .catch((error: unknown) => this.#host.log(`failed to remount volume ${id}: ${errorMessageOf(error)}`));
     // A volume whose copies do not respond must not delay the others.
     await Promise.all(volumes.map(mount));
   }
@@ -572,7 +578,7 @@ export class VolumeWriters {
   async endAll(): Promise<void> {
     const end = async (id: string): Promise<void> => {
       await this.syncFiles(id).catch((error: unknown) =>
-        this.#host.log(`${id} was not synced: ${errorMessageOf(error)}`),
+        this.#host.log(`failed to sync volume ${id}: ${errorMessageOf(error)}`),
       );
       await this.#host
         .inTurn(id, () => this.#withdraw(id, true))

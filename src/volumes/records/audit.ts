@@ -55,7 +55,7 @@ export function createVolumeRecordAudit(options: {
     await records.change({ id: record.id, revision: record.revision ?? 0, to }, true);
     if (to.lineage?.epoch !== record.lineage?.epoch) {
       const whole = to.copies.flatMap(({ node, state }) => (state === 'whole' ? [node] : []));
-      log.info('a volume continues from the copies on these nodes', { volume: to.id, nodes: whole.join(' ') });
+      log.info('recovered a volume from the copies on these nodes', { volume: to.id, nodes: whole.join(' ') });
     }
     return true;
   }
@@ -73,7 +73,7 @@ export function createVolumeRecordAudit(options: {
         if (isAwaited && isVolumeFromBeforeRestore(record, cluster)) continue;
         await store(record, correctVolumeRecord(withoutUnusedClones(record, all), rooms, cluster)).catch(
           (error: unknown) =>
-            log.debug('the record of a volume is not corrected yet', {
+            log.debug('failed to reconcile the record of a volume with its copies; retrying', {
               volume: record.id,
               error: errorMessageOf(error),
             }),
@@ -81,7 +81,7 @@ export function createVolumeRecordAudit(options: {
       }
       for (const [id, facts] of unknownCopies(all, rooms, cluster)) {
         await records.create(volumeRecordForOrphanCopies(id, facts));
-        log.warn('nodes have a volume that the restored cluster did not know', { volume: id });
+        log.warn('found a volume on the nodes that is missing from the restored cluster state', { volume: id });
       }
       return rooms;
     },

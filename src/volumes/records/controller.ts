@@ -277,9 +277,15 @@ export function createVolumesController(options: {
         const { id, revision = 0 } = record;
         try {
           await records.change({ id, revision, to: { ...record, copies } }, true);
-          log.info('changed the copies of a volume', { volume: id, nodes: copies.map((copy) => copy.node).join(' ') });
+          log.info('changed which nodes hold the copies of a volume', {
+            volume: id,
+            nodes: copies.map((copy) => copy.node).join(' '),
+          });
         } catch (error) {
-          log.debug('failed to change the copies of a volume', { volume: id, error: errorMessageOf(error) });
+          log.debug('failed to change which nodes hold the copies of a volume', {
+            volume: id,
+            error: errorMessageOf(error),
+          });
         }
       }
     },

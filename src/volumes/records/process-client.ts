@@ -190,7 +190,7 @@ export class VolumeProcessSupervisor {
     if (this.#connection !== connection) return;
     if (connection.release === 'other' && !this.#replacedReleases.has(release)) {
       this.#replacedReleases.add(release);
-      log.info('replacing the volume process with one of this release');
+      log.info('upgrading the volume process to this release');
       this.#enter({ name: 'handingOver', connection });
       connection.requestHandover();
     }
@@ -207,7 +207,7 @@ export class VolumeProcessSupervisor {
     this.#enter(DISCONNECTED);
     // The successor has all volumes, and Pods wait until it has received the records.
     if (isHandover) this.#loop.soon(0);
-    else this.#options.log.warn('the volume process has ended', {}, PROCESS_DIES);
+    else this.#options.log.warn('the volume process exited', {}, PROCESS_DIES);
   }
 
   /** Enters `idle` if no process runs, or if the cluster has had no volumes for a while and the process holds none. */

@@ -146,7 +146,9 @@ export class FileServerProcesses {
         void this.#host
           .newest(id)
           .then((record) => (record.writer === this.#host.node ? this.start(id, record) : undefined))
-          .catch((error: unknown) => this.#host.log(`${id} is not served again: ${errorMessageOf(error)}`));
+          .catch((error: unknown) =>
+            this.#host.log(`failed to restart the file server of shared volume ${id}: ${errorMessageOf(error)}`),
+          );
       return;
     }
     void home.then(
@@ -315,7 +317,7 @@ export class FileServerProcesses {
   async #end(id: string, end: () => Promise<void>): Promise<void> {
     if (this.#ending.has(id)) return;
     const ending = end().catch((error: unknown) => {
-      this.#host.log(`${id} is still mounted here: ${errorMessageOf(error)}`);
+      this.#host.log(`failed to unmount volume ${id}: ${errorMessageOf(error)}`);
       this.#clock.after(UNSTAGE_RETRY_MS, () => this.#unstageAgain(id));
     });
     this.#ending.set(id, ending);

@@ -210,7 +210,7 @@ export class SharedVolumeManager {
         await this.stage({ id, path, flags });
         for (const { path: target, isReadOnly } of published) await this.#machine.bind(path, target, isReadOnly);
       } catch (error) {
-        this.#host.log(`${id} is not mounted again: ${errorMessageOf(error)}`);
+        this.#host.log(`failed to remount shared volume ${id}: ${errorMessageOf(error)}`);
       }
     };
     await Promise.all(this.#mounts.all.map((staged) => this.#host.inTurn(staged.id, () => mount(staged))));
@@ -349,7 +349,7 @@ export class SharedVolumeManager {
         // Either another node claimed the volume first, or the cluster does not respond. The loop retries, and logs the
         // error only once the staging timeout has passed.
         if (this.#clock.monotonicMs() - sinceMs > STAGE_MS)
-          this.#host.log(`${used.id} has no home: ${errorMessageOf(error)}`);
+          this.#host.log(`no node is serving the shared volume ${used.id}: ${errorMessageOf(error)}`);
       }
       await pause(this.#clock, RECONNECT_MS);
     }

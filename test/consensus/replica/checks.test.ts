@@ -149,7 +149,7 @@ test('a diverged member remembers its divergence across a restart, until a snaps
   cluster.member(id).replica.store.corrupt('still', { sealed: true });
   keepBusy(cluster, 60_000);
   await cluster.until(isDiverged);
-  await cluster.until(() => cluster.member(id).log.lines.some(({ message }) => message.includes('kept aside')));
+  await cluster.until(() => cluster.member(id).log.lines.some(({ message }) => message.includes('for diagnosis')));
   cluster.crash(id);
   cluster.isolate(id);
   await cluster.start(id);

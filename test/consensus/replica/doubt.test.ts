@@ -102,7 +102,7 @@ test('after a power cut, the members wait doubtMs for a missing machine before t
       .member(loser)
       .log.lines.map(({ level, message }) => `${level} ${message}`)
       .join('\n'),
-    /error .*may have been acknowledged/,
+    /error .*acknowledged writes may be lost/,
   );
 });
 

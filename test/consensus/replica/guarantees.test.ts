@@ -71,7 +71,7 @@ test('A3.19: a pause of the process or its machine does not count as a hanging d
       await cluster.run(1);
     }
     t.deepEqual([...stalled], [undefined], 'no client is sent away');
-    const errors = paused.log.lines.filter(({ message }) => message.includes('hang'));
+    const errors = paused.log.lines.filter((line) => /\bhang/.test(JSON.stringify(line)));
     t.deepEqual(errors, []);
   }
 });

@@ -40,7 +40,9 @@ test('a member with a damaged log helps elect a leader that has the lost entries
   cluster.isolate(leader, false);
   await cluster.until(() => !restarted.replica.members.status().impaired && leaderOf(cluster) !== undefined);
   await cluster.until(() => restarted.replica.store.get('k44') !== undefined);
-  await cluster.until(() => restarted.log.lines.some(({ message }) => message.includes('has been refilled by')));
+  await cluster.until(() =>
+    restarted.log.lines.some(({ message }) => message.includes('restored the damaged Raft log')),
+  );
   await write(cluster, leaderOf(cluster) ?? '', 45, 2);
 });
 
@@ -121,7 +123,9 @@ test('a member remembers across a restart that its disk silently lost entries, s
   await cluster.until(() => restarted.replica.members.status().impaired);
   t.is(restarted.replica.store.get('k9'), undefined);
   await cluster.run(500);
-  t.true(restarted.log.lines.some(({ level, message }) => level === 'error' && message.includes('that it had synced')));
+  t.true(
+    restarted.log.lines.some(({ level, message }) => level === 'error' && message.includes('lost synced Raft entries')),
+  );
   for (const id of [liar, leader.id]) cluster.crash(id);
   cluster.isolate(third, false);
   await cluster.start(liar);

@@ -313,7 +313,7 @@ test('a leader with a full disk steps down, and catches up once there is space a
   t.true(await cluster.converged());
   t.is(leader.fatal, undefined);
   const told = leader.log.lines.filter(({ level }) => level === 'error').map((line) => JSON.stringify(line));
-  t.regex(told.join('\n'), /gives up leadership.*DISK_FULL/);
+  t.regex(told.join('\n'), /stepping down as leader.*DISK_FULL/);
   t.notRegex(told.join('\n'), /hangs/i, 'one cause is told');
 });
 

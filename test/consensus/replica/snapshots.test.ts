@@ -52,7 +52,7 @@ async function received(cluster: Cluster, member: Member, bytes: number): Promis
   }
 }
 
-const wentOn = (member: Member): { at: number; bytes: number } | undefined =>
+const wentOn = (member: Member): { offset: number; bytes: number } | undefined =>
   member.log.lines.find(({ message }) => message === 'resuming an interrupted snapshot transfer')?.fields as never;
 
 test('a snapshot transfer resumes from the received bytes after the receiver is killed and restarted', async (t) => {
@@ -61,7 +61,7 @@ test('a snapshot transfer resumes from the received bytes after the receiver is 
   cluster.crash(slow.id, 'process');
   const back = await cluster.start(slow.id);
   await cluster.until(() => back.replica.reads.local().get(`k${VALUES - 1}`) !== undefined, 20_000);
-  const { at = 0, bytes = 0 } = wentOn(back) ?? {};
+  const { offset: at = 0, bytes = 0 } = wentOn(back) ?? {};
   t.true(at >= 500_000 && at < bytes, `${at} of ${bytes}`);
   t.true(cluster.marks.has('replica: snapshot goes on where it was cut off'));
   t.is(await receipt(cluster, back), undefined, 'the file of the receipt has become the snapshot');
@@ -76,7 +76,7 @@ test('a snapshot transfer resumes from the received bytes after its link is cut'
   await cluster.run(3000);
   cluster.isolate(slow.id, false);
   await cluster.until(() => slow.replica.reads.local().get(`k${VALUES - 1}`) !== undefined, 30_000);
-  t.true((wentOn(slow)?.at ?? 0) >= 500_000);
+  t.true((wentOn(slow)?.offset ?? 0) >= 500_000);
   t.true(await cluster.converged());
 });
 
@@ -109,7 +109,7 @@ test('corrupted bytes in a partial snapshot file are requested again', async (t)
   slow.disk.flipBit(path, 100_000, 3);
   const back = await cluster.start(slow.id);
   await cluster.until(() => back.replica.reads.local().get(`k${VALUES - 1}`) !== undefined, 20_000);
-  t.true((wentOn(back)?.at ?? 0) <= 100_000);
+  t.true((wentOn(back)?.offset ?? 0) <= 100_000);
   t.true(await cluster.converged());
 });
 

@@ -145,9 +145,9 @@ test('a release of command version 1 rejects a newer snapshot, both from the lea
   await cluster.run(500);
   const late = await cluster.start('n4', { joins: true });
   void replica.members.addLearner('n4', 'n4:1').catch(() => undefined);
-  await cluster.until(() => late.log.lines.some(({ message }) => message === 'snapshot not installed'));
+  await cluster.until(() => late.log.lines.some(({ message }) => message === 'failed to install a Raft snapshot'));
   t.regex(
-    JSON.stringify(late.log.lines.find(({ message }) => message === 'snapshot not installed')!.fields),
+    JSON.stringify(late.log.lines.find(({ message }) => message === 'failed to install a Raft snapshot')!.fields),
     /too old for this cluster: the snapshot has version 3, this release supports 1 to 1; run a newer release/,
   );
   t.is(late.replica.store.revision, 0, 'and nothing was changed');
@@ -173,7 +173,7 @@ test('a write that a lowered command version cannot express fails without delayi
   const beganMs = cluster.world.nowMs();
   const lowered = leader.replica.members.changeCommandVersion(1);
   await cluster.until(() =>
-    leader.log.lines.some(({ message, fields }) => message.startsWith('propose') && fields?.to === 1),
+    leader.log.lines.some(({ message, fields }) => message.startsWith('proposing') && fields?.to === 1),
   );
   const writes = [put('b'), grant('l'), put('c')].map((one) => follower!.replica.writes.propose([one], WAIT));
   writes[1]!.catch(() => undefined);

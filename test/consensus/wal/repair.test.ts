@@ -394,7 +394,10 @@ test('WAL repair salvages the segments after a batch that was torn long ago, as 
     await runFor(lab.world, 0.1);
     lab.crash('power');
     const { wal: next, recovered } = await lab.open();
-    if (recovered.entries.length > 5 || !lab.log.lines.some(({ message }) => message.startsWith('cut a batch')))
+    if (
+      recovered.entries.length > 5 ||
+      !lab.log.lines.some(({ message }) => message.startsWith('truncated an incomplete write'))
+    )
       continue;
     torn += 1;
     // The first of these entries does not fit in the rest of the segment, so the torn batch is not overwritten.

@@ -161,7 +161,7 @@ test('bytes that are not a valid frame close the link, which reconnects, and the
     a.send('b', 'raft', i);
     await runFor(world, 3000);
   }
-  t.true(log.lines.filter(({ message }) => message === 'a peer link is refused').length >= 45);
+  t.true(log.lines.filter(({ message }) => message === 'a peer connection was refused').length >= 45);
   await works(t, pair);
 });
 
@@ -170,10 +170,10 @@ test('a peer that is rejected repeatedly is logged as a warning only once, until
   const pair = await twoWires(() => reason);
   const { world, log } = pair;
   const refusals = (): number =>
-    log.lines.filter(({ level, message }) => level === 'warn' && message === 'a peer link is refused').length;
+    log.lines.filter(({ level, message }) => level === 'warn' && message === 'a peer connection was refused').length;
   await runFor(world, 120_000);
   t.is(refusals(), 1);
-  t.true(log.lines.filter(({ message }) => message === 'a peer link is refused').length > 5);
+  t.true(log.lines.filter(({ message }) => message === 'a peer connection was refused').length > 5);
   reason = undefined;
   await runFor(world, 15_000);
   await works(t, pair);

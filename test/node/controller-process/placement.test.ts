@@ -46,8 +46,8 @@ class Cluster {
 
   /** The locations to which the current leader has moved its controllers, in order. */
   get moves(): string[] {
-    const lines = this.leader.log.lines.filter(({ message }) => message.startsWith('the controllers move'));
-    return lines.map(({ message }) => (message.includes('process') ? 'process' : 'thread'));
+    const lines = this.leader.log.lines.filter(({ message }) => message.startsWith('moving the controllers'));
+    return lines.map(({ message }) => (message.includes('separate process') ? 'process' : 'thread'));
   }
 
   get problems(): string[] {

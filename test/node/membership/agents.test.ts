@@ -231,7 +231,9 @@ test('an agent that is force-removed while running is rejected by the servers, a
   await stage.pass(30_000);
   const { lines } = stage.agent.process!.log;
   t.true(lines.some(({ message }) => /was removed from this cluster/.test(message)));
-  const knocks = stage.cluster.node('n1').process!.log.lines.filter(({ message }) => /is refused/.test(message));
+  const knocks = stage.cluster
+    .node('n1')
+    .process!.log.lines.filter(({ message }) => /connection was refused/.test(message));
   t.true(knocks.length <= 2, `${knocks.length}`);
   t.is(stage.asked, undefined);
   t.is(stage.running().length, 1);

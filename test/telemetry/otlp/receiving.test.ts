@@ -54,7 +54,7 @@ test('OTLP log records are found by a log search, except for lines that are conf
     parts: { logs: createLogSubsystem, traces: createTraceSubsystem },
     ended: ended.resolve,
     send(message: MessageFromTelemetry) {
-      if (message.type === 'log' && message.message.endsWith('are received')) listening.resolve();
+      if (message.type === 'log' && message.message.includes('listening for')) listening.resolve();
       else if (message.type === 'ask')
         void process.take({ type: 'answer', id: message.id, answer: known[message.question] ?? null });
       else if (message.type === 'answer') answers.get(message.id)?.resolve(message.answer);

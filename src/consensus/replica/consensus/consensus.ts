@@ -298,7 +298,7 @@ export class RaftDriver {
     if (seen.role === role && seen.term === term && seen.leader === leader) return;
     const { log, members, writes, reads } = this.#parts;
     if (seen.leader !== leader || seen.role !== role)
-      log.info('consensus', { role, term, leader, why: this.#whyLeaderless() });
+      log.info('Raft state changed', { role, term, leader, reason: this.#whyLeaderless() });
     // Fail the pending ReadIndex requests, since their leader is gone. The readers retry with fresh ids.
     if (leader !== seen.leader || term !== seen.term) this.#readRounds.failAll('the leader changed');
     if (leader !== seen.leader || term !== seen.term) this.#noteLoss();
@@ -359,7 +359,7 @@ export class RaftDriver {
     this.#readRoute.answered(from, reply);
     if (!this.#stalledMembers.isLeaderInTheWay(from, reply.stalled === true)) return;
     const why = `it reaches a majority only with ${from}, whose disk takes no writes`;
-    this.#parts.log.error('this replica gives up leadership', { term: this.#raft.currentTerm, why });
+    this.#parts.log.error('this node is stepping down as leader', { term: this.#raft.currentTerm, reason: why });
     this.#guard(() => this.#raft.stepDown());
   }
 
@@ -424,7 +424,7 @@ export class RaftDriver {
     const { role, currentTerm: term } = this.#raft;
     if (role === 'leader') {
       this.#parts.mark('replica: leadership given up over a hung disk');
-      this.#parts.log.error('this replica gives up leadership', { term, why: this.#logWrites.trouble() });
+      this.#parts.log.error('this node is stepping down as leader', { term, reason: this.#logWrites.trouble() });
       this.#guard(() => this.#raft.stepDown());
       this.#roundLater();
     }

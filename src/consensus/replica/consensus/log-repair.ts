@@ -39,7 +39,7 @@ export class RaftLogRepair {
     const repairTo = this.#to;
     if (repairTo === undefined || this.#parts.raft.impaired || this.#parts.raft.log.persistedIndex < repairTo) return;
     this.#to = undefined;
-    this.#parts.log.info('the damaged log has been refilled by the leader; this node has recovered', { repairTo });
+    this.#parts.log.info('restored the damaged Raft log from the leader; this node has recovered', { repairTo });
     this.#parts.wal.endRepair().catch((error: unknown) => this.#parts.fail(error));
   }
 
@@ -52,8 +52,8 @@ export class RaftLogRepair {
     if (lostTo.index <= this.#lostTo) return;
     this.#lostTo = lostTo.index;
     this.#parts.log.error(
-      'the disk had lost entries that it had synced, or holds an older copy of them: check it and its write cache. Until the leader has refilled this node, it does not vote',
-      { upTo: lostTo.index },
+      'the disk lost synced Raft entries or was rolled back: check the disk and its write cache. This node does not vote until the leader has resent the entries',
+      { upToIndex: lostTo.index },
     );
     // Most losses are already repaired by the time this check runs.
     if (!this.#parts.raft.impaired && log.persistedIndex >= lostTo.index) return;
@@ -65,8 +65,8 @@ export class RaftLogRepair {
     if (this.#doubt === undefined || this.#parts.raft.doubt !== undefined) return;
     if (this.#settledAt === undefined && this.#parts.raft.doubtGivenUp)
       this.#parts.log.error(
-        'a voter stays away, and the others continue without it: entries that only it has intact may have been acknowledged, and are lost',
-        { upTo: this.#doubt.index },
+        'continuing without an unreachable voting member; acknowledged writes may be lost if it has their only intact copy',
+        { upToIndex: this.#doubt.index },
       );
     this.#settledAt ??= this.#parts.raft.log.lastIndex;
     if (this.#parts.raft.log.persistedIndex < this.#settledAt) return;

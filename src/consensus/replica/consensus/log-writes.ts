@@ -146,7 +146,7 @@ export class RaftLogWriter {
     } catch (error) {
       if (!isFault(error, 'DISK_FULL')) this.#parts.fail(error);
       else if (!this.#diskFull)
-        this.#parts.log.error('the disk is full; nothing is written until there is space', { why: error.message });
+        this.#parts.log.error('the disk is full; nothing is written until there is space', { error: error.message });
       this.#diskFull = true;
       return false;
     }

@@ -64,7 +64,7 @@ export class LeadershipHandover {
       // The transfer failed, so the other members elect a leader after their election timeout, if they can. Each step
       // of a clean shutdown retries the transfer, so log only a new reason.
       const why = errorMessageOf(error);
-      if (why !== this.#keptFor) log.info('leadership was not handed over', { why });
+      if (why !== this.#keptFor) log.info('failed to transfer leadership', { error: why });
       this.#keptFor = why;
       return;
     }

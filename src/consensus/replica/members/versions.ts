@@ -80,7 +80,10 @@ export class CommandVersionManager {
       this.#lowering = undefined;
     if (commandVersion === this.#seen) return;
     const lowered = commandVersion < this.#seen;
-    this.#parts.log.info('command version of the cluster', { was: this.#seen, is: commandVersion });
+    this.#parts.log.info("the cluster's command version (Raft entry format) changed", {
+      previous: this.#seen,
+      current: commandVersion,
+    });
     this.#seen = commandVersion;
     // Poll again immediately, because the members may support the next version too. A new cluster thus reaches the
     // newest version at once.
@@ -157,7 +160,10 @@ export class CommandVersionManager {
 
   #propose(to: number): ProposedEntryId | undefined {
     this.#parts.mark('replica: command version proposed');
-    this.#parts.log.info('propose the command version', { is: this.#parts.store.commandVersion, to });
+    this.#parts.log.info('proposing to raise the command version (Raft entry format)', {
+      current: this.#parts.store.commandVersion,
+      to,
+    });
     return this.#parts.consensus.propose(encodeStoreCommand({ version: 2, type: 'setVersion', to }));
   }
 
@@ -171,7 +177,10 @@ export class CommandVersionManager {
         try {
           return { ...(await this.#ask(id)), id };
         } catch (error) {
-          this.#parts.log.debug('no answer about the release', { id, why: errorMessageOf(error) });
+          this.#parts.log.debug('failed to get the supported versions of a member', {
+            id,
+            error: errorMessageOf(error),
+          });
           return { id, commands: { min: 1, max: 1 } };
         }
       }),
@@ -189,7 +198,11 @@ export class CommandVersionManager {
   #reportUnable(to: number, unable: (SupportedCommandVersions & { id: NodeId })[]): void {
     this.#parts.mark('replica: node kept the cluster at an older command version');
     const who = unable.map(describe).join(', ');
-    if (who !== this.#reported) this.#parts.log.info('the command version is not raised yet', { to, because: who });
+    if (who !== this.#reported)
+      this.#parts.log.info('cannot raise the command version (Raft entry format) until all members support it', {
+        to,
+        waitingFor: who,
+      });
     this.#reported = who;
   }
 }

@@ -195,7 +195,7 @@ export class StateDivergenceChecker {
     const who = odd.map(([id]) => id).join(', ');
     const message = `STATE_DIVERGED: the state of ${who} at index ${index} is not what a majority has (${expected})`;
     if (!round.isReported)
-      this.#parts.log.error(message, { odd: odd.map((one) => one.join(' ')).join(', '), expected });
+      this.#parts.log.error(message, { diverged: odd.map((one) => one.join(' ')).join(', '), expected });
     round.isReported = true;
     this.alarm = message;
     for (const [id, hash] of odd) {

@@ -32,10 +32,13 @@ export async function saveDivergedStateCopy(wanted: Wanted): Promise<void> {
       if (isWalFileName(name)) await copy(wanted, `${directory}/${name}`, `${aside}/${name}`);
     }
     await disk.syncDirectory(aside);
-    log.info('log and snapshot were kept aside', { directory: aside, index });
+    log.info('saved a copy of the Raft log and snapshot for diagnosis', { directory: aside, index });
   } catch (error) {
     // Only warn: the copy is just for diagnosis, and the cluster needs this replica to continue.
-    log.warn('log and snapshot could not be kept aside', { directory: aside, why: errorMessageOf(error) });
+    log.warn('failed to save a copy of the Raft log and snapshot for diagnosis', {
+      directory: aside,
+      error: errorMessageOf(error),
+    });
     await removeAll(wanted, aside);
   }
 }
@@ -45,7 +48,7 @@ async function removeAll({ disk, log }: Wanted, directory: string): Promise<void
   try {
     for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`);
   } catch (error) {
-    log.warn('a part of the copy is left', { directory, why: errorMessageOf(error) });
+    log.warn('failed to remove an incomplete copy of the Raft log', { directory, error: errorMessageOf(error) });
   }
 }
 

@@ -102,9 +102,7 @@ export class DivergedStateRepair {
       try {
         const { leader } = this.#parts.raft;
         if (this.#parts.state.isOnlyVoter()) {
-          this.#parts.log.error(
-            'no other member is left whose state could replace the diverged one; it is the only one now',
-          );
+          this.#parts.log.error("keeping this node's diverged data: no other member is left to restore it from");
           break;
         }
         if (leader === this.#parts.self) {
@@ -114,11 +112,15 @@ export class DivergedStateRepair {
           await this.#take(leader);
           if (this.#stopped) return;
           this.#parts.mark('replica: diverged state refilled');
-          this.#parts.log.info('the diverged state was replaced', { index: this.#parts.state.applier.appliedIndex });
+          this.#parts.log.info("replaced this node's diverged data with the leader's", {
+            index: this.#parts.state.applier.appliedIndex,
+          });
           break;
         }
       } catch (error) {
-        this.#parts.log.warn('the diverged state is not replaced yet', { why: errorMessageOf(error) });
+        this.#parts.log.warn("failed to replace this node's diverged data with the leader's; retrying", {
+          error: errorMessageOf(error),
+        });
       }
       await pause(this.#parts.clock, STATE_RESYNC_RETRY_MS);
     }
@@ -203,7 +205,9 @@ export class DivergedStateRepair {
       .catch((error: unknown) => {
         // Only warn if the divergence marker cannot be changed. Without the marker, a restart trusts the state until
         // the next comparison; with a stale marker, a restart needlessly replaces a correct state.
-        this.#parts.log.warn('the note of the diverged state could not be changed', { why: errorMessageOf(error) });
+        this.#parts.log.warn("failed to update the file that marks this node's data as diverged", {
+          error: errorMessageOf(error),
+        });
       });
     return this.#noted;
   }

@@ -256,7 +256,7 @@ export class RaftSnapshotSender {
       // The snapshot on this disk is damaged, so take a new snapshot from the state in memory.
       if (isFault(error, 'WAL_CORRUPT')) state.snapshots.distrustSaved();
       // The core will retry; the member may just be unreachable.
-      log.warn('snapshot not sent', { to, why: errorMessageOf(error) });
+      log.warn('failed to send a Raft snapshot', { to, error: errorMessageOf(error) });
       return false;
     }
   }
@@ -364,7 +364,7 @@ export class RaftSnapshotReceiver {
         log.info('resuming an interrupted snapshot transfer', {
           from,
           index: meta.index,
-          at: partial.bytes,
+          offset: partial.bytes,
           bytes,
         });
       }
@@ -378,7 +378,11 @@ export class RaftSnapshotReceiver {
       await acknowledgeRaftSnapshot(stream);
     } catch (error) {
       stream.cancel(errorMessageOf(error));
-      log.warn('snapshot not installed', { from, index: meta.index, why: errorMessageOf(error) }, NOT_INSTALLED);
+      log.warn(
+        'failed to install a Raft snapshot',
+        { from, index: meta.index, error: errorMessageOf(error) },
+        NOT_INSTALLED,
+      );
       // A member that is being sent snapshots receives no entries, so no other write would notice that the log has
       // failed.
       if (isFault(error, 'WAL_FAILED')) this.#parts.fail(error);

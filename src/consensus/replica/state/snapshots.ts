@@ -199,7 +199,7 @@ export class StateSnapshotter {
     } catch (error) {
       // A full disk is not fatal: the log continues in its reserved space, and the snapshot is retried.
       this.#foundNoRoom = isFault(error, 'DISK_FULL');
-      if (this.#foundNoRoom) log.error('snapshot not saved', { why: errorMessageOf(error) });
+      if (this.#foundNoRoom) log.error('failed to save a Raft snapshot', { error: errorMessageOf(error) });
       else if (isFault(error, 'STATE_ROTTEN')) state.rotten(error);
       else if (!this.#isStopped) this.#parts.fail(error);
     } finally {

@@ -297,7 +297,7 @@ export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState
       this.told.saved += 1;
       if (this.told.saved % snapshotsToCut === 0) this.suspect(id);
     }
-    if (message.startsWith('cut a batch that was not wholly written')) this.told.torn += 1;
+    if (message.startsWith('truncated an incomplete write')) this.told.torn += 1;
   }
 
   /** Handles a process that exits by itself, and restarts it as a supervisor would. */

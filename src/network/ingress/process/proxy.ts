@@ -107,7 +107,11 @@ export function createIngressProxy(
 
   /** Logs a failed handover. It only makes the proxy refuse clients briefly, so it is not treated as fatal. */
   const warn = (error: unknown): undefined => {
-    send({ type: 'log', level: 'warn', message: `the ports are closed during a restart: ${errorMessageOf(error)}` });
+    send({
+      type: 'log',
+      level: 'warn',
+      message: `failed to keep the Ingress ports open for a restart: ${errorMessageOf(error)}`,
+    });
   };
 
   async function listen({

@@ -194,7 +194,11 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
       try {
         if (logFile !== undefined) notes.openLog(logFile, mayMoveLog);
       } catch (error) {
-        send({ type: 'log', level: 'warn', message: `requests from outside are not logged: ${errorMessageOf(error)}` });
+        send({
+          type: 'log',
+          level: 'warn',
+          message: `failed to write the Ingress access log: ${errorMessageOf(error)}`,
+        });
       }
     },
     stopDraining() {

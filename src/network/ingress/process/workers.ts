@@ -167,7 +167,7 @@ export function createProxyWorkerPool(options: {
     for (const client of helper.entered) rates.leave(client);
     past = sumMetricTexts([past, helper.metrics], { withGauges: false });
     if (isOver) return;
-    send({ type: 'log', level: 'warn', message: `a worker of the proxy ended, and is started again: ${why}` });
+    send({ type: 'log', level: 'warn', message: `restarting an Ingress proxy worker that exited: ${why}` });
     setTimeout(start, RESTART_MS);
   }
   for (let i = 0; i < options.count; i += 1) start();

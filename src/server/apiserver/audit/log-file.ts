@@ -122,7 +122,9 @@ export function createAuditLog(setup: {
       current = undefined;
       await broken?.file
         .close()
-        .catch((why: unknown) => log.debug('closing failed too', { error: errorMessageOf(why) }));
+        .catch((why: unknown) =>
+          log.debug('failed to close the audit log after a write error', { error: errorMessageOf(why) }),
+        );
     }
   };
 

@@ -73,7 +73,8 @@ export function pollFlowControlObjects(from: {
     clock,
     run: applyStoredObjects,
     pauseMs: FLOW_CONTROL_POLL_MS,
-    failed: (error) => log.debug('the flow objects could not be read', { error: errorMessageOf(error) }),
+    failed: (error) =>
+      log.debug('failed to read the FlowSchemas and PriorityLevelConfigurations', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'api-fairness',

@@ -63,7 +63,7 @@ export function createKubeletServer(options: {
         server = await serveNear({ host, port }, (place) => http.serve({ ...identity, ...handlers, listen: [place] }));
       } catch (error) {
         log.warn(
-          'the kubelet has no HTTP server of its own; nodes/NAME/proxy answers',
+          "failed to start the kubelet's HTTP server; its API is still available through nodes/NAME/proxy",
           {
             host,
             error: errorMessageOf(error),
@@ -73,7 +73,7 @@ export function createKubeletServer(options: {
         return undefined;
       }
       const [got] = server.ports;
-      log.info('the kubelet listens', { host, port: got });
+      log.info('the kubelet is listening', { host, port: got });
       return got;
     },
     async stop() {

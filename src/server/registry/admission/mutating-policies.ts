@@ -246,7 +246,11 @@ function refuse(attributes: AdmissionAttributes, { policy, binding }: Bound, why
   const by = binding.metadata.name ?? '';
   const message = `policy '${name}' with binding '${by}' denied request: ${why}`;
   if (policy.spec?.failurePolicy === 'Ignore') {
-    attributes.core.log.warn('a policy failed and is ignored, as its failurePolicy says', { error: message }, IGNORED);
+    attributes.core.log.warn(
+      'a MutatingAdmissionPolicy failed and was skipped (failurePolicy: Ignore)',
+      { error: message },
+      IGNORED,
+    );
     return;
   }
   const { details } = forbiddenError(attributes.kind, attributes.name, message);

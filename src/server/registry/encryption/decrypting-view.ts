@@ -140,7 +140,11 @@ export class ValueDecrypter {
     const which = `${key}@${modRevision}`;
     if (!this.#reported.get(which)) {
       this.#reported.set(which, true);
-      this.#log.error('an encrypted object cannot be read', { object: displayNameOfStoreKey(key), why }, UNREADABLE);
+      this.#log.error(
+        'an encrypted object cannot be read',
+        { object: displayNameOfStoreKey(key), reason: why },
+        UNREADABLE,
+      );
     }
     return why;
   }

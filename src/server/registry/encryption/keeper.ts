@@ -100,7 +100,8 @@ export function createEncryptionReconciler(options: EncryptionReconcilerOptions)
     clock,
     run: () => office?.round(),
     pauseMs: CHECK_MS,
-    failed: (error) => log.warn('the encryption of stored objects has to wait', { why: errorMessageOf(error) }),
+    failed: (error) =>
+      log.warn('failed to update the encryption of stored objects; retrying', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'encryption',
@@ -220,7 +221,10 @@ class Leadership {
       }
     }
     if (written > 0) {
-      log.info('stored objects were written anew', { objects: written, key: active ?? 'none' });
+      log.info('rewrote stored objects with the current encryption settings', {
+        objects: written,
+        key: active ?? 'none',
+      });
       // A rewrite may have lost a race, so the work is done only after a pass that finds nothing.
       this.#settled = undefined;
     } else if (this.#leads()) {
@@ -300,7 +304,7 @@ class Leadership {
       }),
     ];
     await proposer.propose([{ conditions, operations }], { deadlineMs: DEADLINE_MS });
-    log.info('the history has no older form of encrypted objects any more', { keysDropped: old.length });
+    log.info('finished the encryption change; older object versions are compacted', { keysDropped: old.length });
     return FIRST_CHECK_MS;
   }
 

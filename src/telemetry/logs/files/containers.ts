@@ -170,7 +170,11 @@ class Reader {
     const known = this.gaps.find((one) => one.run.podUid === run.podUid && one.run.container === container);
     if (known !== undefined) known.count += 1;
     else {
-      this.#options.log.warn('output was rotated away before it was read', { pod, container }, ROTATED_AWAY);
+      this.#options.log.warn(
+        'container log lines were lost: the file was rotated before they were read',
+        { pod, container },
+        ROTATED_AWAY,
+      );
       this.gaps = [...this.gaps, { run, count: 1 }].slice(-GAPS_MAX);
     }
   }
@@ -227,10 +231,10 @@ class Reader {
       return undefined;
     }
     if (!followed.hasFailed)
-      this.#options.log.warn('the output of a container cannot be read', {
+      this.#options.log.warn('failed to read a container log', {
         pod: run.pod,
         container: run.container,
-        why: errorMessageOf(error),
+        error: errorMessageOf(error),
       });
     followed.hasFailed = true;
     this.#options.log.problems.failed(UNREADABLE, errorMessageOf(error), `${run.pod}/${run.container}`);

@@ -59,7 +59,7 @@ export function createFluentdForwardServer(options: FluentdForwardServerOptions)
     socket.setTimeout(IDLE_MS_MAX, () => socket.destroy());
     serve(socket, address, options, chunks).catch((error: unknown) => {
       if (server.listening)
-        log.warn('a log sender was rejected', { address, why: errorMessageOf(error) }, SENDER_REFUSED);
+        log.warn('rejected a Fluentd forward client', { address, error: errorMessageOf(error) }, SENDER_REFUSED);
       socket.destroy();
     });
   });

@@ -64,7 +64,7 @@ export function createLogSenders(
       senders.set(name, sender);
     } catch (error) {
       log.problems.failed(WRONG_DESTINATION, errorMessageOf(error), name);
-      log.error('lines are not sent there', { to: name, why: errorMessageOf(error) });
+      log.error('failed to set up a log forwarding destination', { to: name, error: errorMessageOf(error) });
     }
   }
   forgetOthers(history, wanted.map(logDestinationName));

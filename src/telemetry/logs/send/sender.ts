@@ -85,7 +85,7 @@ export function createLogDestinationSender(options: LogSenderOptions): LogDestin
         // Advance the cursor, so that the lost lines are not counted again when this batch is rebuilt.
         cursor.set(source.id, from + lost);
         log.warn(
-          'lines were too old before they could be sent',
+          'log lines expired before they could be forwarded',
           { to: name, pod: source.pod, lines: lost },
           LINES_DROPPED,
         );
@@ -111,14 +111,14 @@ export function createLogDestinationSender(options: LogSenderOptions): LogDestin
       dropped += refused;
       sent += left.length - refused - (outcome.state === 'again' ? outcome.lines.length : 0);
       if (outcome.refused)
-        log.warn('lines were refused and are not sent again', { to: name, ...outcome.refused }, LINES_DROPPED);
+        log.warn('dropped log lines that the destination rejected', { to: name, ...outcome.refused }, LINES_DROPPED);
       if (outcome.state === 'done') {
-        if (failures > 0) log.info('lines are sent again', { to: name });
+        if (failures > 0) log.info('resumed forwarding logs', { to: name });
         failures = 0;
         log.problems.ended(DESTINATION_DOWN, name);
         return 'done';
       }
-      if (failures === 0) log.warn('lines cannot be sent at the moment; they wait', { to: name, why: outcome.why });
+      if (failures === 0) log.warn('failed to forward logs; retrying', { to: name, error: outcome.why });
       failures += 1;
       if (!isStopped) log.problems.failed(DESTINATION_DOWN, outcome.why, name);
       left = outcome.lines;
@@ -151,7 +151,8 @@ export function createLogDestinationSender(options: LogSenderOptions): LogDestin
     pauseMs: POLL_MS,
     retryMs: RETRY_MS_MAX,
     // The log history itself reports a full disk or a damaged file, so the sender logs the failure only at debug level.
-    failed: (error) => log.debug('sending waits', { to: name, why: errorMessageOf(error) }),
+    failed: (error) =>
+      log.debug('failed to read stored logs for forwarding; retrying', { to: name, error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'log-forwarding',

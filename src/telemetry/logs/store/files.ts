@@ -43,7 +43,7 @@ export function completeLogSegment(segment: LogSegment, { nowMs, log }: { nowMs:
   try {
     segment.complete();
   } catch (error) {
-    log.warn('a part of the log history stays in several files', { path: segment.path, why: errorMessageOf(error) });
+    log.warn('failed to merge files of the container log store', { path: segment.path, error: errorMessageOf(error) });
   }
   segment.close();
   // Set the file's modification time, which stands for the time of its last line.

@@ -132,7 +132,7 @@ class StoredHistory implements LogHistory {
       } catch (error) {
         if (classifySqliteError(error) !== 'damaged') throw error;
         log.warn(
-          'a part of the log history is damaged and set aside; its lines cannot be searched',
+          'moved a damaged file out of the container log store; its lines cannot be searched',
           { path },
           SET_ASIDE,
         );

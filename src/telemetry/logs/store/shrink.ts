@@ -126,9 +126,9 @@ function* keepOnly(
     replaceLogFiles(copy, file, joined);
   } catch (error) {
     if (classifySqliteError(error) === 'full') throw error;
-    log.warn('a part of the log history cannot be copied, and is deleted', {
+    log.warn('failed to compact a file of the container log store; deleting it', {
       path: file.path,
-      why: errorMessageOf(error),
+      error: errorMessageOf(error),
     });
     removeLogFile(file.path);
   } finally {

@@ -113,7 +113,7 @@ function lackingOn(
   if (running.client.storageReport().reportsCopies !== true)
     return `the process of ${name} is not of release ${release}`;
   const isPast = (cause: string): boolean =>
-    cause.includes('has ended') || (mayHaveDamage(sim) && cause.includes('keeps damaging'));
+    cause.includes('process exited') || (mayHaveDamage(sim) && cause.includes('keeps damaging'));
   const [problem] = running.log.problems.list().filter(({ cause }) => !isPast(cause));
   if (problem !== undefined) return `${name} has the problem '${problem.cause}'`;
   const written = [...sim.claims.values()].filter(({ wantedOn }) => wantedOn === name);
