@@ -451,14 +451,14 @@ n2 leads term 6 after 1.31 s
     about: 'For a supervisor such as [systemd](../operations.md#with-systemd).',
     text: `
 $ kontiki server --data /var/lib/kontiki --name a --host 192.0.2.1
-06:07:31.006 INFO  node: started node=a cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.3.0
+06:07:31.006 INFO  node: started node=a cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.4.0
 …`,
   },
   agent: {
     about: '`server` does the same where the settings say `role: agent` ([agents](../operations.md#agents)).',
     text: `
 $ kontiki agent --data /var/lib/kontiki --name w --host 192.0.2.4 --join-server https://192.0.2.1:6443 --join-token-file token
-12:00:57.135 INFO  node: started node=w cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.3.0 role=agent
+12:00:57.135 INFO  node: started node=w cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.4.0 role=agent
 …`,
   },
   'api-worker': {
@@ -559,12 +559,12 @@ $ kontiki upgrade --plan kontiki-linux-x64
 to 0.4.0+1f0c2aa, in this order:
 
     NAME   ROLE     RELEASE
-1   b      voter    0.3.0+94ec2c3
-2   c      voter    0.3.0+94ec2c3
-3   a      leader   0.3.0+94ec2c3
+1   b      voter    0.3.0+b16e4b6
+2   c      voter    0.3.0+b16e4b6
+3   a      leader   0.3.0+b16e4b6
 …
 $ kontiki upgrade kontiki-linux-x64
-  ✔ 0.4.0+1f0c2aa is intact and runs here; the node has 0.3.0+94ec2c3
+  ✔ 0.4.0+1f0c2aa is intact and runs here; the node has 0.3.0+b16e4b6
   ✔ a hands over leadership: b leads now
   ✔ the node is ready with 0.4.0+1f0c2aa after 4.1 s; the previous release is kept until the next upgrade
   ✔ the cluster is healthy: continue with the next machine`,
@@ -639,7 +639,7 @@ replicated volumes need root`,
     about: 'Include it in a bug report.',
     text: `
 $ kontiki version
-kontiki 0.3.0+94ec2c3, serves Kubernetes v1.36.0+kontiki.0.3.0.94ec2c3, command versions 1 to 3, node 26.14.0`,
+kontiki 0.4.0+1f0c2aa, serves Kubernetes v1.36.0+kontiki.0.4.0.1f0c2aa, command versions 1 to 3, node 26.14.0`,
   },
 };
 
