@@ -46,6 +46,10 @@ const TYPES = {
 export const canMakeImage = (architecture: string): boolean =>
   process.platform === 'linux' && process.arch === architecture;
 
+/** Returns the programs that an image built on this machine would lack. */
+export const missingImageTools = (): string[] =>
+  ['busybox', ...TOOLS].filter((name) => findProgram(name) === undefined);
+
 export async function buildContainerImage(options: {
   architecture: keyof typeof NAMES;
   folder: string;

@@ -1,0 +1,49 @@
+/** Tests what `npm run release` refuses, in a small git repository. */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { KONTIKI_VERSION } from '#src/node/version.ts';
+import { whyNotReleasable } from '../../.build/release-guard.ts';
+
+const TAG = `v${KONTIKI_VERSION}`;
+
+function checkout(t: ExecutionContext, version = KONTIKI_VERSION): { root: string; git: (...args: string[]) => void } {
+  const root = mkdtempSync(join(tmpdir(), 'kontiki-release-'));
+  t.teardown(() => rmSync(root, { recursive: true }));
+  const git = (...args: string[]): void => {
+    const env = { PATH: process.env['PATH'], GIT_CONFIG_NOSYSTEM: '1' };
+    execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.org', ...args], { cwd: root, env });
+  };
+  writeFileSync(join(root, 'package.json'), JSON.stringify({ version }));
+  git('init', '--quiet');
+  git('add', '.');
+  git('commit', '-m', 'first');
+  return { root, git };
+}
+
+test('a commit can be released before and after it is tagged, and a later commit cannot', (t) => {
+  const { root, git } = checkout(t);
+  t.is(whyNotReleasable(root, TAG), undefined);
+  git('tag', '--annotate', '-m', 'release', TAG);
+  t.is(whyNotReleasable(root, TAG), undefined);
+  git('commit', '--allow-empty', '-m', 'second');
+  t.regex(whyNotReleasable(root, TAG) ?? '', /names another commit/);
+});
+
+test('a tag that differs from the version is refused', (t) => {
+  const { root } = checkout(t);
+  for (const tag of ['v0.0.1', KONTIKI_VERSION, `${TAG}-rc1`, ''])
+    t.true(whyNotReleasable(root, tag)?.startsWith(`the tag is '${tag}', but the version is ${KONTIKI_VERSION};`));
+});
+
+test('a version that was changed only in package.json is refused', (t) => {
+  t.regex(whyNotReleasable(checkout(t, '99.0.0').root, 'v99.0.0') ?? '', /99\.0\.0, but src\/node\/version\.ts has/);
+});
+
+test('a checkout with an uncommitted file is refused', (t) => {
+  const { root } = checkout(t);
+  writeFileSync(join(root, 'notes'), '');
+  t.regex(whyNotReleasable(root, TAG) ?? '', /differ from the commit.*notes/s);
+});
