@@ -63,6 +63,8 @@ async function stageRelease(architecture: Architecture): Promise<string> {
   mkdirSync(join(folder, 'bin'));
   renameSync(join(packages, `node-linux-${architecture}/bin/node`), join(folder, 'bin/node'));
   chmodSync(join(folder, 'bin/node'), 0o755);
+  cpSync(join(ROOT, 'LICENSE'), join(app, 'LICENSE'));
+  cpSync(join(packages, `node-linux-${architecture}/LICENSE`), join(app, 'LICENSE.node'));
   for (const name of [...globSync('node-{linux,bin}-*', { cwd: packages }), '.bin', '.package-lock.json'])
     rmSync(join(packages, name), { recursive: true, force: true });
   // Delete with `find`: Node.js takes seconds to find thousands of files and remove them one by one.
