@@ -1,5 +1,5 @@
 /**
- * The API for restoring one namespace, at /cluster/v1 (docs/operations.md): it returns a plan first, and runs it on request. The
+ * The API for restoring one namespace, at /cluster/v1 (docs/restore.md): it returns a plan first, and runs it on request. The
  * node that can reach the backup does the work. Rehearsals use the same code (rehearsals.ts).
  *   GET  backups        lists the backups at the schedule's destination
  *   POST backups        writes one at once, in addition to the scheduled ones

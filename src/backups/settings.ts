@@ -1,4 +1,4 @@
-/** The settings of scheduled backups (docs/operations.md). Without them, backups are made only manually. Pure. */
+/** The settings of scheduled backups (docs/backups.md). Without them, backups are made only manually. Pure. */
 import { isTimeZone, nextCronTime } from '#src/api/cron-times.ts';
 import { parseCron } from '#src/api/cron.ts';
 import { errorMessageOf } from '#src/base/fault.ts';

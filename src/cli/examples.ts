@@ -48,8 +48,7 @@ $ kontiki stop n3
 n3 stopped; its containers keep running`,
   },
   status: {
-    about:
-      'Look here first when something is wrong, and before you stop a node ([what it says](../operations.md#status)).',
+    about: 'Look here first when something is wrong, and before you stop a node ([what it says](../health.md#status)).',
     text: `
 $ kontiki status
 leader n2, term 6
@@ -62,7 +61,7 @@ n3     follower   yes     30473   https://127.0.0.1:6446   530      530       0
 2026-12-21T06:00:38Z  n2 caught up; 3 voters`,
   },
   doctor: {
-    about: 'Without a cluster it examines this machine ([all checks](../operations.md#check-the-machines)).',
+    about: 'Without a cluster it examines this machine ([all checks](../health.md#check-the-machines)).',
     text: `
 $ kontiki doctor --quiet
 b
@@ -74,7 +73,7 @@ b
   },
   check: {
     about:
-      'Run it after an installation, an upgrade or a change of the network ([what it tests](../operations.md#test-the-cluster)).',
+      'Run it after an installation, an upgrade or a change of the network ([what it tests](../health.md#test-the-cluster)).',
     text: `
 $ kontiki check
 NODE   pods   pod-to-pod   cluster-ip   node-port   dns   policy   ingress   logs   exec   claim/local-path   claim/replicated
@@ -87,7 +86,7 @@ n2     ✔      ✔            ✔            ✔           ✔     ✔        �
 20 passed, 1 failed, 1 not measured   26.9 s`,
   },
   report: {
-    about: 'It also works while the cluster is down ([what it holds](../operations.md#report-a-bug)).',
+    about: 'It also works while the cluster is down ([what it holds](../health.md#report-a-bug)).',
     text: `
 $ kontiki report
 kontiki-report-20261221T090000Z.tar.gz: 17 files, 21 KiB
@@ -188,7 +187,7 @@ witness is a witness of the federation world; press Ctrl-C to stop it`,
   },
   'join-token': {
     about:
-      "Any number of nodes may use it. It is made from the cluster's own key, so it stays the same until [that is replaced](../operations.md#certificates-and-kubeconfigs). The command also allows it again after `token withdraw`.",
+      "Any number of nodes may use it. It is made from the cluster's own key, so it stays the same until [that is replaced](../keys.md#certificates-and-kubeconfigs). The command also allows it again after `token withdraw`.",
     text: `
 $ kontiki join-token
 kontiki1.f43b2bc5d4c4….ef333ce0f2fc…`,
@@ -203,7 +202,7 @@ kind: Config
   },
   secrets: {
     about:
-      'See [encrypted Secrets](../operations.md#encrypted-secrets). Resources are named as for kubectl. `purge` removes history, logs and snapshots with old versions from all nodes now. `remove` deletes an object that cannot be read, so that it can be created again.',
+      'See [encrypted Secrets](../keys.md#encrypted-secrets). Resources are named as for kubectl. `purge` removes history, logs and snapshots with old versions from all nodes now. `remove` deletes an object that cannot be read, so that it can be created again.',
     text: `
 $ kontiki secrets status
 all objects are up to date
@@ -242,7 +241,7 @@ $ kontiki access withdraw jane
   },
   certs: {
     about:
-      "ROOT is one of `--all`, or `clusterKey`: the cluster's own key, which `--all` leaves out ([what replacing them means](../operations.md#certificates-and-kubeconfigs)).",
+      "ROOT is one of `--all`, or `clusterKey`: the cluster's own key, which `--all` leaves out ([what replacing them means](../keys.md#certificates-and-kubeconfigs)).",
     text: `
 $ kontiki certs status
 ROOT             FOR                         NAME                     EXPIRES      RENEWS       STATE
@@ -261,7 +260,7 @@ clusterKey: replaced by 421cf5d69a3aeb21. Backups from now on need this key: 'ko
   },
   snapshot: {
     about:
-      'See [snapshots of the objects](../operations.md#snapshots-of-the-objects). `save` writes the key for the encrypted Secrets to `FILE.key`.',
+      'See [snapshots of the objects](../backups.md#snapshots-of-the-objects). `save` writes the key for the encrypted Secrets to `FILE.key`.',
     text: `
 $ kontiki snapshot save backup
 backup: 622455 bytes, 197 keys at revision 526 (index 383, term 4)
@@ -282,7 +281,7 @@ start it with: kontiki up --data NEWDIR
   },
   backup: {
     about:
-      'See [scheduled backups](../operations.md#scheduled-backups). `schedule` and `now` wait until the backup is complete, including its volumes.',
+      'See [scheduled backups](../backups.md#scheduled-backups). `schedule` and `now` wait until the backup is complete, including its volumes.',
     text: `
 $ kontiki backup schedule /mnt/backups --key cluster.key
 a writes a backup to /mnt/backups at '0 3 * * *'
@@ -300,7 +299,7 @@ backup: the last good one is 1s old, /mnt/backups/kontiki-650a23bb-20261222T1015
   },
   restore: {
     about:
-      'See [restore a namespace](../operations.md#restore-a-namespace), and for `--cluster` [all machines are lost](../repair.md#all-machines-are-lost). Without a terminal it changes nothing unless you give `--yes`. The exit code is 0 when everything is restored and all Pods are ready.',
+      'See [restore a namespace](../restore.md#restore-a-namespace), and for `--cluster` [all machines are lost](../repair.md#all-machines-are-lost). Without a terminal it changes nothing unless you give `--yes`. The exit code is 0 when everything is restored and all Pods are ready.',
     text: `
 $ kontiki restore shop
 shop, as it was at 2026-12-22T03:00:05Z (kontiki-650a23bb-20261222T030005Z.backup); replaces the current contents
@@ -448,7 +447,7 @@ n2 leads term 6 after 1.31 s
 'kontiki start n1' brings n1 back`,
   },
   server: {
-    about: 'For a supervisor such as [systemd](../operations.md#with-systemd).',
+    about: 'For a supervisor such as [systemd](../install.md#with-systemd).',
     text: `
 $ kontiki server --data /var/lib/kontiki --name a --host 192.0.2.1
 06:07:31.006 INFO  node: started node=a cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.4.0
@@ -570,8 +569,7 @@ $ kontiki upgrade kontiki-linux-x64
   ✔ the cluster is healthy: continue with the next machine`,
   },
   uninstall: {
-    about:
-      'See [uninstall](../operations.md#uninstall). Without a terminal it changes nothing unless you give `--yes`.',
+    about: 'See [uninstall](../install.md#uninstall). Without a terminal it changes nothing unless you give `--yes`.',
     text: `
 $ kontiki uninstall --yes
 this removes:

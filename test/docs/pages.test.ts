@@ -8,6 +8,7 @@ import { formatCommandHelp } from '#src/cli/help.ts';
 import { AGENT_V8_FLAGS, GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { DEBIAN_SYSTEMD_UNIT } from '#src/cli/machine/unit.ts';
 import { KUBERNETES_DEFAULT_TIMINGS } from '#src/node/settings/config.ts';
+import { KONTIKI_VERSION } from '#src/node/version.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import { lifecyclesPage } from '#test/support/lifecycles-page.ts';
 
@@ -80,6 +81,20 @@ test('every documentation page and source file named in a comment exists', (t) =
   t.pass();
 });
 
+test('every section of the manual that a message names exists', (t) => {
+  const named = sources
+    .filter((name) => /^(src|actors)\/.*\.ts$/.test(name))
+    .flatMap((source) => [...read(source).matchAll(/'([A-Z][^'\n]*)' in (docs\/[\w/-]+\.md)/g)]);
+  t.true(named.length > 5, 'the pattern finds the messages');
+  for (const [text, heading, page = ''] of named) t.true(read(page).includes(`# ${heading}\n`), text);
+});
+
+test('the README, the installation page and the table of releases name the present version', (t) => {
+  t.true(read('README.md').includes(`This is release ${KONTIKI_VERSION}.`));
+  t.true(read('docs/repair.md').includes(`| \`kontiki ${KONTIKI_VERSION}+`));
+  t.deepEqual([...new Set(read('docs/install.md').match(/(?<=kontiki[_-])\d+\.\d+\.\d+/g))], [KONTIKI_VERSION]);
+});
+
 test('the README lists every page', (t) => {
   const listed = [...(read('README.md').split('## Documentation')[1] ?? '').matchAll(/\]\((docs\/[\w/-]+\.md)\)/g)].map(
     ([, page = '']) => page,
@@ -122,8 +137,8 @@ test('the packaged executable starts Node.js with the same flags and memory sett
   t.true(start.includes(`export ${settings.join(' ')}\n`));
 });
 
-test("the systemd unit in docs/operations.md equals the Debian package's unit, except for comments", (t) => {
-  const unit = /^```ini\n(.*?)^```$/ms.exec(read('docs/operations.md'))?.[1] ?? '';
+test("the systemd unit in docs/install.md equals the Debian package's unit, except for comments", (t) => {
+  const unit = /^```ini\n(.*?)^```$/ms.exec(read('docs/install.md'))?.[1] ?? '';
   const without = (text: string): string => text.replace(/^(Description=|#).*\n/gm, '');
   t.is(without(unit), without(DEBIAN_SYSTEMD_UNIT));
 });

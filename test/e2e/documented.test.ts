@@ -17,6 +17,7 @@ import {
 } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isLong } from '../lab/sim/seeds.ts';
+import { Manual } from './manual-lines.ts';
 
 const NOT_RUN: [RegExp, string][] = [
   [/^npm (start|test)$/, 'started below; the suite itself'],
@@ -32,12 +33,7 @@ const NOT_RUN: [RegExp, string][] = [
         [/^kontiki lab init$/, 'test/lab/answers.test.ts has the file that it writes'],
       ] satisfies [RegExp, string][])),
   [/^kontiki sim --tier federation/, 'run by test/lab/sim/sites.test.ts, with another seed'],
-  [
-    /^kontiki (snapshot restore|recover|wal) |--from DIR|NEWDIR/,
-    'run by recovery.test.ts, on clusters that have lost something',
-  ],
   [/^npx node test\/ring/, 'run by second-ring.test.ts'],
-  [/^kontiki restore (?!default )/, 'needs a scheduled backup, as test/e2e/restored.ts has one'],
   [/soak\.ts|^npm run test:long/, 'take hours'],
 ];
 /** Matches commands that run until Ctrl-C or in the background. */
@@ -141,10 +137,9 @@ async function severalMachines(t: ExecutionContext, place: Place): Promise<void>
   const [a, b] = ['a', 'b'].map((name) => join(lab.data, name)) as [string, string];
   for (const address of ['192.0.2.1', '192.0.2.2'])
     await lab.exec('ip', 'address', 'add', `${address}/32`, 'dev', 'lo');
-  const lines = linesOf('docs/operations.md');
-  const [first = '', second = '', ...others] = lines.slice(
-    0,
-    lines.findIndex((line) => line.startsWith('kontiki snapshot')),
+  const manual = new Manual();
+  const [first = '', second = '', ...others] = ['Several machines', 'Change the role of a machine'].flatMap((heading) =>
+    manual.commands('operations.md', heading),
   );
   const token = join(lab.data, 'token');
   const start = async (line: string, directory: string, ...more: string[]): Promise<string> => {

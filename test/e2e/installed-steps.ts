@@ -317,7 +317,7 @@ export const STEPS: Step[] = [
     isPartial: true,
     async run(site, manual) {
       const { t, a, b, c } = site;
-      const [uninstall = ''] = manual.commands('operations.md', 'Uninstall');
+      const [uninstall = ''] = manual.commands('install.md', 'Uninstall');
       await site.type(c, 'kontiki down --keep');
       await site.until(a, 'kontiki status', /survives no further loss/);
       await site.until(b, `! ${uninstall} --dry-run`, /LOSS the cluster has no quorum without b; bring back c first/);

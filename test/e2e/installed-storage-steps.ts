@@ -110,7 +110,7 @@ export const BUCKET_RESTORE: Step = {
   title: 'All machines are lost, and the backups are in a bucket',
   async run(site, manual) {
     const { t, a, b, c } = site;
-    const [toFolder = '', toBucket = ''] = manual.commands('operations.md', 'Scheduled backups');
+    const [toFolder = '', toBucket = ''] = manual.commands('backups.md', 'Scheduled backups');
     const [restore = '', token = '', join = ''] = manual.commands(REPAIR, 'All machines are lost');
     const from = manual.inText(REPAIR, 'All machines are lost', '--from https://');
     const withBucket = (line: string): string => line.replace('https://HOST/BUCKET/PREFIX/', BUCKET);

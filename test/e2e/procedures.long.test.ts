@@ -1,5 +1,5 @@
 /**
- * Runs the procedures of docs/repair.md and docs/operations.md that remove or replace something, one after the other on
+ * Runs the procedures of the manual that remove or replace something, one after the other on
  * three machines. A program keeps files on a replicated and a local-path volume, and after each procedure a new Pod
  * must find all of them. This takes minutes, so only `test:long` runs it. The upgrade starts from an earlier release in
  * this repository's history.
@@ -349,9 +349,8 @@ function moveDirectories(from: string, to: string): void {
 }
 
 test('each tested procedure has a section in the manual', (t) => {
-  const headings = [...(pageOf('repair.md') + pageOf('operations.md')).matchAll(/^#+ (.*)$/gm)].map(
-    ([, heading]) => heading,
-  );
+  const pages = ['repair.md', 'operations.md', 'restore.md', 'keys.md'].map(pageOf).join('');
+  const headings = [...pages.matchAll(/^#+ (.*)$/gm)].map(([, heading]) => heading);
   for (const section of [...PROCEDURES.map((one) => one.section), 'Upgrade', 'Downgrade'])
     t.true(headings.includes(section), section);
 });

@@ -1,4 +1,4 @@
-/** The status of scheduled backups, as the cluster records it (docs/operations.md). */
+/** The status of scheduled backups, as the cluster records it (docs/backups.md). */
 import { formatHumanDuration } from '#src/api/human-duration.ts';
 import {
   CLUSTER_SETTINGS_NAME,
