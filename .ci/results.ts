@@ -17,11 +17,8 @@ export interface TestFileResult {
   seconds: number;
   /** The first failure: a failed test, a crash, or tests that never finished. */
   failure?: string;
-  /**
-   * Set for files that shared a process: the files that must be rerun, and the number of tests that passed in the other
-   * files.
-   */
-  again?: { files: string[]; passedElsewhere: number };
+  /** Set if files that shared a process have failed. */
+  filesToRerun?: string[];
 }
 
 /** The fields of AVA's events (ava/lib/run-status.js) that are used here. */
@@ -70,8 +67,7 @@ interface Watched {
 function resultOf({ result, isShared, passed, open }: Watched): TestFileResult {
   if (result.failure === undefined || !isShared) return result;
   const files = new Set([...(open.size > 0 ? open : passed)].map(fileOf));
-  const passedElsewhere = [...passed].filter((title) => !files.has(fileOf(title))).length;
-  return { ...result, again: { files: [...files], passedElsewhere } };
+  return { ...result, filesToRerun: [...files] };
 }
 
 /** Collects the results of all files. `onFile` is called with the results so far whenever a file finishes. */

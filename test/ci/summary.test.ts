@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { PROJECT } from '#test/support/lab.ts';
 import { collectTestResults, type AvaEvent, type TestFileResult } from '../../.ci/results.ts';
-import { mergeRerunResults, summarizeTestRun } from '../../.ci/summary.ts';
+import { summarizeTestRun } from '../../.ci/summary.ts';
 
 const good = (file: string): TestFileResult => ({ file, passed: 2, failed: 0, skipped: 0, seconds: 1 });
 const bad = (file: string): TestFileResult => ({ ...good(file), passed: 1, failed: 1, failure: `${file} says why` });
@@ -22,39 +22,20 @@ test('the CI summary reports success when all files pass', (t) => {
   });
 });
 
-test('a file that passes when rerun alone counts as passed, and is listed as flaky with its first failure', (t) => {
-  const { lines, ok } = summarizeTestRun([good('a'), bad('b')], [good('b')], 1);
-  t.deepEqual(lines, ['flaky:', '  b: b says why', '4 passed, 0 failed']);
-  t.true(ok);
+test('a file that passes when rerun alone fails the CI run, and is listed as flaky with its first failure', (t) => {
+  const { lines, ok } = summarizeTestRun([good('a'), bad('b')], ['b'], 1);
+  t.deepEqual(lines, ['flaky:', '  b: b says why', '3 passed, 1 failed']);
+  t.false(ok);
 });
 
 test('a file that also fails when rerun fails the CI run', (t) => {
-  t.deepEqual(last([good('a'), bad('b')], [bad('b')], 1), ['3 passed, 1 failed', false]);
-});
-
-test('the CI run tolerates three flaky files but not four', (t) => {
-  const names = ['a', 'b', 'c', 'd'];
-  t.deepEqual(last([good('e'), ...names.slice(1).map(bad)], names.slice(1).map(good), 1), ['8 passed, 0 failed', true]);
-  t.deepEqual(last(names.map(bad), names.map(good), 1), ['8 passed, 4 failed', false]);
+  t.deepEqual(last([good('a'), bad('b')], [], 1), ['3 passed, 1 failed', false]);
 });
 
 test('the CI run fails if there are no results or no tests, or if AVA fails without a failed file', (t) => {
   t.deepEqual(last([], [], 137), ['0 passed, 1 failed', false]);
   t.deepEqual(last([], [], 0), ['0 passed, 0 failed', false]);
   t.deepEqual(last([good('a')], [], 1), ['2 passed, 1 failed', false]);
-});
-
-test('among files that shared a process, only the failed ones are rerun, and one that fails again is named', (t) => {
-  const first = { ...bad('test/x'), passed: 7, skipped: 1, again: { files: ['a', 'b'], passedElsewhere: 5 } };
-  t.deepEqual(mergeRerunResults(first, [good('a'), good('b')], 0), {
-    ...good('test/x'),
-    passed: 9,
-    skipped: 1,
-    seconds: 2,
-  });
-  const failed = mergeRerunResults(first, [good('a'), bad('b')], 1);
-  t.deepEqual([failed.passed, failed.failed, failed.failure], [8, 1, 'b: b says why']);
-  t.is(mergeRerunResults(first, [], 137).failure, 'AVA ended with exit code 137');
 });
 
 test('when a shared test process exits early, each file with unfinished tests is rerun', async (t) => {
@@ -66,7 +47,7 @@ test('when a shared test process exits early, each file with unfinished tests is
   }
   const [result] = await collectTestResults(events(), '/p');
   t.like(result, { file: 'x', passed: 2, failure: 'its process ended: SIGKILL' });
-  t.deepEqual(result?.again, { files: ['test/b/c.test.ts', 'test/d.test.ts'], passedElsewhere: 1 });
+  t.deepEqual(result?.filesToRerun, ['test/b/c.test.ts', 'test/d.test.ts']);
 });
 
 /** AVA's idle timeout for this test. It is long because a process starts slowly on a busy machine. */
@@ -119,5 +100,5 @@ test('with the real AVA, each failed file is rerun once, alone', async (t) => {
     '  test/crash.test.ts: its process ended: SIGKILL',
     '  test/hang.test.ts: did not end: hangs',
   ]);
-  t.regex(failed, /^ {2}test\/always\.test\.ts: always: Difference .*- 2 \+ 3\n6 passed, 1 failed, 2 skipped\n$/);
+  t.regex(failed, /^ {2}test\/always\.test\.ts: always: Difference .*- 2 \+ 3\n3 passed, 4 failed, 2 skipped\n$/);
 });
