@@ -7,6 +7,7 @@ import { availableParallelism } from 'node:os';
 import { dirname, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { realProgramsIn } from './test/support/real-programs.ts';
+import { reportSkippedAtExit } from './test/support/skipped.ts';
 
 const projectDir = fileURLToPath(new URL('.', import.meta.url));
 const processors = availableParallelism();
@@ -21,6 +22,8 @@ process.env['GOMAXPROCS'] ??= '1';
 
 // No test may find, stop or install a node of the developer's own machine.
 process.env['KONTIKI_SYSTEMD'] = 'off';
+
+reportSkippedAtExit();
 
 // The events are an experiment of AVA's, and it says so each time: only CI asks for them.
 const results = process.env['TEST_RESULTS'];

@@ -55,19 +55,29 @@ const TIMEOUT = "'25s'";
 
 /** The fixture test files. The failing ones fail only on the first run, except `always`. */
 const FILES = {
-  good: `test('one', (t) => t.pass()); test.skip('two', (t) => t.pass());`,
+  good: `test('one', (t) => t.pass()); needs('qemu', false)('two', (t) => t.pass());`,
   crash: `test('crashes', (t) => { if (!again) process.kill(process.pid, 'SIGKILL'); t.pass(); });`,
   // The files in this folder share a process.
   'consensus/store/chance': `test('by chance', (t) => t.true(again, 'not this time')); test('one', (t) => t.pass());`,
-  'consensus/store/good': `test('another one', (t) => t.pass()); test.skip('three', (t) => t.pass());`,
+  'consensus/store/good': `test('another one', (t) => t.pass()); needs('qemu', false)('three', (t) => t.pass());`,
   hang: `test('hangs', async (t) => { if (!again) await new Promise((resolve) => setTimeout(resolve, 1e6)); t.pass(); });`,
   always: `test('always', (t) => t.is(1 + 1, 3));`,
 };
 
-test('with the real AVA, each failed file is rerun once, alone', async (t) => {
+test('with the real AVA, skipped tests are reported with a remedy, and each failed file is rerun once, alone', async (t) => {
   const project = mkdtempSync(join(tmpdir(), 'kontiki-summary-'));
   t.teardown(() => rmSync(project, { recursive: true, force: true }));
-  for (const name of ['finish', 'together', 'serial', 'real-programs'])
+  for (const name of [
+    'finish',
+    'together',
+    'serial',
+    'real-programs',
+    'needs',
+    'skipped',
+    'remedies',
+    'engine',
+    'on-path',
+  ])
     cpSync(join(PROJECT, `test/support/${name}.ts`), join(project, `test/support/${name}.ts`));
   const config = readFileSync(join(PROJECT, 'ava.config.js'), 'utf8').replace(/(?<=timeout: )'\w+'/, TIMEOUT);
   writeFileSync(join(project, 'ava.config.js'), config);
@@ -83,17 +93,25 @@ test('with the real AVA, each failed file is rerun once, alone', async (t) => {
     writeFileSync(
       join(project, 'test', `${name}.test.ts`),
       `import { existsSync, writeFileSync } from 'node:fs'; import test from 'ava';
+       import { needs } from '#test/support/needs.ts';
        const again = existsSync(${seen}); writeFileSync(${seen}, ''); ${body}`,
     );
   }
   const script = 'npm test; "$0" .ci/summary.ts "$TEST_RESULTS" $?';
   const { code, stdout } = await new Promise<{ code: unknown; stdout: string }>((resolve) => {
-    const env = { ...process.env, TEST_RESULTS: join(project, 'results.json'), NO_COLOR: '1' };
+    const env = {
+      ...process.env,
+      TEST_RESULTS: join(project, 'results.json'),
+      NO_COLOR: '1',
+      KONTIKI_NO_SKIPS: undefined,
+      KONTIKI_SKIPPED_FILE: undefined,
+    };
     execFile('sh', ['-c', script, process.execPath], { cwd: project, env }, (error, out) =>
       resolve({ code: error?.code ?? 0, stdout: out }),
     );
   });
   t.is(code, 1, stdout);
+  t.regex(stdout, /by what they need:\n +2 +qemu\nTo run them:\n.*apt-get install qemu-user\n/);
   const [, flaky = '', failed = ''] = /\nflaky:\n([^]*)\nfailed:\n([^]*)$/.exec(stdout) ?? [];
   t.deepEqual(flaky.split('\n').toSorted(), [
     '  consensus: consensus/store/chance › by chance: not this time',

@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { canMakeNetns, createLab, eventually, isRoot, kubectlPath, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
+import { isSkippingForbidden } from '#test/support/skipped.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 import { podCases } from './conformance/pods.ts';
 import { transcripts } from './kubectl.ts';
@@ -115,7 +116,7 @@ async function prepared(part: string): Promise<void> {
 
 for (const [part, command] of FROM_REGISTRIES) {
   const name = command.flatMap((arg) => (arg.startsWith(SCRIPTS) ? [arg.slice(SCRIPTS.length)] : [])).join(', ');
-  const isThere = canRun && (process.env['CI'] !== undefined || existsSync(`${PREPARED}${part}.ready`));
+  const isThere = canRun && (isSkippingForbidden || existsSync(`${PREPARED}${part}.ready`));
   needs(`root, and what 'test/compat/clients/prepare ${part}' brings`, isThere, { serial: true })(name, async (t) => {
     t.timeout(1_200_000);
     await prepared(part);

@@ -14,18 +14,12 @@ import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { CHROMIUM } from '#test/support/dashboard.ts';
 import { background, eventually, PROJECT, type Lab } from '#test/support/lab.ts';
+import { has } from '#test/support/needs.ts';
 import { pebblePath } from '#test/support/pebble.ts';
 
 const SHOP = join(PROJECT, 'cluster-config/examples/shop.yaml');
 const HOST = 'shop.example';
 const BROWSER_MS_MAX = 60_000;
-
-/** Checks a prerequisite for part of a test, as needs() does for whole tests. */
-function has(t: ExecutionContext, part: string, present: boolean): boolean {
-  if (!present && process.env['CI']) t.fail(`CI has to provide: ${part}`);
-  if (!present) t.log(`a part of the shop's test is skipped: needs ${part}`);
-  return present;
-}
 
 export async function visitShop(t: ExecutionContext, lab: Lab): Promise<void> {
   const { yaml, replaced } = await shopFor(lab);

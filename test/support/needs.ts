@@ -1,8 +1,9 @@
 /**
  * Declares tests that need real programs which a developer's machine may lack. There they are reported as skipped with
- * the reason; under CI, which installs the programs (.ci/run), they fail.
+ * the reason; under .ci/run, which installs the programs, they fail.
  */
 import test, { type ExecutionContext } from 'ava';
+import { isSkippingForbidden, noteSkipped } from './skipped.ts';
 
 type Body = (t: ExecutionContext) => void | Promise<void>;
 type Declare = (title: string, body: Body) => void;
@@ -13,10 +14,20 @@ export function needs(part: string, present: boolean, options: { serial?: boolea
     if (present) {
       if (options.serial) test.serial(title, body);
       else test(title, body);
-    } else if (process.env['CI']) {
+    } else if (isSkippingForbidden) {
       test(title, (t) => t.fail(`CI has to provide: ${part}`));
     } else {
+      noteSkipped(part);
       test.skip(`${title} [skipped: needs ${part}]`, body);
     }
   };
+}
+
+/** Checks a need of some steps of a test, which the test leaves out if this returns false. */
+export function has(t: ExecutionContext, part: string, present: boolean): boolean {
+  if (present) return true;
+  if (isSkippingForbidden) t.fail(`CI has to provide: ${part}`);
+  noteSkipped(part);
+  t.log(`some steps are skipped: they need ${part}`);
+  return false;
 }

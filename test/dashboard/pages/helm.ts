@@ -7,6 +7,7 @@ import type { Page } from 'playwright-core';
 import { archiveOf, HELM } from '#test/support/charts.ts';
 import { goTo } from '#test/support/dashboard.ts';
 import type { Lab } from '#test/support/lab.ts';
+import { has } from '#test/support/needs.ts';
 import { agree, valueOf } from './work.ts';
 
 const CHART = {
@@ -25,7 +26,7 @@ metadata: { name: {{ .Release.Name }}-{{ .Values.word }} }
 };
 
 export async function takeTurnsWithHelm(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
-  if (HELM === undefined) return t.log('skipped: turns with Helm need `test/compat/clients/prepare helm`');
+  if (HELM === undefined) return void has(t, 'helm', false);
   const folder = await mkdtemp(join(tmpdir(), 'kontiki-turns-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const file = join(folder, 'turns.tgz');

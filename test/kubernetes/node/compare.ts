@@ -7,6 +7,7 @@ import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, wri
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { isSkippingForbidden, noteSkipped } from '#test/support/skipped.ts';
 import { findPrograms } from '../control-plane.ts';
 import { compareStories, type Verdict } from './differences.ts';
 import { missingForMachines, runOnMachine } from './machine.ts';
@@ -111,7 +112,8 @@ async function main(): Promise<number> {
   const missing = missingForMachines();
   if (missing !== undefined) {
     console.log(`skipped: needs ${missing}`);
-    return Number(process.env['CI'] !== undefined);
+    noteSkipped(missing);
+    return Number(isSkippingForbidden);
   }
   if (flags.engine !== undefined && !ENGINES.some((engine) => engine === flags.engine)) {
     console.error(`--engine must be ${ENGINES.join(' or ')}, not '${flags.engine}'`);

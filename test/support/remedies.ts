@@ -1,0 +1,67 @@
+/** Turns the needs of skipped tests (needs.ts) into advice. A need often names several things, of which only some are missing. */
+import { existsSync } from 'node:fs';
+import { hasEngine } from './engine.ts';
+import { onPath } from './on-path.ts';
+
+/** Debian's packages. One that has a program is suggested only if that program is missing. */
+const PACKAGES: [need: RegExp, name: string, program?: string][] = [
+  [/kubectl/, 'kubernetes-client', 'kubectl'],
+  [/docker/i, 'docker.io', 'dockerd'],
+  [/containerd/, 'containerd', 'containerd'],
+  [/namespaces|\b(ip|ss|tc)\b/, 'iproute2', 'ip'],
+  [/\bnft\b/, 'nftables', 'nft'],
+  [/iptables/, 'iptables', 'iptables'],
+  [/WireGuard/, 'wireguard-tools', 'wg'],
+  [/WireGuard/, 'wireguard-go', 'wireguard-go'],
+  [/busybox/, 'busybox-static'],
+  [/chromium/i, 'chromium', 'chromium'],
+  [/promtool/, 'prometheus'],
+  [/alertmanager/, 'prometheus-alertmanager'],
+  [/blackbox/, 'prometheus-blackbox-exporter'],
+  [/python3-kubernetes/, 'python3-kubernetes'],
+  [/qemu/, 'qemu-user'],
+  [/user-mode-linux/, 'user-mode-linux', 'linux.uml'],
+  [/xfs/, 'xfsprogs', 'mkfs.xfs'],
+  [/e2fsprogs|ext4/, 'e2fsprogs', 'mkfs.ext4'],
+  [/postgres/i, 'postgresql', 'psql'],
+  [/\bGo\b/, 'golang', 'go'],
+];
+/** Debian's packages that have the name of their program. */
+const PROGRAMS = [
+  'curl',
+  'fio',
+  'fish',
+  'git',
+  'jq',
+  'nginx',
+  'npm',
+  'openssl',
+  'pebble',
+  'rootlesskit',
+  'tini',
+  'zsh',
+];
+
+const OTHERS: [need: RegExp, remedy: string, isMet?: () => boolean][] = [
+  [/\broot\b|namespaces|mount/, 'run the tests as root', () => process.getuid?.() === 0],
+  [/docker/i, 'start a Docker engine that this user may use', hasEngine],
+  [/minio|seaweed/i, 'put minio and weed on the PATH (conda-forge: minio-server, seaweedfs)'],
+  [/clients\/prepare|helm/, 'test/compat/clients/prepare (it needs Python, Maven and a JDK)'],
+  [/KONTIKI_COMPILERS/, '.ci/compilers DIR, and set KONTIKI_COMPILERS=DIR'],
+  [/KONTIKI_OLD_NETFILTER/, '.ci/old-netfilter DIR, and set KONTIKI_OLD_NETFILTER=DIR'],
+  [/KONTIKI_OLD_E2FSPROGS/, "set KONTIKI_OLD_E2FSPROGS to the bin folder of conda-forge's e2fsprogs=1.46.2"],
+  [/the commit/, 'fetch the whole history, if this is a shallow clone'],
+];
+
+// An ordinary user's PATH lacks /usr/sbin.
+const isInstalled = (program: string): boolean => onPath(program) !== undefined || existsSync(`/usr/sbin/${program}`);
+
+export function remediesFor(needs: readonly string[]): string[] {
+  const text = needs.join('\n');
+  const words = new Set(text.split(/\W+/));
+  const packages = PROGRAMS.filter((program) => words.has(program) && !isInstalled(program));
+  for (const [need, name, program] of PACKAGES)
+    if (need.test(text) && (program === undefined || !isInstalled(program))) packages.push(name);
+  const others = OTHERS.filter(([need, , isMet]) => need.test(text) && isMet?.() !== true).map(([, remedy]) => remedy);
+  return packages.length === 0 ? others : [`on Debian: apt-get install ${packages.toSorted().join(' ')}`, ...others];
+}
