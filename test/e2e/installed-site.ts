@@ -13,7 +13,7 @@ export const WEEK = 'first-week.md';
 export const REPAIR = 'repair.md';
 export const DATA = '/var/lib/kontiki';
 export const EXECUTABLE = `/mnt/release/kontiki-linux-${process.arch}`;
-export const PACKAGE = '/mnt/release/kontiki_*.deb';
+export const PACKAGE = `/mnt/release/kontiki_*_${process.arch === 'x64' ? 'amd64' : process.arch}.deb`;
 const PATIENCE_MS = 180_000;
 const KUBECONFIG = `export KUBECONFIG=${DATA}/kubeconfig`;
 
