@@ -5,7 +5,7 @@
 import type { Row } from './table.ts';
 
 const row = (name: string, checks: string[], skips: string[] = []): Row => ({ name, checks, skips });
-const SERVED = 'that the containers answer: test/e2e/tour';
+const SERVED = 'that the containers answer';
 
 export const DEPLOYMENT_ROWS = {
   rolling: row('[sig-apps] Deployment RollingUpdateDeployment should delete old pods and create new ones', [

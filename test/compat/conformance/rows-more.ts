@@ -216,7 +216,7 @@ export const REAL_ROWS = {
     [
       'available by discovery; objects created, listed, deleted through it, by kubectl too; status updated, patched; deletecollection by label',
     ],
-    ['a server of ours with the same resource, not the sample-apiserver'],
+    ['the real sample-apiserver; a server of ours stands in'],
   ),
   cascade: row('[sig-api-machinery] Garbage collector should delete RS created by deployment when not orphaning', [
     'Background: the ReplicaSet and its Pods go',

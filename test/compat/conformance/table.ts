@@ -190,7 +190,7 @@ export const OPERATIONS_ROWS: OperationsRow[] = [
     'v1',
     'PersistentVolumeClaim',
     [STATUS],
-    ['the claim is bound by a controller'],
+    ['that a controller binds the claim'],
   ),
 ];
 
@@ -290,12 +290,12 @@ export const ROWS = {
 export const NOT_HERE: [string, string][] = [
   [
     '[sig-api-machinery] Garbage collector, those with ReplicationControllers, Jobs and CronJobs',
-    'see test/actors/controllers',
+    '`test/actors/controllers`',
   ],
-  ['[sig-cli]', 'test/compat/transcripts'],
-  ['[sig-scheduling] tests that place Pods', 'test/actors/scheduler, with nodes that are only objects'],
-  ['[sig-network] tests that run Pods', 'test/e2e has others'],
-  ['[sig-node] and [sig-storage] tests that run Pods and are not counted above', 'not run'],
+  ['[sig-cli]', '`test/compat/transcripts`'],
+  ['[sig-scheduling] tests that place Pods', '`test/actors/scheduler`, with fake nodes'],
+  ['[sig-network] tests that run Pods', '`test/e2e`'],
+  ['[sig-node] and [sig-storage] tests that run Pods and are not counted above', '`test/kubernetes/node`'],
 ];
 
 /** The suite names that cannot be derived from a test name's first word or from the text before `should`. */
@@ -326,19 +326,18 @@ export function render(): string {
   return [
     '## Conformance',
     '',
-    'Kubernetes has conformance tests. The tests of the API, and all tests of [sig-apps], have a counterpart here, under the same name:',
+    "Kubernetes' own 408 conformance tests are not run. Many have a counterpart of ours under the same name:",
     '`test/compat/conformance/table.ts` lists the checks of each counterpart, and the checks that it leaves out.',
     '',
     `- **${full} of ${all.length}** check everything that the original checks: ${counts.join(', ')}.`,
-    '- These are tests of this project; the code of Kubernetes, 408 tests, is not run. It needs a cluster with all controllers.',
-    '- Each release of Kubernetes has its own list of conformance tests. The tests of the API machinery are from the list of v1.32.',
+    '- The tests of the API machinery follow the list of v1.32.',
     '- The environment and the lifecycle of containers are tested on a Docker engine (`test/e2e/pods.test.ts`; needs root).',
     '- Admission webhooks, conversion and another API server are also tested in a real cluster, as a Pod behind a Service',
     '  (`test/compat/clients.test.ts`; needs root).',
     '',
-    '### Missing tests',
+    '### Incomplete counterparts',
     '',
-    '| Test | Left out |',
+    '| Test | Not checked |',
     '| --- | --- |',
     ...all
       .filter(({ skips }) => skips.length > 0)
@@ -346,6 +345,11 @@ export function render(): string {
         ({ name, skips }) =>
           `| ${subjectOf(name).subject}: ${name.split(/ (?=should|Should)/)[1] ?? name} | ${skips.join('; ')} |`,
       ),
+    '',
+    '### Without a counterpart',
+    '',
+    '| Conformance tests | Our tests of that subject |',
+    '| --- | --- |',
     ...NOT_HERE.map(([area, why]) => `| ${area} | ${why} |`),
     '',
   ].join('\n');
