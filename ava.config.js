@@ -57,7 +57,7 @@ const AWAITS = /^(?:(?:export )?const .* = \(?)?await /m;
 /** .ci/results.ts knows them by it. */
 const TOGETHER = '.cache/together';
 
-/** The files of `npm test`. `npm run test:long` runs these with more seeds, and also those named `*.long.test.ts`. */
+/** The files of `npm test`. `npm run test:long` runs some with more seeds, and also those named `*.long.test.ts`. */
 const testsIn = (folder) =>
   !existsSync(folder)
     ? []

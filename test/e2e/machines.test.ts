@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
+import { isLong, suiteSeed } from '#test/lab/sim/seeds.ts';
 import { eventually } from '#test/support/lab.ts';
 import { createMachines, whyNoMachines, type Machine, type Machines } from '#test/support/machines.ts';
 import { needs } from '#test/support/needs.ts';
@@ -187,7 +188,7 @@ async function deaths(t: ExecutionContext, world: World): Promise<void> {
 
 /** Injects random faults in random order. Each fault ends before the next begins. */
 async function randomFaults(t: ExecutionContext, world: World, seconds: number): Promise<void> {
-  const seed = Number(process.env['KONTIKI_MACHINES_SEED'] ?? Date.now() % 1e6);
+  const seed = Number(process.env['KONTIKI_MACHINES_SEED'] ?? suiteSeed);
   t.log(`KONTIKI_MACHINES_SEED=${seed}`);
   const random = createPrng(seed);
   const { machines } = world;
@@ -255,6 +256,7 @@ async function leavesNothing(t: ExecutionContext, { machines }: World): Promise<
   }
 }
 
+const FAULT_SECONDS = Number(process.env['KONTIKI_MACHINES_SECONDS'] ?? (isLong ? 600 : 0));
 const missing = whyNoMachines();
 needs(missing ?? 'machines', missing === undefined, { serial: true })(
   'Pods and Services work across three machines through cut links, killed processes and a powered-off machine',
@@ -268,11 +270,10 @@ needs(missing ?? 'machines', missing === undefined, { serial: true })(
       await world.started();
       world.clusterIp = (await machines.kubectl('get', 'service', 'web', '-o', 'jsonpath={.spec.clusterIP}')).stdout;
       await acrossMachines(t, world);
-      if (Number(process.env['KONTIKI_MACHINES_SECONDS'] ?? 0) > 0) await passesCheck(t, machines);
+      if (FAULT_SECONDS > 0) await passesCheck(t, machines);
       await cutLinks(t, world);
       await deaths(t, world);
-      const seconds = Number(process.env['KONTIKI_MACHINES_SECONDS'] ?? 0);
-      if (seconds > 0) await randomFaults(t, world, seconds);
+      if (FAULT_SECONDS > 0) await randomFaults(t, world, FAULT_SECONDS);
       await leavesNothing(t, world);
     } catch (error) {
       for (const machine of machines.all) t.log(`${machine.name}:\n${machine.log().slice(-3000)}`);
@@ -366,7 +367,7 @@ needs(missing ?? 'machines', missing === undefined, { serial: true })(
           return true;
         });
       t.is(await ask(one, `http://${await world.ipOn(two)}:8080/`, 1), 'm2');
-      if (Number(process.env['KONTIKI_MACHINES_SECONDS'] ?? 0) > 0) await passesCheck(t, machines);
+      if (FAULT_SECONDS > 0) await passesCheck(t, machines);
       await asksAgent(t, machines, two);
       await findsHistory(machines, two);
     } catch (error) {
@@ -441,9 +442,8 @@ spec:
     metadata: { labels: { app: sleepers } }
     spec: { containers: [{ name: c, image: none, command: [sleep, '86399'] }] }
 `;
-const isLong = Number(process.env['KONTIKI_MACHINES_SECONDS'] ?? 0) > 0;
 
-const long = isLong ? needs(missing ?? 'machines', missing === undefined, { serial: true }) : undefined;
+const long = FAULT_SECONDS > 0 ? needs(missing ?? 'machines', missing === undefined, { serial: true }) : undefined;
 long?.('on five machines, a full disk, lossy links and a lost majority are each reported accurately', async (t) => {
   const machines = await createMachines({ count: 5, agents: 2, unprivileged: true, smallDiskMb: 400 });
   try {

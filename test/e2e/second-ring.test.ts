@@ -3,6 +3,7 @@
  * corrupt traffic, processes get kill -9 and SIGSTOP, and disks fill up. See test/ring/ring.ts.
  */
 import test from 'ava';
+import { isLong, suiteSeed } from '#test/lab/sim/seeds.ts';
 import type { Limits } from '#test/ring/limits.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
@@ -21,16 +22,14 @@ interface Result {
   limits?: Limits;
 }
 
-/**
- * `npm run test:long` sets both variables. The seed selects the faults, but real processes react differently each time.
- */
-const seconds = Number(process.env['KONTIKI_RING_SECONDS'] ?? 16);
-const seed = Number(process.env['KONTIKI_RING_SEED'] ?? 1);
+const seconds = Number(process.env['KONTIKI_RING_SECONDS'] ?? (isLong ? 150 : 16));
+/** The seed selects the faults, but real processes react differently each time. */
+const seed = Number(process.env['KONTIKI_RING_SEED'] ?? suiteSeed);
 /**
  * Faults take the same time whatever the clients do, so in a short run the clients pause to leave CPU time to other
  * tests.
  */
-const pause = process.env['KONTIKI_RING_SECONDS'] === undefined ? ['--pause', '400'] : [];
+const pause = !isLong && process.env['KONTIKI_RING_SECONDS'] === undefined ? ['--pause', '400'] : [];
 
 /** Both tests share one run, because starting three nodes costs as much as most faults. */
 let played: ReturnType<typeof runRing<Result>> | undefined;

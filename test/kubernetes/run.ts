@@ -1,7 +1,7 @@
 /**
  * `npm run test:kubernetes`: starts a real control plane and Kontiki, and runs the programs that compare them.
  * Each such program (a "part") reads REAL_KUBECONFIG and OURS_KUBECONFIG, accepts --sample and --only, and exits with 1
- * on a difference.
+ * on a difference. A run of whole parts is recorded and can be resumed: it starts this program once for each part.
  * Read next: README.md, control-plane.ts.
  */
 import { spawn } from 'node:child_process';
@@ -10,10 +10,12 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { canMakeNetns, MAIN } from '#test/support/lab.ts';
+import { PART_OPTIONS, runInParts, type SuitePart } from '#test/scripts/parts.ts';
+import { canMakeNetns, MAIN, PROJECT } from '#test/support/lab.ts';
 import { removeTree } from '#test/support/reap.ts';
 import type { TestFileResult } from '../../.ci/results.ts';
 import { findPrograms, startControlPlane, type RunningCluster } from './control-plane.ts';
+import { listSceneFiles } from './node/scenes.ts';
 
 /**
  * The comparison programs, in the order in which they run. `stories` runs after the others, since it cordons the nodes.
@@ -28,7 +30,10 @@ const PARTS: Record<string, string> = {
 };
 /** The comparison program that starts its own clusters, after the shared clusters have stopped. */
 const OWN_CLUSTERS = 'node';
-const USAGE = `npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--results FILE] [--install] [-- FLAGS OF THE PART]`;
+const PORTS_PER_PART = 50;
+const UNRECORDED_OPTIONS = ['sample', 'only', 'results', 'install'];
+const USAGE = `npm run test:kubernetes -- [PART]... [--list] [--again] [--jobs COUNT] [--seed NUMBER] [--port PORT]
+npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--results FILE] [--install] [-- FLAGS OF THE PART]`;
 /** Kubernetes' default timings, which a local Kontiki cluster would otherwise shorten. */
 const TIMES = { leaseRenewMs: 10_000, nodeGraceMs: 40_000, podEvictionMs: 300_000 };
 
@@ -38,6 +43,7 @@ const { values: options, positionals: chosen } = parseArgs({
   args: own,
   allowPositionals: true,
   options: {
+    ...PART_OPTIONS,
     sample: { type: 'boolean' },
     only: { type: 'string' },
     port: { type: 'string', default: '16443' },
@@ -103,15 +109,33 @@ async function install(names: string[]): Promise<number> {
   return await run(process.execPath, [program, '--install', ...(options.sample ? ['--sample'] : [])]);
 }
 
+/** The parts of a recorded run. Each has clusters and ports of its own. */
+function recordedParts(): SuitePart[] {
+  return Object.keys(PARTS).flatMap((name, at): SuitePart[] => {
+    const command = [import.meta.filename, name, '--port', String(Number(options.port) + at * PORTS_PER_PART), '--'];
+    if (name === OWN_CLUSTERS)
+      return listSceneFiles().map((file) => ({ name: `${name}/${file}`, args: () => [...command, '--file', file] }));
+    if (name === 'sequences') return [{ name, args: (seed) => [...command, '--seed', String(seed * 1000)] }];
+    return [{ name, args: () => command }];
+  });
+}
+
 async function main(): Promise<number> {
-  if (chosen.some((name) => !(name in PARTS))) {
+  const hasClusters = Boolean(process.env['REAL_KUBECONFIG'] && process.env['OURS_KUBECONFIG']);
+  const isRecorded = !hasClusters && !args.includes('--') && !UNRECORDED_OPTIONS.some((name) => name in options);
+  if (isRecorded)
+    return await runInParts(
+      { name: 'kubernetes', root: PROJECT, parts: recordedParts() },
+      { ...options, names: chosen },
+    );
+  if (chosen.some((name) => !(name in PARTS)) || Object.keys(PART_OPTIONS).some((name) => name in options)) {
     console.error(USAGE);
     return 2;
   }
   const names = chosen.length > 0 ? chosen : Object.keys(PARTS);
   if (options.install) return await install(names);
   const shared = names.filter((name) => name !== OWN_CLUSTERS);
-  if (shared.length === 0 || (process.env['REAL_KUBECONFIG'] && process.env['OURS_KUBECONFIG'])) await runParts(names);
+  if (shared.length === 0 || hasClusters) await runParts(names);
   else if (process.env['KONTIKI_OWN_NETWORK'] === undefined && canMakeNetns()) {
     // Install before entering the network namespace, because downloads need the network.
     await install(names);

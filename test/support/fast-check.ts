@@ -1,8 +1,8 @@
 /** Configures fast-check with a fixed seed, so that runs are repeatable. KONTIKI_PROPERTY_SEED selects another seed. */
 import fc from 'fast-check';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong, suiteSeed } from '../lab/sim/seeds.ts';
 
-fc.configureGlobal({ seed: Number(process.env['KONTIKI_PROPERTY_SEED'] ?? 1) });
+fc.configureGlobal({ seed: suiteSeed });
 
 /**
  * Returns the number of runs of a property: `count` under `npm run test:long`, and an eighth of it in an ordinary test

@@ -17,11 +17,11 @@ import { needs } from '#test/support/needs.ts';
 import { END_MS, fillStore, makeSeries, openMetrics, START_MS } from './promql-data.ts';
 import { EXPRESSIONS, WRONG_EXPRESSIONS } from './promql-expressions.ts';
 import { generateExpressions } from './promql-generated.ts';
-import { isLong } from '../lab/sim/seeds.ts';
+import { isLong, suiteSeed } from '../lab/sim/seeds.ts';
 import { hasPrometheus, startPrometheus, type Prometheus } from './promql-server.ts';
 
 const GENERATED = isLong ? 300 : 25;
-const SEED = Number(process.env['KONTIKI_PROPERTY_SEED'] ?? 1);
+const SEED = suiteSeed;
 /**
  * The tolerance for results. Sums in a different order differ in their last bits, and differences of close numbers by
  * more.

@@ -15,8 +15,9 @@ import type { PreemptionVictim } from '#actors/scheduler/preemption.ts';
 import { profileOf } from '#actors/scheduler/profiles.ts';
 import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
+import { isLong, seedsOf } from '#test/lab/sim/seeds.ts';
 
-const SEEDS = Number(process.env['KONTIKI_SEEDS'] ?? 12);
+const SEEDS = isLong ? seedsOf(1) : 12;
 const STEPS = 120;
 const profile = profileOf(undefined);
 if (profile === undefined) throw new Error('no default profile');

@@ -22,6 +22,7 @@ const { values: flags } = parseArgs({
   options: {
     sample: { type: 'boolean' },
     only: { type: 'string', default: '' },
+    file: { type: 'string', multiple: true },
     engine: { type: 'string' },
     recorded: { type: 'boolean' },
     record: { type: 'boolean' },
@@ -30,7 +31,7 @@ const { values: flags } = parseArgs({
     'at-once': { type: 'string', default: '10' },
   },
 });
-const scenes = readScenes().filter(
+const scenes = readScenes(flags.file).filter(
   ({ name, sample, steps }) =>
     (sample === true || !flags.sample) &&
     [name, ...steps.flatMap((step) => step.as ?? [])].some((text) => new RegExp(flags.only).test(text)),

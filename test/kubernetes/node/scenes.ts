@@ -1,6 +1,6 @@
 /** Loads the scenes in scenes/ and the output that a real node recorded for them. README.md describes the steps. */
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
 
 export interface ApiObject {
@@ -56,10 +56,16 @@ export type Recording = Record<string, Stories>;
 
 const RECORDING = join(import.meta.dirname, 'recording.json.br');
 
-export const readScenes = (): Scene[] =>
-  globSync(join(import.meta.dirname, 'scenes/*.json'))
+const SCENES = join(import.meta.dirname, 'scenes');
+
+/** Returns the names of the files in `scenes/`, without `.json`. */
+export const listSceneFiles = (): string[] =>
+  globSync('*.json', { cwd: SCENES })
     .toSorted()
-    .flatMap((file) => JSON.parse(readFileSync(file, 'utf8')) as Scene[]);
+    .map((file) => basename(file, '.json'));
+
+export const readScenes = (files = listSceneFiles()): Scene[] =>
+  files.flatMap((file) => JSON.parse(readFileSync(join(SCENES, `${file}.json`), 'utf8')) as Scene[]);
 
 /** Reads the output recorded on the real node. */
 export const readRecording = (): Recording =>

@@ -7,10 +7,9 @@ import { runConsensusCase } from '#src/cli/sim/consensus.ts';
 import { randomConsensusSimCase } from '#src/lab/sim/consensus/run.ts';
 import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import { missedCoverageMarks } from '#src/lab/sim/state-checks.ts';
-import { isLong, seedsOf } from './seeds.ts';
+import { isLong, seedsOf, suiteSeed } from './seeds.ts';
 
-const DAY_MS = 86_400_000;
-const first = isLong ? Math.floor(Date.now() / DAY_MS) * 1000 : 3001;
+const first = isLong ? suiteSeed * 1000 : 3001;
 const LOTS: [FaultProfile, number, number][] = isLong
   ? [
       ['hostile', first, seedsOf(0.5)],

@@ -15,6 +15,7 @@ import { withRestoreValidation } from '#src/backups/restore-executor.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { share, wrongValues } from '#test/kubernetes/requests/fields.ts';
 import { definition, KINDS, version } from '#test/kubernetes/requests/objects.ts';
+import { isLong } from '#test/lab/sim/seeds.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
@@ -36,7 +37,7 @@ async function restoreChangeAndDelete(f: ApiFixture, kind: ApiKind, old: KubeObj
   await f.admin.patch(kind, name, merge({ metadata: { finalizers: null } }), where);
 }
 
-const isTried = share(process.env['KONTIKI_SEEDS'] === undefined ? 0.1 : 1);
+const isTried = share(isLong ? 1 : 0.1);
 /** Matches the errors that depend on the cluster's address and port ranges rather than on the release. */
 const OF_THE_CLUSTER =
   /^Service .* is invalid: spec\.(clusterIPs?|ipFamil\w+|healthCheckNodePort|ports\[\d\]\.nodePort)\b/;

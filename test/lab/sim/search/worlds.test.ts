@@ -14,9 +14,7 @@ import { exploreStatesExhaustively } from '#src/lab/sim/search/exhaustive.ts';
 import { describeSimCase, replaySimCase } from '#src/lab/sim/search/finding.ts';
 import { searchSimWorldsByCoverage } from '#src/lab/sim/search/search.ts';
 import type { SimCounterexample } from '#src/lab/sim/search/world.ts';
-import { isLong } from '../seeds.ts';
-
-const DAY_MS = 86_400_000;
+import { isLong, suiteSeed } from '../seeds.ts';
 
 for (const [name, setups, stepsPerSetup] of [
   ['core', 16, 10_000],
@@ -188,7 +186,7 @@ for (const file of readdirSync(fixed)) {
 }
 
 if (isLong) {
-  const seed = `${Math.floor(Date.now() / DAY_MS)}`;
+  const seed = String(suiteSeed);
   for (const flags of [
     ['--seed', seed, '--minutes', '5'],
     ['--exhaustive', '--minutes', '10'],

@@ -1,0 +1,53 @@
+/**
+ * `npm run test:long`: each `*.long.test.ts` is a part, and so is each test file that does more in a long run, which it
+ * learns from test/lab/sim/seeds.ts. The other files would only repeat `npm test`.
+ */
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { readImports } from './imports.ts';
+import { PART_OPTIONS, runInParts, type SuitePart } from './parts.ts';
+
+const ROOT = fileURLToPath(new URL('../../', import.meta.url));
+
+/** Files that take too long for one part, with patterns for AVA's --match. The tests that match none form the part `rest`. */
+const SPLIT: Record<string, Record<string, string>> = {
+  'e2e/machines': { five: 'on five machines*', unprivileged: 'without root*' },
+  'e2e/same-life': { docker: 'with the docker runtime*' },
+  'lab/real-controller': { typescript: '*of the TypeScript operator*', kopf: 'the kopf operator*' },
+  'lab/sim/flaky': { hostile: '*hostile seeds*' },
+  'lab/sim/search/worlds': {
+    seed: '*--search --seed*',
+    exhaustive: '*--search --exhaustive*',
+    mutants: '*--search --mutants*',
+  },
+};
+
+function partsOf(file: string): SuitePart[] {
+  const name = file.slice('test/'.length, -'.test.ts'.length);
+  const matching = (patterns: string[]) => () => [
+    'node_modules/.bin/ava',
+    '--timeout=60m',
+    file,
+    ...patterns.map((pattern) => `--match=${pattern}`),
+  ];
+  const pieces = Object.entries(SPLIT[name] ?? {});
+  if (pieces.length === 0) return [{ name, args: matching([]) }];
+  return [
+    ...pieces.map(([piece, pattern]) => ({ name: `${name}/${piece}`, args: matching([pattern]) })),
+    { name: `${name}/rest`, args: matching(pieces.map(([, pattern]) => `!${pattern}`)) },
+  ];
+}
+
+const environment = (seed: number): Record<string, string> => ({
+  KONTIKI_SEEDS: '200',
+  KONTIKI_PROPERTY_SEED: String(seed),
+});
+
+const { values, positionals: names } = parseArgs({ allowPositionals: true, options: PART_OPTIONS });
+const imports = readImports(ROOT, ['test']);
+const doingMore = imports.noticing(['test/lab/sim/seeds.ts']);
+const parts = imports.tests
+  .filter((file) => file.endsWith('.long.test.ts') || doingMore.has(file))
+  .toSorted()
+  .flatMap(partsOf);
+process.exitCode = await runInParts({ name: 'long', root: ROOT, parts, environment }, { ...values, names });

@@ -1,0 +1,144 @@
+/**
+ * Runs a suite that takes hours in parts, for `test:long` and `test:kubernetes`. A part is a command. One that has passed
+ * on the present sources is not run again, so the same command line continues an interrupted run.
+ * Read next: part-results.ts (what is kept), long.ts, test/kubernetes/run.ts.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { describeSkipped, readSkipped, SKIPPED_FILE_VARIABLE } from '#test/support/skipped.ts';
+import { type PartResult, PartResults } from './part-results.ts';
+
+/** A part that takes longer is taken to hang. */
+const PART_MINUTES_MAX = 90;
+const FAILURE_LINES = 80;
+const SEED_MAX = 1_000_000;
+
+export interface SuitePart {
+  /** A path such as `e2e/members`. Each folder in it selects all parts below. */
+  name: string;
+  /** The arguments of `node`. */
+  args(seed: number): string[];
+}
+
+export interface Suite {
+  name: string;
+  /** The checkout. */
+  root: string;
+  parts: readonly SuitePart[];
+  environment?(seed: number): Record<string, string>;
+}
+
+/** The options for `parseArgs`; test/README.md explains them. */
+export const PART_OPTIONS = {
+  list: { type: 'boolean' },
+  again: { type: 'boolean' },
+  jobs: { type: 'string' },
+  seed: { type: 'string' },
+} as const;
+
+export interface PartRequest {
+  names: readonly string[];
+  list?: boolean;
+  again?: boolean;
+  jobs?: string;
+  seed?: string;
+}
+
+/** Returns the exit code: 0 if all requested parts have passed, 1 if one has failed, and otherwise 2. */
+export async function runInParts(suite: Suite, request: PartRequest, print = console.log): Promise<number> {
+  const mistake = findMistake(suite, request);
+  if (mistake !== undefined) {
+    print(mistake);
+    return 2;
+  }
+  const { names, list, again, jobs = '1', seed } = request;
+  const chosen = names.length === 0 ? suite.parts : [...new Set(names.flatMap((name) => selectParts(suite, name)))];
+  const results = new PartResults(suite, seed === undefined ? undefined : Number(seed));
+  print(`test:${suite.name} with --seed ${results.seed}; results and logs are in ${results.folder}`);
+  if (!list) {
+    const due = chosen.filter(({ name }) => again || results.read(name)?.outcome !== 'passed');
+    await runParts({ suite, results, print }, due, Number(jobs));
+  }
+  const rows = chosen.map(({ name }) => ({ name, result: results.read(name) }));
+  const count = (outcome?: PartResult['outcome']): number =>
+    rows.filter(({ result }) => result?.outcome === outcome).length;
+  print('');
+  for (const { name, result } of rows) print(formatRow(name, result));
+  for (const line of describeSkipped(rows.flatMap(({ result }) => result?.needs ?? []))) print(line);
+  print(`${count('passed')} passed, ${count('failed')} failed, ${count('skipped')} skipped, ${count()} not run`);
+  if (list || count('passed') === rows.length) return 0;
+  return count('failed') > 0 ? 1 : 2;
+}
+
+const selectParts = ({ parts }: Suite, wanted: string): SuitePart[] =>
+  parts.filter(({ name }) => name === wanted || name.startsWith(`${wanted}/`));
+
+function findMistake(suite: Suite, { names, jobs = '1', seed = '0' }: PartRequest): string | undefined {
+  const unknown = names.find((name) => selectParts(suite, name).length === 0);
+  if (unknown !== undefined) return `there is no part '${unknown}'; --list shows the parts`;
+  if (!/^[1-9]\d*$/.test(jobs)) return `--jobs is '${jobs}'; it must be a whole number above 0`;
+  if (!/^\d+$/.test(seed) || Number(seed) > SEED_MAX)
+    return `--seed is '${seed}'; it must be a whole number from 0 to ${SEED_MAX}`;
+  return undefined;
+}
+
+function formatRow(name: string, result: PartResult | undefined): string {
+  const time = result === undefined ? '' : `${result.seconds} s`;
+  return `${(result?.outcome ?? 'not run').padEnd(7)} ${time.padStart(7)}  ${name}`;
+}
+
+interface Run {
+  suite: Suite;
+  results: PartResults;
+  print: (line: string) => void;
+}
+
+async function runParts(run: Run, parts: readonly SuitePart[], jobs: number): Promise<void> {
+  const { results, print } = run;
+  const stopped = new AbortController();
+  const stop = (): void => stopped.abort();
+  const waiting = parts.values();
+  const work = async (): Promise<void> => {
+    for (const part of waiting) {
+      print(`--- ${part.name}`);
+      const result = await runPart(run, part, stopped.signal);
+      if (stopped.signal.aborted) return;
+      if (!results.isCurrent()) {
+        print(`the sources changed while ${part.name} ran, so its result does not count`);
+        return stop();
+      }
+      results.write(part.name, result);
+      if (result.outcome === 'failed')
+        print(readFileSync(results.pathOf(part.name, 'log'), 'utf8').split('\n').slice(-FAILURE_LINES).join('\n'));
+      print(formatRow(part.name, result));
+    }
+  };
+  process.on('SIGINT', stop).on('SIGTERM', stop);
+  await Promise.all(Array.from({ length: Math.min(jobs, parts.length) }, work));
+  process.off('SIGINT', stop).off('SIGTERM', stop);
+}
+
+async function runPart({ suite, results, print }: Run, part: SuitePart, signal: AbortSignal): Promise<PartResult> {
+  const { seed } = results;
+  const skipped = results.pathOf(part.name, 'skipped');
+  rmSync(skipped, { force: true });
+  const log = openSync(results.pathOf(part.name, 'log'), 'w');
+  const startedMs = performance.now();
+  const child = spawn(process.execPath, part.args(seed), {
+    cwd: suite.root,
+    env: { ...process.env, ...suite.environment?.(seed), [SKIPPED_FILE_VARIABLE]: skipped },
+    stdio: ['ignore', log, log],
+    timeout: PART_MINUTES_MAX * 60_000,
+  });
+  closeSync(log);
+  const kill = (): void => void child.kill();
+  signal.addEventListener('abort', kill);
+  await once(child, 'exit');
+  signal.removeEventListener('abort', kill);
+  const seconds = Math.round((performance.now() - startedMs) / 1000);
+  if (child.killed) print(`${part.name} was stopped after ${seconds} s`);
+  const needs = readSkipped(skipped);
+  if (child.exitCode !== 0 || child.killed) return { outcome: 'failed', seconds, needs };
+  return { outcome: needs.length > 0 ? 'skipped' : 'passed', seconds, needs };
+}
