@@ -187,6 +187,7 @@ function wakesOf(health: NodeHealth, graceMs: (name: string) => number): Reconci
     });
     informers.nodes.onChange((type, node, previous) => {
       const name = node.metadata.name ?? '';
+      health.forgetRemovedTaints(node);
       if (type === 'DELETED') health.forget(name);
       else if (heartbeatOf(node) !== heartbeatOf(previous)) heardFrom(name);
       if (type === 'DELETED' || isReady(node) !== isReady(previous)) wakeUnwell();
@@ -255,6 +256,8 @@ interface NodeHealth {
   heardFrom(name: string): void;
   silentMs(name: string): number;
   isUnheard(name: string): boolean;
+  /** Forgets the age of each taint that the node has lost, so that it starts at 0 if the taint returns. */
+  forgetRemovedTaints(node: Node): void;
   /** Returns the time since this leader first saw the taint on the node. */
   taintedMs(node: Node, taint: Taint): number;
   turnOf(node: Node): EvictionSlot;
@@ -324,12 +327,16 @@ function createNodeHealth(setup: {
     heardFrom: (name) => silence.heardFrom(name),
     isUnheard: (name) => silence.isUnheard(name),
     silentMs,
-    taintedMs({ metadata, spec }, taint) {
+    forgetRemovedTaints({ metadata, spec }) {
+      const taints = seen.get(metadata.name ?? '');
+      if (taints === undefined) return;
+      const keys = new Set((spec?.taints ?? []).map(keyOf));
+      for (const key of taints.keys()) if (!keys.has(key)) taints.delete(key);
+    },
+    taintedMs({ metadata }, taint) {
       const nowMs = clock.monotonicMs();
       const taints = seen.get(metadata.name ?? '') ?? new Map<string, number>();
       seen.set(metadata.name ?? '', taints);
-      const keys = new Set((spec?.taints ?? []).map(keyOf));
-      for (const key of taints.keys()) if (!keys.has(key)) taints.delete(key);
       const sinceMs = taints.get(keyOf(taint)) ?? nowMs;
       taints.set(keyOf(taint), sinceMs);
       return nowMs - sinceMs;

@@ -489,3 +489,19 @@ test('the actor of a responsive NotReady node shows a countdown to Pod eviction,
   await c.pass(EVICTION_MS);
   t.is(waitsFor(), 'the node to be ready');
 });
+
+test('a node that becomes unreachable a second time keeps its Pods for the full toleration time again', async (t) => {
+  const c = await cluster(['n1', 'n2', 'n3'], undefined, USUAL);
+  c.controllers.start(1);
+  await c.run(c.admin.create(PODS, pod('a', 'n1')));
+  for (const outage of ['first', 'second']) {
+    await c.pass(USUAL.podEvictionMs);
+    c.silent.add('n1');
+    await c.pass(USUAL.nodeMonitorGraceMs + 20_000);
+    t.deepEqual(taintsOf(await c.node('n1')), UNREACHABLE, outage);
+    t.is((await getPod(c, 'a')).metadata.deletionTimestamp, undefined, outage);
+    c.silent.clear();
+    await c.pass(3_000);
+    await c.run(c.report('n1'));
+  }
+});
