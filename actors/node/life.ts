@@ -61,7 +61,7 @@ export interface NodeObservation extends ActorObservation {
   readonly readyPods: readonly Pod[];
   /** Terminating Pods that no kubelet will stop. */
   readonly lostPods: readonly Pod[];
-  /** Computes the due evictions. It is lazy, because the first call starts the timer of each taint. */
+  /** Returns the evictions, without side effects. It is a function because the modules of experiments call it. */
   readonly evictions: () => TaintEvictions;
 }
 

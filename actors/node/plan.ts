@@ -96,7 +96,7 @@ export function observeNode(input: NodeInput, { nowMs }: ReconcilePlanContext): 
   // ready.
   const isGivenUp = isComing && input.isUnheard === true && hasNoExecuteTaint(node);
   const message = `Node ${node.metadata.name ?? ''} status is now: NodeNotReady`;
-  let due: TaintEvictions | undefined;
+  const due = evictions(input, pods, nowMs);
   return {
     ready,
     graceLeftMs: Math.max(0, graceMs - silentMs),
@@ -111,7 +111,7 @@ export function observeNode(input: NodeInput, { nowMs }: ReconcilePlanContext): 
     sparingTaints: changedTaints(false),
     readyPods: isGivenUp || (ready !== 'True' && stale) ? pods.filter(isMarkedReady) : [],
     lostPods: lostPods(input, { ready, stale }),
-    evictions: () => (due ??= evictions(input, pods, nowMs)),
+    evictions: () => due,
     status: conditions === undefined ? undefined : { ...node.status, conditions },
     notes: conditions === undefined ? [] : [{ type: 'Normal', reason: 'NodeNotReady', message }],
   };
