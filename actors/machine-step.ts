@@ -1,12 +1,24 @@
 /**
- * Runs one step of a controller's machine as a pure function: a snapshot and an event go in; the next snapshot, intents
- * and timers come out. No xstate actor is ever started.
+ * Runs one step of any machine as a pure function: a snapshot and an event go in; the next snapshot, intents and timers
+ * come out. No xstate actor is ever started.
+ * It uses xstate's internals: the actor scope, its `actionExecutor`, and the inspection of
+ * microsteps. test/actors/machines/xstate-internals.test.ts checks each of them.
  * Imports: xstate.
  */
-import type { AnyActorScope, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
+import {
+  type ActorLogic,
+  type AnyActorScope,
+  type AnyEventObject,
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  createActor,
+  type EventObject,
+  type InspectionEvent,
+  type Snapshot,
+} from 'xstate';
+import { assert } from '#src/base/fault.ts';
 import type { LifecycleEvent, WriteStatusIntent } from './machine.ts';
 import type { ActorIntent, ActorObservation, ReconcilePlan } from './plan.ts';
-import { createUnstartedActorScope } from './unstarted-scope.ts';
 
 /** The guards and actions that led a machine to its state, by the names in its state chart. */
 export interface StateMachineDecision {
@@ -16,7 +28,7 @@ export interface StateMachineDecision {
   readonly actions: string[];
 }
 
-export interface ControllerMachineStep<I extends ActorIntent> extends StateMachineDecision {
+export interface MachineStep<I extends ActorIntent> extends StateMachineDecision {
   snapshot: AnyMachineSnapshot;
   intents: (I | WriteStatusIntent)[];
   /** The delay of the earliest timer that makes the host observe the object again. */
@@ -25,13 +37,13 @@ export interface ControllerMachineStep<I extends ActorIntent> extends StateMachi
   retryAfterMs: number | undefined;
 }
 
-export class ControllerMachineStepper<I extends ActorIntent> {
+export class MachineStepper<I extends ActorIntent, Event extends EventObject = LifecycleEvent> {
   /** The initial snapshot. Snapshots are immutable, so all actors of a machine share it. */
   readonly initial: AnyMachineSnapshot;
   readonly #machine: AnyStateMachine;
   readonly #scope: AnyActorScope;
   /** The step in progress. Steps are synchronous, so there is at most one. */
-  #current: ControllerMachineStep<I> | undefined;
+  #current: MachineStep<I> | undefined;
 
   constructor(machine: AnyStateMachine) {
     this.#machine = machine;
@@ -39,15 +51,19 @@ export class ControllerMachineStepper<I extends ActorIntent> {
       ...createUnstartedActorScope(),
       actionExecutor: (action) => this.#current && this.#execute(this.#current, action),
     };
-    this.#scope.system.inspect((inspected) => {
-      if (inspected.type !== '@xstate.microstep') return;
-      for (const { guard } of inspected._transitions) if (typeof guard === 'string') this.#current?.guards.push(guard);
+    // The public `inspect` would copy the event of every microstep.
+    Object.assign(this.#scope.system, {
+      _sendInspectionEvent: (inspected: InspectionEvent) => {
+        if (inspected.type !== '@xstate.microstep') return;
+        for (const { guard } of inspected._transitions)
+          if (typeof guard === 'string') this.#current?.guards.push(guard);
+      },
     });
     this.initial = machine.getInitialSnapshot(this.#scope) as AnyMachineSnapshot;
   }
 
-  step(snapshot: AnyMachineSnapshot, event: LifecycleEvent): ControllerMachineStep<I> {
-    const step: ControllerMachineStep<I> = {
+  step(snapshot: AnyMachineSnapshot, event: Event): MachineStep<I> {
+    const step: MachineStep<I> = {
       snapshot,
       intents: [],
       guards: [],
@@ -62,10 +78,7 @@ export class ControllerMachineStepper<I extends ActorIntent> {
     return step;
   }
 
-  #execute(
-    step: ControllerMachineStep<I>,
-    { type, params, info, exec }: Parameters<AnyActorScope['actionExecutor']>[0],
-  ): void {
+  #execute(step: MachineStep<I>, { type, params, info, exec }: Parameters<AnyActorScope['actionExecutor']>[0]): void {
     if (type === 'timer') {
       const name = params as unknown as string;
       const delay: unknown = this.#machine.implementations.delays[name];
@@ -77,10 +90,31 @@ export class ControllerMachineStepper<I extends ActorIntent> {
     if (type === 'writeStatus' && step.intents.length > 0) return;
     const result = exec?.(info, params) as I | I[] | undefined;
     if (result === undefined) return;
-    const intents = Array.isArray(result) ? result : [result];
-    step.intents.push(...intents);
-    if (intents.length > 0) step.actions.push(type);
+    const before = step.intents.length;
+    if (Array.isArray(result)) step.intents.push(...result);
+    else step.intents.push(result);
+    if (step.intents.length > before) step.actions.push(type);
   }
+}
+
+/**
+ * Creates the actor scope that xstate needs to compute a transition. xstate's own `transition` function creates a
+ * complete actor at every step just to obtain this scope.
+ */
+function createUnstartedActorScope(): AnyActorScope {
+  let scope: AnyActorScope | undefined;
+  const idle: Snapshot<undefined> = { status: 'active', output: undefined, error: undefined };
+  const logic: ActorLogic<Snapshot<undefined>, AnyEventObject> = {
+    getInitialSnapshot(given) {
+      scope = given;
+      return idle;
+    },
+    transition: () => idle,
+    getPersistedSnapshot: () => idle,
+  };
+  createActor(logic);
+  assert(scope, 'xstate gives a scope to each actor when it is made');
+  return scope;
 }
 
 /**
@@ -91,7 +125,7 @@ export function planFromStateMachine<I extends ActorIntent>(
   machine: AnyStateMachine,
   facts: ActorObservation,
 ): ReconcilePlan<I> {
-  const stepper = new ControllerMachineStepper<I>(machine);
+  const stepper = new MachineStepper<I>(machine);
   const { snapshot, intents, wakeAfterMs } = stepper.step(stepper.initial, { type: 'OBSERVED', facts });
   const state = snapshot.value as string;
   const write = intents.find((intent): intent is WriteStatusIntent => intent.kind === 'writeStatus');

@@ -58,9 +58,9 @@ export const startTimerAction = <const Delay extends string>(delay: Delay) => ({
 
 type Actions<Action, Delay> = readonly (Action | 'writeStatus' | { type: 'timer'; params: Delay })[];
 
-interface TransitionConfig<Guard, Action, Delay> {
+interface TransitionConfig<State, Guard, Action, Delay> {
   readonly guard?: Guard;
-  readonly target: string;
+  readonly target: State;
   readonly actions?: Actions<Action, Delay>;
   readonly reenter?: true;
 }
@@ -69,17 +69,18 @@ interface TransitionConfig<Guard, Action, Delay> {
  * The subset of xstate's state configuration that lifecycles use. A regular state has `meta`; a transient state has
  * `always`.
  */
-interface StateConfig<Facts, Guard, Action, Delay> {
-  readonly meta?: LifecycleStateDescription<Facts>;
+interface StateConfig<Facts, State, Guard, Action, Delay> {
+  readonly meta?: LifecycleStateDescription<Facts> & { readonly next?: readonly State[] };
   readonly entry?: Actions<Action, Delay>;
-  readonly always?: readonly TransitionConfig<Guard, Action, Delay>[];
-  readonly on?: { readonly DONE: readonly TransitionConfig<Guard, Action, Delay>[] };
+  readonly always?: readonly TransitionConfig<State, Guard, Action, Delay>[];
+  readonly on?: { readonly DONE: readonly TransitionConfig<State, Guard, Action, Delay>[] };
 }
 
 interface LifecycleConfig<
   Facts,
   I extends ActorIntent,
   Context,
+  State extends string,
   Guard extends string,
   Action extends string,
   Update extends string,
@@ -101,7 +102,10 @@ interface LifecycleConfig<
   readonly delays?: Record<Delay, (situation: StateMachineArgs<Facts, Context>) => number | undefined>;
   /** The timers that every observation starts, also during a back-off. */
   readonly timers?: readonly NoInfer<Delay>[];
-  readonly states: NoInfer<Record<string, StateConfig<Facts, Guard, Action | Update, Delay>>>;
+  /** The states. Their keys are the only valid targets, and every observation begins at `observing`. */
+  readonly states: Record<State, NoInfer<StateConfig<Facts, State, Guard, Action | Update, Delay>>> & {
+    readonly observing: unknown;
+  };
 }
 
 /**
@@ -113,14 +117,20 @@ export interface WriteStatusIntent {
   readonly status: object;
 }
 
-/** Returns the factory for a kind's machine. The machine's `states` must include the transient state `observing`. */
+/** Returns the factory for a kind's machine. */
 export function setupLifecycleMachine<
   Facts extends ActorObservation,
   I extends ActorIntent,
   Context extends object = object,
 >() {
-  return <Guard extends string, Action extends string, Update extends string = never, Delay extends string = never>(
-    config: LifecycleConfig<Facts, I, Context, Guard, Action, Update, Delay>,
+  return <
+    State extends string,
+    Guard extends string,
+    Action extends string,
+    Update extends string = never,
+    Delay extends string = never,
+  >(
+    config: LifecycleConfig<Facts, I, Context, State, Guard, Action, Update, Delay>,
   ): AnyStateMachine => {
     const { id, context, guards, actions, updates, delays, states } = config;
     const timers = (config.timers ?? []).map(startTimerAction);

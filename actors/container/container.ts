@@ -12,13 +12,25 @@
  */
 import { assign, setup } from 'xstate';
 import { backoffMs, nextBackoffMs } from '#src/base/backoff.ts';
+import type { CheckedStates } from '../checked-states.ts';
 import {
   type ContainerStopCause,
   type ExitCodeRestartRule,
   mayRestartContainer,
   type RestartPolicy,
 } from './outcome.ts';
-import { createStateMachineStepper, type PureStateMachineStepper, type StateMachineSnapshot } from './stepper.ts';
+import { withPlainState, type PlainStateStepper, type StateMachineSnapshot } from './plain-state.ts';
+
+type ContainerMachineState =
+  | 'waiting'
+  | 'creating'
+  | 'running'
+  | 'killing'
+  | 'replacing'
+  | 'backoff'
+  | 'failing'
+  | 'stopping'
+  | 'done';
 
 export interface ContainerMachineContext {
   name: string;
@@ -74,14 +86,14 @@ const isPull = (reason: string): boolean => reason === 'ErrImagePull' || reason 
 const ranLong = (context: ContainerMachineContext, atMs: number): boolean =>
   context.startedAtMs !== undefined && atMs - context.startedAtMs >= CRASH_BACKOFF_RESET_MS;
 
-export const containerMachine = setup({
+const containerSetup = setup({
   types: {
     context: {} as ContainerMachineContext,
     events: {} as ContainerMachineEvent,
     input: {} as ContainerMachineContext,
   },
   actions: {
-    intent: (_context, _params: ContainerIntent) => undefined,
+    intent: (_context, intent: ContainerIntent) => intent,
     noteExit: assign(({ context, event }) => {
       if (event.type !== 'EXITED') return {};
       return { ...(ranLong(context, event.atMs) ? { backoffMs: 0 } : {}), ...event.why };
@@ -105,7 +117,9 @@ export const containerMachine = setup({
   guards: {
     mayRestart: ({ context, event }) => event.type === 'EXITED' && mayRestartContainer(context, event.exitCode),
   },
-}).createMachine({
+});
+
+export const containerMachine = containerSetup.createMachine({
   id: 'container',
   context: ({ input }) =>
     input ?? {
@@ -182,14 +196,11 @@ export const containerMachine = setup({
     },
     stopping: { on: { EXITED: 'done', FAILED: 'done' } },
     done: {},
-  },
+  } satisfies CheckedStates<typeof containerSetup, ContainerMachineState>,
 });
 
-export const containerStepper: PureStateMachineStepper<
-  ContainerMachineContext,
-  ContainerMachineEvent,
-  ContainerIntent
-> = createStateMachineStepper(containerMachine);
+export const containerStepper: PlainStateStepper<ContainerMachineContext, ContainerMachineEvent, ContainerIntent> =
+  withPlainState(containerMachine);
 
 /** The state of a container's newest attempt in the runtime. */
 export type ContainerObservation =

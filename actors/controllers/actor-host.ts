@@ -8,11 +8,7 @@
  */
 import type { AnyMachineSnapshot } from 'xstate';
 import type { KindLifecycle, LifecycleStateDescription } from '#actors/life.ts';
-import {
-  type ControllerMachineStep,
-  ControllerMachineStepper,
-  type StateMachineDecision,
-} from '#actors/machine-step.ts';
+import { type MachineStep, MachineStepper, type StateMachineDecision } from '#actors/machine-step.ts';
 import { type LifecycleEvent, planExecutorMachine, type WriteStatusIntent } from '#actors/machine.ts';
 import type { ActorIntent, ActorObservation, IntentFailure, ReconcilePlan } from '#actors/plan.ts';
 import { isApiError } from '#src/api/api-error.ts';
@@ -150,7 +146,7 @@ const NO_PARTS: ReadonlyMap<number, string> = new Map();
 
 class Host<I extends ActorIntent> implements ActorHost {
   readonly #kind: ActorKind<I>;
-  readonly #stepper: ControllerMachineStepper<I>;
+  readonly #stepper: MachineStepper<I>;
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #informerFor: InformerFor;
@@ -167,7 +163,7 @@ class Host<I extends ActorIntent> implements ActorHost {
   constructor({ kind, clock, metrics, workers, informerFor, ...setup }: HostSetup<I>) {
     const log = setup.log.scope(`actor-${kind.kind}`);
     this.#kind = kind;
-    this.#stepper = new ControllerMachineStepper(kind.life.machine ?? planExecutorMachine);
+    this.#stepper = new MachineStepper(kind.life.machine ?? planExecutorMachine);
     this.#clock = clock;
     this.#log = log;
     this.#informerFor = informerFor;
@@ -295,7 +291,7 @@ class Host<I extends ActorIntent> implements ActorHost {
   }
 
   /** Sends an event to the actor's machine, and starts the timers that the step requests. */
-  #send(memory: ActorMemory, event: LifecycleEvent): ControllerMachineStep<I> {
+  #send(memory: ActorMemory, event: LifecycleEvent): MachineStep<I> {
     const step = this.#stepper.step(memory.snapshot, event);
     memory.snapshot = step.snapshot;
     if (step.retryAfterMs !== undefined) memory.arm('retry', step.retryAfterMs);

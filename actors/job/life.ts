@@ -15,7 +15,7 @@ export type JobIntent =
   | { readonly kind: 'claimPods'; readonly adopt: readonly Pod[]; readonly disown: readonly Pod[] }
   | { readonly kind: 'deleteJob' };
 
-const AFTER_THE_END = ['ending', 'expiring', 'idle'];
+const AFTER_THE_END = ['ending', 'expiring', 'idle'] as const;
 
 export const jobMachine = setupLifecycleMachine<JobObservation, JobIntent>()({
   id: 'job',

@@ -12,11 +12,23 @@
  */
 import { assign, setup } from 'xstate';
 import { backoffMs } from '#src/base/backoff.ts';
-import {
-  createStateMachineStepper,
-  type PureStateMachineStepper,
-  type StateMachineSnapshot,
-} from '../container/stepper.ts';
+import type { CheckedStates } from '../checked-states.ts';
+import { withPlainState, type PlainStateStepper, type StateMachineSnapshot } from '../container/plain-state.ts';
+
+type PodMachineState =
+  | 'new'
+  | 'preparing'
+  | 'retrying'
+  | 'initializing'
+  | 'running'
+  | 'lost'
+  | 'finished'
+  | 'expiring'
+  | 'expired'
+  | 'terminating'
+  | 'cleaning'
+  | 'cleaningLater'
+  | 'gone';
 
 export interface PodMachineContext {
   /** The number of sandboxes created so far, which is the attempt number of the next one. */
@@ -59,17 +71,25 @@ export type PodIntent =
   | { kind: 'timer'; name: 'retry'; delayMs: number };
 
 /** The states in which no container runs or will start. */
-export const STOPPED_POD_STATES: readonly string[] = ['finished', 'expired', 'cleaning', 'cleaningLater', 'gone'];
+export const STOPPED_POD_STATES: readonly string[] = [
+  'finished',
+  'expired',
+  'cleaning',
+  'cleaningLater',
+  'gone',
+] satisfies PodMachineState[];
 
 const RETRY_FIRST_MS = 1000;
 const RETRY_MAX_MS = 60_000;
 
-export const podMachine = setup({
+const podSetup = setup({
   types: { context: {} as PodMachineContext, events: {} as PodMachineEvent, input: {} as PodMachineContext },
   actions: {
-    intent: (_context, _params: PodIntent) => undefined,
+    intent: (_context, intent: PodIntent) => intent,
   },
-}).createMachine({
+});
+
+export const podMachine = podSetup.createMachine({
   id: 'pod',
   context: ({ input }) => input ?? { sandboxAttempt: 0, failures: 0 },
   initial: 'new',
@@ -148,11 +168,10 @@ export const podMachine = setup({
       on: { 'TIMER.retry': 'cleaning' },
     },
     gone: { entry: { type: 'intent', params: { kind: 'forget' } } },
-  },
+  } satisfies CheckedStates<typeof podSetup, PodMachineState>,
 });
 
-export const podStepper: PureStateMachineStepper<PodMachineContext, PodMachineEvent, PodIntent> =
-  createStateMachineStepper(podMachine);
+export const podStepper: PlainStateStepper<PodMachineContext, PodMachineEvent, PodIntent> = withPlainState(podMachine);
 
 export interface PodObservation {
   deleting: boolean;

@@ -24,7 +24,7 @@ import {
   type PodMachineEvent,
   type PodObservation,
 } from '#actors/pod/pod.ts';
-import type { PureStateMachineStepper, StateMachineSnapshot } from '#actors/container/stepper.ts';
+import type { PlainStateStepper, StateMachineSnapshot } from '#actors/container/plain-state.ts';
 import type { ActorIntent } from '#actors/plan.ts';
 
 const policies: RestartPolicy[] = ['Always', 'OnFailure', 'Never'];
@@ -213,7 +213,7 @@ test('Pod state machine: no event leads from termination back to an earlier stat
       );
 });
 
-type AnyStepper = PureStateMachineStepper<object, { type: string }, ActorIntent>;
+type AnyStepper = PlainStateStepper<object, { type: string }, ActorIntent>;
 
 test("the Pod and container steppers return the same result as xstate's own transition function", (t) => {
   const events = [

@@ -5,7 +5,7 @@
  * (default 4).
  * test/actors/machines/ also has a test for each of the listed transitions.
  */
-import type { AnyActorScope, AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
+import type { AnyActorScope, AnyStateMachine, AnyStateNode, AnyTransitionDefinition, InspectionEvent } from 'xstate';
 import { containerMachine } from '#actors/container/container.ts';
 import { CONTROLLER_STATE_MACHINES } from '#actors/lifecycles.ts';
 import { podMachine } from '#actors/pod/pod.ts';
@@ -26,9 +26,12 @@ for (const machine of machines) {
   machine.transition = (snapshot, event, scope: AnyActorScope) => {
     if (!inspected.has(scope)) {
       inspected.add(scope);
-      scope.system.inspect((step) => {
+      const system = scope.system as unknown as { _sendInspectionEvent: (step: InspectionEvent) => void };
+      const toStepper = system._sendInspectionEvent;
+      system._sendInspectionEvent = (step) => {
         if (step.type === '@xstate.microstep') for (const one of step._transitions) taken.add(one);
-      });
+        toStepper(step);
+      };
     }
     return transition(snapshot, event, scope);
   };

@@ -15,7 +15,7 @@ import {
   type PodMachineEvent,
   type PodIntent,
 } from '#actors/pod/pod.ts';
-import type { StateMachineSnapshot } from '#actors/container/stepper.ts';
+import type { StateMachineSnapshot } from '#actors/container/plain-state.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';

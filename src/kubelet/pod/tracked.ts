@@ -13,7 +13,7 @@ import {
   mayRestartContainer,
   type RestartPolicy,
 } from '#actors/container/outcome.ts';
-import type { StateMachineSnapshot } from '#actors/container/stepper.ts';
+import type { StateMachineSnapshot } from '#actors/container/plain-state.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Container, ResourceRequirements } from '#src/api/objects/container.ts';
 import type { ContainerStateTerminated, ContainerStatus, Pod } from '#src/api/objects/pod.ts';

@@ -8,7 +8,7 @@ import { getShortestPaths } from 'xstate/graph';
 import { planDeploymentSteps } from '#actors/deployment/plan.ts';
 import { planJob } from '#actors/job/plan.ts';
 import { CONTROLLER_STATE_MACHINES } from '#actors/lifecycles.ts';
-import { ControllerMachineStepper } from '#actors/machine-step.ts';
+import { MachineStepper } from '#actors/machine-step.ts';
 import type { IntentRetryState, LifecycleEvent } from '#actors/machine.ts';
 import { type Case, CASES, rolloutOf } from './cases.ts';
 
@@ -21,7 +21,7 @@ const RETRY: LifecycleEvent = { type: 'TIMER.retry' };
 
 /** Runs one row of cases.ts as the actor host would, with every requested action (intent) succeeding. */
 function play(machine: AnyStateMachine, { facts, refused, intents: wanted }: Case): object {
-  const stepper = new ControllerMachineStepper(machine);
+  const stepper = new MachineStepper(machine);
   let snapshot = stepper.initial;
   for (const event of refused === undefined ? [] : [refusal(refused), RETRY])
     ({ snapshot } = stepper.step(snapshot, event));
@@ -50,7 +50,7 @@ function playBackoff(machine: AnyStateMachine, { facts: own }: Case): string[] {
   const facts = { ...own, status: {} };
   const done: LifecycleEvent = { type: 'DONE', facts, intents: [] };
   const events: LifecycleEvent[] = [refusal('a', true), refusal('a'), { type: 'OBSERVED', facts }, done, RETRY, done];
-  const stepper = new ControllerMachineStepper(machine);
+  const stepper = new MachineStepper(machine);
   let snapshot = stepper.initial;
   return events.map((event) => {
     const step = stepper.step(snapshot, event);
@@ -140,7 +140,7 @@ for (const [kind, cases] of Object.entries(CASES)) {
   });
 
   test(`${kind} state machine: without failures, the decision is the same from every state as from the initial state`, (t) => {
-    const stepper = new ControllerMachineStepper(machine);
+    const stepper = new MachineStepper(machine);
     const decide = (from: AnyMachineSnapshot, event: LifecycleEvent): unknown => {
       const { snapshot, intents, wakeAfterMs } = stepper.step(from, event);
       return [snapshot.value, intents, wakeAfterMs];

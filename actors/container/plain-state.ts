@@ -1,12 +1,11 @@
 /**
- * Runs the Pod and container state machines as pure functions: a state and an event go in, the next state and intents
- * come out. No xstate actor is ever started. Timers and effects are intents, which the kubelet carries out and reports
- * back as events.
- * Imports: xstate.
+ * Lets the kubelet hold the state of a Pod's or container's machine as plain data, which it can derive from the runtime
+ * after a restart. The steps are those of ../machine-step.ts.
+ * Imports: xstate's types.
  */
-import type { AnyActorScope, AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
+import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate';
+import { MachineStepper } from '../machine-step.ts';
 import type { ActorIntent } from '../plan.ts';
-import { createUnstartedActorScope } from '#actors/unstarted-scope.ts';
 
 /** The state of a machine between two events, as plain data. */
 export interface StateMachineSnapshot<Context = unknown> {
@@ -21,24 +20,15 @@ export interface StateMachineStepResult<Context, I extends ActorIntent> {
   changed: boolean;
 }
 
-export interface PureStateMachineStepper<Context, Event extends { type: string }, I extends ActorIntent> {
+export interface PlainStateStepper<Context, Event extends { type: string }, I extends ActorIntent> {
   step(state: StateMachineSnapshot<Context>, event: Event): StateMachineStepResult<Context, I>;
 }
 
-/**
- * Creates a stepper for a machine. The machine must have no nested states, and its only actions are `assign` and
- * `intent` (with the intent as `params`).
- */
-export function createStateMachineStepper<Context, Event extends { type: string }, I extends ActorIntent>(
+/** The machine must have no nested states, no transitions at its root, and no `writeStatus` or `timer` action. */
+export function withPlainState<Context, Event extends { type: string }, I extends ActorIntent>(
   machine: AnyStateMachine,
-): PureStateMachineStepper<Context, Event, I> {
-  let intents: I[] = [];
-  const scope: AnyActorScope = {
-    ...createUnstartedActorScope(),
-    actionExecutor({ type, params }) {
-      if (type === 'intent') intents.push(params as unknown as I);
-    },
-  };
+): PlainStateStepper<Context, Event, I> {
+  const stepper = new MachineStepper<I, Event>(machine);
   const heeded = new Map(Object.values(machine.states).map(({ key, ownEvents }) => [key, new Set(ownEvents)]));
   /**
    * Caches the xstate snapshot of each state that a step returned, because most steps continue from the previous one.
@@ -48,12 +38,11 @@ export function createStateMachineStepper<Context, Event extends { type: string 
     step(state, event) {
       // Fast path: most container runtime events report nothing new, and the current state has no transition for them.
       if (heeded.get(state.value)?.has(event.type) !== true) return { state, intents: [], changed: false };
-      intents = [];
       const before = snapshots.get(state) ?? (machine.resolveState(state) as AnyMachineSnapshot);
-      const after = machine.transition(before, event as AnyEventObject, scope) as AnyMachineSnapshot;
+      const { snapshot: after, intents } = stepper.step(before, event);
       const next = { value: after.value as string, context: after.context as Context };
       snapshots.set(next, after);
-      return { state: next, intents, changed: after !== before };
+      return { state: next, intents: intents as I[], changed: after !== before };
     },
   };
 }
