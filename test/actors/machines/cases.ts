@@ -8,6 +8,7 @@ import type { NodeObservation } from '#actors/node/life.ts';
 import type { ActorObservation } from '#actors/plan.ts';
 import type { ReplicaSetObservation } from '#actors/replicaset/plan.ts';
 import { type ObservedService, observeService } from '#actors/service/facts.ts';
+import type { EndpointSlicesPlan } from '#actors/service/plan.ts';
 import { parseAddressRange } from '#src/api/address-pool.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoint, Service } from '#src/api/objects/service.ts';
@@ -62,6 +63,20 @@ const replicaSet = casesOf<Partial<ReplicaSetObservation>>(
       'rampingUp',
       [1, 2, 4, 2].map(create),
       { refused: 'createPods' },
+    ],
+    ['a single missing Pod is created', { missing: 1 }, 'scalingUp', [create(1)]],
+    [
+      'the last batch may be a single Pod',
+      { missing: 4 },
+      'rampingUp',
+      [1, 2, 1].map(create),
+      { refused: 'createPods' },
+    ],
+    [
+      'a Pod that no longer matches is released',
+      { release: [ref] },
+      'claiming',
+      [{ kind: 'claimPods', release: [ref] }],
     ],
     ['surplus Pods are deleted', { surplus: [ref] }, 'scalingDown', [{ kind: 'deletePods', pods: [ref] }]],
     [
@@ -158,6 +173,7 @@ const deployment = casesOf<DeploymentInput>(
     ['a paused one takes a size', rolloutOf([setOf('old', 0)], { paused: true }), 'scaling', [scale('old', 4)]],
     ['a paused one prunes its history', rolloutOf(done, { paused: true, revisionHistoryLimit: 0 }), 'pruning', [prune]],
     ['Recreate stops all old Pods first', rolloutOf([setOf('old', 4)], recreate), 'scaling', [scale('old', 0)]],
+    ['Recreate stops a single old Pod', rolloutOf([setOf('old', 1)], recreate), 'scaling', [scale('old', 0)]],
     ['Recreate waits for old Pods', rolloutOf([setOf('old', 0, { replicas: 1 })], recreate), 'draining', [writeStatus]],
     [
       'Recreate then creates the new ReplicaSet',
@@ -199,6 +215,30 @@ const deployment = casesOf<DeploymentInput>(
       [scale('old', 2)],
     ],
     ['a complete rollout prunes its history', rolloutOf(done, { revisionHistoryLimit: 0 }), 'pruning', [prune]],
+    [
+      'an incomplete rollout keeps its history',
+      rolloutOf([...unavailable, setOf('old', 0)], { revisionHistoryLimit: 0 }),
+      'waiting',
+      [writeStatus],
+    ],
+    [
+      'an incomplete rollout prunes its history while it is paused',
+      rolloutOf([...unavailable, setOf('old', 0)], { paused: true, revisionHistoryLimit: 0 }),
+      'pruning',
+      [prune],
+    ],
+    [
+      'a ReplicaSet that no longer matches is released',
+      rolloutOf([setOf('new', 4)], { selector: { matchLabels: { app: 'other' } } }),
+      'claiming',
+      [{ kind: 'claimReplicaSets', release: [{ name: 'new' }] }],
+    ],
+    [
+      'a single ReplicaSet with an outdated revision is annotated',
+      rolloutOf([setOf('new', 4, {}, { [DEPLOYMENT_REVISION_ANNOTATION]: '1' }), setOf('old', 0)]),
+      'annotating',
+      [{ kind: 'annotate', replicaSets: [{ name: 'new' }], revision: undefined }],
+    ],
     ['a rollout completes', rolloutOf(done), 'complete', [writeStatus]],
     [
       'unavailable Pods are waited for until the deadline',
@@ -211,6 +251,25 @@ const deployment = casesOf<DeploymentInput>(
       'past its deadline it is stalled',
       rolloutOf(unavailable, { progressDeadlineSeconds: 60 }, progressed(60)),
       'stalled',
+      [writeStatus],
+    ],
+  ],
+);
+
+/** The later guards meet these facts when an experiment's `lacksNewReplicaSet` postpones the new ReplicaSet. */
+const postponedRollout = casesOf<DeploymentInput>(
+  (input) => ({ ...observeDeployment(input, { nowMs: NOW_MS }), draft: undefined }),
+  [
+    [
+      'a rollout scales nothing while the new ReplicaSet is postponed',
+      rolloutOf([setOf('old', 4)]),
+      'waiting',
+      [writeStatus],
+    ],
+    [
+      'Recreate scales nothing while the new ReplicaSet is postponed',
+      rolloutOf([setOf('old', 0)], recreate),
+      'waiting',
       [writeStatus],
     ],
   ],
@@ -257,6 +316,18 @@ const service = casesOf<ObservedService>(observeService, [
     [],
   ],
   ['a load balancer waits for an address', serviceOf(balancer, [{ ready: true }]), 'awaitingAddress', []],
+  [
+    'a load balancer with an address is serving',
+    serviceOf(balancer, [{ ready: true }], { status: deletedWith('192.0.2.10').status }),
+    'serving',
+    [],
+  ],
+  [
+    'a deleted load balancer without an address waits for none',
+    serviceOf(balancer, [], { metadata: { deletionTimestamp: 'now' } }),
+    'noEndpoints',
+    [],
+  ],
   ['an ExternalName needs no endpoints', serviceOf({ type: 'ExternalName' }), 'external', []],
   ['a Service with one ready endpoint is serving', serviceOf({}, [terminating, { ready: true }]), 'serving', []],
   [
@@ -267,6 +338,25 @@ const service = casesOf<ObservedService>(observeService, [
   ],
   ['endpoints that are not ready do not count', serviceOf({}, [{ ready: false }]), 'noEndpoints', []],
 ]);
+
+const settledService = observeService(serviceOf({}));
+const oneSlice = serviceOf({}).slices;
+const writeSlices = { kind: 'writeSlices' };
+
+const sliceChanges = casesOf<Partial<EndpointSlicesPlan>>(
+  (changes) => ({ ...settledService, changes: { ...settledService.changes, ...changes } }),
+  [
+    ['a single missing EndpointSlice is created', { create: oneSlice }, 'writing', [writeSlices]],
+    ['a single outdated EndpointSlice is updated', { update: oneSlice }, 'writing', [writeSlices]],
+    ['a single surplus EndpointSlice is removed', { remove: oneSlice }, 'writing', [writeSlices]],
+    [
+      'outdated Endpoints are written although the EndpointSlices are current',
+      { endpoints: { metadata: ref } },
+      'writing',
+      [writeSlices],
+    ],
+  ],
+);
 
 const newJob = observeJob({ job: { metadata: {}, spec: { template: {} } }, pods: [] }, { nowMs: NOW_MS, steadyMs: 0 });
 const release = { kind: 'releasePods' };
@@ -304,6 +394,14 @@ const job = casesOf<Partial<JobObservation>>(
       'scaling',
       [release, create(2)],
     ],
+    ['a single missing Pod is created', { missing: 1 }, 'scaling', [create(1)]],
+    [
+      'the back-off lasts to its last millisecond',
+      { missing: 1, backoffMs: 1 },
+      'waiting',
+      [writeStatus],
+      { wakeAfterMs: 1 },
+    ],
     ['a running one wakes at its deadline', { deadlineInMs: 800 }, 'running', [writeStatus], { wakeAfterMs: 800 }],
     ['an ending one still claims Pods', { hasOutcome: true, disown: [pod] }, 'ending', [{ kind: 'claimPods' }]],
     [
@@ -337,6 +435,13 @@ const job = casesOf<Partial<JobObservation>>(
       [{ kind: 'deleteJob' }],
     ],
     ['it waits for its time to live', { isFinished: true, expiresInMs: 600 }, 'expiring', [], { wakeAfterMs: 600 }],
+    [
+      'the time to live lasts to its last millisecond',
+      { isFinished: true, expiresInMs: 1 },
+      'expiring',
+      [],
+      { wakeAfterMs: 1 },
+    ],
     ['without a time to live it stays', { isFinished: true }, 'idle', []],
   ],
 );
@@ -405,6 +510,14 @@ const node = casesOf<Partial<NodeObservation>>(
     ['then lost ones are removed', { lostPods: [pod] }, 'removingPods', remove],
     ['a refused mark does not hold up evictions', allSteps, 'evicting', evict, { refused: 'markPodsNotReady' }],
     ['a refused eviction does not hold up removals', allSteps, 'removingPods', remove, { refused: 'evictPods' }],
+    [
+      'a refused mark is repeated if no other step is due',
+      { readyPods: [pod] },
+      'markingPods',
+      mark,
+      { refused: 'markPodsNotReady' },
+    ],
+    ['the grace period lasts to its last millisecond', { graceLeftMs: 1 }, 'recovering', [], { wakeAfterMs: 1 }],
     ['a ready one is watched until its grace ends', { ...heard, ready: 'True' }, 'healthy', [], { wakeAfterMs: 900 }],
     [
       'a shutdown is told from a failure',
@@ -427,9 +540,9 @@ const node = casesOf<Partial<NodeObservation>>(
 );
 
 export const CASES: Readonly<Record<string, Case[]>> = {
-  Deployment: deployment,
+  Deployment: [...deployment, ...postponedRollout],
   Job: job,
   Node: node,
   ReplicaSet: replicaSet,
-  Service: service,
+  Service: [...service, ...sliceChanges],
 };

@@ -1,5 +1,6 @@
 /**
- * Runs the controllers' state machines against the rows of cases.ts, and checks that those rows cover every transition.
+ * Runs the controllers' state machines against the rows of cases.ts, and checks that those rows cover every transition
+ * and every boundary of a guard.
  */
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
@@ -11,6 +12,7 @@ import { CONTROLLER_STATE_MACHINES } from '#actors/lifecycles.ts';
 import { MachineStepper } from '#actors/machine-step.ts';
 import type { IntentRetryState, LifecycleEvent } from '#actors/machine.ts';
 import { type Case, CASES, rolloutOf } from './cases.ts';
+import { survivingMutants } from './guard-mutants.ts';
 
 const refusal = (intent: string, isStale = false): LifecycleEvent => ({
   type: 'REFUSED',
@@ -106,10 +108,19 @@ for (const [kind, cases] of Object.entries(CASES)) {
     t.deepEqual(playBackoff(machine, cases[0]!), BACKOFF);
   });
 
+  const passes = (changed: AnyStateMachine): boolean =>
+    cases.every((row) => isDeepStrictEqual(play(changed, row), outcomeOf(row))) &&
+    isDeepStrictEqual(playBackoff(changed, cases[0]!), BACKOFF);
+
+  test(`${kind} state machine: moving a boundary, or flipping or dropping a condition, in any guard makes a decision test fail`, async (t) => {
+    const guards = { specifier: `#actors/${kind.toLowerCase()}/life.ts`, name: 'guards' };
+    const survivors = await survivingMutants(guards, (life: Record<string, AnyStateMachine>) =>
+      passes(life[`${machine.id}Machine`]!),
+    );
+    t.deepEqual(survivors, []);
+  });
+
   test(`${kind} state machine: removing any one transition makes a decision test fail`, (t) => {
-    const passes = (changed: AnyStateMachine): boolean =>
-      cases.every((row) => isDeepStrictEqual(play(changed, row), outcomeOf(row))) &&
-      isDeepStrictEqual(playBackoff(changed, cases[0]!), BACKOFF);
     const rebuilt = (config: NodeConfig): AnyStateMachine =>
       createMachine(config as never, machine.implementations as never);
     const mutants = [...withoutOne(machine.config as NodeConfig, 'any state')];

@@ -6,7 +6,9 @@ import test from 'ava';
 import { type AnyMachineSnapshot, type AnyStateMachine, transition } from 'xstate';
 import { getShortestPaths } from 'xstate/graph';
 import { containerMachine, deriveContainerState } from '#actors/container/container.ts';
+import * as outcome from '#actors/container/outcome.ts';
 import { podMachine } from '#actors/pod/pod.ts';
+import { survivingMutants } from './guard-mutants.ts';
 
 type Table = Record<string, Record<string, string>>;
 
@@ -78,3 +80,22 @@ for (const [machine, table, context] of MACHINES) {
     );
   });
 }
+
+/** The cases of `mayRestart`, the only guard of the two machines: after which of the exit codes 0, 1 and 2 it is true. */
+const RESTARTS: [outcome.ExitedContainer, exitCodes: number[]][] = [
+  [{ restartPolicy: 'Always' }, [0, 1, 2]],
+  [{ restartPolicy: 'OnFailure' }, [1, 2]],
+  [{ restartPolicy: 'Never' }, []],
+  [{ restartPolicy: 'Never', rules: [{ operator: 'In', exitCodes: [1] }] }, [1]],
+  [{ restartPolicy: 'Never', rules: [{ operator: 'NotIn', exitCodes: [1] }] }, [0, 2]],
+];
+
+test('container: policy, rules and exit code decide a restart, and no condition can be flipped or dropped', async (t) => {
+  const wrongRows = ({ mayRestartContainer }: typeof outcome) =>
+    RESTARTS.filter(([container, codes]) =>
+      [0, 1, 2].some((code) => mayRestartContainer(container, code) !== codes.includes(code)),
+    );
+  t.deepEqual(wrongRows(outcome), []);
+  const guard = { specifier: '#actors/container/outcome.ts', name: 'mayRestartContainer' };
+  t.deepEqual(await survivingMutants(guard, (mutant: typeof outcome) => wrongRows(mutant).length === 0), []);
+});
