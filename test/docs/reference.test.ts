@@ -10,7 +10,7 @@ import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
 import { NGINX_ANNOTATION_RULES } from '#src/network/ingress/annotation-rules.ts';
 import { NGINX_ANNOTATION_PREFIX, proxySettingsFromAnnotations } from '#src/network/ingress/annotations.ts';
 import { parseNodeConfig } from '#src/node/settings/config.ts';
-import { BUILTIN_METRIC_RULES } from '#src/telemetry/process/metrics.ts';
+import { BUILTIN_METRIC_RULES } from '#src/telemetry/rules/built-in.ts';
 
 const root = new URL('../../', import.meta.url);
 const read = (path: string): string => readFileSync(new URL(path, root), 'utf8');

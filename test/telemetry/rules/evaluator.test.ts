@@ -7,7 +7,7 @@ import { createSeriesRequestHandlers } from '#src/telemetry/api/peer-handlers.ts
 import { createClusterSeriesSource } from '#src/telemetry/api/all-nodes-source.ts';
 import { parsePromql } from '#src/telemetry/promql/read.ts';
 import { createPrometheusRuleEvaluator, type PrometheusRuleEvaluator } from '#src/telemetry/rules/evaluator.ts';
-import { BUILTIN_METRIC_RULES } from '#src/telemetry/process/metrics.ts';
+import { BUILTIN_METRIC_RULES } from '#src/telemetry/rules/built-in.ts';
 import { parsePrometheusRuleGroups } from '#src/telemetry/rules/groups.ts';
 import { STALE_MARKER, type SeriesSource } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
