@@ -40,7 +40,7 @@ const MAY_IMPORT = {
   federation: ['base', 'consensus', 'cluster'],
   'federation/workloads': ['base', 'api', 'client', 'federation', 'cluster', 'pkg:yaml'],
   server: ['base', 'api', 'client', 'pkg:yaml'],
-  telemetry: ['base', 'api', 'client'],
+  telemetry: ['base', 'api', 'client', 'pkg:@noble'],
   volumes: ['base', 'cluster'],
   // A core like raft: the simulator plays it.
   'volumes/replication': ['base/*', 'volumes/record.ts'],

@@ -2,9 +2,9 @@
  * Relabels targets and samples as Prometheus does.
  * Source: Prometheus 3, model/relabel.
  */
+import { md5 } from '@noble/hashes/legacy.js';
 import { compileRegexp, type Regexp } from '#src/base/re2.ts';
 import type { Relabeling } from '#src/telemetry/scrape/target.ts';
-import { md5 } from './md5.ts';
 
 type Labels = Record<string, string>;
 type Step = (labels: Labels) => Labels | undefined;
@@ -85,4 +85,4 @@ function filled(template: string, groups: readonly string[]): string {
 
 /** Returns the last 8 bytes of the hash as a number, modulo `modulus`. */
 const shardOf = (text: string, modulus: number): string =>
-  String(new DataView(md5(text).buffer).getBigUint64(8) % BigInt(modulus));
+  String(new DataView(md5(new TextEncoder().encode(text)).buffer).getBigUint64(8) % BigInt(modulus));

@@ -1,14 +1,5 @@
-import { createHash } from 'node:crypto';
 import test from 'ava';
-import { md5 } from '#src/telemetry/md5.ts';
 import { compileRelabelings } from '#src/telemetry/relabel.ts';
-
-test("md5 matches Node's MD5 for texts of all lengths around the block size", (t) => {
-  for (let length = 0; length < 200; length += 1) {
-    const text = 'ä7'.repeat(length).slice(0, length);
-    t.is(Buffer.from(md5(text)).toString('hex'), createHash('md5').update(text).digest('hex'), `${length} characters`);
-  }
-});
 
 test('hashmod assigns targets to the same shards as Prometheus', (t) => {
   const common = { separator: ';', regex: '(.*)', replacement: '$1' };

@@ -64,3 +64,18 @@ test('changedLines shows only changed lines, with three lines of context', (t) =
   );
   t.deepEqual(changedLines('a\nb', 'a\nb'), []);
 });
+
+test('changedLines finds two changes that are thousands of lines apart', (t) => {
+  const lines = Array.from({ length: 5000 }, (_, at) => `line ${at}`);
+  const shown = changedLines(lines.join('\n'), lines.with(1, 'other').toSpliced(4990, 1).join('\n'));
+  t.deepEqual(
+    shown.flatMap(({ sign, text }) => ('+-'.includes(sign) ? [sign + text] : [])),
+    ['-line 1', '+other', '-line 4990'],
+  );
+});
+
+test('changedLines shows a text with too many changes as removed and added', (t) => {
+  const textOf = (word: string) => Array.from({ length: 1000 }, (_, at) => `${word} ${at}`).join('\nsame\n');
+  const signs = changedLines(textOf('old'), textOf('new')).map(({ sign }) => sign);
+  t.is(signs.join(''), '-'.repeat(1999) + '+'.repeat(1999));
+});
