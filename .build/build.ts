@@ -20,7 +20,7 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { findProgramCommit } from '../src/host/commit.ts';
-import { BUNDLE_CACHE_DIRECTORY, FULL_BUNDLE_FILE, RELEASE_BUNDLE_FOLDER } from '../src/cli/joined.ts';
+import { BUNDLE_CACHE_DIRECTORY, FULL_BUNDLE_FILE, RELEASE_BUNDLE_FOLDER } from '../src/cli/bundles.ts';
 import { SERVER_V8_FLAGS } from '../src/cli/local/processes.ts';
 import { COMPILE_AHEAD_FLAGS } from './compile-ahead.ts';
 import { buildDebianPackage } from './debian.ts';

@@ -1,28 +1,38 @@
-/** Bundles the modules of the program into a few files, which load faster (src/cli/joined.ts). */
+/** Bundles the modules of the program into a few files, which load faster (src/cli/bundles.ts). */
 import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, type BuildOptions, type Metafile, type Plugin } from 'esbuild';
-import { COMMANDS_BY_BUNDLE, FULL_BUNDLE_FILE, TEST_CLUSTER_COMMAND } from '../src/cli/joined.ts';
+import {
+  type CommandBundle,
+  FULL_BUNDLE_FILE,
+  SINGLE_FILE_BUNDLES,
+  type SingleFileBundle,
+  TEST_CLUSTER_BUNDLE,
+} from '../src/cli/bundles.ts';
+import { COMMANDS } from '../src/cli/command-table.ts';
 
+/** Returns the modules of the commands in these bundles, as the alternatives of a pattern: `commands/up|commands/down`. */
+function commandModules(...bundles: CommandBundle[]): string {
+  const commands = Object.entries(COMMANDS).filter(([, { bundle }]) => bundles.includes(bundle));
+  const modules = commands.map(([name, { run }]) => {
+    const module = /import\('\.\/([\w/-]+)\.ts'\)/.exec(String(run))?.[1];
+    if (module === undefined) throw new Error(`'run' of the command ${name} must import its module by a literal path`);
+    return module;
+  });
+  return modules.join('|');
+}
+
+/** Returns a pattern for the modules left out of a bundle that contains only its own commands. */
+const apartFrom = (bundle: CommandBundle): RegExp =>
+  new RegExp(`^\\./(?!(${commandModules(bundle)})\\.)(agent|(sim|lab|commands)/[\\w-]+)\\.(ts|js)$`);
 /**
  * Matches the modules left out of the server bundle. A server needs no other command, and unused source text would stay
  * in its memory.
  */
-const APART = /^\.\/(agent|sim\/sim|lab\/lab|commands\/(?!server\.)[\w-]+)\.(ts|js)$/;
-/**
- * Matches the modules left out of the CLI bundle: the server, the simulator and the lab, whose processes run from their
- * own modules.
- */
-const APART_OR_NODE = /^\.\/(sim\/sim|lab\/lab|commands\/server)\.(ts|js)$/;
-/**
- * Returns a pattern for the modules left out of a bundle that contains only the given commands. Some commands are
- * defined in the module `lifecycle`.
- */
-const apartFrom = (commands: readonly string[]): RegExp => {
-  const modules = commands.map((name) => (name === 'start' ? 'lifecycle' : name)).join('|');
-  return new RegExp(`^\\./(sim|lab|commands)/(?!(${modules})\\.)[\\w-]+\\.(ts|js)$`);
-};
+const APART = apartFrom('server');
+/** Matches the modules left out of the shared bundle. */
+const APART_OR_NODE = new RegExp(`^\\./(${commandModules('server', 'none')})\\.(ts|js)$`);
 /**
  * Matches every import that `APART`, `APART_OR_NODE` or a pattern from `apartFrom` can match. It serves as the esbuild
  * plugin's filter, because each call of a plugin costs more than bundling a module.
@@ -81,13 +91,12 @@ export async function bundleModules(joining: BundleOptions): Promise<Map<string,
     return [...own, 'package-lock.json'].map((path) => join(joining.root, path));
   };
   const joined = new Map([[FULL_BUNDLE_FILE, modulesOf(ofWhole, others.metafile)]]);
-  for (const name of Object.keys(COMMANDS_BY_BUNDLE))
-    joined.set(`${name}.cjs`, modulesOf(await joinQuick(setup, name)));
+  for (const name of SINGLE_FILE_BUNDLES) joined.set(`${name}.cjs`, modulesOf(await joinQuick(setup, name)));
   return joined;
 }
 
-/** Builds only the named bundles of `COMMANDS_BY_BUNDLE`. All other commands then run from their source modules. */
-export async function bundleQuickCommands(joining: BundleOptions, names: readonly string[]): Promise<void> {
+/** Builds only the named bundles. All other commands then run from their source modules. */
+export async function bundleQuickCommands(joining: BundleOptions, names: readonly SingleFileBundle[]): Promise<void> {
   const setup = setupOf(joining);
   for (const name of names) await joinQuick(setup, name);
 }
@@ -137,10 +146,10 @@ async function joinScript({ into, common }: Setup, file: string, plugins: Plugin
   return metafile;
 }
 
-async function joinQuick(setup: Setup, name: string): Promise<Metafile> {
+async function joinQuick(setup: Setup, name: SingleFileBundle): Promise<Metafile> {
   const { into, common } = setup;
-  const plugins = [setup.without(apartFrom(COMMANDS_BY_BUNDLE[name] ?? [])), lazyYaml];
-  if (name === TEST_CLUSTER_COMMAND) return await joinScript(setup, `${name}.cjs`, plugins);
+  const plugins = [setup.without(apartFrom(name)), lazyYaml];
+  if (name === TEST_CLUSTER_BUNDLE) return await joinScript(setup, `${name}.cjs`, plugins);
   const { metafile } = await build({
     ...common,
     outfile: join(into, `${name}.cjs`),

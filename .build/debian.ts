@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type * as Program from '../src/cli/cli.ts';
 import { completionScriptFor } from '../src/cli/commands/completion.ts';
-import { BUNDLE_CACHE_DIRECTORY, PROGRAM_ROOT, RELEASE_BUNDLE_FOLDER } from '../src/cli/joined.ts';
+import { BUNDLE_CACHE_DIRECTORY, PROGRAM_ROOT, RELEASE_BUNDLE_FOLDER } from '../src/cli/bundles.ts';
 import { DEBIAN_SYSTEMD_UNIT } from '../src/cli/machine/unit.ts';
 import { appendFiles, packFolder, tarFolder } from './packing.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Builds the bundles that src/cli/joined.ts loads, unless they exist already. Without esbuild the program runs from its
+ * Builds the bundles that src/cli/bundles.ts loads, unless they exist already. Without esbuild the program runs from its
  * sources.
  */
 import { execFileSync } from 'node:child_process';
@@ -13,7 +13,7 @@ import {
   FULL_BUNDLE_FILE,
   hashProgramSources,
   PROGRAM_ROOT,
-} from '../src/cli/joined.ts';
+} from '../src/cli/bundles.ts';
 
 /** The number of source versions whose bundles (15 MB each) are retained. */
 const KEPT = 6;

@@ -12,8 +12,8 @@ import {
   BUNDLE_CACHE_DIRECTORY,
   PROGRAM_ROOT,
   RELEASE_BUNDLE_FOLDER,
-  TEST_CLUSTER_COMMAND,
-} from '../src/cli/joined.ts';
+  TEST_CLUSTER_BUNDLE,
+} from '../src/cli/bundles.ts';
 import { findProgramCommit } from '../src/host/commit.ts';
 import { manifestToJsonLines } from '../src/host/manifests.ts';
 import { bundleQuickCommands } from './bundling.ts';
@@ -76,7 +76,7 @@ await bundleQuickCommands(
     into: resolve(TARGET, BUNDLE_CACHE_DIRECTORY.slice(PROGRAM_ROOT.length), RELEASE_BUNDLE_FOLDER),
     isMoved: true,
   },
-  ['run', TEST_CLUSTER_COMMAND],
+  ['run', TEST_CLUSTER_BUNDLE],
 );
 mkdirSync(dirname(MADE_OF), { recursive: true });
 writeFileSync(MADE_OF, state);

@@ -5,8 +5,6 @@
  * that .build/package.mjs has built from them.
  */
 import module, { createRequire } from 'node:module';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 
 const MAJOR_MIN = 26;
 const PARENT_CHECK_MS = 500;
@@ -19,6 +17,8 @@ const NODES = {
 const require = createRequire(import.meta.url);
 // `require` is used because an import would also load all of the module's lazy exports.
 const { existsSync } = require('node:fs');
+const { join } = require('node:path');
+const { fileURLToPath } = require('node:url');
 const root = fileURLToPath(new URL('../', import.meta.url));
 // The main module, whose location differs in a checkout, in the copy of this file in dist/, and in an installed
 // package.

@@ -21,9 +21,10 @@ const {
   currentBundleFolder,
   BUNDLE_PATH_VARIABLE,
   commandBundleFile,
-  TEST_CLUSTER_COMMAND,
+  TEST_CLUSTER_BUNDLE,
   FULL_BUNDLE_FILE,
-} = await import('./cli/joined.ts');
+} = await import('./cli/bundles.ts');
+const { COMMANDS } = await import('./cli/command-table.ts');
 const args = preferAgentCommand(process.argv.slice(2));
 const { main, keepCode } = await loadProgram(args[0]);
 process.exitCode = await main(args, keepCode);
@@ -35,19 +36,15 @@ export interface KontikiProgram {
 }
 
 async function loadProgram(command = ''): Promise<KontikiProgram> {
-  const quick = commandBundleFile(command);
-  if (quick !== undefined && command === TEST_CLUSTER_COMMAND) return await loadCompiled(quick);
+  const bundle = COMMANDS[command]?.bundle ?? 'shared';
+  const quick = commandBundleFile(bundle);
+  if (quick !== undefined && bundle === TEST_CLUSTER_BUNDLE) return await loadCompiled(quick);
   if (quick !== undefined) return createRequire(import.meta.url)(quick) as KontikiProgram;
-  // No node needs these commands, so .build/join.ts leaves them out of the bundle and they run from the sources.
-  const isApart = ['sim', 'lab'].includes(command);
-  // These helper processes run from the same bundle as the node that started them. Each copy of the program has its own
-  // classes, so errors from another copy would not be recognized.
-  const companions = ['ingress', 'telemetry', 'agent', 'api-worker', 'controller-process'];
-  const given = companions.includes(command) ? process.env[BUNDLE_PATH_VARIABLE] : undefined;
-  const folder = isApart ? undefined : (given ?? currentBundleFolder());
+  const given = bundle === 'inherited' ? process.env[BUNDLE_PATH_VARIABLE] : undefined;
+  const folder = bundle === 'none' ? undefined : (given ?? currentBundleFolder());
   if (folder === undefined) return await import('./cli/cli.ts');
   const { join } = await import('node:path');
-  if (command !== 'server') {
+  if (bundle !== 'server') {
     const { pathToFileURL } = await import('node:url');
     return (await import(pathToFileURL(join(folder, 'cli.js')).href)) as KontikiProgram;
   }

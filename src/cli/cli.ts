@@ -1,482 +1,56 @@
 /**
  * The command line: parses arguments, dispatches to a command, and turns faults into one clear line and an exit code.
  * Exit codes: 0 success, 1 the command failed, 2 the command line or a setting is invalid.
- * Owns: the list of commands. Each command is in commands/; shared code for clusters on this machine is in local/; the
+ * command-table.ts lists the commands. Each is in commands/; shared code for clusters on this machine is in local/; the
  * simulator and the laboratory are in sim/ and lab/.
  * Read next: usage.ts (flags), examples.ts, local/layout.ts, src/host/host.ts (runs a node).
  */
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { SaveCodeCache } from '#src/host/compiled.ts';
+import { type Command, COMMANDS, usageFormsOf } from './command-table.ts';
 import { containerClusterOf } from './container/routing.ts';
-import {
-  type CommandGroup,
-  formatCommandHelp,
-  formatCommandList,
-  type CommandUsageForm,
-  formatUsageLine,
-} from './help.ts';
+import { formatCommandHelp, formatCommandList, formatUsageLine } from './help.ts';
 import { UsageError } from './usage.ts';
 import { withUserInvocation } from './self.ts';
+
+export { describeCommands, loadCommandUsageForms } from './command-table.ts';
 
 /** The exit code that a shell reports for a program that SIGPIPE has ended. */
 const ENDED_BY_SIGPIPE = 141;
 
-interface Command {
-  group: CommandGroup;
-  summary: string;
-  /** The command's usage forms, each with the flags that it accepts. */
-  forms: readonly CommandUsageForm[] | (() => Promise<readonly CommandUsageForm[]>);
-  run: (args: string[], keepCode?: SaveCodeCache) => Promise<number>;
-  /** The command is read-only, so it can exit as soon as its output is closed (`| head`). */
-  looks?: true;
-}
-
-// All commands by name. Each module is imported only when its command is called, because loading modules takes most of
-// a command's time.
-const COMMANDS: Record<string, Command> = {
-  up: {
-    group: 'cluster',
-    summary: "start a cluster on this machine (what npm start does), or this machine's node",
-    forms: async () => [(await import('./commands/up.ts')).upUsageForm()],
-    run: async (args) => (await import('./commands/up.ts')).upCommand(args),
-  },
-  down: {
-    group: 'cluster',
-    summary: 'stop the nodes that up or server started, and remove their containers and networks; the data stays',
-    forms: async () => [{ names: '', flags: (await import('./commands/down.ts')).DOWN_COMMAND_FLAGS }],
-    run: async (args) => (await import('./commands/down.ts')).downCommand(args),
-  },
-  run: {
-    group: 'testing',
-    summary: 'run a command, such as a test suite, with a throw-away cluster: kontiki run -- go test ./...',
-    forms: async () => [(await import('./commands/run.ts')).RUN_USAGE_FORM],
-    run: async (args) => (await import('./commands/run.ts')).runWithClusterCommand(args),
-  },
-  start: {
-    group: 'cluster',
-    summary: 'start one stopped node',
-    forms: async () => [{ names: 'NAME', flags: (await import('./commands/lifecycle.ts')).START_COMMAND_FLAGS }],
-    run: async (args) => (await import('./commands/lifecycle.ts')).startCommand(args),
-  },
-  stop: {
-    group: 'cluster',
-    summary: 'stop one node; its containers keep running',
-    forms: async () => [{ names: 'NAME', flags: (await import('./commands/lifecycle.ts')).NODE_LIFECYCLE_FLAGS }],
-    run: async (args) => (await import('./commands/lifecycle.ts')).stopCommand(args),
-  },
-  status: {
-    group: 'inspect',
-    summary: 'show the leader, nodes and problems; exit 0 only if there is a leader',
-    forms: async () => [{ names: '', flags: (await import('./commands/status.ts')).STATUS_FLAGS }],
-    run: async (args) => (await import('./commands/status.ts')).statusCommand(args),
-    looks: true,
-  },
-  doctor: {
-    group: 'inspect',
-    summary: "check the machines' disks, clocks, ports and limits; exit 1 on errors",
-    forms: async () => [{ names: '', flags: (await import('./commands/doctor.ts')).DOCTOR_FLAGS }],
-    run: async (args) => (await import('./commands/doctor.ts')).doctorCommand(args),
-    looks: true,
-  },
-  check: {
-    group: 'inspect',
-    summary: 'test network, Services, DNS, Ingress and volumes with real Pods on every node; exit 1 on a failure',
-    forms: async () => [{ names: '', flags: (await import('./commands/check.ts')).CLUSTER_CHECK_FLAGS }],
-    run: async (args) => (await import('./commands/check.ts')).clusterCheckCommand(args),
-  },
-  report: {
-    group: 'inspect',
-    summary: 'write one archive for a bug report: versions, problems, settings and recent logs, without keys',
-    forms: async () => [{ names: '[FILE]', flags: (await import('./commands/report.ts')).BUG_REPORT_FLAGS }],
-    run: async (args) => (await import('./commands/report.ts')).bugReportCommand(args),
-  },
-  member: {
-    group: 'members',
-    summary: 'list, promote, demote or remove members',
-    forms: async () => [
-      { names: 'list', flags: (await import('./commands/member.ts')).MEMBER_FLAGS },
-      { names: 'promote|demote NAME', flags: (await import('./commands/member.ts')).MEMBER_FLAGS },
-      { names: 'remove NAME', flags: (await import('./commands/member.ts')).MEMBER_REMOVE_FLAGS },
-    ],
-    run: async (args) => (await import('./commands/member.ts')).memberCommand(args),
-  },
-  role: {
-    group: 'members',
-    summary: "make this machine's node a server or an agent; its Pods keep running",
-    forms: async () => {
-      const { NODE_ROLE_FLAGS } = await import('./commands/role.ts');
-      return [
-        { names: 'agent', flags: NODE_ROLE_FLAGS },
-        { names: 'server TOKEN@HOST:PORT', flags: NODE_ROLE_FLAGS },
-      ];
-    },
-    run: async (args) => (await import('./commands/role.ts')).nodeRoleCommand(args),
-  },
-  'transfer-leader': {
-    group: 'members',
-    summary: 'hand leadership to another voter',
-    forms: async () => [{ names: '[NAME]', flags: (await import('./commands/member.ts')).MEMBER_FLAGS }],
-    run: async (args) => (await import('./commands/member.ts')).transferLeaderCommand(args),
-  },
-  'cluster-version': {
-    group: 'members',
-    summary: 'show the version of the log format, or lower it before a downgrade',
-    forms: async () => [{ names: '[NUMBER]', flags: (await import('./commands/member.ts')).MEMBER_FLAGS }],
-    run: async (args) => (await import('./commands/member.ts')).clusterVersionCommand(args),
-  },
-  join: {
-    group: 'cluster',
-    summary: 'add this machine to a cluster: kontiki join TOKEN@HOST:PORT',
-    forms: async () => [{ names: 'TOKEN@HOST:PORT', flags: (await import('./commands/join.ts')).JOIN_FLAGS }],
-    run: async (args) => (await import('./commands/join.ts')).joinCommand(args),
-  },
-  token: {
-    group: 'members',
-    summary: 'create, list or withdraw join tokens',
-    forms: async () => [
-      { names: 'create', flags: (await import('./commands/token.ts')).TOKEN_CREATE_FLAGS },
-      { names: 'list', flags: (await import('./commands/token.ts')).TOKEN_COMMAND_FLAGS },
-      { names: 'withdraw ID', flags: (await import('./commands/token.ts')).TOKEN_COMMAND_FLAGS },
-    ],
-    run: async (args) => (await import('./commands/token.ts')).tokenCommand(args),
-  },
-  federation: {
-    group: 'members',
-    summary: 'create, join, inspect or leave a federation of clusters',
-    forms: async () => (await import('./commands/federation.ts')).FEDERATION_USAGE_FORMS,
-    run: async (args) => (await import('./commands/federation.ts')).federationCommand(args),
-  },
-  'join-token': {
-    group: 'members',
-    summary: "print the cluster's permanent join token; 'token create' makes ones that expire",
-    forms: async () => [{ names: '', flags: (await import('./commands/lifecycle.ts')).NODE_LIFECYCLE_FLAGS }],
-    run: async (args) => (await import('./commands/lifecycle.ts')).joinTokenCommand(args),
-  },
-  kubeconfig: {
-    group: 'access',
-    summary: 'print a kubeconfig whose default context is a live node',
-    forms: async () => [{ names: '', flags: (await import('./commands/kubeconfig.ts')).KUBECONFIG_FLAGS }],
-    run: async (args) => (await import('./commands/kubeconfig.ts')).kubeconfigCommand(args),
-    looks: true,
-  },
-  secrets: {
-    group: 'access',
-    summary: 'manage the encryption of Secrets, or export the backup key',
-    forms: async () => {
-      const { SECRETS_FLAGS, SECRETS_KEY_FLAGS } = await import('./commands/secrets.ts');
-      return [
-        { names: 'status|rotate|purge|on|off', flags: SECRETS_FLAGS },
-        { names: 'include|exclude RESOURCE', flags: SECRETS_FLAGS },
-        { names: 'remove OBJECT', flags: SECRETS_FLAGS },
-        { names: 'key FILE', flags: SECRETS_KEY_FLAGS },
-      ];
-    },
-    run: async (args) => (await import('./commands/secrets.ts')).secretsCommand(args),
-  },
-  access: {
-    group: 'access',
-    summary: 'create, list or withdraw kubeconfigs for users',
-    forms: async () => [
-      { names: 'create NAME', flags: (await import('./commands/access.ts')).ACCESS_CREATE_FLAGS },
-      { names: 'list', flags: (await import('./commands/access.ts')).ACCESS_COMMAND_FLAGS },
-      { names: 'withdraw ID|NAME', flags: (await import('./commands/access.ts')).ACCESS_COMMAND_FLAGS },
-    ],
-    run: async (args) => (await import('./commands/access.ts')).accessCommand(args),
-  },
-  certs: {
-    group: 'access',
-    summary: 'show when certificates expire, or rotate the trust roots',
-    forms: async () => [
-      { names: 'status', flags: (await import('./commands/certs.ts')).CERTS_FLAGS },
-      { names: 'rotate [ROOT ...]', flags: (await import('./commands/certs.ts')).CERTS_ROTATE_FLAGS },
-    ],
-    run: async (args) => (await import('./commands/certs.ts')).certsCommand(args),
-  },
-  snapshot: {
-    group: 'data',
-    summary: 'save, verify, rehearse or restore the objects alone, without volumes or images',
-    forms: async () => [
-      { names: 'save FILE', flags: (await import('./commands/snapshot.ts')).SNAPSHOT_SAVE_FLAGS },
-      { names: 'verify FILE', flags: (await import('./commands/snapshot.ts')).SNAPSHOT_VERIFY_FLAGS },
-      { names: 'rehearse FILE', flags: (await import('./commands/snapshot.ts')).SNAPSHOT_REHEARSE_FLAGS },
-      { names: 'restore FILE', flags: (await import('./commands/snapshot.ts')).SNAPSHOT_RESTORE_FLAGS },
-    ],
-    run: async (args) => (await import('./commands/snapshot.ts')).snapshotCommand(args),
-  },
-  backup: {
-    group: 'data',
-    summary: 'schedule backups to a folder or bucket, list them, or write one now',
-    forms: async () => [
-      { names: 'schedule PLACE', flags: (await import('./commands/backup-schedule.ts')).BACKUP_SCHEDULE_FLAGS },
-      { names: 'list|now', flags: (await import('./commands/backup.ts')).BACKUP_FLAGS },
-    ],
-    run: async (args) => (await import('./commands/backup.ts')).backupCommand(args),
-  },
-  restore: {
-    group: 'data',
-    summary: 'restore one namespace, or after the loss of all machines the whole cluster, with its volumes',
-    forms: async () => [
-      { names: 'NAMESPACE', flags: (await import('./commands/restore.ts')).RESTORE_NAMESPACE_FLAGS },
-      { names: '--cluster', flags: (await import('./commands/restore-cluster.ts')).RESTORE_CLUSTER_FLAGS },
-    ],
-    run: async (args) => (await import('./commands/restore.ts')).restoreCommand(args),
-  },
-  recover: {
-    group: 'data',
-    summary: 'rebuild the cluster from the surviving data after a permanent loss of quorum',
-    forms: async () => [{ names: '[DIR ...]', flags: (await import('./commands/recover.ts')).RECOVER_FLAGS }],
-    run: async (args) => (await import('./commands/recover.ts')).recoverCommand(args),
-  },
-  wal: {
-    group: 'data',
-    summary: "read or check a stopped node's log",
-    forms: async () => [
-      { names: 'dump [DIR]', flags: (await import('./commands/wal.ts')).WAL_DUMP_FLAGS },
-      { names: 'verify [DIR]', flags: (await import('./commands/wal.ts')).WAL_VERIFY_FLAGS },
-    ],
-    run: async (args) => (await import('./commands/wal.ts')).walCommand(args),
-    looks: true,
-  },
-  actors: {
-    group: 'inspect',
-    summary: 'show the running state machines, what they wait for, and their last decisions and transitions',
-    forms: async () => [{ names: '', flags: (await import('./commands/actors.ts')).ACTORS_COMMAND_FLAGS }],
-    run: async (args) => (await import('./commands/actors.ts')).actorsCommand(args),
-    looks: true,
-  },
-  why: {
-    group: 'inspect',
-    summary: 'explain what an object waits for, and how to fix it: kontiki why pod/web',
-    forms: async () => [{ names: 'TYPE/NAME', flags: (await import('./commands/why.ts')).WHY_COMMAND_FLAGS }],
-    run: async (args) => (await import('./commands/why.ts')).whyCommand(args),
-    looks: true,
-  },
-  changes: {
-    group: 'inspect',
-    summary: 'list changes to objects within the last day',
-    forms: async () => [{ names: '', flags: (await import('./commands/changes.ts')).CHANGES_COMMAND_FLAGS }],
-    run: async (args) => (await import('./commands/changes.ts')).changesCommand(args),
-    looks: true,
-  },
-  'can-i': {
-    group: 'inspect',
-    summary: 'check a permission, and show the deciding rule or the missing binding',
-    forms: async () => [{ names: 'VERB RESOURCE [NAME]', flags: (await import('./commands/can-i.ts')).CAN_I_FLAGS }],
-    run: async (args) => (await import('./commands/can-i.ts')).canICommand(args),
-    looks: true,
-  },
-  ui: {
-    group: 'inspect',
-    summary: 'open the dashboard in the browser, signed in',
-    forms: async () => [{ names: '', flags: (await import('./commands/ui.ts')).UI_FLAGS }],
-    run: async (args) => (await import('./commands/ui.ts')).uiCommand(args),
-  },
-  net: {
-    group: 'inspect',
-    summary: 'trace a connection or an Ingress request, and show what routes or blocks it',
-    forms: async () => [
-      { names: 'why POD SERVICE:PORT|POD:PORT|URL', flags: (await import('./commands/net.ts')).NET_WHY_FLAGS },
-    ],
-    run: async (args) => (await import('./commands/net.ts')).netCommand(args),
-    looks: true,
-  },
-  image: {
-    group: 'data',
-    summary: 'list, load, push or remove images on all nodes, without a registry',
-    forms: async () => {
-      const { IMAGE_FLAGS, IMAGE_LOAD_FLAGS, IMAGE_PUSH_FLAGS } = await import('./commands/image.ts');
-      return [
-        { names: 'ls', flags: IMAGE_FLAGS },
-        { names: 'load FILE', flags: IMAGE_LOAD_FLAGS },
-        { names: 'push IMAGE', flags: IMAGE_PUSH_FLAGS },
-        { names: 'rm IMAGE', flags: IMAGE_FLAGS },
-      ];
-    },
-    run: async (args) => (await import('./commands/image.ts')).imageCommand(args),
-  },
-  volume: {
-    group: 'data',
-    summary: 'list replicated volumes and their copies; add, move, remove or compare copies; repair a file system',
-    forms: async () => {
-      const { VOLUME_FLAGS, VOLUME_SUBCOMMANDS } = await import('./commands/volume.ts');
-      const tasks = Object.entries(VOLUME_SUBCOMMANDS).map(([task, { names, flags }]) => ({
-        names: `${task} ${names}`,
-        flags,
-      }));
-      return [{ names: '', flags: VOLUME_FLAGS }, ...tasks];
-    },
-    run: async (args) => (await import('./commands/volume.ts')).volumeCommand(args),
-  },
-  'kill-leader': {
-    group: 'testing',
-    summary: 'kill -9 the leader, to watch the cluster survive',
-    forms: async () => [{ names: '', flags: (await import('./commands/lifecycle.ts')).NODE_LIFECYCLE_FLAGS }],
-    run: async (args) => (await import('./commands/lifecycle.ts')).killLeaderCommand(args),
-  },
-  server: {
-    group: 'cluster',
-    summary: 'run one node in the foreground',
-    forms: async () => (await import('./commands/node-settings.ts')).NODE_USAGE_FORMS,
-    run: async (args, keepCode) => (await import('./commands/server.ts')).serverCommand(args, keepCode),
-  },
-  agent: {
-    group: 'cluster',
-    summary: 'run one agent, a node that only runs Pods, in the foreground',
-    forms: async () => (await import('./commands/node-settings.ts')).NODE_USAGE_FORMS,
-    run: async (args) => (await import('./commands/agent.ts')).agentCommand(args),
-  },
-  'api-worker': {
-    group: 'internal',
-    summary: 'internal, started by servers: an API worker',
-    forms: [{ names: '', flags: {} }],
-    run: async () => (await import('./commands/api-worker.ts')).apiWorkerCommand(),
-  },
-  'controller-process': {
-    group: 'internal',
-    summary: 'internal, started by the leader: controllers and scheduler',
-    forms: [{ names: '', flags: {} }],
-    run: async () => (await import('./commands/controller-process.ts')).controllerProcessCommand(),
-  },
-  ingress: {
-    group: 'internal',
-    summary: 'internal, started by nodes: the Ingress proxy',
-    forms: [{ names: '', flags: {} }],
-    run: async () => (await import('./commands/ingress.ts')).ingressCommand(),
-  },
-  'ingress-relay': {
-    group: 'internal',
-    summary: 'internal, started by agents: keeps the Ingress ports open during a restart',
-    forms: [{ names: '', flags: {} }],
-    run: async () => (await import('./commands/ingress-relay.ts')).ingressRelayCommand(),
-  },
-  'test-cluster': {
-    group: 'internal',
-    summary: 'internal, started by run and startCluster: a throw-away cluster',
-    forms: [{ names: '', flags: {} }],
-    run: async (args, keepCode) => (await import('./commands/test-cluster.ts')).testClusterCommand(args, keepCode),
-  },
-  'federation-relay': {
-    group: 'internal',
-    summary: 'internal, started by nodes: the relay to Services of other clusters',
-    forms: [{ names: '', flags: {} }],
-    run: async () => (await import('./commands/federation.ts')).federationRelayCommand(),
-  },
-  logs: {
-    group: 'inspect',
-    summary: 'search container logs on all nodes, including deleted Pods (docs/metrics.md)',
-    forms: async () => [{ names: '[POD]', flags: (await import('./commands/logs.ts')).LOGS_FLAGS }],
-    run: async (args) => (await import('./commands/logs.ts')).logsCommand(args),
-    looks: true,
-  },
-  telemetry: {
-    group: 'internal',
-    summary: 'internal, started by nodes: the store for metrics and logs',
-    forms: [{ names: '', flags: {} }],
-    run: async () => (await import('./commands/telemetry.ts')).telemetryCommand(),
-  },
-  volumes: {
-    group: 'internal',
-    summary: 'internal, started by nodes: the server for replicated volumes',
-    forms: [{ names: 'DIR', flags: {} }],
-    run: async (args) => (await import('./commands/volumes.ts')).volumeProcessCommand(args),
-  },
-  config: {
-    group: 'cluster',
-    summary: "check a node's settings file (docs/settings.md)",
-    forms: async () => [
-      { names: 'check FILE', flags: (await import('./commands/check-settings.ts')).CONFIG_CHECK_FLAGS },
-    ],
-    run: async (args) => (await import('./commands/check-settings.ts')).checkSettingsCommand(args),
-  },
-  sim: {
-    group: 'testing',
-    summary: 'run a whole cluster in virtual time from a seed',
-    forms: async () => [{ names: '', flags: (await import('./sim/sim.ts')).SIM_FLAGS }],
-    run: async (args) => (await import('./sim/sim.ts')).simCommand(args),
-    looks: true,
-  },
-  lab: {
-    group: 'testing',
-    summary: 'run experiments that measure the effect of a setting or rule over many seeds',
-    forms: async () => (await import('./lab/lab.ts')).LAB_USAGE_FORMS,
-    run: async (args) => (await import('./lab/lab.ts')).labCommand(args),
-    looks: true,
-  },
-  upgrade: {
-    group: 'cluster',
-    summary: "upgrade this machine's node, and roll back if it does not become ready",
-    forms: async () => [
-      { names: 'FILE', flags: (await import('./commands/upgrade.ts')).UPGRADE_FLAGS },
-      { names: '--plan [FILE]', flags: (await import('./commands/upgrade.ts')).UPGRADE_PLAN_FLAGS },
-    ],
-    run: async (args) => (await import('./commands/upgrade.ts')).upgradeCommand(args),
-  },
-  uninstall: {
-    group: 'cluster',
-    summary: 'take this machine out of its cluster, and remove its node, data and program',
-    forms: async () => [{ names: '', flags: (await import('./commands/uninstall.ts')).UNINSTALL_FLAGS }],
-    run: async (args) => (await import('./commands/uninstall.ts')).uninstallCommand(args),
-  },
-  completion: {
-    group: 'program',
-    summary: 'print a shell completion script',
-    forms: [{ names: 'bash|zsh|fish', flags: {} }],
-    run: async (args) => (await import('./commands/completion.ts')).completionCommand(args, await describeCommands()),
-    looks: true,
-  },
-  version: {
-    group: 'program',
-    summary: 'print the versions of Kontiki, its Kubernetes API and Node',
-    forms: async () => [{ names: '', flags: (await import('./commands/version.ts')).VERSION_FLAGS }],
-    run: async (args) => (await import('./commands/version.ts')).versionCommand(args),
-  },
-};
-
 const help = (): string => formatCommandList(COMMANDS);
 
-const formsOf = async ({ forms }: Command): Promise<readonly CommandUsageForm[]> =>
-  typeof forms === 'function' ? await forms() : forms;
-
-/** Returns the usage forms of every command. examples.ts has an example of each form. */
-export async function loadCommandUsageForms(): Promise<Map<string, readonly CommandUsageForm[]>> {
-  const forms = Object.entries(COMMANDS).map(async ([name, command]) => [name, await formsOf(command)] as const);
-  return new Map(await Promise.all(forms));
-}
-
-/** Returns every command with its summary and usage forms, for shell completion. */
-export async function describeCommands(): Promise<
-  { name: string; summary: string; forms: readonly CommandUsageForm[] }[]
-> {
-  const forms = await loadCommandUsageForms();
-  return Object.entries(COMMANDS).map(([name, { summary }]) => ({ name, summary, forms: forms.get(name) ?? [] }));
-}
-
 /** Aliases that users expect from other programs. */
-const OTHER_NAMES: Record<string, string> = { '--version': 'version', '-v': 'version', '--help': 'help', '-h': 'help' };
+const COMMAND_ALIASES: Record<string, string> = {
+  '--version': 'version',
+  '-v': 'version',
+  '--help': 'help',
+  '-h': 'help',
+};
 
-const OF_KUBECTL = ['apply', 'cordon', 'delete', 'describe', 'drain', 'exec', 'get', 'uncordon'];
+const KUBECTL_COMMANDS = ['apply', 'cordon', 'delete', 'describe', 'drain', 'exec', 'get', 'uncordon'];
 
 /** Returns a hint to use kubectl if the unknown command is a kubectl command, and '' otherwise. */
-function elsewhere(name: string): string {
-  return OF_KUBECTL.includes(name) ? `; use 'kubectl ${name}'` : '';
+function kubectlHint(name: string): string {
+  return KUBECTL_COMMANDS.includes(name) ? `; use 'kubectl ${name}'` : '';
 }
 
 /** Whether the running command is read-only. */
-let isLooking = false;
+let exitsOnClosedOutput = false;
 
-function whenUnread(error: NodeJS.ErrnoException): void {
+function onOutputError(error: NodeJS.ErrnoException): void {
   if (error.code !== 'EPIPE') throw error;
-  if (isLooking) process.exit(ENDED_BY_SIGPIPE);
+  if (exitsOnClosedOutput) process.exit(ENDED_BY_SIGPIPE);
 }
 
 /**
  * Handles stdout or stderr being closed early, as by `| head`. A command that is not read-only then still runs to
  * completion, without output.
  */
-function outliveReaders({ looks }: Command): void {
-  isLooking = looks === true;
+function handleClosedOutput({ isReadOnly }: Command): void {
+  exitsOnClosedOutput = isReadOnly === true;
   for (const output of [process.stdout, process.stderr])
-    if (!output.listeners('error').includes(whenUnread)) output.on('error', whenUnread);
+    if (!output.listeners('error').includes(onOutputError)) output.on('error', onOutputError);
 }
 
 /**
@@ -485,37 +59,39 @@ function outliveReaders({ looks }: Command): void {
  */
 export async function main(args: string[], keepCode?: SaveCodeCache): Promise<number> {
   const [typed, ...rest] = args;
-  const name = typed === undefined ? undefined : (OTHER_NAMES[typed] ?? typed);
+  const name = typed === undefined ? undefined : (COMMAND_ALIASES[typed] ?? typed);
   if (name === undefined || name === 'help') {
     // `kontiki help up` is the same as `kontiki up --help`.
-    const about = rest.find((word) => !Object.hasOwn(OTHER_NAMES, word) && word !== 'help');
+    const about = rest.find((word) => !Object.hasOwn(COMMAND_ALIASES, word) && word !== 'help');
     if (about !== undefined) return await main([about, '--help']);
     console.log(withUserInvocation(help()));
     return name === undefined ? 2 : 0;
   }
   const command = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;
   if (!command) {
-    console.error(withUserInvocation(`kontiki: unknown command '${name}'${elsewhere(name)}\n\n${help()}`));
+    console.error(withUserInvocation(`kontiki: unknown command '${name}'${kubectlHint(name)}\n\n${help()}`));
     return 2;
   }
-  outliveReaders(command);
+  handleClosedOutput(command);
   try {
     // Arguments after `--` belong to another program.
     const own = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest;
     if (own.includes('--help') || own.includes('-h')) {
       const calls = (await import('./examples.ts')).exampleCallsOf(name).map((call) => `example: ${call}`);
-      const help = formatCommandHelp(name, command.summary, await formsOf(command));
+      const help = formatCommandHelp(name, command.summary, await usageFormsOf(command));
       console.log(withUserInvocation([help, calls.join('\n')].join('\n\n')));
       return 0;
     }
-    const directory = containerClusterOf(name, rest);
+    const { runsIn } = command;
+    if (runsIn === 'host') return await command.run(rest, keepCode);
+    const directory = containerClusterOf(runsIn, rest);
     if (directory === undefined) return await command.run(rest, keepCode);
-    const flags = Object.fromEntries((await formsOf(command)).flatMap((form) => Object.entries(form.flags)));
+    const flags = Object.fromEntries((await usageFormsOf(command)).flatMap((form) => Object.entries(form.flags)));
     const { runCommandInNodeContainer } = await import('./commands/in-container.ts');
-    return await runCommandInNodeContainer(directory, { command: name, args: rest, flags });
+    return await runCommandInNodeContainer(directory, { command: name, routing: runsIn, args: rest, flags });
   } catch (error) {
     if (error instanceof UsageError) {
-      const usage = (await formsOf(command)).map((form) => formatUsageLine(name, form));
+      const usage = (await usageFormsOf(command)).map((form) => formatUsageLine(name, form));
       const lines = [`kontiki ${name}: ${error.message}`, ...usage, `'kontiki ${name} --help' shows the flags`];
       console.error(withUserInvocation(lines.join('\n')));
       return 2;

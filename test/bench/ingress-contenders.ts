@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { currentBundleFolder } from '#src/cli/joined.ts';
+import { currentBundleFolder } from '#src/cli/bundles.ts';
 import { NODE_COMPILE_CACHE_DIRECTORY, GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
 import { LOW_MEMORY_V8_FLAGS } from '#src/drivers/companions.ts';
 import type {

@@ -1,6 +1,6 @@
 /**
  * Runs a user's command inside the container that hosts the nodes, and starts that container if necessary.
- * container/routing.ts decides which commands run there.
+ * command-table.ts says which commands run there.
  */
 import { randomUUID } from 'node:crypto';
 import { basename, dirname, join, posix, resolve } from 'node:path';
@@ -26,11 +26,8 @@ import {
   startNodeContainer,
   stopNodesAndRemovePods,
 } from '../container/node-container.ts';
-import { rewriteArgsForContainer } from '../container/routing.ts';
+import { type ContainerRouting, rewriteArgsForContainer } from '../container/routing.ts';
 import { runKontikiInContainer } from '../container/run-inside.ts';
-
-/** The commands that need running nodes. */
-const NEED_NODES = ['status', 'check', 'kill-leader', 'start'];
 
 /**
  * Runs a command in the nodes' container and returns its exit code. `flags` contains the flags of all the command's
@@ -38,7 +35,7 @@ const NEED_NODES = ['status', 'check', 'kill-leader', 'start'];
  */
 export async function runCommandInNodeContainer(
   directory: string,
-  { command, args, flags }: { command: string; args: string[]; flags: FlagTable },
+  { command, routing, args, flags }: { command: string; routing: ContainerRouting; args: string[]; flags: FlagTable },
 ): Promise<number> {
   const { values, positionals } = readFlags(args, flags, command === 'down' ? 0 : 'any');
   const layout = clusterFileLayoutOf(directory);
@@ -51,9 +48,10 @@ export async function runCommandInNodeContainer(
   const container = await findNodeContainer(await connectToContainerEngine(), layout, readNodeContainerInfo(layout));
   const inside = [
     command,
-    ...rewriteArgsForContainer(command, args, { outside: directory, inside: container.directory }),
+    ...rewriteArgsForContainer(routing, args, { outside: directory, inside: container.directory }),
   ];
-  if (NEED_NODES.includes(command) && (await runningNodeContainerImage(container)) === undefined) {
+  const needsNodes = routing.containerOf === 'cluster' && routing.needsNodes;
+  if (needsNodes && (await runningNodeContainerImage(container)) === undefined) {
     const stopped = `no node runs, because their container ${container.name} is stopped; 'kontiki up' starts the cluster`;
     // With `--json` or the `start` command, a stopped container causes only a warning. With `--json`, scripts read the
     // nodes' state from the output. With `start`, one node may be a complete cluster, as after a recovery.

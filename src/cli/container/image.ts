@@ -11,7 +11,7 @@ import { DOCKER_LOCK_HOLD_MS_MAX } from '#src/drivers/docker/engine-lock.ts';
 import { drainProgressStream, pullImage } from '#src/drivers/docker/pull.ts';
 import { type TarEntry, streamTarArchive } from '#src/drivers/engines/tar.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
-import { currentBundleFolder, fileFingerprint, PROGRAM_ROOT } from '../joined.ts';
+import { currentBundleFolder, fileFingerprint, PROGRAM_ROOT } from '../bundles.ts';
 import type { InspectedContainerEngine } from './engine.ts';
 import { copyFilesToContainer, execAndCaptureOutput, proxyEnvironment } from './exec.ts';
 import { hostProgramsForImage, missingHostPrograms, rootFilesystemEntries } from './machine-programs.ts';

@@ -1,26 +1,25 @@
-/**
- * Finds the command lines that must run in the nodes' container, because they need the nodes' processes, files or network. All other
- * commands only send requests, and run on this machine through the forwarded ports.
- */
+/** Finds the nodes' container in which a command line must run, and translates its paths for that container. */
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { NODE_CONTAINER_INFO_FILE } from '../local/layout.ts';
 import { DATA_FLAG } from '../usage.ts';
 
-/** The commands that act on the cluster given by --data. */
-const OF_CLUSTER = ['down', 'start', 'stop', 'kill-leader', 'status', 'doctor', 'check', 'report'];
-/** The commands whose arguments may be data directories of individual nodes. */
-const OF_NODES = ['wal', 'recover', 'snapshot'];
+/** How a command's arguments name the cluster in whose container it runs. */
+export type ContainerRouting =
+  /** By --data. With `needsNodes`, the user is told if the container is stopped. */
+  | { containerOf: 'cluster'; needsNodes: boolean }
+  /** By data directories of individual nodes, which are recognized by the word before them, if there is one. */
+  | { containerOf: 'node'; isDirectoryAfter: (word: string | undefined) => boolean };
 
 /**
  * Returns the data directory of the cluster in whose container the command must run; undefined if the command runs on
  * the host.
  */
-export function containerClusterOf(command: string, args: readonly string[]): string | undefined {
+export function containerClusterOf(routing: ContainerRouting, args: readonly string[]): string | undefined {
   const words = splitFlags(args);
-  if (OF_CLUSTER.includes(command)) return [resolve(valueOf(words, '--data') ?? DATA_FLAG.default)].find(hasContainer);
-  if (!OF_NODES.includes(command)) return undefined;
-  const nodes = words.filter((_word, at) => isDirectoryArgument(command, words, at));
+  if (routing.containerOf === 'cluster')
+    return [resolve(valueOf(words, '--data') ?? DATA_FLAG.default)].find(hasContainer);
+  const nodes = words.filter((_word, at) => isDirectoryArgument(routing, words, at));
   return nodes.map((path) => dirname(resolve(path))).find(hasContainer);
 }
 
@@ -35,7 +34,7 @@ const valueOf = (words: readonly string[], flag: string): string | undefined =>
 
 /** Rewrites a command's arguments for the container, replacing the paths of the data directory and of its nodes. */
 export function rewriteArgsForContainer(
-  command: string,
+  routing: ContainerRouting,
   args: readonly string[],
   directory: { outside: string; inside: string },
 ): string[] {
@@ -43,17 +42,17 @@ export function rewriteArgsForContainer(
   const mapped = words.map((word, at) => {
     const path = resolve(word);
     const isWithin = path === directory.outside || dirname(path) === directory.outside;
-    return isWithin && isDirectoryArgument(command, words, at)
+    return isWithin && isDirectoryArgument(routing, words, at)
       ? directory.inside + path.slice(directory.outside.length)
       : word;
   });
-  return OF_CLUSTER.includes(command) && !words.includes('--data') ? ['--data', directory.inside, ...mapped] : mapped;
+  return routing.containerOf === 'cluster' && !words.includes('--data')
+    ? ['--data', directory.inside, ...mapped]
+    : mapped;
 }
 
-function isDirectoryArgument(command: string, words: readonly string[], at: number): boolean {
+function isDirectoryArgument(routing: ContainerRouting, words: readonly string[], at: number): boolean {
   const [before, word = ''] = [words[at - 1], words[at]];
   if (word === '' || word.startsWith('-')) return false;
-  if (command === 'recover') return true;
-  if (command === 'wal') return at > 0 && before !== '--from' && before !== '--limit';
-  return before === (command === 'snapshot' ? '--from' : '--data');
+  return routing.containerOf === 'cluster' ? before === '--data' : routing.isDirectoryAfter(before);
 }

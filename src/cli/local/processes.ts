@@ -12,7 +12,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { releaseStartupDiskReserve } from '#src/drivers/disk/start-reserve.ts';
 import { signalUnlessGone } from '#src/drivers/system/process-identity.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
-import { BUNDLE_PATH_VARIABLE, currentBundleFolder, isAgentSettingsFile } from '../joined.ts';
+import { BUNDLE_PATH_VARIABLE, currentBundleFolder, isAgentSettingsFile } from '../bundles.ts';
 import type { ClusterFileLayout } from './layout.ts';
 
 /** The path of this program's entry module. */

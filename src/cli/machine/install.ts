@@ -9,7 +9,7 @@ import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { controlSystemdUnit, hasSystemd, readSystemdUnitState, reloadSystemdUnits } from '#src/host/supervisor.ts';
-import { PROGRAM_ROOT } from '../joined.ts';
+import { PROGRAM_ROOT } from '../bundles.ts';
 import { GLIBC_MALLOC_SETTINGS, PROGRAM_ENTRY_PATH, SERVER_V8_FLAGS } from '../local/processes.ts';
 import {
   installedSystemdUnits,

@@ -10,7 +10,7 @@ import { connectDockerEngine } from '#src/drivers/docker/engine.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { controlSystemdUnit, reloadSystemdUnits } from '#src/host/supervisor.ts';
 import { listMountPoints } from '#src/volumes/process/device.ts';
-import { PROGRAM_ROOT } from '../joined.ts';
+import { PROGRAM_ROOT } from '../bundles.ts';
 import { detectContainerEngine } from '../local/preflight.ts';
 import { MEMBERSHIP_FILES } from '../machine/anew.ts';
 import { findNodeDataDirectory } from '../machine/default-data.ts';

@@ -3,7 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { containerClusterOf, rewriteArgsForContainer } from '#src/cli/container/routing.ts';
+import { COMMANDS } from '#src/cli/command-table.ts';
+import { containerClusterOf, type ContainerRouting, rewriteArgsForContainer } from '#src/cli/container/routing.ts';
 import { replaceWithHostPaths } from '#src/cli/container/run-inside.ts';
 import { clusterFileLayoutOf, readClusterTopology, readLocalTopology } from '#src/cli/local/layout.ts';
 
@@ -16,23 +17,25 @@ function dataWith(t: ExecutionContext, record: unknown): string {
   return data;
 }
 
+const routingOf = (command: string): ContainerRouting => COMMANDS[command]?.runsIn as ContainerRouting;
+
 const RECORD = { version: 1, name: 'kontiki-0a1b2c3d', engine: 'unix:///run/engine.sock', shape: SHAPE };
 
 test("commands that need the nodes' processes or files run in the container, and API requests run on the host", (t) => {
   const data = dataWith(t, RECORD);
-  t.is(containerClusterOf('down', ['--data', data]), data);
-  t.is(containerClusterOf('stop', ['n1', `--data=${data}/`]), data);
-  t.is(containerClusterOf('wal', ['verify', `${data}/n1`]), data);
-  t.is(containerClusterOf('snapshot', ['save', 'file', '--from', `${data}/n1`]), data);
-  t.is(containerClusterOf('snapshot', ['save', `${data}/file`, '--data', data]), undefined);
-  t.is(containerClusterOf('why', ['pod/web', '--data', data]), undefined);
-  t.is(containerClusterOf('down', ['--data', `${data}/other`]), undefined);
+  t.is(containerClusterOf(routingOf('down'), ['--data', data]), data);
+  t.is(containerClusterOf(routingOf('stop'), ['n1', `--data=${data}/`]), data);
+  t.is(containerClusterOf(routingOf('wal'), ['verify', `${data}/n1`]), data);
+  t.is(containerClusterOf(routingOf('snapshot'), ['save', 'file', '--from', `${data}/n1`]), data);
+  t.is(containerClusterOf(routingOf('snapshot'), ['save', `${data}/file`, '--data', data]), undefined);
+  t.is(COMMANDS['why']?.runsIn, 'host');
+  t.is(containerClusterOf(routingOf('down'), ['--data', `${data}/other`]), undefined);
 });
 
 test('rewriteArgsForContainer translates only the data directory and its node directories to container paths', (t) => {
   const directory = { outside: process.cwd(), inside: '/volume/cluster' };
   const inside = (command: string, ...args: string[]): string =>
-    rewriteArgsForContainer(command, args, directory).join(' ');
+    rewriteArgsForContainer(routingOf(command), args, directory).join(' ');
   t.is(inside('stop', 'n1', '--data=.'), 'n1 --data /volume/cluster');
   t.is(inside('status', '--json'), '--data /volume/cluster --json');
   t.is(inside('wal', 'dump', 'n1', '--from', '7'), 'dump /volume/cluster/n1 --from 7');

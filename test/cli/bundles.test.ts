@@ -1,21 +1,22 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { readImports } from '#test/scripts/imports.ts';
 import { main } from '#src/cli/cli.ts';
+import { COMMANDS } from '#src/cli/command-table.ts';
 import { SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import {
   commandBundleFile,
-  COMMANDS_BY_BUNDLE,
+  SINGLE_FILE_BUNDLES,
   currentBundleFolder,
   fileFingerprint,
   hashProgramSources,
   preferAgentCommand,
   PROGRAM_ROOT,
-  TEST_CLUSTER_COMMAND,
-} from '#src/cli/joined.ts';
+  TEST_CLUSTER_BUNDLE,
+} from '#src/cli/bundles.ts';
 import { needs } from '#test/support/needs.ts';
 
 const run = (...args: string[]): string => execFileSync(process.execPath, args, { encoding: 'utf8' });
@@ -42,26 +43,27 @@ async function saidBySources(commands: readonly string[][]): Promise<string> {
 needs('the joined program, which npm test makes', currentBundleFolder() !== undefined, { serial: true })(
   'the bundled program prints the same help as the sources',
   async (t) => {
-    const names = Object.values(COMMANDS_BY_BUNDLE).flat();
-    for (const name of names) t.truthy(commandBundleFile(name), name);
+    const byBundle = SINGLE_FILE_BUNDLES.map((bundle) =>
+      Object.keys(COMMANDS).filter((name) => COMMANDS[name]!.bundle === bundle),
+    );
+    const names = byBundle.flat();
+    const fileOf = (name: string): string | undefined => commandBundleFile(COMMANDS[name]!.bundle);
+    for (const name of names) t.truthy(fileOf(name), name);
     const helpOf = (name: string): string[] => [name, '--help'];
     /**
      * Runs all commands in one process, because starting one and loading the program takes longer than printing the
      * help.
      */
     const toldByQuick = (commands: string[][]): string => {
-      const calls = commands.map((args) => [commandBundleFile(args[0] ?? ''), args]);
+      const calls = commands.map((args) => [fileOf(args[0] ?? ''), args]);
       const all = `for (const [file, args] of ${JSON.stringify(calls)}) { await (await import(file)).main(args); console.log('END'); }`;
       return run('-e', `(async () => { ${all} })()`);
     };
     // Runs some commands through src/main.ts, as users do: two that are in no command bundle, and one from each bundle.
-    const typed = [
-      ['help'],
-      ...['server', ...Object.values(COMMANDS_BY_BUNDLE).map(([name = '']) => name)].map(helpOf),
-    ];
+    const typed = [['help'], ...['server', ...byBundle.map(([name = '']) => name)].map(helpOf)];
     const said = typed.map((args) => `${run(join(PROGRAM_ROOT, 'src/main.ts'), ...args)}END\n`);
-    // TEST_CLUSTER_COMMAND is left out, because its file is not a module and only src/main.ts runs it.
-    const quick = names.filter((name) => name !== TEST_CLUSTER_COMMAND).map(helpOf);
+    // TEST_CLUSTER_BUNDLE is left out, because its file is not a module and only src/main.ts runs it.
+    const quick = names.filter((name) => COMMANDS[name]!.bundle !== TEST_CLUSTER_BUNDLE).map(helpOf);
     t.is(said.join('') + toldByQuick(quick), await saidBySources([...typed, ...quick]));
   },
 );
@@ -90,6 +92,10 @@ test('frequent commands load neither the Docker client nor gRPC, which would dom
   t.regex(told, /^heavy: 0$/m);
 });
 
+test('the command table, which every start reads, loads no other module', (t) => {
+  t.notRegex(readFileSync(join(PROGRAM_ROOT, 'src/cli/command-table.ts'), 'utf8'), /^import (?!type )/m);
+});
+
 test('the telemetry process, which every node starts, does not import the kubelet', (t) => {
   const loading = readImports(PROGRAM_ROOT, ['src', 'actors']).noticing(['src/kubelet/kubelet.ts']);
   t.true(loading.has('src/cli/commands/agent.ts'));
@@ -106,7 +112,7 @@ test("a server's V8 flags keep Node's built-in code cache usable", (t) => {
 test('a copy of a checkout does not run the bundles that were built from the original', async (t) => {
   const copy = realpathSync(mkdtempSync(join(tmpdir(), 'kontiki-copy-')));
   t.teardown(() => rmSync(copy, { recursive: true }));
-  const module = 'src/cli/joined.ts';
+  const module = 'src/cli/bundles.ts';
   for (const path of [module, 'package.json']) cpSync(join(PROGRAM_ROOT, path), join(copy, path));
   const bundles = join(copy, '.cache/joined/0123');
   mkdirSync(bundles, { recursive: true });

@@ -3,14 +3,14 @@
  * node's startup time. .build/join.ts builds the bundles before `npm start` and `npm test`. They are used only while
  * the sources are unchanged.
  */
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 
-// `node:fs` is not imported, because an import also loads all its lazy exports, which costs 5 ms per command.
+// Node's modules are not imported, because an import also loads all their lazy exports, which costs 5 ms per command.
 const { existsSync, readdirSync, readFileSync, statSync } = process.getBuiltinModule('node:fs');
+const paths = process.getBuiltinModule('node:path');
+const { fileURLToPath } = process.getBuiltinModule('node:url');
 
 export const PROGRAM_ROOT = fileURLToPath(new URL('../../', import.meta.url));
-export const BUNDLE_CACHE_DIRECTORY = join(PROGRAM_ROOT, '.cache/joined');
+export const BUNDLE_CACHE_DIRECTORY = paths.join(PROGRAM_ROOT, '.cache/joined');
 const SOURCES = ['src', 'actors'];
 /** Matches source modules, but not the temporary files that editors constantly write next to them. */
 const MODULE = /\.(ts|c?js)$/;
@@ -23,25 +23,27 @@ const LOCK = 'package-lock.json';
 export const BUNDLE_PATH_VARIABLE = 'KONTIKI_JOINED';
 /** The bundle with the whole program, which nodes use. Other commands load only the files that they need. */
 export const FULL_BUNDLE_FILE = 'whole.cjs';
-/** The `test-cluster` command. Like a node, it runs with the compiled code cached by an earlier start. */
-export const TEST_CLUSTER_COMMAND = 'test-cluster';
 /**
- * The commands that have a single-file bundle, keyed by bundle name. Node.js takes longer to find and link forty small
- * modules than such a command takes to run. The most frequent commands share a smaller bundle, since each run reads the
- * entire file.
+ * The bundles that hold a few commands in one file. Node.js takes longer to find and link forty small modules than such
+ * a command takes to run. `quick` is only for the most frequent commands, since each run reads the entire file. The
+ * telemetry process has no such bundle, because it would not start faster.
  */
-export const COMMANDS_BY_BUNDLE: Readonly<Record<string, readonly string[]>> = {
-  quick: ['status', 'why', 'logs', 'changes', 'version'],
-  further: [
-    ...['member', 'transfer-leader', 'cluster-version', 'start', 'stop', 'kill-leader', 'join-token', 'token'],
-    ...['access', 'certs', 'secrets', 'actors', 'kubeconfig', 'volume', 'backup'],
-  ],
-  local: ['up', 'down'],
-  run: ['run'],
-  [TEST_CLUSTER_COMMAND]: [TEST_CLUSTER_COMMAND],
-  // The volume helper process has its own bundle. The telemetry process has none, because it would not start faster.
-  volumes: ['volumes'],
-};
+export const SINGLE_FILE_BUNDLES = ['quick', 'further', 'local', 'run', 'test-cluster', 'volumes'] as const;
+export type SingleFileBundle = (typeof SINGLE_FILE_BUNDLES)[number];
+/** Like a server's, this bundle runs with the compiled code cached by an earlier start. */
+export const TEST_CLUSTER_BUNDLE = 'test-cluster';
+
+/** From where a command's code is loaded. */
+export type CommandBundle =
+  | SingleFileBundle
+  /** The bundle that is split into many files, of which a command loads those that it needs. The usual choice. */
+  | 'shared'
+  /** The shared bundle of the node that started this process (BUNDLE_PATH_VARIABLE), so that both run the same code. */
+  | 'inherited'
+  /** FULL_BUNDLE_FILE. */
+  | 'server'
+  /** The source modules, for large commands that no node needs. */
+  | 'none';
 
 /**
  * Returns a hash that changes whenever a module is changed, added or removed. Computing it takes 30 ms, so only
@@ -53,9 +55,9 @@ export function hashProgramSources(): string {
     text += `${fileFingerprint(path).join(' ')}\n`;
   };
   for (const folder of SOURCES)
-    for (const entry of readdirSync(join(PROGRAM_ROOT, folder), { recursive: true, withFileTypes: true }))
+    for (const entry of readdirSync(paths.join(PROGRAM_ROOT, folder), { recursive: true, withFileTypes: true }))
       if (entry.isFile() && MODULE.test(entry.name)) add(`${entry.parentPath}/${entry.name}`);
-  add(join(PROGRAM_ROOT, LOCK));
+  add(paths.join(PROGRAM_ROOT, LOCK));
   const { createHash } = process.getBuiltinModule('node:crypto');
   return createHash('sha1').update(text).digest('hex').slice(0, 16);
 }
@@ -81,12 +83,16 @@ export function fileFingerprint(path: string): [path: string, size?: number, cha
   return found === undefined ? [path] : [path, found.size, found.mtimeMs];
 }
 
-/** Returns the bundle of a command, or undefined if it has none that is current and readable. */
-export function commandBundleFile(command: string): string | undefined {
-  const name = Object.keys(COMMANDS_BY_BUNDLE).find((one) => COMMANDS_BY_BUNDLE[one]?.includes(command));
-  const file = `${name}.cjs`;
-  const folder = name === undefined ? undefined : folderWith(file);
-  return folder && join(folder, file);
+function isUnchanged([path, size, changedMs]: ReturnType<typeof fileFingerprint>): boolean {
+  const found = statSync(path, { throwIfNoEntry: false });
+  return found?.size === size && found?.mtimeMs === changedMs;
+}
+
+/** Returns the path of a single-file bundle; undefined for other bundles, and if it is not current and readable. */
+export function commandBundleFile(bundle: CommandBundle): string | undefined {
+  const file = `${bundle}.cjs`;
+  const folder = SINGLE_FILE_BUNDLES.some((one) => one === bundle) ? folderWith(file) : undefined;
+  return folder && paths.join(folder, file);
 }
 
 /** Returns the name of the manifest that lists the modules from which a bundle was built. */
@@ -98,22 +104,22 @@ export const bundleManifestFile = (file: string): string => file.replace(/\.cjs$
  */
 function folderWith(file: string): string | undefined {
   if (!existsSync(BUNDLE_CACHE_DIRECTORY)) return undefined;
-  const released = join(BUNDLE_CACHE_DIRECTORY, RELEASE_BUNDLE_FOLDER);
-  if (existsSync(join(released, file))) return released;
+  const released = paths.join(BUNDLE_CACHE_DIRECTORY, RELEASE_BUNDLE_FOLDER);
+  if (existsSync(paths.join(released, file))) return released;
   const isOfNow = (folder: string): boolean => {
-    const sources = join(BUNDLE_CACHE_DIRECTORY, folder, bundleManifestFile(file));
+    const sources = paths.join(BUNDLE_CACHE_DIRECTORY, folder, bundleManifestFile(file));
     if (folder.startsWith('.') || !existsSync(sources)) return false;
     const text = readFileSync(sources, 'utf8');
     // Reject an incomplete manifest, since a power failure can leave a new file empty.
     if (!text.endsWith(']')) return false;
     const known = JSON.parse(text) as ReturnType<typeof fileFingerprint>[];
     // Reject the bundles of a copied checkout, whose manifests still name the files of the original checkout.
-    const ownSources = join(PROGRAM_ROOT, 'src/');
+    const ownSources = paths.join(PROGRAM_ROOT, 'src/');
     if (!known.some(([path]) => path.startsWith(ownSources))) return false;
-    return known.every((one) => fileFingerprint(one[0]).join() === one.join());
+    return known.every(isUnchanged);
   };
   const folder = readdirSync(BUNDLE_CACHE_DIRECTORY).find(isOfNow);
-  return folder === undefined ? undefined : join(BUNDLE_CACHE_DIRECTORY, folder);
+  return folder === undefined ? undefined : paths.join(BUNDLE_CACHE_DIRECTORY, folder);
 }
 
 /** Matches the line `role: agent` in a settings file. */
