@@ -84,7 +84,8 @@ function exportClockMetrics(metrics: Metrics, aheadMs: () => number | undefined)
   const ahead = metrics.gauge('kontiki_clock_ahead_seconds', help);
   metrics.onCollect(() => {
     const ms = aheadMs();
-    if (ms !== undefined) ahead.set({}, ms / 1000);
+    if (ms === undefined) ahead.remove(() => true);
+    else ahead.set({}, ms / 1000);
   });
 }
 

@@ -36,7 +36,7 @@ export const LAST_BACKUP_TIME_GAUGE = [
   'When the last whole backup was made that this node knows of, seconds since 1970',
 ] as const;
 
-const NEXT_GAUGE = [
+export const NEXT_BACKUP_TIME_GAUGE = [
   'kontiki_backup_next_timestamp_seconds',
   'On the leader: when the next backup is due, seconds since 1970; 0 without a schedule, and when the last one failed',
 ] as const;
@@ -139,7 +139,7 @@ export function createServerBackups(
     parse,
     coverage,
     membership: replica.members,
-    reportNext: (atMs) => metrics.gauge(...NEXT_GAUGE).set({}, atMs / 1000),
+    reportNext: (atMs) => metrics.gauge(...NEXT_BACKUP_TIME_GAUGE).set({}, atMs / 1000),
     reportLast(atMs) {
       const gauge = metrics.gauge(...LAST_BACKUP_TIME_GAUGE);
       // The gauge keeps the later time, because a manual backup may be newer.

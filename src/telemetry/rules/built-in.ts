@@ -20,6 +20,9 @@ const alert = (
 const DISKS = '{job="node-exporter",fstype!="tmpfs"}';
 const FREE = `node_filesystem_avail_bytes${DISKS} / node_filesystem_size_bytes${DISKS}`;
 const CLAIM_FREE = 'kubelet_volume_stats_available_bytes / kubelet_volume_stats_capacity_bytes';
+const UNLESS_EXCLUDED =
+  'unless on (namespace, persistentvolumeclaim) kube_persistentvolumeclaim_labels{label_excluded_from_alerts="true"}';
+const CRASHING = '{reason="CrashLoopBackOff"}[5m]';
 const BACKUP = 'cluster:kontiki_backup_timestamp_seconds:max';
 
 export const BUILTIN_METRIC_RULES: PrometheusRuleGroupSpec[] = [
@@ -121,20 +124,20 @@ export const BUILTIN_METRIC_RULES: PrometheusRuleGroupSpec[] = [
         help: '/prometheus/api/v1/targets shows why (lastError). Alerts about this job cannot fire.',
       }),
       alert('ContainerCrashLoops', 'warning', {
-        expr: 'max_over_time(kube_pod_container_status_waiting_reason{reason="CrashLoopBackOff"}[5m]) >= 1',
+        expr: `max_over_time(kube_pod_container_status_waiting_reason${CRASHING}) >= 1 or max_over_time(kube_pod_init_container_status_waiting_reason${CRASHING}) >= 1`,
         for: '10m',
         summary: 'Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} keeps exiting',
         help: 'kubectl logs --previous shows what it said last.',
       }),
       alert('VolumeIsNearlyFull', 'warning', {
-        expr: `${CLAIM_FREE} < 0.10 unless on (namespace, persistentvolumeclaim) kube_persistentvolumeclaim_labels{label_excluded_from_alerts="true"}`,
+        expr: `${CLAIM_FREE} < 0.10 ${UNLESS_EXCLUDED}`,
         for: '5m',
         summary:
           'Volume {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} is {{ $value | humanizePercentage }} free',
         help: 'Its claim can ask for more where the StorageClass allows it (allowVolumeExpansion).',
       }),
       alert('VolumeFillsUp', 'warning', {
-        expr: `predict_linear(kubelet_volume_stats_available_bytes[3h], 86400) < 0 and ${CLAIM_FREE} < 0.30`,
+        expr: `predict_linear(kubelet_volume_stats_available_bytes[3h], 86400) < 0 and ${CLAIM_FREE} < 0.30 ${UNLESS_EXCLUDED}`,
         for: '1h',
         summary: 'Volume {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} will be full within a day',
         help: 'It fills as fast as in the last three hours. Its claim can ask for more where the StorageClass allows it.',

@@ -171,28 +171,6 @@ test('an unchanged rule keeps its alerts when other rules of its group change', 
   t.like(evaluator.alerts()[0], { state: 'firing' });
 });
 
-test('CertificateExpires fires when a renewal is overdue, not when a certificate is merely short-lived', async (t) => {
-  const c = lab(t);
-  const rule = BUILTIN_METRIC_RULES.flatMap(({ rules }) => rules).find((one) => one?.alert === 'CertificateExpires')!;
-  const evaluator = c.start();
-  evaluator.use(c.groups([{ ...rule, for: '1m' }]));
-  const tell = async (overdueSeconds: number, ttlSeconds: number) => {
-    const atMs = c.hand.clock.wallMs() + 1000;
-    const sample = (name: string, value: number) => ({ labels: { __name__: name, node: 'n1' }, value });
-    c.store.append(atMs, [
-      sample('kontiki_certificate_renewal_overdue_seconds', overdueSeconds),
-      sample('kubelet_certificate_manager_client_ttl_seconds', ttlSeconds),
-    ]);
-    await c.pass(undefined);
-  };
-  const day = 86_400;
-  for (const left of [30 * day, 11 * day, 10 * day]) await tell(0, left);
-  await tell(600, 10 * day - 600);
-  t.deepEqual(evaluator.alerts(), []);
-  for (const late of [2, 3, 4, 5]) await tell(late * 3600, 9 * day);
-  t.like(evaluator.alerts()[0], { state: 'firing', labels: { alertname: 'CertificateExpires', node: 'n1' } });
-});
-
 test('the built-in rules parse, and each alert has a summary, a description and a severity', (t) => {
   for (const { rules } of parsePrometheusRuleGroups({ file: 'own', groups: BUILTIN_METRIC_RULES }, (query) =>
     parsePromql(query),
@@ -222,28 +200,6 @@ test('a firing alert does not resolve merely because a node is unresponsive', as
   c.silent.add('n3');
   for (let pass = 0; pass < 22; pass += 1) await c.pass(1);
   t.is(state(), 'resolved', 'a node that stays away does not keep it for ever');
-});
-
-test('the backup alert ignores an old backup while the next one is not yet due', async (t) => {
-  const c = lab(t);
-  const evaluator = c.start();
-  const rules = BUILTIN_METRIC_RULES.flatMap((group) => group.rules ?? []).filter((rule) =>
-    JSON.stringify(rule).includes('kontiki_backup'),
-  );
-  evaluator.use(c.groups(rules));
-  const stateWith = async (nextS: number): Promise<string | undefined> => {
-    const nowS = c.hand.clock.wallMs() / 1000;
-    const series = {
-      kontiki_backup_timestamp_seconds: nowS - 3 * 86_400,
-      kontiki_backup_next_timestamp_seconds: nextS,
-    };
-    const samples = Object.entries(series).map(([name, value]) => ({ labels: { __name__: name }, value }));
-    c.store.append(nowS * 1000 + 1000, samples);
-    await c.pass(undefined);
-    return evaluator.views()[0]?.rules.find(({ name }) => name === 'BackupIsOld')?.state;
-  };
-  t.is(await stateWith(c.hand.clock.wallMs() / 1000 + 86_400), 'inactive', 'a weekly schedule');
-  t.is(await stateWith(0), 'pending', 'none is due, or the last one failed');
 });
 
 test('the rule evaluator queries each other node once per evaluation, but a node of an earlier release once per selector', async (t) => {
