@@ -6,6 +6,7 @@ import { ALIAS_RULES } from './aliases.js';
 import { COPY_RULES } from './copies.js';
 import { FILE_RULES } from './files.js';
 import { LAYOUT_RULES } from './layout.js';
+import { MESSAGE_RULES } from './messages.js';
 
 /**
  * Room → the rooms that it may import, from the lowest to the highest; 'pkg:' entries are npm packages, and 'base/*' is what lies
@@ -415,5 +416,6 @@ export default {
     ...COPY_RULES,
     ...FILE_RULES,
     ...LAYOUT_RULES,
+    ...MESSAGE_RULES,
   },
 };

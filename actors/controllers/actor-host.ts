@@ -14,6 +14,7 @@ import type { ActorIntent, ActorObservation, IntentFailure, ReconcilePlan } from
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -37,8 +38,7 @@ const STEPS_MAX = 1000;
  * The log message for a transition that the kind's lifecycle does not allow. Tests and the simulator search the log for
  * it.
  */
-export const IMPOSSIBLE_TRANSITION =
-  'impossible transition of an object status: either a bug, or the status was edited by hand';
+export const IMPOSSIBLE_TRANSITION = `${FIXED_TEXTS.impossibleTransition} of an object status: either a bug, or the status was edited by hand`;
 
 /** A live actor as `kontiki actors` prints it. */
 export interface ActorView extends Partial<StateMachineDecision> {

@@ -17,6 +17,7 @@ import {
   UNREACHABLE_TAINT,
   UNSCHEDULABLE_TAINT,
 } from '#src/api/well-known.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { planFromStateMachine } from '../machine-step.ts';
 import type { ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
@@ -28,8 +29,6 @@ import {
   type TaintEvictions,
 } from './life.ts';
 
-/** The text that both Kubernetes' kubelet and Kontiki's put into the Ready condition's message during a shutdown. */
-const SHUTTING_DOWN = 'node is shutting down';
 /**
  * The toleration time that admission gives a Pod that has none (DefaultTolerationSeconds). The node lifecycle
  * controller uses the configured eviction delay instead of this value.
@@ -105,7 +104,8 @@ export function observeNode(input: NodeInput, { nowMs }: ReconcilePlanContext): 
     isRateLimited: turn.waitMs !== 0 && (turn.isAloneSilent || !hasNoExecuteTaint(node)),
     turnInMs: turn.waitMs,
     isShuttingDown:
-      ready === 'False' && findCondition(node.status?.conditions, 'Ready')?.message?.includes(SHUTTING_DOWN) === true,
+      ready === 'False' &&
+      findCondition(node.status?.conditions, 'Ready')?.message?.includes(FIXED_TEXTS.nodeShuttingDown) === true,
     isRemoved: node.metadata.deletionTimestamp !== undefined || isOutOfService(node),
     taints: changedTaints(!isComing || hasNoExecuteTaint(node)),
     sparingTaints: changedTaints(false),

@@ -4,6 +4,7 @@
  * order (Snapshot.nodes).
  */
 import type { Pod } from '#src/api/objects/pod.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { formatFitError, formatPreemptionError, type PodFitDiagnosis } from './fit-error.ts';
 import type { NodeFilter, NodeFilterFailure, SchedulerProfile } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
@@ -122,7 +123,7 @@ function counted(refusals: Iterable<NodeFilterFailure>): Map<NodeFilterFailure, 
 }
 
 const ELSEWHERE: NodeFilterFailure = {
-  reasons: ["node(s) didn't match Pod's node affinity/selector"],
+  reasons: [FIXED_TEXTS.podNodeAffinity],
   unresolvable: true,
 };
 

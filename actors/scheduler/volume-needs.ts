@@ -23,6 +23,7 @@ import {
   volumeClaimNamesOf,
   waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 
 export interface SchedulerStorageView {
   claim(namespace: string, name: string): PersistentVolumeClaim | undefined;
@@ -91,8 +92,7 @@ export function computeVolumeConstraints(pod: Pod, storage: SchedulerStorageView
     undecided,
     exclusive,
     refuse(node) {
-      if (!bound.every((volume) => isVolumeAccessibleFrom(volume, node)))
-        return "node(s) didn't match PersistentVolume's node affinity";
+      if (!bound.every((volume) => isVolumeAccessibleFrom(volume, node))) return FIXED_TEXTS.volumeNodeAffinity;
       const taken = new Set<PersistentVolume>();
       for (const claim of undecided) {
         const chosen = claim.metadata.annotations?.[SELECTED_NODE_ANNOTATION];

@@ -3,6 +3,7 @@
  * write the same states, so the kubelet follows one protocol. csi-resizer starts no further expansion while a claim
  * waits for its node, so each state that one party sets must be cleared by the next. Pure.
  */
+import { grpcStatusIn } from '#src/base/fixed-texts.ts';
 import { isConditionTrue, withCondition } from './object.ts';
 import type { PersistentVolumeClaim } from './objects/storage.ts';
 import { compareQuantity, parseQuantity } from './quantity.ts';
@@ -13,8 +14,9 @@ type ClaimStatus = NonNullable<PersistentVolumeClaim['status']>;
 const RESIZE_PENDING_CONDITION = 'FileSystemResizePending';
 const RESIZE_CONDITIONS = ['Resizing', RESIZE_PENDING_CONDITION, 'ControllerResizeError', 'NodeResizeError'];
 
-/** The gRPC status codes with which a driver says that a retry with this size cannot succeed. */
-const INFEASIBLE = /rpc error: code = (?:INVALID_ARGUMENT|OUT_OF_RANGE|NOT_FOUND)\b/;
+/** Returns true if a driver says by its gRPC status that a retry with this size cannot succeed. */
+const isInfeasible = (message: string): boolean =>
+  ['INVALID_ARGUMENT', 'OUT_OF_RANGE', 'NOT_FOUND'].includes(grpcStatusIn(message) ?? '');
 
 export type ClaimResizeStep =
   | { step: 'controllerStarted'; size: string }
@@ -43,7 +45,7 @@ export function claimStatusAfter(status: ClaimStatus, change: ClaimResizeStep, n
       };
     case 'controllerFailed':
       return {
-        ...(INFEASIBLE.test(change.message) ? inState('ControllerResizeInfeasible') : status),
+        ...(isInfeasible(change.message) ? inState('ControllerResizeInfeasible') : status),
         conditions: plus('ControllerResizeError', change.message),
       };
     case 'nodePending':
@@ -59,7 +61,7 @@ export function claimStatusAfter(status: ClaimStatus, change: ClaimResizeStep, n
       return inState('NodeResizeInProgress');
     case 'nodeFailed':
       return {
-        ...(INFEASIBLE.test(change.message) ? inState('NodeResizeInfeasible') : status),
+        ...(isInfeasible(change.message) ? inState('NodeResizeInfeasible') : status),
         conditions: plus('NodeResizeError', change.message),
       };
     case 'finished': {

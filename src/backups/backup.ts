@@ -127,7 +127,8 @@ export async function readBackupHeader(
 }
 
 /** Reads and verifies the entire file. Faults: BACKUP_BROKEN says what is wrong with it. */
-export async function openBackup(source: BackupSource): Promise<VerifiedBackup> {
+export async function openBackup(source: BackupSource, name = 'this file'): Promise<VerifiedBackup> {
+  const broken = (why: string): Fault => new Fault('BACKUP_BROKEN', `${name} cannot be used: ${why}`, 'never');
   const begun = await readBackupHeader(source);
   if (begun === undefined) throw broken('it is not a Kontiki snapshot');
   const { header, lineEnd } = begun;
@@ -157,8 +158,4 @@ function parse(line: Uint8Array): BackupHeader | undefined {
   } catch {
     return undefined; // The file is not a backup.
   }
-}
-
-function broken(why: string): Fault {
-  return new Fault('BACKUP_BROKEN', `this file cannot be used: ${why}`, 'never');
 }

@@ -21,6 +21,7 @@ import {
 } from '#src/api/resources.ts';
 import { LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
@@ -113,7 +114,10 @@ export async function rehearseRestore(
   async function tryOut(): Promise<RestoreRehearsalResult> {
     const open = await nodeWithoutPolicies(client, dataplane);
     if (open !== undefined)
-      return resultOf(false, `not tried: ${open} does not enforce NetworkPolicies, which shield the copy`);
+      return resultOf(
+        false,
+        `${FIXED_TEXTS.rehearsalSkipped}: ${open} does not enforce NetworkPolicies, which shield the copy`,
+      );
     await remove();
     const { restore } = await restores.open(
       { namespace, to: RESTORE_REHEARSAL_NAMESPACE },
@@ -122,7 +126,10 @@ export async function rehearseRestore(
     const bytes = restore.plan.volumes.reduce((sum, { usedBytes = 0 }) => sum + usedBytes, 0);
     if (bytes > VOLUME_BYTES_MAX) {
       const [has, most] = [bytes, VOLUME_BYTES_MAX].map((one) => `${Math.ceil(one / 1024 ** 3)} GiB`);
-      return resultOf(false, `not tried: its volumes have ${has}, and at most ${most} are copied for this`);
+      return resultOf(
+        false,
+        `${FIXED_TEXTS.rehearsalSkipped}: its volumes have ${has}, and at most ${most} are copied for this`,
+      );
     }
     try {
       const troubles = await restore.run(() => undefined);

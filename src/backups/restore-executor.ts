@@ -10,6 +10,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { NAMESPACES, PERSISTENT_VOLUMES, PODS, type ResourceRef } from '#src/api/resources.ts';
 import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
@@ -159,7 +160,7 @@ class Executor {
         return (this.#filled = []);
       case 'save':
         await this.#of.save(step, client);
-        say(`has saved the current state as number ${step.number}`);
+        say(`${FIXED_TEXTS.restoreStateSaved} the current state as number ${step.number}`);
         return (this.#filled = []);
       case 'retain':
         return await this.#editVolume(step.volume, (volume) => {
@@ -383,7 +384,11 @@ class Executor {
       if (isApiError(error, 'AlreadyExists'))
         return isPodItem(item) && item.owners.length > 0 ? undefined : await this.#update(item);
       const { spec } = object as { spec?: { ports?: { nodePort?: number }[] } };
-      if (kind.resource !== 'services' || !/allocated/.test(errorMessageOf(error)) || spec?.ports === undefined)
+      if (
+        kind.resource !== 'services' ||
+        !errorMessageOf(error).includes(FIXED_TEXTS.nodePortAllocated) ||
+        spec?.ports === undefined
+      )
         throw error;
       const free = { ...object, spec: { ...spec, ports: spec.ports.map(({ nodePort: _taken, ...port }) => port) } };
       await client.create(kind, free, { namespace });

@@ -20,6 +20,12 @@ export function isFault(error: unknown, code?: string): error is Fault {
   return error instanceof Fault && (code === undefined || error.code === code);
 }
 
+/** The code of the system or TLS error that caused a fault, such as `ECONNREFUSED`; '' if there is none. */
+export function causeCodeOf(error: unknown): string {
+  const code = isFault(error) ? (error.cause as { code?: unknown } | undefined)?.code : undefined;
+  return typeof code === 'string' ? code : '';
+}
+
 /** The message of anything that was thrown. */
 export function errorMessageOf(error: unknown): string {
   // Node reports a host whose addresses all failed as an AggregateError without a message.

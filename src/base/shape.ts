@@ -85,9 +85,21 @@ export function validateSettingsFields(place: string, value: unknown, fields: Se
   }
 }
 
+export class InvalidFieldError extends Error {
+  readonly field: string;
+  /** The message without the field's name, for a caller whose user knows the field by another name. */
+  readonly detail: string;
+
+  constructor(field: string, detail: string) {
+    super(`'${field}' ${detail}`);
+    this.field = field;
+    this.detail = detail;
+  }
+}
+
 export function invalidFieldError(field: string, given: unknown, want: string, hidden?: 'hidden'): Error {
   const shown = given === undefined ? 'missing' : JSON.stringify(given)?.slice(0, GIVEN_CHARS_MAX);
-  return new Error(`'${field}' is ${hidden === undefined ? `${shown}; it must be` : 'not'} ${want}`);
+  return new InvalidFieldError(field, `is ${hidden === undefined ? `${shown}; it must be` : 'not'} ${want}`);
 }
 
 const CHARACTERS_MAX = 80;

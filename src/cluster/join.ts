@@ -7,6 +7,7 @@
  * secret only over a connection that this CA verifies. The cluster stores the secret's hash.
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { HttpStatusFault } from '#src/base/http-faults.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -166,7 +167,8 @@ export function parseJoinRequest(body: unknown): JoinRequest {
 function refusalOf(status: number, body: Uint8Array, server: string): Fault {
   const message = messageIn(body);
   if (message === undefined) return notKontikiServerFault(server, `answers the join with status ${status}`);
-  return new Fault(
+  return new HttpStatusFault(
+    status,
     'CLUSTER_JOIN_REFUSED',
     `${server} refused the join (${status}): ${message}`,
     status === 503 || status === 429 ? 'later' : 'never',

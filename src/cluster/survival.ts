@@ -3,6 +3,7 @@
  * as healthy only if it could keep working after another voter stops, because an operator who reads "survives the loss
  * of 1" will restart a node. Pure.
  */
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { poorlyConnectedVoters } from './reach.ts';
 import { describeFaultTolerance, formatMemberList, MEMBER_LIVENESS_MS } from './voters.ts';
@@ -109,7 +110,7 @@ export function describeCurrentFaultTolerance(
   const spare = Math.min(...groups.map((group) => spareOf(group, troubles)));
   const count = `${voters.length} voter${voters.length === 1 ? '' : 's'}${isChanging ? ' (being changed)' : ''}`;
   const who = [count, ...statesOf(troubles)].join(', ');
-  if (spare > 0) return `${who}: survives the loss of ${spare}${troubles.size === 0 ? '' : ' more'}`;
+  if (spare > 0) return `${who}: ${FIXED_TEXTS.faultTolerant} ${spare}${troubles.size === 0 ? '' : ' more'}`;
   const isWriting = tolerableVoterLosses(leader, hindering(leader, troubles)) >= 0;
   // One or two voters tolerate no failure, even when healthy.
   if (isWriting && !isChanging && voters.length < 3)

@@ -8,6 +8,7 @@
  */
 import { formatHumanDuration } from '#src/api/human-duration.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -72,7 +73,7 @@ export function describeFaultTolerance(voters: number): string {
   if (voters === 1) return '1 voter: if it fails, the cluster is down; add two nodes';
   if (voters === 2)
     return '2 voters: the loss of either stops writes until it is back, and loses nothing; add a third node';
-  return `${voters} voters: survives the loss of ${losses}`;
+  return `${voters} voters: ${FIXED_TEXTS.faultTolerant} ${losses}`;
 }
 
 /**

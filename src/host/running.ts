@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
-import { errorMessageOf, type Fault, isFault } from '#src/base/fault.ts';
+import { causeCodeOf, errorMessageOf, type Fault, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createShutdownStepRunner, TERMINATE_PODS_TIMEOUT_MS } from '#src/node/shutdown-steps.ts';
@@ -135,7 +135,7 @@ function stopOnSignals(
  * machine.
  */
 const adviceFor = (error: unknown): string =>
-  isFault(error, 'NETWORK_LISTEN') && error.message.includes('EADDRNOTAVAIL')
+  isFault(error, 'NETWORK_LISTEN') && causeCodeOf(error) === 'EADDRNOTAVAIL'
     ? "; this machine does not have that address now: 'ip address' shows those it has"
     : '';
 

@@ -6,6 +6,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -173,7 +174,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     }
     throw new Fault(
       'RUNTIME_IMAGE_PULL',
-      `failed to get the loaded image ${image.name} (${image.digest}): ${why}`,
+      `${FIXED_TEXTS.loadedImageMissing} ${image.name} (${image.digest}): ${why}`,
       'later',
     );
   }

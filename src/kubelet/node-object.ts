@@ -6,6 +6,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -208,7 +209,7 @@ async function findFacts(options: NodeObjectUpdaterOptions, engine: EngineFacts)
   reportOrClearProblem(log.problems, PRESSURE, pressures.map(({ message }) => message).join('; ') || undefined);
   if (notReady === undefined || engine.info === undefined) engine.info = await runtime.info();
   if (notReady === undefined) engine.images = await options.images.list();
-  if (options.isGoingDown()) notReady = 'node is shutting down';
+  if (options.isGoingDown()) notReady = FIXED_TEXTS.nodeShuttingDown;
   const { version, limits } = engine.info;
   return {
     health: {

@@ -2,6 +2,7 @@
  * Serves requests over the links between nodes: streams into this node's containers, measurements, and the pages of the
  * kubelet's HTTP server.
  */
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { KubeletConfig } from './config.ts';
 import type { KubeletDependencies } from './parts.ts';
@@ -275,7 +276,7 @@ export function serveContainerStreams(options: {
       : (current ?? previous);
     if (!wanted) {
       const why = header.previous
-        ? `previous terminated container "${header.container}" in pod "${header.pod}" not found`
+        ? `${FIXED_TEXTS.noPreviousContainer} container "${header.container}" in pod "${header.pod}" not found`
         : `container "${header.container}" in pod "${header.pod}" is waiting to start: ${state.context.reason || 'ContainerCreating'}`;
       throw new Fault('KUBELET_NO_LOG', why, 'never');
     }

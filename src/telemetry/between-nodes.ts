@@ -2,6 +2,7 @@
  * Sends telemetry requests to other nodes. They use the bulk links, so that a long response does not delay heartbeats.
  * A response is either bytes or a JSON value.
  */
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
@@ -102,7 +103,7 @@ async function sendRequest(method: string, { peers, clock }: Asking, node: strin
     stream = await peers.openStream(node, method, asked);
     return unpacked(await allOf(stream));
   } catch (error) {
-    if (isFault(error, 'WIRE_REFUSED') && error.message.includes(`no such stream method '${method}'`))
+    if (isFault(error, 'WIRE_REFUSED') && error.message.includes(`${FIXED_TEXTS.unknownStreamMethod} '${method}'`))
       throw new Fault(NO_TELEMETRY_CODE, 'it runs an older release, and keeps no telemetry', 'never', error);
     // The message is reworded because users think in terms of nodes, not links.
     if (isFault(error, 'WIRE_UNREACHABLE') && !isLate)

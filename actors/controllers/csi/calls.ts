@@ -29,6 +29,7 @@ import {
 } from '#src/api/volume-binding.ts';
 import { SERVER_NODE_LABEL } from '#src/api/well-known.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { grpcStatusIn } from '#src/base/fixed-texts.ts';
 import type { ControllerContext } from '../context.ts';
 import type { Informers } from '../informers.ts';
 import { type CsiSidecar, isHandledByCsiSidecar, watchCsiSidecars } from './sidecars.ts';
@@ -156,7 +157,7 @@ export function isOwnVolumeAttachment({ metadata: { name = '', finalizers = [] }
 
 /** Returns true if the driver has no capacity in the requested topology, by its gRPC status. */
 export function isResourceExhausted(error: unknown): boolean {
-  return errorMessageOf(error).includes('rpc error: code = RESOURCE_EXHAUSTED');
+  return grpcStatusIn(errorMessageOf(error)) === 'RESOURCE_EXHAUSTED';
 }
 
 export async function readCsiSecret(

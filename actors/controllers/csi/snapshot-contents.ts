@@ -25,6 +25,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { backoffMs } from '#src/base/backoff.ts';
 import { parseExactInteger } from '#src/base/exact-integers.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
+import { grpcStatusIn } from '#src/base/fixed-texts.ts';
 import type { ControllerContext } from '../context.ts';
 import { findStoredObject } from '../find-stored.ts';
 import {
@@ -282,8 +283,10 @@ async function create(
 }
 
 /** Returns true for a final gRPC error, after which the driver is no longer working on the request. */
-const isRefusal = (error: unknown): boolean =>
-  /rpc error: code = (?!ABORTED|CANCELLED|DEADLINE_EXCEEDED|UNAVAILABLE)/.test(errorMessageOf(error));
+function isRefusal(error: unknown): boolean {
+  const status = grpcStatusIn(errorMessageOf(error));
+  return status !== undefined && !['ABORTED', 'CANCELLED', 'DEADLINE_EXCEEDED', 'UNAVAILABLE'].includes(status);
+}
 
 /** Looks up an existing snapshot in the driver. A driver that cannot list snapshots is assumed to have it. */
 async function find(

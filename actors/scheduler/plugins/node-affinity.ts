@@ -1,9 +1,10 @@
 /** The plugin for spec.nodeSelector and node affinity: the nodes that a Pod requires, and those that it prefers. */
 import { matchesNodeSelection, matchesNodeSelectorTerm } from '#src/api/node-fit.ts';
 import type { NodeSelectorTerm } from '#src/api/objects/placement.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { normalizeByMax, type SchedulerPlugin } from '../framework.ts';
 
-const NO_MATCH = { reasons: ["node(s) didn't match Pod's node affinity/selector"], unresolvable: true };
+const NO_MATCH = { reasons: [FIXED_TEXTS.podNodeAffinity], unresolvable: true };
 
 export const nodeAffinityPlugin: SchedulerPlugin = {
   name: 'NodeAffinity',

@@ -4,6 +4,7 @@
  */
 import { formatBinaryQuantity } from '#src/api/quantity.ts';
 import { canonicalQuantity } from '#src/api/scalars.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { NodeFilter, NodeFilterFailure, SchedulerPlugin } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
@@ -26,7 +27,7 @@ function filter({ wants }: PodInfo): NodeFilter {
     for (const [name, amount] of wants) {
       const offered = node.allocatable[name] ?? 0;
       if (amount <= offered - (node.used[name] ?? 0)) continue;
-      reasons.push(`Insufficient ${name}`);
+      reasons.push(`${FIXED_TEXTS.insufficientResource} ${name}`);
       if (amount > offered) unresolvable = true;
     }
     const key = `${unresolvable} ${reasons.join()}`;
@@ -74,7 +75,7 @@ const common: Pick<SchedulerPlugin, 'name' | 'remembered' | 'filter' | 'mayHelp'
   },
   remedy(pod, reason) {
     if (reason === TOO_MANY) return 'add a node, or run fewer Pods';
-    const name = reason.replace('Insufficient ', '');
+    const name = reason.replace(`${FIXED_TEXTS.insufficientResource} `, '');
     const amount = pod.requests[name] ?? 0;
     return `lower the Pod's ${name} request of ${quantityText(name, amount)}, or add a node that has that much free`;
   },

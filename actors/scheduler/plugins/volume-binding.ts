@@ -1,4 +1,5 @@
 /** Restricts a Pod to the nodes on which the volumes of its claims exist or can be provisioned. */
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { NodeFilterFailure, SchedulerPlugin } from '../framework.ts';
 import { computeVolumeConstraints } from '../volume-needs.ts';
 
@@ -23,7 +24,7 @@ export const volumeBindingPlugin: SchedulerPlugin = {
     change.type === 'node' ||
     (change.type === 'storage' && (change.claim === undefined || claims.includes(change.claim))),
   remedy: (_pod, reason) =>
-    reason.includes('node affinity')
+    reason === FIXED_TEXTS.volumeNodeAffinity
       ? 'make the node that has the volume available to the Pod, or use a new claim'
       : 'create a PersistentVolume that matches the claim, or a StorageClass that provisions one',
 };

@@ -11,6 +11,7 @@ import {
   storageClassNameOf,
   waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { runClusterCheckPod } from './pods.ts';
 import { type ClusterCheckResult, notMeasuredCheckResult, PASSED_CHECK_RESULT } from './results.ts';
@@ -28,12 +29,6 @@ import type { NodeTestSetup } from './node-setup.ts';
 const OWN_SIZE = '16Mi';
 /** The claim size for other storage drivers, most of which create no smaller volumes. */
 const OTHER_SIZE = '1Gi';
-
-/**
- * Matches the message of a machine that lacks a prerequisite for replicated volumes. Any other failure of the volume
- * process fails the test.
- */
-const LACKING = /replicated volumes need /;
 
 export interface StorageClassTest {
   storageClass: StorageClass;
@@ -121,7 +116,10 @@ async function untilUnable(run: ClusterCheckRun, node: string | undefined): Prom
   return await retryUntilDeadline(run, async () => {
     const { unable } = await run.api.get<VolumesView>('/cluster/v1/volumes');
     const nodes = node === undefined ? (await run.api.list('/api/v1/nodes')).length : 1;
-    const own = unable.filter((one) => (node === undefined || one.node === node) && LACKING.test(one.missing));
+    // Only a missing prerequisite counts. Any other failure of the volume process fails the test.
+    const own = unable.filter(
+      (one) => (node === undefined || one.node === node) && one.missing.includes(FIXED_TEXTS.volumePrerequisite),
+    );
     if (own.length < nodes) throw new Error('a node can host replicated volumes');
     return notMeasuredCheckResult(own[0]?.missing ?? '');
   });

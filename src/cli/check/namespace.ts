@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { isFault } from '#src/base/fault.ts';
-import { requestFailureReason } from '../local/admin.ts';
+import { requestFailureReason } from '#src/base/http-faults.ts';
 import type { AdminApiClient } from './api.ts';
 import { createClusterCheckObject, retryUntilDeadline, type ClusterCheckRun } from './run.ts';
 

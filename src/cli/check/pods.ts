@@ -5,9 +5,10 @@
 import { readFileSync } from 'node:fs';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
+import { requestFailureReason } from '#src/base/http-faults.ts';
 import { DEMO_IMAGE } from '#src/drivers/engines/demo-name.ts';
 import type { CauseChainExplanation } from '#src/node/health/why/read-objects.ts';
-import { requestFailureReason } from '../local/admin.ts';
 import {
   createClusterCheckObject,
   NonRetryableError,
@@ -97,7 +98,7 @@ async function causeOf({ api, namespace }: ClusterCheckRun, name: string): Promi
   // rejects it for that reason.
   const refusals = (placement?.refused ?? [])
     .map(({ reason }) => reason)
-    .filter((reason) => !reason.includes('affinity'));
+    .filter((reason) => !reason.includes(FIXED_TEXTS.podNodeAffinity));
   return [`${kind} ${state}${waitsFor === undefined ? '' : `, waits for ${waitsFor}`}`, ...refusals, warning ?? []]
     .flat()
     .join('; ');

@@ -1,7 +1,7 @@
 /** One run of `kontiki check`: its namespace, its deadline, and how its tests wait and create objects. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isFault } from '#src/base/fault.ts';
-import { requestFailureReason } from '../local/admin.ts';
+import { requestFailureReason } from '#src/base/http-faults.ts';
 import type { AdminApiClient } from './api.ts';
 import { type ClusterCheckResult, failedCheckResult, PASSED_CHECK_RESULT } from './results.ts';
 

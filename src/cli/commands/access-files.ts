@@ -1,6 +1,7 @@
 /** Replaces file references in the `authentication` and `authorization` settings with the files' contents. */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, type Fault } from '#src/base/fault.ts';
 import { readTextFile } from '#src/host/user-files.ts';
+import { InvalidSettingFault } from '#src/node/settings/setting-values.ts';
 import { readKubeconfigCredentials } from '../local/user-kubeconfig.ts';
 
 type Fields = Record<string, unknown>;
@@ -52,7 +53,7 @@ function inlined(
   if (file === undefined) return settings;
   const wrong = (why: string, error?: unknown): Fault => {
     const field = `${section}.${part}.${name}`;
-    return new Fault('CONFIG_INVALID', `setting '${field}' is ${JSON.stringify(file)}; ${why}`, 'never', error);
+    return new InvalidSettingFault({ field, value: file }, why, error);
   };
   if (typeof file !== 'string' || file === '') throw wrong(`it must be ${want}`);
   const { [name]: _file, ...others } = inner ?? {};

@@ -6,6 +6,7 @@ import { type BucketPlace, formatBucketUrl, withFolderPrefix } from '#src/backup
 import { type BackupSettings, checkBackupSettings, type S3Settings } from '#src/backups/settings.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
+import { InvalidFieldError } from '#src/base/shape.ts';
 import {
   CLUSTER_SETTINGS_NAME,
   CLUSTER_SETTINGS_NAMESPACE,
@@ -94,7 +95,8 @@ export async function scheduleBackups(
   try {
     checkBackupSettings(JSON.parse(JSON.stringify(backups, (_name, value: unknown) => value ?? undefined)));
   } catch (error) {
-    throw new UsageError(errorMessageOf(error).replace(/^'?schedule'?/, '--at'));
+    const isSchedule = error instanceof InvalidFieldError && error.field === 'schedule';
+    throw new UsageError(isSchedule ? `--at ${error.detail}` : errorMessageOf(error));
   }
   if (node !== '') requireBackupServer(node, await fetchClusterStatusView(layout, shape));
   if (

@@ -6,6 +6,7 @@ import { isMap, isScalar, type Document, type LineCounter } from 'yaml';
 import { parseNodeConfig } from '#src/node/settings/config.ts';
 import { isFault } from '#src/base/fault.ts';
 import { readSettingsDocument } from '#src/host/user-files.ts';
+import { InvalidSettingFault } from '#src/node/settings/setting-values.ts';
 import { inlineSettingsFiles } from './node-settings.ts';
 import { JSON_FLAG, readFlags, requireSubcommand } from '../usage.ts';
 
@@ -85,7 +86,7 @@ function firstIn(settings: unknown): Finding | undefined {
   } catch (error) {
     if (isFault(error, 'AUDIT_POLICY')) return { field: 'audit.policyFile', message: error.message };
     if (!isFault(error, 'CONFIG_INVALID')) throw error;
-    return { field: /^setting '([^']+)'/.exec(error.message)?.[1] ?? '', message: error.message };
+    return { field: error instanceof InvalidSettingFault ? error.field : '', message: error.message };
   }
 }
 

@@ -1,6 +1,7 @@
 /** `kontiki image ls|load|push|rm`: manages images on all nodes without a registry. */
 import { createReadStream, existsSync, statSync } from 'node:fs';
 import { Fault, isFault } from '#src/base/fault.ts';
+import { requestFailureReason } from '#src/base/http-faults.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { fetchHttpStreamed } from '#src/drivers/http/client.ts';
@@ -8,7 +9,7 @@ import type { NodeImageDeliveryResult } from '#src/kubelet/images.ts';
 import { loadedImageEngineName } from '#src/client/loaded-images.ts';
 import type { ImageList } from '#src/node/routes/image-routes.ts';
 import { formatTextTable } from '../help.ts';
-import { nodesByReachability, readAdminCredentials, requestFailureReason } from '../local/admin.ts';
+import { nodesByReachability, readAdminCredentials } from '../local/admin.ts';
 import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
 import {
   type KubeconfigApiClient,

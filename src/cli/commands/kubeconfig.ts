@@ -3,9 +3,10 @@
  * responds. kubectl itself tries only one server, and waits minutes for a machine that is switched off.
  */
 import { readFileSync } from 'node:fs';
+import { requestFailureReason } from '#src/base/http-faults.ts';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { Fault } from '#src/base/fault.ts';
-import { readAdminCredentials, requestFailureReason } from '../local/admin.ts';
+import { readAdminCredentials } from '../local/admin.ts';
 import { type KubeconfigContextRef, listKubeconfigContexts, withCurrentContext } from '#src/host/kubeconfig-file.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { DATA_FLAG, readFlags, readTextFlag } from '../usage.ts';

@@ -4,8 +4,9 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, type Fault } from '#src/base/fault.ts';
 import { readSettingsFile, readTextFile } from '#src/host/user-files.ts';
+import { InvalidSettingFault } from '#src/node/settings/setting-values.ts';
 import type { CommandUsageForm } from '../help.ts';
 import {
   ADDRESS_FLAGS,
@@ -159,7 +160,7 @@ function withJoinToken(settings: unknown, data: string | undefined): unknown {
   const { tokenFile, ...joining } = given?.join ?? {};
   if (tokenFile === undefined) return settings;
   const wrong = (why: string, error?: unknown): Fault =>
-    new Fault('CONFIG_INVALID', `setting 'join.tokenFile' is ${JSON.stringify(tokenFile)}; ${why}`, 'never', error);
+    new InvalidSettingFault({ field: 'join.tokenFile', value: tokenFile }, why, error);
   if (typeof tokenFile !== 'string' || tokenFile === '') throw wrong('it must be a file with the join token');
   if (joining.token !== undefined) throw wrong("it cannot be combined with 'join.token'");
   try {
@@ -189,12 +190,10 @@ function withAuditPolicy(settings: unknown, flags: ParsedFlags): unknown {
     maxAgeDays: readIntegerFlag(flags, 'audit-log-maxage', -1, { min: -1, max: 3650 }),
   };
   const set = Object.fromEntries(Object.entries(sizes).filter(([, size]) => size >= 0));
-  return {
-    ...given,
-    audit: {
-      ...audit,
-      ...set,
-      policy: readSettingsFile(file, flag === '' ? `setting 'audit.policyFile':` : 'the audit policy'),
-    },
-  };
+  try {
+    return { ...given, audit: { ...audit, ...set, policy: readSettingsFile(file, 'the audit policy') } };
+  } catch (error) {
+    if (flag !== '') throw error;
+    throw new InvalidSettingFault({ field: 'audit.policyFile', value: file }, errorMessageOf(error), error);
+  }
 }

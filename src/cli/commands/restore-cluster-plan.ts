@@ -45,9 +45,9 @@ export async function loadClusterBackup(
   const random = createRandom();
 
   async function load(backup: string): Promise<LoadedClusterBackup> {
-    const { header, body } = await openBackup(await target.open(backup)).catch((error: unknown) => {
+    const { header, body } = await openBackup(await target.open(backup), backup).catch((error: unknown) => {
       if (!isFault(error, 'BACKUP_BROKEN')) throw error;
-      const message = `${error.message.replace('this file', backup)}; name an older one with --backup`;
+      const message = `${error.message}; name an older one with --backup`;
       throw new Fault(error.code, message, 'never', error);
     });
     const clusterKey = header.clusterKey ?? keys.find((key) => clusterKeyIdOf(key) === header.keyId);

@@ -8,6 +8,7 @@ import type { ClaimRestoreOutcome } from '#src/backups/restore-steps.ts';
 import type { RestorePlan } from '#src/backups/restore.ts';
 import type { PlannedRestoreResponse, RestoreProgress, RestoreRequest } from '#src/backups/restore-requests.ts';
 import { Fault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { formatTextTable } from '../help.ts';
 import {
   clusterFileLayoutOf,
@@ -230,7 +231,7 @@ async function follow(
   });
   if (isJson) console.log(JSON.stringify({ backup, plan, ...end, error }, null, 2));
   if (end === undefined) {
-    const isSaved = steps.some((step) => step.startsWith('has saved'));
+    const isSaved = steps.some((step) => step.startsWith(FIXED_TEXTS.restoreStateSaved));
     const next = `repeat the command${isSaved && plan.undoes === undefined ? ', or go back with --undo' : ''}`;
     throw new Fault('RESTORE_FAILED', `${error ?? 'the restore stopped early'}; ${next}`, 'later');
   }

@@ -5,9 +5,10 @@
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { hasHttpStatus } from '#src/base/http-faults.ts';
 import { FORMER_INCARNATION_FILE } from '#src/cluster/identity.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { Fault } from '#src/base/fault.ts';
 import { fetchAllNodeStatuses, requestWithFailover } from '../local/admin.ts';
 import { nodeApiUrl, clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
 import {
@@ -72,7 +73,7 @@ export async function requireGoodToken(joining: JoinTarget, role: Role): Promise
   await checkJoinToken({ ...joining, http: createHttp(), crypto: createCrypto(), clock: createClock() }, role).catch(
     (error: unknown) => {
       // A server of an earlier release lacks the route, or takes the request for a malformed one.
-      if (!isFault(error, 'CLUSTER_JOIN_REFUSED') || !/refused the join \((400|404)\)/.test(error.message)) throw error;
+      if (!hasHttpStatus(error, 400, 404)) throw error;
     },
   );
 }

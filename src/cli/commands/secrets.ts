@@ -6,9 +6,9 @@ import { formatBackupKeyFile } from '#src/backups/backup-key.ts';
 import type { EncryptionReport } from '#src/server/registry/encryption/orders.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import { Fault, isFault } from '#src/base/fault.ts';
+import { Fault } from '#src/base/fault.ts';
 import { formatTextTable } from '../help.ts';
-import { requestWithFailover } from '../local/admin.ts';
+import { isUnknownRoute, requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
 import { withUserInvocation } from '../self.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, readTextFlag } from '../usage.ts';
@@ -54,7 +54,7 @@ async function requestCluster(
       timeoutMs: TIMEOUT_MS,
     });
   } catch (error) {
-    if (!isFault(error, 'CLI_REFUSED') || !error.message.startsWith('there is no ')) throw error;
+    if (!isUnknownRoute(error, method)) throw error;
     const message =
       'the node that answered runs an earlier release, which cannot encrypt Secrets; upgrade all nodes first';
     throw new Fault('CLI_REFUSED', message, 'never', error);

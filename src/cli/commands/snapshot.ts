@@ -4,6 +4,7 @@ import { open } from 'node:fs/promises';
 import { request } from 'node:https';
 import { dirname, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { requestFailureReason } from '#src/base/http-faults.ts';
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { keyringForStoreState, clusterKeyIdOf } from '#src/cluster/own-key.ts';
@@ -21,12 +22,7 @@ import {
   type StoppedNodeRaftLog,
 } from '#src/node/recovery/stopped-node-data.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
-import {
-  explainMissingLeader,
-  nodesByReachability,
-  readAdminCredentials,
-  requestFailureReason,
-} from '../local/admin.ts';
+import { explainMissingLeader, nodesByReachability, readAdminCredentials } from '../local/admin.ts';
 import { describeMissingRaftEntries, LOST_NODES_ADVICE, openStoppedNodeDirectory } from '../local/data-directory.ts';
 import { type ClusterFileLayout, clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { buildRestoredNode } from '../machine/restored-node.ts';
@@ -249,10 +245,7 @@ async function opening<T>(file: string, use: (backup: VerifiedBackup, bytes: num
       const { buffer, bytesRead } = await handle.read(new Uint8Array(length), 0, length, offset);
       return buffer.subarray(0, bytesRead);
     };
-    return await use(await openBackup({ size, read }), size);
-  } catch (error) {
-    if (!isFault(error, 'BACKUP_BROKEN')) throw error;
-    throw new Fault(error.code, error.message.replace('this file', file), error.retry, error);
+    return await use(await openBackup({ size, read }, file), size);
   } finally {
     await handle.close();
   }

@@ -5,6 +5,7 @@
  * Read next: uninstall/risks.ts (when it refuses), uninstall/remains.ts (what it removes).
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { hasHttpStatus } from '#src/base/http-faults.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { formatTextTable } from '../help.ts';
 import { requestWithFailover } from '../local/admin.ts';
@@ -92,7 +93,7 @@ async function leave(layout: ClusterFileLayout, { name }: UninstallMembership, i
 async function deleteNode(layout: ClusterFileLayout, name: string): Promise<void> {
   const request = { method: 'DELETE', path: `/api/v1/nodes/${name}`, body: {}, timeoutMs: TIMEOUT_MS };
   await requestWithFailover(layout, readClusterTopology(layout), request).catch((error: unknown) => {
-    if (!errorMessageOf(error).includes('not found'))
+    if (!hasHttpStatus(error, 404))
       console.error(`  ! the Node was not deleted (${errorMessageOf(error)}); run 'kubectl delete node ${name}'`);
   });
 }

@@ -5,6 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { deriveLeadershipHistory, type RoleLogRecord } from '#src/lab/leadership-history.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
 import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
@@ -189,7 +190,7 @@ async function playOnce(
   await cluster.heal();
   const violations = await clients.judge();
   const { leaders, failovers, gaps, elections } = deriveLeadershipHistory({
-    notes: notesIn(cluster, startedMs),
+    notes: readRoleChanges(cluster, startedMs),
     writes: clients.writes,
     faults: struck,
     fromMs: startedMs,
@@ -248,7 +249,8 @@ function victimsOf({ victims }: TimedFault, { shape }: LocalLabCluster, leader: 
  * Extracts the message about a failed Raft rule from log text. A node exits when a rule fails
  * (src/consensus/raft/options.ts), and its log names the rule.
  */
-const brokenRuleOf = (told: string): string | undefined => /\bn\d+: the rule \w+ (?:gave|threw)\b.*/.exec(told)?.[0];
+const brokenRuleOf = (text: string): string | undefined =>
+  new RegExp(`\\bn\\d+: ${FIXED_TEXTS.raftRuleFailed} \\w+ .*`).exec(text)?.[0];
 
 function brokenRuleIn({ layout }: LocalLabCluster): string | undefined {
   // A failed first start has removed its cluster.
@@ -257,19 +259,17 @@ function brokenRuleIn({ layout }: LocalLabCluster): string | undefined {
   return brokenRuleOf(logs.map((log) => (existsSync(log) ? readFileSync(log, 'utf8') : '')).join('\n'));
 }
 
-/** Parses the Raft role changes from the nodes' logs. Log lines have only the time of day, in UTC. */
-function notesIn({ layout, shape }: LocalLabCluster, sinceMs: number): RoleLogRecord[] {
+/** Parses the Raft role changes from the nodes' logs, by their fields. Log lines have only the time of day, in UTC. */
+function readRoleChanges({ layout, shape }: LocalLabCluster, sinceMs: number): RoleLogRecord[] {
   const dayMs = Math.floor(sinceMs / DAY_MS) * DAY_MS;
   return shape.nodes.flatMap(({ name }) =>
-    [
-      ...readFileSync(layout.log(name), 'utf8').matchAll(
-        /^(\d\d):(\d\d):(\d\d\.\d{3}) .*\bconsensus\b.* role=(\w+) term=(\d+)/gm,
-      ),
-    ].map(([, hours, minutes, seconds, role = '', term]) => {
-      const atMs = dayMs + Number(hours) * 3_600_000 + Number(minutes) * 60_000 + Number(seconds) * 1000;
-      // A log time that seems to be long before the run's start belongs to the next day.
-      return { atMs: atMs < sinceMs - DAY_MS / 2 ? atMs + DAY_MS : atMs, member: name, role, term: Number(term) };
-    }),
+    [...readFileSync(layout.log(name), 'utf8').matchAll(/^(\d\d):(\d\d):(\d\d\.\d{3}) .* role=(\w+) term=(\d+)/gm)].map(
+      ([, hours, minutes, seconds, role = '', term]) => {
+        const atMs = dayMs + Number(hours) * 3_600_000 + Number(minutes) * 60_000 + Number(seconds) * 1000;
+        // A log time that seems to be long before the run's start belongs to the next day.
+        return { atMs: atMs < sinceMs - DAY_MS / 2 ? atMs + DAY_MS : atMs, member: name, role, term: Number(term) };
+      },
+    ),
   );
 }
 

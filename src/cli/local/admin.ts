@@ -1,7 +1,9 @@
 /** Sends requests to the nodes of a local cluster with the administrator's certificate from its kubeconfig. */
 import { existsSync, readFileSync } from 'node:fs';
 import { parse } from 'yaml';
-import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { causeCodeOf, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
+import { hasHttpStatus, HttpStatusFault, requestFailureReason } from '#src/base/http-faults.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { fetchHttpBuffered, fetchHttpStreamed } from '#src/drivers/http/client.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
@@ -69,7 +71,7 @@ function parsedData(text: string): KubeconfigData {
  * Extracts the credentials without parsing YAML. A kubeconfig as Kontiki writes it, with one user and one CA, has a
  * single value for each field, wherever the field appears.
  */
-function dataAtAGlance(text: string): KubeconfigData | undefined {
+function parseKubeconfigFast(text: string): KubeconfigData | undefined {
   const only = (field: string): string | undefined => {
     const lines = text.split('\n').filter((line) => line.includes(field));
     const values = new Set(lines.map((line) => new RegExp(`^ +${field}-data: ([A-Za-z0-9+/=]+)$`).exec(line)?.[1]));
@@ -88,7 +90,7 @@ function dataAtAGlance(text: string): KubeconfigData | undefined {
 function dataOf(path: string): KubeconfigData {
   try {
     const text = readFileSync(path, 'utf8');
-    if (lastRead?.text !== text) lastRead = { text, data: dataAtAGlance(text) ?? parsedData(text) };
+    if (lastRead?.text !== text) lastRead = { text, data: parseKubeconfigFast(text) ?? parsedData(text) };
     return lastRead.data;
   } catch (error) {
     throw new Fault('CLI_NO_KUBECONFIG', `${path} cannot be read: ${errorMessageOf(error)}`, 'never', error);
@@ -96,7 +98,6 @@ function dataOf(path: string): KubeconfigData {
 }
 
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
-const NOT_FOUND = 404;
 
 interface NodeRequest {
   method: string;
@@ -137,7 +138,12 @@ async function request200(
   const answer = await fetchHttpBuffered(asked, { isKept: true });
   const said = JSON.parse(new TextDecoder().decode(answer.body)) as { message?: string };
   if (answer.status === 200) return said;
-  throw new Fault('CLI_REFUSED', `the request was refused: ${said.message ?? `status ${answer.status}`}`, 'never');
+  throw new HttpStatusFault(
+    answer.status,
+    'CLI_REFUSED',
+    `the request was refused: ${said.message ?? `status ${answer.status}`}`,
+    'never',
+  );
 }
 
 export interface NodeStatusResponses {
@@ -155,16 +161,17 @@ export interface NodeStatusResponses {
  * The advice for a node that belongs to another cluster. A node with an empty data directory starts its own cluster
  * unless it is configured to join one.
  */
-const STRANGER =
+const OTHER_CLUSTER_ADVICE =
   "the node there belongs to another cluster; it may have restarted without its data; see 'A lost disk' in docs/repair.md";
 /** The advice for a node with a wrong clock, which treats a valid certificate as expired or not yet valid. */
-const OTHER_TIME = "it rejects a certificate that other nodes accept: compare 'date' on its machine with the others";
+const WRONG_CLOCK_ADVICE =
+  "it rejects a certificate that other nodes accept: compare 'date' on its machine with the others";
 
 /**
  * The longer timeout of a second attempt, since on a heavily loaded machine no node may respond within the usual
  * timeout.
  */
-const PATIENT_MS = 10_000;
+const RETRY_TIMEOUT_MS = 10_000;
 
 export async function fetchAllNodeStatuses(
   layout: ClusterFileLayout,
@@ -172,7 +179,7 @@ export async function fetchAllNodeStatuses(
 ): Promise<NodeStatusResponses> {
   const asked = await fetchStatusesOnce(layout, shape);
   const isSlow = asked.answers.size === 0 && asked.late.size > 0;
-  return isSlow ? await fetchStatusesOnce(layout, shape, PATIENT_MS) : asked;
+  return isSlow ? await fetchStatusesOnce(layout, shape, RETRY_TIMEOUT_MS) : asked;
 }
 
 async function fetchStatusesOnce(
@@ -193,10 +200,13 @@ async function fetchStatusesOnce(
       if (isFault(error, 'HTTP_UNREACHABLE')) return;
       if (isFault(error, 'HTTP_TIMEOUT')) late.add(node.name);
       const why = requestFailureReason(error);
-      if (isFault(error, 'HTTP_CERTIFICATE') && !/altnames|expired|not yet valid/.test(why))
-        odd.set(node.name, STRANGER);
-      if (isFault(error, 'CLI_REFUSED') && why.includes('is for administrators')) odd.set(node.name, OTHER_TIME);
-      asked.troubles.set(node.name, isFault(error, 'HTTP_CERTIFICATE') ? why + causeOf(why, layout) : why);
+      if (isFault(error, 'HTTP_CERTIFICATE') && !/ALTNAME|EXPIRED|NOT_YET_VALID/.test(causeCodeOf(error)))
+        odd.set(node.name, OTHER_CLUSTER_ADVICE);
+      if (hasHttpStatus(error, 401, 403)) odd.set(node.name, WRONG_CLOCK_ADVICE);
+      asked.troubles.set(
+        node.name,
+        isFault(error, 'HTTP_CERTIFICATE') ? why + certificateAdvice(causeCodeOf(error), layout) : why,
+      );
     }
   };
   await Promise.all(shape.nodes.map(fetchStatus));
@@ -210,12 +220,12 @@ async function fetchStatusesOnce(
 }
 
 /** Explains why a certificate was rejected. */
-function causeOf(why: string, { kubeconfig }: ClusterFileLayout): string {
+function certificateAdvice(tlsCode: string, { kubeconfig }: ClusterFileLayout): string {
   // The certificate belongs to this cluster but does not list this address.
-  if (why.includes('altnames')) return '';
-  if (why.includes('not yet valid'))
+  if (tlsCode === 'ERR_TLS_CERT_ALTNAME_INVALID') return '';
+  if (tlsCode === 'CERT_NOT_YET_VALID')
     return `; it is ${new Date().toISOString().slice(0, 16)}Z here: if that is wrong, set this clock; if it is right, the cluster was created while its clock was ahead: see 'Clocks' in docs/operations.md`;
-  return why.includes('expired')
+  return tlsCode.endsWith('_EXPIRED')
     ? '; is the clock of this machine right?'
     : `; ${kubeconfig} belongs to another cluster`;
 }
@@ -329,7 +339,7 @@ export async function requestWithFailover(
       if (answer.status === 200) return body;
       // A node answers 503 when it knows no leader; another node may know one.
       if (answer.status !== 503)
-        throw new Fault('CLI_REFUSED', body.message ?? `status ${answer.status}`, 'never', answer.status);
+        throw new HttpStatusFault(answer.status, 'CLI_REFUSED', body.message ?? `status ${answer.status}`, 'never');
       refusal ??= `${node.name} cannot now: ${body.message ?? 'status 503'}`;
     } catch (error) {
       if (isFault(error, 'CLI_REFUSED')) throw error;
@@ -352,7 +362,7 @@ export async function getIfExists(
   try {
     return await requestWithFailover(layout, shape, { method: 'GET', path, body: undefined, timeoutMs });
   } catch (error) {
-    if (isFault(error, 'CLI_REFUSED') && error.cause === NOT_FOUND) return undefined;
+    if (hasHttpStatus(error, 404)) return undefined;
     throw error;
   }
 }
@@ -384,15 +394,9 @@ export async function openStreamWithFailover(
   throw noNodeRespondsFault(layout, shape, failures);
 }
 
-/**
- * Returns why a request failed, without the URL, which the operator did not type, and without Node.js's advice for
- * developers.
- */
-export function requestFailureReason(error: unknown): string {
-  return errorMessageOf(error)
-    .replace(/^https:\/\/\S+: /, '')
-    .replace(/; if the root CA is installed locally[^)]*/, '');
-}
+/** Returns true if the node refused a request with this method because its release lacks the route. */
+export const isUnknownRoute = (error: unknown, method: string): boolean =>
+  isFault(error, 'CLI_REFUSED') && error.message.startsWith(`${FIXED_TEXTS.unknownRoute} ${method} `);
 
 /**
  * Like `requestWithFailover`, for requests that nodes of earlier releases do not support. Faults: CLI_OLDER_NODE if the responding
@@ -402,7 +406,7 @@ export async function requestIfSupported(...asked: Parameters<typeof requestWith
   try {
     return await requestWithFailover(...asked);
   } catch (error) {
-    if (!isFault(error, 'CLI_REFUSED') || !/^there is no [A-Z]+ /.test(error.message)) throw error;
+    if (!isUnknownRoute(error, asked[2].method)) throw error;
     const message = 'the responding node runs an earlier release, which does not support this; upgrade all nodes first';
     throw new Fault('CLI_OLDER_NODE', message, 'later', error);
   }

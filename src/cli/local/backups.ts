@@ -1,5 +1,6 @@
 /** The status of scheduled backups, as the cluster records it (docs/backups.md). */
 import { formatHumanDuration } from '#src/api/human-duration.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import {
   CLUSTER_SETTINGS_NAME,
   CLUSTER_SETTINGS_NAMESPACE,
@@ -174,7 +175,8 @@ function rehearsalOf(
 ): string[] {
   if (rehearsedAt === undefined) return [];
   const what = `the namespace ${rehearsed} was restored in a rehearsal ${age(rehearsedAt)} ago`;
-  if (rehearsalError?.startsWith('not tried') === true) return [`backup: ${rehearsed} was ${rehearsalError}`];
+  if (rehearsalError?.startsWith(FIXED_TEXTS.rehearsalSkipped) === true)
+    return [`backup: ${rehearsed} was ${rehearsalError}`];
   if (rehearsalError !== undefined)
     return [`BACKUP not proven: ${what}, but it did not become ready: ${rehearsalError}`];
   return rehearsed === undefined ? [] : [`backup: ${what}, and all its Pods were ready after ${rehearsalSeconds} s`];

@@ -3,6 +3,7 @@
  * reported with the rule's name.
  */
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { formatUserValue } from '#src/base/shape.ts';
 import type { Member, RaftRules } from './rules.ts';
 
@@ -54,7 +55,7 @@ export function checkedRules(
 function checked(name: keyof RaftRules, rule: AnyRule, tell: (fault: Fault) => void): AnyRule {
   const { isRight, words } = WANTED[name];
   const refuse = ({ id }: Member, what: string, cause?: unknown): never => {
-    const fault = new Fault('RAFT_RULE', `${id}: the rule ${name} ${what}`, 'never', cause);
+    const fault = new Fault('RAFT_RULE', `${id}: ${FIXED_TEXTS.raftRuleFailed} ${name} ${what}`, 'never', cause);
     tell(fault);
     throw fault;
   };

@@ -29,6 +29,9 @@ import { walEndMarkerFile, walSegmentFileName, walSegmentIdOf } from './names.ts
 import { type RecoveredWalSegment, type RecoveredWalContents, walEndMarkerCrcSeed, RaftLogTerms } from './segments.ts';
 import { readToleratingBadSectors, type UnreadableRange } from './bad-sectors.ts';
 
+/** A log message that the simulator counts. */
+export const TORN_WRITE_MESSAGE = 'truncated an incomplete write at the end of the Raft log';
+
 /** The state of the log after its records were replayed. */
 export type ReplayedWalState = Pick<RecoveredWalContents, 'entries' | 'snapshot' | 'hardState'>;
 
@@ -251,7 +254,7 @@ function checkTail(
   }
   if (torn || at.bytes.subarray(at.position, at.position + 4).some((byte) => byte !== 0)) {
     place.mark?.('wal: torn tail cut');
-    place.log.info('truncated an incomplete write at the end of the Raft log', {
+    place.log.info(TORN_WRITE_MESSAGE, {
       segment: at.segment,
       offset: at.position,
       index: lastIndexOf(found) + 1,

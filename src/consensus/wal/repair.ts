@@ -26,9 +26,19 @@ const FRESH = repairedWalDirectory;
  * The advice for a log that cannot be repaired. This directory may be the last copy, so it should be discarded only if
  * other nodes have all the data.
  */
-const REMEDY =
+export const WAL_REJOIN_REMEDY =
   "While other nodes have a leader, end its membership (kontiki member remove) and let it rejoin ('kontiki join --anew' keeps volumes); " +
   "otherwise 'kontiki recover DIR' shows what is intact, and creates a new cluster from it";
+
+/** Damage to the log that the node cannot repair by itself. */
+export class UnrepairableWalFault extends Fault {
+  readonly obstacle: 'marker-damaged' | 'only-voter' | 'vote-uncertain';
+
+  constructor(obstacle: UnrepairableWalFault['obstacle'], message: string) {
+    super('WAL_CORRUPT', `${message}. ${WAL_REJOIN_REMEDY}`, 'never');
+    this.obstacle = obstacle;
+  }
+}
 
 export interface WalRepairMarker {
   stage: 'built' | 'refilling';
@@ -54,10 +64,9 @@ export async function readWalRepairMarker({
   const path = walMarkerPath(directory, NOTE);
   const note = await readWalMarker<WalRepairMarker>(disk, path);
   if (note === undefined || 'says' in note) return note?.says;
-  throw new Fault(
-    'WAL_CORRUPT',
-    `${path} is damaged, so the last entry that this node acknowledged is unknown. ${REMEDY}`,
-    'never',
+  throw new UnrepairableWalFault(
+    'marker-damaged',
+    `${path} is damaged, so the last entry that this node acknowledged is unknown`,
   );
 }
 
@@ -117,13 +126,16 @@ export async function repairWal(
   // If not even the configuration is readable, assume that there may be other voters. The damaged files are kept in any
   // case.
   const others = salvage.configuration?.voters.filter((id) => id !== place.nodeId);
-  const refusal =
-    others?.length === 0
-      ? 'No other node votes, as far as it can be read, so nobody could refill it'
-      : salvage.isVoteUncertain
-        ? 'The newest term and vote may stand there, so this node cannot know how it voted'
-        : undefined;
-  if (refusal !== undefined) throw new Fault('WAL_CORRUPT', `${options.why}. ${refusal}. ${REMEDY}`, 'never');
+  if (others?.length === 0)
+    throw new UnrepairableWalFault(
+      'only-voter',
+      `${options.why}. No other node votes, as far as it can be read, so nobody could refill it`,
+    );
+  if (salvage.isVoteUncertain)
+    throw new UnrepairableWalFault(
+      'vote-uncertain',
+      `${options.why}. The newest term and vote may stand there, so this node cannot know how it voted`,
+    );
   const earlier = await readWalRepairMarker(place);
   await removeAll(disk, `${directory}/${FRESH}`);
   await disk.makeDirectory(`${directory}/${FRESH}`);

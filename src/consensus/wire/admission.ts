@@ -3,6 +3,7 @@
  * one process per node name. A rejection is a fault, which is sent to the other side and logged.
  */
 import { Fault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeName } from '#src/base/ports/peers.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -44,13 +45,7 @@ export interface RelatedClusterProcess {
   isDialed: boolean;
 }
 
-/**
- * The prefix of the rejection reason for a process that runs on a copied data directory. Such a process must never
- * connect again.
- */
-export const COPIED_DIRECTORY_REASON = 'a copy of a data directory in use:';
-
-const copyOf = (name: NodeName): string => `${COPIED_DIRECTORY_REASON} another process of node '${name}' lives`;
+const copyOf = (name: NodeName): string => `${FIXED_TEXTS.copiedDataDirectory} another process of node '${name}' lives`;
 
 export function connectingProcessOf({ boots = 0, runs = '', incarnation }: PeerHello): ConnectingPeerProcess {
   return { boots, runs: runs === '' ? [] : runs.split(' '), incarnation };

@@ -3,13 +3,14 @@
  * sides send pings; otherwise a connection that the peer has lost would keep its streams open until TCP times out.
  */
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { TransportLink } from '#src/base/ports/transport.ts';
 import { type BulkStreamEndpoint, createBulkStreamEndpoint } from './byte-stream.ts';
 import { type BulkMessage, decodeBulkFrame, encodeWireFrame, type PeerHello, validatePeerHello } from './frames.ts';
-import { LINK_SILENCE_MAX_MS, PING_INTERVAL_MS, SILENT_LINK_REASON } from './heartbeat.ts';
+import { LINK_SILENCE_MAX_MS, PING_INTERVAL_MS } from './heartbeat.ts';
 
 /**
  * A ping is a request to open a stream that does not exist. A peer of any release responds that there is no such
@@ -71,7 +72,7 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
   function serve(id: number, method: string, header: unknown): void {
     const handler = options.handlerOf(method);
     if (!handler || streams.size >= STREAMS_PER_LINK_MAX || streams.has(id)) {
-      const why = handler ? 'too many streams' : `no such stream method '${method}'`;
+      const why = handler ? 'too many streams' : `${FIXED_TEXTS.unknownStreamMethod} '${method}'`;
       send(['c', id, 'WIRE_REFUSED', why, 'later']);
       return;
     }
@@ -221,7 +222,7 @@ class StreamPings {
       this.#timer = undefined;
       if (!this.#isProbing && !this.#to.isNeeded()) return;
       if (this.#unanswered >= UNANSWERED_MAX) {
-        this.#to.onSilence(`${SILENT_LINK_REASON} ${LINK_SILENCE_MAX_MS} ms`);
+        this.#to.onSilence(`${FIXED_TEXTS.linkSilent} ${LINK_SILENCE_MAX_MS} ms`);
         return;
       }
       this.#unanswered += 1;

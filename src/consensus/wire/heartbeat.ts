@@ -2,6 +2,7 @@
  * The pings of one peer link, which measure whether the peer is alive, the round-trip time, and the peer's clock
  * offset.
  */
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
 export const PING_INTERVAL_MS = 1000;
@@ -25,8 +26,6 @@ const ANSWERS_KEPT = 60;
  * the earliest.
  */
 const LATE_MS = 150;
-/** The prefix of the close reason for a link whose peer stopped responding. */
-export const SILENT_LINK_REASON = 'silent for';
 
 export class LinkHeartbeat {
   readonly #clock: Clock;
@@ -141,7 +140,7 @@ export class LinkHeartbeat {
     const silentMs = nowMs - this.#heardMs;
     if (silentMs > LINK_SILENCE_MAX_MS) {
       this.#dueMs = Infinity;
-      this.#onSilence(`${SILENT_LINK_REASON} ${Math.round(silentMs)} ms`);
+      this.#onSilence(`${FIXED_TEXTS.linkSilent} ${Math.round(silentMs)} ms`);
       return;
     }
     if (nowMs >= this.#dueMs + PING_WAIT_MS) this.#beat(nowMs);

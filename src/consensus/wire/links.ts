@@ -3,6 +3,7 @@
  * streams.
  */
 import { backoffMs } from '#src/base/backoff.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { NodeName, Peers } from '#src/base/ports/peers.ts';
 import type { LinkKind, LinkTlsCredentials, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { Fault, errorMessageOf, isFault } from '#src/base/fault.ts';
@@ -18,7 +19,6 @@ import { isAgentLink, isRequestAllowedOnLink, streamHandlerOf } from './agent-li
 import { createBulkLink, type BulkLink, type StreamHandler } from './bulk-link.ts';
 import { type ClientLinks, isClientLink } from './client-links.ts';
 import { type PeerHello, WIRE_FRAME_BYTES_MAX } from './frames.ts';
-import { SILENT_LINK_REASON } from './heartbeat.ts';
 import { closeBulkLink, type KnownPeer, KnownPeers } from './known-peers.ts';
 import { createPeerLink, type PeerLink } from './peer-link.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -176,7 +176,7 @@ export class PeerLinkSet {
     peer.loggedReason = reason;
     // If the peer stopped responding, its bulk links are dead too, and nothing else would notify the code that is
     // waiting on their streams.
-    if (reason.startsWith(SILENT_LINK_REASON)) this.#dropStreams(peer, reason);
+    if (reason.startsWith(FIXED_TEXTS.linkSilent)) this.#dropStreams(peer, reason);
     else this.#probeBulkLinks(peer);
     handlers.disconnected(name, reason);
     this.dialer.dialAgain(peer);

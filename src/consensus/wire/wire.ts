@@ -8,6 +8,7 @@
  * format).
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream, NodeName, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { LinkTlsCredentials, SharedPortServers } from '#src/base/ports/transport.ts';
@@ -19,7 +20,7 @@ import { type BulkMessage, type PeerHello, WIRE_FRAME_BYTES_MAX, WIRE_PROTOCOL_V
 import type { KnownPeer } from './known-peers.ts';
 import { PeerLinkSet, type PeerLinkSetOptions, WireHandlerRegistry } from './links.ts';
 
-export { COPIED_DIRECTORY_REASON, type ConnectingPeerProcess, type RelatedClusterProcess } from './admission.ts';
+export type { ConnectingPeerProcess, RelatedClusterProcess } from './admission.ts';
 export { LINKS_PER_PEER_MAX } from './links.ts';
 
 export interface WireOptions extends PeerLinkSetOptions {
@@ -171,7 +172,7 @@ function createSender(options: {
     async openStream(to, method, header) {
       if (to === self) {
         const handle = handlers.stream(self, method);
-        if (!handle) throw new Fault('WIRE_REFUSED', `no such stream method '${method}'`, 'never');
+        if (!handle) throw new Fault('WIRE_REFUSED', `${FIXED_TEXTS.unknownStreamMethod} '${method}'`, 'never');
         return await openLoopbackStream(clock, handle, header);
       }
       const peer = peers.get(to);

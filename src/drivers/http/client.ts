@@ -5,6 +5,7 @@ import { pipeline } from 'node:stream/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { HttpRequestFault, requestFailureReason } from '#src/base/http-faults.ts';
 import type {
   HttpFetchOptions,
   HttpFetchResult,
@@ -189,11 +190,10 @@ function faultOf(error: NodeJS.ErrnoException, url: string): Fault {
     code.includes('SELF_SIGNED') ||
     code.includes('UNABLE_TO_VERIFY')
   ) {
-    // Node's advice is removed, because it refers to Node's own command line.
-    const why = errorMessageOf(error).replace(/; if the root CA is installed locally.*/, '');
-    return new Fault('HTTP_CERTIFICATE', `${url}: the certificate is not trusted (${why})`, 'never', error);
+    const detail = `the certificate is not trusted (${requestFailureReason(error)})`;
+    return new HttpRequestFault('HTTP_CERTIFICATE', { url, detail, cause: error });
   }
-  return new Fault('HTTP_UNREACHABLE', `${url}: ${errorMessageOf(error)}`, 'later', error);
+  return new HttpRequestFault('HTTP_UNREACHABLE', { url, detail: errorMessageOf(error), cause: error });
 }
 
 /** The maximum number of cached TLS contexts. Creating one from certificates costs more than the request itself. */

@@ -1,6 +1,7 @@
 /** Reads a WebSocket to its end, for commands that exec in a Pod. */
 import { WebSocket } from 'ws';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { HttpRequestFault } from '#src/base/http-faults.ts';
 
 const REFUSAL_CHARACTERS_MAX = 1000;
 
@@ -28,7 +29,7 @@ export function readAllWebSocketMessages(request: WebSocketRequest): Promise<Buf
     const messages: Buffer[] = [];
     let bytes = 0;
     const fail = (code: string, why: string): void => {
-      reject(new Fault(code, `${url}: ${why}`, 'later'));
+      reject(new HttpRequestFault(code, { url, detail: why }));
       clearTimeout(timer);
       socket.terminate();
     };

@@ -1,6 +1,7 @@
 /** Makes gRPC calls to plug-ins over their Unix sockets. */
 import { Client, credentials, type ServiceError, status as codes } from '@grpc/grpc-js';
 import { Fault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { PluginStreamHandlers } from '#src/base/ports/plugins.ts';
 import type { GrpcServiceDefinition } from '../system/messages.ts';
 import { PLUGIN_SERVICES } from './schema.ts';
@@ -111,5 +112,5 @@ function faultOf(error: ServiceError | null, method: string): Fault {
   const isSilent = error === null || [codes.UNAVAILABLE, codes.DEADLINE_EXCEEDED].includes(error.code);
   if (isSilent) return new Fault('PLUGIN_UNAVAILABLE', `the plug-in does not answer ${call}: ${said}`, 'later', error);
   const name = codes[error.code] ?? String(error.code);
-  return new Fault('PLUGIN_REFUSED', `rpc error: code = ${name} desc = ${said}`, 'later', error);
+  return new Fault('PLUGIN_REFUSED', `${FIXED_TEXTS.grpcStatus} ${name} desc = ${said}`, 'later', error);
 }

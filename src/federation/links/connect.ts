@@ -1,4 +1,5 @@
 /** The links from a running member to all other members of the federation. */
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -12,8 +13,6 @@ import { InterClusterTransport } from './transport.ts';
 
 const BACK = 'federation.dial';
 const BACK_TIMEOUT_MS = 10_000;
-/** The prefix of a rejection reason that means that the cluster was removed, so that retrying is pointless. */
-const REMOVED = 'removed from the federation:';
 
 export interface InterClusterLinkOptions {
   ports: { clock: Clock; random: Random; log: Log; transport: Transport };
@@ -57,7 +56,7 @@ export async function connectClusters(options: InterClusterLinkOptions): Promise
     version: release,
     boots: term,
     areGroups: true,
-    refusal: (member) => (others()[member]?.isRemoved === true ? `${REMOVED} ${member}` : undefined),
+    refusal: (member) => (others()[member]?.isRemoved === true ? `${FIXED_TEXTS.clusterRemoved} ${member}` : undefined),
     identity: { ...credentials, authorityPem: '' },
     listen: { host: '', port: 0 },
   });
@@ -66,7 +65,7 @@ export async function connectClusters(options: InterClusterLinkOptions): Promise
     return null;
   });
   wire.onDisconnect((member, reason) => {
-    if (reason.includes(REMOVED))
+    if (reason.includes(FIXED_TEXTS.clusterRemoved))
       onRemoved(`${others()[member]?.cluster ?? member} says that this cluster was removed`);
   });
   // Both clusters dial each other, since either may be behind NAT.

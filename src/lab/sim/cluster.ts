@@ -7,6 +7,7 @@
  * injection), run.ts (a complete run of a seed).
  */
 import type { KubeObject } from '#src/api/object.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { UserPolicyRunner } from '#src/base/ports/policies.ts';
 import { parseNodeConfig } from '#src/node/settings/config.ts';
 import { createKontikiNode } from '#src/node/node.ts';
@@ -427,7 +428,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
       if (level === 'warn') this.#options.onPolicyFault?.(String(fields['error']));
       return;
     }
-    const line = message.startsWith('impossible transition')
+    const line = message.startsWith(FIXED_TEXTS.impossibleTransition)
       ? JSON.stringify(fields)
       : Object.values(fields).find((value) => typeof value === 'string' && programmingError.test(value));
     if (line === undefined) return;

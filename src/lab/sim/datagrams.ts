@@ -52,6 +52,7 @@ export function createSimDatagrams(
       while (wanted === 0 && net.listeners.has(`${host}:${port}`)) port += 1;
       const key = `${host}:${port}`;
       const error = net.unbindable.get(host);
+      // oxlint-disable-next-line kontiki/no-message-matching -- a member of a union, which the compiler checks
       const code = error === 'no permission' ? 'DATAGRAM_PERMISSION' : 'DATAGRAM_ADDRESS';
       if (error !== undefined) return Promise.reject(new Fault(code, `cannot listen on ${key}: ${error}`, 'later'));
       const others = net.listeners.get(key) ?? [];

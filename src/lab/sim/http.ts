@@ -5,6 +5,7 @@
  * Imports: ports, std.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
+import { HttpRequestFault } from '#src/base/http-faults.ts';
 import type {
   Http,
   HttpClientIdentity,
@@ -274,7 +275,7 @@ class HttpAt implements SimHttpClient {
     const { authorityPem } = options;
     if (authorityPem === undefined || this.#isTrusted(answer as string, authorityPem, hostname)) return end;
     end.close('not trusted');
-    throw new Fault('HTTP_CERTIFICATE', `${options.url}: the certificate is not trusted`, 'never');
+    throw new HttpRequestFault('HTTP_CERTIFICATE', { url: options.url, detail: 'the certificate is not trusted' });
   }
 
   #isTrusted(certificatePem: string, authorityPem: string, hostname: string): boolean {
@@ -332,6 +333,7 @@ function missingBody({ clock }: SimNetworkHost, response: HttpResponse, timeoutM
 function listenFault(where: string, error: BindError | undefined): Fault {
   if (error !== undefined)
     return new Fault(
+      // oxlint-disable-next-line kontiki/no-message-matching -- a member of a union, which the compiler checks
       error === 'no permission' ? 'HTTP_PERMISSION' : 'HTTP_ADDRESS_UNAVAILABLE',
       `${where}: ${error}`,
       'never',
@@ -418,7 +420,7 @@ function joined(chunks: Uint8Array[], size: number): Uint8Array {
 }
 
 function broken(url: string, reason: string): Fault {
-  return new Fault('HTTP_UNREACHABLE', `${url}: ${reason}`, 'later');
+  return new HttpRequestFault('HTTP_UNREACHABLE', { url, detail: reason });
 }
 
 function timeoutFault({ url, timeoutMs }: { url: string; timeoutMs: number }): Fault {

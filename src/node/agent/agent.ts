@@ -11,6 +11,7 @@ import type { ObjectList } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { createMetrics } from '#src/base/metrics.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -149,7 +150,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     const network = await prepareNetwork(options, own.identity, links.podNetwork);
     guard.watch(wire);
     wire.onDisconnect((name, reason) => {
-      if (isRemoved || !reason.includes('was removed from this cluster')) return;
+      if (isRemoved || !reason.includes(FIXED_TEXTS.memberRemoved)) return;
       isRemoved = true;
       log.error(`${name} refuses this agent: ${reason}; its Pods keep running until 'kontiki down'`, {}, REMOVED);
       parts?.servers.leave();

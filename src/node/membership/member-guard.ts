@@ -4,19 +4,13 @@
  * copy, it exits.
  */
 import { Fault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { isSameOrLaterNodeStart, markDirectoryAsCopy } from '#src/cluster/identity.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import {
-  type ConnectingPeerProcess,
-  COPIED_DIRECTORY_REASON,
-  type RelatedClusterProcess,
-  type Wire,
-} from '#src/consensus/wire/wire.ts';
+import { type ConnectingPeerProcess, type RelatedClusterProcess, type Wire } from '#src/consensus/wire/wire.ts';
 
-/** The text in a rejection that tells the rejected process to exit. */
-const OLDER_COPY = 'an older copy, which may lack what the node has promised,';
 /**
  * The advice that the rejected node prints. It cannot be sent in the rejection, which is truncated to fit a WebSocket
  * close frame.
@@ -80,17 +74,17 @@ export function createPeerAdmissionGuard(options: {
     const { replica, records } = cluster;
     const { removed, leaving } = replica.status();
     if (removed.includes(name) && !leaving.includes(name))
-      return `${name} was removed from this cluster; its node can rejoin ('kontiki join --anew' keeps its volumes)`;
+      return `${name} ${FIXED_TEXTS.memberRemoved}; its node can rejoin ('kontiki join --anew' keeps its volumes)`;
     // Both the stored record and this node's own observations are checked, because a process may have connected and
     // exited before it could register.
     const recorded = records.localBoots(name);
     if (recorded.isPast)
-      return `${name} was removed from this cluster; its node can rejoin ('kontiki join --anew' keeps its volumes)`;
+      return `${name} ${FIXED_TEXTS.memberRemoved}; its node can rejoin ('kontiki join --anew' keeps its volumes)`;
     const met = meetings.get(name);
     const seen = met !== undefined && met.boots > recorded.boots ? met : recorded;
     const isSame = process.boots === seen.boots && process.incarnation === seen.run;
     if (isSame || isSameOrLaterNodeStart(process, seen)) return undefined;
-    return `${name} comes with a data directory of its start ${process.boots}, ${OLDER_COPY} of the one that was seen at start ${seen.boots}`;
+    return `${name} comes with a data directory of its start ${process.boots}, ${FIXED_TEXTS.olderDataDirectory} of the one that was seen at start ${seen.boots}`;
   }
 
   return {
@@ -107,9 +101,9 @@ export function createPeerAdmissionGuard(options: {
     watch(wire) {
       // The disconnect reason is checked, because a removed node may never apply the log entry that removes it.
       wire.onDisconnect((name, reason) => {
-        if (reason.includes(OLDER_COPY))
+        if (reason.includes(FIXED_TEXTS.olderDataDirectory))
           onFatal(new Fault('CLUSTER_OLD_COPY', `${name} refuses this node: ${OLD_COPY_ADVICE}`, 'never'));
-        if (reason.includes(COPIED_DIRECTORY_REASON)) void endAsCopy(`${name} says: ${reason}`);
+        if (reason.includes(FIXED_TEXTS.copiedDataDirectory)) void endAsCopy(`${name} says: ${reason}`);
       });
     },
   };

@@ -3,6 +3,7 @@
  * route table.
  * Read next: cluster-route.ts (how a route is defined), certificate-routes.ts, ../recovery/backups.ts, why.ts, ../federation/federation.ts.
  */
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import {
   issuePeerClientCredentials,
   joinTokenOf,
@@ -133,7 +134,11 @@ export function clusterRoutes(options: RouteOptions): NodeHttpRoute[] {
     ...options.imageRoutes,
     // The CLI recognizes a node of an earlier release by the wording of this error.
     defineClusterRoute('* *', 'administrator', ({ method, path }) => {
-      throw new ApiError(404, 'NotFound', `there is no ${method} ${path.slice('/cluster/v1/'.length)} here`);
+      throw new ApiError(
+        404,
+        'NotFound',
+        `${FIXED_TEXTS.unknownRoute} ${method} ${path.slice('/cluster/v1/'.length)} here`,
+      );
     }),
   ];
 }

@@ -2,12 +2,19 @@
 import { isRecord } from '#src/base/is-record.ts';
 import { Fault } from '#src/base/fault.ts';
 
+/** A setting whose value cannot be used. */
+export class InvalidSettingFault extends Fault {
+  /** The setting's path, such as `join.tokenFile`. */
+  readonly field: string;
+
+  constructor({ field, value }: { field: string; value: unknown }, why: string, cause?: unknown) {
+    super('CONFIG_INVALID', `setting '${field}' is ${JSON.stringify(value) ?? 'missing'}; ${why}`, 'never', cause);
+    this.field = field;
+  }
+}
+
 export function throwInvalidSetting(field: string, value: unknown, want: string): never {
-  throw new Fault(
-    'CONFIG_INVALID',
-    `setting '${field}' is ${JSON.stringify(value) ?? 'missing'}; it must be ${want}`,
-    'never',
-  );
+  throw new InvalidSettingFault({ field, value }, `it must be ${want}`);
 }
 
 export function requireMappingSetting(value: unknown, field: string): Record<string, unknown> {

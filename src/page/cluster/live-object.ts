@@ -18,6 +18,8 @@ export class WatchedObject {
   object: DashboardKubeObject | undefined;
   state: 'loading' | 'live' | 'lost' | 'deleted' | 'refused' = 'loading';
   problem = '';
+  /** The HTTP status of the last failed request; 0 if there was no response. */
+  failureStatus = 0;
   readonly #kind: DiscoveredKind;
   readonly #place: { namespace: string; name: string };
   readonly #notify: () => void;
@@ -47,6 +49,7 @@ export class WatchedObject {
         if (signal.aborted) return;
         const status = error instanceof ApiRejectionError ? error.status : 0;
         this.problem = requestErrorMessage(error);
+        this.failureStatus = status;
         if (status === 404) this.#is(this.object === undefined ? 'refused' : 'deleted');
         else this.#is(status === 403 ? 'refused' : 'lost');
         if (status === 403 || status === 404) return;

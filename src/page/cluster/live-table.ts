@@ -77,6 +77,8 @@ export class LiveTable {
    */
   state: 'loading' | 'live' | 'lost' | 'refused' = 'loading';
   problem = '';
+  /** The HTTP status of the last failed request; 0 if there was no response. */
+  failureStatus = 0;
   /**
    * A counter that increases with each change, so that callers can detect when values computed from the rows are out of
    * date.
@@ -142,6 +144,7 @@ export class LiveTable {
           continue;
         }
         this.problem = requestErrorMessage(error);
+        this.failureStatus = status;
         this.state = status === 403 || status === 404 ? 'refused' : 'lost';
         this.#changed();
         if (this.state === 'refused') return;

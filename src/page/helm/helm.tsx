@@ -33,7 +33,13 @@ export function HelmView(): JSX.Element {
       <>
         <Title namespace={namespace} />
         <p class="soft">Helm stores its releases in Secrets.</p>
-        <ForbiddenNotice verb="list" kind={secrets} namespace={namespace} why={table.problem} />
+        <ForbiddenNotice
+          verb="list"
+          kind={secrets}
+          namespace={namespace}
+          status={table.failureStatus}
+          why={table.problem}
+        />
       </>
     );
   if (name !== undefined) {

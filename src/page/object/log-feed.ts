@@ -2,6 +2,7 @@
  * Merges the logs of several containers in time order. Each stream resumes automatically after a restart or a lost
  * connection.
  */
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
 import { waitForDelayOrReconnection } from '../cluster/live-table.ts';
 import { ApiRejectionError, fetchFromCluster, readResponseLines, requestErrorMessage } from '../cluster/request.ts';
@@ -163,7 +164,8 @@ function timed(line: string): [time: string, text: string] {
 
 function sentenceOf(error: unknown, { isPrevious, hasBegun }: { isPrevious: boolean; hasBegun: boolean }): string {
   const words = requestErrorMessage(error);
-  if (isPrevious && words.includes('previous')) return 'The container has not restarted, so there is no previous log.';
+  if (isPrevious && words.includes(FIXED_TEXTS.noPreviousContainer))
+    return 'The container has not restarted, so there is no previous log.';
   return hasBegun ? `The log stream was interrupted: ${words}` : `No log yet: ${words}`;
 }
 

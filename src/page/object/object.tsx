@@ -109,7 +109,7 @@ export function ObjectView({
   tab: string;
 }): JSX.Element {
   const live = useLive(kind, place);
-  const { object, state, problem } = live ?? {};
+  const { object, state, problem, failureStatus = 0 } = live ?? {};
   const tabs = object === undefined ? [] : tabsOf(kind, object);
   const hasHistory = useObservableValue(canSearchLogs) && kind.kind === 'Pod' && kind.group === '';
   // A deleted Pod has no log, so the link leads to the node's log history instead.
@@ -125,7 +125,7 @@ export function ObjectView({
   );
   if (state === 'refused') {
     const verb = 'get';
-    return problem?.includes('not found') ? (
+    return failureStatus === 404 ? (
       <NotFound
         kind={kind}
         place={place}
@@ -133,7 +133,13 @@ export function ObjectView({
         isForLogs={tab === 'logs'}
       />
     ) : (
-      <ForbiddenNotice verb={verb} kind={kind} namespace={place.namespace || undefined} why={problem ?? ''} />
+      <ForbiddenNotice
+        verb={verb}
+        kind={kind}
+        namespace={place.namespace || undefined}
+        status={failureStatus}
+        why={problem ?? ''}
+      />
     );
   }
   if (object === undefined)

@@ -1,5 +1,6 @@
 /** Shows `kontiki why` as a chain: what the object waits for, what that waits for, down to the cause. Each link leads to its object. */
 import type { JSX } from 'preact';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { describeCauseChainLinkState } from '#src/base/state-texts.ts';
 import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
 import type { DashboardKubeObject } from '../cluster/live-object.ts';
@@ -161,7 +162,7 @@ const LINES = 8;
  * good.
  */
 const AGAIN = /container (\S+): CrashLoopBackOff/;
-const ENDED = /container (\S+) (?:exited with code|ended with)/;
+const ENDED = new RegExp(`container (\\S+) (?:${FIXED_TEXTS.containerExited}|ended with)`);
 
 /** Shows the last log lines of a terminated container, since they usually give the reason. */
 function LastWords(props: { namespace: string; pod: string; state: string; waitsFor: string }): JSX.Element | null {

@@ -9,10 +9,11 @@ export function ForbiddenNotice(props: {
   verb: string;
   kind: DiscoveredKind;
   namespace?: string | undefined;
+  status: number;
   why: string;
 }): JSX.Element {
-  const { verb, kind, namespace, why } = props;
-  const isForbidden = why.includes('forbidden');
+  const { verb, kind, namespace, status, why } = props;
+  const isForbidden = status === 403;
   const { group, resource } = kind;
   const where = kind.isNamespaced ? (namespace ? ` in ${namespace}` : ' in all namespaces') : '';
   return (

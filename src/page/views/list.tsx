@@ -77,7 +77,13 @@ export function ListView({ kind }: { kind: DiscoveredKind }): JSX.Element {
       </header>
       <UndoNotice kind={kind} />
       {table.state === 'refused' && (
-        <ForbiddenNotice verb="list" kind={kind} namespace={namespace} why={table.problem} />
+        <ForbiddenNotice
+          verb="list"
+          kind={kind}
+          namespace={namespace}
+          status={table.failureStatus}
+          why={table.problem}
+        />
       )}
       {table.state === 'lost' && <NoticeBox tone="wait">Not up to date: {table.problem}. Retrying.</NoticeBox>}
       {table.state === 'loading' && table.rows.length === 0 && <p class="opening">Loading …</p>}

@@ -1,5 +1,6 @@
 /** The first page: problems, recent changes, free capacity, and which failures the cluster survives. */
 import type { JSX } from 'preact';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type {
   MembersResponse,
   NodeCapacityUsage,
@@ -204,7 +205,7 @@ function Survival({
   if (isRefused || members === undefined) return null;
   const { survival, nodes } = members;
   const alarms = nodes.flatMap(({ name, replica }) => replica.alarms.map((alarm) => `${name}: ${alarm}`));
-  const isSafe = survival?.includes('survives the loss') === true;
+  const isSafe = survival?.includes(FIXED_TEXTS.faultTolerant) === true;
   return (
     <section class="card">
       <h2>Fault tolerance</h2>

@@ -3,6 +3,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers, ByteStream } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
@@ -196,7 +197,7 @@ function refuseUnstarted(pod: Pod, request: PodLogRequest): void {
   const shown = `container ${JSON.stringify(request.container)} in pod ${JSON.stringify(request.pod)}`;
   if (request.previous) {
     if (found !== undefined && found.lastState?.terminated === undefined) {
-      throw badRequest(`previous terminated ${shown} not found`);
+      throw badRequest(`${FIXED_TEXTS.noPreviousContainer} ${shown} not found`);
     }
     return;
   }

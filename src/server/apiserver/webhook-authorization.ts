@@ -2,9 +2,8 @@
  * Asks the authorization webhook about a request that no local authorizer allows, and handles the request again if the
  * webhook allows it.
  */
-import { ApiError } from '#src/api/api-error.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { NotPermittedError } from '../registry/authorization-queries.ts';
+import { AuthorizationDeniedError, NotPermittedError } from '../registry/authorization-queries.ts';
 
 /**
  * The maximum number of webhook calls per request. One request may need several permissions, for example to impersonate
@@ -31,7 +30,7 @@ export async function withWebhookAuthorization<T>(
       if (allowed) continue;
       if (reason === '') throw error;
       const { details } = error;
-      throw new ApiError(error.status, error.reason, `${error.message}: ${reason}`, {
+      throw new AuthorizationDeniedError(error.status, error.reason, `${error.message}: ${reason}`, {
         cause: error,
         ...(details === undefined ? {} : { details }),
       });

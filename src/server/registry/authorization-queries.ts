@@ -16,8 +16,11 @@ export interface AuthorizationAttributes extends NodeAccessQuery {
 
 export type AuthorizationQuery = Omit<AuthorizationAttributes, 'rbac'> | PathAccessQuery;
 
+/** A request that authorization denied. Other 403s, such as those of admission, refuse a request that it allowed. */
+export class AuthorizationDeniedError extends ApiError {}
+
 /** A denial that the authorization webhook may still overturn. */
-export class NotPermittedError extends ApiError {
+export class NotPermittedError extends AuthorizationDeniedError {
   readonly question: AuthorizationQuery;
 
   constructor(question: AuthorizationQuery, ...refusal: ConstructorParameters<typeof ApiError>) {

@@ -7,6 +7,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Service, ServicePort, ServiceSpec } from '#src/api/objects/service.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { StoreKey, StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { encodeMarkerKeyValue, isMarkerKeyHeldBy } from './bytes.ts';
@@ -278,7 +279,7 @@ function fillNodePorts(
       throw failed(`provided port is not in the valid range. The range of valid ports is ${from}-${to}`);
     }
     if (taken(nodeKeyOf(port, nodePort)) || chosen.has(nodeKeyOf(port, nodePort)))
-      throw failed('provided port is already allocated');
+      throw failed(FIXED_TEXTS.nodePortAllocated);
     chosen.add(nodeKeyOf(port, nodePort));
   });
   if (service.spec?.type === 'LoadBalancer' && service.spec.allocateLoadBalancerNodePorts === false) return;
@@ -322,7 +323,7 @@ function fillHealthCheck(
   if (given !== 0) {
     const isInRange = (given >= from && given <= to) || owned.has(nodePortKey('TCP', given));
     if (!isInRange) throw failed(`provided port is not in the valid range. The range of valid ports is ${from}-${to}`);
-    if (taken(nodePortKey('TCP', given))) throw failed('provided port is already allocated');
+    if (taken(nodePortKey('TCP', given))) throw failed(FIXED_TEXTS.nodePortAllocated);
     return;
   }
   // Node ports that the Service itself requests are not free.

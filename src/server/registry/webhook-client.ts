@@ -2,6 +2,7 @@
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { requestFailureReason } from '#src/base/http-faults.ts';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
@@ -98,8 +99,7 @@ export function normalizeUrlPath(url: string): string {
 /** Describes a failed webhook call. A timeout uses Go's wording, because clients match on it. */
 export function describeWebhookFailure(error: unknown): string {
   if (isFault(error, 'HTTP_TIMEOUT')) return 'context deadline exceeded';
-  // The HTTP client's messages begin with the URL, which the caller's message already has.
-  return errorMessageOf(error).replace(/^https?:\/\/\S+: /, '');
+  return requestFailureReason(error);
 }
 
 function failed(url: string, why: string, cause?: unknown): Fault {

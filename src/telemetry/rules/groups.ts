@@ -94,6 +94,8 @@ function ruleOf<E>(
   const labels = { ...common, ...rule.labels };
   for (const label of Object.keys(labels))
     if (!LABEL.test(label) || label === '__name__') throw new Error(`${at}: '${label}' is no name of a label`);
+  const forMs = duration(rule.for, at, 'for');
+  const keepFiringForMs = duration(rule.keep_firing_for, at, 'keep_firing_for');
   try {
     const { annotations = {} } = rule;
     return {
@@ -106,12 +108,11 @@ function ruleOf<E>(
       texts: isAlert
         ? { labels: templates(labels), annotations: templates(annotations) }
         : { labels: {}, annotations: {} },
-      forMs: duration(rule.for, at, 'for'),
-      keepFiringForMs: duration(rule.keep_firing_for, at, 'keep_firing_for'),
+      forMs,
+      keepFiringForMs,
     };
   } catch (error) {
-    const why = errorMessageOf(error);
-    throw new Error(why.startsWith(at) ? why : `${at}: ${why}`);
+    throw new Error(`${at}: ${errorMessageOf(error)}`, { cause: error });
   }
 }
 

@@ -7,6 +7,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, rmdir, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
 import { FILE_SYSTEM_COMMAND_MS, runVolumeCommand, VOLUME_COMMAND_MS } from './commands.ts';
 import { checkExt4 } from './e2fsck.ts';
@@ -42,13 +43,14 @@ export function listMountPoints(): MountPoint[] {
 
 /** Returns a message about what this host lacks for replicated volumes, or undefined if nothing is missing. */
 export function missingHere(): string | undefined {
-  if (process.platform !== 'linux') return 'replicated volumes need Linux';
-  if (process.getuid?.() !== 0) return 'replicated volumes need root';
+  if (process.platform !== 'linux') return `${FIXED_TEXTS.volumePrerequisite} Linux`;
+  if (process.getuid?.() !== 0) return `${FIXED_TEXTS.volumePrerequisite} root`;
   const refused = process.env[NODE_CONTAINER_ENV.noReplicatedVolumes];
   if (refused !== undefined)
-    return `replicated volumes need loop devices and shared mounts in the nodes' container: ${refused}`;
-  if (!existsSync('/dev/fuse')) return 'replicated volumes need /dev/fuse: load the kernel module fuse';
-  if (!existsSync('/dev/loop-control')) return 'replicated volumes need loop devices: load the kernel module loop';
+    return `${FIXED_TEXTS.volumePrerequisite} loop devices and shared mounts in the nodes' container: ${refused}`;
+  if (!existsSync('/dev/fuse')) return `${FIXED_TEXTS.volumePrerequisite} /dev/fuse: load the kernel module fuse`;
+  if (!existsSync('/dev/loop-control'))
+    return `${FIXED_TEXTS.volumePrerequisite} loop devices: load the kernel module loop`;
   return undefined;
 }
 

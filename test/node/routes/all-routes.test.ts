@@ -124,6 +124,7 @@ async function walk(
   type Event = {
     auditID: string;
     stage: string;
+    requestURI: string;
     user: { username: string };
     responseStatus: { code: number };
     annotations?: Record<string, string>;
@@ -138,6 +139,9 @@ async function walk(
       (annotations?.['authorization.k8s.io/decision'] === 'allow') !== code < 400 && (code < 400 || code === 401),
   );
   t.deepEqual(misread, [], 'what succeeds was allowed, and what is not authenticated was not');
+  for (const { requestURI, responseStatus, annotations } of done)
+    if (requestURI.startsWith('/cluster/v1/status') && responseStatus.code === 403)
+      t.is(annotations?.['authorization.k8s.io/decision'], 'forbid');
 }
 
 test('no server route reveals data of a namespace to an unauthorized user, and every request is audited', async (t) => {

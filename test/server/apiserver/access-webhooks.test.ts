@@ -7,6 +7,7 @@ import { listReadableNamespaces } from '#src/dashboard/find.ts';
 import { createListPermissionCheckWithWebhook } from '#src/dashboard/listing.ts';
 import { createUserScopedLister } from '#src/dashboard/lists.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import type { RegistryConfig } from '#src/server/registry/registry.ts';
 import { send, type FakeAnswer, type FakeRequest } from '#test/support/fake-exchange.ts';
 import { loopback, type Loopback } from '#test/support/loopback.ts';
@@ -38,13 +39,19 @@ async function bench(
       return { kind, apiVersion, status: answer(spec) };
     },
   );
-  const f = await serverFixture(undefined, { http: server.http }, { outside: settingsFor(server) });
+  const auditEvents: unknown[] = [];
+  const audit = {
+    policy: parseAuditPolicy({ apiVersion: 'audit.k8s.io/v1', kind: 'Policy', rules: [{ level: 'Metadata' }] }),
+    sink: { write: (line: Uint8Array) => auditEvents.push(JSON.parse(new TextDecoder().decode(line))) > 0 },
+    random: createSimRandom(createPrng(1)),
+  };
+  const f = await serverFixture(() => ({ audit }), { http: server.http }, { outside: settingsFor(server) });
   const ask = async (request: FakeRequest): Promise<FakeAnswer> => {
     const given = f.open(request);
     await settleBeside(f.world, given.done);
     return given;
   };
-  return { f, server, asked: asked as Access[], ask };
+  return { f, server, asked: asked as Access[], ask, auditEvents };
 }
 
 const access = (server: Loopback) => ({
@@ -68,6 +75,7 @@ test('the authorization webhook may allow what RBAC does not, and each decision 
   const refused = await b.ask({ method: 'DELETE', url: `${MAPS}/m`, client: jane });
   t.is(refused.status, 403);
   t.regex(refused.text, /cannot delete resource \\"configmaps\\".*: not in the book/);
+  t.like(b.auditEvents.at(-1), { annotations: { 'authorization.k8s.io/decision': 'forbid' } });
   t.is((await b.ask({ url: MAPS, client: false })).status, 403, 'and nobody else');
   t.is((await b.ask({ url: MAPS })).status, 200);
   t.true(

@@ -27,6 +27,9 @@ import { type RaftSnapshotHeader, validateRaftSnapshotHeader } from '../message-
 import { StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
+/** A log message that the simulator counts. */
+export const SNAPSHOT_INSTALLED_MESSAGE = 'snapshot installed';
+
 const NOT_INSTALLED: ExpiringProblemKind = {
   part: 'consensus',
   effect: 'This member does not catch up with the leader.',
@@ -373,7 +376,7 @@ export class RaftSnapshotReceiver {
       if (this.#isStopped) return;
       if (state.install(meta, reader, from)) {
         state.snapshots.installed(bytes);
-        log.info('snapshot installed', { from, index: meta.index });
+        log.info(SNAPSHOT_INSTALLED_MESSAGE, { from, index: meta.index });
       }
       await acknowledgeRaftSnapshot(stream);
     } catch (error) {

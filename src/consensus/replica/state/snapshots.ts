@@ -23,6 +23,9 @@ import {
 } from '../settings.ts';
 import type { CommittedEntryApplier } from './applier.ts';
 
+/** A log message that the simulator counts. */
+export const SNAPSHOT_SAVED_MESSAGE = 'snapshot saved';
+
 /**
  * The dependencies of taking snapshots and compacting history: the state to save, and the means to propose commands.
  */
@@ -195,7 +198,7 @@ export class StateSnapshotter {
       }
       await wal.compact(meta.index);
       if (!this.#isStopped) consensus.logTail.compact(meta.index);
-      log.info('snapshot saved', { index: meta.index, revision: capture.revision });
+      log.info(SNAPSHOT_SAVED_MESSAGE, { index: meta.index, revision: capture.revision });
     } catch (error) {
       // A full disk is not fatal: the log continues in its reserved space, and the snapshot is retried.
       this.#foundNoRoom = isFault(error, 'DISK_FULL');

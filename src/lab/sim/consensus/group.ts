@@ -18,6 +18,10 @@ import {
 import type { Raft, RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { isFault, errorMessageOf, type Fault } from '#src/base/fault.ts';
+import { SNAPSHOT_INSTALLED_MESSAGE } from '#src/consensus/replica/state/snapshot-stream.ts';
+import { SNAPSHOT_SAVED_MESSAGE } from '#src/consensus/replica/state/snapshots.ts';
+import { TORN_WRITE_MESSAGE } from '#src/consensus/wal/recovery.ts';
+import { WAL_REJOIN_REMEDY } from '#src/consensus/wal/repair.ts';
 import { createSimWorld, type SimWorld } from '../clock.ts';
 import type { CoreMaker } from '../cores/core.ts';
 import { createConsensusCoreHost } from '../cores/host.ts';
@@ -292,12 +296,12 @@ export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState
 
   /** Counts events that are visible only in the log. */
   #count(id: NodeId, { message }: SimLogLine): void {
-    if (message === 'snapshot installed') this.told.installed += 1;
-    if (message === 'snapshot saved') {
+    if (message === SNAPSHOT_INSTALLED_MESSAGE) this.told.installed += 1;
+    if (message === SNAPSHOT_SAVED_MESSAGE) {
       this.told.saved += 1;
       if (this.told.saved % snapshotsToCut === 0) this.suspect(id);
     }
-    if (message.startsWith('truncated an incomplete write')) this.told.torn += 1;
+    if (message === TORN_WRITE_MESSAGE) this.told.torn += 1;
   }
 
   /** Handles a process that exits by itself, and restarts it as a supervisor would. */
@@ -400,7 +404,7 @@ export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState
  * operator would make the node rejoin. This is allowed only for a node whose disk is corrupted or fakes its syncs.
  */
 export function mustRejoinRaftGroup(fatals: readonly string[]): boolean {
-  return fatals.at(-1)?.includes('let it rejoin') === true;
+  return fatals.at(-1)?.includes(WAL_REJOIN_REMEDY) === true;
 }
 
 /** Describes what the node's disk has lost, or may have lost. */

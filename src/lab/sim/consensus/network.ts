@@ -6,6 +6,7 @@
  * Imports: std, wire's interfaces.
  * Read next: plain-stream.ts (snapshots travel in order), group.ts (the nodes).
  */
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
@@ -483,7 +484,7 @@ class PlainPeers implements Peers {
     if (network.happens(network.quality.breakChance)) return Promise.reject(lost(to, 'the connection broke'));
     // A process that is still reading its disk has not registered any handler yet.
     if (network.quality.breakChance !== undefined && !far.#streams.has(method))
-      return Promise.reject(new Fault('WIRE_REFUSED', `no such stream method '${method}'`, 'later'));
+      return Promise.reject(new Fault('WIRE_REFUSED', `${FIXED_TEXTS.unknownStreamMethod} '${method}'`, 'later'));
     const carry = (
       from: NetworkNode,
       target: NetworkNode,

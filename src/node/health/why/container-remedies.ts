@@ -3,6 +3,7 @@
  * An unknown error gets no advice, because a guess would mislead the user. Pure.
  */
 import type { ContainerStatus } from '#src/api/objects/pod.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import {
   classifyImagePullFailure,
   IMAGE_ALREADY_ON_NODE_HINT,
@@ -20,7 +21,7 @@ export function pullMayNeedLogin(message: string, image: string): boolean {
 
 /** Returns the advice for an image pull error. */
 export function imagePullRemedy(message: string, about: { image: string; node: string }): string | undefined {
-  if (message.includes('failed to get the loaded image '))
+  if (message.includes(FIXED_TEXTS.loadedImageMissing))
     return 'load the image again with `kontiki image load`, or start a node that has it; `kontiki image ls` lists them';
   const remedy = registryRemedy(message, about);
   if (!message.includes(IMAGE_ALREADY_ON_NODE_HINT)) return remedy;

@@ -7,6 +7,7 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { isClaimBound, SELECTED_NODE_ANNOTATION, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { explainClaimUsedByOtherPod } from './held-claims.ts';
 import type { ActorReport, ExplanationSources, ObjectDiagnosis } from './finding.ts';
 import type { ExplainerObjectReader, SchedulingExplanation } from './read-objects.ts';
@@ -103,7 +104,10 @@ function explainFailure({ metadata, spec, status }: Pod): ObjectDiagnosis {
   const ended = (status?.containerStatuses ?? []).find(({ state }) => (state?.terminated?.exitCode ?? 0) !== 0);
   const { exitCode, reason } = ended?.state?.terminated ?? {};
   const why = status?.message ?? status?.reason;
-  const last = ended === undefined ? '' : `container ${ended.name} exited with code ${exitCode} (${reason ?? 'Error'})`;
+  const last =
+    ended === undefined
+      ? ''
+      : `container ${ended.name} ${FIXED_TEXTS.containerExited} ${exitCode} (${reason ?? 'Error'})`;
   const state = `Failed: ${why ?? (last || 'no reason was given')}`;
   if (ended === undefined) return { state };
   const place = placeOf(metadata, ended.name);

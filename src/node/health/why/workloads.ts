@@ -8,6 +8,7 @@ import type { Service, ServicePort } from '#src/api/objects/service.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { DEPLOYMENT_REVISION_ANNOTATION } from '#src/api/well-known.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { ActorReport, ObjectDiagnosis, ObjectExplainer } from './finding.ts';
 import type { ExplainedObject, ExplainerObjectReader } from './read-objects.ts';
 
@@ -119,7 +120,7 @@ async function podsOf(deployment: Deployment, look: ExplainerObjectReader): Prom
 }
 
 function refused(said: ActorReport | undefined, why: string | undefined): ObjectDiagnosis {
-  const remedy = why?.includes('exceeded quota')
+  const remedy = why?.includes(FIXED_TEXTS.quotaExceeded)
     ? 'lower the requests in the template, or raise the ResourceQuota'
     : undefined;
   return {

@@ -10,6 +10,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { type Identity, userInfoOf } from '#src/client/client.ts';
+import { AuthorizationDeniedError } from '#src/server/registry/authorization-queries.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { RequestInfo } from '../request-info.ts';
 import { toFailureStatus } from '../status.ts';
@@ -144,8 +145,7 @@ class Trail implements RequestAuditRecord {
     this.#status = status;
     // An unauthenticated request never reached authorization, so no decision is recorded.
     if (error.status === 401) return;
-    this.#annotations[DECISION] =
-      error.reason === 'Forbidden' && error.message.includes(' cannot ') ? 'forbid' : 'allow';
+    this.#annotations[DECISION] = error instanceof AuthorizationDeniedError ? 'forbid' : 'allow';
   }
 
   complete(panic: boolean, annotations: Readonly<Record<string, string>> = {}): void {

@@ -2,7 +2,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
-import { NotPermittedError } from '#src/server/registry/authorization-queries.ts';
+import { AuthorizationDeniedError, NotPermittedError } from '#src/server/registry/authorization-queries.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { ANONYMOUS_IDENTITY, isImpersonating, clientCertificateIdentity, unauthorizedError } from '../authenticate.ts';
 import type { RouteRequestLine, RoutePermission, NodeHttpRoute } from '../route.ts';
@@ -26,7 +26,7 @@ export async function authorizeRoute(
     const message = `${line.path} is for administrators (group system:masters), who show a client certificate`;
     throw isAnonymous
       ? new ApiError(401, 'Unauthorized', message)
-      : new ApiError(403, 'Forbidden', `${message}; user "${identity.user}" cannot use it`);
+      : new AuthorizationDeniedError(403, 'Forbidden', `${message}; user "${identity.user}" cannot use it`);
   }
   if (isAnonymous && typeof needs !== 'function') throw unauthorizedError();
   if (needs !== 'signed-in') await requireAnyPermission(registry, identity, permissionsOf(route, line));

@@ -8,6 +8,7 @@ import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceQuota } from '#src/api/objects/policy.ts';
 import { parseQuantity } from '#src/api/quantity.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { RegistryCore } from '../core.ts';
@@ -159,7 +160,7 @@ function requireWithinQuota({ kind, name }: AdmissionAttributes, quota: string, 
     exceeded.map((one) => `${one.resource}=${formatQuotaUnits(one.resource, units(one), one.hard)}`).join(',');
   const limited = exceeded.map(({ resource, hard }) => `${resource}=${hard}`).join(',');
   const why = `requested: ${list((one) => one.delta)}, used: ${list((one) => one.used)}, limited: ${limited}`;
-  throw forbiddenError(kind, name, `exceeded quota: ${quota}, ${why}`);
+  throw forbiddenError(kind, name, `${FIXED_TEXTS.quotaExceeded}: ${quota}, ${why}`);
 }
 
 /** With a quota for CPU or memory, every container must name that resource. @throws ApiError 403. */

@@ -9,8 +9,9 @@ import { createSimDisk } from '#src/lab/sim/disk.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
+import type { FakeRequest } from '#test/support/fake-exchange.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
-import { runFor, settle } from '#test/support/virtual.ts';
+import { runFor, settle, settleBeside } from '#test/support/virtual.ts';
 
 const POLICY = {
   apiVersion: 'audit.k8s.io/v1',
@@ -96,6 +97,51 @@ async function audited(policy: object): Promise<{ f: ServerFixture; events: Audi
 }
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
+
+const eve = { commonName: 'eve', organizations: [] };
+const outcomes: [what: string, request: FakeRequest, status: number, decision: string | undefined][] = [
+  ['a permitted request', { url: MAPS }, 200, 'allow'],
+  ['a request for a missing object', { url: `${MAPS}/none` }, 404, 'allow'],
+  ['a request that RBAC denies', { url: MAPS, client: eve }, 403, 'forbid'],
+  ['a denied non-resource path', { url: '/metrics', client: eve }, 403, 'forbid'],
+  ['a denied impersonation', { url: MAPS, client: eve, headers: { 'impersonate-user': 'ann' } }, 403, 'forbid'],
+  ['an invalid token', { url: MAPS, client: false, headers: { authorization: 'Bearer wrong' } }, 401, undefined],
+];
+
+for (const [what, request, status, decision] of outcomes) {
+  test(`the audit records ${decision ?? 'nothing'} as the authorization decision for ${what}`, async (t) => {
+    const { f, events } = await audited(POLICY);
+    await f.ask(request);
+    t.is(events.at(-1)?.responseStatus?.code, status);
+    t.is(events.at(-1)?.annotations?.['authorization.k8s.io/decision'], decision);
+  });
+}
+
+test('a 403 from admission is audited as authorized, even if its message reads like a denial by RBAC', async (t) => {
+  const { f, events } = await audited(POLICY);
+  const apiVersion = 'admissionregistration.k8s.io/v1';
+  const metadata = { name: 'frozen' };
+  const create = (resource: string, kind: string, spec: object) =>
+    settleBeside(
+      f.world,
+      f.open({ method: 'POST', url: `/apis/${apiVersion}/${resource}`, body: { apiVersion, kind, metadata, spec } })
+        .done,
+    );
+  await create('validatingadmissionpolicies', 'ValidatingAdmissionPolicy', {
+    matchConstraints: {
+      resourceRules: [{ apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['configmaps'] }],
+    },
+    validations: [{ expression: 'false', reason: 'Forbidden', message: 'you cannot create this today' }],
+  });
+  await create('validatingadmissionpolicybindings', 'ValidatingAdmissionPolicyBinding', {
+    policyName: 'frozen',
+    validationActions: ['Deny'],
+  });
+  const answer = f.open({ method: 'POST', url: MAPS, body: { apiVersion: 'v1', kind: 'ConfigMap', metadata } });
+  await settleBeside(f.world, answer.done);
+  t.regex(answer.text, /you cannot create/);
+  t.like(events.at(-1), { responseStatus: { code: 403 }, annotations: { 'authorization.k8s.io/decision': 'allow' } });
+});
 
 test('an audit event has the user, the request, the outcome, and the bodies that its level allows', async (t) => {
   const { f, events } = await audited(POLICY);

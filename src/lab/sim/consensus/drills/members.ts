@@ -5,6 +5,8 @@
 import { simRaftNodeAddress } from '../group.ts';
 import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type ConsensusDrillDriver } from './operator.ts';
 
+const DRILL_REASON = 'a drill';
+
 /** A wait that is long enough for a new member to start and to receive a snapshot. */
 const CATCH_UP_MS = 8000;
 
@@ -88,8 +90,8 @@ export async function drillMembershipChange(operator: ConsensusDrillDriver): Pro
   };
   const node = group.add(id, false);
   await operator.refused(leader, 'REPLICA_NOT_A_LEARNER', () => members.promote(id, { deadlineMs: drillDeadlineMs }));
-  await change('its addition', () => members.addLearner(id, simRaftNodeAddress(id), 'a drill'), 'learners');
-  operator.expect(members.status().reason === 'a drill', 'the reason of a change is not kept');
+  await change('its addition', () => members.addLearner(id, simRaftNodeAddress(id), DRILL_REASON), 'learners');
+  operator.expect(members.status().reason === DRILL_REASON, 'the reason of a change is not kept');
   await operator.refused(leader, 'REPLICA_LEARNER_BEHIND', () =>
     members.promote(id, { deadlineMs: DRILL_RESPONSE_MS_MAX / 2 }),
   );

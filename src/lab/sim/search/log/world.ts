@@ -15,6 +15,7 @@ import {
   walTemporaryFileSuffix,
   walSpaceReserveFile,
 } from '#src/consensus/wal/names.ts';
+import { UnrepairableWalFault } from '#src/consensus/wal/repair.ts';
 import { writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import type { RecoveredRaftState, Wal, WalOptions } from '#src/consensus/wal/wal.ts';
 import type { DiskFaults } from '../../disk.ts';
@@ -439,7 +440,7 @@ class LogUser implements ModelTestedComponent<Kind> {
     }
     if (isFault(opened)) {
       const isJustified =
-        /cannot know how it voted|repair\.json is damaged/.test(opened.message) && !isSnapshotFileName(done!.name);
+        opened instanceof UnrepairableWalFault && opened.obstacle !== 'only-voter' && !isSnapshotFileName(done!.name);
       assertGuarantee(isJustified, 'Repair', `${what} is not repaired: ${opened.message}`);
       machine.medium = sound;
       return;

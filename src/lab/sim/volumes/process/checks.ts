@@ -113,6 +113,7 @@ function lackingOn(
   if (running.client.storageReport().reportsCopies !== true)
     return `the process of ${name} is not of release ${release}`;
   const isPast = (cause: string): boolean =>
+    // oxlint-disable-next-line kontiki/no-message-matching -- an expectation of a test, which fails if the words change
     cause.includes('process exited') || (mayHaveDamage(sim) && cause.includes('keeps damaging'));
   const [problem] = running.log.problems.list().filter(({ cause }) => !isPast(cause));
   if (problem !== undefined) return `${name} has the problem '${problem.cause}'`;
