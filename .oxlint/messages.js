@@ -28,7 +28,7 @@ const FOREIGN_TEXTS = {
   'src/drivers/docker/containers.ts': 'Docker',
   'src/drivers/docker/engine.ts': 'Docker',
   'src/drivers/docker/engine-lock.ts': 'Docker',
-  'src/drivers/docker/single-containers.ts': 'Docker',
+  'src/drivers/docker/sandboxless-containers.ts': 'Docker',
   'src/drivers/docker/snap.ts': 'Docker',
   'src/drivers/engines/image-archive.ts': 'tar-stream',
   'src/kontiki.js': 'the dynamic linker',

@@ -35,7 +35,7 @@ import { createKubeletCsiManager, type KubeletCsiManager } from './csi/csi.ts';
 import { createDevicePlugins, type DevicePlugins } from './device-plugins/device-plugins.ts';
 import { createDraDeviceDrivers, type DraDeviceDrivers } from './devices.ts';
 import { createEvictor, type Evictor } from './eviction/evictor.ts';
-import type { KubeletMetricsReporter } from './figures.ts';
+import type { KubeletMetricsReporter } from './metric-values.ts';
 import { type ClusterImageDistributor, createClusterImageDistributor } from './images.ts';
 import { OrphanedPodCleaner } from './leftovers.ts';
 import { createContainerLogLinks } from './log-links.ts';

@@ -6,7 +6,7 @@ import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { KubeletConfig } from './config.ts';
 import type { KubeletDependencies } from './parts.ts';
-import { createKubeletMetricsReporter, type KubeletMetricsReporter } from './figures.ts';
+import { createKubeletMetricsReporter, type KubeletMetricsReporter } from './metric-values.ts';
 import { type KubeletGaugeSources, renderKubeletMetrics } from './metrics/node-text.ts';
 import { createPodDiskUsageMeter } from './stats/disk-meter.ts';
 import { createResourceUsageMeter, serveResourceUsage } from './stats/usage.ts';

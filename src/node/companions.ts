@@ -2,7 +2,7 @@
 import { createRepeatedReadClient } from '#src/client/rereading.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { createHistoryRecorder, type ObjectHistoryRecorder } from '#src/dashboard/past/recorder.ts';
-import type { KnownMetricSeriesCounts } from '#src/kubelet/figures.ts';
+import type { KnownMetricSeriesCounts } from '#src/kubelet/metric-values.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import { createIngressController, type IngressController } from '#src/network/ingress/ingress.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
@@ -51,10 +51,10 @@ export function createNodeIngress(
 }
 
 export function createServerTelemetry(
-  ground: ServerContext,
+  context: ServerContext,
   { kubelet, ingress }: { kubelet: Kubelet; ingress: IngressController | undefined },
 ): Telemetry | undefined {
-  const { options, own, replica, records, peers, cache, clientOf, metrics, addresses, sealing } = ground;
+  const { options, own, replica, records, peers, cache, clientOf, metrics, addresses, sealing } = context;
   const { ports, config } = options;
   if (ports.companions === undefined || config.telemetry === undefined) {
     rejectPeerTelemetry(peers);
@@ -110,7 +110,7 @@ export function createServerTelemetry(
         apiAddress: apiAddressOf(config),
       };
     },
-    nodes: () => [...new Set([...serverNodeNames(ground), ...records.localAgents().map(({ name }) => name)])],
+    nodes: () => [...new Set([...serverNodeNames(context), ...records.localAgents().map(({ name }) => name)])],
   });
 }
 

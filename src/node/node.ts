@@ -325,7 +325,7 @@ async function begin({
   const { own, wire, begun, podNetwork } = await openNodeLinks(options, {
     version,
     refusal: (name, process) => guard.refusalOf(name, process),
-    isKin: (relative) => guard.isKin(relative),
+    acceptsCluster: (relative) => guard.acceptsCluster(relative),
     onAdmitted: (name, process) => guard.admitted(name, process),
     isWithdrawn: (fingerprint) => guard.isWithdrawn(fingerprint),
     guests: federation.guests,

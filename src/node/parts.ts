@@ -112,17 +112,17 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
   const { options, own, wire, replica } = beginning;
   const { ports, config } = options;
   const { clock } = ports;
-  const ground = createServerContext(beginning);
-  const { metrics, records } = ground;
-  const network = createNodePolicyEnforcer(ground);
-  const dns = createNodeDns(ground);
-  const kubelet = createNodeKubelet(ground, { dns, network });
-  const ingress = createNodeIngress(ground, () => health.changed());
-  const telemetry = createServerTelemetry(ground, { kubelet, ingress });
-  const metricApis = telemetry && createBuiltInMetricApis(ground, telemetry);
-  const volumes = createServerVolumes(ground);
-  const duties = dutiesOf(ground, metricApis);
-  ground.federation.open(ground);
+  const context = createServerContext(beginning);
+  const { metrics, records } = context;
+  const network = createNodePolicyEnforcer(context);
+  const dns = createNodeDns(context);
+  const kubelet = createNodeKubelet(context, { dns, network });
+  const ingress = createNodeIngress(context, () => health.changed());
+  const telemetry = createServerTelemetry(context, { kubelet, ingress });
+  const metricApis = telemetry && createBuiltInMetricApis(context, telemetry);
+  const volumes = createServerVolumes(context);
+  const duties = dutiesOf(context, metricApis);
+  context.federation.open(context);
   const { crypto, log } = ports;
   const rotator = createTrustRotator({
     crypto,
@@ -143,10 +143,10 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
       membership: replica.members,
       places: CLUSTER_KEY_ENCRYPTED_FIELDS,
     }),
-    podsBefore: createPodsBefore({ client: ground.clientOf('system:apiserver', 'system:masters'), clock }),
+    podsBefore: createPodsBefore({ client: context.clientOf('system:apiserver', 'system:masters'), clock }),
   });
-  const backups = createServerBackups(ground, volumes, kubelet.images.installer);
-  const routes = createNodeRoutes(ground, {
+  const backups = createServerBackups(context, volumes, kubelet.images.installer);
+  const routes = createNodeRoutes(context, {
     duties,
     kubelet,
     telemetry,
@@ -162,7 +162,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
       : createUnreachableNodeMonitor({
           membership: replica.members,
           wire,
-          client: ground.clientOf('system:apiserver', 'system:masters'),
+          client: context.clientOf('system:apiserver', 'system:masters'),
           agents: () => records.localAgents().map(({ member }) => member),
           clock,
           log: ports.log,
@@ -178,32 +178,32 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
     processFacts: options.processFacts,
   });
   const diskRoom = createDiskSpaceMonitor(ports);
-  const proxy = createNodeServiceProxy(ground, {
-    client: ground.clientOf('system:kube-proxy'),
+  const proxy = createNodeServiceProxy(context, {
+    client: context.clientOf('system:kube-proxy'),
     isCutOff: silence && (() => silence.isCutOff()),
     onApplied: () => health.changed(),
   });
-  const health: NodeHealthMonitor = createNodeHealthChecks(ground, { kubelet, proxy, dns, ingress, telemetry }, () =>
+  const health: NodeHealthMonitor = createNodeHealthChecks(context, { kubelet, proxy, dns, ingress, telemetry }, () =>
     memberHealthStateOf(replica.members, wire, diskRoom),
   );
   const auditLog = config.audit && createAuditLog({ ...ports, settings: config.audit });
-  const apiServer: ApiServer = apiServerOf(ground, { routes, auditLog, ingress, metricApis });
+  const apiServer: ApiServer = apiServerOf(context, { routes, auditLog, ingress, metricApis });
   return {
     own,
     wire,
     replica,
     apiServer,
-    apiWorkers: createApiWorkers(ground, { auditLog }),
+    apiWorkers: createApiWorkers(context, { auditLog }),
     auditLog,
     kubelet,
     kubeletServer: createKubeletServer({
-      http: ground.access.http,
+      http: context.access.http,
       clock,
       log: ports.log,
       node: config.name,
-      registry: ground.registry,
+      registry: context.registry,
       gate: apiServer.gate,
-      streams: ground.peers,
+      streams: context.peers,
     }),
     duties,
     network,
@@ -223,10 +223,10 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
       replaceAfterMs: config.times.voterReplaceMs,
       outage: () => noLeaderReason(replica.members, wire),
     }),
-    registration: registrationOf(ground),
+    registration: registrationOf(context),
     backups: backups.schedule,
     unstarted: createUnstartedMemberRemover({ membership: replica.members, records, clock, log: ports.log }),
-    sealing: createEncryptionAtRestWorker({ ...ports, sealing: ground.sealing, replica }),
+    sealing: createEncryptionAtRestWorker({ ...ports, sealing: context.sealing, replica }),
     clockWatch: createClockSkewMonitor({ wire, clock, log: ports.log }),
     diskRoom,
     meter: beginning.meter,
@@ -249,8 +249,8 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
       clock,
       log: ports.log,
     }),
-    federation: ground.federation,
-    certificates: ground.certificates,
+    federation: context.federation,
+    certificates: context.certificates,
     rotator,
     agents: createAgentReportServer({
       crypto: ports.crypto,
@@ -266,8 +266,8 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
   };
 }
 
-function dutiesOf(ground: WithFederation<ServerContext>, metricApis: BuiltInMetricApis | undefined): LeaderDuties {
-  const { options, own, replica, registry, clientOf, cache, certificates } = ground;
+function dutiesOf(context: WithFederation<ServerContext>, metricApis: BuiltInMetricApis | undefined): LeaderDuties {
+  const { options, own, replica, registry, clientOf, cache, certificates } = context;
   const { ports, config } = options;
   const { clock, log, disk } = ports;
   const duties: LeaderDutiesOptions = {
@@ -288,7 +288,7 @@ function dutiesOf(ground: WithFederation<ServerContext>, metricApis: BuiltInMetr
     apiPort: config.api.port,
     servicePort: apiPortForPods(config.api),
   };
-  return createLeaderDuties(duties, createServerControllers(ground, metricApis));
+  return createLeaderDuties(duties, createServerControllers(context, metricApis));
 }
 
 function apiServerOf(

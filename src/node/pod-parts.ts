@@ -80,10 +80,10 @@ export function createNodeDns({
 }
 
 export function createNodeKubelet(
-  ground: PodComponentContext,
+  context: PodComponentContext,
   { dns, network }: { dns: ClusterDns; network: NetworkPolicyEnforcer },
 ): Kubelet {
-  const { options, own, wire, cache, nodeClient, podNetwork, addresses, secondPods } = ground;
+  const { options, own, wire, cache, nodeClient, podNetwork, addresses, secondPods } = context;
   const { ports, config } = options;
   /**
    * The data plane's capabilities. The promise is shared because the kubelet requests the node's limitations and its
@@ -108,7 +108,7 @@ export function createNodeKubelet(
     config: {
       ...kubeletSettings(options, own.identity, addresses),
       secondPods,
-      refusalOfDial: createAgentDialCheck(cache, { hasPolicies: ground.isRouted }),
+      refusalOfDial: createAgentDialCheck(cache, { hasPolicies: context.isRouted }),
       limits: async () => [
         ...(await (capabilities = ports.dataplane.capabilities())).limits,
         ...dns.limits(),
@@ -118,7 +118,7 @@ export function createNodeKubelet(
         ...nodeNetworkAnnotations(await (capabilities ?? ports.dataplane.capabilities())),
         ...nodeAddressAnnotations(addresses.machine, own.identity.role === 'agent' ? undefined : addresses.api),
         ...(ports.volumes.root !== undefined && { [LOCAL_PATH_ROOT_ANNOTATION]: ports.volumes.root }),
-        ...ground.annotations?.(),
+        ...context.annotations?.(),
       }),
       // Service addresses are not reachable from the container engine's own network.
       answersNames: () => podNetwork !== 'bridge' && dns.isReachable(),

@@ -49,7 +49,7 @@ test('a supervised child process that exits is restarted with a growing backoff,
     t.is(kept.state, 'ended');
     kept.start();
     await pass(pauseMs - 1);
-    t.is(kept.state, 'ended', 'who needs it cannot make it start in a busy loop');
+    t.is(kept.state, 'ended', 'start() does not bypass the back-off');
     await pass(1);
     t.is(kept.state, 'running');
   }

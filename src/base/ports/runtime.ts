@@ -60,7 +60,7 @@ export interface SandboxSpec {
    * driver may then skip the pause process that normally holds the Pod's namespaces, in which case the sandbox has a
    * `netnsPath` only while a container runs.
    */
-  isAlone?: boolean;
+  isSandboxless?: boolean;
   /** The limits of all containers together. A runtime that cannot enforce them says so in the sandbox's `notes`. */
   limits?: PodLimits;
   labels: Record<string, string>;

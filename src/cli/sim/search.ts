@@ -199,7 +199,7 @@ function codeOf(flags: ParsedFlags): CodeUnderTest {
 function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
   const able = simWorldsSupporting(code);
   const parts = Object.entries(code).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`]));
-  if (able.length === 0) throw new UsageError(`no world takes ${parts.join(' and ')} together; leave one out`);
+  if (able.length === 0) throw new UsageError(`no world supports ${parts.join(' and ')} together; leave one out`);
   if (flags.values['world'] === undefined) return able;
   const name = readChoiceFlag(flags, 'world', '', SIM_WORLD_NAMES);
   // If no flag selects the code under test, any world is accepted. With such a flag the world must support it, which a

@@ -62,12 +62,12 @@ export function admitPeer(
     own,
     refusal,
     isDialed,
-    isKin,
+    acceptsCluster,
   }: {
     own: PeerHello;
     refusal?: PeerAdmissionCheck | undefined;
     isDialed: boolean;
-    isKin?: ((relative: RelatedClusterProcess) => boolean) | undefined;
+    acceptsCluster?: ((relative: RelatedClusterProcess) => boolean) | undefined;
   },
 ): void {
   const { commonName, address } = link.peer;
@@ -78,7 +78,7 @@ export function admitPeer(
       'never',
     );
   const relative = { name: commonName, clusterId: other.clusterId, isAgent: isAgentLink(link), isDialed };
-  if (other.clusterId !== own.clusterId && isKin?.(relative) !== true)
+  if (other.clusterId !== own.clusterId && acceptsCluster?.(relative) !== true)
     throw new Fault(
       'WIRE_FOREIGN_CLUSTER',
       `${other.node} belongs to cluster ${other.clusterId}, this node to ${own.clusterId}`,

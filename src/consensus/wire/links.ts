@@ -48,7 +48,7 @@ export interface PeerLinkSetOptions {
    * Whether to admit a process with a different cluster id, as happens after a restore when an agent of the old cluster
    * and a server of the restored cluster connect. If absent, none is admitted.
    */
-  isKin?: (relative: RelatedClusterProcess) => boolean;
+  acceptsCluster?: (relative: RelatedClusterProcess) => boolean;
   /** Called when a process has been admitted. */
   onAdmitted?: (name: NodeName, process: ConnectingPeerProcess) => void;
   /**
@@ -146,8 +146,8 @@ export class PeerLinkSet {
       established,
     }: { link: TransportLink; isDialed: boolean; other: PeerHello; established: PeerLink },
   ): void {
-    const { clock, log, self, hello, refusal, isKin, onAdmitted, areGroups } = this.#options;
-    admitPeer(link, other, { own: hello, refusal, isDialed, isKin });
+    const { clock, log, self, hello, refusal, acceptsCluster, onAdmitted, areGroups } = this.#options;
+    admitPeer(link, other, { own: hello, refusal, isDialed, acceptsCluster });
     if (this.#closed) throw new Fault('WIRE_CLOSED', `${self} is stopping`, 'later');
     rejectDuplicatePeerProcess(peer, other, { log, established, areGroups });
     onAdmitted?.(peer.name, connectingProcessOf(other));
@@ -213,7 +213,7 @@ export class PeerLinkSet {
   }
 
   #bulkOf(link: TransportLink, isDialed: boolean): BulkLink {
-    const { clock, log, hello, refusal, isKin, handlers, areGroups } = this.#options;
+    const { clock, log, hello, refusal, acceptsCluster, handlers, areGroups } = this.#options;
     const from = link.peer.commonName;
     return createBulkLink({
       link,
@@ -221,7 +221,7 @@ export class PeerLinkSet {
       hello,
       log,
       admit: (other) => {
-        admitPeer(link, other, { own: hello, refusal, isDialed, isKin });
+        admitPeer(link, other, { own: hello, refusal, isDialed, acceptsCluster });
         rejectDuplicatePeerProcess(this.peers.named(from), other, { log, areGroups });
       },
       handlerOf(method) {

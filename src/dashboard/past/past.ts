@@ -161,7 +161,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
         'objects.between',
         (ms) => ({ fromMs: ms, ...question }) satisfies ChangesBetweenRequest,
       );
-      const { changed, isCut } = answer as ChangesBetweenResponse;
+      const { changed, isCut: isTruncated } = answer as ChangesBetweenResponse;
       const kinds = [...kindsByPrefix().values()].map((kind) => ({ kind, ...objectKeyRange(kind, undefined) }));
       const limitOf = limitsOf(identity);
       const found = changed.map((one) => {
@@ -177,8 +177,8 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
         sinceMs,
         changed: shown.toSorted(byImportance),
         ...(fromMs > askedMs && { isShort: true }),
-        passed: found.filter((one) => one === 'passed').length,
-        isCut: isCut || ranges.length > RANGES_MAX,
+        passed: found.filter((one) => one === 'transient').length,
+        isCut: isTruncated || ranges.length > RANGES_MAX,
       };
     },
     async objects(identity, query) {
@@ -194,7 +194,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
           ? objectKeyRange(kind, namespace === '' ? undefined : namespace)
           : rangeOfKey(objectStoreKey(kind, namespace, name));
       const { answer } = await queryNodeWithHistory({ atMs }, 'objects.then', () => ({ atMs, ...range }));
-      const { changed, isCut } = answer as ObjectsAtTimeResponse;
+      const { changed, isCut: isTruncated } = answer as ObjectsAtTimeResponse;
       const life = limitsOf(identity)(kind, namespace);
       const objects = objectsThen(kind, { view: view(), range, changed, life, max: name === '' ? ROWS_MAX + 1 : 1 });
       if (name === '')
@@ -202,7 +202,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
           nowMs: atMs,
           includeObject: 'Metadata',
           version: 'v1',
-          listMeta: isCut || objects.length > ROWS_MAX ? { continue: 'more' } : {},
+          listMeta: isTruncated || objects.length > ROWS_MAX ? { continue: 'more' } : {},
         });
       const [object] = objects;
       if (object === undefined)
@@ -249,15 +249,15 @@ function changeOf(
   kind: ApiKind,
   one: ObjectChangeInPeriod,
   { place, view, life }: { place: string; view: StoreView; life: NamespaceIncarnation | undefined },
-): ChangedObject | 'passed' | undefined {
+): ChangedObject | 'transient' | undefined {
   const before = within(life, pastOf(kind, one.before));
   const after = within(life, one.after === undefined ? presentOf(kind, view.get(one.key)) : pastOf(kind, one.after));
-  const unkept = one.before.unkept ?? one.after?.unkept;
+  const omitted = one.before.unkept ?? one.after?.unkept;
   // If no version of the object dates from the current namespace's lifetime, omit it: even its name may come from an
   // earlier namespace of the same name.
   if (life !== undefined && before === undefined && after === undefined && one.firstMs < life.ownSinceMs)
     return undefined;
-  if (before === undefined && after === undefined && unkept === undefined) return 'passed';
+  if (before === undefined && after === undefined && omitted === undefined) return 'transient';
   const slash = place.indexOf('/');
   const { group, version, resource } = kind;
   const common = {
@@ -269,17 +269,17 @@ function changeOf(
     name: place.slice(slash + 1),
     firstMs: one.firstMs,
     lastMs: one.lastMs,
-    ...(unkept !== undefined && { unkept }),
+    ...(omitted !== undefined && { unkept: omitted }),
     isOwned: controllerOf((after ?? before ?? {}) as KubeObject) !== undefined,
   };
-  if (unkept !== undefined) return { ...common, what: 'changed', fields: [], more: 0, isStatus: false };
+  if (omitted !== undefined) return { ...common, what: 'changed', fields: [], more: 0, isStatus: false };
   if (before === undefined || after === undefined)
     return { ...common, what: before === undefined ? 'made' : 'deleted', fields: [], more: 0, isStatus: false };
-  const isAnew = before.metadata?.uid !== after.metadata?.uid;
+  const wasRecreated = before.metadata?.uid !== after.metadata?.uid;
   const changes = diffObjectFields(before, after, one.entries);
   // The object was changed and then changed back.
-  if (!isAnew && changes.fields.length === 0) return undefined;
-  return { ...common, what: isAnew ? 'made anew' : 'changed', ...changes };
+  if (!wasRecreated && changes.fields.length === 0) return undefined;
+  return { ...common, what: wasRecreated ? 'made anew' : 'changed', ...changes };
 }
 
 /** Sorts changes made by users before the changes that followed from them, and the newest first within each group. */

@@ -27,8 +27,8 @@ import {
   connectAndUngateContainer,
   createSandboxlessContainer,
   killSandboxlessContainer,
-} from './single-containers.ts';
-import { sandboxlessPodInfo } from './single-container-pods.ts';
+} from './sandboxless-containers.ts';
+import { sandboxlessPodInfo } from './sandboxless-pods.ts';
 import { checkRecursiveReadOnly } from './read-only-mounts.ts';
 import {
   buildDockerContainerRequest,
@@ -57,9 +57,11 @@ export async function createContainer(
   spec: ContainerSpec,
 ): Promise<{ id: string; notes?: string[] }> {
   const { engine } = host;
-  const lone = await host.lonePods.find(sandboxId);
-  const info = lone ? undefined : await inspectContainerCached(host, sandboxId);
-  const sandbox = lone ? sandboxlessPodInfo(lone) : sandboxInfoFromLabels(info?.Id ?? '', info?.Config.Labels ?? {});
+  const sandboxless = await host.sandboxlessPods.find(sandboxId);
+  const info = sandboxless ? undefined : await inspectContainerCached(host, sandboxId);
+  const sandbox = sandboxless
+    ? sandboxlessPodInfo(sandboxless)
+    : sandboxInfoFromLabels(info?.Id ?? '', info?.Config.Labels ?? {});
   const directory = sandboxFilesDirectory(host, sandbox.podUid, sandbox.attempt);
   await checkRecursiveReadOnly(engine, spec.mounts);
   const enforced = await host.enforced();
@@ -93,8 +95,8 @@ export async function createContainer(
         unique: key,
       },
     );
-    const id = lone
-      ? await createSandboxlessContainer(host, lone, { spec, body })
+    const id = sandboxless
+      ? await createSandboxlessContainer(host, sandboxless, { spec, body })
       : (await callDockerEngine(engine, 'create container', engine.calls.createContainer(body))).id;
     host.subPaths.keepFor(id, key);
     const volumes = selectMountedVolumePaths(
@@ -104,9 +106,9 @@ export async function createContainer(
     );
     if (volumes.length > 0) host.mounted.set(id, volumes);
     // The sandbox was removed while this container was being created, so its removal missed the container.
-    if (lone?.isStopped) {
+    if (sandboxless?.isStopped) {
       await removeDockerContainer(host, id);
-      throw new Fault('RUNTIME_NOT_FOUND', `the sandbox of pod ${lone.spec.podName} is gone`, 'later');
+      throw new Fault('RUNTIME_NOT_FOUND', `the sandbox of pod ${sandboxless.spec.podName} is gone`, 'later');
     }
     const { memoryBytes = Infinity } = spec.resources;
     if (memoryBytes < DOCKER_MEMORY_BYTES_MIN)
@@ -246,7 +248,7 @@ export async function signalContainer({ engine, known }: DockerDriverState, id: 
 }
 
 export async function removeDockerContainer(host: DockerDriverState, id: string): Promise<void> {
-  const { engine, known, subPaths, coming, lonePods } = host;
+  const { engine, known, subPaths, coming, sandboxlessPods } = host;
   const message = known.get(id)?.Config.Labels[RUNTIME_DRIVER_LABELS.message];
   known.delete(id);
   coming.get(id)?.settled();
@@ -261,5 +263,5 @@ export async function removeDockerContainer(host: DockerDriverState, id: string)
       throw dockerEngineFault(engine, error, 'remove container');
   }
   if (message !== undefined) rmSync(message, { force: true });
-  await lonePods.forget(id);
+  await sandboxlessPods.forget(id);
 }

@@ -1,6 +1,6 @@
 /**
  * The container runtime for a Docker engine. A Pod is either a sandbox container that holds its namespaces plus the
- * containers that join it, or a single container that owns the namespaces itself (single-container-pods.ts). All state
+ * containers that join it, or a single container that owns the namespaces itself (sandboxless-pods.ts). All state
  * is in labels and in the Pod's files, so that a node killed with -9 finds everything again. Several nodes can share an
  * engine; each sees only the objects labelled with its data directory.
  * Read next: sandboxes.ts and containers.ts (operations), specs.ts (what is created), states.ts (what is read).
@@ -54,8 +54,8 @@ import {
   killRestartedContainer,
   listSandboxlessContainers,
   withStartFailure,
-} from './single-containers.ts';
-import { createSandboxlessPods, sandboxlessPodNetnsPath } from './single-container-pods.ts';
+} from './sandboxless-containers.ts';
+import { createSandboxlessPods, sandboxlessPodNetnsPath } from './sandboxless-pods.ts';
 import { createDockerNetworks, dockerNetworkName } from './networks.ts';
 import { listSandboxes, removeSandbox, runSandbox, stopSandbox } from './sandboxes.ts';
 import {
@@ -218,7 +218,7 @@ function createHost(
     remapped: keptOnce(() => readRemappedRootUser(engine)),
     isPodman: keptOnce(async () => isPodman(await callDockerEngine(engine, 'version', engine.calls.version()))),
     files,
-    lonePods: createSandboxlessPods(files, () => listSandboxlessContainers(host), log),
+    sandboxlessPods: createSandboxlessPods(files, () => listSandboxlessContainers(host), log),
     coming: new Map(),
     mounted: new Map(),
     gate: keptOnce(() => installHostStartGate(host)),
@@ -237,15 +237,15 @@ async function placeOf(
 ): Promise<Pick<SandboxState, 'ip' | 'netnsPath'>> {
   const over = (): Error =>
     new Fault('RUNTIME_NOT_FOUND', `sandbox ${sandboxId.slice(0, 12)} does not run any more`, 'later');
-  const lone = await host.lonePods.find(sandboxId);
-  if (lone) {
-    const netnsPath = sandboxlessPodNetnsPath(lone);
-    if (lone.spec.hostNetwork) return {};
-    if (netnsPath === undefined && !lone.isStopped)
+  const sandboxless = await host.sandboxlessPods.find(sandboxId);
+  if (sandboxless) {
+    const netnsPath = sandboxlessPodNetnsPath(sandboxless);
+    if (sandboxless.spec.hostNetwork) return {};
+    if (netnsPath === undefined && !sandboxless.isStopped)
       // The container is between two restarts.
       throw new Fault('RUNTIME_DIAL', `dial tcp port ${port} in the Pod: connect: connection refused`, 'later');
     if (netnsPath === undefined) throw over();
-    return { netnsPath, ...(lone.spec.podIp === undefined ? {} : { ip: lone.spec.podIp }) };
+    return { netnsPath, ...(sandboxless.spec.podIp === undefined ? {} : { ip: sandboxless.spec.podIp }) };
   }
   const info = await inspectContainerCached(host, sandboxId);
   const state = sandboxStateFromDocker(info);

@@ -13,7 +13,7 @@ import type { SubPathMounts } from '../volumes/sub-path-mounts.ts';
 import { callDockerEngine, type DockerEngine, withDeadline } from './engine.ts';
 import type { ImageUserGroupLookup } from './image-groups.ts';
 import type { DockerImages } from './images.ts';
-import type { SandboxlessPod, SandboxlessPods } from './single-container-pods.ts';
+import type { SandboxlessPod, SandboxlessPods } from './sandboxless-pods.ts';
 import type { TerminationMessages } from './termination-messages.ts';
 import type { RemappedRootUser } from './user-namespace.ts';
 
@@ -42,13 +42,13 @@ export interface DockerDriverState {
   /** Returns true if the engine is Podman, which also speaks Docker's API. */
   isPodman: () => Promise<boolean>;
   /** The Pods that consist of one container. */
-  lonePods: SandboxlessPods;
-  /** The containers of single-container Pods that are created but not started yet. */
+  sandboxlessPods: SandboxlessPods;
+  /** The containers of sandboxless Pods that are created but not started yet. */
   coming: Map<string, PendingContainerStart>;
   /** The node-mounted volumes of each container, keyed by container id and kept until it starts (hidden-mounts.ts). */
   mounted: Map<string, string[]>;
   /**
-   * Returns the path of the start gate, the program that delays a single-container Pod until its network is connected;
+   * Returns the path of the start gate, the program that delays a sandboxless Pod until its network is connected;
    * undefined if it cannot be used here.
    */
   gate: () => Promise<string | undefined>;
@@ -69,7 +69,7 @@ export interface DockerDriverState {
 
 /** A container between its creation and its start. */
 export interface PendingContainerStart {
-  lone: SandboxlessPod;
+  pod: SandboxlessPod;
   isFirst: boolean;
   /** The program that the start gate will exec; absent if the container has no gate. */
   program?: string | undefined;

@@ -21,8 +21,8 @@ import {
   mapInspectsConcurrently,
   sandboxFilesDirectory,
 } from './host.ts';
-import { supportsSandboxlessPods } from './single-containers.ts';
-import { isSandboxlessPodId } from './single-container-pods.ts';
+import { supportsSandboxlessPods } from './sandboxless-containers.ts';
+import { isSandboxlessPodId } from './sandboxless-pods.ts';
 import { buildDockerSandboxRequest, sandboxInfoFromLabels } from './specs.ts';
 import { sandboxStateFromDocker, uninspectedSandboxState } from './states.ts';
 import { requireRemappedRootUser } from './user-namespace.ts';
@@ -49,12 +49,12 @@ function writeFiles(host: DockerDriverState, spec: SandboxSpec, ip: string | und
 }
 
 /**
- * Creates the sandbox of a single-container Pod. The container will own the Pod's namespaces, so nothing needs to be
+ * Creates the sandbox of a sandboxless Pod. The container will own the Pod's namespaces, so nothing needs to be
  * started yet.
  */
-async function runLone(host: DockerDriverState, spec: SandboxSpec): Promise<SandboxState> {
+async function runSandboxlessPod(host: DockerDriverState, spec: SandboxSpec): Promise<SandboxState> {
   writeFiles(host, spec, spec.hostNetwork ? undefined : spec.podIp);
-  const state = await host.lonePods.make(spec, sandboxFilesDirectory(host, spec.podUid, spec.attempt));
+  const state = await host.sandboxlessPods.make(spec, sandboxFilesDirectory(host, spec.podUid, spec.attempt));
   return await withHostPorts(host, state, spec);
 }
 
@@ -65,7 +65,8 @@ async function withHostPorts(host: DockerDriverState, state: SandboxState, spec:
 
 export async function runSandbox(host: DockerDriverState, spec: SandboxSpec): Promise<SandboxState> {
   const hasPlace = spec.hostNetwork || host.networkMode === 'none';
-  if (spec.isAlone && hasPlace && (await supportsSandboxlessPods(host))) return await runLone(host, spec);
+  if (spec.isSandboxless && hasPlace && (await supportsSandboxlessPods(host)))
+    return await runSandboxlessPod(host, spec);
   if (spec.limits === undefined) return await runPauseContainer(host, spec);
   const { cgroupParent, notes } = await createPodCgroup(spec, await cgroupManagerOf(host));
   try {
@@ -146,21 +147,21 @@ export async function stopSandbox(host: DockerDriverState, id: string): Promise<
       if (!(error instanceof Fault && error.code === 'RUNTIME_NOT_FOUND')) throw error;
     });
   }
-  const lone = await host.lonePods.find(id);
-  if (lone) host.lonePods.stop(lone);
+  const sandboxless = await host.sandboxlessPods.find(id);
+  if (sandboxless) host.sandboxlessPods.stop(sandboxless);
 }
 
-async function removeLone(host: DockerDriverState, id: string): Promise<void> {
-  const lone = await host.lonePods.find(id);
+async function removeSandboxlessPod(host: DockerDriverState, id: string): Promise<void> {
+  const sandboxless = await host.sandboxlessPods.find(id);
   // Mark the Pod as stopped before its containers are listed, so that a container that is being created removes itself.
-  if (lone) lone.isStopped = true;
+  if (sandboxless) sandboxless.isStopped = true;
   for (const member of await membersOf(host, id, true)) await removeDockerContainer(host, member.Id);
-  if (lone) await host.lonePods.remove(lone);
+  if (sandboxless) await host.sandboxlessPods.remove(sandboxless);
 }
 
 export async function removeSandbox(host: DockerDriverState, id: string): Promise<void> {
   host.hostPorts.close(id);
-  if (isSandboxlessPodId(id)) return await removeLone(host, id);
+  if (isSandboxlessPodId(id)) return await removeSandboxlessPod(host, id);
   const info = await callDockerOrDefault(
     host.engine,
     'sandbox',
@@ -184,11 +185,11 @@ export async function listSandboxes(host: DockerDriverState): Promise<SandboxSta
     inspectListedContainer(host, listed).catch(() => listed),
   );
   // This list is read last, so that a sandbox created in the meantime keeps its ports.
-  const lone = await host.lonePods.list();
-  host.hostPorts.keepOnly(new Set([...all.map(({ Id }) => Id), ...lone.map(({ id }) => id)]));
-  const states: SandboxState[] = [...lone];
-  for (const state of lone)
-    await openHostPorts(host, state, (await host.lonePods.find(state.id))?.spec.hostPorts ?? []);
+  const sandboxless = await host.sandboxlessPods.list();
+  host.hostPorts.keepOnly(new Set([...all.map(({ Id }) => Id), ...sandboxless.map(({ id }) => id)]));
+  const states: SandboxState[] = [...sandboxless];
+  for (const state of sandboxless)
+    await openHostPorts(host, state, (await host.sandboxlessPods.find(state.id))?.spec.hostPorts ?? []);
   for (const info of infos) {
     if (!info) continue;
     // A sandbox that cannot be inspected is still reported, because otherwise its Pod would be created a second time.

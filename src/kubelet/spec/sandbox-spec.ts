@@ -125,7 +125,7 @@ export function buildSandboxSpec(
     ...(seLinux ? { seLinux } : {}),
     ...(hostPorts.length > 0 ? { hostPorts } : {}),
     // A single container has the Pod's limits as its own.
-    ...(canRunWithoutSandbox(pod) ? { isAlone: true } : sharedLimitsOf(pod)),
+    ...(canRunWithoutSandbox(pod) ? { isSandboxless: true } : sharedLimitsOf(pod)),
     labels: from.labels,
   };
 }

@@ -121,7 +121,7 @@ interface Parts {
   telemetry: Telemetry | undefined;
   /** The client of the volume process; undefined if this agent hosts no replicated volumes. */
   volumes: VolumeProcessSupervisor | undefined;
-  door: RelayListener | undefined;
+  apiRelay: RelayListener | undefined;
 }
 
 export function createAgent(options: NodeOptions): AgentNode {
@@ -144,7 +144,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     const links = await openNodeLinks(options, {
       version,
       dialTimeoutMs: DIAL_MS,
-      isKin: (one) => parts?.servers.mayFollow(one) === true,
+      acceptsCluster: (one) => parts?.servers.mayFollow(one) === true,
     });
     const { own, wire } = links;
     const network = await prepareNetwork(options, own.identity, links.podNetwork);
@@ -159,7 +159,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     isRouted = network.isRouted;
     const servers = serversOf(links);
     const made = partsOf({ ...links, ...network, options, servers });
-    parts = { links, wire, servers, ...made, door: undefined };
+    parts = { links, wire, servers, ...made, apiRelay: undefined };
     wire.onRequest(EXPLAIN_OBJECT_RPC, (_from, question) => {
       const { uid } = (question ?? {}) as { uid?: string };
       return Promise.resolve({ actor: made.kubelet.listActors().find((actor) => actor.uid === uid) });
@@ -173,7 +173,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     made.telemetry?.start();
     made.volumes?.start();
     made.health.start();
-    parts.door = await ports.relay?.listen(config.api, () => servers.apis());
+    parts.apiRelay = await ports.relay?.listen(config.api, () => servers.apis());
     log.info('started', { node: config.name, cluster: own.identity.clusterId, version, role: 'agent' });
   }
 
@@ -229,7 +229,7 @@ export function createAgent(options: NodeOptions): AgentNode {
         ...readiness(),
         problems: truncateNodeProblems(log.problems.list()),
       }),
-      onHeir(clusterId) {
+      onClusterRestored(clusterId) {
         identity.heir = clusterId;
         wire.belongTo(clusterId);
         write();
@@ -260,10 +260,10 @@ export function createAgent(options: NodeOptions): AgentNode {
     if (parts) await announceStop(step, parts.kubelet, isGoingDown);
     isStopping = true;
     if (!parts) return;
-    const { kubelet, network, dns, proxy, wire, servers, memory, ingress, telemetry, volumes, door } = parts;
+    const { kubelet, network, dns, proxy, wire, servers, memory, ingress, telemetry, volumes, apiRelay } = parts;
     if (!isGoingDown) await step('keep the Ingress ports open', () => ingress.leaveOpen(), STAND_IN_MS);
     parts.health.stop();
-    door?.close();
+    apiRelay?.close();
     volumes?.stop();
     telemetry?.stop();
     ingress.stop();
@@ -309,7 +309,7 @@ function partsOf(
     nodes: cache.shared<Node>('nodes'),
     nodeName: options.config.name,
   });
-  const ground: PodComponentContext = {
+  const context: PodComponentContext = {
     ...given,
     nodeClient,
     cache,
@@ -317,13 +317,13 @@ function partsOf(
     peers,
     annotations: () => ingress.annotations(),
   };
-  const network = createNodePolicyEnforcer(ground);
-  const dns = createNodeDns(ground);
-  const kubelet = createNodeKubelet(ground, { dns, network });
+  const network = createNodePolicyEnforcer(context);
+  const dns = createNodeDns(context);
+  const kubelet = createNodeKubelet(context, { dns, network });
   const isCutOff = (): boolean => servers.current() === undefined;
-  const telemetry = createAgentTelemetry(ground, { kubelet, servers, client: nodeClient });
-  const proxy = createNodeServiceProxy(ground, { client: nodeClient, isCutOff, onApplied: () => health.changed() });
-  const health: NodeHealthMonitor = createNodeHealthChecks(ground, { kubelet, proxy, dns, telemetry }, () => ({
+  const telemetry = createAgentTelemetry(context, { kubelet, servers, client: nodeClient });
+  const proxy = createNodeServiceProxy(context, { client: nodeClient, isCutOff, onApplied: () => health.changed() });
+  const health: NodeHealthMonitor = createNodeHealthChecks(context, { kubelet, proxy, dns, telemetry }, () => ({
     cutOff: isCutOff() ? NO_SERVER : undefined,
     alarms: [],
   }));

@@ -78,7 +78,7 @@ export function createAgentServerSelector(options: {
   /** Called when a server has issued new certificates for this agent. */
   onKeys: (keys: AgentKeys) => void;
   /** Called when this agent has moved to another cluster that was recovered or restored from its previous cluster. */
-  onHeir: (clusterId: string) => void;
+  onClusterRestored: (clusterId: string) => void;
   /** Called when the node was removed from the cluster. */
   onRemoved: (fault: Fault) => void;
 }): AgentServerSelector {
@@ -91,12 +91,12 @@ export function createAgentServerSelector(options: {
   let isNoServerReported = false;
   let volumesMark: string | undefined;
   /** The accepted servers of other clusters, each mapped to its cluster id. */
-  const relatives = new Map<string, string>();
+  const otherClusterIds = new Map<string, string>();
 
   /** Returns the reachable servers, starting with the one that was used last. */
   function candidates(): string[] {
     const heard = reachablePeers(wire);
-    const names = Object.keys(servers.peers).filter((name) => heard.has(name) && !relatives.has(name));
+    const names = Object.keys(servers.peers).filter((name) => heard.has(name) && !otherClusterIds.has(name));
     if (current !== undefined && names.includes(current)) return [current, ...names.filter((name) => name !== current)];
     // The starting point is random, so that agents searching at the same time spread over all servers.
     const first = random.below(Math.max(1, names.length));
@@ -157,9 +157,9 @@ export function createAgentServerSelector(options: {
   function take(name: string, { isLed: _now, keys, volumes, ...places }: ServerAddressList): void {
     choose(name);
     volumesMark = volumes;
-    const heir = relatives.get(name);
-    relatives.clear();
-    if (heir !== undefined) options.onHeir(heir);
+    const restoredClusterId = otherClusterIds.get(name);
+    otherClusterIds.clear();
+    if (restoredClusterId !== undefined) options.onClusterRestored(restoredClusterId);
     lonelySinceMs = undefined;
     isNoServerReported = false;
     wire.reachOut(false);
@@ -175,7 +175,7 @@ export function createAgentServerSelector(options: {
      */
     let unled: (() => void) | undefined;
     const heard = reachablePeers(wire);
-    for (const name of [...candidates(), ...[...relatives.keys()].filter((one) => heard.has(one))]) {
+    for (const name of [...candidates(), ...[...otherClusterIds.keys()].filter((one) => heard.has(one))]) {
       try {
         const answer = (await wire.request(name, AGENT_REPORT_RPC, options.report(), {
           timeoutMs: REPORT_TIMEOUT_MS,
@@ -238,7 +238,7 @@ export function createAgentServerSelector(options: {
     },
     mayFollow({ name, clusterId, isAgent, isDialed }) {
       if (isAgent || !isDialed || !isForsaken()) return false;
-      relatives.set(name, clusterId);
+      otherClusterIds.set(name, clusterId);
       return true;
     },
     ask,

@@ -4,7 +4,7 @@
  */
 import type { Client } from '#src/client/client.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
-import type { KnownMetricSeriesCounts } from '#src/kubelet/figures.ts';
+import type { KnownMetricSeriesCounts } from '#src/kubelet/metric-values.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -30,10 +30,10 @@ const ASK_MS_MAX = 5000;
 
 /** Creates the agent's telemetry, or returns undefined if this agent keeps no history. */
 export function createAgentTelemetry(
-  ground: PodComponentContext,
+  context: PodComponentContext,
   { kubelet, servers, client }: { kubelet: Kubelet; servers: AgentServerSelector; client: Client },
 ): Telemetry | undefined {
-  const { options, own, wire, cache, metrics, addresses } = ground;
+  const { options, own, wire, cache, metrics, addresses } = context;
   const { ports, config } = options;
   const { clock, companions } = ports;
   if (companions === undefined || config.telemetry === undefined) {

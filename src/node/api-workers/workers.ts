@@ -84,8 +84,8 @@ interface Worker {
   gauges: Map<string, MetricSeriesDelta>;
 }
 
-export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog: AuditLog | undefined }): ApiWorkers {
-  const { options, own, replica, wire, records, metrics } = ground;
+export function createApiWorkers(context: ServerContext, { auditLog }: { auditLog: AuditLog | undefined }): ApiWorkers {
+  const { options, own, replica, wire, records, metrics } = context;
   const { ports, config } = options;
   const { clock, companions } = ports;
   const log = ports.log.scope('apiserver');
@@ -117,7 +117,7 @@ export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog
       retryMs: RETRY_MS,
       retryMsMax: RETRY_MS_MAX,
       ended: () => forget(worker),
-      first: () => [{ type: 'begin', settings: settingsOf(ground), keys: keysNow() } satisfies ToApiWorker],
+      first: () => [{ type: 'begin', settings: settingsOf(context), keys: keysNow() } satisfies ToApiWorker],
       message: (message) => take(worker, message as Exclude<FromApiWorker, RelayedProblemMessage>, send),
       problem: {
         part: 'api-worker',

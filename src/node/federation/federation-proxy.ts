@@ -50,15 +50,15 @@ interface Passed {
 }
 
 export class FederationProxy implements RemoteClusterProxy {
-  readonly #ground: ServerContext;
+  readonly #context: ServerContext;
   readonly #current: () => Federation | undefined;
   #own: { untilMs: number; api: Promise<LocalApiConnection> } | undefined;
 
   /** `current` returns the federation while this node is its cluster's leader. */
-  constructor(ground: ServerContext, current: () => Federation | undefined) {
-    this.#ground = ground;
+  constructor(context: ServerContext, current: () => Federation | undefined) {
+    this.#context = context;
     this.#current = current;
-    ground.wire.onStream(BY_LEADER, async (_from, header, stream) => {
+    context.wire.onStream(BY_LEADER, async (_from, header, stream) => {
       const far = await this.#fromHere(header as Passed);
       if (far instanceof Function) far(stream);
       else join(stream, far);
@@ -79,7 +79,7 @@ export class FederationProxy implements RemoteClusterProxy {
   }
 
   async open(cluster: string, request: RemoteClusterRequest, identity: Identity): Promise<ByteStream> {
-    const { replica, wire } = this.#ground;
+    const { replica, wire } = this.#context;
     const { leader, self } = replica.members.status();
     if (leader === undefined) throw new Fault('CLUSTER_NO_LEADER', 'this cluster has no leader now', 'later');
     const passed: Passed = { cluster, request, identity };
@@ -108,7 +108,7 @@ export class FederationProxy implements RemoteClusterProxy {
   }
 
   #api(): Promise<LocalApiConnection> {
-    const { options, own, records } = this.#ground;
+    const { options, own, records } = this.#context;
     const { clock, crypto, http } = options.ports;
     const nowMs = clock.monotonicMs();
     if (this.#own === undefined || nowMs >= this.#own.untilMs) {
@@ -134,7 +134,7 @@ export class FederationProxy implements RemoteClusterProxy {
     from: string,
     { method, url, user, isAllowed }: RemoteClusterRequest,
   ): Promise<Identity> {
-    const client = this.#ground.clientOf('system:federation', 'system:masters');
+    const client = this.#context.clientOf('system:federation', 'system:masters');
     const visitor = remoteUserName(from, federation.certificateOf?.(from));
     const { route } = parseRequestTarget(url);
     // Other clusters must not use this cluster's permissions in a third cluster.

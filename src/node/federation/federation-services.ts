@@ -34,7 +34,7 @@ const membershipText = ({ federationId, member }: FederationSelfRecord): string 
 const isAny = (host: string): boolean => host === '0.0.0.0' || host === '::';
 
 export class NodeFederatedServices {
-  readonly #ground: ServerContext;
+  readonly #context: ServerContext;
   readonly #keeper: RelaySupervisor | undefined;
   readonly #loop: PeriodicLoop;
   #seen = '';
@@ -47,9 +47,9 @@ export class NodeFederatedServices {
   #hasMarks = false;
   #isLeaving = false;
 
-  constructor(ground: ServerContext) {
-    this.#ground = ground;
-    const { options, own, addresses, replica, clientOf } = ground;
+  constructor(context: ServerContext) {
+    this.#context = context;
+    const { options, own, addresses, replica, clientOf } = context;
     const { ports, config } = options;
     this.#loop = createLoop({ clock: ports.clock, run: () => this.#reconcile(), pauseMs: POLL_MS });
     if (ports.companions === undefined) return;
@@ -77,8 +77,8 @@ export class NodeFederatedServices {
 
   /** Call this once the cluster belongs to a federation, or may belong to one. */
   start(): void {
-    this.#unsubscribe ??= this.#ground.replica.members.onLeadership((term) => (this.#term = term));
-    this.#hasMarks = readFederationSelf(this.#ground.replica.reads.local()) !== undefined;
+    this.#unsubscribe ??= this.#context.replica.members.onLeadership((term) => (this.#term = term));
+    this.#hasMarks = readFederationSelf(this.#context.replica.reads.local()) !== undefined;
     this.#loop.stop();
     this.#loop.start(0);
   }
@@ -91,7 +91,7 @@ export class NodeFederatedServices {
 
   /** Writes the relay table to the store. Runs on the leader. */
   async keepTable(table: RelayRoutingTable | undefined): Promise<void> {
-    const { reads, writes } = this.#ground.replica;
+    const { reads, writes } = this.#context.replica;
     const view = reads.local();
     const self = this.#membershipIn(view);
     if (self === undefined || (table === undefined && view.get(TABLE_KEY) === undefined)) return;
@@ -104,7 +104,7 @@ export class NodeFederatedServices {
 
   /** The relays' current table. */
   table(): RelayRoutingTable | undefined {
-    const view = this.#ground.replica.reads.local();
+    const view = this.#context.replica.reads.local();
     const self = this.#membershipIn(view);
     const record = self && getClusterRecord<TableRecord>(view, TABLE_KEY);
     return self !== undefined && record?.bond === membershipText(self) ? record.table : undefined;
@@ -113,7 +113,7 @@ export class NodeFederatedServices {
   /** Returns the cluster's membership record; undefined if it is currently in no federation. */
   #membershipIn(view: StoreView): FederationSelfRecord | undefined {
     const self = readFederationSelf(view);
-    const isIn = self !== undefined && membershipEndReason(self, this.#ground.own.identity.clusterId) === undefined;
+    const isIn = self !== undefined && membershipEndReason(self, this.#context.own.identity.clusterId) === undefined;
     return isIn ? self : undefined;
   }
 
@@ -129,7 +129,7 @@ export class NodeFederatedServices {
 
   async #leave(term: number): Promise<void> {
     this.#isLeaving = true;
-    const { clientOf, options } = this.#ground;
+    const { clientOf, options } = this.#context;
     try {
       await cleanUpAfterLeavingFederation({ client: clientOf('system:federation', 'system:masters'), term });
       this.#hasMarks = false;
@@ -143,7 +143,7 @@ export class NodeFederatedServices {
   }
 
   #reconcile(): void {
-    const view = this.#ground.replica.reads.local();
+    const view = this.#context.replica.reads.local();
     const self = this.#membershipIn(view);
     const membership = self === undefined ? '' : membershipText(self);
     const seen = `${membership} ${view.get(TABLE_KEY)?.modRevision}`;

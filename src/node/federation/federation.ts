@@ -52,7 +52,7 @@ export class NodeFederation {
     identityFor: async (serverName) => await (await this.#coordinator())?.identityFor(serverName),
     accept: (link, kind, serverName) => void this.#accept(link, kind, serverName),
   };
-  #ground: ServerContext | undefined;
+  #context: ServerContext | undefined;
   #loaded: Promise<FederationCoordinator> | undefined;
   #term: number | undefined;
   #unsubscribe: (() => void) | undefined;
@@ -97,7 +97,7 @@ export class NodeFederation {
 
   #openProxy(): Promise<FederationProxy> {
     this.#proxy ??= import('./federation-proxy.ts').then(
-      ({ FederationProxy: Loaded }) => new Loaded(this.#ground!, () => this.#federation),
+      ({ FederationProxy: Loaded }) => new Loaded(this.#context!, () => this.#federation),
     );
     return this.#proxy;
   }
@@ -114,9 +114,9 @@ export class NodeFederation {
   };
 
   /** Call this once the node has all the dependencies that federation needs. */
-  open(ground: ServerContext): void {
-    this.#ground = ground;
-    const { wire, replica, options } = ground;
+  open(context: ServerContext): void {
+    this.#context = context;
+    const { wire, replica, options } = context;
     const looking = createLoop({
       clock: options.ports.clock,
       pauseMs: MEMBER_POLL_MS,
@@ -142,7 +142,7 @@ export class NodeFederation {
   start(): void {
     // Followers also check for federation membership, because every node runs a relay.
     this.#looking?.start();
-    this.#unsubscribe = this.#ground?.replica.members.onLeadership((term) => {
+    this.#unsubscribe = this.#context?.replica.members.onLeadership((term) => {
       this.#term = term;
       void this.#coordinator().then((coordinator) => coordinator?.lead(this.#term));
     });
@@ -150,7 +150,7 @@ export class NodeFederation {
 
   #openServices(): Promise<NodeFederatedServices> {
     this.#services ??= import('./federation-services.ts').then(({ NodeFederatedServices: Loaded }) => {
-      const services = new Loaded(this.#ground!);
+      const services = new Loaded(this.#context!);
       services.start();
       return services;
     });
@@ -197,7 +197,7 @@ export class NodeFederation {
 
   /** Runs a federation task on the cluster's leader, whichever node received the request. */
   async #call(what: string, body: unknown): Promise<unknown> {
-    const { replica, wire } = this.#ground!;
+    const { replica, wire } = this.#context!;
     const { leader, self } = replica.members.status();
     if (leader === undefined)
       throw new Fault('CLUSTER_NO_LEADER', 'this cluster has no leader now; try again', 'later');
@@ -223,7 +223,7 @@ export class NodeFederation {
       const message = "this cluster takes part in no federation now; 'kontiki federation status' says why";
       throw new Fault('FEDERATION_NONE', message, 'never');
     }
-    const writer = { client: this.#ground!.clientOf('system:federation', 'system:masters'), term: this.#term };
+    const writer = { client: this.#context!.clientOf('system:federation', 'system:masters'), term: this.#term };
     const { grantFederationAccess, listFederationGrants, revokeFederationAccess } =
       await import('#src/federation/workloads/accepts.ts');
     const decisions = { accept: grantFederationAccess, accepts: listFederationGrants, refuse: revokeFederationAccess };
@@ -233,7 +233,7 @@ export class NodeFederation {
   async #accept(link: TransportLink, kind: LinkKind, serverName: string): Promise<void> {
     try {
       if ((await this.#coordinator())?.take(link, kind, serverName) === true) return;
-      const { replica, wire } = this.#ground!;
+      const { replica, wire } = this.#context!;
       const { leader, self } = replica.members.status();
       if (leader === undefined || leader === self) throw new Fault('CLUSTER_NO_LEADER', 'no leader is known', 'later');
       const header: ForwardedLinkHeader = { kind, serverName, address: link.peer.address };
@@ -247,7 +247,7 @@ export class NodeFederation {
 
   /** Returns the federation coordinator; undefined if this cluster belongs to no federation. */
   async #coordinator(): Promise<FederationCoordinator | undefined> {
-    const isMember = this.#ground?.replica.store.get(FEDERATION_SELF_KEY) !== undefined;
+    const isMember = this.#context?.replica.store.get(FEDERATION_SELF_KEY) !== undefined;
     return isMember || this.#loaded !== undefined ? await this.#load() : undefined;
   }
 
@@ -270,7 +270,7 @@ export class NodeFederation {
         { serveFederationTraces },
         { reportFederationStaleness },
       ]) => {
-        const { options, own, replica, clientOf } = this.#ground!;
+        const { options, own, replica, clientOf } = this.#context!;
         const client = clientOf('system:federation', 'system:masters');
         const leader = { ...options.ports, client, term: (): number | undefined => this.#term };
         const coordinator = new Loaded({
@@ -282,8 +282,8 @@ export class NodeFederation {
           servingAuthorityPem: own.keys.trust.serving,
           release: formatKontikiVersion(options.host.commit),
           times: options.config.times,
-          nodeAddresses: () => addressesOf(this.#ground!),
-          capacity: () => capacityOf(this.#ground!),
+          nodeAddresses: () => addressesOf(this.#context!),
+          capacity: () => capacityOf(this.#context!),
           works: [
             this.#answerWhy,
             (federation) => {

@@ -20,14 +20,14 @@ import { agentPeerNameOf, type ServerContext } from '../shared-parts.ts';
 const DRIVER_CALL_MS = 125_000;
 
 export function createServerControllers(
-  ground: ServerContext,
+  context: ServerContext,
   metricApis: BuiltInMetricApis | undefined,
 ): ControllerManager {
-  const { options, own, replica, registry, clientOf, cache, metrics } = ground;
+  const { options, own, replica, registry, clientOf, cache, metrics } = context;
   const { ports, config } = options;
   const { clock, random, log, policies, companions } = ports;
   const { scheduler, times } = config;
-  const services = servicesOf(ground, metricApis);
+  const services = servicesOf(context, metricApis);
   const setup: ControllerManagerSetup = {
     clientOf,
     cache,
@@ -57,10 +57,10 @@ export function createServerControllers(
     clock,
     log,
     metrics,
-    services: { ...services, ...ground.registryLinks },
+    services: { ...services, ...context.registryLinks },
     store: replica.store,
     reader: replica.reads,
-    proposer: ground.sealing.proposer,
+    proposer: context.sealing.proposer,
     settings: { ...registrySettingsOf(config, own.identity), scheduler },
     keys: () => helperProcessKeysOf(own.keys),
   };
@@ -77,10 +77,10 @@ export function createServerControllers(
   });
 }
 
-function servicesOf(ground: ServerContext, metricApis: BuiltInMetricApis | undefined): ControllerServerServices {
-  const { options, own, wire, replica, records, peers } = ground;
+function servicesOf(context: ServerContext, metricApis: BuiltInMetricApis | undefined): ControllerServerServices {
+  const { options, own, wire, replica, records, peers } = context;
   return {
-    ...createAggregatedApiAccess(ground.registry.aggregation, (path) => metricApis?.readPath(path)),
+    ...createAggregatedApiAccess(context.registry.aggregation, (path) => metricApis?.readPath(path)),
     signRequest: createCsrSigner({ crypto: options.ports.crypto, keys: own.keys, records }),
     callDriver: async ({ node, ...call }) =>
       (await peers.request(node, 'kubelet.csi', call, { timeoutMs: DRIVER_CALL_MS })) as object,

@@ -53,7 +53,7 @@ export async function openNodeLinks(
     version: string;
     /** Called before the first link is opened. */
     prepare?: (own: NodeIdentity) => Promise<void>;
-  } & Pick<WireOptions, 'refusal' | 'isKin' | 'onAdmitted' | 'isWithdrawn' | 'guests' | 'dialTimeoutMs'>,
+  } & Pick<WireOptions, 'refusal' | 'acceptsCluster' | 'onAdmitted' | 'isWithdrawn' | 'guests' | 'dialTimeoutMs'>,
 ): Promise<NodeIdentityAndLinks> {
   const { ports, config } = options;
   await checkDirectoryUsable(ports.disk);

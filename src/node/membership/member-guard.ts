@@ -25,7 +25,7 @@ export interface PeerAdmissionGuard {
    * Whether to accept a process of another cluster. Only agents of the cluster from which this one was restored are
    * accepted.
    */
-  isKin(relative: RelatedClusterProcess): boolean;
+  acceptsCluster(relative: RelatedClusterProcess): boolean;
   /**
    * Returns the members that now belong to another cluster, because one of the two clusters was restored from the
    * other.
@@ -90,7 +90,7 @@ export function createPeerAdmissionGuard(options: {
   return {
     refusalOf,
     estranged: () => [...estranged],
-    isKin({ name, clusterId, isAgent }) {
+    acceptsCluster({ name, clusterId, isAgent }) {
       const records = known()?.records;
       if (!isAgent) estranged.add(name);
       if (!isAgent || records?.localFormer().includes(clusterId) !== true) return false;

@@ -47,11 +47,11 @@ export interface ServerBackups {
 }
 
 export function createServerBackups(
-  ground: ServerContext,
+  context: ServerContext,
   volumes: ServerVolumes,
   installer: ImageInstaller | undefined,
 ): ServerBackups {
-  const { options, own, wire, peers, cache, replica, metrics, clientOf } = ground;
+  const { options, own, wire, peers, cache, replica, metrics, clientOf } = context;
   const { ports, config, host } = options;
   const { clock, log } = ports;
 

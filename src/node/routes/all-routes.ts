@@ -54,26 +54,26 @@ interface RoutedParts {
 }
 
 export function createNodeRoutes(
-  ground: WithFederation<ServerContext>,
+  context: WithFederation<ServerContext>,
   { telemetry, gate, ...parts }: RoutedParts & { telemetry: Telemetry | undefined; gate: () => ApiRequestGate },
 ): NodeHttpRoute[] {
-  const { replica, wire, status } = ground;
+  const { replica, wire, status } = context;
   const overview = createClusterOverview({ membership: replica.members, wire, status });
-  const { registry, options } = ground;
+  const { registry, options } = context;
   return [
     ...(telemetry === undefined ? [] : createLogRoutes({ registry, telemetry, clock: options.ports.clock })),
-    ...(telemetry === undefined ? [] : createMetricsRoutes({ registry: ground.registry, telemetry })),
-    ...ground.federation.routes,
-    ...clusterRoutesOf(ground, { ...parts, overview }),
-    ...dashboardOf(ground, { members: overview, volumes: parts.volumes, telemetry, gate }),
+    ...(telemetry === undefined ? [] : createMetricsRoutes({ registry: context.registry, telemetry })),
+    ...context.federation.routes,
+    ...clusterRoutesOf(context, { ...parts, overview }),
+    ...dashboardOf(context, { members: overview, volumes: parts.volumes, telemetry, gate }),
   ];
 }
 
 function clusterRoutesOf(
-  ground: WithFederation<ServerContext>,
+  context: WithFederation<ServerContext>,
   { duties, kubelet, rotator, volumes, backupRoutes, testNow, overview }: RoutedParts & { overview: Overviewer },
 ): NodeHttpRoute[] {
-  const { options, own, wire, replica, records, registry, status, metrics, federation } = ground;
+  const { options, own, wire, replica, records, registry, status, metrics, federation } = context;
   const { ports, config } = options;
   const why = createWhyCommandService({
     registry,
@@ -119,22 +119,22 @@ function clusterRoutesOf(
     confirm: () => replica.reads.confirm({ type: 'linearizable' }, { deadlineMs: BACKUP_CONFIRM_MS }),
     imageRoutes: imageRoutes({
       images: kubelet.images,
-      client: ground.clientOf('system:apiserver', 'system:masters'),
+      client: context.clientOf('system:apiserver', 'system:masters'),
       clock: ports.clock,
     }),
-    sealing: ground.sealing,
+    sealing: context.sealing,
     kinds: registry.kinds,
     rotator,
     volumes,
     backupRoutes,
-    rights: createKubeconfigPermissions(ground.clientOf('system:apiserver', 'system:masters')),
+    rights: createKubeconfigPermissions(context.clientOf('system:apiserver', 'system:masters')),
     backedUp: () => metrics.gauge(...LAST_BACKUP_TIME_GAUGE).set({}, ports.clock.wallMs() / 1000),
     removeContainers: () => kubelet.removeContainers().then(() => ports.dataplane.removeAll()),
   });
 }
 
 function dashboardOf(
-  ground: WithFederation<ServerContext>,
+  context: WithFederation<ServerContext>,
   {
     members,
     volumes,
@@ -147,7 +147,7 @@ function dashboardOf(
     registry,
     cache,
     replica,
-  } = ground;
+  } = context;
   const { clock, crypto, random } = ports;
   const objects = createOverviewSource({ cache, clock, crypto, registry });
   const sessions = createDashboardSessions({ keys: registry.tokens, clock, random, registry });
@@ -179,10 +179,10 @@ function dashboardOf(
       registry,
       gate,
       http: ports.http,
-      streams: ground.peers,
+      streams: context.peers,
       host: config.api.host,
-      ports: ground.options.host.forwardedPorts,
-      certificate: () => ground.certificates.ready(),
+      ports: context.options.host.forwardedPorts,
+      certificate: () => context.certificates.ready(),
     }),
     past:
       telemetry &&
@@ -190,8 +190,8 @@ function dashboardOf(
         registry,
         clock,
         nodeName: config.name,
-        view: () => ground.sealing.reader.local(),
-        servers: () => serverNodeNames(ground),
+        view: () => context.sealing.reader.local(),
+        servers: () => serverNodeNames(context),
         askAll: (question, body, how) => telemetry.askAll(question, body, how),
       }),
     moments: () =>

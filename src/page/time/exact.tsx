@@ -31,7 +31,7 @@ const SINCE: Record<RowChangeKind, string> = {
 interface Read {
   columns: readonly LiveTableColumn[];
   rows: readonly ComparedTableRow[];
-  isCut: boolean;
+  isTruncated: boolean;
 }
 
 interface Place {
@@ -150,7 +150,7 @@ function Rows({ place, lost }: { place: Place; lost: () => void }): JSX.Element 
         keyOf={({ uid }) => uid}
         classOf={({ since }) => since}
       />
-      {read.isCut && <p class="soft">There were more than {ROWS_MAX}; choose a namespace.</p>}
+      {read.isTruncated && <p class="soft">There were more than {ROWS_MAX}; choose a namespace.</p>}
       {looked !== undefined && (
         <LazyComponent
           load={async () => (await import('./changed-dialog.tsx')).ObjectHistoryDiffDialog}
@@ -191,14 +191,14 @@ async function readBoth({ kind, namespace, revision, atMs }: Place, signal: Abor
   const past =
     revision === undefined ? pastObjectPath({ group, resource, namespace, atMs }) : `${list}&${exactly(revision)}`;
   const [then, now] = await Promise.all([read(past), read(list)]);
-  const isCut = Boolean(then.metadata?.continue) || Boolean(now.metadata?.continue);
+  const isTruncated = Boolean(then.metadata?.continue) || Boolean(now.metadata?.continue);
   return {
     columns: then.columnDefinitions ?? [],
     // If either list is truncated, an object missing from it may still exist, so it is not reported as new or deleted.
     rows: comparePastAndCurrentRows(rowsOf(then), rowsOf(now)).filter(
-      ({ since }) => !isCut || since === 'same' || since === 'changed',
+      ({ since }) => !isTruncated || since === 'same' || since === 'changed',
     ),
-    isCut,
+    isTruncated,
   };
 }
 

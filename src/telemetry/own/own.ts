@@ -1,7 +1,7 @@
 /**
  * Collects the series of Kontiki itself, its host and its containers without scraping. The node passes the values
  * directly, and each series gets the labels that kube-prometheus' dashboards and alerts expect.
- * Read next: series-set.ts; base/metrics.ts and kubelet/figures.ts, which provide the values.
+ * Read next: series-set.ts; base/metrics.ts and kubelet/metric-values.ts, which provide the values.
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -9,7 +9,7 @@ import type { MetricSampleSnapshot } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { KubeletMetricsReport } from '#src/kubelet/figures.ts';
+import type { KubeletMetricsReport } from '#src/kubelet/metric-values.ts';
 import { emitCadvisorMetrics } from '#src/kubelet/stats/text.ts';
 import {
   type MetricMetadata,

@@ -87,7 +87,9 @@ needs('Linux on x86-64', process.platform === 'linux' && process.arch === 'x64')
       if (/^\/(version|info)/.test(path)) json(response, { Arch: 'amd64' });
       if (/^\/(images|containers\/create)/.test(path)) json(response, { Id: 'new', Config: {} });
     });
-    const { id } = await runtime.runSandbox(sandboxSpec({ hostNetwork: false, podIp: '10.9.8.7', isAlone: true }));
+    const { id } = await runtime.runSandbox(
+      sandboxSpec({ hostNetwork: false, podIp: '10.9.8.7', isSandboxless: true }),
+    );
     running.push({
       ...listed[1],
       Labels: { ...labels, [RUNTIME_DRIVER_LABELS.sandbox]: id, [RUNTIME_DRIVER_LABELS.isFirst]: 'true' },

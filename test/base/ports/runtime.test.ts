@@ -84,7 +84,7 @@ const openDocker = (t: ExecutionContext): RuntimeHarness =>
 const openAlone = (t: ExecutionContext): RuntimeHarness => {
   const alone = (runtime: ContainerEngine): ContainerEngine => ({
     ...runtime,
-    runSandbox: (spec) => runtime.runSandbox({ ...spec, hostNetwork: false, podIp: '10.9.8.7', isAlone: true }),
+    runSandbox: (spec) => runtime.runSandbox({ ...spec, hostNetwork: false, podIp: '10.9.8.7', isSandboxless: true }),
     startContainer: (id) => runtime.startContainer(id, connectByRoute),
   });
   const opened = openDocker(t);

@@ -43,7 +43,7 @@ async function imageWith(t: ExecutionContext, files: TarEntry[]) {
     ]),
   );
   return async (spec: Partial<ContainerSpec>): Promise<{ groups: string; notes: string[] }> => {
-    const sandbox = await runtime.runSandbox(sandboxSpec({ isAlone: true }));
+    const sandbox = await runtime.runSandbox(sandboxSpec({ isSandboxless: true }));
     const { id, notes = [] } = await runtime.createContainer(sandbox.id, containerSpec({ image, ...spec }));
     await runtime.startContainer(id);
     await ended(runtime, id);

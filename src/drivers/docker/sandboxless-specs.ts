@@ -1,4 +1,4 @@
-/** Builds the engine requests for a single-container Pod. Pure. */
+/** Builds the engine requests for a sandboxless Pod. Pure. */
 import type { ContainerCreateOptions } from 'dockerode';
 import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
@@ -14,7 +14,7 @@ export function resolveContainerCommand({ command = [], args = [] }: ContainerSp
   return [...entrypoint, ...(args.length > 0 ? args : image.cmd)];
 }
 
-/** Adapts a create request for a single-container Pod. `body` is the request for the same container in a sandbox. */
+/** Adapts a create request for a sandboxless Pod. `body` is the request for the same container in a sandbox. */
 export function buildSandboxlessCreateRequest(
   body: ContainerCreateOptions,
   options: {

@@ -18,6 +18,7 @@ import type { DockerSandboxInfo } from './specs.ts';
 
 /** The name of the sandbox's state file, in the same directory as the Pod's hosts file. */
 const FILE = 'sandbox.json';
+/** The prefix of these sandboxes' ids. Existing containers carry it, so it cannot change. */
 const PREFIX = 'lone-';
 /** How long a container that hangs while starting may block other containers of its Pod. */
 const START_MS = 20_000;
@@ -30,7 +31,7 @@ interface Stored {
   isStopped: boolean;
 }
 
-/** A container of a single-container Pod. */
+/** A container of a sandboxless Pod. */
 export interface SandboxlessPodContainer {
   id: string;
   /** The container's PID; 0 if it is not running, and undefined if the engine has not reported it yet. */
@@ -66,14 +67,14 @@ export interface SandboxlessPods {
   forget(containerId: string): Promise<void>;
   list(): Promise<SandboxState[]>;
   /** Called when the containers of a Pod have exited. */
-  stop(lone: SandboxlessPod): void;
-  remove(lone: SandboxlessPod): Promise<void>;
+  stop(pod: SandboxlessPod): void;
+  remove(pod: SandboxlessPod): Promise<void>;
 }
 
 export const isSandboxlessPodId = (sandboxId: string): boolean => sandboxId.startsWith(PREFIX);
 
 /**
- * Creates the registry of single-container Pods. `files` is the directory with one subdirectory per sandbox.
+ * Creates the registry of sandboxless Pods. `files` is the directory with one subdirectory per sandbox.
  * `containers` lists all of this node's containers in the engine.
  */
 export function createSandboxlessPods(
@@ -94,21 +95,21 @@ export function createSandboxlessPods(
     for (const { sandboxId, podUid, podName, ...member } of await containers()) {
       if (!isSandboxlessPodId(sandboxId)) continue;
       // A power cut may have lost the state file but left the container.
-      const lone = found.get(sandboxId) ?? lostPod(sandboxId, { podUid, podName });
-      found.set(sandboxId, lone);
-      lone.members.set(member.id, member);
+      const pod = found.get(sandboxId) ?? lostPod(sandboxId, { podUid, podName });
+      found.set(sandboxId, pod);
+      pod.members.set(member.id, member);
     }
-    for (const lone of found.values()) hold(lone);
+    for (const pod of found.values()) hold(pod);
     return found;
   }
 
-  function hold(lone: SandboxlessPod): void {
-    const member = findRunningContainer(lone);
+  function hold(pod: SandboxlessPod): void {
+    const member = findRunningContainer(pod);
     try {
-      if (member?.pid !== undefined) keepNetnsOpen(lone, member.pid);
+      if (member?.pid !== undefined) keepNetnsOpen(pod, member.pid);
     } catch (error) {
       log.debug('failed to keep the network namespace of a Pod open', {
-        sandbox: lone.id,
+        sandbox: pod.id,
         error: errorMessageOf(error),
       });
     }
@@ -126,16 +127,16 @@ export function createSandboxlessPods(
    * exist.
    */
   async function learn(known: Map<string, SandboxlessPod>): Promise<void> {
-    const uncertain = [...known.values()].filter((lone) => unknownIn(lone));
+    const uncertain = [...known.values()].filter((pod) => unknownIn(pod));
     if (uncertain.length === 0) return;
     const found = new Map((await containers()).map((member) => [member.id, member]));
-    for (const lone of uncertain) {
-      for (const member of lone.members.values()) {
+    for (const pod of uncertain) {
+      for (const member of pod.members.values()) {
         if (member.pid !== undefined) continue;
         if (found.has(member.id)) member.pid = found.get(member.id)?.pid;
-        else lone.members.delete(member.id);
+        else pod.members.delete(member.id);
       }
-      hold(lone);
+      hold(pod);
     }
   }
 
@@ -149,37 +150,37 @@ export function createSandboxlessPods(
       writeJsonFileAtomic(join(directory, FILE), stored);
       const before = known.get(id);
       if (before) letGo(before);
-      const lone = { ...stored, id, members: new Map<string, SandboxlessPodContainer>() };
-      known.set(id, lone);
-      return stateOf(lone, machine());
+      const pod = { ...stored, id, members: new Map<string, SandboxlessPodContainer>() };
+      known.set(id, pod);
+      return stateOf(pod, machine());
     },
     find: async (sandboxId) => (isSandboxlessPodId(sandboxId) ? (await all()).get(sandboxId) : undefined),
     member: async (id) => [...(await all()).values()].flatMap(({ members }) => members.get(id) ?? [])[0],
     async forget(id) {
       const known = await loading?.catch(() => undefined); // A load error is reported to the caller that started the load.
-      for (const lone of known?.values() ?? [])
-        if (lone.members.delete(id)) rmSync(startFailureFilePath(files, lone.id, id), { force: true });
+      for (const pod of known?.values() ?? [])
+        if (pod.members.delete(id)) rmSync(startFailureFilePath(files, pod.id, id), { force: true });
     },
     async list() {
       const known = await all();
       await learn(known);
-      return [...known.values()].map((lone) => stateOf(lone, machine()));
+      return [...known.values()].map((pod) => stateOf(pod, machine()));
     },
-    stop(lone) {
-      lone.isStopped = true;
-      letGo(lone);
-      const { spec, createdAtMs, machine: madeIn, isStopped } = lone;
+    stop(pod) {
+      pod.isStopped = true;
+      letGo(pod);
+      const { spec, createdAtMs, machine: madeIn, isStopped } = pod;
       try {
-        writeJsonFileAtomic(join(directoryOf(lone), FILE), { spec, createdAtMs, machine: madeIn, isStopped });
+        writeJsonFileAtomic(join(directoryOf(pod), FILE), { spec, createdAtMs, machine: madeIn, isStopped });
       } catch (error) {
         // The disk is full, or the file was removed. After a restart the node will simply stop the sandbox again.
-        log.debug('failed to record that a sandbox was stopped', { sandbox: lone.id, error: errorMessageOf(error) });
+        log.debug('failed to record that a sandbox was stopped', { sandbox: pod.id, error: errorMessageOf(error) });
       }
     },
-    async remove(lone) {
-      letGo(lone);
-      rmSync(directoryOf(lone), { recursive: true, force: true });
-      (await all()).delete(lone.id);
+    async remove(pod) {
+      letGo(pod);
+      rmSync(directoryOf(pod), { recursive: true, force: true });
+      (await all()).delete(pod.id);
     },
   };
 }
@@ -202,14 +203,14 @@ function lostPod(id: string, { podUid, podName }: { podUid: string; podName: str
   };
 }
 
-function stateOf(lone: SandboxlessPod, machine: string): SandboxState {
-  const { id, spec, createdAtMs, isStopped } = lone;
-  const netnsPath = sandboxlessPodNetnsPath(lone);
+function stateOf(pod: SandboxlessPod, machine: string): SandboxState {
+  const { id, spec, createdAtMs, isStopped } = pod;
+  const netnsPath = sandboxlessPodNetnsPath(pod);
   return {
     id,
     podUid: spec.podUid,
     attempt: spec.attempt,
-    state: isStopped || lone.machine !== machine ? 'notReady' : 'ready',
+    state: isStopped || pod.machine !== machine ? 'notReady' : 'ready',
     ...(netnsPath === undefined ? {} : { netnsPath }),
     ...(spec.podIp === undefined || spec.hostNetwork ? {} : { ip: spec.podIp }),
     createdAtMs,
@@ -229,21 +230,21 @@ export function findRunningContainer({ members }: SandboxlessPod): SandboxlessPo
 const unknownIn = ({ members }: SandboxlessPod): SandboxlessPodContainer | undefined =>
   [...members.values()].find(({ pid }) => pid === undefined);
 
-export function sandboxlessPodNetnsPath(lone: SandboxlessPod): string | undefined {
-  const member = lone.spec.hostNetwork ? undefined : findRunningContainer(lone);
+export function sandboxlessPodNetnsPath(pod: SandboxlessPod): string | undefined {
+  const member = pod.spec.hostNetwork ? undefined : findRunningContainer(pod);
   return member && `/proc/${member.pid}/ns/net`;
 }
 
-export function keepNetnsOpen(lone: SandboxlessPod, pid: number): void {
-  if (lone.spec.hostNetwork) return;
-  const before = lone.netns;
-  lone.netns = openSync(`/proc/${pid}/ns/net`, 'r');
+export function keepNetnsOpen(pod: SandboxlessPod, pid: number): void {
+  if (pod.spec.hostNetwork) return;
+  const before = pod.netns;
+  pod.netns = openSync(`/proc/${pid}/ns/net`, 'r');
   if (before !== undefined) closeSync(before);
 }
 
-function letGo(lone: SandboxlessPod): void {
-  if (lone.netns !== undefined) closeSync(lone.netns);
-  delete lone.netns;
+function letGo(pod: SandboxlessPod): void {
+  if (pod.netns !== undefined) closeSync(pod.netns);
+  delete pod.netns;
 }
 
 /**
@@ -251,25 +252,25 @@ function letGo(lone: SandboxlessPod): void {
  * the network, and any further container waits until `settled` is called. Faults: RUNTIME_UNAVAILABLE.
  */
 export async function joinOrClaimPodNetwork(
-  lone: SandboxlessPod,
+  pod: SandboxlessPod,
 ): Promise<{ mate?: SandboxlessPodContainer; settled: () => void }> {
   const late = (): Error =>
-    new Fault('RUNTIME_UNAVAILABLE', `another container of pod ${lone.spec.podName} is still being started`, 'later');
-  while (lone.coming) await withDeadline(lone.coming, START_MS, late);
-  const mate = findRunningContainer(lone);
+    new Fault('RUNTIME_UNAVAILABLE', `another container of pod ${pod.spec.podName} is still being started`, 'later');
+  while (pod.coming) await withDeadline(pod.coming, START_MS, late);
+  const mate = findRunningContainer(pod);
   if (mate) return { mate, settled: () => undefined };
   // A container in an unknown state may own the Pod's network, and a second network would take the address away from
   // it.
-  const unknown = unknownIn(lone);
+  const unknown = unknownIn(pod);
   if (unknown) {
-    const what = `container ${unknown.id.slice(0, 12)} of pod ${lone.spec.podName} cannot be inspected yet`;
+    const what = `container ${unknown.id.slice(0, 12)} of pod ${pod.spec.podName} cannot be inspected yet`;
     throw new Fault('RUNTIME_UNAVAILABLE', what, 'later');
   }
   const { promise, resolve } = Promise.withResolvers<void>();
-  lone.coming = promise;
+  pod.coming = promise;
   return {
     settled() {
-      if (lone.coming === promise) lone.coming = undefined;
+      if (pod.coming === promise) pod.coming = undefined;
       resolve();
     },
   };

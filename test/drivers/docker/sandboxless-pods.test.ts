@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { connectDockerEngine, createDockerRuntime, pingDockerEngine } from '#src/drivers/docker/docker.ts';
 import { createDockerImages } from '#src/drivers/docker/images.ts';
-import { resolveContainerCommand } from '#src/drivers/docker/single-container-specs.ts';
+import { resolveContainerCommand } from '#src/drivers/docker/sandboxless-specs.ts';
 import { installContainerStartGate, openContainerStartGate } from '#src/drivers/docker/start-gate.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
@@ -65,7 +65,7 @@ function open(t: ExecutionContext, docker = engine): Node {
     again,
     async pod() {
       await runtime.ensureImage('kontiki/demo', 'IfNotPresent');
-      return (await runtime.runSandbox(sandboxSpec({ hostNetwork: false, podIp: '10.9.8.7', isAlone: true }))).id;
+      return (await runtime.runSandbox(sandboxSpec({ hostNetwork: false, podIp: '10.9.8.7', isSandboxless: true }))).id;
     },
     async start(sandboxId, over, connect = connectByRoute) {
       const { id } = await runtime.createContainer(sandboxId, containerSpec(over));

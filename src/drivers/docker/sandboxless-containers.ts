@@ -1,5 +1,5 @@
 /**
- * The containers of single-container Pods, which are created with the Pod's namespaces and connected to the network
+ * The containers of sandboxless Pods, which are created with the Pod's namespaces and connected to the network
  * once they run.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -30,8 +30,8 @@ import {
   type ListedSandboxlessContainer,
   type SandboxlessPod,
   startFailureFilePath,
-} from './single-container-pods.ts';
-import { buildSandboxlessCreateRequest, resolveContainerCommand } from './single-container-specs.ts';
+} from './sandboxless-pods.ts';
+import { buildSandboxlessCreateRequest, resolveContainerCommand } from './sandboxless-specs.ts';
 import { CONTAINER_START_GATE_PATH, installContainerStartGate, openContainerStartGate } from './start-gate.ts';
 
 /** How long to wait for a killed container to exit. */
@@ -74,12 +74,12 @@ export async function listSandboxlessContainers(host: DockerDriverState): Promis
 
 export async function createSandboxlessContainer(
   host: DockerDriverState,
-  lone: SandboxlessPod,
+  pod: SandboxlessPod,
   { spec, body }: { spec: ContainerSpec; body: ContainerCreateOptions },
 ): Promise<string> {
-  const { mate, settled } = await joinOrClaimPodNetwork(lone);
+  const { mate, settled } = await joinOrClaimPodNetwork(pod);
   try {
-    const path = mate || lone.spec.hostNetwork ? undefined : await host.gate();
+    const path = mate || pod.spec.hostNetwork ? undefined : await host.gate();
     const command =
       path === undefined
         ? []
@@ -87,9 +87,9 @@ export async function createSandboxlessContainer(
     // Without a command the start gate is not used, so that the engine reports the error.
     const gate = path === undefined || command.length === 0 ? undefined : { path, command };
     const joined = mate && { id: mate.id, sharesMemory: mate.isFirst && !(await hasOwnMemory(host, mate.id)) };
-    const wanted = buildSandboxlessCreateRequest(body, { pod: lone.spec, mate: joined, gate });
+    const wanted = buildSandboxlessCreateRequest(body, { pod: pod.spec, mate: joined, gate });
     const { id } = await make(host, wanted, path);
-    host.coming.set(id, { lone, isFirst: !mate, program: gate?.command[0], settled });
+    host.coming.set(id, { pod, isFirst: !mate, program: gate?.command[0], settled });
     return id;
   } catch (error) {
     settled();
@@ -126,28 +126,28 @@ async function make(
 export async function connectAndUngateContainer(
   host: DockerDriverState,
   id: string,
-  { lone, isFirst, program }: PendingContainerStart,
+  { pod, isFirst, program }: PendingContainerStart,
   connect: ((netnsPath: string) => Promise<void>) | undefined,
 ): Promise<void> {
   const { State } = await inspectDockerContainer(host, id);
   if (!State.Running) return;
   const pid = State.Pid;
-  const bringsNetwork = isFirst && !lone.spec.hostNetwork;
+  const bringsNetwork = isFirst && !pod.spec.hostNetwork;
   if (bringsNetwork && !isContainerProcess(pid, id)) {
     // The container may have exited between the two inspections.
     if (!(await inspectDockerContainer(host, id)).State.Running) return;
     await killSandboxlessContainer(host, id, pid);
     throw remoteContainerEngineFault(host.engine, `process ${pid} here is another one, or none`);
   }
-  lone.members.set(id, { id, pid, isFirst });
+  pod.members.set(id, { id, pid, isFirst });
   const giveUp = async (): Promise<void> => {
     await killSandboxlessContainer(host, id, pid);
     // An unreachable engine cannot report the exit, and the process may linger for a moment. It is marked as stopped so
     // that no container joins it.
-    lone.members.set(id, { id, pid: 0, isFirst });
+    pod.members.set(id, { id, pid: 0, isFirst });
   };
   if (!bringsNetwork) return;
-  keepNetnsOpen(lone, pid);
+  keepNetnsOpen(pod, pid);
   if (!connect) return;
   try {
     await connect(`/proc/${pid}/ns/net`);
@@ -163,7 +163,7 @@ export async function connectAndUngateContainer(
   const wrong = program === undefined ? undefined : await openContainerStartGate(pid, program);
   if (wrong === undefined) return;
   // The failure is recorded before the container's exit can be observed.
-  writeFileSync(startFailureFilePath(host.files, lone.id, id), wrong);
+  writeFileSync(startFailureFilePath(host.files, pod.id, id), wrong);
   await giveUp();
   throw new Fault('RUNTIME_START_FAILED', wrong, 'never');
 }
@@ -174,7 +174,7 @@ export async function connectAndUngateContainer(
  */
 export async function killRestartedContainer(host: DockerDriverState, id: string): Promise<void> {
   try {
-    const member = await host.lonePods.member(id);
+    const member = await host.sandboxlessPods.member(id);
     if (!member?.isFirst || member.pid === undefined || isContainerProcess(member.pid, id)) return;
     const { Config, State } = await inspectDockerContainer(host, id);
     if (!State.Running || State.Pid === member.pid || Config.Entrypoint?.[0] !== CONTAINER_START_GATE_PATH) return;
