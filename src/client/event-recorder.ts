@@ -144,7 +144,7 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
       // Drop the batch: when the cluster is failing, Events are the least important writes.
       dropped += batch.length;
       for (const [key] of batch) remembered.delete(key);
-      log.debug('events were dropped', { count: batch.length, dropped, error: errorMessageOf(error) });
+      log.debug('failed to write Events; dropped them', { count: batch.length, dropped, error: errorMessageOf(error) });
     }
   };
 

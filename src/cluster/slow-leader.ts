@@ -65,7 +65,7 @@ function reasonOf(leader: Pace, best: Pace): string {
   if (leader.isDiskFull === true) return `${change}, whose disk is full`;
   const [slow, fast] = [leader, best].map((one) => Math.max(1, Math.round(writeMs(one))));
   const cause = (leader.usualSyncMs ?? 0) >= (leader.roundTripMs ?? 0) ? 'disk is' : 'links are';
-  return `${change}, whose ${cause} slow: ${fast} ms, not ${slow} ms`;
+  return `${change}, whose ${cause} slow: a write takes ${fast} ms instead of ${slow} ms`;
 }
 
 /** Returns a message for each member with a slow disk. */

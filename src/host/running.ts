@@ -108,7 +108,9 @@ function stopOnSignals(
       // The priority is not lowered when the machine is shutting down, because others are then waiting for the Pods to
       // terminate.
       if (!isDown) lowerPriorityForShutdown();
-      log.info(`stopping on ${signal}${isDown ? ', with all Pods: this machine is going down' : ''}`);
+      log.info(
+        `stopping on ${signal}${isDown ? '; also terminating all Pods, because this machine is shutting down' : ''}`,
+      );
       if (isDown) {
         clearTimeout(deadline);
         deadline = setTimeout(giveUp, STOP_DEADLINE_MS + TERMINATE_PODS_TIMEOUT_MS);
@@ -122,7 +124,7 @@ function stopOnSignals(
       });
       finish(0);
     } catch (error) {
-      log.error('stopping failed', { error: errorMessageOf(error) });
+      log.error('failed to shut down cleanly', { error: errorMessageOf(error) });
       finish(1);
     }
   };

@@ -74,7 +74,7 @@ const cases: [title: string, paces: Paces, silent: string[], leader: string][] =
     'a slow disk among fast ones',
     { a: 200, b: 5, c: 2 },
     [],
-    'c: c leads instead of a, whose disk is slow: 2 ms, not 200 ms',
+    'c: c leads instead of a, whose disk is slow: a write takes 2 ms instead of 200 ms',
   ],
   ['only slow disks', { a: 200, b: 150, c: 90 }, [], 'a'],
   ['the member with the fast disk is unreachable', { a: 200, b: 190, c: 2 }, ['c'], 'a'],
@@ -92,7 +92,7 @@ test('leadership moves away from a leader that is far from all others, but not w
   const paces = { a: 2, b: 3, c: 4 };
   t.is(
     await leaderAfter(60, paces, [], { far: 'a' }),
-    'b: b leads instead of a, whose links are slow: 3 ms, not 200 ms',
+    'b: b leads instead of a, whose links are slow: a write takes 3 ms instead of 200 ms',
   );
   t.is(await leaderAfter(60, paces, [], { far: 'b' }), 'a');
 });

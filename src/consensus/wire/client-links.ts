@@ -171,7 +171,7 @@ export async function connectWireClient(options: {
     admit: () => undefined, // The server's certificate has already identified it.
     onMessage: () => undefined, // Nodes send no requests to clients.
     onRequest: (method) => Promise.reject(new Fault('WIRE_NO_METHOD', `clients serve nothing, not ${method}`, 'never')),
-    onClose: (reason) => log.debug('disconnected', { node: options.node, reason: errorMessageOf(reason) }),
+    onClose: (reason) => log.debug('disconnected from a node', { node: options.node, reason: errorMessageOf(reason) }),
   });
   return {
     request: (method, payload, timeoutMs) => peerLink.request(method, payload, timeoutMs),

@@ -158,7 +158,7 @@ export class PeerLinkSet {
     peer.unheard = 0;
     peer.refusedFor = '';
     peer.sinceMs = clock.monotonicMs();
-    log.debug('connected', { peer: peer.name, address: link.peer.address });
+    log.debug('connected to a peer', { peer: peer.name, address: link.peer.address });
   }
 
   #ended(peer: KnownPeer, established: PeerLink, reason: string): void {
@@ -171,8 +171,8 @@ export class PeerLinkSet {
     peer.heardMs = clock.monotonicMs() - established.heardAgoMs();
     if (this.#closed) return;
     const isBrief = this.dialer.noteEnd(peer);
-    if (isBrief && peer.loggedReason === reason) log.debug('disconnected', { peer: name, reason });
-    else log.info('disconnected', { peer: name, reason });
+    if (isBrief && peer.loggedReason === reason) log.debug('disconnected from a peer', { peer: name, reason });
+    else log.info('disconnected from a peer', { peer: name, reason });
     peer.loggedReason = reason;
     // If the peer stopped responding, its bulk links are dead too, and nothing else would notify the code that is
     // waiting on their streams.

@@ -109,7 +109,7 @@ export class FederationRelay {
     const address = server.address();
     if (bound && typeof address === 'object' && address !== null)
       this.#sendToNode({ type: 'listening', port: address.port });
-    else this.#sendToNode({ type: 'log', message: `no port of ${host} is free for connections of other clusters` });
+    else this.#sendToNode({ type: 'log', message: `the cross-cluster Service relay found no free port on ${host}` });
   }
 
   /**

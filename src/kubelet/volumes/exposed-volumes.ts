@@ -120,7 +120,11 @@ export function createBackupAgentVolumeMounts(options: {
       for (const note of all.values()) if (note.shownPodUid === podUid) await hideOne(note, all);
     });
   };
-  const sweep = createPodResourceSweeper({ log, failure: 'a volume stays mounted for backup agents', takeBack: hide });
+  const sweep = createPodResourceSweeper({
+    log,
+    failure: 'failed to unmount a volume that was exposed to backup agents',
+    takeBack: hide,
+  });
 
   return {
     async show(pod, paths) {

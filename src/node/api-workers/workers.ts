@@ -165,7 +165,7 @@ export function createApiWorkers(context: ServerContext, { auditLog }: { auditLo
           send,
           outage: () => noLeaderReason(replica.members, wire),
           failed(why) {
-            log.info('an API worker is reloading the state', { reason: why });
+            log.info('an API worker is reloading its copy of the cluster state', { reason: why });
             send({ type: 'end' });
           },
         });

@@ -282,7 +282,7 @@ async function joinAgain(
       await removeWal({ disk, directory: CONSENSUS_DIRECTORY });
     return own;
   } catch (error) {
-    log.info('this node resumes its interrupted join', { error: errorMessageOf(error) });
+    log.info('resuming an interrupted attempt to join the cluster', { error: errorMessageOf(error) });
     return { ...known, newCluster: undefined };
   }
 }

@@ -109,7 +109,7 @@ export function createNodeRegistration(options: RegistrationOptions): NodeRegist
     if (moved) {
       if (leader === self) await membership.setAddress(member, options.start.peerAddress);
       else await wire.request(leader, 'cluster.address', options.start.peerAddress, { timeoutMs: ADDRESS_TIMEOUT_MS });
-      log.info('the cluster knows the new address of this node', { address: options.start.peerAddress });
+      log.info('registered the new address of this node', { address: options.start.peerAddress });
       return false;
     }
     if (!registered) await records.registerStart(name, options.start, options.storeQuotaBytes);

@@ -178,7 +178,8 @@ export function createAlertRouter(options: {
       for (const routing of routings)
         for (const [key, found] of find(routing, alerts)) {
           if (next.size >= GROUPS_MAX) {
-            if (!hasWarned) log.warn('some alerts are not sent: there are too many groups', { limit: GROUPS_MAX });
+            if (!hasWarned)
+              log.warn('some alerts are not sent: there are too many alert groups', { limit: GROUPS_MAX });
             hasWarned = true;
             log.problems.failed(TOO_MANY_GROUPS, `there are more than ${GROUPS_MAX} groups of alerts`);
             break;

@@ -152,7 +152,10 @@ export class VolumesProcess {
     });
     this.#control = new VolumeControlSocket(
       machine,
-      (message) => void this.#handleNodeMessage(message).catch((error) => log(errorMessageOf(error))),
+      (message) =>
+        void this.#handleNodeMessage(message).catch((error) =>
+          log(`failed to handle a message from the node: ${errorMessageOf(error)}`),
+        ),
     );
     this.#reporter = new VolumeStateReporter({ clock, control: this.#control, collect: () => this.#state(), log });
     this.#copies = new NodeVolumeCopies(machine, this.#folder, {
@@ -277,7 +280,9 @@ export class VolumesProcess {
     this.#snapshotRepair.stop();
     this.#growth.stop();
     await this.#endCsi();
-    const ended = this.#endVolumes().catch((error: unknown) => this.#log(errorMessageOf(error)));
+    const ended = this.#endVolumes().catch((error: unknown) =>
+      this.#log(`failed to stop the volumes: ${errorMessageOf(error)}`),
+    );
     await Promise.race([ended, pause(this.clock, STOP_MS)]);
     // Writes that are still pending fail now, so that nothing waits forever for unreachable copies.
     await this.#machine.kernel.cleanUp(join(this.#folder, 'files'));
@@ -528,7 +533,9 @@ export class VolumesProcess {
     if (ping === true) {
       // Probe the disk, because the threads that read and write the copies may hang while this thread still runs.
       // The ping is answered even after an error, because the node stops sending pings while several are unanswered.
-      await this.#machine.disk.space(this.#folder).catch((error: unknown) => this.#log(errorMessageOf(error)));
+      await this.#machine.disk
+        .space(this.#folder)
+        .catch((error: unknown) => this.#log(`failed to check the disk: ${errorMessageOf(error)}`));
       this.#copies.checkHealth();
       this.#control.sendToNode({ problems: this.#problems.report });
     }

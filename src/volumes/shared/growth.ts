@@ -58,7 +58,7 @@ export class SharedVolumeGrower {
       this.#attempts.delete(id);
     } catch (error) {
       if (this.#isStopped) return;
-      const cause = `${id} has not grown: ${errorMessageOf(error)}`;
+      const cause = `failed to expand volume ${id}: ${errorMessageOf(error)}`;
       host.log(cause);
       host.problems.failed('growth', id, cause);
       const retry = (): void => void this.#attempt(id, failures + 1);

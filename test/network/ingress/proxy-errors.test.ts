@@ -143,5 +143,5 @@ test('an ExternalName host is resolved periodically, and addresses of the local 
       want,
     );
   }
-  t.deepEqual(warned, ['away.example leads to 127.0.0.1, where no Service may lead']);
+  t.deepEqual(warned, ['the ExternalName away.example resolves to no allowed address (found: 127.0.0.1)']);
 });

@@ -43,7 +43,7 @@ test('running nodes renew their certificates in time without breaking a peer lin
   const lines = stage.cluster.nodes.flatMap(({ process }) => process!.log.lines);
   t.true(lines.some(({ message }) => message === 'this node has new certificates'));
   t.deepEqual(
-    lines.filter(({ message }) => message === 'disconnected'),
+    lines.filter(({ message }) => message === 'disconnected from a peer'),
     [],
   );
 });

@@ -39,7 +39,7 @@ test('a remount that fails to grow a shared volume is reported as a problem, and
   growth.check('pvc-1');
   await pass(55);
   t.is(volume.remounts, 5, 'after 0, 2, 6, 14 and 30 seconds');
-  t.deepEqual(problems.report, { growth: { 'pvc-1': 'pvc-1 has not grown: Permission denied' } });
+  t.deepEqual(problems.report, { growth: { 'pvc-1': 'failed to expand volume pvc-1: Permission denied' } });
   volume.isBusy = false;
   await pass(60);
   t.deepEqual([volume.has, volume.remounts, problems.report], [2, 6, { growth: {} }]);

@@ -49,11 +49,12 @@ export function createExternalNameCache(options: {
     try {
       const all = await resolve(host);
       const open = all.filter((address) => !isLocalAddress(address));
-      if (open.length === 0) trouble = `${host} leads to ${all.join(', ') || 'nothing'}, where no Service may lead`;
+      if (open.length === 0)
+        trouble = `the ExternalName ${host} resolves to no allowed address (found: ${all.join(', ') || 'none'})`;
       name.addresses = open.toSorted();
       name.dueMs = performance.now() + AGAIN_MS;
     } catch (error) {
-      trouble = `${host}, to which a Service of type ExternalName leads, is not found: ${errorMessageOf(error)}`;
+      trouble = `failed to resolve the ExternalName ${host}: ${errorMessageOf(error)}`;
       name.dueMs = performance.now() + RETRY_MS;
     }
     name.isAsked = false;
