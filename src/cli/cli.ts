@@ -79,7 +79,7 @@ export async function main(args: string[], keepCode?: SaveCodeCache): Promise<nu
     if (own.includes('--help') || own.includes('-h')) {
       const calls = (await import('./examples.ts')).exampleCallsOf(name).map((call) => `example: ${call}`);
       const help = formatCommandHelp(name, command.summary, await usageFormsOf(command));
-      console.log(withUserInvocation([help, calls.join('\n')].join('\n\n')));
+      console.log(withUserInvocation([help, calls.join('\n')].join('\n\n').trimEnd()));
       return 0;
     }
     const { runsIn } = command;

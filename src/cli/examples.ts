@@ -241,7 +241,7 @@ $ kontiki access withdraw jane
   },
   certs: {
     about:
-      "ROOT is one of `--all`, or `clusterKey`: the cluster's own key, which `--all` leaves out ([what replacing them means](../keys.md#certificates-and-kubeconfigs)).",
+      'ROOT is a trust root, such as `client`, or `clusterKey`, which `--all` leaves out ([what replacing them means](../keys.md#certificates-and-kubeconfigs)).',
     text: `
 $ kontiki certs status
 ROOT             FOR                         NAME                     EXPIRES      RENEWS       STATE
@@ -443,7 +443,7 @@ app:2: removed
     text: `
 $ kontiki kill-leader
 killed n1 (pid 20062, leader of term 4) with SIGKILL
-n2 leads term 6 after 1.31 s
+n2 leads term 6 after … s
 'kontiki start n1' brings n1 back`,
   },
   server: {
@@ -460,36 +460,6 @@ $ kontiki agent --data /var/lib/kontiki --name w --host 192.0.2.4 --join-server 
 12:00:57.135 INFO  node: started node=w cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.4.0 role=agent
 …`,
   },
-  'api-worker': {
-    text: `
-$ kontiki api-worker
-kontiki api-worker: servers start this command themselves; set api.workers instead`,
-  },
-  'controller-process': {
-    text: `
-$ kontiki controller-process
-kontiki controller-process: the leader starts this command itself; set controllers.process instead`,
-  },
-  ingress: {
-    text: `
-$ kontiki ingress
-kontiki ingress: nodes start this command themselves, when there is an Ingress for it`,
-  },
-  'ingress-relay': {
-    text: `
-$ kontiki ingress-relay
-kontiki ingress-relay: agents start this command themselves, when they stop`,
-  },
-  'test-cluster': {
-    text: `
-$ kontiki test-cluster
-kontiki test-cluster: this command is internal; use 'kontiki run'`,
-  },
-  'federation-relay': {
-    text: `
-$ kontiki federation-relay
-kontiki federation-relay: nodes start this command themselves, when their cluster belongs to a federation`,
-  },
   logs: {
     about: 'Restarts and Events are shown between the lines ([more](../metrics.md#logs-and-traces)).',
     text: `
@@ -497,11 +467,6 @@ $ kontiki logs --search timeout -l app=web --since 2h
 2026-12-21T08:19:33.170Z  web-848bb978c6-xkkwg/main  order 39: upstream timeout
 2026-12-21T08:19:42.000Z  web-848bb978c6-xkkwg  ── main restarted; it had ended with exit code 137 (OOMKilled)
 …`,
-  },
-  telemetry: {
-    text: `
-$ kontiki telemetry
-kontiki telemetry: nodes start this command themselves`,
   },
   config: {
     about:
@@ -627,11 +592,6 @@ default/data-db-0   64 MiB   n1           n2, n1 (behind)   the loss of n2 loses
 $ kontiki volume discard data-db-0 n1
 CLAIM               SIZE     WRITTEN ON   COPIES   IF A NODE IS LOST
 default/data-db-0   64 MiB   n1           n2, n1   any node may be lost`,
-  },
-  volumes: {
-    text: `
-$ kontiki volumes /var/lib/kontiki
-replicated volumes need root`,
   },
   version: {
     about: 'Include it in a bug report.',

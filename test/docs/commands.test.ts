@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { loadCommandUsageForms } from '#src/cli/cli.ts';
+import { COMMANDS } from '#src/cli/command-table.ts';
 import { COMMAND_EXAMPLES } from '#src/cli/examples.ts';
 import { commandsPage } from '#test/support/commands-page.ts';
 
@@ -21,8 +22,8 @@ test('docs/reference/commands.md is up to date (regenerate it with node test/scr
   t.is(readFileSync(new URL('../../docs/reference/commands.md', import.meta.url), 'utf8'), await commandsPage());
 });
 
-test('every form of a command has an example with output, and every example belongs to a command', async (t) => {
-  const forms = await loadCommandUsageForms();
+test('every form of a public command has an example with output, and no other command has one', async (t) => {
+  const forms = new Map([...(await loadCommandUsageForms())].filter(([name]) => COMMANDS[name]?.group !== 'internal'));
   t.deepEqual(Object.keys(COMMAND_EXAMPLES).toSorted(), [...forms.keys()].toSorted());
   for (const [name, ways] of forms) {
     const lines = COMMAND_EXAMPLES[name]?.text.split('\n') ?? [];

@@ -11,7 +11,7 @@ const COMMON: FlagTable = { data: DATA_FLAG, json: JSON_FLAG, kubeconfig: WHY_CO
 
 const INTRODUCTION = `# Commands
 
-\`kontiki\` stands for \`npm run -s kontiki --\`. \`kontiki help\` lists the commands, \`kontiki COMMAND --help\` the flags of one. For
+In a checkout, \`kontiki\` stands for \`npm run -s kontiki --\`. \`kontiki help\` lists the commands, \`kontiki COMMAND --help\` the flags of one. For
 Pods, Services and all other objects of Kubernetes use \`kubectl\`. Most commands have these flags, which are not repeated below:
 
 \`\`\`
@@ -24,27 +24,33 @@ ${formatFlagHelpLines(COMMON).join('\n')}
 - If the output is closed early (\`| head\`), a command that only reads exits silently. One that changes something finishes first.
 `;
 
-function ownFlags({ flags }: CommandUsageForm): string {
-  return formatFlagHelpLines(
-    Object.fromEntries(Object.entries(flags).filter(([name, flag]) => COMMON[name]?.meaning !== flag.meaning)),
-  ).join('\n');
+function ownFlags({ flags }: CommandUsageForm): [string, FlagTable[string]][] {
+  return Object.entries(flags).filter(([name, flag]) => COMMON[name]?.meaning !== flag.meaning);
 }
 
-/** Formats a command's usage, grouping the forms that take the same flags. */
+/** Formats a command's usage. Forms with the same flags are grouped, and a flag is explained only at its first form. */
 function usageOf(command: string, forms: readonly CommandUsageForm[]): string {
-  const alike = Map.groupBy(forms, (form) =>
-    [ownFlags(form), ...(form.notes ?? [])].filter((part) => part !== '').join('\n\n'),
-  );
-  return [...alike]
-    .map(([told, group]) =>
-      [...group.map(({ names }) => `kontiki ${command} ${names}`.trimEnd()), told].join('\n').trimEnd(),
-    )
-    .join('\n');
+  const explained = new Set<string>();
+  const alike = Map.groupBy(forms, (form) => JSON.stringify([ownFlags(form), form.notes ?? []]));
+  const blocks = [...alike.values()].map((group) => {
+    const form = group[0]!;
+    const { repeated = [], fresh = [] } = Object.groupBy(ownFlags(form), (flag) =>
+      explained.has(JSON.stringify(flag)) ? 'repeated' : 'fresh',
+    );
+    for (const flag of fresh) explained.add(JSON.stringify(flag));
+    const flags = formatFlagHelpLines(Object.fromEntries(fresh));
+    if (repeated.length > 0) flags.push(`  as above: ${repeated.map(([name]) => `--${name}`).join(', ')}`);
+    const help = [flags.join('\n'), ...(form.notes ?? [])].filter((part) => part !== '').join('\n\n');
+    return [...group.map(({ names }) => `kontiki ${command} ${names}`.trimEnd()), help].join('\n').trimEnd();
+  });
+  return blocks.join('\n');
 }
 
 export async function commandsPage(): Promise<string> {
   const seen = new Map<readonly CommandUsageForm[], string>();
-  const sections = (await describeCommands()).map(({ name, summary, forms }) => {
+  // Internal commands have no example.
+  const commands = (await describeCommands()).filter(({ name }) => name in COMMAND_EXAMPLES);
+  const sections = commands.map(({ name, summary, forms }) => {
     const same = seen.get(forms);
     seen.set(forms, name);
     const { about, text = '' } = COMMAND_EXAMPLES[name] ?? {};
