@@ -18,7 +18,7 @@ const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8'
   .filter((name) => name.endsWith('.md'))
   .map((name) => `docs/${name}`);
 const pages = ['README.md', 'test/README.md', ...docs];
-const sources = ['src', 'actors', 'test', 'cluster-config', '.oxlint', 'docs'].flatMap((folder) =>
+const sources = ['src', 'actors', 'test', 'cluster-config', '.build', '.oxlint', 'docs'].flatMap((folder) =>
   readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) => `${folder}/${name}`),
 );
 
