@@ -372,7 +372,7 @@ function onAppend(core: RaftCoreState, from: NodeId, message: RaftMessage & { ty
   const lastNew = Math.max(core.commitIndex, prevIndex + message.entries.length);
   if (!isNews && message.entries.length > 0 && lastNew < core.log.lastIndex) core.mark('raft: late append cut nothing');
   commitTo(core, Math.min(message.commitIndex, lastNew));
-  sendAppendReply(core, from, { rejected: false, index: lastNew, ...generation });
+  if (message.commitOnly !== true) sendAppendReply(core, from, { rejected: false, index: lastNew, ...generation });
 }
 
 function sendAppendReply(

@@ -110,7 +110,9 @@ export class LogReplicator {
       const isNews = entries.length > 0 || progress.sentCommit < this.#office.commitIndex;
       if (!isNews && replication.state !== 'probe') return;
       progress.sentCommit = this.#office.commitIndex;
-      this.#sendAppend(to, { prevIndex: nextIndex - 1, prevTerm, entries, generation: progress.generation });
+      const append = { prevIndex: nextIndex - 1, prevTerm, entries, generation: progress.generation };
+      const isCommitOnly = entries.length === 0 && replication.state === 'replicate';
+      this.#sendAppend(to, isCommitOnly ? { ...append, commitOnly: true } : append);
       if (replication.state === 'probe') {
         replication.sent = true;
       } else if (replication.state === 'replicate' && entries.length > 0) {
@@ -193,10 +195,7 @@ export class LogReplicator {
     }
   }
 
-  #sendAppend(
-    to: NodeId,
-    what: Pick<RaftMessage & { type: 'append' }, 'prevIndex' | 'prevTerm' | 'entries' | 'generation'>,
-  ): void {
+  #sendAppend(to: NodeId, what: Omit<RaftMessage & { type: 'append' }, 'type' | 'term' | 'commitIndex'>): void {
     const { currentTerm: term, commitIndex } = this.#office;
     this.#outbox.send(to, { type: 'append', term, ...what, commitIndex });
   }

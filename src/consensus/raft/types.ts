@@ -113,6 +113,11 @@ export type RaftMessage =
       commitIndex: number;
       /** The number of times that the leader has restarted replication to this member. The response echoes it. */
       generation?: number;
+      /**
+       * Set if the append only announces the commit index. A follower that accepts it does not respond, since it has
+       * acknowledged the entries before it or is about to. Earlier releases ignore the field and respond.
+       */
+      commitOnly?: boolean;
     }
   | {
       type: 'appendReply';

@@ -98,6 +98,7 @@ const RAFT: Readonly<Record<RaftMessage['type'], FieldChecks>> = {
     entries: boundedListCheck(objectShapeCheck(ENTRY), ITEMS_MAX),
     commitIndex: isNonNegativeInteger,
     generation: optionalCheck(isNonNegativeInteger),
+    commitOnly: optionalCheck(isBooleanValue),
   },
   appendReply: {
     term: isNonNegativeInteger,

@@ -16,7 +16,7 @@ const hasSaved = ({ log }: Member): boolean => log.lines.some(({ message }) => m
  */
 async function endOfReceiver(mutations: ReplicaPlantedBug[]): Promise<string | undefined> {
   const settings = { snapshotEntries: 150, trailingEntries: 45 };
-  const cluster = await new Cluster({ seed: 2, settings, mutations, rules: { completes: () => true } }).up();
+  const cluster = await new Cluster({ seed: 4, settings, mutations, rules: { completes: () => true } }).up();
   const first = await cluster.leader();
   // Members take their snapshots at different times. With this seed n3 is the first.
   if (first.id !== 'n3') await cluster.settle(first.replica.members.transferLeadership('n3'));

@@ -51,10 +51,10 @@ if (isLong)
  * simulator, update them from the failing test's output. A difference between two machines at the same commit is a bug.
  */
 const SEEN_ELSEWHERE: [number, FaultProfile, string][] = [
-  [11, 'calm', '33c66bad'],
-  [12, 'flaky', 'c7e969ed'],
-  [13, 'hostile', '70d666d7'],
-  [14, 'hostile', '4f23cfb8'],
+  [11, 'calm', 'acb3a7f5'],
+  [12, 'flaky', '732190e3'],
+  [13, 'hostile', 'ad81815a'],
+  [14, 'hostile', '8019db13'],
 ];
 test('the reference seeds run without a violation and give the same trace hashes on every machine', async (t) => {
   const seen: typeof SEEN_ELSEWHERE = [];

@@ -6,33 +6,28 @@ import type { ReadHeartbeatRouter } from './read-route.ts';
 
 /** The peer channel that carries Raft messages. */
 export const RAFT_CHANNEL = 'raft';
-/** The longest time that a commit-index-only message is held back. */
-const HOLD_MS = 2;
+/**
+ * The longest time that a commit index is held back, and so the most that it adds to the lag of watches on followers. It
+ * is longer than the pause between two writes of kubectl or Helm.
+ */
+export const COMMIT_HOLD_MS = 5;
 
 /**
  * Sends the core's messages. Entries go to all members in the turn that produced them, since the faster half of the
- * members determines a write's latency. Sending them to the fastest majority first and to the others 5 ms later saves a
- * third of the messages but makes no write faster. A message that carries only the commit index waits for the next
- * entries, which also carry it. Under load these follow within a millisecond, and a separate message with its response
- * would double the work of all members. Raft tolerates any message being late, so safety does not depend on this. A
- * member on which a caller waits for the index is notified immediately.
- *
- * A single client still writes more slowly than with etcd, and messages or system calls are not the cause. For one
- * write, the three processes make 14 reads, 15 writes and 3 syncs and wait 21 times; etcd's make 21, 14 and 4 and wait
- * 90 times (strace -c -f, /proc). But outside the kernel, Kontiki needs 2.0 ms of CPU time and etcd 1.1 ms. With a
- * hundred clients it needs less than 0.1 ms per write, so nearly all of it is the cost of waking a process for a
- * message. A small frame and its response cost both processes 0.05 ms over TCP, 0.1 ms over TLS and 0.2 ms as messages
- * when sent back to back, but 0.4, 0.5 and 0.8 ms when both processes have slept for 5 ms in between.
+ * members determines a write's latency. A message that carries only the commit index waits for the next entries, which
+ * also carry it: with a single client, most of a follower's work is waking up for a message. Raft tolerates any message
+ * being late, so safety does not depend on this. A member on which a write or a read waits for the index is notified
+ * immediately.
  */
 export class RaftMessageSender {
   readonly #clock: Clock;
   readonly #deliver: (to: NodeId, message: RaftMessage) => void;
   readonly #heartbeats: ReadHeartbeatRouter['send'];
-  /** The newest held-back message without entries, for each member. */
+  /** The newest held-back commit-only append, for each member. */
   readonly #held = new Map<NodeId, { message: RaftMessage; sinceMs: number }>();
   #timer: Timer | undefined;
-  /** The index that a caller is waiting for, for each member. */
-  readonly #awaited = new Map<NodeId, number>();
+  /** The first and the last index that callers are waiting for, for each member. */
+  readonly #awaited = new Map<NodeId, { first: number; last: number }>();
 
   constructor(options: {
     clock: Clock;
@@ -53,7 +48,7 @@ export class RaftMessageSender {
    * soon as it is committed.
    */
   awaits(member: NodeId, index: number): void {
-    this.#awaited.set(member, index);
+    this.#awaited.set(member, { first: Math.min(index, this.#awaited.get(member)?.first ?? index), last: index });
   }
 
   send(messages: RaftReady['messages']): void {
@@ -61,37 +56,43 @@ export class RaftMessageSender {
     for (const { to, message } of messages) {
       if (message.type === 'heartbeat') heartbeats.push({ to, message });
       else if (message.type !== 'append') this.#deliver(to, message);
-      else if (message.entries.length > 0 || this.#isAwaited(to, message.commitIndex)) {
+      else if (this.#endsWait(to, message.commitIndex) || message.commitOnly !== true) {
         this.#held.delete(to);
         this.#deliver(to, message);
       } else this.#hold(to, message);
     }
+    for (const { to, message } of messages) if (message.type === 'readIndexReply') this.#sendHeld(to);
     if (heartbeats.length > 0) this.#heartbeats(heartbeats);
   }
 
   #hold(to: NodeId, message: RaftMessage): void {
     this.#held.set(to, { message, sinceMs: this.#held.get(to)?.sinceMs ?? this.#clock.monotonicMs() });
-    this.#timer ??= this.#clock.after(HOLD_MS, () => this.#release());
+    this.#timer ??= this.#clock.after(COMMIT_HOLD_MS, () => this.#release());
   }
 
   #release(): void {
     this.#timer = undefined;
-    const dueMs = this.#clock.monotonicMs() - HOLD_MS;
+    const dueMs = this.#clock.monotonicMs() - COMMIT_HOLD_MS;
     let nextMs = Infinity;
-    for (const [to, { message, sinceMs }] of this.#held) {
+    for (const [to, { sinceMs }] of this.#held) {
       if (sinceMs > dueMs) nextMs = Math.min(nextMs, sinceMs - dueMs);
-      else {
-        this.#held.delete(to);
-        this.#deliver(to, message);
-      }
+      else this.#sendHeld(to);
     }
     if (nextMs < Infinity) this.#timer = this.#clock.after(Math.max(nextMs, TIMER_DELAY_MS_MIN), () => this.#release());
   }
 
-  #isAwaited(member: NodeId, commitIndex: number): boolean {
-    const index = this.#awaited.get(member);
-    if (index === undefined || index > commitIndex) return false;
-    this.#awaited.delete(member);
+  #sendHeld(to: NodeId): void {
+    const held = this.#held.get(to);
+    this.#held.delete(to);
+    if (held !== undefined) this.#deliver(to, held.message);
+  }
+
+  /** Returns true if a caller on the member may be waiting for this commit index, which must then be sent. */
+  #endsWait(member: NodeId, commitIndex: number): boolean {
+    const awaited = this.#awaited.get(member);
+    if (awaited === undefined || commitIndex < awaited.first) return false;
+    if (commitIndex >= awaited.last) this.#awaited.delete(member);
+    else awaited.first = commitIndex + 1;
     return true;
   }
 }

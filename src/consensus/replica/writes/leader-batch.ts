@@ -1,6 +1,6 @@
 /**
- * The leader's side of a write: items from all members are combined into log entries, one per event-loop turn as far as
- * they fit.
+ * The leader's side of a write: the items that a member proposes in one event-loop turn are combined into one log entry, as
+ * far as they fit.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { StoreCommandVersion } from '#src/base/store/command.ts';
@@ -42,9 +42,11 @@ export class LeaderProposalBatcher {
     parts.peers.onRequest(RAFT_PROPOSE_RPC, async (from, payload) => {
       if (!parts.isRunning) throw parts.consensus.notLeader();
       const message = validateProposalMessage(payload);
-      // Copy the items, because a received frame's bytes may be reused before the turn ends. (A Buffer's `slice` would
-      // not copy.)
-      await this.accept(from, { ...message, items: message.items.map((item) => new Uint8Array(item)) });
+      const accepted = this.accept(from, message);
+      // Append now: the frame's bytes are valid only during this call, and the response can then share a frame with the
+      // entry. At the end of the turn it would follow in a frame of its own, and wake the member again.
+      this.flush();
+      await accepted;
       return null;
     });
   }

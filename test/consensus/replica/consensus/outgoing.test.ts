@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { NodeId, RaftEntry, RaftMessage } from '#src/consensus/raft/types.ts';
-import { RaftMessageSender } from '#src/consensus/replica/consensus/outgoing.ts';
+import { COMMIT_HOLD_MS, RaftMessageSender } from '#src/consensus/replica/consensus/outgoing.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 type Sent = [atMs: number, to: NodeId, what: string];
@@ -23,7 +23,16 @@ function told(message: RaftMessage): string {
 
 function append(indexes: number[], prevIndex: number, commitIndex: number): RaftMessage {
   const entries = indexes.map((index): RaftEntry => ({ index, term: 1, type: 'command', data: new Uint8Array(8) }));
-  return { type: 'append', term: 1, prevIndex, prevTerm: 1, entries, commitIndex, generation: 1 };
+  return {
+    type: 'append',
+    term: 1,
+    prevIndex,
+    prevTerm: 1,
+    entries,
+    commitIndex,
+    generation: 1,
+    commitOnly: entries.length === 0,
+  };
 }
 
 const toBoth = (message: RaftMessage): { to: NodeId; message: RaftMessage }[] => [
@@ -51,7 +60,7 @@ test('a new commit index is sent with the next entries, or on its own after a sh
   move(10);
   t.deepEqual(sent, [
     [1, 'b', 'entries 2 commit 1'],
-    [2, 'c', 'entries  commit 1'],
+    [COMMIT_HOLD_MS, 'c', 'entries  commit 1'],
   ]);
 });
 
@@ -61,7 +70,7 @@ test('a newer commit index replaces a pending one without extending the delay', 
   move(1);
   outgoing.send([{ to: 'c', message: append([], 2, 2) }]);
   move(10);
-  t.deepEqual(sent, [[2, 'c', 'entries  commit 2']]);
+  t.deepEqual(sent, [[COMMIT_HOLD_MS, 'c', 'entries  commit 2']]);
 });
 
 test('a member whose caller waits for a commit gets that commit index immediately, and only once', (t) => {
@@ -72,5 +81,34 @@ test('a member whose caller waits for a commit gets that commit index immediatel
   outgoing.send([{ to: 'c', message: append([], 3, 3) }]);
   t.deepEqual(sent, [[0, 'c', 'entries  commit 2']]);
   move(10);
-  t.deepEqual(sent.at(-1), [2, 'c', 'entries  commit 3']);
+  t.deepEqual(sent.at(-1), [COMMIT_HOLD_MS, 'c', 'entries  commit 3']);
+});
+
+test("a member's earlier write is not delayed by its later one", (t) => {
+  const { outgoing, sent } = leader();
+  outgoing.awaits('c', 1);
+  outgoing.awaits('c', 2);
+  outgoing.send([{ to: 'c', message: append([], 2, 1) }]);
+  outgoing.send([{ to: 'c', message: append([], 2, 2) }]);
+  t.deepEqual(sent, [
+    [0, 'c', 'entries  commit 1'],
+    [0, 'c', 'entries  commit 2'],
+  ]);
+});
+
+test('a member that reads gets the held commit index together with its read index', (t) => {
+  const { outgoing, sent } = leader();
+  outgoing.send(toBoth(append([], 1, 1)));
+  outgoing.send([{ to: 'c', message: { type: 'readIndexReply', term: 1, id: 1, index: 1 } }]);
+  t.deepEqual(sent, [
+    [0, 'c', 'readIndexReply'],
+    [0, 'c', 'entries  commit 1'],
+  ]);
+});
+
+test('a probe is sent immediately, so that no commit index can replace it', (t) => {
+  const { outgoing, sent } = leader();
+  const probe: RaftMessage = { type: 'append', term: 1, prevIndex: 2, prevTerm: 1, entries: [], commitIndex: 1 };
+  outgoing.send([{ to: 'c', message: probe }]);
+  t.deepEqual(sent, [[0, 'c', 'entries  commit 1']]);
 });

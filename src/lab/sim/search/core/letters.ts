@@ -29,7 +29,14 @@ function fieldsOf(one: RaftMessage | RaftSimSnapshotMessage): (number | boolean 
     case 'missing':
       return [one.prevIndex, one.prevTerm, one.entries.length, one.lastLogIndex, one.lastLogTerm];
     case 'append':
-      return [one.prevIndex, one.prevTerm, one.entries.length, one.commitIndex, one.generation];
+      return [
+        one.prevIndex,
+        one.prevTerm,
+        one.entries.length,
+        one.commitIndex,
+        one.generation,
+        ...(one.commitOnly === true ? [true] : []),
+      ];
     case 'appendReply':
       return [one.rejected, one.index, one.hintIndex, one.hintTerm, one.generation, one.impaired];
     case 'heartbeat':
