@@ -20,9 +20,16 @@ import type { RegistryVerbs } from './verbs.ts';
 import type { RawWatch, RawWatchEvent } from './watch.ts';
 
 /**
- * The reduced form of each Pod, keyed by stored version. All watches share these objects, and so their encoded frames.
+ * The node and the reduced form of each Pod, keyed by stored version. All watches share them, so a version is decoded
+ * once however many agents there are.
  */
-const reduced = new WeakMap<StoredValue, RawObject>();
+const reduced = new WeakMap<StoredValue, ReducedPod>();
+
+interface ReducedPod {
+  nodeName: string | undefined;
+  object: RawObject;
+}
+
 /** The JSON of each reduced Pod without its revision, which differs with every change. */
 const shownTexts = new WeakMap<RawObject, string>();
 
@@ -94,18 +101,20 @@ async function unlessRefused<T>(
 
 /** Returns a Pod or a volume as the node may see it; undefined if the node may not see it at all. */
 function shownTo(kind: ApiKind, node: string, raw: RawObject): RawObject | undefined {
-  if (kind.resource === 'pods') return (raw.object(true) as Pod).spec?.nodeName === node ? raw : reducedPod(kind, raw);
-  return localPathOf(raw.object(true) as PersistentVolume)?.node === node ? raw : undefined;
+  if (kind.resource !== 'pods')
+    return localPathOf(raw.object(true) as PersistentVolume)?.node === node ? raw : undefined;
+  const { nodeName, object } = reducedPod(kind, raw);
+  return nodeName === node ? raw : object;
 }
 
-function reducedPod(kind: ApiKind, raw: RawObject): RawObject {
+function reducedPod(kind: ApiKind, raw: RawObject): ReducedPod {
   const known = reduced.get(raw.value);
   if (known !== undefined) return known;
   const pod = toPodNetworkView(raw.object(true) as Pod);
-  const made = computedRawObject(kind, pod);
+  const made = { nodeName: pod.spec?.nodeName, object: computedRawObject(kind, pod) };
   reduced.set(raw.value, made);
   const { resourceVersion: _each, ...metadata } = pod.metadata;
-  shownTexts.set(made, JSON.stringify({ ...pod, metadata }));
+  shownTexts.set(made.object, JSON.stringify({ ...pod, metadata }));
   return made;
 }
 
