@@ -112,7 +112,8 @@ function planOf(typeName: string): readonly Member[] {
 /** Returns a factory for a field's empty value. Lists and maps are empty where Go writes null, as in decode.ts. */
 function emptyOf({ shape, type }: FieldSchema): (() => unknown) | undefined {
   if (shape === 'list') return () => [];
-  if (shape !== 'single' || findTypeSchema(type) !== undefined) return () => ({ __proto__: null });
+  if (shape !== 'single') return () => ({ __proto__: null });
+  if (findTypeSchema(type) !== undefined) return () => ({});
   const value = EMPTY_SCALARS[type];
   return value === undefined ? undefined : () => value;
 }

@@ -132,7 +132,9 @@ class Decoder {
 
   struct(type: TypeSchema, value: unknown): Record<string, unknown> {
     if (!isRecord(value)) throw this.#wrongType(value, goType(type.name));
-    const result = { __proto__: null } as unknown as Record<string, unknown>;
+    // V8 makes an object without a prototype a hash table, which is slow to read, copy and serialize. Only maps need
+    // that, since their keys are the client's.
+    const result: Record<string, unknown> = {};
     const outer = this.#struct;
     this.#struct = shortName(type.name);
     for (const field of type.fields) {

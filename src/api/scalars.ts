@@ -19,6 +19,7 @@ export function canonicalTime(text: string, digits: 0 | 6): string {
   const match = RFC3339.exec(text);
   const wrong = match === null ? undefined : outOfRange(match);
   if (wrong !== undefined) throw new InvalidScalarError(`parsing time ${JSON.stringify(text)}: ${wrong} out of range`);
+  if (digits === 0 && match?.[8] === 'Z' && match[7] === undefined) return text;
   const fraction = (match?.[7] ?? '').padEnd(6, '0').slice(0, 6);
   const ms = match === null ? Number.NaN : Date.parse(`${text.slice(0, 19)}${match[8]}`);
   if (Number.isNaN(ms) || new Date(ms).getUTCFullYear() > 9999 || new Date(ms).getUTCFullYear() < 0) {

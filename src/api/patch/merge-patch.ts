@@ -3,19 +3,22 @@ import { isRecord } from '#src/base/is-record.ts';
 import { deepCopy, deepEqual } from '../object.ts';
 
 /** Applies a merge patch and returns a new value, without changing either argument. It cannot fail. */
-export function applyMergePatch(target: unknown, patch: unknown): unknown {
-  if (!isRecord(patch)) return deepCopy(patch);
+export const applyMergePatch = (target: unknown, patch: unknown): unknown => deepCopy(mergeWithoutCopy(target, patch));
+
+/** Like `applyMergePatch`, but the result shares members with both arguments, so it must not be modified. */
+export function mergeWithoutCopy(target: unknown, patch: unknown): unknown {
+  if (!isRecord(patch)) return patch;
   const result = { __proto__: null } as unknown as Record<string, unknown>;
   if (isRecord(target)) {
     for (const key of Object.keys(target)) {
       const change = Object.hasOwn(patch, key) ? patch[key] : undefined;
       if (change === null) continue;
-      result[key] = change === undefined ? deepCopy(target[key]) : applyMergePatch(target[key], change);
+      result[key] = change === undefined ? target[key] : mergeWithoutCopy(target[key], change);
     }
   }
   for (const key of Object.keys(patch)) {
     const change = patch[key];
-    if (change !== null && change !== undefined && !(key in result)) result[key] = applyMergePatch(undefined, change);
+    if (change !== null && change !== undefined && !(key in result)) result[key] = mergeWithoutCopy(undefined, change);
   }
   return result;
 }

@@ -4,7 +4,7 @@ import { decodeObjectOfKind } from '#src/api/decode.ts';
 import type { ApiKind, CustomResourceType } from '#src/api/kinds.ts';
 import { formatAsGoValue, GO_VALUE_TEXT_LENGTH_MAX } from '#src/api/patch/go-text.ts';
 import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
-import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
+import { mergeWithoutCopy } from '#src/api/patch/merge-patch.ts';
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
 import { REDACTED_SECRET_TEXT } from '#src/api/validation/causes.ts';
 import { isRecord } from '#src/base/is-record.ts';
@@ -67,7 +67,8 @@ function shortened(value: unknown): string {
 
 function applyBody(type: PatchedType, current: unknown, patch: Patch): unknown {
   if (patch.type === 'json') return applyJsonPatch(current, patch.body);
-  if (patch.type === 'merge') return applyMergePatch(current, patch.body);
+  // The result is copied when it is decoded.
+  if (patch.type === 'merge') return mergeWithoutCopy(current, patch.body);
   // The schema of a custom resource does not say how a strategic patch merges its lists.
   if (type.custom !== undefined) {
     const accepted = ['application/json-patch+json', 'application/merge-patch+json', 'application/apply-patch+yaml'];

@@ -68,7 +68,7 @@ export interface RegistryCore extends RegistryPorts {
   decoded: DecodedObjectCache;
   lookups: StoredObjectCache;
   /** The last new object of each kind, whose validation result is reused for objects from the same template. */
-  alike: ValidationCache;
+  validationCache: ValidationCache;
   bindings: FastPodBindingPlanner;
   contention: ContendedWriteQueue;
   storeQuota: StoreQuota;
@@ -105,7 +105,7 @@ export type AdmissionContext = WebhookContext &
   RegistryCoreSubset<'cordonWarnings' | 'isFederated' | 'podCidrOf' | 'settingsChecks'>;
 
 /** The dependencies of all stages of a write together. None of the stages can propose. */
-export type ApiWriteContext = AdmissionContext & RegistryCoreSubset<'alike'>;
+export type ApiWriteContext = AdmissionContext & RegistryCoreSubset<'validationCache'>;
 
 /** The per-request fields of the registry core. */
 export type PerRequestRegistryState = Pick<RegistryCore, 'waits' | 'newest'>;

@@ -39,9 +39,9 @@ function planNew(draft: ApiWriteDraft<RegistryCoreSubset<'config' | 'random'>>):
   }
   const allocation = isServiceKind(kind) ? allocateServiceAddresses(draft, result, undefined) : undefined;
   const stored = convertToStorageVersion(kind, result);
-  // The JSON in the template fingerprint (`likeness`) is reused, since it equals the stored object's JSON unless a
+  // The JSON in the template fingerprint is reused, since it equals the stored object's JSON unless a
   // conversion or newly allocated addresses have changed it.
-  const content = stored === result && allocation === undefined ? draft.likeness?.content : undefined;
+  const content = stored === result && allocation === undefined ? draft.fingerprint?.content : undefined;
   const put: StoreOperation = { type: 'put', key, ...splitAroundRevision(stored, content) };
   const marker = isNamespaceKind(kind) ? [putOpenNamespaceMarker(name)] : [];
   return {

@@ -8,7 +8,7 @@ import {
 import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { ApiWriteDraft } from './admission/attributes.ts';
+import { type ApiWriteDraft, isPodKind } from './admission/attributes.ts';
 import { sharedContentFingerprintOf, type SharedContentFingerprint } from './validation-cache.ts';
 import type { RegistryCoreSubset } from './core.ts';
 import { LARGE_OBJECT_BYTES } from './large-writes.ts';
@@ -38,19 +38,19 @@ export function managedFieldsWriterOf(
 }
 
 /**
- * Returns the validation cache's fingerprint of a new object; undefined for a custom resource, or for an object too
- * large to serialize quickly.
+ * Returns the validation cache's fingerprint of a new Pod, unless it is too large to serialize quickly. Other objects
+ * rarely come from a template.
  */
 export function fingerprintOfNewObject({
   kind,
   result,
   bytes,
 }: ApiWriteDraft<unknown>): SharedContentFingerprint | undefined {
-  return kind.custom === undefined && bytes < LARGE_OBJECT_BYTES ? sharedContentFingerprintOf(result) : undefined;
+  return isPodKind(kind) && bytes < LARGE_OBJECT_BYTES ? sharedContentFingerprintOf(result) : undefined;
 }
 
 /** Prepares the computation of which fields the write changes. */
-export function computeFieldOwnership(draft: ApiWriteDraft<RegistryCoreSubset<'alike' | 'clock'>>): void {
+export function computeFieldOwnership(draft: ApiWriteDraft<RegistryCoreSubset<'validationCache' | 'clock'>>): void {
   const compute = draft.old === undefined ? managersOfNew(draft) : managersOfChanged(draft, draft.old);
   let known: { entries: Entries } | undefined;
   draft.managersOf = () => (known ??= { entries: compute() }).entries;
@@ -65,19 +65,19 @@ export function recordManagedFields(draft: ApiWriteDraft<unknown>): void {
 
 type Entries = NamedObject['metadata']['managedFields'];
 
-function managersOfNew(draft: ApiWriteDraft<RegistryCoreSubset<'alike' | 'clock'>>): () => Entries {
+function managersOfNew(draft: ApiWriteDraft<RegistryCoreSubset<'validationCache' | 'clock'>>): () => Entries {
   const { core, kind, result, sentManagers } = draft;
   if (draft.isApply || (draft.isChecked === true && sentManagers !== undefined)) return () => sentManagers;
   const writer = managedFieldsWriterOf(core, draft.identity, draft);
   // The creation time is used, so that a replanned write shows webhooks the same object.
   writer.time = result.metadata.creationTimestamp ?? writer.time;
-  const likeness = fingerprintOfNewObject(draft);
-  const known = likeness && core.alike.managedFields(kind, likeness, writer);
+  const fingerprint = fingerprintOfNewObject(draft);
+  const known = fingerprint && core.validationCache.managedFields(kind, fingerprint, writer);
   if (known !== undefined) return () => known;
   const entries = beginManagedFieldsUpdate(kind, undefined, result, writer);
   return () => {
     const managedFields = entries();
-    if (likeness !== undefined) core.alike.note(kind, likeness, writer, managedFields);
+    if (fingerprint !== undefined) core.validationCache.note(kind, fingerprint, writer, managedFields);
     return managedFields;
   };
 }

@@ -119,7 +119,7 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     config,
     decoded,
     lookups: new StoredObjectCache(decoded),
-    alike: new ValidationCache(),
+    validationCache: new ValidationCache(),
     bindings: new FastPodBindingPlanner(),
     contention: new ContendedWriteQueue(),
     storeQuota: new StoreQuota(from),

@@ -1,6 +1,6 @@
 /**
- * A cache for validating objects created from one template, as a controller does hundreds of times in a row. Objects
- * that differ only in their names (and, for Pods, in the random name of the token volume) share the first one's result:
+ * A cache for validating Pods created from one template, as a controller does hundreds of times in a row. Pods
+ * that differ only in their names and in the random name of the token volume share the first one's result:
  * its spec is valid, and its creator manages the same fields.
  */
 import type { ApiKind } from '#src/api/kinds.ts';
@@ -9,7 +9,7 @@ import type { KubeObject, ManagedFieldsEntry } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 
 /** The size limit for cached objects. Larger ones are rare and would only use memory. */
-const ALIKE_CHARS_MAX = 16 * 1024;
+const CACHED_CHARS_MAX = 16 * 1024;
 
 /** An object's content without the fields that differ between objects from the same template. */
 export interface SharedContentFingerprint {
@@ -55,7 +55,7 @@ export class ValidationCache {
   }
 
   noteValid(kind: ApiKind, { shape }: SharedContentFingerprint): void {
-    if (shape.length <= ALIKE_CHARS_MAX) this.#valid.set(kind, shape);
+    if (shape.length <= CACHED_CHARS_MAX) this.#valid.set(kind, shape);
   }
 
   /** Returns the cached managedFields for a new object; undefined if they must be computed. */
@@ -72,11 +72,11 @@ export class ValidationCache {
 
   note(
     kind: ApiKind,
-    likeness: SharedContentFingerprint,
+    fingerprint: SharedContentFingerprint,
     { manager }: FieldManagerIdentity,
     managedFields: ManagedFieldsEntry[],
   ): void {
-    if (likeness.content.length + likeness.metadata.length > ALIKE_CHARS_MAX) return;
-    this.#last.set(kind, { ...likeness, manager, managedFields });
+    if (fingerprint.content.length + fingerprint.metadata.length > CACHED_CHARS_MAX) return;
+    this.#last.set(kind, { ...fingerprint, manager, managedFields });
   }
 }

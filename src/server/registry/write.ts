@@ -90,17 +90,17 @@ function applyStrategy(draft: ApiWriteDraft<RegistryCoreSubset<'clock' | 'config
 }
 
 /** Validates the object against the rules of its kind. @throws ApiError 422 with all violations. */
-function validateKind(draft: ApiWriteDraft<RegistryCoreSubset<'alike' | 'clock' | 'kinds'>>): void {
+function validateKind(draft: ApiWriteDraft<RegistryCoreSubset<'validationCache' | 'clock' | 'kinds'>>): void {
   const { core, view, kind, result, old } = draft;
   const isChecked = draft.isChecked === true;
-  if (old === undefined && !isChecked && isPodKind(kind)) draft.likeness = fingerprintOfNewObject(draft);
+  if (old === undefined && !isChecked && isPodKind(kind)) draft.fingerprint = fingerprintOfNewObject(draft);
   // Pod validation reads only the spec, so it is skipped if the previous new Pod had the same spec.
-  const isKnown = draft.likeness !== undefined && core.alike.isKnown(kind, draft.likeness);
+  const isKnown = draft.fingerprint !== undefined && core.validationCache.isKnown(kind, draft.fingerprint);
   const found = causesOf(draft, result, old, isKnown || isChecked);
   if (found.length > 0) {
     const causes = causesAfterRatcheting(draft, found, (object, current) => causesOf(draft, object, current, false));
     if (causes.length > 0) throw invalidObjectError(kind, draft.name, causes, result);
-  } else if (draft.likeness !== undefined) core.alike.noteValid(kind, draft.likeness);
+  } else if (draft.fingerprint !== undefined) core.validationCache.noteValid(kind, draft.fingerprint);
   acceptNamesIfCrd({ clock: core.clock, view, kind, isChecked }, result, old);
   markLocalApiService(core.clock, kind, result);
   if (draft.subresource === '') typeCheckAdmissionPolicy(core.kinds, kind, result);

@@ -91,7 +91,7 @@ export interface ApiWriteDraft<Core = ApiWriteContext> extends AdmissionAttribut
   /**
    * For a new Pod, a fingerprint of its stored content, without the fields that differ between Pods of one template.
    */
-  likeness?: SharedContentFingerprint | undefined;
+  fingerprint?: SharedContentFingerprint | undefined;
   /** Returns the managedFields entries, computing them on the first call. Set by `computeFieldOwnership`. */
   managersOf?: () => ManagedFieldsEntry[] | undefined;
   /** Whether the update changes nothing, except possibly managedFields. */
