@@ -267,8 +267,9 @@ export function openObjectHistory(
   };
 }
 
+/** Each call allocates a chunk for its output, by default of 16 KiB. Most objects need a twentieth of that. */
 const packed = (text: string): Uint8Array =>
-  zstdCompressSync(text, { params: { [constants.ZSTD_c_compressionLevel]: 3 } });
+  zstdCompressSync(text, { chunkSize: 1024, params: { [constants.ZSTD_c_compressionLevel]: 3 } });
 
 type Row = Record<string, unknown>;
 
