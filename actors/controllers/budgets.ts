@@ -131,14 +131,16 @@ export function createDisruptionController(context: ControllerContext): ControlL
     for (const budget of budgets.byIndex(BY_NAMESPACE_INDEX, namespace ?? '')) loop.enqueue(objectCacheKey(budget));
   };
   budgets.onChange((_type, budget) => loop.enqueue(objectCacheKey(budget)));
-  informers.pods.onChange((type, pod, previous) => {
-    if (type === 'MODIFIED' && previous !== undefined && countsTheSame(pod, previous)) return;
-    for (const budget of budgets.byIndex(BY_NAMESPACE_INDEX, pod.metadata.namespace ?? '')) {
-      const matcher = matcherOf(budget);
-      if ([pod, previous].some((one) => one !== undefined && matcher.matches(one.metadata.labels)))
-        loop.enqueue(objectCacheKey(budget));
-    }
-  });
+  informers.pods.onChange(
+    informers.whileActive((type, pod, previous) => {
+      if (type === 'MODIFIED' && previous !== undefined && countsTheSame(pod, previous)) return;
+      for (const budget of budgets.byIndex(BY_NAMESPACE_INDEX, pod.metadata.namespace ?? '')) {
+        const matcher = matcherOf(budget);
+        if ([pod, previous].some((one) => one !== undefined && matcher.matches(one.metadata.labels)))
+          loop.enqueue(objectCacheKey(budget));
+      }
+    }),
+  );
   for (const owners of Object.values(OWNERS))
     informers.whole<Scaled>(owners).onChange((type, owner, previous) => {
       const isSame = type === 'MODIFIED' && previous !== undefined && sizeOf(owner) === sizeOf(previous);

@@ -187,8 +187,9 @@ export function createControllers(setup: ControllersSetup): Controllers {
   const { client, clock, random } = setup;
   const defined = [...Object.entries(DEFINED), ...(setup.more ?? []).map((one) => ['more', one] as const)];
   const log = setup.log.scope('controllers');
+  let isActive = false;
   const informers = createInformers(
-    { client, clock, log, random, cache: setup.cache },
+    { client, clock, log, random, cache: setup.cache, isActive: () => isActive },
     // Controllers that a caller adds may read `informers.configMaps` without naming them, as in earlier releases.
     defined.flatMap(([name, { reads }]) => (name === 'more' ? [...reads, CONFIG_MAPS] : reads)),
   );
@@ -248,6 +249,7 @@ export function createControllers(setup: ControllersSetup): Controllers {
     ];
     for (const start of starts) {
       if (ofRun !== run) return;
+      isActive = true;
       const beganMs = clock.monotonicMs();
       start();
       await new Promise<void>((resolve) => clock.soon(resolve));
@@ -258,6 +260,7 @@ export function createControllers(setup: ControllersSetup): Controllers {
 
   const stop = () => {
     run += 1;
+    isActive = false;
     waiting?.cancel();
     for (const { host } of hosts) host.stop();
     for (const loop of loops) loop.stop();

@@ -18,6 +18,7 @@ import { assert } from '#src/base/fault.ts';
 import { type CacheSetup, createServerCache, type MetadataOnlyObject, type ServerCache } from '#src/client/cache.ts';
 import {
   indexByController,
+  indexByName,
   indexByNamespace,
   indexByNodeName,
   indexByOwner,
@@ -26,6 +27,7 @@ import {
   indexByType,
   indexByVolumeSource,
 } from '#src/client/indices.ts';
+import type { ChangeHandler } from '#src/client/object-copy.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { IndexFunction } from '#src/client/object-copy.ts';
 import { createCustomInformers, type CustomInformers } from './custom-informers.ts';
@@ -62,6 +64,11 @@ export interface Informers {
   readonly metadata: (resource: ResourceRef) => Informer<MetadataOnlyObject> | undefined;
   /** An alias of `metadata`. */
   readonly of: (resource: ResourceRef) => Informer<MetadataOnlyObject> | undefined;
+  /**
+   * Wraps a handler that only queues work, so that it is skipped while the controllers are stopped, as on followers. When
+   * they start, they look at every object.
+   */
+  readonly whileActive: <T>(handler: ChangeHandler<T>) => ChangeHandler<T>;
   start(): void;
   stop(): void;
   synced(): Promise<void>;
@@ -123,7 +130,7 @@ const byAccount = ({ metadata }: Secret) => [
  * if absent, a private one is created.
  */
 export function createInformers(
-  setup: CacheSetup & { cache?: ServerCache | undefined },
+  setup: CacheSetup & { cache?: ServerCache | undefined; isActive?: () => boolean },
   reads: readonly ResourceRef[] = [],
 ): Informers {
   const cache = setup.cache ?? createServerCache(setup);
@@ -169,7 +176,7 @@ export function createInformers(
     only: { index: indexByType, key: SERVICE_ACCOUNT_TOKEN_TYPE },
   });
   const rootCaMaps = cache.whole<ConfigMap>(resources.CONFIG_MAPS, {
-    only: { index: ({ metadata }) => (metadata.name === ROOT_CA_CONFIG_MAP ? ['ca'] : []), key: 'ca' },
+    only: { index: indexByName, key: ROOT_CA_CONFIG_MAP },
   });
   // CustomResourceDefinitions determine which custom kinds exist, and APIServices determine where remote API groups are
   // served.
@@ -198,6 +205,9 @@ export function createInformers(
     },
     metadata: metadataOf,
     of: metadataOf,
+    whileActive: (handler) => (type, object, previous) => {
+      if (setup.isActive?.() !== false) handler(type, object, previous);
+    },
     start() {
       for (const informer of all) informer.start();
     },

@@ -20,21 +20,23 @@ export type ReconcileWakeSource = (
  */
 export function wakeOwnerOf(resource: ResourceRef): ReconcileWakeSource {
   return (informers, wake, { kind, resource: own }) => {
-    informers.whole(resource).onChange((type, object, previous) => {
-      const change: TriggeringChange = { resource, type, object, previous };
-      const namespace = object.metadata?.namespace ?? '';
-      for (const version of [object, previous]) {
-        for (const owner of version?.metadata?.ownerReferences ?? [])
-          if (owner.kind === kind) wake(`${namespace}/${owner.name}`, change);
-      }
-      if ((object.metadata?.ownerReferences ?? []).length > 0) return;
-      // Skip status-only updates of an orphan, which are frequent: only its labels decide which object may adopt it.
-      const { ownerReferences, labels } = previous?.metadata ?? {};
-      const isKnown = previous !== undefined && (ownerReferences ?? []).length === 0;
-      if (isKnown && deepEqual(labels ?? {}, object.metadata?.labels ?? {})) return;
-      for (const other of informers.whole<Selecting>(own).byIndex(BY_NAMESPACE_INDEX, namespace))
-        if (selectorOf(other, kind).matches(object.metadata?.labels)) wake(objectCacheKey(other), change);
-    });
+    informers.whole(resource).onChange(
+      informers.whileActive((type, object, previous) => {
+        const change: TriggeringChange = { resource, type, object, previous };
+        const namespace = object.metadata?.namespace ?? '';
+        for (const version of [object, previous]) {
+          for (const owner of version?.metadata?.ownerReferences ?? [])
+            if (owner.kind === kind) wake(`${namespace}/${owner.name}`, change);
+        }
+        if ((object.metadata?.ownerReferences ?? []).length > 0) return;
+        // Skip status-only updates of an orphan, which are frequent: only its labels decide which object may adopt it.
+        const { ownerReferences, labels } = previous?.metadata ?? {};
+        const isKnown = previous !== undefined && (ownerReferences ?? []).length === 0;
+        if (isKnown && deepEqual(labels ?? {}, object.metadata?.labels ?? {})) return;
+        for (const other of informers.whole<Selecting>(own).byIndex(BY_NAMESPACE_INDEX, namespace))
+          if (selectorOf(other, kind).matches(object.metadata?.labels)) wake(objectCacheKey(other), change);
+      }),
+    );
   };
 }
 

@@ -21,16 +21,18 @@ const HEAD = { apiVersion: 'apps/v1', kind: 'Deployment' };
  * strategies read only the statuses of ReplicaSets.
  */
 const podsThatEnd: ReconcileWakeSource = (informers, wake) => {
-  informers.pods.onChange((type, pod) => {
-    const owner = controllerOf(pod);
-    if (type === 'ADDED' || owner?.kind !== 'ReplicaSet') return;
-    const { namespace = '' } = pod.metadata;
-    const set = informers.replicaSets.get(namespace, owner.name);
-    const parent = set === undefined ? undefined : controllerOf(set);
-    if (parent?.kind !== HEAD.kind) return;
-    const deployment = informers.deployments.get(namespace, parent.name);
-    if (deployment?.spec?.strategy?.type === 'Recreate') wake(`${namespace}/${parent.name}`);
-  });
+  informers.pods.onChange(
+    informers.whileActive((type, pod) => {
+      const owner = controllerOf(pod);
+      if (type === 'ADDED' || owner?.kind !== 'ReplicaSet') return;
+      const { namespace = '' } = pod.metadata;
+      const set = informers.replicaSets.get(namespace, owner.name);
+      const parent = set === undefined ? undefined : controllerOf(set);
+      if (parent?.kind !== HEAD.kind) return;
+      const deployment = informers.deployments.get(namespace, parent.name);
+      if (deployment?.spec?.strategy?.type === 'Recreate') wake(`${namespace}/${parent.name}`);
+    }),
+  );
 };
 
 export const deploymentController = defineStateMachineController<Deployment, DeploymentInput, DeploymentIntent>({

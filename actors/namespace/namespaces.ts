@@ -62,10 +62,12 @@ export const namespaceController: Controller = {
 
 function podsOfDeleted(): ReconcileWakeSource {
   return (informers, wake) => {
-    informers.pods.onChange((type, pod, previous) => {
-      const name = pod.metadata.namespace ?? '';
-      if (informers.namespaces.get(undefined, name)?.metadata.deletionTimestamp !== undefined)
-        wake(name, { resource: PODS, type, object: pod, previous });
-    });
+    informers.pods.onChange(
+      informers.whileActive((type, pod, previous) => {
+        const name = pod.metadata.namespace ?? '';
+        if (informers.namespaces.get(undefined, name)?.metadata.deletionTimestamp !== undefined)
+          wake(name, { resource: PODS, type, object: pod, previous });
+      }),
+    );
   };
 }

@@ -201,12 +201,14 @@ function wakesOf(health: NodeHealth, graceMs: (name: string) => number): Reconci
  * their Pods.
  */
 function wakeForPods(informers: Informers, wake: (key: string) => void, isStale: (name: string) => boolean): void {
-  informers.pods.onChange((_, pod, previous) => {
-    const name = pod.spec?.nodeName ?? '';
-    if (name === '' || (previous?.spec?.nodeName === name && !isStale(name))) return;
-    const taints = informers.nodes.get(undefined, name)?.spec?.taints ?? [];
-    if (isStale(name) || taints.some(({ effect }) => effect === 'NoExecute')) wake(name);
-  });
+  informers.pods.onChange(
+    informers.whileActive((_, pod, previous) => {
+      const name = pod.spec?.nodeName ?? '';
+      if (name === '' || (previous?.spec?.nodeName === name && !isStale(name))) return;
+      const taints = informers.nodes.get(undefined, name)?.spec?.taints ?? [];
+      if (isStale(name) || taints.some(({ effect }) => effect === 'NoExecute')) wake(name);
+    }),
+  );
 }
 
 /** Returns true if the Pod's only storage is replicated volumes, each with an in-sync copy on another node. */

@@ -98,15 +98,18 @@ function serviceOf({ metadata }: KubeObject): string | undefined {
 /** Wakes the Services that select or selected a Pod when a field that affects its endpoint changes. */
 function selectedPods(): ReconcileWakeSource {
   return (informers, wake) => {
-    informers.pods.onChange((type, pod, previous) => {
-      // A Pod without an address is in no slice.
-      if (!hasAddress(pod) && !hasAddress(previous)) return;
-      if (type === 'MODIFIED' && previous !== undefined && endpointFacts(pod) === endpointFacts(previous)) return;
-      const found = servicesOf(pod, informers);
-      const isRelabelled = previous !== undefined && !deepEqual(pod.metadata.labels, previous.metadata.labels);
-      for (const service of isRelabelled ? new Set([...found, ...servicesOf(previous, informers)]) : found)
-        wake(objectCacheKey(service), { resource: PODS, type, object: pod, previous });
-    });
+    informers.pods.onChange(
+      informers.whileActive((type, pod, previous) => {
+        // A Pod without an address is in no slice.
+        if (!hasAddress(pod) && !hasAddress(previous)) return;
+        if (type === 'MODIFIED' && previous !== undefined && deepEqual(endpointFacts(pod), endpointFacts(previous)))
+          return;
+        const found = servicesOf(pod, informers);
+        const isRelabelled = previous !== undefined && !deepEqual(pod.metadata.labels, previous.metadata.labels);
+        for (const service of isRelabelled ? new Set([...found, ...servicesOf(previous, informers)]) : found)
+          wake(objectCacheKey(service), { resource: PODS, type, object: pod, previous });
+      }),
+    );
   };
 }
 
@@ -157,11 +160,11 @@ function zoneCapacities(): ReconcileWakeSource {
 }
 
 /**
- * Returns a fingerprint of the Pod fields that endpoints depend on. Other changes of a Pod do not wake its Services.
+ * Returns the Pod fields that endpoints depend on. Other changes of a Pod do not wake its Services.
  */
-function endpointFacts(pod: Pod): string {
+function endpointFacts(pod: Pod): unknown[] {
   const ready = pod.status?.conditions?.find(({ type }) => type === 'Ready')?.status;
   const { labels, deletionTimestamp } = pod.metadata;
   const { podIP, podIPs = [], phase } = pod.status ?? {};
-  return JSON.stringify([labels, deletionTimestamp, podIP, podIPs.length, phase, ready, pod.spec?.nodeName]);
+  return [labels, deletionTimestamp, podIP, podIPs.length, phase, ready, pod.spec?.nodeName];
 }

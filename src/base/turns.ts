@@ -20,13 +20,18 @@ export class EventLoopTurnQueue {
     this.#perTurn = perTurn;
   }
 
-  /** Calls `goOn` immediately if this turn has budget left, and queues it otherwise. */
+  /**
+   * Calls `goOn` immediately if there is budget left, and queues it otherwise. The budget is renewed only when it is
+   * used up, because renewing it takes a turn.
+   */
   take(goOn: () => void): void {
-    this.#schedule();
     if (this.#taken < this.#perTurn && this.#next === this.#waiting.length) {
       this.#taken += 1;
       goOn();
-    } else this.#waiting.push(goOn);
+    } else {
+      this.#waiting.push(goOn);
+      this.#schedule();
+    }
   }
 
   #schedule(): void {
@@ -49,8 +54,6 @@ export class EventLoopTurnQueue {
       this.#waiting = this.#waiting.slice(this.#next);
       this.#next = 0;
     }
-    // Schedule another turn to reset the count. Until then, later calls of `take` share this turn's budget.
-    if (this.#taken > 0) this.#schedule();
   }
 }
 

@@ -26,7 +26,7 @@ import {
   type ResourceRef,
 } from '#src/api/resources.ts';
 import type { Client, ListOptions } from './client.ts';
-import { indexByNodeName, indexByType } from './indices.ts';
+import { indexByName, indexByNodeName, indexByType } from './indices.ts';
 import { createHandlerErrorLogger, createInformer, type Informer } from './informer.ts';
 import { stripToCoreMetadata } from './metadata-only.ts';
 import { type ChangeHandler, IndexedObjectCache, type IndexFunction, namespacedCacheKey } from './object-copy.ts';
@@ -170,10 +170,13 @@ class Source {
     this.#end();
   }
 
-  /** Any index other than the type needs the whole object to decide whether it is held. */
+  /** Any index other than the name or the type needs the whole object to decide whether it is held. */
   #metadataOnly(): ListOptions['metadataOnly'] {
-    if (this.#whole === 'all' || this.#whole.some(({ index }) => index !== indexByType)) return undefined;
-    return { exceptTypes: this.#whole.map(({ key }) => key) };
+    const whole = this.#whole;
+    if (whole === 'all' || whole.some(({ index }) => index !== indexByType && index !== indexByName)) return undefined;
+    const keysOf = (wanted: IndexFunction<KubeObject>): string[] =>
+      whole.filter(({ index }) => index === wanted).map(({ key }) => key);
+    return { exceptTypes: keysOf(indexByType), exceptNames: keysOf(indexByName) };
   }
 
   #keep(object: KubeObject): KubeObject {

@@ -47,10 +47,11 @@ export interface ListOptions {
   /** Omits managedFields, which make up half of each object. Available only to in-process callers. */
   isLean?: boolean;
   /**
-   * Allows objects to arrive with only their core metadata (metadata-only.ts), except Secrets of these types. In the
-   * registry's process, their content is then usually not parsed.
+   * Allows objects to arrive with only their core metadata (metadata-only.ts), except those with these names and
+   * Secrets of these types. In the registry's process, their content is then usually not parsed, and a steady stream of
+   * changes arrives in batches.
    */
-  metadataOnly?: { exceptTypes?: readonly string[] } | undefined;
+  metadataOnly?: { exceptTypes?: readonly string[]; exceptNames?: readonly string[] } | undefined;
   /** Requests initial events in a watch. A list request with this option is rejected. */
   sendInitialEvents?: boolean;
 }

@@ -21,6 +21,8 @@ export const indexByController = (object: KubeObject): string[] => [
   controllerOf(object)?.uid ?? `orphan/${object.metadata?.namespace ?? ''}`,
 ];
 
+export const indexByName = ({ metadata }: KubeObject): string[] => [metadata?.name ?? ''];
+
 export const indexByNamespace = ({ metadata }: KubeObject): string[] => [metadata?.namespace ?? ''];
 
 /** Indexes a Secret by its type. */

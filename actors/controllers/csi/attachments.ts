@@ -190,7 +190,7 @@ function follow(copies: AttachmentInformers, look: (key: string) => void): void 
   const enqueuePod = (pod: Pod): void => {
     for (const key of pairsOf(copies, pod)) look(key);
   };
-  informers.pods.onChange((_type, pod) => enqueuePod(pod));
+  informers.pods.onChange(informers.whileActive((_type, pod) => enqueuePod(pod)));
   const enqueueUsers = ({ namespace = '', name = '' }: { namespace?: string; name?: string }): void => {
     for (const pod of informers.pods.byIndex(BY_NAMESPACE_INDEX, namespace))
       if (volumeClaimNamesOf(pod).includes(name)) enqueuePod(pod);

@@ -71,9 +71,12 @@ export function watchCsiSidecars(informers: Informers, changed: () => void): voi
     informers.whole(resource).onChange((type) => {
       if (type !== 'ADDED') changed();
     });
-  informers.pods.onChange((type, pod) => {
-    if ((type === 'DELETED' || hasEnded(pod)) && volumeCreatorsOf(informers).some((one) => runsAs(pod, one))) changed();
-  });
+  informers.pods.onChange(
+    informers.whileActive((type, pod) => {
+      if ((type === 'DELETED' || hasEnded(pod)) && volumeCreatorsOf(informers).some((one) => runsAs(pod, one)))
+        changed();
+    }),
+  );
 }
 
 const hasOwnAttachment = (informers: Informers, driver: string): boolean =>

@@ -5,6 +5,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import { TIME_SLICE_MS, TimeSlicer } from '#src/base/slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import { writingVerbs, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '#src/client/client.ts';
+import { batchedWatch } from './batched-watch.ts';
 import type { RegistryCore } from './core.ts';
 import { LARGE_OBJECT_BYTES } from './large-writes.ts';
 import { decodeCoreMetadata, type RawObject } from './raw.ts';
@@ -45,7 +46,9 @@ export function inProcessClient(core: RegistryCore, verbs: RegistryVerbs): Clien
     },
     async watch<T extends KubeObject>(resource: ResourceRef, options: Parameters<Client['watch']>[1]) {
       const kind = requireKind(core, resource);
-      return objectWatch<T>(core, await verbs.watch(kind, options), decoderOf(kind, options));
+      const watch = await verbs.watch(kind, options);
+      const raw = options.metadataOnly === undefined ? watch : batchedWatch(core.clock, watch);
+      return objectWatch<T>(core, raw, decoderOf(kind, options));
     },
     ...writingVerbs(async (write, options) => (await verbs.write(write, options)).object),
     async requestToken(account, request) {
@@ -61,10 +64,11 @@ type Decode = (raw: RawObject) => KubeObject;
 
 function decoderOf(kind: ApiKind, { isLean, metadataOnly }: ListOptions): Decode {
   if (metadataOnly === undefined) return (raw) => raw.object(isLean);
-  const { exceptTypes = [] } = metadataOnly;
+  const { exceptTypes = [], exceptNames = [] } = metadataOnly;
   return (raw) => {
     const stripped = decodeCoreMetadata(kind, raw);
-    return exceptTypes.includes(stripped.type ?? '') ? raw.object(isLean) : stripped;
+    const isWhole = exceptTypes.includes(stripped.type ?? '') || exceptNames.includes(stripped.metadata?.name ?? '');
+    return isWhole ? raw.object(isLean) : stripped;
   };
 }
 
