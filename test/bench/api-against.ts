@@ -3,17 +3,14 @@
  * have its packages installed. Both run as three nodes on this machine, and the same clients load them alternately, so
  * that background load affects both equally. Compare CPU time, because rates on a busy machine say little.
  */
-import { execFile } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { configMap, CONFIG_MAPS, startApiCluster, type ApiCluster } from './api-cluster.ts';
+import { bundleCheckout, OWN_CHECKOUT } from './checkouts.ts';
 import { Http2Connection } from './http2.ts';
 import { closedLoop, exactCpuSeconds, percentile, row, titles, type LoadResult } from './load.ts';
 
-const own = fileURLToPath(new URL('../../', import.meta.url));
 const PORTS = { other: 28_443, own: 28_543 };
 const CLIENTS = [1, 20, 100];
 const ROUNDS = { quick: 8, whole: 20 };
@@ -61,12 +58,7 @@ interface Costs {
 export async function apiAgainst(checkout: string, { quick }: { quick: boolean }): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'kt-bench-against-'));
   const apis: ApiCluster[] = [];
-  // A bundled program is faster than one with many modules, so both sides are bundled, as `npm start` does.
-  for (const cwd of [checkout, own]) {
-    // Releases before 0.3.0 keep the script in .ci.
-    const folder = existsSync(join(cwd, '.build')) ? '.build' : '.ci';
-    await promisify(execFile)(process.execPath, [join(folder, 'join.ts')], { cwd });
-  }
+  for (const one of [checkout, OWN_CHECKOUT]) bundleCheckout(one);
   try {
     apis.push(await startApiCluster(join(directory, 'other'), PORTS.other, { checkout, isProbed: false }));
     apis.push(await startApiCluster(join(directory, 'own'), PORTS.own, { isProbed: false }));

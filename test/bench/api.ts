@@ -2,7 +2,7 @@
  * `npm run bench -- api [--quick] [--only work,verbs,lists,large,watchers,deletes,workers]` benchmarks the API server
  * over HTTPS, with three nodes on one machine. The same run measures a plain HTTPS server that returns the same number
  * of precomputed bytes, so the ratio shows what the API costs beyond the transport. It prints results and asserts
- * nothing.
+ * nothing. Creates are measured by `kubernetes`, and linearizable GETs by `summary`.
  * Read next: api-lists.ts, api-watchers.ts.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
@@ -106,13 +106,9 @@ async function verbs(api: ApiCluster, roundMs: number): Promise<void> {
       () => new Http1Connection(ECHO_PORT, { ...api.tls, ca: Buffer.alloc(0) }),
       (connection, id, n) => connection.send('GET', `/${id}/${n}`),
     );
-    await show('create', api.connection, (connection, id, n) =>
-      connection.send('POST', CONFIG_MAPS, configMap(`c-${id}-${n < 0 ? `w${-n}` : n}`)),
-    );
     await show('patch', api.connection, (connection, id, n) =>
       connection.send('PATCH', `${CONFIG_MAPS}/base-${id}`, `{"data":{"n":"${n}"}}`),
     );
-    await show('get', api.connection, (connection, id) => connection.send('GET', `${CONFIG_MAPS}/base-${id}`));
     const cached = `${CONFIG_MAPS}/base-1?resourceVersion=0`;
     await show('get, resourceVersion=0', api.connection, (connection) => connection.send('GET', cached));
   } finally {

@@ -4,11 +4,13 @@
  * more than the ratio of interleaved rounds. docs/reference/benchmarks.md has the tables.
  *
  * - `--only writes,reads`: the replicated store compared with etcd's
- * - `--only failover`: the leader is killed, stopped, or asked to exit; `handover` runs only the last case
- * - `--only memory`: memory, restarts and idle CPU with 100,000 keys
- * - `--only api`: ConfigMaps through the API compared with etcd's puts and ranges
+ * - `--only failover`: the leader is killed or stopped
+ * - `--only memory`: memory and the restart of all members with 100,000 keys
+ * - `--only api`: ConfigMaps through @kubernetes/client-node
  * - `--only in-process`: three replicas in one process, with their disks and TLS links but no client
  * - `--only blocks`: the delay of a 1 ms timer while a snapshot is taken, sent and installed
+ *
+ * A single writer, the hand-over, the restart of one member and the idle cost are measured by `summary`.
  *
  * Both sides are warmed up for 3 s with 50 clients before the first round, since V8 compiles while it runs. The Kontiki
  * client uses a certificate that an administrator gets from POST /cluster/v1/client-certificate
@@ -18,21 +20,22 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { etcdPath, startEtcd, type EtcdCluster } from './etcd.ts';
+import { startEtcd, type EtcdCluster } from './etcd.ts';
 import { blocks } from './blocks.ts';
+import { bundleCheckout, OWN_CHECKOUT } from './checkouts.ts';
 import { inProcess } from './in-process.ts';
 import { startKontiki, type KontikiCluster, type StoreClient } from './kontiki.ts';
 import { closedLoop, cpuSeconds, memoryMb, median, row, titles, type LoadResult } from './load.ts';
+import { benchmarkEtcd } from './peer-programs.ts';
 import { userTable } from './user.ts';
 
+const PARTS = ['writes', 'reads', 'api', 'failover', 'memory', 'in-process', 'blocks'];
 const PORT = 21_743;
 const ETCD_PORT = 21_379;
 const KEYS = 10_000;
 const WARM_UP_MS = 3000;
 /** The time after which a failover trial is abandoned. */
 const NEVER_MS = 30_000;
-/** How long the baseline without any disturbance is measured. */
-const CALM_MS = 1500;
 /**
  * The number of connections that the clients of each compared system share. Each connection multiplexes its requests.
  */
@@ -50,7 +53,7 @@ const FULL: Sizes = { roundMs: 3000, rounds: 5, trials: 20, keys: 100_000, bytes
 const QUICK: Sizes = { roundMs: 1200, rounds: 2, trials: 3, keys: 100_000, bytes: [256, 3072] };
 
 type Cell = LoadResult & { cpuMsPerOp: number; loadCpuMsPerOp: number };
-export type Side = { name: string; pids: () => number[]; connect: () => Promise<StoreClient> };
+type Side = { name: string; pids: () => number[]; connect: () => Promise<StoreClient> };
 type Pair = { ours: Cell; theirs: Cell };
 
 function passed(ratio: number, bar: { least?: number; most?: number }): string {
@@ -58,7 +61,7 @@ function passed(ratio: number, bar: { least?: number; most?: number }): string {
   return `${ratio <= (bar.most ?? 0) ? 'PASS' : 'MISSED'} (<= ${bar.most})`;
 }
 
-export async function measure(
+async function measure(
   side: Side,
   clients: number,
   roundMs: number,
@@ -227,28 +230,18 @@ async function longestGap(clients: StoreClient[], key: string, isOver: () => boo
   return last > end ? longest : NaN;
 }
 
-/** The signal sent to the leader. Signal 0 has no effect and serves as the baseline. */
-type Signal = 'SIGKILL' | 'SIGSTOP' | 'SIGTERM' | 0;
-type Disturbance = { name: string; signal: Signal; most: number | undefined };
+/** The signal sent to the leader. */
+type Signal = 'SIGKILL' | 'SIGSTOP' | 'SIGTERM';
+type Disturbance = { name: string; signal: Signal; most: number };
 const DISTURBANCES: Disturbance[] = [
   { name: 'kill -9', signal: 'SIGKILL', most: 0.4 },
   { name: 'SIGSTOP', signal: 'SIGSTOP', most: 0.5 },
-];
-/**
- * The leadership transfer and a baseline. The baseline shows how much of a pause comes from the machine itself, whose
- * disk sometimes stalls writes.
- */
-const HAND_OVER: Disturbance[] = [
-  { name: 'SIGTERM (leadership is handed over)', signal: 'SIGTERM', most: undefined },
-  { name: 'nothing, for 1.5 s', signal: 0, most: undefined },
 ];
 
 /** Returns the longest time without a successful write that this signal to the leader causes. */
 function pause(clients: StoreClient[], signal: Signal, hasEnded: () => boolean): Promise<number> {
   if (signal === 'SIGTERM') return longestGap(clients, 'trial', hasEnded);
-  if (signal !== 0) return untilServed(clients, 'trial');
-  const since = performance.now();
-  return longestGap(clients, 'trial', () => performance.now() - since > CALM_MS);
+  return untilServed(clients, 'trial');
 }
 
 export async function ourTrial(cluster: KontikiCluster, signal: Signal): Promise<number> {
@@ -261,7 +254,7 @@ export async function ourTrial(cluster: KontikiCluster, signal: Signal): Promise
   const ms = await pause(clients, signal, () => cluster.pidOf(leader) === 0);
   for (const client of clients) client.close();
   if (signal === 'SIGSTOP') process.kill(pid, 'SIGCONT');
-  else if (signal !== 0) {
+  else {
     while (cluster.pidOf(leader) !== 0) await sleep(20);
     cluster.launch(leader);
   }
@@ -280,7 +273,7 @@ export async function theirTrial(etcd: EtcdCluster, signal: Signal): Promise<num
   const ms = await pause(clients, signal, hasEnded);
   for (const client of clients) client.close();
   if (signal === 'SIGSTOP') member?.process.kill('SIGCONT');
-  else if (signal !== 0) {
+  else {
     while (!hasEnded()) await sleep(20);
     await etcd.restart(index);
   }
@@ -288,16 +281,11 @@ export async function theirTrial(etcd: EtcdCluster, signal: Signal): Promise<num
   return ms;
 }
 
-async function failover(
-  cluster: KontikiCluster,
-  etcd: EtcdCluster,
-  sizes: Sizes,
-  disturbances = [...DISTURBANCES, ...HAND_OVER],
-): Promise<void> {
+async function failover(cluster: KontikiCluster, etcd: EtcdCluster, sizes: Sizes): Promise<void> {
   console.log(`\n## The leader fails: until a put succeeds on a survivor, ${sizes.trials} trials each, in turns\n`);
   titles(['', 'Kontiki median ms', 'max', 'etcd median ms', 'max', 'ratio']);
   const bars: string[] = [];
-  for (const { name, signal, most } of disturbances) {
+  for (const { name, signal, most } of DISTURBANCES) {
     const ours: number[] = [];
     const theirs: number[] = [];
     for (let trial = 0; trial < sizes.trials; trial += 1) {
@@ -306,11 +294,7 @@ async function failover(
     }
     const ratio = median(ours) / median(theirs);
     row([name, median(ours), Math.max(...ours), median(theirs), Math.max(...theirs), ratio]);
-    if (most !== undefined) bars.push(`${name}: median ${ratio.toFixed(2)} x ${passed(ratio, { most })}`);
-    if (signal === 'SIGTERM') {
-      const ms = median(ours);
-      bars.push(`${name}: median ${ms.toFixed(0)} ms ${ms <= 20 ? 'PASS' : 'MISSED'} (<= 20 ms)`);
-    }
+    bars.push(`${name}: median ${ratio.toFixed(2)} x ${passed(ratio, { most })}`);
     if (signal === 'SIGKILL') {
       const max = Math.max(...ours);
       bars.push(`${name}: max ${max.toFixed(0)} ms ${max <= 1000 ? 'PASS' : 'MISSED'} (<= 1000 ms)`);
@@ -342,7 +326,11 @@ export async function fill(client: StoreClient, keys: number): Promise<void> {
 }
 
 /** Returns the time until a read of the key succeeds. */
-async function untilRead(connect: () => Promise<StoreClient>, key: string, serializable: boolean): Promise<number> {
+export async function untilRead(
+  connect: () => Promise<StoreClient>,
+  key: string,
+  serializable: boolean,
+): Promise<number> {
   const start = performance.now();
   for (;;) {
     let client: StoreClient | undefined;
@@ -370,10 +358,7 @@ async function memory(cluster: KontikiCluster, etcd: EtcdCluster, sides: [Side, 
   }
   await sleep(3000);
   const full = [rss(cluster.pids()), rss(theirPids())];
-  await idleCost(cluster, theirPids());
   const last = `fill/${sizes.keys - 1}`;
-
-  const one = await restartOfOne(cluster, etcd, last);
 
   for (const pid of cluster.pids()) process.kill(pid, 'SIGKILL');
   while (cluster.pids().some((pid) => pid !== 0)) await sleep(5);
@@ -394,50 +379,17 @@ async function memory(cluster: KontikiCluster, etcd: EtcdCluster, sides: [Side, 
   show('RSS before, MB', idle);
   show('RSS with the keys, MB', full, 0.9);
   show('RSS after a restart, MB', again);
-  show('one member killed, to its first local read, ms', one, 0.7);
   show('all killed, to the first linearizable read, ms', [ourAll, theirAll], 0.7);
 }
 
-/** Kills and restarts a follower, and returns the ms until it serves its first local read, for Kontiki and for etcd. */
-export async function restartOfOne(
-  cluster: KontikiCluster,
-  etcd: EtcdCluster,
-  key: string,
-): Promise<[ours: number, theirs: number]> {
-  const leader = await cluster.leader();
-  const one = cluster.shape.nodes.map(({ name }) => name).find((name) => name !== leader) ?? '';
-  process.kill(cluster.pidOf(one), 'SIGKILL');
-  while (cluster.pidOf(one) !== 0) await sleep(5);
-  cluster.launch(one);
-  const ourOne = await untilRead(() => cluster.client(one), key, true);
-  const index = ((await etcd.leader()) + 1) % 3;
-  await killMember(etcd, index);
-  etcd.launch(index);
-  const theirOne = await untilRead(() => etcd.client(index), key, true);
-  await cluster.untilReady();
-  return [ourOne, theirOne];
-}
-
-async function killMember(etcd: EtcdCluster, index: number): Promise<void> {
+export async function killMember(etcd: EtcdCluster, index: number): Promise<void> {
   const child = etcd.members[index]?.process;
   const exited = new Promise((resolve) => child?.once('exit', resolve));
   child?.kill('SIGKILL');
   await exited;
 }
 
-async function idleCost(cluster: KontikiCluster, theirPids: number[]): Promise<void> {
-  const seconds = 5;
-  const all = [...cluster.pids(), ...theirPids];
-  const before = all.map(cpuSeconds);
-  await sleep(seconds * 1000);
-  const percent = all.map((pid, i) => ((cpuSeconds(pid) - (before[i] ?? 0)) * 100) / seconds);
-  const text = (part: number[]): string => part.map((value) => value.toFixed(1)).join(', ');
-  console.log(
-    `\nIdle CPU, % of a core over ${seconds} s: Kontiki ${text(percent.slice(0, 3))}; etcd ${text(percent.slice(3))}`,
-  );
-}
-
-export interface Both {
+interface Both {
   kontiki: KontikiCluster;
   etcd: EtcdCluster;
   sides: [Side, Side];
@@ -445,9 +397,9 @@ export interface Both {
 }
 
 /** Starts three Kontiki nodes and three etcd members, and warms them up. */
-export async function startBoth(directory: string, { etcdTls }: { etcdTls: boolean }): Promise<Both> {
-  if (etcdPath === undefined)
-    throw new Error('etcd is not installed (Debian: etcd-server); there is nothing to compare with');
+async function startBoth(directory: string, { etcdTls }: { etcdTls: boolean }): Promise<Both> {
+  console.log(`Peer: etcd ${benchmarkEtcd().version}`);
+  bundleCheckout(OWN_CHECKOUT);
   const kontiki = await startKontiki(join(directory, 'kontiki'), PORT);
   let etcd: EtcdCluster | undefined;
   const close = async (): Promise<void> => {
@@ -499,6 +451,8 @@ function sizesOf({ quick, bytes, rounds, trials }: ConsensusOptions): Sizes {
 }
 
 export async function consensusBench(options: ConsensusOptions): Promise<void> {
+  const unknown = options.only.find((part) => !PARTS.includes(part));
+  if (unknown !== undefined) throw new Error(`--only has '${unknown}'; give some of ${PARTS.join()}`);
   const sizes = sizesOf(options);
   const wants = (part: string): boolean => options.only.length === 0 || options.only.includes(part);
   const directory = mkdtempSync(join(tmpdir(), 'kt-bench-'));
@@ -511,14 +465,12 @@ export async function consensusBench(options: ConsensusOptions): Promise<void> {
     const parts: [string, () => Promise<void>][] = [
       ['writes', () => writes(sides, sizes, options)],
       ['reads', () => reads(sides, sizes)],
-      ['api', () => userTable(kontiki, sides[1].connect, sizes)],
+      ['api', () => userTable(kontiki, sizes.roundMs)],
       ['failover', () => failover(kontiki, peer, sizes)],
-      ['handover', () => failover(kontiki, peer, sizes, HAND_OVER)],
       ['memory', () => memory(kontiki, peer, sides, sizes)],
     ];
     for (const [name, run] of parts) {
-      // The leadership transfer is not run again if the failover part runs, because it is that part's last row.
-      if (!wants(name) || (name === 'handover' && wants('failover'))) continue;
+      if (!wants(name)) continue;
       try {
         await run();
       } catch (error) {

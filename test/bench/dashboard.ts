@@ -123,7 +123,9 @@ async function measure(page: Page, { port }: RealServer): Promise<void> {
   page.on('response', count);
   await page.goto(`https://127.0.0.1:${port}/ui/#/list/core/pods`);
   await page.getByRole('status').getByText(PODS_SHOWN.toLocaleString('en'), { exact: true }).waitFor();
-  const paintMs = await page.evaluate(() => performance.getEntriesByName('first-contentful-paint')[0]?.startTime ?? 0);
+  const paintMs = await page.evaluate(
+    () => performance.getEntriesByName('first-contentful-paint')[0]?.startTime ?? NaN,
+  );
   page.off('response', count);
   // Measures the files' compressed size, as a release package serves them. This runs after the page has loaded, because
   // compression would block the server in this process.
@@ -171,7 +173,7 @@ async function processMb(page: Page): Promise<number> {
 /** Returns the renderer thread's busy time so far: in total, for scripts, and for layout and style. */
 async function busyMs(session: CDPSession): Promise<number[]> {
   const { metrics } = await session.send('Performance.getMetrics');
-  const of = (name: string): number => 1000 * (metrics.find((one) => one.name === name)?.value ?? 0);
+  const of = (name: string): number => 1000 * (metrics.find((one) => one.name === name)?.value ?? NaN);
   return [of('TaskDuration'), of('ScriptDuration'), of('LayoutDuration') + of('RecalcStyleDuration')];
 }
 

@@ -174,7 +174,7 @@ export async function databaseBench({ losses }: { losses: number }): Promise<voi
     }
     const [least, most] = [Math.min(...seconds), Math.max(...seconds)].map((one) => one.toFixed(1));
     console.log(
-      `${seconds.length} losses: the database answers after ${median(seconds).toFixed(1)} s (median), ${percentile(seconds, 90).toFixed(1)} s ` +
+      `${seconds.length} losses: the database answers after ${median(seconds).toFixed(1)} s (median), ${percentile(seconds, 0.9).toFixed(1)} s ` +
         `(90 %), ${least} to ${most} s; ${median(rates).toFixed(0)} transactions a second before`,
     );
     const [silent, moved, recovered] = [0, 1, 2].map((part) => median(parts.map((one) => one[part]!)).toFixed(0));

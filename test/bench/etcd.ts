@@ -1,9 +1,10 @@
-/** The system that benchmarks compare with: three members of Debian's etcd on loopback, and a minimal gRPC client. */
+/** The system that benchmarks compare with: three members of etcd on loopback, and a minimal gRPC client. */
 import { spawn, type ChildProcess } from 'node:child_process';
-import { existsSync, mkdirSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GrpcConnection } from './grpc.ts';
+import { benchmarkEtcd } from './peer-programs.ts';
 
 /** With `tls`, clients and members use TLS, as they do under Kubernetes. etcd generates the certificates itself. */
 export type EtcdSecurity = { tls?: boolean };
@@ -26,8 +27,6 @@ export interface EtcdClient {
   get: (key: string, options?: { serializable: boolean }) => Promise<void>;
   close: () => void;
 }
-
-export const etcdPath = ['/usr/bin/etcd', '/usr/local/bin/etcd'].find((path) => existsSync(path));
 
 function varint(value: number): number[] {
   const bytes: number[] = [];
@@ -142,7 +141,7 @@ export async function startEtcd(
       'error',
     );
     if (security.tls) args.push('--auto-tls', '--peer-auto-tls');
-    return spawn(etcdPath ?? 'etcd', args, { stdio: 'ignore' });
+    return spawn(benchmarkEtcd().path, args, { stdio: 'ignore' });
   };
   const members = names.map((name, i) => {
     const child = launch(i);

@@ -1,7 +1,8 @@
 /** A Kontiki cluster of three processes for the benchmarks, and clients of its peer links. */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { readAdminCredentials, sendRequestToNode } from '#src/cli/local/admin.ts';
@@ -12,7 +13,7 @@ import {
   type ClusterFileLayout,
   type ClusterTopology,
 } from '#src/cli/local/layout.ts';
-import { runningNodePid, spawnServer } from '#src/cli/local/processes.ts';
+import { runningNodePid, type spawnServer } from '#src/cli/local/processes.ts';
 import { fetchClusterStatus } from '#src/cli/commands/status.ts';
 import type { ClientCredentials } from '#src/cluster/cluster.ts';
 import { connectWireClient } from '#src/consensus/wire/client-links.ts';
@@ -25,8 +26,8 @@ import {
   STORE_CLIENT_PROPOSE_RPC,
   type StoreClientResult,
 } from '#src/node/membership/store-clients.ts';
+import { OWN_CHECKOUT } from './checkouts.ts';
 
-const project = fileURLToPath(new URL('../../', import.meta.url));
 const exec = promisify(execFile);
 const TIMEOUT_MS = 5000;
 const NO_BYTES = new Uint8Array(0);
@@ -43,6 +44,8 @@ export interface KontikiCluster {
   pids: () => number[];
   pidOf: (node: string) => number;
   leader: () => Promise<string>;
+  /** Returns all nodes, beginning with the leader. */
+  leaderFirst: () => Promise<ClusterTopology['nodes']>;
   /** Opens one connection to a node, on which all requests are multiplexed. */
   client: (node: string) => Promise<StoreClient>;
   /** Start a node that was killed; does not wait. */
@@ -55,12 +58,16 @@ export interface KontikiCluster {
 export async function startKontiki(
   directory: string,
   port: number,
-  checkout = project,
+  checkout = OWN_CHECKOUT,
   nodes = 3,
   flags: string[] = [],
 ): Promise<KontikiCluster> {
   const run = (...args: string[]): Promise<unknown> =>
     exec(process.execPath, ['src/main.ts', ...args, '--data', directory], { cwd: checkout, maxBuffer: 1 << 26 });
+  // A node must restart with the program and the V8 flags of its own checkout.
+  const processes = (await import(pathToFileURL(join(checkout, 'src/cli/local/processes.ts')).href)) as {
+    spawnServer: typeof spawnServer;
+  };
   await run('up', '--detach', '--port', String(port), '--nodes', String(nodes), '--runtime', 'process', ...flags);
   const layout = clusterFileLayoutOf(directory);
   const shape = readLocalTopology(layout);
@@ -124,8 +131,12 @@ export async function startKontiki(
     pidOf,
     pids: () => shape.nodes.map(({ name }) => pidOf(name)),
     leader,
+    async leaderFirst() {
+      const first = requireTopologyNode(shape, await leader());
+      return [first, ...shape.nodes.filter(({ name }) => name !== first.name)];
+    },
     client,
-    launch: (node) => void spawnServer(layout, node),
+    launch: (node) => void processes.spawnServer(layout, node),
     async untilReady() {
       for (let tries = 0; tries < 1500; tries += 1) {
         const status = await fetchClusterStatus(layout, shape);

@@ -1,40 +1,49 @@
 /**
- * `npm run bench -- kubernetes` runs the same load first on a real Kubernetes control plane (three etcd members, no
- * rate limits) and then on three Kontiki servers. Deployments of 100 Pods, each with a Service, start on fake nodes and
- * are replaced while another client writes. Creates are measured apart from that, in rounds that alternate between the
- * two, each on a new control plane after a warm-up. It prints results and asserts nothing.
+ * `npm run bench -- kubernetes` runs the same load on a real Kubernetes control plane (three etcd members, no rate
+ * limits) and on three Kontiki servers. In each round, each side gets a fresh control plane with fake nodes. Clients
+ * create ConfigMaps of 1 KB. Then Deployments of 100 Pods, each with a Service, start and are replaced while another
+ * client writes. Creates and rollouts each follow a warm-up.
+ *
+ * - The creates are counted out, and not limited by time, so every side begins its rollout with the same objects.
+ * - kube-apiserver spreads its requests over the members of etcd, so a third of them reach the leader. Kontiki's clients
+ *   are spread evenly over its servers for the same share. The fake nodes watch a follower.
+ * - Kubernetes has two advantages: it runs one API server instead of three, and its etcd speaks no TLS.
+ * - The load generator shares the cores with the servers, so its processor time is reported too.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import type { Node } from '#src/api/objects/node.ts';
 import { connect, type Connection } from '#test/kubernetes/connection.ts';
-import { CONFIG_MAPS } from './api-cluster.ts';
+import { configMap, CONFIG_MAPS } from './api-cluster.ts';
+import { type ComparisonOptions, type Contender, runComparison } from './comparison.ts';
 import { credentialsOf } from './credentials.ts';
 import { FAKE_LABEL, startFakeNodes, type FakeNodes } from './fake-nodes.ts';
-import { closedLoop, median, percentile, row, titles } from './load.ts';
+import { Http1Connection } from './http1.ts';
+import { median, percentile } from './load.ts';
 import { startOtherWriter } from './other-writer.ts';
-import { patientSender, type Send } from './patient-sender.ts';
-import { onPlane, type Plane, SIDES } from './planes.ts';
+import { patientSender, type Send, type Target } from './patient-sender.ts';
+import { describeKubernetes } from './peer-programs.ts';
+import { onPlane, type Plane } from './planes.ts';
 import { cpuOf, familyOf, memoryOf } from './processes.ts';
+import type { Note, Row } from './rounds.ts';
 
 const NAMESPACE = 'density';
 const DEPLOYMENTS = `/apis/apps/v1/namespaces/${NAMESPACE}/deployments`;
 const PODS_A_DEPLOYMENT = 100;
 const PHASE_MS_MAX = 900_000;
 const LOOK_MS = 50;
-const PROGRESS_MS = 20_000;
+const SETTLED_LOOK_MS = 500;
 const CONNECTIONS = 100;
-const CREATING_CLIENTS = [1, CONNECTIONS];
-const ROWS = ['run', 'replace', 'creates'];
-
-type Side = (typeof SIDES)[number];
+const SIDES = ['kubernetes', 'kontiki'];
+const PARTS = ['creates', 'run', 'replace'];
 
 interface Load {
   nodes: number;
   pods: number;
-  createsMs: number;
-  /** The number of control planes of each kind on which creates are measured. */
-  rounds: number;
-  rows: string[];
+  /** The number of creates by a single client. Its warm-up has a quarter as many. */
+  createsAlone: number;
+  /** The number of creates by 100 clients. Their warm-up has as many. */
+  createsTogether: number;
   /** Kontiki's setting `controllers.process`. */
   controllerProcess: string;
   /**
@@ -44,57 +53,110 @@ interface Load {
   servers: number;
 }
 
-/** The cells of one column, keyed by row title. */
-type Figures = Map<string, string | number>;
+const FULL: Load = {
+  nodes: 200,
+  pods: 3000,
+  createsAlone: 900,
+  createsTogether: 3000,
+  controllerProcess: 'auto',
+  servers: 3,
+};
+const QUICK: Load = { ...FULL, nodes: 20, pods: 200, createsAlone: 60, createsTogether: 200 };
+
+type Rows = ReturnType<typeof rowsOf>;
+
+function rowsOf({ pods }: Load, peer: string) {
+  const rate = (title: string): Row => ({ title, peer, better: 'higher' });
+  const cost = (title: string): Row => ({ title, peer, better: 'lower' });
+  const context = (title: string): Row => ({ title, peer });
+  const rollout = (what: string, goal?: Row['goal']) =>
+    ({
+      seconds: { ...cost(`${what}, s`), ...(goal && { goal }) },
+      cpu: cost(`${what}: processor time, s`),
+      generator: context(`${what}: load generator's processor time, s`),
+      p50: { ...cost(`${what}: another client's write, p50 ms`), isNoisy: true },
+      p99: { ...cost(`${what}: another client's write, p99 ms`), isNoisy: true, goal: { figure: 100 } },
+      slowest: context(`${what}: another client's write, slowest ms`),
+    }) satisfies Record<string, Row>;
+  const creates = (clients: string, times: number) => ({
+    rate: { ...rate(`creates a second, ${clients}`), goal: { times } },
+    cpu: cost(`a create, ${clients}: processor time, ms`),
+    generator: context(`a create, ${clients}: load generator's processor time, ms`),
+  });
+  return {
+    alone: {
+      ...creates('1 client', 1.5),
+      atLeader: rate('creates a second, 1 client, while at the leader'),
+      atFollower: rate('creates a second, 1 client, while at a follower'),
+    },
+    together: creates(`${CONNECTIONS} clients`, 3),
+    run: rollout(`${pods} Pods start`, { times: 5 }),
+    replace: rollout(`${pods} Pods are replaced`),
+    end: {
+      memory: cost('memory of all processes at the end, MB'),
+      largest: cost('memory of the largest process at the end, MB'),
+      notReady: context('nodes that became NotReady'),
+      repeated: context('requests that had to be repeated'),
+      elections: context('elections'),
+    },
+  };
+}
 
 /**
- * Runs the benchmark. `only` selects control planes and rows. If it names no control plane, all control planes are run,
- * and likewise for rows.
+ * Runs the benchmark. `only` selects control planes and parts. If it names no control plane, all control planes are
+ * run, and likewise for parts.
  */
-export async function kubernetesBench({ only, ...size }: Omit<Load, 'rows'> & { only: string[] }): Promise<void> {
-  const { nodes, pods, rounds } = size;
+export async function kubernetesBench(options: ComparisonOptions, sizes: Partial<Load>): Promise<void> {
+  const { quick, only } = options;
+  const load = { ...(quick ? QUICK : FULL), ...sizes };
+  const { nodes, pods } = load;
   if (!(pods > 0 && pods % PODS_A_DEPLOYMENT === 0))
     throw new Error(`--pods is ${pods}; give a multiple of ${PODS_A_DEPLOYMENT}`);
   // A rollout temporarily has 25% more Pods, and a node holds at most 110.
   const nodesMin = Math.ceil((1.25 * pods) / 110);
   if (!(Number.isInteger(nodes) && nodes >= nodesMin))
     throw new Error(`--nodes is ${nodes}; ${pods} Pods need at least ${nodesMin}`);
-  if (!(Number.isInteger(rounds) && rounds > 0)) throw new Error(`--rounds is ${rounds}; give a whole number from 1`);
-  const sides = SIDES.map((name) => name.toLowerCase());
-  const unknown = only.find((one) => ![...sides, ...ROWS].includes(one));
-  if (unknown !== undefined) throw new Error(`--only has '${unknown}'; give some of ${[...sides, ...ROWS].join()}`);
+  const unknown = only.find((one) => ![...SIDES, ...PARTS].includes(one));
+  if (unknown !== undefined) throw new Error(`--only has '${unknown}'; give some of ${[...SIDES, ...PARTS].join()}`);
   const chosen = (all: string[]): string[] => (all.some((one) => only.includes(one)) ? only : all);
-  const planes = SIDES.filter((name) => chosen(sides).includes(name.toLowerCase()));
-  const load = { ...size, rows: chosen(ROWS) };
-  const columns = planes.map((): Figures => new Map());
-  if (load.rows.includes('run') || load.rows.includes('replace'))
-    for (const [at, name] of planes.entries()) {
-      console.error(`${name} starts`);
-      columns[at] = await onSettledPlane(name, load, (plane) => measureRollouts(plane, load));
-    }
-  if (load.rows.includes('creates'))
-    for (const [at, figures] of (await measureCreatesInRounds(planes, load)).entries())
-      for (const [title, figure] of figures) columns[at]!.set(title, figure);
-  titles([`${pods} Pods on ${nodes} nodes`, ...planes]);
-  for (const title of new Set(columns.flatMap((column) => [...column.keys()])))
-    row([title, ...columns.map((column) => column.get(title) ?? 'not measured')]);
+  const isChosen = ({ role }: Contender): boolean => chosen(SIDES).includes(role === 'peer' ? 'kubernetes' : 'kontiki');
+  const parts = chosen(PARTS);
+  const rows = rowsOf(load, chosen(SIDES).includes('kubernetes') ? describeKubernetes() : 'none');
+  await runComparison(
+    {
+      name: 'kubernetes',
+      peerName: 'Kubernetes',
+      load,
+      isFullLoad: isDeepStrictEqual(load, FULL),
+      rows: Object.values(rows).flatMap((group) => Object.values<Row>(group)),
+      measure: (rounds, sides) =>
+        rounds.alternate(sides.filter(isChosen), (side, note) =>
+          onSettledPlane(side, load, (plane) => measureRound(plane, { load, parts, rows, note })),
+        ),
+    },
+    options,
+  );
 }
 
 /** A new control plane with its fake nodes, whose controllers have nothing left to do. */
 interface SettledPlane extends Plane {
   connection: Connection;
-  target: { port: number; tls: ReturnType<typeof credentialsOf> };
+  target: Target;
+  /** The Raft term before any load. */
+  firstTerm: number;
   send: Send;
   nodes: FakeNodes;
   /** The number of requests that `send` had to repeat. */
   repeated(): number;
 }
 
-function onSettledPlane<T>(side: Side, load: Load, use: (plane: SettledPlane) => Promise<T>): Promise<T> {
-  return onPlane(side, load, async (plane) => {
+function onSettledPlane<T>(side: Contender, load: Load, use: (plane: SettledPlane) => Promise<T>): Promise<T> {
+  const options = side.role === 'peer' ? {} : { ...load, checkout: side.checkout };
+  return onPlane(side.role === 'peer' ? 'Kubernetes' : 'Kontiki', options, async (plane) => {
+    const firstTerm = await plane.term();
     const connection = connect(plane.kubeconfig);
     let repeated = 0;
-    const target = { port: plane.port, tls: credentialsOf(plane.kubeconfig) };
+    const target = { ports: plane.ports, tls: credentialsOf(plane.kubeconfig) };
     const { send, close } = patientSender(target, { connections: CONNECTIONS, repeated: () => void (repeated += 1) });
     let nodes: FakeNodes | undefined;
     try {
@@ -102,7 +164,7 @@ function onSettledPlane<T>(side: Side, load: Load, use: (plane: SettledPlane) =>
       await send('POST', CONFIG_MAPS, { metadata: { name: 'probe' } });
       nodes = await startFakeNodes({ connection, send, count: load.nodes, namespace: NAMESPACE });
       await untilSettled(connection);
-      return await use({ ...plane, connection, target, send, nodes, repeated: () => repeated });
+      return await use({ ...plane, connection, target, firstTerm, send, nodes, repeated: () => repeated });
     } finally {
       nodes?.stop();
       close();
@@ -111,97 +173,133 @@ function onSettledPlane<T>(side: Side, load: Load, use: (plane: SettledPlane) =>
   });
 }
 
-/**
- * Returns the figures of each side. Only one control plane runs at a time, and the side that goes first alternates, so
- * that a change in the machine's speed affects both alike.
- */
-async function measureCreatesInRounds(sides: readonly Side[], load: Load): Promise<Figures[]> {
-  const rates = new Map(sides.map((side) => [side, [] as number[][]]));
-  for (let round = 1; round <= load.rounds; round += 1)
-    for (const side of round % 2 === 1 ? sides : sides.toReversed()) {
-      const perSecond = await onSettledPlane(side, load, (plane) => measureCreates(plane, load.createsMs));
-      console.error(`${side}, round ${round}: ${perSecond.map(Math.round).join(' / ')} creates a second`);
-      rates.get(side)!.push(perSecond);
-    }
-  return [...rates.values()].map((rounds) => {
-    const figures: Figures = new Map();
-    for (const [at, clients] of CREATING_CLIENTS.entries()) {
-      const all = rounds.map((round) => Math.round(round[at]!));
-      figures.set(`creates a second, ${clients} at once, median`, median(all));
-      figures.set(`creates a second, ${clients} at once, range`, `${Math.min(...all)} to ${Math.max(...all)}`);
-    }
-    return figures;
-  });
+interface Round {
+  load: Load;
+  parts: string[];
+  rows: Rows;
+  note: Note;
 }
 
-/** Returns the creates a second for each number in CREATING_CLIENTS. */
-async function measureCreates({ send }: SettledPlane, durationMs: number): Promise<number[]> {
+async function measureRound(plane: SettledPlane, round: Round): Promise<void> {
+  const { parts, rows, note } = round;
+  if (parts.includes('creates')) await measureCreates(plane, round);
+  const repeatedByWriter = parts.includes('run') || parts.includes('replace') ? await measureRollouts(plane, round) : 0;
+  const pids = familyOf(plane.pids);
+  note(rows.end.memory, memoryOf(pids));
+  note(rows.end.largest, Math.max(...pids.map((pid) => memoryOf([pid]))));
+  const events = '/api/v1/events?fieldSelector=reason=NodeNotReady,involvedObject.kind=Node';
+  note(rows.end.notReady, ((await plane.connection.send('GET', events)).body as { items: unknown[] }).items.length);
+  note(rows.end.repeated, plane.repeated() + repeatedByWriter);
+  note(rows.end.elections, (await plane.term()) - plane.firstTerm);
+}
+
+/** The elapsed time, and the processor time of the control plane and of this process, all in seconds. */
+type Cost = Record<'seconds' | 'cpu' | 'generator', number>;
+
+async function costOf({ pids }: Plane, work: () => Promise<unknown>): Promise<Cost> {
+  const cpuBefore = cpuOf(familyOf(pids));
+  const ownBefore = process.cpuUsage();
+  const beganMs = performance.now();
+  await work();
+  const seconds = (performance.now() - beganMs) / 1000;
+  const { user, system } = process.cpuUsage(ownBefore);
+  return { seconds, cpu: cpuOf(familyOf(pids)) - cpuBefore, generator: (user + system) / 1e6 };
+}
+
+async function measureCreates(plane: SettledPlane, { load, rows, note }: Round): Promise<void> {
+  const { ports, tls } = plane.target;
+  // Unlike `plane.send`, these connections repeat nothing, and count only a stored object as a success.
+  const links = Array.from({ length: CONNECTIONS }, (_, at) => new Http1Connection(ports[at % ports.length]!, tls));
   let created = 0;
-  const rateOf = async (clients: number): Promise<number> => {
-    const { perSecond, failed } = await closedLoop(clients, durationMs, async () => {
-      await send('POST', CONFIG_MAPS, { metadata: { name: `c-${(created += 1)}` }, data: { a: 'x'.repeat(1000) } });
-    });
-    if (failed > 0) throw new Error(`${failed} creates failed`);
-    return perSecond;
-  };
-  // The warm-up opens the connections, and lets the servers compile their code and fill their caches.
-  await rateOf(CONNECTIONS);
-  const rates: number[] = [];
-  for (const clients of CREATING_CLIENTS) rates.push(await rateOf(clients));
-  return rates;
+  async function create(clients: Http1Connection[], count: number): Promise<void> {
+    const last = created + count;
+    await Promise.all(
+      clients.map(async (link) => {
+        while (created < last) await link.send('POST', CONFIG_MAPS, configMap(`c-${(created += 1)}`, 1000));
+      }),
+    );
+  }
+  /** One client sends an equal share to each server in succession. Returns its creates a second at each. */
+  async function createAlone(count: number): Promise<number[]> {
+    const share = count / ports.length;
+    const rates: number[] = [];
+    for (const link of links.slice(0, ports.length)) {
+      const beganMs = performance.now();
+      await create([link], share);
+      rates.push((share * 1000) / (performance.now() - beganMs));
+    }
+    return rates;
+  }
+  async function measure(into: Rows['together'], work: () => Promise<unknown>): Promise<void> {
+    const before = created;
+    const { seconds, cpu, generator } = await costOf(plane, work);
+    const count = created - before;
+    note(into.rate, count / seconds);
+    note(into.cpu, (cpu * 1000) / count);
+    note(into.generator, (generator * 1000) / count);
+  }
+  try {
+    // A warm-up opens the connections, and lets the servers compile their code and fill their caches.
+    await create(links, load.createsTogether);
+    await measure(rows.together, () => create(links, load.createsTogether));
+    await createAlone(load.createsAlone / 4);
+    let rates: number[] = [];
+    await measure(rows.alone, async () => (rates = await createAlone(load.createsAlone)));
+    // After an election the first port may no longer be the leader's.
+    if (rates.length === 1 || (await plane.term()) !== plane.firstTerm) return;
+    note(rows.alone.atLeader, rates[0]!);
+    note(rows.alone.atFollower, median(rates.slice(1)));
+  } finally {
+    for (const link of links) link.close();
+  }
 }
 
-async function measureRollouts(plane: SettledPlane, { pods, rows }: Load): Promise<Figures> {
-  const { connection, target, send, nodes } = plane;
-  const figures: Figures = new Map();
-  let repeatedByWriter = 0;
+/** Returns the number of requests that the other client had to repeat. */
+async function measureRollouts(plane: SettledPlane, { load: { pods }, parts, rows, note }: Round): Promise<number> {
+  const { target, send, nodes } = plane;
+  let repeated = 0;
 
-  async function rollOut(title: string, version: string, change: (app: string) => Promise<unknown>): Promise<void> {
+  async function untilRunning(count: number, version: string): Promise<void> {
+    for (const endMs = performance.now() + PHASE_MS_MAX; !nodes.areRunning(count, version); await sleep(LOOK_MS))
+      if (performance.now() > endMs)
+        throw new Error(
+          `${nodes.running()} Pods run after ${PHASE_MS_MAX / 1000} s, and not ${count} of version ${version}`,
+        );
+  }
+
+  async function rollOut(into: Rows['run'], version: string, change: (app: string) => Promise<unknown>): Promise<void> {
     const endWriter = await startOtherWriter({ ...target, path: `${CONFIG_MAPS}/probe` });
-    console.error(`  waiting until ${title}`);
-    const cpuBefore = cpuOf(familyOf(plane.pids));
-    const beganMs = performance.now();
-    const progress = setInterval(() => console.error(`    ${nodes.running()} Pods run`), PROGRESS_MS).unref();
-    await Promise.all(Array.from({ length: pods / PODS_A_DEPLOYMENT }, (_, at) => change(`app-${at}`)));
-    for (; !nodes.areRunning(pods, version); await sleep(LOOK_MS))
-      if (performance.now() - beganMs > PHASE_MS_MAX)
-        throw new Error(`the Pods do not all run after ${PHASE_MS_MAX / 1000} s`);
-    clearInterval(progress);
-    note(`${title}, s`, (performance.now() - beganMs) / 1000);
-    note(`${title}: processor time, s`, cpuOf(familyOf(plane.pids)) - cpuBefore);
-    const { waitsMs, repeated: byWriter } = await endWriter();
-    repeatedByWriter += byWriter;
-    const waits = [0.5, 0.99, 1].map((share) => percentile(waitsMs, share).toFixed(0));
-    note(`${title}: another write, p50 / p99 / most ms`, waits.join(' / '));
+    const cost = await costOf(plane, async () => {
+      await Promise.all(Array.from({ length: pods / PODS_A_DEPLOYMENT }, (_, at) => change(`app-${at}`)));
+      await untilRunning(pods, version);
+    }).catch(async (error: unknown) => {
+      await endWriter();
+      throw error;
+    });
+    const writes = await endWriter();
+    repeated += writes.repeated;
+    for (const figure of ['seconds', 'cpu', 'generator'] as const) note(into[figure], cost[figure]);
+    note(into.p50, percentile(writes.waitsMs, 0.5));
+    note(into.p99, percentile(writes.waitsMs, 0.99));
+    note(into.slowest, percentile(writes.waitsMs, 1));
   }
 
-  /** Records a figure and prints it at once, so that a long run shows progress. */
-  function note(title: string, figure: string | number): void {
-    figures.set(title, figure);
-    console.error(`    ${title}: ${typeof figure === 'number' ? figure.toFixed(1) : figure}`);
-  }
+  await createApp(send, 'warm-up');
+  await untilRunning(PODS_A_DEPLOYMENT, '1');
+  await send('PATCH', `${DEPLOYMENTS}/warm-up`, { spec: { replicas: 0 } });
+  await untilRunning(0, '1');
 
-  const termBefore = await plane.term();
-  await rollOut('all run', '1', (app) => createApp(send, app));
+  await rollOut(rows.run, '1', (app) => createApp(send, app));
   const patch = { spec: { template: { metadata: { labels: { version: '2' } } } } };
-  if (rows.includes('replace'))
-    await rollOut('all are replaced', '2', (app) => send('PATCH', `${DEPLOYMENTS}/${app}`, patch));
-  note('memory of all processes, MB', memoryOf(familyOf(plane.pids)));
-  note('memory of the largest process, MB', Math.max(...familyOf(plane.pids).map((pid) => memoryOf([pid]))));
-  const { body } = await connection.send(
-    'GET',
-    '/api/v1/events?fieldSelector=reason=NodeNotReady,involvedObject.kind=Node',
-  );
-  note('nodes that became NotReady', String((body as { items: unknown[] }).items.length));
-  note('requests that had to be repeated', String(plane.repeated() + repeatedByWriter));
-  note('elections', String((await plane.term()) - termBefore));
-  return figures;
+  if (parts.includes('replace'))
+    await rollOut(rows.replace, '2', (app) => send('PATCH', `${DEPLOYMENTS}/${app}`, patch));
+  return repeated;
 }
 
 /** Waits until the controllers have created the namespace's ServiceAccount and removed the taints of new nodes. */
 async function untilSettled(connection: Connection): Promise<void> {
   for (const endMs = performance.now() + PHASE_MS_MAX; performance.now() < endMs;) {
-    await sleep(2000);
+    await sleep(SETTLED_LOOK_MS);
     const account = await connection.send('GET', `/api/v1/namespaces/${NAMESPACE}/serviceaccounts/default`);
     const { items } = (await connection.send('GET', '/api/v1/nodes')).body as { items?: Node[] };
     if (account.code === 200 && items?.every(({ spec }) => (spec?.taints ?? []).length === 0)) return;

@@ -12,13 +12,19 @@ export interface LoadResult {
   failed: number;
 }
 
-export function percentile(values: number[], p: number): number {
+export const NOT_MEASURED = 'not measured';
+
+/** Returns the value that this share of the values, from 0 to 1, lies below; NaN if there are none. */
+export function percentile(values: number[], share: number): number {
+  if (!(share >= 0 && share <= 1)) throw new RangeError(`the share is ${share}; give one from 0 to 1`);
   const sorted = values.toSorted((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * p))] ?? 0;
+  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? NaN;
 }
 
+/** Returns NaN if there are no values. */
 export function median(values: number[]): number {
-  return percentile(values, 0.5);
+  const sorted = values.toSorted((a, b) => a - b);
+  return ((sorted[(sorted.length - 1) >> 1] ?? NaN) + (sorted[sorted.length >> 1] ?? NaN)) / 2;
 }
 
 /** Runs `clients` concurrent clients for `durationMs`, each with one operation in flight. */
@@ -82,10 +88,14 @@ function ticksOf(pid: number, counters: number): number {
   return fields.slice(11, 11 + counters).reduce((sum, field) => sum + Number(field), 0);
 }
 
-export function row(cells: (string | number)[]): void {
-  const text = (cell: string | number): string =>
-    typeof cell === 'number' ? (Math.abs(cell) >= 100 ? cell.toFixed(0) : cell.toFixed(2)) : cell;
-  console.log(`| ${cells.map(text).join(' | ')} |`);
+export function formatFigure(figure: number | undefined): string {
+  if (figure === undefined || Number.isNaN(figure)) return NOT_MEASURED;
+  return figure.toFixed(Math.abs(figure) >= 100 || Number.isInteger(figure) ? 0 : 2);
+}
+
+/** Prints a line of a table. A figure that is undefined or NaN is printed as "not measured". */
+export function row(cells: (string | number | undefined)[]): void {
+  console.log(`| ${cells.map((cell) => (typeof cell === 'string' ? cell : formatFigure(cell))).join(' | ')} |`);
 }
 
 export function titles(names: string[]): void {

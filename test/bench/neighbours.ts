@@ -9,9 +9,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ApiCaller, apiCaller, type Caller } from '#test/support/api-caller.ts';
 import { type Seen, startBystander } from './bystander.ts';
+import { bundleCheckout, OWN_CHECKOUT } from './checkouts.ts';
 import { credentialsOf } from './credentials.ts';
-import { percentile, row, titles } from './load.ts';
+import { NOT_MEASURED, percentile, row, titles } from './load.ts';
 import { type Mistake, MISTAKES, type Neighbour } from './neighbour-mistakes.ts';
+import { describeKubernetes } from './peer-programs.ts';
 import { onPlane, type Plane, SIDES } from './planes.ts';
 import { familyOf, memoryOf } from './processes.ts';
 
@@ -45,6 +47,8 @@ export async function neighboursBench({ quick, only }: { quick: boolean; only: s
   const chosen = (all: string[]): string[] => (all.some((one) => only.includes(one)) ? only : all);
   const mistakes = Object.entries(MISTAKES).filter(([name]) => chosen(Object.keys(MISTAKES)).includes(name));
   const size = quick ? { playMs: 3000, scale: 0.2 } : { playMs: 10_000, scale: 1 };
+  bundleCheckout(OWN_CHECKOUT);
+  if (chosen(sides).includes('kubernetes')) console.log(`Peer: ${describeKubernetes()}\n`);
   titles(COLUMNS);
   for (const [name, mistake] of mistakes) {
     for (const side of SIDES.filter((one) => chosen(sides).includes(one.toLowerCase()))) {
@@ -102,7 +106,7 @@ async function measure(
     ...[seen.write, seen.read, seen.lease].map(latencies),
     String(failed.length),
     `${answers.served} / ${answers.refused}`,
-    (await longestTurnMs(plane))?.toFixed(0) ?? '-',
+    (await longestTurnMs(plane))?.toFixed(0) ?? NOT_MEASURED,
     String((await plane.term()) - termBefore),
     peakMb.toFixed(0),
   ];

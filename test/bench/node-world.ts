@@ -14,7 +14,7 @@ import { connectDockerEngine, pingDockerEngine } from '#src/drivers/docker/engin
 import { imageNameInContainerEngine } from '#src/drivers/engines/demo-image.ts';
 import { RUNTIME_DRIVER_LABELS } from '#src/drivers/engines/security.ts';
 import { untilStarted } from './engine-events.ts';
-import { median, row, titles } from './load.ts';
+import { median, NOT_MEASURED, row, titles } from './load.ts';
 import type { NodeTask } from './node.ts';
 import { createPods, type Pods } from './node-pods.ts';
 import { cpuOf, memoryOf, othersCpuSeconds, processesOf, sharedMemoryOf } from './processes.ts';
@@ -181,10 +181,13 @@ async function starts({ pods, swarm }: World): Promise<void> {
     const [pod, docker_, service] = costs.map(({ start }) => median(start)) as [number, number, number?];
     const shape = `${count}${hostNetwork ? ", in the machine's network" : ''}`;
     const ratio = pod / (service ?? NaN);
-    const toSwarm = service === undefined ? ['-', '-'] : [service, count > 1 ? verdict(ratio, BARS.toSwarm) : ratio];
-    const cpu = isOwn ? costs.map(({ cpuMs }) => median(cpuMs)) : ['-', '-', '-'];
+    const toSwarm =
+      service === undefined
+        ? [NOT_MEASURED, NOT_MEASURED]
+        : [service, count > 1 ? verdict(ratio, BARS.toSwarm) : ratio];
+    const cpu = isOwn ? costs.map(({ cpuMs }) => median(cpuMs)) : [NOT_MEASURED, NOT_MEASURED, NOT_MEASURED];
     row([shape, pod, docker_, verdict(pod / docker_, BARS.toDockerRun), ...toSwarm, ...cpu]);
-    removals.push([shape, ...costs.map(({ remove }) => median(remove)), ...(swarm ? [] : ['-'])]);
+    removals.push([shape, ...costs.map(({ remove }) => median(remove)), ...(swarm ? [] : [NOT_MEASURED])]);
   }
   console.log('\n## From delete until they are gone\n');
   titles(['Pods', 'removal, s', 'docker rm, s', 'Swarm, s']);
@@ -249,7 +252,11 @@ async function idle({ pods, pid }: World): Promise<void> {
       ((cpuOf(group) - (before[at] ?? 0)) * 100_000) / lastMs,
       memoryOf(group),
     ]);
-    row([String(count), ...cells, ...(isOwn ? [sharedMemoryOf(processesOf('containerd-shim'))] : ['-', '-', '-'])]);
+    row([
+      String(count),
+      ...cells,
+      ...(isOwn ? [sharedMemoryOf(processesOf('containerd-shim'))] : [NOT_MEASURED, NOT_MEASURED, NOT_MEASURED]),
+    ]);
   }
 }
 

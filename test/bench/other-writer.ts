@@ -9,7 +9,7 @@ import { patientSender, type Target } from './patient-sender.ts';
 
 const PAUSE_MS = 50;
 
-/** The number of connections, enough to reach both the leader and the followers. */
+/** The number of connections, which three servers share evenly. */
 const CONNECTIONS = 12;
 
 interface Setup extends Target {

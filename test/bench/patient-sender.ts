@@ -16,22 +16,26 @@ const REFUSED = /^(3\d\d|4(?!29)\d\d)$/;
 export type Send = (method: string, path: string, body?: unknown) => Promise<void>;
 
 export interface Target {
-  port: number;
+  /** The port of each API server. */
+  ports: number[];
   tls: Tls;
 }
 
-/** Creates a sender that rotates through its connections, and so through the servers behind a shared port. */
+/** Creates a sender that rotates through its connections, which are spread evenly over the servers. */
 export function patientSender(
-  { port, tls }: Target,
+  { ports, tls }: Target,
   { connections, repeated }: { connections: number; repeated: () => void },
 ): { send: Send; close: () => void } {
-  const all = Array.from({ length: connections }, () => ({ link: new Http1Connection(port, tls) }));
+  const all = Array.from({ length: connections }, (_, at) => {
+    const port = ports[at % ports.length]!;
+    return { port, link: new Http1Connection(port, tls) };
+  });
   const free = [...all];
   const waiting: ((slot: (typeof all)[number]) => void)[] = [];
 
   async function once(method: string, path: string, body: string): Promise<void> {
     const slot = free.shift() ?? (await new Promise<(typeof all)[number]>((resolve) => waiting.push(resolve)));
-    if (slot.link.isClosed) slot.link = new Http1Connection(port, tls);
+    if (slot.link.isClosed) slot.link = new Http1Connection(slot.port, tls);
     try {
       await slot.link.send(method, path, body);
     } finally {

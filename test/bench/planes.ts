@@ -1,22 +1,27 @@
 /** The two control planes that benchmarks compare: a real Kubernetes (three members of etcd, no rate limits), and servers of Kontiki. */
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { parse } from 'yaml';
 import { fetchClusterStatus } from '#src/cli/commands/status.ts';
 import { KUBERNETES_DEFAULT_TIMINGS } from '#src/node/settings/times.ts';
-import { findPrograms, startControlPlane } from '#test/kubernetes/control-plane.ts';
+import { startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { startKontiki } from './kontiki.ts';
+import { benchmarkPrograms } from './peer-programs.ts';
+import { inScratch, type Scratch } from './scratch.ts';
 
 /** A port below the kernel's ephemeral port range. */
 const PORT = 26_443;
+const USE_MS_MAX = 3_600_000;
 
 export const SIDES = ['Kubernetes', 'Kontiki'] as const;
 
 export interface Plane {
+  /** For Kontiki it names a follower, which is what two of three clients reach. */
   kubeconfig: string;
+  /** The port that all API servers share. Which of them gets a connection is up to the kernel. */
   port: number;
+  /** The port of each API server, beginning with the leader's. Kubernetes has one, which uses all members of etcd. */
+  ports: number[];
   pids: number[];
   /** Returns the current Raft term. */
   term(): Promise<number>;
@@ -25,11 +30,12 @@ export interface Plane {
    * measured.
    */
   probes?: string;
-  stop(): Promise<void>;
 }
 
 /** Options that apply only to the Kontiki control plane. */
 interface PlaneOptions {
+  /** The bundled checkout that runs. Defaults to this one. */
+  checkout?: string;
   /** The setting `controllers.process`. */
   controllerProcess?: string;
   /**
@@ -40,47 +46,31 @@ interface PlaneOptions {
   isProbed?: boolean;
 }
 
-/**
- * Starts a control plane in a temporary directory, and removes both after `use`. It also does so on a signal, because
- * Kontiki's servers are detached and would keep running.
- */
-export async function onPlane<T>(
+/** Starts a fresh control plane, and removes it after `use`. */
+export function onPlane<T>(
   side: (typeof SIDES)[number],
   options: PlaneOptions,
   use: (plane: Plane) => Promise<T>,
 ): Promise<T> {
-  const interrupted = Promise.withResolvers<never>();
-  interrupted.promise.catch(() => undefined); // A signal during startup takes effect after the start has finished, so that there is something to stop.
-  const interrupt = (signal: string): void => interrupted.reject(new Error(`ended by ${signal}`));
-  process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
-  const directory = mkdtempSync(join(tmpdir(), 'kontiki-bench-'));
-  let plane: Plane | undefined;
-  try {
-    plane = side === 'Kubernetes' ? await kubernetesPlane(directory) : await kontikiPlane(directory, options);
-    return await Promise.race([interrupted.promise, use(plane)]);
-  } finally {
-    await plane?.stop();
-    rmSync(directory, { recursive: true, force: true });
-    process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
-  }
+  const start = (scratch: Scratch) =>
+    side === 'Kubernetes' ? kubernetesPlane(scratch) : kontikiPlane(scratch, options);
+  return inScratch({ start, use, useMsMax: USE_MS_MAX });
 }
 
-async function kubernetesPlane(directory: string): Promise<Plane> {
-  const plane = await startControlPlane(findPrograms(), directory, PORT, { isBenchmark: true });
+async function kubernetesPlane({ directory, defer }: Scratch): Promise<Plane> {
+  const plane = await startControlPlane(benchmarkPrograms(), directory, PORT, { isBenchmark: true });
+  defer(() => plane.stop());
   async function term(): Promise<number> {
     const answer = await fetch(`http://127.0.0.1:${PORT + 1}/v3/maintenance/status`, { method: 'POST', body: '{}' });
     return Number(((await answer.json()) as { raftTerm?: string }).raftTerm);
   }
-  return { ...plane, port: PORT, pids: plane.pids ?? [], term };
+  return { kubeconfig: plane.kubeconfig, port: PORT, ports: [PORT], pids: plane.pids ?? [], term };
 }
 
 async function kontikiPlane(
-  directory: string,
-  { controllerProcess = 'auto', servers = 3, isProbed = false }: PlaneOptions,
+  { directory, defer }: Scratch,
+  { checkout, controllerProcess = 'auto', servers = 3, isProbed = false }: PlaneOptions,
 ): Promise<Plane> {
-  // Bundles the program as `npm start` does, because servers that run from the sources load modules in the middle of
-  // their work.
-  execFileSync(process.execPath, [fileURLToPath(new URL('../../.build/join.ts', import.meta.url))]);
   // Uses Kubernetes' timeouts, because a local cluster defaults to shorter ones than nodes on separate machines.
   const { leaseRenewMs, nodeGraceMs, podEvictionMs } = KUBERNETES_DEFAULT_TIMINGS;
   const settings = join(directory, 'settings.yaml');
@@ -89,14 +79,19 @@ async function kontikiPlane(
   const probes = join(directory, 'probes');
   const probing = { KT_LOOP_PROBE: probes, NODE_OPTIONS: `--import=${new URL('loop-probe.js', import.meta.url).href}` };
   if (isProbed) Object.assign(process.env, probing);
-  const cluster = await startKontiki(join(directory, 'data'), PORT + 100, undefined, servers, ['--config', settings]);
+  const cluster = await startKontiki(join(directory, 'data'), PORT + 100, checkout, servers, ['--config', settings]);
+  defer(cluster.close);
   const { layout, shape } = cluster;
+  const nodes = await cluster.leaderFirst();
+  const kubeconfig = join(directory, 'kubeconfig');
+  const config = parse(readFileSync(layout.kubeconfig, 'utf8')) as object;
+  writeFileSync(kubeconfig, JSON.stringify({ ...config, 'current-context': `kontiki-${nodes.at(-1)!.name}` }));
   return {
-    kubeconfig: layout.kubeconfig,
+    kubeconfig,
     port: shape.sharedPort,
+    ports: nodes.map(({ apiPort }) => apiPort),
     pids: cluster.pids(),
     term: async () => (await fetchClusterStatus(layout, shape)).term ?? NaN,
     ...(isProbed && { probes }),
-    stop: cluster.close,
   };
 }

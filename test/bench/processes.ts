@@ -46,6 +46,9 @@ export function processesOf(...names: string[]): number[] {
   return (names.length === 0 ? pids : pids.filter(isNamed)).map(Number);
 }
 
+export const commandLineOf = (pid: number): string[] =>
+  read(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')) ?? [];
+
 /** Reads a value of a process, and returns undefined if the process has exited. */
 function read<T>(look: () => T): T | undefined {
   try {

@@ -27,18 +27,24 @@ export async function schedulerBench(options: { quick: boolean; only: string[] }
 
 async function clusterTable(shapes: readonly SchedulerShape[]): Promise<void> {
   console.log('\n## Through Raft and watches\n');
-  titles(['workload', 'nodes', 'Pods', 'Pods/s', 'Pods a CPU second', 'p99 ms', 'floor', 'times the floor']);
+  titles(['workload', 'nodes', 'Pods', 'Pods/s', 'Pods a CPU second', 'p99 ms', "kube-scheduler's floor, Pods/s"]);
   for (const shape of shapes) {
     const { perSecond, perCpuSecond, p99Ms } = await clusterRun(shape);
-    const { floor } = shape;
-    const against = floor === undefined ? ['-', '-'] : [String(floor), perSecond / floor];
-    row([shape.name, String(shape.nodes), String(shape.measured.count), perSecond, perCpuSecond, p99Ms, ...against]);
+    row([
+      shape.name,
+      String(shape.nodes),
+      String(shape.measured.count),
+      perSecond,
+      perCpuSecond,
+      p99Ms,
+      shape.floor ?? 'none',
+    ]);
   }
 }
 
 function placementTable(shapes: readonly SchedulerShape[]): void {
   console.log('\n## Placement alone\n');
-  titles(['workload', 'nodes', 'Pods', 'Pods/s', 'Pods a CPU second', 'p50 ms', 'p99 ms', 'floor', 'times the floor']);
+  titles(['workload', 'nodes', 'Pods', 'Pods/s', 'Pods a CPU second', 'p50 ms', 'p99 ms']);
   for (const shape of shapes) {
     const { perSecond, perCpuSecond, times } = placement(shape);
     row([
@@ -49,8 +55,6 @@ function placementTable(shapes: readonly SchedulerShape[]): void {
       perCpuSecond,
       percentile(times, 0.5),
       percentile(times, 0.99),
-      shape.floor === undefined ? '-' : String(shape.floor),
-      shape.floor === undefined ? '-' : perCpuSecond / shape.floor,
     ]);
   }
 }

@@ -12,8 +12,9 @@ import { startCluster } from 'kontiki';
 import { parse } from 'yaml';
 import { findRandomFreeBasePort } from '#src/cli/local/preflight.ts';
 import { connect } from '#test/kubernetes/connection.ts';
-import { findPrograms, type Programs, startControlPlane } from '#test/kubernetes/control-plane.ts';
+import { type Programs, startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { median, row } from './load.ts';
+import { benchmarkPrograms, describeKubernetes } from './peer-programs.ts';
 import { cpuOf, familyOf, memoryOf } from './processes.ts';
 
 const DEFINITION: unknown = parse(readFileSync(new URL('../operators/crds/website.yaml', import.meta.url), 'utf8'));
@@ -37,7 +38,8 @@ type Sample = Record<keyof typeof FIGURES, number>;
 type Start = () => Promise<{ kubeconfig: string; stop(): Promise<void> }>;
 
 export async function startBench({ quick }: { quick: boolean }): Promise<void> {
-  const programs = findPrograms();
+  const programs = benchmarkPrograms();
+  console.log(`Peer: ${describeKubernetes()}\n`);
   const rounds = quick ? 1 : 7;
   const ours: Sample[] = [];
   const theirs: Sample[] = [];

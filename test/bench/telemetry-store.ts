@@ -16,6 +16,7 @@ import type { MetricSample, SeriesStore } from '#src/telemetry/series/series.ts'
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
+import { median } from './load.ts';
 
 export const SCRAPE_MS = 15_000;
 export const START_MS = Date.UTC(2026, 0, 1);
@@ -109,7 +110,8 @@ export function timeOf({ hours, stepMs }: Query, lastMs: number): QueryTime {
 
 interface QueryCost {
   firstMs: number;
-  medianMs: number;
+  /** The median of the later answers. Absent if the first was too slow to be repeated. */
+  medianMs?: number;
 }
 
 /** The number of times that a query is measured after its first run. */
@@ -129,7 +131,7 @@ export async function costOf(query: () => Promise<unknown>, spentMs: () => numbe
     allMs += costMs;
   }
   const [firstMs = 0, ...others] = times;
-  return { firstMs, medianMs: others.toSorted((a, b) => a - b)[others.length >> 1] ?? firstMs };
+  return { firstMs, ...(others.length > 0 && { medianMs: median(others) }) };
 }
 
 export interface StoreCost {
@@ -213,7 +215,7 @@ async function refreshed(store: SeriesStore, endMs: number): Promise<number> {
     times.push(cpuMs() - began);
   }
   // The first run is excluded, because it evaluates all steps.
-  return times.slice(1).toSorted((a, b) => a - b)[4] ?? 0;
+  return median(times.slice(1));
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

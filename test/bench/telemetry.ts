@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { hasPrometheus } from '#test/telemetry/promql-server.ts';
 import { row, titles } from './load.ts';
+import { versionOf } from './peer-programs.ts';
 import { ofPrometheus } from './telemetry-prometheus.ts';
 import { QUERIES, SCRAPE_MS, type StoreCost } from './telemetry-store.ts';
 
@@ -19,7 +20,8 @@ export async function telemetryBench({ quick }: { quick: boolean }): Promise<voi
   const series = quick ? 1000 : 10_000;
   const hours = quick ? 2 : 24;
   const directory = mkdtempSync(join(tmpdir(), 'kt-bench-'));
-  if (!hasPrometheus()) console.log('Prometheus is not installed (Debian: prometheus); its column stays empty');
+  if (hasPrometheus()) console.log(`Peer: Prometheus ${versionOf('prometheus')}`);
+  else console.log('Prometheus is not installed (Debian: prometheus)');
   try {
     const script = fileURLToPath(new URL('telemetry-store.ts', import.meta.url));
     const [{ stdout }, theirs] = await Promise.all([
@@ -46,7 +48,7 @@ function show(
   console.log(`\n## ${series} series every ${SCRAPE_MS / 1000} s for ${hours} hours\n`);
   titles(['', 'Kontiki', 'Prometheus']);
   const line = (title: string, value: (cost: StoreCost) => number): void =>
-    row([title, value(ours), theirs === undefined ? '-' : value(theirs)]);
+    row([title, value(ours), theirs && value(theirs)]);
   line('% of a core at this pace', ({ cpuSeconds: spent }) => (100 * spent) / (hours * 3600));
   line('processor µs a sample', ({ cpuSeconds: spent, samples }) => (spent * 1e6) / samples);
   line('memory MB, whole process', (cost) => cost.memoryMb);
@@ -59,7 +61,8 @@ function show(
   for (const [at, { title }] of QUERIES.entries()) {
     const own = ours.queries[at];
     const other = theirs?.queries[at];
-    row([title, own?.firstMs ?? 0, other?.firstMs ?? '-', own?.medianMs ?? 0, other?.medianMs ?? '-']);
+    row([title, own?.firstMs, other?.firstMs, own?.medianMs, other?.medianMs]);
   }
-  if (ours.againMs !== undefined) row([`${QUERIES[3].title}, a step later`, '-', '-', ours.againMs, '-']);
+  if (ours.againMs !== undefined)
+    row([`${QUERIES[3].title}, a step later`, undefined, undefined, ours.againMs, undefined]);
 }

@@ -31,9 +31,9 @@ export interface RunningCluster {
 }
 
 /** Finds the programs on PATH. Those that are missing are installed from conda-forge into the user's cache, once. */
-export const findPrograms = (): Programs => ({
+export const findPrograms = (etcd = findOrInstall('etcd')): Programs => ({
   kubernetes: dirname(findOrInstall('kube-apiserver')),
-  etcd: findOrInstall('etcd'),
+  etcd,
 });
 
 function findOrInstall(program: keyof typeof PACKAGES): string {
