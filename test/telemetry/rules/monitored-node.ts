@@ -79,7 +79,8 @@ export function monitoredNode(): MonitoredNode {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-alerts-'));
   const store = openSeriesStore({ path: join(directory, 'series'), log: memoryLog() });
   // With a clock of their own, the rules run only after the minute's samples are stored.
-  const [collecting, evaluating] = [byHand(), byHand()];
+  const collecting = byHand();
+  const evaluating = byHand();
   for (const hand of [collecting, evaluating]) hand.jump(START_MS);
   const { clock } = collecting;
   const others = [hostAndReceiverSamples(now), objectSamples(now)];
