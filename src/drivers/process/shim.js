@@ -273,11 +273,12 @@ child.on('spawn', () => {
   if (!isWanted()) kill(-Number(child.pid), 'SIGKILL');
 });
 child.stdin?.on('error', () => undefined); // A write error on stdin is ignored: it means that the program does not read its input.
+// The log listens first, so that it has every line that an attached client has seen.
+const outputs = Promise.all([collect(child.stdout, 'stdout'), collect(child.stderr, 'stderr')]);
 if (spec.stdin || spec.tty) {
   pass(child.stdout, 1);
   pass(child.stderr, 2);
 }
-const outputs = Promise.all([collect(child.stdout, 'stdout'), collect(child.stderr, 'stderr')]);
 child.on('exit', (code, signal) => {
   const number = signal ? constants.signals[signal] : undefined;
   const exit = { exitCode: code ?? 128 + (number ?? 0), ...(number ? { signal: number } : {}) };
