@@ -10,11 +10,13 @@ const QUALIFIED_LENGTH_MAX = 63;
 const LABEL_VALUE = `(${QUALIFIED})?`;
 const PORT_NAME_LENGTH_MAX = 15;
 
-const whole = (pattern: string) => new RegExp(`^${pattern}$`);
+/** Compiles a pattern for a whole string. Its groups do not capture, which is faster. */
+const whole = (pattern: string) => new RegExp(`^${pattern.replaceAll('(', '(?:')}$`);
 const LABEL_REGEXP = whole(LABEL);
 const SUBDOMAIN_REGEXP = whole(SUBDOMAIN);
 const LABEL_1035_REGEXP = whole(LABEL_1035);
 const QUALIFIED_REGEXP = whole(QUALIFIED);
+const PREFIXED_REGEXP = whole(`(${SUBDOMAIN}/)?${QUALIFIED}`);
 const LABEL_VALUE_REGEXP = whole(LABEL_VALUE);
 
 function maxLength(max: number): string {
@@ -78,6 +80,8 @@ export function dns1035LabelErrors(value: string): string[] {
 
 /** Validates a key of a label, annotation, resource or taint (`prefix/name`), and returns the problems. */
 export function qualifiedNameErrors(value: string): string[] {
+  // Every write checks each key of its labels, so a short valid key is recognised without splitting it.
+  if (value.length <= QUALIFIED_LENGTH_MAX && PREFIXED_REGEXP.test(value)) return [];
   const wrong: string[] = [];
   const parts = value.split('/');
   let name = parts[0] ?? '';
@@ -168,7 +172,8 @@ export function portNumberErrors(port: number): string[] {
   return port >= 1 && port <= 65535 ? [] : ['must be between 1 and 65535, inclusive'];
 }
 
-const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
+const OCTET = '([1-9]?\\d|1\\d\\d|2[0-4]\\d|25[0-5])';
+const IPV4 = whole([OCTET, OCTET, OCTET, OCTET].join('\\.'));
 
 export function isIpv4(value: string): boolean {
   return IPV4.test(value);

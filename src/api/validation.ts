@@ -1,42 +1,31 @@
 /**
  * Validates objects and reports problems with Kubernetes' messages. Rules get objects that were decoded by type and
- * defaulted, but required fields may still be missing. All rules are built from the basic checks in
- * validation/causes.ts, and run in two passes:
- *
- * 1. The rules of the kind (validation/rules.ts) apply to every write, including writes by Kontiki's own controllers
- *    and nodes.
- * 2. The tables by type (validation/fields/) apply to writes from outside the cluster. They skip Kontiki's own writes,
- *    which are the majority, and are derived from stored objects that an earlier release may have accepted.
- *
- * A new check goes into the table of its type, whether it reads one field or several. It goes into the rules of the
- * kind only if it compares an object with its stored version, or if Kontiki's own writes must obey it too. Do not move
- * a check between the passes: that changes the order of the messages, and whose writes are rejected.
+ * defaulted, but required fields may still be missing. All checks of a built-in type are in its row of the tables in
+ * validation/fields/. Metadata, which custom resources have too, is checked by validation/metadata.ts.
+ * Owns: which sections of the rows apply to which write.
+ * Read next: validation/fields/checks.ts (the shape of a row).
  */
 import { withImpliedValues } from './always-written.ts';
 import { ApiError, type StatusCause } from './api-error.ts';
 import { decodeObject } from './decode.ts';
 import type { ApiKind } from './kind.ts';
 import { deepEqual, type KubeObject } from './object.ts';
-import type { Pod } from './objects/pod.ts';
 import { VALIDATION_CAUSES_MAX, ValidationCauses } from './validation/causes.ts';
-import { validateEphemeralContainersUpdate } from './validation/ephemeral.ts';
 import { valueAtPath } from './validation/field-path.ts';
 import { validateMetadata, validateMetadataUpdate } from './validation/metadata.ts';
 import { toKubernetesCauses } from './validation/kubernetes-causes.ts';
-import { validatePodResize } from './validation/resize.ts';
-import { validatorsOfKind } from './validation/rules.ts';
-import { checkImmutableFields } from './validation/fields/changes.ts';
-import { checkFieldRules } from './validation/fields/walk.ts';
+import type { ChangeSection } from './validation/fields/checks.ts';
+import { checkChangeRules, checkValueRules } from './validation/fields/walk.ts';
 import { isIntegerOfWidth } from './scalars.ts';
 
 /** The problems of a new object after defaulting; empty when it is valid. `metadata.name` must be set already. */
 export function validateCreate(kind: ApiKind, object: KubeObject): StatusCause[] {
   const causes = new ValidationCauses();
   validateMetadata(causes, kind, object.metadata ?? {});
-  kind.custom?.validate(causes, object, undefined);
-  const { always, create } = validatorsOfKind(kind);
-  always?.(causes, object);
-  create?.(causes, object);
+  if (kind.custom === undefined) {
+    checkValueRules(causes, 'always', { kind, object });
+    checkChangeRules(causes, 'create', { kind, object });
+  } else kind.custom.validate(causes, object, undefined);
   return causes.list;
 }
 
@@ -48,10 +37,10 @@ export function validateNewMetadata(kind: ApiKind, object: KubeObject): StatusCa
 }
 
 /**
- * Validates an object against the tables of validation/fields/, omitting causes that are in `known` already. `current`
- * is undefined for a new object; values that it already has are accepted.
+ * Applies the additional checks for a write from outside the cluster, omitting causes that are in `known` already.
+ * `current` is undefined for a new object; values that it already has are accepted.
  */
-export function validateAgainstFieldRules(
+export function validateExternalWrite(
   kind: ApiKind,
   object: KubeObject,
   {
@@ -66,11 +55,12 @@ export function validateAgainstFieldRules(
     return causes.list;
   }
   const only = subresource === 'status' ? 'status' : undefined;
-  const rule = (found: ValidationCauses, one: KubeObject): void => checkFieldRules(found, kind.typeName, one, only);
+  const rule = (found: ValidationCauses, one: KubeObject): void =>
+    checkValueRules(found, 'external', { kind, object: one, only });
   if (current === undefined) rule(causes, object);
   else {
-    addNews(causes, rule, object, current);
-    checkImmutableFields(causes, `${kind.apiVersion} ${kind.kind}`, object, current);
+    addNewCauses(causes, rule, object, current);
+    checkChangeRules(causes, 'externalUpdate', { kind, object, current });
   }
   return causes.list.filter(
     (cause) => !known.some(({ field, reason }) => field === cause.field && reason === cause.reason),
@@ -96,10 +86,17 @@ function checkReplicas(
 }
 
 const CHANGE_THE_SPEC = new Set(['', 'scale', 'ephemeralcontainers', 'resize']);
+const SECTION_OF_SUBRESOURCE: ReadonlyMap<string, ChangeSection> = new Map([
+  ['', 'update'],
+  ['scale', 'update'],
+  ['approval', 'approval'],
+  ['ephemeralcontainers', 'ephemeralcontainers'],
+  ['resize', 'resize'],
+]);
 
 /**
  * Validates an update. `subresource` is '', 'status', 'scale' and so on. Subresources such as status cannot change the
- * spec, so for them only the metadata is compared, and the status is checked by the kind's rules.
+ * spec, so for them only the metadata is compared, and the status is checked by the section `status`.
  */
 export function validateUpdate(
   kind: ApiKind,
@@ -132,14 +129,12 @@ function causesOfUpdate(kind: ApiKind, updated: KubeObject, current: KubeObject,
     kind.custom.validate(causes, updated, current);
     return causes.list;
   }
-  const { always, update, status, approval } = validatorsOfKind(kind);
-  if (always !== undefined && CHANGE_THE_SPEC.has(subresource)) addNews(causes, always, updated, current);
-  if (subresource === '' || subresource === 'scale') update?.(causes, updated, current);
-  else if (subresource === 'ephemeralcontainers')
-    validateEphemeralContainersUpdate(causes, updated as Pod, current as Pod);
-  else if (subresource === 'resize') validatePodResize(causes, updated as Pod, current as Pod);
-  else if (subresource === 'approval') approval?.(causes, updated, current);
-  else status?.(causes, updated, current);
+  const always = (found: ValidationCauses, object: KubeObject): void =>
+    checkValueRules(found, 'always', { kind, object });
+  if (CHANGE_THE_SPEC.has(subresource)) addNewCauses(causes, always, updated, current);
+  const section = SECTION_OF_SUBRESOURCE.get(subresource);
+  if (section === undefined) checkValueRules(causes, 'status', { kind, object: updated, current });
+  else checkChangeRules(causes, section, { kind, object: updated, current });
   return causes.list;
 }
 
@@ -147,7 +142,7 @@ function causesOfUpdate(kind: ApiKind, updated: KubeObject, current: KubeObject,
  * Adds only the causes that are new in this update. A stored value that an earlier release accepted may remain even if
  * it is invalid today, or the object could not be changed at all.
  */
-function addNews(
+function addNewCauses(
   causes: ValidationCauses,
   rule: (causes: ValidationCauses, object: KubeObject) => void,
   updated: KubeObject,

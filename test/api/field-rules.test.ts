@@ -3,30 +3,60 @@ import test from 'ava';
 import { API_TYPE_SCHEMAS, findTypeSchema } from '#src/api/facts/facts.ts';
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { validateAgainstFieldRules } from '#src/api/validation.ts';
+import { validateCreate, validateExternalWrite } from '#src/api/validation.ts';
 import { checkEnumValue } from '#src/api/validation/fields/checks.ts';
 import { FIELD_RULE_TABLES } from '#src/api/validation/fields/walk.ts';
+import { type Json, kindNamed, makeObject } from '#test/support/api-object.ts';
 
 function fieldsRefused(
   kindName: string,
   object: object,
-  more: Parameters<typeof validateAgainstFieldRules>[2] = {},
+  more: Parameters<typeof validateExternalWrite>[2] = {},
 ): string {
   const kind = BUILT_IN_KINDS.find((one) => one.kind === kindName || `${one.apiVersion} ${one.kind}` === kindName)!;
-  const causes = validateAgainstFieldRules(kind, { metadata: { name: 'x', namespace: 'default' }, ...object }, more);
+  const causes = validateExternalWrite(kind, { metadata: { name: 'x', namespace: 'default' }, ...object }, more);
   return [...new Set(causes.map(({ field }) => field))].join(' ');
 }
 
+const ROWS = FIELD_RULE_TABLES.flatMap((table) => Object.entries(table));
+
 test('every row of the validation rule tables names an existing type and existing fields', (t) => {
-  for (const [end, { fields = {} }] of FIELD_RULE_TABLES.flatMap((table) => Object.entries(table))) {
+  for (const [end, { always, status, external }] of ROWS) {
     const type = findTypeSchema([...API_TYPE_SCHEMAS.keys()].find((name) => name.endsWith(`.${end}`)) ?? '');
     t.truthy(type, end);
-    for (const [names, rules] of Object.entries(fields))
-      for (const name of names.split(' ')) {
+    t.falsy(type?.byName.has('whole'), `${end} has no field that the key "whole" would hide`);
+    for (const [names, rules] of [always, status, external].flatMap((section) => Object.entries(section ?? {})))
+      for (const name of names === 'whole' ? [] : names.split(' ')) {
         t.truthy(type?.byName.get(name), `${end}.${name}`);
         if (rules.includes(checkEnumValue)) t.truthy(type?.byName.get(name)?.enum, `${end}.${name} lists its values`);
       }
   }
+});
+
+test('no type has two rows in the validation rule tables', (t) => {
+  const types = ROWS.map(([end]) => end);
+  t.deepEqual(
+    types.filter((end, index) => types.indexOf(end) < index),
+    [],
+  );
+});
+
+test('only the row of a kind has checks for creates and updates, since others would never run', (t) => {
+  for (const [end, { always: _always, status: _status, external: _external, ...changes }] of ROWS)
+    if (!BUILT_IN_KINDS.some(({ typeName }) => typeName.endsWith(`.${end}`))) t.deepEqual(changes, {}, end);
+});
+
+test('the rules of a type bind every writer, except where a field limits them to external writes', (t) => {
+  const nfs = { server: 'nas', path: 'relative' };
+  const refusedForAll = (name: string, spec: Json) => {
+    const kind = kindNamed('v1', name);
+    return validateCreate(kind, makeObject(kind, { spec })).map(({ field }) => field);
+  };
+  const volume = { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, nfs };
+  t.deepEqual(refusedForAll('PersistentVolume', volume), ['spec.nfs.path']);
+  const spec = { containers: [{ name: 'c', image: 'i' }], volumes: [{ name: 'v', nfs }] };
+  t.deepEqual(refusedForAll('Pod', spec), []);
+  t.is(fieldsRefused('Pod', { spec }), 'spec.volumes[0].nfs.path');
 });
 
 const C = 'containers[0]';

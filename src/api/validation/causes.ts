@@ -1,7 +1,6 @@
 /**
  * Collects the validation errors of an object, worded like Kubernetes' field errors. It also has the basic checks from
- * which all rules are built: the rules of a kind call them directly, and the rule tables call them through
- * fields/checks.ts.
+ * which all rules are built.
  */
 import type { StatusCause } from '../api-error.ts';
 import { deepEqual } from '../object.ts';
@@ -15,13 +14,13 @@ export const REDACTED_SECRET_TEXT = '<secret contents redacted>';
 
 export class ValidationCauses {
   readonly list: StatusCause[] = [];
-  readonly #silent = new Set<StatusCause>();
+  #silent: Set<StatusCause> | undefined;
 
   /**
    * Returns true if the cause's message omits the value, so that two different invalid values give the same message.
    */
   isSilent(cause: StatusCause): boolean {
-    return this.#silent.has(cause);
+    return this.#silent?.has(cause) === true;
   }
 
   required(field: string, detail?: string): void {
@@ -40,6 +39,7 @@ export class ValidationCauses {
 
   /** Reports one invalid-value cause for each detail. */
   invalidEach(field: string, value: unknown, details: readonly string[]): void {
+    if (details.length === 0) return;
     for (const detail of details) this.invalid(field, value, detail);
   }
 
@@ -125,7 +125,7 @@ export class ValidationCauses {
    * rejects it.
    */
   nonNegativeQuantity(field: string, value: string | undefined): void {
-    if (value !== undefined && isQuantity(value) && parseQuantity(value).nano < 0n)
+    if (value?.includes('-') === true && isQuantity(value) && parseQuantity(value).nano < 0n)
       this.invalid(field, value, 'must be greater than or equal to 0');
   }
 
@@ -155,7 +155,7 @@ export class ValidationCauses {
     if (this.list.length >= VALIDATION_CAUSES_MAX) return;
     const cause = { reason, message, field };
     this.list.push(cause);
-    if (isSilent) this.#silent.add(cause);
+    if (isSilent) (this.#silent ??= new Set()).add(cause);
   }
 }
 

@@ -8,7 +8,6 @@ import {
   pathSegmentNameErrors,
   qualifiedNameErrors,
 } from '../names.ts';
-import type { LabelSelector } from '../objects/reference.ts';
 import type { ValidationCauses } from './causes.ts';
 
 /** The maximum total size of an object's annotations, counting keys and values. */
@@ -156,41 +155,5 @@ export function validateMetadataUpdate(causes: ValidationCauses, updated: Object
     const names = added.map((name) => JSON.stringify(name)).join(', ');
     const text = `no new finalizers can be added if the object is being deleted, found new finalizers []string{${names}}`;
     causes.forbidden('metadata.finalizers', text);
-  }
-}
-
-/** Validates a label selector. Source: apimachinery pkg/apis/meta/v1/validation 1.36. */
-export function validateLabelSelector(causes: ValidationCauses, field: string, selector: LabelSelector): void {
-  validateLabels(causes, `${field}.matchLabels`, selector.matchLabels);
-  validateSelectorRequirements(causes, `${field}.matchExpressions`, selector.matchExpressions);
-}
-
-/**
- * Validates a selector that a controller must be able to use. Like Kubernetes, it adds a cause for the selector as a
- * whole.
- */
-export function validateControllerSelector(causes: ValidationCauses, field: string, selector: LabelSelector): void {
-  const before = causes.list.length;
-  validateLabelSelector(causes, field, selector);
-  if (causes.list.length > before) causes.invalid(field, selector, 'invalid label selector');
-}
-
-export function validateSelectorRequirements(
-  causes: ValidationCauses,
-  field: string,
-  requirements: LabelSelector['matchExpressions'] = [],
-): void {
-  for (const [index, { key, operator, values }] of requirements.entries()) {
-    const path = `${field}[${index}]`;
-    const count = values?.length ?? 0;
-    causes.invalidEach(`${path}.key`, key ?? '', qualifiedNameErrors(key ?? ''));
-    if (operator === 'In' || operator === 'NotIn') {
-      if (count === 0) causes.required(`${path}.values`, "must be specified when `operator` is 'In' or 'NotIn'");
-    } else if (operator === 'Exists' || operator === 'DoesNotExist') {
-      if (count > 0)
-        causes.forbidden(`${path}.values`, "may not be specified when `operator` is 'Exists' or 'DoesNotExist'");
-    } else causes.invalid(`${path}.operator`, operator ?? '', 'not a valid selector operator');
-    for (const [at, value] of (values ?? []).entries())
-      causes.invalidEach(`${path}.values[${at}]`, value, labelValueErrors(value));
   }
 }

@@ -1,7 +1,7 @@
-/** Constants and small predicates that the validation rules of several kinds share. */
+/** Constants and small functions that the validation rules of several kinds share. */
+import type { Container } from '../objects/container.ts';
+import type { PodSpec } from '../objects/pod.ts';
 import { isQuantity, parseQuantity } from '../quantity.ts';
-
-export const PORT_PROTOCOLS = ['SCTP', 'TCP', 'UDP'];
 
 /** The resources that a container can ask for without a domain in their name. */
 export const CONTAINER_RESOURCE_PATTERN = /^(?:cpu|memory|ephemeral-storage|hugepages-.+)$/;
@@ -17,3 +17,11 @@ export const isFractionalQuantity = (amount: string): boolean =>
 /** Returns true for a relative path that stays below its starting folder. */
 export const isContainedRelativePath = (path: string): boolean =>
   !path.startsWith('/') && !path.split('/').includes('..');
+
+/** Returns all containers of a Pod, each with its field path. */
+export function containersWithFieldPaths(field: string, spec: PodSpec): [field: string, container: Container][] {
+  const all: [string, Container][] = [];
+  for (const group of ['initContainers', 'containers', 'ephemeralContainers'] as const)
+    spec[group]?.forEach((container, index) => all.push([`${field}.${group}[${index}]`, container]));
+  return all;
+}

@@ -3,7 +3,7 @@ import type { CsiControllerCapability } from '#src/api/csi-volumes.ts';
 import type { CSINodeDriver } from '#src/api/objects/storage.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { validateLabels } from '#src/api/validation/metadata.ts';
-import { validateCsiNode } from '#src/api/validation/storage.ts';
+import { checkValueRules } from '#src/api/validation/fields/walk.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 
@@ -109,7 +109,8 @@ function callerOf(plugins: Plugins, plugin: PluginInfo): CsiNodeDriverClient['ca
  */
 function refuseNonsense(shown: CSINodeDriver, topology: Record<string, string>): void {
   const causes = new ValidationCauses();
-  validateCsiNode(causes, { metadata: {}, spec: { drivers: [shown] } });
+  const object = { metadata: {}, spec: { drivers: [shown] } };
+  checkValueRules(causes, 'always', { kind: { kind: 'CSINode', typeName: 'io.k8s.api.storage.v1.CSINode' }, object });
   validateLabels(causes, 'accessibleTopology', topology);
   const [first] = causes.list;
   if (first !== undefined) throw new Fault('KUBELET_PLUGIN', `${first.field}: ${first.message}`, 'later');

@@ -5,7 +5,7 @@ import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
-import { applyResizeToPodSpec } from '#src/api/validation/resize.ts';
+import { applyResizeToPodSpec } from '#src/api/validation/fields/pod-resize.ts';
 import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { admissionOptionsOf, thenMaybeAsync } from './admission/admission.ts';

@@ -18,7 +18,7 @@ import type {
   TokenReview,
 } from '#src/api/objects/access.ts';
 import { isFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
-import { invalidObjectError, validateAgainstFieldRules } from '#src/api/validation.ts';
+import { invalidObjectError, validateExternalWrite } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isSelectorOperator } from '#src/api/validation/vocabulary.ts';
 import type { AuthorizationQuery, Rbac } from './authorization-queries.ts';
@@ -58,7 +58,7 @@ export function isReviewKind(kind: ApiKind): boolean {
 /** Returns the review with its result in `status`. @throws ApiError 400, 422 for an invalid review. */
 export async function evaluateReview(question: Question, nowMs: number): Promise<NamedObject> {
   const { kind, object } = question;
-  const causes = validateAgainstFieldRules(kind, object);
+  const causes = validateExternalWrite(kind, object);
   if (causes.length > 0) throw invalidObjectError(kind, '', causes);
   const answer = ANSWERERS[`${kind.apiVersion} ${kind.kind}`]?.(question);
   const status = await (answer as Promise<unknown>);

@@ -9,7 +9,7 @@ import { applyDefaults } from '#src/api/defaults.ts';
 import {
   invalidObjectError,
   validateCreate,
-  validateAgainstFieldRules,
+  validateExternalWrite,
   validateNewMetadata,
   validateUpdate,
 } from '#src/api/validation.ts';
@@ -125,7 +125,7 @@ function causesOf(
     ...validateDeviceResourceFields({ view, kind }, object, old),
   ];
   if (isExternalWrite(draft))
-    causes.push(...validateAgainstFieldRules(kind, object, { current: old, subresource, known: causes }));
+    causes.push(...validateExternalWrite(kind, object, { current: old, subresource, known: causes }));
   return causes;
 }
 

@@ -10,7 +10,7 @@ import { findKindByName, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ValidationCauses } from '#src/api/validation/causes.ts';
-import { validatorsOfKind } from '#src/api/validation/rules.ts';
+import { rulesOfType } from '#src/api/validation/fields/walk.ts';
 import { withRestoreValidation } from '#src/backups/restore-executor.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { share, wrongValues } from '#test/kubernetes/requests/fields.ts';
@@ -97,10 +97,10 @@ test.serial('a stored Deployment still gets its Pods after a new validation rule
     ['apps/v1', 'ReplicaSet', 'spec.template.spec'],
     ['apps/v1', 'Deployment', 'spec.template.spec'],
   ] as const) {
-    const rules = validatorsOfKind(findKindByName(apiVersion, name)!);
+    const rules = rulesOfType(findKindByName(apiVersion, name)!.typeName);
     const before = { create: undefined, update: undefined, ...rules };
     const rule = (causes: ValidationCauses) => causes.invalid(`${path}.containers[0].image`, 'busybox', 'needs a tag');
-    Object.assign(rules, { create: rule, update: rule });
+    Object.assign(rules, { create: [rule], update: [rule] });
     t.teardown(() => void Object.assign(rules, before));
   }
   await run(admin.patch(DEPLOYMENTS, 'web', merge({ spec: { replicas: 2 } }), place));

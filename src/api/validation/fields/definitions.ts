@@ -17,15 +17,15 @@ const SCHEMA = 'io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSch
 const REASONS = ['FieldValueDuplicate', 'FieldValueForbidden', 'FieldValueInvalid', 'FieldValueRequired'];
 
 export const CRD_FIELD_RULES: FieldRuleTable = {
-  'apiextensions.v1.CustomResourceDefinition': { whole: [approval] },
-  'apiextensions.v1.CustomResourceDefinitionVersion': { whole: [schemaRoot] },
-  'apiextensions.v1.JSONSchemaProps': { fields: { additionalProperties: [schemaOrBoolean] } },
+  'apiextensions.v1.CustomResourceDefinition': { external: { whole: [approval] } },
+  'apiextensions.v1.CustomResourceDefinitionVersion': { external: { whole: [schemaRoot] } },
+  'apiextensions.v1.JSONSchemaProps': { external: { additionalProperties: [schemaOrBoolean] } },
   'apiextensions.v1.ValidationRule': {
-    fields: {
+    external: {
       message: [mustSatisfy((text: string) => /^[^\r\n]+$/.test(text.trim()), 'must be one line that is not blank')],
       reason: [mustBeOneOf(...REASONS)],
+      whole: [messageOfLongRule],
     },
-    whole: [messageOfLongRule],
   },
 };
 

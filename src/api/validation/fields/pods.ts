@@ -1,64 +1,134 @@
-/**
- * Validation rules for the fields of Pods and their containers. Those for users and profiles are in security.ts, and
- * those for volumes in storage.ts.
- */
-import { configMapKeyErrors, dns1123SubdomainErrors, envVarNameErrors, labelValueErrors } from '../../names.ts';
-import type { Container, Probe, VolumeMount } from '../../objects/container.ts';
-import type { NodeSelectorTerm, PodAffinityTerm, TopologySpreadConstraint } from '../../objects/placement.ts';
+/** Validation rules for Pods and their templates. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
+import { dns1123SubdomainErrors, qualifiedNameErrors } from '../../names.ts';
+import type { Container, EphemeralContainer } from '../../objects/container.ts';
+import type { TopologySpreadConstraint } from '../../objects/placement.ts';
 import type { Pod, PodSpec, PodTemplateSpec } from '../../objects/pod.ts';
+import type { StatefulSet } from '../../objects/workloads.ts';
 import type { ValidationCauses } from '../causes.ts';
-import { validateNodeSelector, validateToleration } from '../pod.ts';
-import { isContainedRelativePath } from '../vocabulary.ts';
+import { validateAnnotations, validateLabels } from '../metadata.ts';
+import { containersWithFieldPaths } from '../vocabulary.ts';
+import { checkPodAnnotations, checkProfileAnnotations } from './annotations.ts';
 import {
-  mustBeAtLeast,
-  mustHaveAtMostBytes,
-  mustBeBetween,
-  checkContainerResourceName,
-  checkEachItem,
+  CHECK_EMPTY_STRING,
   CHECK_EVEN_IF_EMPTY,
-  mustSetExactlyOne,
-  checkIpAddress,
-  checkMapKeys,
-  checkEnumValue,
+  checkContainerResourceName,
+  type CheckContext,
   checkDnsLabel,
-  mustSatisfy,
+  checkDnsSubdomain,
+  checkEachItem,
+  checkIpAddress,
+  checkIpSyntax,
+  checkMapKeys,
+  checkMapValues,
   checkNonNegativeQuantity,
-  mustBeOneOf,
   checkQualifiedName,
   FIELD_REQUIRED,
-  checkDnsSubdomain,
-  makeStringFieldCheck,
-  mustHaveUniqueItems,
-  mustBeUniqueBy,
-  checkMapValues,
+  type FieldCheck,
   type FieldRuleTable,
-  type TypeFieldRules,
+  incompleteIf,
+  invalidIf,
+  makeStringFieldCheck,
+  mustBeBetween,
+  mustBeOneOf,
+  mustBeUniqueBy,
+  mustHaveAtMostBytes,
+  mustSatisfy,
+  mustSetExactlyOne,
+  onlyIf,
+  requiredIf,
+  SKIP_TYPE_RULES,
 } from './checks.ts';
+import { validatePodResize } from './pod-resize.ts';
+import { validateEphemeralContainersUpdate, validatePodUpdate } from './pod-updates.ts';
+import { checkContainersFitPod, checkPodResources } from './resources.ts';
+import { checkHostProcesses, checkHostSysctls, checkPodOsFields, checkUserNamespace } from './security.ts';
+import { checkPodStatus } from './status.ts';
 
-const RULES_MAX = 20;
-const KEY_SELECTOR: TypeFieldRules = {
-  fields: { name: [checkDnsSubdomain], key: [makeStringFieldCheck(configMapKeyErrors)] },
-};
-const ENV_SOURCE: TypeFieldRules = {
-  fields: { name: [FIELD_REQUIRED, makeStringFieldCheck((name) => dns1123SubdomainErrors(name.replace(/-$/, 'a')))] },
-};
-const localPath = mustSatisfy(isContainedRelativePath, "must be a relative path without '..'");
+export const PREEMPTION_POLICY_RULES = [
+  requiredIf(({ preemptionPolicy }: PodSpec) => preemptionPolicy === ''),
+  mustBeOneOf('Never', 'PreemptLowerPriority'),
+];
 
 export const POD_FIELD_RULES: FieldRuleTable = {
+  'core.v1.Pod': {
+    external: {
+      whole: [
+        gatesBeforeNode,
+        noEphemeralClaimReference,
+        imagesOfVolumes,
+        checkPodAnnotations,
+        checkProfileAnnotations,
+        checkPodStatus,
+      ],
+    },
+    create: [startsWithoutEphemeralContainers],
+    update: [validatePodUpdate],
+    externalUpdate: [sameQosClass],
+    ephemeralcontainers: [validateEphemeralContainersUpdate],
+    resize: [validatePodResize],
+  },
+  'core.v1.PodTemplateSpec': {
+    always: { whole: [templateMetadata] },
+    external: { whole: [noEphemeralContainers, checkPodAnnotations] },
+  },
   'core.v1.PodSpec': {
-    fields: {
+    always: {
+      volumes: [mustBeUniqueBy('name')],
+      containers: [FIELD_REQUIRED],
+      initContainers: [checkEachItem(probesOnlyInSidecar)],
+      ephemeralContainers: [targetsExist],
+      whole: [containerAndVolumeNames, ownNameservers],
+      restartPolicy: [CHECK_EMPTY_STRING, mustBeOneOf('Always', 'OnFailure', 'Never')],
+      dnsPolicy: [CHECK_EMPTY_STRING, mustBeOneOf('ClusterFirst', 'ClusterFirstWithHostNet', 'Default', 'None')],
+      preemptionPolicy: PREEMPTION_POLICY_RULES,
+      activeDeadlineSeconds: [mustBeBetween(1, 2 ** 31 - 1)],
+      'serviceAccountName nodeName runtimeClassName': [checkDnsSubdomain],
+      // A StatefulSet gives each Pod its own hostname and subdomain, whatever the template says.
+      'hostname subdomain': [onlyIf((_spec, { kind }) => kind !== 'StatefulSet'), checkDnsLabel],
+      shareProcessNamespace: [
+        invalidIf(
+          (spec: PodSpec) => spec.shareProcessNamespace === true && spec.hostPID === true,
+          'ShareProcessNamespace and HostPID cannot both be enabled',
+        ),
+      ],
+      nodeSelector: [validateLabels],
+      'tolerations topologySpreadConstraints affinity securityContext dnsConfig hostAliases readinessGates': [],
+      schedulingGates: [gateNames],
+      // checkPodResources applies the rules of the type.
+      resources: [SKIP_TYPE_RULES],
+    },
+    external: {
       hostnameOverride: [mustHaveAtMostBytes(64), checkDnsSubdomain],
       priorityClassName: [checkDnsSubdomain],
       overhead: [checkMapKeys(checkContainerResourceName), checkMapValues(checkNonNegativeQuantity)],
       resourceClaims: [mustBeUniqueBy('name')],
-      topologySpreadConstraints: [spreadOnce],
+      topologySpreadConstraints: [uniqueSpreadConstraints],
+      whole: [
+        hostNames,
+        hostPorts,
+        references,
+        sleepsWithinGracePeriod,
+        restartsForResize,
+        hooksOnlyInSidecar,
+        checkPodOsFields,
+        checkUserNamespace,
+        checkHostSysctls,
+        checkHostProcesses,
+        checkPodResources,
+        checkContainersFitPod,
+      ],
     },
-    whole: [hostNames, hostPorts, references, sleeps, restartsForResize, hooksOfInit],
   },
-  'core.v1.Pod': { whole: [gatesBeforeNode, ownClaims, imagesOfVolumes] },
-  'core.v1.HostAlias': { fields: { ip: [checkIpAddress] } },
+  'core.v1.HostAlias': {
+    always: { ip: [CHECK_EVEN_IF_EMPTY, checkIpSyntax], hostnames: [checkEachItem(checkDnsSubdomain)] },
+    external: { ip: [checkIpAddress] },
+  },
   'core.v1.PodDNSConfig': {
-    fields: {
+    always: {
+      nameservers: [atMost(3, 'nameservers'), checkEachItem(checkIpSyntax)],
+      searches: [atMost(32, 'search paths'), checkEachItem(makeStringFieldCheck(searchDomainErrors))],
+    },
+    external: {
       nameservers: [checkEachItem(checkIpAddress)],
       searches: [
         mustSatisfy(
@@ -68,94 +138,103 @@ export const POD_FIELD_RULES: FieldRuleTable = {
       ],
     },
   },
-  'core.v1.PodTemplateSpec': { whole: [noEphemeralContainers] },
-  'core.v1.PodOS': { fields: { name: [FIELD_REQUIRED, mustBeOneOf('linux', 'windows')] } },
+  'core.v1.PodDNSConfigOption': {
+    always: { whole: [incompleteIf(({ name }: { name?: string }) => !name, 'must not be empty')] },
+  },
+  'core.v1.PodReadinessGate': { always: { conditionType: [CHECK_EVEN_IF_EMPTY, checkQualifiedName] } },
+  'core.v1.PodOS': { external: { name: [FIELD_REQUIRED, mustBeOneOf('linux', 'windows')] } },
   'core.v1.PodResourceClaim': {
-    fields: {
+    external: {
       name: [FIELD_REQUIRED, checkDnsLabel],
       'resourceClaimName resourceClaimTemplateName': [checkDnsSubdomain],
+      whole: [mustSetExactlyOne('resourceClaimName', 'resourceClaimTemplateName')],
     },
-    whole: [mustSetExactlyOne('resourceClaimName', 'resourceClaimTemplateName')],
-  },
-  'core.v1.Container': {
-    fields: {
-      restartPolicy: [mustBeOneOf('Always', 'Never', 'OnFailure')],
-      resizePolicy: [mustHaveUniqueItems('resourceName')],
-      readinessProbe: [noGraceOfItsOwn],
-    },
-    whole: [restartRules],
-  },
-  'core.v1.Lifecycle': { fields: { stopSignal: [checkEnumValue] } },
-  'core.v1.ContainerResizePolicy': {
-    fields: {
-      resourceName: [FIELD_REQUIRED, mustBeOneOf('cpu', 'memory')],
-      restartPolicy: [FIELD_REQUIRED, mustBeOneOf('NotRequired', 'RestartContainer')],
-    },
-  },
-  'core.v1.ContainerRestartRule': {
-    fields: {
-      action: [CHECK_EVEN_IF_EMPTY, mustBeOneOf('Restart', 'RestartAllContainers')],
-      exitCodes: [FIELD_REQUIRED],
-    },
-  },
-  'core.v1.ContainerRestartRuleOnExitCodes': {
-    // The limit on `values` counts items, but its error is "Too long", as it originally was in Kubernetes.
-    fields: { operator: [CHECK_EVEN_IF_EMPTY, mustBeOneOf('In', 'NotIn')], values: [mustHaveAtMostBytes(255)] },
-  },
-  'core.v1.ResourceRequirements': { fields: { claims: [mustHaveUniqueItems('name', 'request')] } },
-  'core.v1.ResourceClaim': { fields: { name: [FIELD_REQUIRED], request: [checkDnsLabel] } },
-  'core.v1.EnvFromSource': {
-    fields: { prefix: [makeStringFieldCheck(envVarNameErrors)] },
-    whole: [mustSetExactlyOne('configMapRef', 'secretRef')],
-  },
-  'core.v1.ConfigMapEnvSource': ENV_SOURCE,
-  'core.v1.SecretEnvSource': ENV_SOURCE,
-  'core.v1.ConfigMapKeySelector': KEY_SELECTOR,
-  'core.v1.SecretKeySelector': KEY_SELECTOR,
-  'core.v1.FileKeySelector': {
-    fields: { volumeName: [FIELD_REQUIRED, checkDnsLabel], key: [FIELD_REQUIRED], path: [FIELD_REQUIRED, localPath] },
-  },
-  'core.v1.VolumeMount': {
-    fields: { mountPropagation: [checkEnumValue], subPathExpr: [localPath] },
-    whole: [oneSubPath],
-  },
-  'core.v1.GRPCAction': { fields: { port: [mustBeBetween(1, 65_535)] } },
-  'core.v1.HTTPHeader': {
-    fields: {
-      name: [
-        CHECK_EVEN_IF_EMPTY,
-        mustSatisfy(
-          (name: string) => /^[-A-Za-z0-9]+$/.test(name),
-          "a valid HTTP header must consist of alphanumeric characters or '-'",
-        ),
-      ],
-    },
-  },
-  'core.v1.Toleration': { fields: { operator: [mustBeOneOf('Equal', 'Exists')] }, whole: [validateToleration] },
-  'core.v1.NodeSelector': { whole: [validateNodeSelector, requiredValues] },
-  'core.v1.NodeSelectorTerm': { whole: [nodeNames] },
-  'core.v1.PodAffinityTerm': {
-    fields: {
-      namespaces: [checkEachItem(checkDnsLabel)],
-      'matchLabelKeys mismatchLabelKeys': [checkEachItem(checkQualifiedName)],
-    },
-    whole: [keysNeedSelector, keysOnce],
-  },
-  'core.v1.TopologySpreadConstraint': {
-    fields: {
-      matchLabelKeys: [checkEachItem(checkQualifiedName)],
-      minDomains: [mustBeAtLeast(1)],
-      'nodeAffinityPolicy nodeTaintsPolicy': [checkEnumValue],
-    },
-    whole: [keysNeedSelector, keysOnce, domainsAreRequired],
   },
 };
 
-/** Returns all containers of a Pod, each with its field path. */
-export function containersWithFieldPaths(field: string, spec: PodSpec): [field: string, container: Container][] {
-  return (['initContainers', 'containers', 'ephemeralContainers'] as const).flatMap((group) =>
-    (spec[group] ?? []).map((one, index): [string, Container] => [`${field}.${group}[${index}]`, one]),
-  );
+function atMost(most: number, what: string): FieldCheck {
+  return mustSatisfy((items: string[]) => items.length <= most, `must not have more than ${most} ${what}`);
+}
+
+/** Unlike a host name, a search domain may contain underscores or be the root (since Kubernetes 1.34). */
+function searchDomainErrors(domain: string): string[] {
+  return domain === '.' ? [] : dns1123SubdomainErrors(domain.replace(/\.$/, '').replaceAll('_', 'x'));
+}
+
+function gateNames(causes: ValidationCauses, field: string, gates: { name?: string }[]): void {
+  const names = new Set<string>();
+  for (const [index, { name = '' }] of gates.entries()) {
+    causes.invalidEach(`${field}[${index}]`, name, qualifiedNameErrors(name));
+    causes.unique(`${field}[${index}]`, name, names);
+  }
+}
+
+function templateMetadata(causes: ValidationCauses, field: string, { metadata }: PodTemplateSpec): void {
+  validateLabels(causes, `${field}.labels`, metadata?.labels);
+  validateAnnotations(causes, `${field}.annotations`, metadata?.annotations);
+}
+
+function startsWithoutEphemeralContainers(causes: ValidationCauses, { spec }: Pod): void {
+  if (spec?.ephemeralContainers?.length) causes.forbidden('spec.ephemeralContainers', 'cannot be set on create');
+}
+
+/** The QoS class may be set or removed, but not changed. */
+function sameQosClass(causes: ValidationCauses, { status }: Pod, current: Pod): void {
+  if (status?.qosClass !== undefined)
+    causes.unchanged('status.qosClass', status.qosClass, current.status?.qosClass ?? status.qosClass);
+}
+
+function ownNameservers(causes: ValidationCauses, field: string, { dnsPolicy, dnsConfig }: PodSpec): void {
+  if (dnsPolicy !== 'None' || dnsConfig?.nameservers?.length) return;
+  const path = `${field}.dnsConfig${dnsConfig === undefined ? '' : '.nameservers'}`;
+  causes.required(path, 'must provide at least one DNS nameserver when `dnsPolicy` is None');
+}
+
+/** Checks that the names of all containers differ, and that the volumes which they use exist. */
+function containerAndVolumeNames(
+  causes: ValidationCauses,
+  field: string,
+  spec: PodSpec,
+  { kind, object }: CheckContext,
+): void {
+  const volumes = new Set(spec.volumes?.map(({ name }) => name));
+  if (kind === 'StatefulSet')
+    for (const { metadata } of (object as StatefulSet).spec?.volumeClaimTemplates ?? [])
+      volumes.add(metadata?.name ?? '');
+  const names = new Set<string>();
+  for (const group of ['containers', 'initContainers', 'ephemeralContainers'] as const)
+    spec[group]?.forEach((container, index) => {
+      const path = `${field}.${group}[${index}]`;
+      causes.unique(`${path}.name`, container.name, names);
+      container.volumeMounts?.forEach(({ name }, at) => {
+        if (!volumes.has(name)) causes.notFound(`${path}.volumeMounts[${at}].name`, name);
+      });
+      if (container.volumeDevices === undefined) return;
+      const devices = new Set<string>();
+      for (const [at, { name }] of container.volumeDevices.entries()) {
+        if (!volumes.has(name)) causes.notFound(`${path}.volumeDevices[${at}].name`, name);
+        else if (devices.has(name)) causes.invalid(`${path}.volumeDevices[${at}].name`, name, 'must be unique');
+        devices.add(name);
+      }
+    });
+}
+
+function probesOnlyInSidecar(causes: ValidationCauses, field: string, container: Container): void {
+  for (const probe of ['livenessProbe', 'readinessProbe', 'startupProbe'] as const)
+    if (container[probe] !== undefined && container.restartPolicy !== 'Always')
+      causes.forbidden(`${field}.${probe}`, 'may not be set for init containers without restartPolicy=Always');
+}
+
+function targetsExist(
+  causes: ValidationCauses,
+  field: string,
+  ephemeral: EphemeralContainer[],
+  { parent }: CheckContext,
+): void {
+  const { containers = [], initContainers = [] } = parent as Partial<PodSpec>;
+  const names = new Set([...containers, ...initContainers].map(({ name }) => name));
+  for (const [index, { targetContainerName: target }] of ephemeral.entries())
+    if (target && !names.has(target)) causes.notFound(`${field}[${index}].targetContainerName`, target);
 }
 
 function hostNames(causes: ValidationCauses, field: string, spec: PodSpec): void {
@@ -191,7 +270,7 @@ function gatesBeforeNode(causes: ValidationCauses, _root: string, { spec }: Pod)
  * Checks that no volume references the claim of one of the Pod's own ephemeral volumes. That claim is named after the
  * Pod, and is deleted with it.
  */
-function ownClaims(causes: ValidationCauses, _root: string, { metadata, spec }: Pod): void {
+function noEphemeralClaimReference(causes: ValidationCauses, _root: string, { metadata, spec }: Pod): void {
   const volumes = spec?.volumes ?? [];
   for (const [index, { persistentVolumeClaim: claim }] of volumes.entries())
     if (claim && volumes.some(({ name, ephemeral }) => ephemeral && claim.claimName === `${metadata.name}-${name}`))
@@ -208,7 +287,7 @@ function imagesOfVolumes(causes: ValidationCauses, _root: string, { spec }: Pod)
     if (image !== undefined && !image.reference) causes.required(`spec.volumes[${index}].image.reference`);
 }
 
-function hooksOfInit(causes: ValidationCauses, field: string, { initContainers = [] }: PodSpec): void {
+function hooksOnlyInSidecar(causes: ValidationCauses, field: string, { initContainers = [] }: PodSpec): void {
   for (const [index, { lifecycle, restartPolicy }] of initContainers.entries())
     if (lifecycle !== undefined && restartPolicy !== 'Always')
       causes.forbidden(
@@ -256,7 +335,7 @@ function references(causes: ValidationCauses, field: string, spec: PodSpec): voi
   }
 }
 
-function sleeps(causes: ValidationCauses, field: string, spec: PodSpec): void {
+function sleepsWithinGracePeriod(causes: ValidationCauses, field: string, spec: PodSpec): void {
   const { terminationGracePeriodSeconds: grace = Infinity } = spec;
   for (const [path, { lifecycle }] of containersWithFieldPaths(field, spec))
     for (const hook of ['postStart', 'preStop'] as const) {
@@ -270,88 +349,14 @@ function sleeps(causes: ValidationCauses, field: string, spec: PodSpec): void {
     }
 }
 
-function noGraceOfItsOwn(
-  causes: ValidationCauses,
-  field: string,
-  { terminationGracePeriodSeconds: grace }: Probe,
-): void {
-  if (grace !== undefined)
-    causes.invalid(`${field}.terminationGracePeriodSeconds`, grace, 'must not be set for readinessProbes');
-}
-
-function restartRules(
-  causes: ValidationCauses,
-  field: string,
-  { restartPolicy, restartPolicyRules = [] }: Container,
-): void {
-  if (restartPolicyRules.length > 0 && restartPolicy === undefined)
-    causes.required(`${field}.restartPolicy`, 'must specify restartPolicy when restart rules are used');
-  causes.atMostItems(`${field}.restartPolicyRules`, restartPolicyRules, RULES_MAX);
-}
-
-function oneSubPath(causes: ValidationCauses, field: string, { subPath, subPathExpr }: VolumeMount): void {
-  if (subPath && subPathExpr)
-    causes.invalid(`${field}.subPathExpr`, subPathExpr, 'subPathExpr and subPath are mutually exclusive');
-}
-
-/** Rejects values in a required node selector term that no label can have, since the term would never match. */
-function requiredValues(
-  causes: ValidationCauses,
-  field: string,
-  { nodeSelectorTerms = [] }: { nodeSelectorTerms?: NodeSelectorTerm[] },
-): void {
-  for (const [index, { matchExpressions = [] }] of nodeSelectorTerms.entries())
-    for (const [at, { values: given = [] }] of matchExpressions.entries())
-      for (const [position, value] of given.entries())
-        causes.invalidEach(
-          `${field}.nodeSelectorTerms[${index}].matchExpressions[${at}].values[${position}]`,
-          value,
-          labelValueErrors(value),
-        );
-}
-
-function nodeNames(causes: ValidationCauses, field: string, { matchFields = [] }: NodeSelectorTerm): void {
-  for (const [index, { values: names = [] }] of matchFields.entries())
-    for (const [at, name] of names.entries())
-      causes.invalidEach(`${field}.matchFields[${index}].values[${at}]`, name, dns1123SubdomainErrors(name));
-}
-
-function keysNeedSelector(causes: ValidationCauses, field: string, term: Record<string, unknown>): void {
-  for (const list of ['matchLabelKeys', 'mismatchLabelKeys'])
-    if (term[list] !== undefined && term['labelSelector'] === undefined)
-      causes.forbidden(`${field}.${list}`, 'must not be specified when labelSelector is not set');
-}
-
-/**
- * Checks that the user's selector does not also use a key of matchLabelKeys. One occurrence in the selector is allowed,
- * because a new Pod's keys have already been merged into it (match-label-keys.ts).
- */
-function keysOnce(causes: ValidationCauses, field: string, term: Partial<PodAffinityTerm>): void {
-  const { labelSelector: { matchLabels = {}, matchExpressions = [] } = {}, matchLabelKeys = [] } = term;
-  for (const [index, key] of matchLabelKeys.entries()) {
-    const at = `${field}.matchLabelKeys[${index}]`;
-    if (term.mismatchLabelKeys?.includes(key))
-      causes.invalid(at, key, 'exists in both matchLabelKeys and mismatchLabelKeys');
-    const uses = [...Object.keys(matchLabels), ...matchExpressions.map((one) => one.key)].filter(
-      (used) => used === key,
-    );
-    if (uses.length > 1) causes.invalid(at, key, 'exists in both matchLabelKeys and labelSelector');
-  }
-}
-
 /** Rejects duplicate topology spread constraints. Like Kubernetes, it reports the earlier of the two. */
-function spreadOnce(causes: ValidationCauses, field: string, constraints: TopologySpreadConstraint[]): void {
+function uniqueSpreadConstraints(
+  causes: ValidationCauses,
+  field: string,
+  constraints: TopologySpreadConstraint[],
+): void {
   const pairs = constraints.map(({ topologyKey, whenUnsatisfiable }) => `{${topologyKey}, ${whenUnsatisfiable}}`);
   const last = new Map(pairs.map((pair, index) => [pair, index]));
   for (const [index, pair] of pairs.entries())
     if (last.get(pair) !== index) causes.duplicate(`${field}[${index}]`, pair);
-}
-
-function domainsAreRequired(
-  causes: ValidationCauses,
-  field: string,
-  { minDomains, whenUnsatisfiable }: TopologySpreadConstraint,
-): void {
-  if (minDomains !== undefined && whenUnsatisfiable !== 'DoNotSchedule')
-    causes.invalid(`${field}.minDomains`, minDomains, 'can only use minDomains if whenUnsatisfiable=DoNotSchedule');
 }

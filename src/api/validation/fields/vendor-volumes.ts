@@ -8,21 +8,22 @@ import {
   checkEnumValue,
   checkMapKeys,
   FIELD_REQUIRED,
+  type FieldRules,
   type FieldRuleTable,
   mustBeBetween,
   mustSatisfy,
-  type TypeFieldRules,
+  type TypeRules,
 } from './checks.ts';
 
 type Source = Record<string, unknown>;
 
-const needs = (names: string, fields: TypeFieldRules['fields'] = {}): TypeFieldRules => ({
-  fields: { [names]: [FIELD_REQUIRED], ...fields },
+const needs = (names: string, fields: FieldRules = {}): TypeRules => ({
+  external: { [names]: [FIELD_REQUIRED], ...fields },
 });
 const partition = [mustBeBetween(0, 255)];
 
 /** The rules for volume sources that have a second type for PersistentVolumes. */
-const TWICE: Record<string, TypeFieldRules> = {
+const WITH_PERSISTENT_TYPE: Record<string, TypeRules> = {
   AzureFile: needs('secretName shareName'),
   CephFS: needs('monitors'),
   Cinder: needs('volumeID'),
@@ -44,18 +45,18 @@ const TWICE: Record<string, TypeFieldRules> = {
 
 export const VENDOR_VOLUME_FIELD_RULES: FieldRuleTable = {
   ...Object.fromEntries(
-    Object.entries(TWICE).flatMap(([name, rules]) => [
+    Object.entries(WITH_PERSISTENT_TYPE).flatMap(([name, rules]) => [
       [`core.v1.${name}VolumeSource`, rules],
       [`core.v1.${name}PersistentVolumeSource`, rules],
     ]),
   ),
   'core.v1.AWSElasticBlockStoreVolumeSource': needs('volumeID', { partition }),
-  'core.v1.AzureDiskVolumeSource': {
-    ...needs('diskName diskURI', { 'cachingMode kind': [checkEnumValue] }),
+  'core.v1.AzureDiskVolumeSource': needs('diskName diskURI', {
+    'cachingMode kind': [checkEnumValue],
     whole: [diskUri],
-  },
-  'core.v1.FCVolumeSource': { fields: { lun: partition }, whole: [fibreChannel] },
-  'core.v1.FlockerVolumeSource': { whole: [dataset] },
+  }),
+  'core.v1.FCVolumeSource': { external: { lun: partition, whole: [fibreChannel] } },
+  'core.v1.FlockerVolumeSource': { external: { whole: [dataset] } },
   'core.v1.GCEPersistentDiskVolumeSource': needs('pdName', { partition }),
   'core.v1.GitRepoVolumeSource': needs('repository', {
     directory: [mustSatisfy(isContainedRelativePath, "must be a relative path without '..'")],

@@ -147,9 +147,9 @@ export function admissionConfigKind(resource: string): ApiKind {
 const OWN_WRITER = /^system:(?!serviceaccount:|anonymous$)/;
 
 /**
- * Whether a write comes from outside the cluster's own components. Only such writes are checked against the tables of
- * field rules. The cluster's components derive objects from stored objects, which a release with fewer rules may have
- * accepted: the Pods of an old template, or the mirror of a running Pod. ratchet.ts covers all other rules.
+ * Whether a write comes from outside the cluster's own components. Only such writes get the `external` checks of the
+ * validation tables. The cluster's components derive objects from stored objects, which a release with fewer rules may
+ * have accepted: the Pods of an old template, or the mirror of a running Pod. ratchet.ts covers all other rules.
  */
 export function isExternalWrite({ identity, isChecked }: Pick<ApiWriteDraft, 'identity' | 'isChecked'>): boolean {
   return isChecked !== true && !OWN_WRITER.test(identity.user);

@@ -1,18 +1,19 @@
 /**
- * Validation rules for the downward API, a Pod's references to its own fields. Source: Kubernetes 1.36
- * pkg/apis/core/validation/validation.go.
+ * The checks for the downward API, a Pod's references to its own fields. Variables and files may reference different
+ * fields. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go.
  */
-import { qualifiedNameErrors } from '../names.ts';
-import type { ObjectFieldSelector, ResourceFieldSelector } from '../objects/volume.ts';
-import type { ValidationCauses } from './causes.ts';
+import { qualifiedNameErrors } from '../../names.ts';
+import type { DownwardAPIVolumeFile, ObjectFieldSelector, ResourceFieldSelector } from '../../objects/volume.ts';
+import type { ValidationCauses } from '../causes.ts';
+import type { FieldCheck } from './checks.ts';
 
 /** The Pod fields that environment variables may reference. */
-export const DOWNWARD_ENV_FIELDS = [
+const DOWNWARD_ENV_FIELDS = [
   ...['metadata.name', 'metadata.namespace', 'metadata.uid', 'spec.nodeName', 'spec.serviceAccountName'],
   ...['status.hostIP', 'status.hostIPs', 'status.podIP', 'status.podIPs'],
 ];
 /** The Pod fields that downward API volume files may reference. */
-export const DOWNWARD_FILE_FIELDS = [
+const DOWNWARD_FILE_FIELDS = [
   ...['metadata.annotations', 'metadata.labels', 'metadata.name', 'metadata.namespace', 'metadata.uid'],
 ];
 /** All field paths that the API recognises, whether or not they can be used. */
@@ -35,7 +36,26 @@ const BYTE_UNITS = [
   ...['k', 'M', 'G', 'T', 'P', 'E', 'Ki', 'Mi', 'Gi', 'Ti', 'Pi', 'Ei'].map((unit) => `1${unit}`),
 ];
 
-export function validateFieldRef(
+export const checkEnvFieldRef: FieldCheck = (causes, field, selector) =>
+  validateFieldRef(causes, field, selector, DOWNWARD_ENV_FIELDS);
+
+export const checkEnvResourceRef: FieldCheck = (causes, field, selector) =>
+  validateResourceFieldRef(causes, field, selector, false);
+
+export function checkDownwardFileSource(
+  causes: ValidationCauses,
+  field: string,
+  { fieldRef, resourceFieldRef }: DownwardAPIVolumeFile,
+): void {
+  if (fieldRef !== undefined) {
+    validateFieldRef(causes, `${field}.fieldRef`, fieldRef, DOWNWARD_FILE_FIELDS);
+    if (resourceFieldRef !== undefined)
+      causes.invalid(field, 'resource', 'fieldRef and resourceFieldRef can not be specified simultaneously');
+  } else if (resourceFieldRef === undefined) causes.required(field, 'one of fieldRef and resourceFieldRef is required');
+  else validateResourceFieldRef(causes, `${field}.resourceFieldRef`, resourceFieldRef, true);
+}
+
+function validateFieldRef(
   causes: ValidationCauses,
   field: string,
   { apiVersion = 'v1', fieldPath }: ObjectFieldSelector,
@@ -60,7 +80,7 @@ export function validateFieldRef(
 }
 
 /** Validates a resourceFieldRef. With `isFile` it must name a container, since a volume belongs to none. */
-export function validateResourceFieldRef(
+function validateResourceFieldRef(
   causes: ValidationCauses,
   field: string,
   { containerName, resource, divisor }: ResourceFieldSelector,

@@ -2,12 +2,12 @@
  * Validation rules for pods/resize: only the cpu and memory of containers may change. Source: Kubernetes 1.36
  * validation.go, ValidatePodResize.
  */
-import { deepEqual } from '../object.ts';
-import type { Container } from '../objects/container.ts';
-import type { Pod } from '../objects/pod.ts';
-import { qosClassOf } from '../pod-qos.ts';
-import { MIRROR_POD_ANNOTATION } from '../well-known.ts';
-import type { ValidationCauses } from './causes.ts';
+import { deepEqual } from '../../object.ts';
+import type { Container } from '../../objects/container.ts';
+import type { Pod } from '../../objects/pod.ts';
+import { qosClassOf } from '../../pod-qos.ts';
+import { MIRROR_POD_ANNOTATION } from '../../well-known.ts';
+import type { ValidationCauses } from '../causes.ts';
 
 const GROUPS = ['containers', 'initContainers'] as const;
 const RESIZABLE = ['cpu', 'memory'];
@@ -23,12 +23,12 @@ export function validatePodResize(causes: ValidationCauses, updated: Pod, curren
   for (const group of GROUPS) {
     for (const [index, container] of (updated.spec?.[group] ?? []).entries()) {
       const old = current.spec?.[group]?.[index];
-      if (old !== undefined) judgeContainer(causes, `spec.${group}[${index}]`, { container, old, group });
+      if (old !== undefined) validateContainerResize(causes, `spec.${group}[${index}]`, { container, old, group });
     }
   }
 }
 
-function judgeContainer(
+function validateContainerResize(
   causes: ValidationCauses,
   at: string,
   { container, old, group }: { container: Container; old: Container; group: (typeof GROUPS)[number] },
