@@ -20,7 +20,7 @@ const SHORT = {
   setup: [join(EXAMPLES, 'crd.yaml')],
   story: [{ apply: join(EXAMPLES, 'database.yaml') }],
   references: 2,
-  quiet: '300ms',
+  quiet: '600ms',
   patience: '1s',
 };
 
@@ -87,16 +87,47 @@ async function endless({ lab, directory, file, command }: Place): Promise<Return
   return run;
 }
 
+/**
+ * Returns a webhook that makes the API server take two seconds for the operator's first ConfigMap, as a server on a busy
+ * machine may. That is longer than `quiet`, and happens in one of the fault-free runs. Later calls fail at once,
+ * so the node also reports a problem in some runs.
+ */
+function slowFirstWrite(lab: Lab): object {
+  const port = lab.port + 9;
+  const hangsOnce = `let count = 0;
+    net.createServer((socket) => (count++ > 0 ? socket.destroy() : socket.on('error', () => {}))).listen(${port}, '127.0.0.1')`;
+  background(lab, process.execPath, '-e', hangsOnce);
+  const webhook = {
+    name: 'slow.example.com',
+    clientConfig: { url: `https://127.0.0.1:${port}` },
+    rules: [{ apiGroups: [''], apiVersions: ['v1'], resources: ['configmaps'], operations: ['CREATE'] }],
+    objectSelector: { matchLabels: { database: 'shop' } },
+    timeoutSeconds: 2,
+    failurePolicy: 'Ignore',
+    sideEffects: 'None',
+    admissionReviewVersions: ['v1'],
+  };
+  return {
+    apiVersion: 'admissionregistration.k8s.io/v1',
+    kind: 'ValidatingWebhookConfiguration',
+    metadata: { name: 'slow' },
+    webhooks: [webhook],
+  };
+}
+
 test.serial(
   'an operator bug exposed by a crash between two writes is reported with the write and the difference',
   async (t) => {
     const place = await placeOf(t);
     const controller = { run: OPERATOR, env: { MISTAKE: 'checks-only-secret' } };
+    const setup = [...SHORT.setup, NAMESPACE, slowFirstWrite(place.lab)];
     const [verdict] = await verdictsOf(
       t,
       place,
-      place.file({ ...SHORT, setup: [...SHORT.setup, NAMESPACE], controller, faults: ['crash'], expect: ['crash'] }),
+      place.file({ ...SHORT, setup, controller, faults: ['crash'], expect: ['crash'] }),
     );
+    t.deepEqual(verdict?.disagreements, []);
+    t.deepEqual(verdict?.unconfirmed, []);
     t.is(verdict?.played.length, 4);
     t.deepEqual(
       verdict?.leftOut.filter((one) => !/^(Secret|Database)\/shop /.test(one)),

@@ -2,6 +2,7 @@
  * A cache of all objects in a cluster, maintained by one watch per resource. Changes are reported in revision order, so
  * that an invariant sees only states that the cluster really had.
  */
+import { NODE_PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { TestbedClock, TestbedWatchEvent } from '#src/lab/controllers/stage.ts';
@@ -70,7 +71,8 @@ export class ClusterObjectCache {
         if (plural.includes('/') || !verbs.includes('watch')) continue;
         const resource = { root, plural };
         const list = await this.#api.require<LabObjectList>('GET', `${root}/${plural}`);
-        for (const object of listItemsWithKind(list)) this.objects.set(pathOf(resource, object), object);
+        for (const object of listItemsWithKind(list))
+          this.objects.set(pathOf(resource, object), withoutNodeProblems(object));
         this.revision = Number(list.metadata.resourceVersion);
         this.#follow(resource, list.metadata.resourceVersion, this.#closed.signal);
       }
@@ -98,7 +100,8 @@ export class ClusterObjectCache {
         if (answer.statusCode !== 200 || type === 'ERROR')
           throw new Fault('LAB_CLUSTER', `the experiment's watch of ${collection} failed: ${line}`, 'later');
         revision = object.metadata?.resourceVersion ?? revision;
-        if (type !== 'BOOKMARK') this.#arrived(Number(revision), pathOf(resource, object), { type, object });
+        if (type !== 'BOOKMARK')
+          this.#arrived(Number(revision), pathOf(resource, object), { type, object: withoutNodeProblems(object) });
       }
     }
   }
@@ -141,6 +144,13 @@ export class ClusterObjectCache {
     const resource = { root: `/apis/${group}/${version.name}`, plural: names.plural };
     this.#follow(resource, resourceVersion, AbortSignal.any([ended.signal, this.#closed.signal]));
   }
+}
+
+/** A node's problems, such as a slow disk, come and go with the machine's load. They must not make runs differ. */
+function withoutNodeProblems(object: KubeObject): KubeObject {
+  if (object.kind !== 'Node' || object.metadata?.annotations === undefined) return object;
+  const { [NODE_PROBLEMS_ANNOTATION]: _problems, ...annotations } = object.metadata.annotations;
+  return { ...object, metadata: { ...object.metadata, annotations } };
 }
 
 function pathOf({ root, plural }: Resource, { metadata: { namespace, name = '' } = {} }: KubeObject): string {

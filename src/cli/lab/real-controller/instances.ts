@@ -11,6 +11,7 @@ import { CONTROLLER_INSTANCE_LABEL, ControllerUnderTestPod } from './deployment-
 import type { ControllerProgram } from './program.ts';
 import { LabApiProxy } from './proxy.ts';
 import type { LabClusterConnection } from './reusable-cluster.ts';
+import type { LoadCompensatedClock } from './stage-time.ts';
 
 const LOOPBACK = '127.0.0.1';
 const POLL_MS = 20;
@@ -45,7 +46,8 @@ export interface ControllerInstancesSetup {
   cluster: LabClusterConnection;
   certificate: LabProxyCertificate;
   time: TestbedClock;
-  pids: Set<number>;
+  /** The clock behind `time`, which must know the instances' processes and requests. */
+  clock: Pick<LoadCompensatedClock, 'pids' | 'awaitResponse'>;
   /** The cluster's directory, where the kubeconfigs are written. */
   data: string;
   log: string;
@@ -68,10 +70,11 @@ export class ControllerInstances {
 
   /** Starts a controller instance. Faults: LAB_CONTROLLER if the instance sends no request. */
   async start(gate: ControllerRequestGate): Promise<ControllerInstance> {
-    const { controller, cluster, certificate, time } = this.#setup;
+    const { controller, cluster, certificate, time, clock } = this.#setup;
     const token = randomUUID();
     const proxy = new LabApiProxy({
       gate: withoutOwnPods(gate),
+      clock,
       tls: certificate,
       ...(controller.type === 'run'
         ? { host: LOOPBACK, upstream: cluster.admin, token }
@@ -118,7 +121,7 @@ export class ControllerInstances {
   }
 
   #programOf({ port, token }: { port: number; token: string }): ControllerProgram {
-    const { controller, manifests, cluster, certificate, pids, data, log } = this.#setup;
+    const { controller, manifests, cluster, certificate, clock, data, log } = this.#setup;
     const { authorityPem } = certificate;
     const number = (count += 1);
     if (controller.type === 'run') {
@@ -128,7 +131,7 @@ export class ControllerInstances {
         access,
         kubeconfig: join(data, `.kubeconfig-${number}`),
         log,
-        pids,
+        pids: clock.pids,
       });
     }
     if (controller.type !== 'deployment') throw new Error(`a controller of the type ${controller.type} is no process`);

@@ -25,6 +25,7 @@ import {
   listItemsWithKind,
   readWatchLines,
 } from './api-connection.ts';
+import type { LoadCompensatedClock } from './stage-time.ts';
 
 const WRITES = new Set(['create', 'update', 'patch', 'delete', 'deletecollection']);
 /** API groups whose requests are read-only queries, although they are sent as writes. */
@@ -33,6 +34,7 @@ const REVIEW_GROUPS = new Set(['authentication.k8s.io', 'authorization.k8s.io'])
 export interface LabApiProxySetup {
   gate: ControllerRequestGate;
   upstream: LabApiConnection;
+  clock: Pick<LoadCompensatedClock, 'awaitResponse'>;
   host: string;
   tls: { cert: string; key: string };
   /**
@@ -132,7 +134,7 @@ export class LabApiProxy {
 
   /** Forwards a write. The write continues even if the instance has disconnected, as it would on a real network. */
   async #write({ asked, info, resource, response }: Passing, body: Buffer): Promise<void> {
-    const { gate, upstream } = this.#setup;
+    const { gate, upstream, clock } = this.#setup;
     const { verb, subresource } = info;
     const { name = info.name, generateName } = verb === 'create' && info.name === '' ? metadataIn(body) : {};
     const namespace = resource === 'namespaces' ? '' : info.namespace;
@@ -144,7 +146,7 @@ export class LabApiProxy {
       namespace: namespace || undefined,
       name: name || undefined,
     });
-    const answer = await upstream.open(asked);
+    const answer = await clock.awaitResponse(upstream.open(asked));
     const said = await buffer(answer);
     const isApplied = (answer.statusCode ?? 500) < 300;
     if (isApplied && resource === 'leases.coordination.k8s.io' && name !== '')
@@ -159,7 +161,8 @@ export class LabApiProxy {
     const isFirstPage = info.isResource && info.verb === 'list' && !query.get('continue');
     const revision = isFirstPage ? this.#setup.gate.listAt(resource) : undefined;
     const path = revision === undefined ? asked.path : withQuery(info.path, query, exactly(revision));
-    await relay(await this.#setup.upstream.open({ ...asked, path }), response);
+    const answer = this.#setup.upstream.open({ ...asked, path });
+    await relay(await (info.longRunning ? answer : this.#setup.clock.awaitResponse(answer)), response);
   }
 
   async #watch(passing: Passing): Promise<void> {

@@ -79,7 +79,7 @@ export function createParallelRunLane(
         data,
         log,
         time: time.until(running),
-        pids: time.pids,
+        clock: time,
       });
       const { admin, all, first } = connected;
       const translate = createObjectNormalizer(first, standardOf(first));
