@@ -19,7 +19,6 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
@@ -715,9 +714,13 @@ real(
       const path = await node!.publish('taken');
       const appends =
         'for i in $(seq 100000); do [ -e stop ] && break; echo $i >> log && sync log || exit 1; done; echo $i';
-      const writer = promisify(execFile)('sh', ['-c', appends], { cwd: path, timeout: 60_000 });
-      const lines = (): number => readFileSync(join(path, 'log'), 'utf8').split('\n').length;
-      await until('some appends', () => existsSync(join(path, 'log')) && lines() > 20);
+      const writer = sh(path, appends);
+      // Only shells touch the volume. This process plays the nodes: if it blocked on the volume while a volume process
+      // waited for its answer, as one does to drop a slow copy, both would wait forever.
+      const lines = async (): Promise<number> => Number(await sh(path, 'wc -l < log'));
+      const untilLines = (count: number) =>
+        sh(path, `until [ -e log ] && [ $(wc -l < log) -gt ${count} ]; do sleep 0.05; done`);
+      await untilLines(20);
       const holding = sh(one, 'flock lock sh -c "touch held; sleep 4"; echo done');
       await sh(two, 'until [ -e held ]; do sleep 0.05; done');
       const waiting = sh(two, 'flock lock echo mine');
@@ -729,11 +732,10 @@ real(
       const { pid } = node!;
       for (const each of nodes) await each.replace();
       t.not(node!.pid, pid);
-      const { size } = await stat(join(path, 'log'));
-      await until('more appends', () => statSync(join(path, 'log')).size > size + 100);
-      writeFileSync(join(path, 'stop'), '');
-      const count = Number((await writer).stdout);
-      t.is(lines(), count);
+      await untilLines((await lines()) + 25);
+      await sh(path, 'touch stop');
+      const appended = Number(await writer) - 1;
+      t.is(await lines(), appended);
       t.deepEqual(await writing, ['60', '60']);
       t.is(await holding, 'done');
       t.is(await waiting, 'mine');
