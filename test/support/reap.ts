@@ -31,8 +31,20 @@ function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0);
     return true;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EPERM'; // It exists, and belongs to another user.
+  }
+}
+
+/**
+ * Runs one step of reaping. Its failure must not fail the test that happens to start: other tests remove the same things
+ * at the same time, and an ordinary user cannot remove what root left.
+ */
+function attempt<T>(step: () => T): T | undefined {
+  try {
+    return step();
   } catch {
-    return false; // The process no longer exists.
+    return undefined; // The next run tries again.
   }
 }
 
@@ -45,14 +57,14 @@ export function reap(): void {
     [...environment.matchAll(/KONTIKI_LAB=(kt-e2e-\d+-\w+)/g)].some((match) => dead(match[1] ?? '')),
   );
   for (const name of existsSync(netnsDirectory) ? readdirSync(netnsDirectory) : []) {
-    if (dead(name)) execFileSync(findProgram('ip') ?? 'ip', ['netns', 'del', name]);
+    if (dead(name)) attempt(() => execFileSync(findProgram('ip') ?? 'ip', ['netns', 'del', name]));
   }
   // In cgroup v2 the root also contains files, so list only directories.
   const groups = existsSync(CGROUPS) ? childrenOf(CGROUPS) : [];
-  const inGroups = groups.flatMap((group) => [group, ...childrenOf(join(CGROUPS, group))]);
-  for (const name of new Set(inGroups)) if (dead(name)) removeCgroups(name);
+  const inGroups = groups.flatMap((group) => [group, ...(attempt(() => childrenOf(join(CGROUPS, group))) ?? [])]);
+  for (const name of new Set(inGroups)) if (dead(name)) attempt(() => removeCgroups(name));
   for (const name of readdirSync(tmpdir())) {
-    if (dead(name)) removeTree(join(tmpdir(), name));
+    if (dead(name)) attempt(() => removeTree(join(tmpdir(), name)));
   }
 }
 
