@@ -29,7 +29,9 @@ test.serial(
   'a cluster replaces a lost voter with a standby, transfers leadership, removes members and rejects an old copy of a disk',
   async (t) => {
     t.timeout(900_000);
-    const lab = await createQuickLab({ runtime: 'process', nodes: 4, times: { voterReplaceMs: 5000 } });
+    // The steps name the leader, so a busy machine must not cause an election.
+    const times = { voterReplaceMs: 5000, electionMinMs: 1200, electionMaxMs: 1600 };
+    const lab = await createQuickLab({ runtime: 'process', nodes: 4, times });
     try {
       const up = await lab.up();
       t.is(up.code, 0, up.stdout + up.stderr);
