@@ -16,7 +16,7 @@ import type {
 } from '#src/network/ingress/messages.ts';
 import { diffToRoutingTable, emptyKeyedRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
 import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
-import { freePort } from '#test/support/ingress-proxy.ts';
+import { freePort } from '#test/support/free-port.ts';
 import { NGINX, startNginx } from '#test/support/nginx.ts';
 
 export const HOST = '127.0.0.1';

@@ -12,8 +12,8 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
+import { freePort } from '#test/support/free-port.ts';
 import { gateOf } from '#test/support/gate.ts';
-import { freePort } from '#test/support/ingress-proxy.ts';
 
 /** Opens a connection like the one that the kubelet makes to a Pod. */
 async function dial(port: number): Promise<ByteStream> {

@@ -93,7 +93,8 @@ async function main(): Promise<number> {
   const ring = new Ring({
     directory,
     count: Number(values.nodes ?? 3),
-    basePort: 21_000 + (process.pid % 400) * 100,
+    // Without root the ring shares the machine's network. Stay below the ports of labs and of outgoing connections.
+    basePort: 10_500 + (process.pid % 5) * 300,
     smallDisks,
     ...(areDisksLater ? { diskMb: DISK_MB } : {}),
   });

@@ -198,16 +198,6 @@ export async function until<T>(look: () => T | Promise<T>): Promise<Exclude<NonN
   throw new Error(`this did not come true: ${look.toString()}`);
 }
 
-/** Returns a port that was free a moment ago. */
-export async function freePort(): Promise<number> {
-  const server = createTcp().listen(0, HOST);
-  await once(server, 'listening');
-  const port = portOf(server);
-  server.close();
-  await once(server, 'close');
-  return port;
-}
-
 /** A request handler that echoes the request it received. */
 export const echo = (request: IncomingMessage, response: ServerResponse): void => {
   const parts: Buffer[] = [];

@@ -6,12 +6,12 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createSocket } from 'node:dgram';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { decode, encode, RECURSION_AVAILABLE } from 'dns-packet';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
+import { freePort } from './free-port.ts';
 import { PREFIX } from './reap.ts';
 
 const HOST = '127.0.0.1';
@@ -104,13 +104,4 @@ async function answerNames(data: string): Promise<{ port: number; close: () => v
   socket.bind(0, HOST);
   await once(socket, 'listening');
   return { port: socket.address().port, close: () => void socket.close() };
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, HOST);
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, 'close');
-  return port;
 }

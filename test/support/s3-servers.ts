@@ -2,10 +2,10 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { freePort } from './free-port.ts';
 import { eventually, type Lab } from './lab.ts';
 import { onPath } from './on-path.ts';
 import type { ServedAs } from './served-as.ts';
@@ -40,7 +40,7 @@ export async function startS3Server(
   { lab, certificate }: { lab?: Lab; certificate?: ServedAs } = {},
 ): Promise<S3Server> {
   const folder = mkdtempSync(join(tmpdir(), 'kt-s3-'));
-  const [port = 0, ...others] = await freePorts(8);
+  const [port = 0, ...others] = await Promise.all(Array.from({ length: 8 }, freePort));
   const inNetns = lab === undefined ? [] : ['nsenter', `--net=/run/netns/${lab.id}`];
   const flags = kind === 'MinIO' ? minioFlags(folder, port, certificate) : seaweedFlags(folder, port, others);
   const [program = '', ...args] = [...inNetns, s3ServerProgram(kind) ?? kind, ...flags];
@@ -99,12 +99,4 @@ function seaweedFlags(folder: string, port: number, others: number[]): string[] 
     `-s3.domainName=${S3_DOMAIN}`,
     ...parts.map((name, at) => `-${name}=${others[at]}`),
   ];
-}
-
-async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
-  return ports;
 }

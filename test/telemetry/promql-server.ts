@@ -2,11 +2,11 @@
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { findProgram } from '#src/drivers/system/commands.ts';
+import { freePort } from '#test/support/free-port.ts';
 
 const START_MS_MAX = 30_000;
 
@@ -27,14 +27,6 @@ export interface Prometheus {
 }
 
 export const hasPrometheus = (): boolean => ['prometheus', 'promtool'].every((name) => findProgram(name) !== undefined);
-
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
 
 /** Starts Prometheus with the samples in `text`, which is OpenMetrics with timestamps. */
 export async function startPrometheus(text: string, flags: readonly string[] = []): Promise<Prometheus> {

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { createTcpRelay } from '#src/drivers/relay.ts';
+import { freePort } from '#test/support/free-port.ts';
 
 const HOST = '127.0.0.1';
 
@@ -15,16 +16,6 @@ async function serverNamed(t: ExecutionContext, name: string): Promise<{ place: 
   await once(server, 'listening');
   t.teardown(() => server.close());
   return { place: `${HOST}:${(server.address() as AddressInfo).port}`, server };
-}
-
-/** Returns a port on which nothing listens. */
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, HOST);
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, 'close');
-  return port;
 }
 
 async function answerTo(socket: Socket): Promise<string> {

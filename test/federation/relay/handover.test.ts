@@ -11,19 +11,11 @@ import { createFederationLinkCa, issueFederationLinkCredentials } from '#src/fed
 import { CURRENT_RELAY_ID_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
 import type { HelperProcess } from '#src/base/ports/companions.ts';
 import type { MessageFromRelay, MessageToRelay, RelayRoutingTable } from '#src/federation/services/relay-table.ts';
+import { freePort } from '#test/support/free-port.ts';
 import { eventually } from '#test/support/lab.ts';
 
 const host = '127.0.0.1';
 const KEY = '00'.repeat(32);
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, host);
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, 'close');
-  return port;
-}
 
 async function say(socket: Socket, text: string): Promise<string> {
   socket.write(text);

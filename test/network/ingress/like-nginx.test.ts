@@ -9,17 +9,8 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import {
-  certificate,
-  freePort,
-  HOST,
-  poolOf,
-  proxyLab,
-  rawPod,
-  routeOf,
-  say,
-  until,
-} from '#test/support/ingress-proxy.ts';
+import { freePort } from '#test/support/free-port.ts';
+import { certificate, HOST, poolOf, proxyLab, rawPod, routeOf, say, until } from '#test/support/ingress-proxy.ts';
 import { needs } from '#test/support/needs.ts';
 import { NGINX, startNginx } from '#test/support/nginx.ts';
 

@@ -4,17 +4,8 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
 import test from 'ava';
-import {
-  certificate,
-  freePort,
-  HOST,
-  listenerOf,
-  poolOf,
-  proxyLab,
-  rawPod,
-  routeOf,
-  say,
-} from '#test/support/ingress-proxy.ts';
+import { freePort } from '#test/support/free-port.ts';
+import { certificate, HOST, listenerOf, poolOf, proxyLab, rawPod, routeOf, say } from '#test/support/ingress-proxy.ts';
 
 test('TCPRoute: bytes are forwarded in both directions, the oldest route wins, and the connection is logged', async (t) => {
   const { use, logged } = await proxyLab(t);

@@ -7,10 +7,10 @@ import { connect as connectSecurely, type ConnectionOptions } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { MutualTlsSettings, RouteProxySettings } from '#src/network/ingress/route.ts';
+import { freePort } from '#test/support/free-port.ts';
 import {
   certificate,
   echo,
-  freePort,
   getFrom,
   HOST,
   listenerOf,

@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { createServer as createTcpServer, type AddressInfo } from 'node:net';
+import { type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,6 +14,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { createAlertNotifier } from '#src/telemetry/notify/notify.ts';
 import type { Alert } from '#src/telemetry/rules/alerts.ts';
+import { freePort } from '#test/support/free-port.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 
@@ -26,13 +27,7 @@ interface Told {
   alerts: { status: string; labels: Record<string, string>; annotations: Record<string, string> }[];
 }
 
-async function freePort(): Promise<string> {
-  const free = createTcpServer();
-  await new Promise<void>((resolve) => free.listen(0, '127.0.0.1', resolve));
-  const address = `127.0.0.1:${(free.address() as AddressInfo).port}`;
-  await new Promise((resolve) => free.close(resolve));
-  return address;
-}
+const freeAddress = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
 
 /** Starts an Alertmanager that notifies `webhook`. Without `cluster`, it runs standalone. */
 async function startAlertmanager(
@@ -45,7 +40,7 @@ async function startAlertmanager(
   const route = { receiver: 'test', group_wait: '0s', group_interval: '1s' };
   const receivers = [{ name: 'test', webhook_configs: [{ url: webhook }] }];
   writeFileSync(config, JSON.stringify({ route, receivers }));
-  const address = await freePort();
+  const address = await freeAddress();
   const child = spawn(
     PROGRAM,
     [
@@ -137,7 +132,7 @@ needs(PROGRAM, isThere)(
   'a cluster of three Alertmanagers never reports a still firing alert as resolved',
   async (t) => {
     const webhook = await startWebhook(t);
-    const peers = await Promise.all([0, 1, 2].map(() => freePort()));
+    const peers = await Promise.all([0, 1, 2].map(() => freeAddress()));
     const others = ['--cluster.peer-timeout=300ms', '--cluster.gossip-interval=50ms', '--cluster.settle-timeout=2s'];
     const urls = await Promise.all(
       peers.map((own) =>

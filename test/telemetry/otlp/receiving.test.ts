@@ -3,8 +3,6 @@
  * lines.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer } from 'node:net';
-import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
@@ -13,6 +11,7 @@ import type { MessageFromTelemetry } from '#src/telemetry/messages.ts';
 import { createLogSubsystem } from '#src/telemetry/logs/logs.ts';
 import { createTelemetryProcess, type TelemetryProcess } from '#src/telemetry/process/process.ts';
 import { createTraceSubsystem } from '#src/telemetry/traces/traces.ts';
+import { freePort } from '#test/support/free-port.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 const POD = {
@@ -25,14 +24,6 @@ const POD = {
   leaveOut: 'sesame',
 };
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
-
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
 
 test('OTLP log records are found by a log search, except for lines that are configured to be left out', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-otlp-'));

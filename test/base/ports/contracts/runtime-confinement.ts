@@ -18,6 +18,7 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
+import { freePort } from '#test/support/free-port.ts';
 import {
   containerSpec,
   ended,
@@ -198,14 +199,6 @@ export function confinementContract(
     const said = await outputOf(runtime, { ...shell('grep CapEff /proc/self/status'), capabilities });
     t.regex(said, /CapEff:\s+0000000000000400/);
   });
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await new Promise((resolve) => server.once('listening', resolve));
-  const { port } = server.address() as { port: number };
-  await new Promise((resolve) => server.close(resolve));
-  return port;
 }
 
 function isTaken(port: number): Promise<boolean> {

@@ -1,6 +1,5 @@
 /** Contract tests that every implementation of the Runtime port must pass. runtime.test.ts runs them on each driver. */
 import { execFile } from 'node:child_process';
-import { createServer } from 'node:net';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
@@ -14,6 +13,7 @@ import type {
   RuntimeContainerState,
   SandboxSpec,
 } from '#src/base/ports/runtime.ts';
+import { freePort } from '#test/support/free-port.ts';
 
 export const NODE = 'n1';
 const WAIT_MS = 60_000;
@@ -108,14 +108,6 @@ export function ended(runtime: ContainerEngine, id: string): Promise<RuntimeCont
     const state = await runtime.inspectContainer(id);
     return state.state === 'exited' && state;
   });
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await new Promise((resolve) => server.once('listening', resolve));
-  const { port } = server.address() as { port: number };
-  await new Promise((resolve) => server.close(resolve));
-  return port;
 }
 
 export async function get(runtime: ContainerEngine, sandboxId: string, port: number): Promise<string> {

@@ -12,6 +12,7 @@ import { connect as connectSecurely, createServer as createSecure } from 'node:t
 import test, { type ExecutionContext } from 'ava';
 import type { HttpMatch, RouteFilter, RouteRule } from '#src/network/ingress/gateway/objects.ts';
 import { buildGatewayRoutingTable } from '#src/network/ingress/gateway/table.ts';
+import { freePort } from '#test/support/free-port.ts';
 import {
   factsOf,
   gateway,
@@ -23,7 +24,7 @@ import {
   tlsRoute,
   type Objects,
 } from '#test/support/gateways.ts';
-import { freePort, HOST, pod, proxyLab, signed, type Signed } from '#test/support/ingress-proxy.ts';
+import { HOST, pod, proxyLab, signed, type Signed } from '#test/support/ingress-proxy.ts';
 
 const GROUP = 'gateway.networking.k8s.io';
 

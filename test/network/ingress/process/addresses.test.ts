@@ -3,7 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import test from 'ava';
-import { echo, freePort, listenerOf, pod, poolOf, proxyLab, routeOf, seen } from '#test/support/ingress-proxy.ts';
+import { freePort } from '#test/support/free-port.ts';
+import { echo, listenerOf, pod, poolOf, proxyLab, routeOf, seen } from '#test/support/ingress-proxy.ts';
 
 const LISTED = '127.0.0.7';
 const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'));

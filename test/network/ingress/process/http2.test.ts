@@ -14,9 +14,9 @@ import {
 import { connect as connectTcp } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import type { BackendPool, BackendTlsTrust, RouteProxySettings } from '#src/network/ingress/route.ts';
+import { freePort } from '#test/support/free-port.ts';
 import {
   echo,
-  freePort,
   get,
   HOST,
   type Http2Answer,

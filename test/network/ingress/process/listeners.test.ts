@@ -9,10 +9,10 @@ import { connect, createServer } from 'node:net';
 import { connect as connectSecurely, createServer as createSecureServer } from 'node:tls';
 import test from 'ava';
 import { createIngressProxy } from '#src/network/ingress/process/proxy.ts';
+import { freePort } from '#test/support/free-port.ts';
 import {
   certificate,
   echo,
-  freePort,
   get,
   getFrom,
   HOST,

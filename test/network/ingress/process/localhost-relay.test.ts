@@ -6,7 +6,8 @@ import test, { type ExecutionContext } from 'ava';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import type { IngressPorts } from '#src/network/ingress/process/listen.ts';
 import { type LocalhostRelay, relayFromLocalhost } from '#src/network/ingress/process/localhost-relay.ts';
-import { freePort, HOST, rawPod } from '#test/support/ingress-proxy.ts';
+import { freePort } from '#test/support/free-port.ts';
+import { HOST, rawPod } from '#test/support/ingress-proxy.ts';
 
 /** Starts a relay to a fake node proxy that responds with the node's name. */
 async function relayOf(t: ExecutionContext, node: string, from: IngressPorts): Promise<LocalhostRelay> {

@@ -7,9 +7,9 @@ import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import type { IngressProxySettings } from '#src/network/ingress/messages.ts';
 import type { IngressCertificate, RoutingTable } from '#src/network/ingress/route.ts';
+import { freePort } from '#test/support/free-port.ts';
 import {
   echo,
-  freePort,
   HOST,
   listenerOf,
   pod,

@@ -14,11 +14,11 @@ import { parseProxyProtocolHeader } from '#src/network/ingress/process/proxy-pro
 import { createIngressProxy } from '#src/network/ingress/process/proxy.ts';
 import type { BackendPool, RouteProxySettings, RoutingTable } from '#src/network/ingress/route.ts';
 import { CHROMIUM, launchBrowser } from '#test/support/dashboard.ts';
+import { freePort } from '#test/support/free-port.ts';
 import { needs } from '#test/support/needs.ts';
 import {
   certificate,
   echo,
-  freePort,
   get,
   HOST,
   listenerOf,

@@ -10,10 +10,10 @@ import { connect } from 'node:net';
 import { connect as connectSecurely, type TLSSocket } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import type { IngressCertificate, RouteProxySettings } from '#src/network/ingress/route.ts';
+import { freePort } from '#test/support/free-port.ts';
 import {
   certificate,
   echo,
-  freePort,
   get,
   getFrom,
   HOST,
