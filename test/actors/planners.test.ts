@@ -1,6 +1,6 @@
 /** Table-driven and property tests of the planners' calculations: rollout sizes, Pod rankings and statuses. */
 import test from 'ava';
-import fc, { runs } from '#test/support/fast-check.ts';
+import fc, { describeFailure, runs } from '#test/support/fast-check.ts';
 import { resolveRollingUpdateLimits, scaleReplicaSetsProportionally } from '#actors/deployment/sizes.ts';
 import { planDeployment } from '#actors/deployment/plan.ts';
 import { planDeploymentStatus } from '#actors/deployment/status.ts';
@@ -223,7 +223,7 @@ test('property: a Deployment rollout finishes and never exceeds maxUnavailable o
       if (before?.spec !== undefined) world.sets.set(name, { ...before, spec: { ...before.spec, replicas: to } });
     }
   };
-  fc.assert(
+  const run = fc.check(
     fc.property(
       fc.integer({ min: 1, max: 12 }),
       fc.integer({ min: 0, max: 4 }),
@@ -264,7 +264,7 @@ test('property: a Deployment rollout finishes and never exceeds maxUnavailable o
     ),
     { numRuns: runs(150) },
   );
-  t.pass();
+  t.false(run.failed, describeFailure(run));
 });
 
 const ready = (seconds: number) => [{ type: 'Ready', status: 'True', lastTransitionTime: ago(seconds) }];

@@ -3,7 +3,7 @@
  * whatever the Pods do.
  */
 import test from 'ava';
-import fc, { runs } from '#test/support/fast-check.ts';
+import fc, { describeFailure, runs } from '#test/support/fast-check.ts';
 import type { StatefulSetPlan } from '#actors/statefulset/facts.ts';
 import { desiredClaimOwners, podOrdinalOf } from '#actors/statefulset/identity.ts';
 import { planStatefulSet } from '#actors/statefulset/plan.ts';
@@ -146,7 +146,7 @@ test('property: an OrderedReady StatefulSet creates one Pod at a time after heal
     what: fc.constantFrom('ready', 'unready', 'scale', 'image', 'failed'),
     value: fc.integer({ min: 0, max: 4 }),
   });
-  fc.assert(
+  const run = fc.check(
     fc.property(fc.array(event, { maxLength: 25 }), (events) => {
       const world = new World(setOf());
       const act = (): void => {
@@ -178,7 +178,7 @@ test('property: an OrderedReady StatefulSet creates one Pod at a time after heal
     }),
     { seed: 22, numRuns: runs(150) },
   );
-  t.pass();
+  t.false(run.failed, describeFailure(run));
 });
 
 test("desiredClaimOwners follows the StatefulSet's retention policy, and leaves a claim with another controller unchanged", (t) => {

@@ -46,14 +46,13 @@ test('every link in the documentation points to an existing page and heading', (
       if (/^https?:/.test(target)) continue;
       const [path = '', anchor] = target.split('#');
       const file = path === '' ? page : join(dirname(page), path);
-      if (!existsSync(join(root, file))) t.fail(`${page} links to ${target}, which is not there`);
-      else if (anchor !== undefined) {
+      t.true(existsSync(join(root, file)), `${page} links to ${target}, which is not there`);
+      if (anchor !== undefined) {
         const anchors = [...read(file).matchAll(HEADING)].map(([, heading = '']) => anchorOf(heading));
         t.true(anchors.includes(anchor), `${page} links to ${target}; the headings there are ${anchors.join(', ')}`);
       }
     }
   }
-  t.pass();
 });
 
 test('every file and folder named in the documentation exists', (t) => {
@@ -75,10 +74,9 @@ test('every documentation page and source file named in a comment exists', (t) =
       for (const [name] of comment.matchAll(
         /\bdocs\/(?:reference\/|developers\/)?[\w-]+\.md\b|(?<![\w.*-])\w[\w./-]*\.ts\b/g,
       ))
-        if (!files.has(name)) t.fail(`${source} names ${name}, which is not there`);
+        t.true(files.has(name), `${source} names ${name}, which is not there`);
     }
   }
-  t.pass();
 });
 
 test('every section of the manual that a message names exists', (t) => {

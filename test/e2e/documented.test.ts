@@ -120,7 +120,6 @@ needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
       // the flags on all pages.
       const simulated = linesOf('docs/developers/simulator.md').filter((line) => !line.startsWith('kontiki lab')); // The `kontiki lab` commands are skipped because test/lab covers them.
       if (isLong) for (const line of simulated) await type(t, place, line);
-      t.pass();
     } finally {
       await lab.close();
     }

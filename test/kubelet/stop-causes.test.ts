@@ -10,7 +10,7 @@ import {
   type RestartPolicy,
 } from '#actors/container/outcome.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
-import fc from '#test/support/fast-check.ts';
+import fc, { describeFailure } from '#test/support/fast-check.ts';
 import { app, bench, type Bench, first, PODS } from './bench.ts';
 
 const POLICIES: RestartPolicy[] = ['Always', 'OnFailure', 'Never'];
@@ -141,7 +141,7 @@ test('a deleted Pod with no running container reaches a terminal phase, whatever
     crashMs: fc.option(fc.constantFrom(0, 10, 25, 600)),
   });
   let count = 0;
-  await fc.assert(
+  const run = await fc.check(
     fc.asyncProperty(story, async ({ restartPolicy, init, main, lifeMs, crashMs }) => {
       const name = `p${(count += 1)}`;
       const spec: PodSpec = {
@@ -172,5 +172,5 @@ test('a deleted Pod with no running container reaches a terminal phase, whatever
     }),
     { numRuns: 40 },
   );
-  t.pass();
+  t.false(run.failed, describeFailure(run));
 });

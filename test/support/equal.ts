@@ -6,6 +6,7 @@ import type { ExecutionContext } from 'ava';
  * used only to show a difference.
  */
 export function equal(t: ExecutionContext, actual: unknown, expected: unknown, message?: string): void {
+  // oxlint-disable-next-line no-restricted-properties -- The comparison on this line is the assertion.
   if (isDeepStrictEqual(actual, expected)) t.pass();
   else t.deepEqual(actual, expected, message);
 }

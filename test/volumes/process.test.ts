@@ -760,7 +760,7 @@ test('FuseRequestBuffers keeps the data of a write intact until it is freed, wha
     for (const old of lent.keys()) {
       if (chance(3) === 0) break;
       const data = lent.get(old)!;
-      if (!data.equals(Buffer.alloc(data.length, old % 251))) return t.fail(`the data of ${old} was overwritten`);
+      t.true(data.equals(Buffer.alloc(data.length, old % 251)), `the data of ${old} was overwritten`);
       lent.delete(old);
       memory.free(old, true);
     }
@@ -770,7 +770,6 @@ test('FuseRequestBuffers keeps the data of a write intact until it is freed, wha
     lent.set(request, data);
     place = memory.place();
   }
-  return t.pass();
 });
 
 test("a volume's read buffer stays intact until it is released, and releasing a buffer from outside the pool does not reuse it", async (t) => {

@@ -3,7 +3,7 @@
  * are in shared-mounts.ts.
  */
 import test from 'ava';
-import fc from '#test/support/fast-check.ts';
+import fc, { describeFailure } from '#test/support/fast-check.ts';
 import { ErrnoError } from '#src/base/ports/home-file-system.ts';
 import {
   FILE_SERVER_SESSION_TIMEOUT_MS,
@@ -48,7 +48,7 @@ const step = fc.record({
 });
 
 test('fcntl range locks behave like a model in which every byte has its own lock', (t) => {
-  fc.assert(
+  const run = fc.check(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       /** The model: for each byte, its lock holders and whether each holds it exclusively. */
       const model = Array.from({ length: BYTES }, () => new Map<string, boolean>());
@@ -92,7 +92,7 @@ test('fcntl range locks behave like a model in which every byte has its own lock
     }),
     { seed: 46, numRuns: 500 },
   );
-  t.pass();
+  t.false(run.failed, describeFailure(run));
 });
 
 test('FileLockTable reports a deadlock to a circular waiter, and releases a flock before its holder waits for another', (t) => {

@@ -44,8 +44,7 @@ test('the data directory lock names its holder, and is released when that proces
   });
   holder.kill('SIGKILL');
   await once(holder, 'exit');
-  await createDisk(root).lock();
-  t.pass();
+  await t.notThrowsAsync(createDisk(root).lock());
 });
 
 needs('root and namespaces', canMakeNetns())(
@@ -143,8 +142,7 @@ test('exactly one of many concurrent attempts locks a free data directory, and u
   const outcomes = await Promise.allSettled(disks.map((disk) => disk.lock()));
   t.is(outcomes.filter((one) => one.status === 'fulfilled').length, 1);
   await disks[outcomes.findIndex((one) => one.status === 'fulfilled')]?.unlock();
-  await createDisk(root).lock();
-  t.pass();
+  await t.notThrowsAsync(createDisk(root).lock());
 });
 
 test('the lock holder is notified when its data directory is removed, and a later unlock succeeds', async (t) => {

@@ -41,8 +41,10 @@ test('the relay forwards a connection to the first server that accepts it, and c
   t.is(await answerTo(second), 'b');
   second.destroy();
   targets = [dead];
-  await once(dial(), 'close');
-  t.pass('without a server the client hears so at once');
+  await t.notThrowsAsync(
+    once(dial(), 'close', { signal: AbortSignal.timeout(60_000) }),
+    'without a server the connection is closed',
+  );
 });
 
 test('the relay fails with HTTP_ADDRESS_IN_USE when its port is taken', async (t) => {

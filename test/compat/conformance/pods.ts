@@ -124,7 +124,7 @@ const real: Record<keyof typeof REAL_ROWS | 'scaleDeployment' | 'replicaSets', B
       'nothing is left',
       async () => (await itemsOf(h, SETS)).length === 0 && (await podsOf(h)).length === 0,
     );
-    t.pass();
+    t.is((await h.call('GET', `${DEPLOYMENTS}/d`)).status, 404);
   },
   async orphan(t, c, h) {
     await h.done('POST', DEPLOYMENTS, deployment(1));

@@ -92,14 +92,15 @@ test('two random Raft runs with the same seed apply the same entries', (t) => {
 });
 
 test("random Raft runs find the planted bug 'ack-before-sync'", (t) => {
-  for (let seed = 0; seed < MUTANT_SEEDS; seed += 1) {
+  let isFound = false;
+  for (let seed = 0; seed < MUTANT_SEEDS && !isFound; seed += 1) {
     try {
       randomRun({ seed, steps: STEPS, mutations: ['ack-before-sync'] });
     } catch (error) {
-      if (error instanceof Error && error.message.includes('not on the disks of a quorum')) return t.pass();
+      isFound = error instanceof Error && error.message.includes('not on the disks of a quorum');
     }
   }
-  return t.fail(`${MUTANT_SEEDS} seeds did not find it`);
+  t.true(isFound, `${MUTANT_SEEDS} seeds did not find it`);
 });
 
 test("the scenario of the Raft paper's figure 8 finds the planted bug 'commit-old-term-by-counting'", (t) => {

@@ -140,7 +140,8 @@ for (const seed of SEEDS) {
 const MUTANT_SEEDS_MAX = 10;
 for (const mutation of isLong ? (['no-dedup', 'ack-before-sync'] as const) : []) {
   test(`the fault simulation finds the planted bug ${mutation} within a few seeds`, async (t) => {
-    for (let seed = 11; seed < 11 + MUTANT_SEEDS_MAX; seed++) {
+    let isFound = false;
+    for (let seed = 11; seed < 11 + MUTANT_SEEDS_MAX && !isFound; seed++) {
       // A stuck or dead member also counts as finding the bug. Any other exception is a failure of the harness.
       const wrong = await simulate(seed, [mutation]).then(
         (findings) => findings.wrong,
@@ -151,9 +152,8 @@ for (const mutation of isLong ? (['no-dedup', 'ack-before-sync'] as const) : [])
       );
       if (wrong.length === 0) continue;
       t.log(`seed ${seed}: ${wrong[0]!.split('\n')[0]}`);
-      t.pass();
-      return;
+      isFound = true;
     }
-    t.fail(`not found by ${MUTANT_SEEDS_MAX} seeds`);
+    t.true(isFound, `not found by ${MUTANT_SEEDS_MAX} seeds`);
   });
 }

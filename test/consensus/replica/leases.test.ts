@@ -95,8 +95,7 @@ test('store leases with different TTLs each expire at their own time', async (t)
   await run(cluster, leader, grant('l', 1000), put('a', 'l'), grant('m', 2000), put('b', 'm'));
   await cluster.until(() => leader.replica.store.get('a') === undefined);
   t.truthy(leader.replica.store.get('b'));
-  await cluster.until(() => leader.replica.store.get('b') === undefined, 3000);
-  t.pass();
+  await t.notThrowsAsync(cluster.until(() => leader.replica.store.get('b') === undefined, 3000));
 });
 
 test('leases that expire together are revoked in batches of LEASE_REVOKES_MAX', async (t) => {

@@ -27,8 +27,7 @@ for (const lateMs of [5, 15, 25, 50]) {
     await cluster.settle(next.replica.writes.propose([put('a')], { deadlineMs: 3000 }));
     cluster.crash([...cluster.members.keys()].find((other) => other !== next.id)!);
     // Allows for two election timeouts, stretched by slow syncs and running at half speed.
-    await cluster.until(() => next.replica.raft.role !== 'leader', 5000);
-    t.pass();
+    await t.notThrowsAsync(cluster.until(() => next.replica.raft.role !== 'leader', 5000));
   });
 }
 

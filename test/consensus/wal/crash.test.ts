@@ -110,8 +110,7 @@ async function check(
   options: Parameters<typeof survives>[2] = {},
 ): Promise<void> {
   const complaint = await survives(seed, steps, options);
-  if (complaint !== undefined) t.fail(complaint);
-  else t.pass();
+  t.is(complaint, undefined);
 }
 
 /** The planted bugs that crash histories alone can find. The others need a failing disk; see mutations.test.ts. */
@@ -124,12 +123,10 @@ const FOUND: string[] = [
 for (const mutation of FOUND) {
   test(`the WAL crash histories find the planted bug ${mutation}`, async (t) => {
     const mutations = new Set([mutation]);
-    for (let seed = 1; seed <= 60; seed += 1) {
-      const complaint = await survives(seed, [30 + seed, 40, 90, 5], { mutations });
-      if (complaint === undefined) continue;
-      t.log(complaint.slice(0, 160));
-      return void t.pass();
-    }
-    t.fail(`sixty histories did not notice ${mutation}`);
+    let complaint: string | undefined;
+    for (let seed = 1; seed <= 60 && complaint === undefined; seed += 1)
+      complaint = await survives(seed, [30 + seed, 40, 90, 5], { mutations });
+    t.truthy(complaint, `sixty histories did not notice ${mutation}`);
+    t.log(complaint?.slice(0, 160));
   });
 }

@@ -225,8 +225,8 @@ test('three Raft nodes on the real write-ahead log agree on every log index thro
 });
 
 test('random three-node Raft runs on the write-ahead log detect the planted bug ack-before-sync', async (t) => {
-  for (let seed = 1; seed <= 20; seed += 1) {
-    if (complaint(await history(seed, new Set(['ack-before-sync']))) !== undefined) return t.pass();
-  }
-  t.fail('twenty histories did not notice it');
+  let isFound = false;
+  for (let seed = 1; seed <= 20 && !isFound; seed += 1)
+    isFound = complaint(await history(seed, new Set(['ack-before-sync']))) !== undefined;
+  t.true(isFound, 'twenty histories did not notice it');
 });

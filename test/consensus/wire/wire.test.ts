@@ -241,8 +241,9 @@ test('a lost link fails pending requests, notifies disconnect listeners, and rec
   const again = await node(t, 'b', { identity, incarnation: 'b-2' });
   a.setAddress('b', `127.0.0.1:${again.port}`);
   await until(() => connected(a, 'b'));
+  again.onRequest('name', () => Promise.resolve('b-2'));
+  t.is(await a.request('b', 'name', null, { timeoutMs: 60_000 }), 'b-2');
   await Promise.all([a.close(), again.close()]);
-  t.pass();
 });
 
 test('when a node becomes unresponsive, its streams fail with WIRE_LOST, whichever side opened them', async (t) => {

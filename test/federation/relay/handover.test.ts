@@ -85,8 +85,7 @@ test('a federation relay keeps serving after its node exits, hands its port to t
 
   second.relay.end();
   t.true(existsSync(holder));
-  const closed = [old, next].map((socket) => once(socket, 'close'));
+  const closed = [old, next].map((socket) => once(socket, 'close', { signal: AbortSignal.timeout(60_000) }));
   rmSync(holder);
-  await Promise.all(closed);
-  t.pass('kontiki down ends them all');
+  await t.notThrowsAsync(Promise.all(closed), 'kontiki down ends them all');
 });

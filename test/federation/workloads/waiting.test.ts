@@ -182,11 +182,11 @@ test('a PropagationPolicy whose resource selector names another namespace is rej
     /spec\.resourceSelectors\[0\]\.namespace: Invalid value: "kube-system": a PropagationPolicy selects/,
   );
   await run(admin.create(policies, policy(NAMESPACE)));
-  await run(
+  const clusterWide = await run(
     admin.create(
       { ...policies, resource: 'clusterpropagationpolicies' },
       { ...policy('shop'), metadata: { name: 'p' } },
     ),
   );
-  t.pass();
+  t.like(clusterWide, { spec: { resourceSelectors: [{ namespace: 'shop' }] } });
 });

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { request as httpsRequest } from 'node:https';
 import { deflateRawSync, deflateSync, gunzipSync, gzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
-import fc from '#test/support/fast-check.ts';
+import fc, { describeFailure } from '#test/support/fast-check.ts';
 import { HtmlLinkRewriter, type ProxiedPageAddress, rewriteProxiedLink } from '#src/server/apiserver/proxy-links.ts';
 import { twoNodes } from '#test/support/two-nodes.ts';
 
@@ -59,25 +59,25 @@ test('HtmlLinkRewriter changes only the HTML attributes that hold links', (t) =>
 test('HtmlLinkRewriter gives the same output however the page is split into chunks', (t) => {
   const page = Buffer.from(PAGE);
   const cuts = fc.array(fc.nat(page.length), { maxLength: 40 });
-  fc.assert(
+  const run = fc.check(
     fc.property(cuts, (at) => through(page, at) === REWRITTEN),
     { seed: 7, numRuns: 300 },
   );
-  t.pass();
+  t.false(run.failed, describeFailure(run));
 });
 
 test('HtmlLinkRewriter passes bytes that are not HTML through unchanged', (t) => {
   const junk = fc
     .uint8Array({ maxLength: 300 })
     .map((bytes) => Buffer.from(bytes.map((byte) => (byte % 3 === 0 ? 0x3c : byte))));
-  fc.assert(
+  const run = fc.check(
     fc.property(junk, (bytes) => {
       const links = new HtmlLinkRewriter({ hosts: [], prefix: '' });
       return Buffer.concat([...links.push(bytes), links.end()]).equals(bytes);
     }),
     { seed: 7, numRuns: 300 },
   );
-  t.pass();
+  t.false(run.failed, describeFailure(run));
 });
 
 async function web(

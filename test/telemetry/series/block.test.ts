@@ -7,7 +7,7 @@ import {
   type SeriesSampleRange,
 } from '#src/telemetry/series/block.ts';
 import { DamagedSeriesBlockError } from '#src/telemetry/series/bytes.ts';
-import fc from '#test/support/fast-check.ts';
+import fc, { describeFailure } from '#test/support/fast-check.ts';
 
 const numbers = fc.oneof(
   fc.integer(),
@@ -28,7 +28,7 @@ const partsOf = (columns: readonly Float64Array[], distanceMs: number): SeriesSa
 };
 
 test('readBlock returns the samples that encodeSeriesBlock has encoded', (t) => {
-  fc.assert(
+  const run = fc.check(
     fc.property(
       fc.array(column, { minLength: 1, maxLength: 8 }),
       fc.integer({ min: 3, max: 1e9 }),
@@ -50,7 +50,7 @@ test('readBlock returns the samples that encodeSeriesBlock has encoded', (t) => 
       },
     ),
   );
-  t.pass();
+  t.false(run.failed, describeFailure(run));
 });
 
 test('readBlock either rejects or decodes a damaged block, at no higher cost than an intact one', (t) => {

@@ -125,8 +125,7 @@ test('queries that read only the edges of their time windows return the same res
       typeof value === 'string' && /^-?[\d.]+(e[-+]?\d+)?$/.test(value) ? Number(value).toPrecision(9) : value,
     );
   const same = (got: unknown, want: unknown, title: string): void => {
-    if (isDeepStrictEqual(got, want)) t.pass();
-    else t.is(rounded(got), rounded(want), title);
+    if (!isDeepStrictEqual(got, want)) t.is(rounded(got), rounded(want), title);
   };
   for (const text of TEXTS)
     for (const [title, time] of TIMES) {

@@ -24,11 +24,12 @@ export function clockContract(test: TestFn, name: string, make: () => ClockFixtu
 
   test(`${name}: a cancelled timer does not fire, and cancel is idempotent`, async (t) => {
     const { clock, run } = make();
-    const timer = clock.after(1, () => t.fail('fired after cancel'));
+    let hasFired = false;
+    const timer = clock.after(1, () => (hasFired = true));
     timer.cancel();
     timer.cancel();
     await run(elapsed(clock, 10));
-    t.pass();
+    t.false(hasFired);
   });
 
   test(`${name}: after(0), soon and endOfTurn never run their callback synchronously`, async (t) => {

@@ -676,7 +676,7 @@ test('HTTPRouteBackendProtocolWebSocket: a WebSocket upgrade reaches a backend w
   t.regex(all, /^HTTP\/1\.1 101 /);
   socket.write('a frame');
   await until('a frame');
-  t.pass();
+  t.is(all.split('\r\n\r\n')[1], 'a frame');
 });
 
 /** Starts a Pod stand-in that speaks HTTP/2 without TLS and responds with its name. */

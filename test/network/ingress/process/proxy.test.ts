@@ -26,6 +26,7 @@ import {
   say,
   seen,
   signed,
+  until,
   type Routes,
 } from '#test/support/ingress-proxy.ts';
 
@@ -198,16 +199,14 @@ test('the proxy forwards an event stream as it is sent, and a new routing table 
   const socket = connect(http, HOST);
   socket.write(get('/'));
   let all = '';
-  const until = async (text: string): Promise<void> => {
-    while (!all.includes(text)) all += String((await once(socket, 'data'))[0]);
-  };
-  await until('data: 1');
+  socket.on('data', (data) => (all += String(data)));
+  await until(() => all.includes('data: 1'));
   await use({ '/other': {} }, [port]);
   stream?.write('data: 2\n\n');
-  await until('data: 2');
+  await until(() => all.includes('data: 2'));
   stream?.end();
-  await until('0\r\n\r\n');
-  t.pass();
+  await until(() => all.endsWith('\r\n0\r\n\r\n'));
+  t.deepEqual(all.match(/data: \d/g), ['data: 1', 'data: 2']);
 });
 
 const LEAVERS: [title: string, isSecure: boolean, protocol: 'h2' | 'http/1.1', method: string][] = [
@@ -222,13 +221,11 @@ for (const [title, isSecure, protocol, method] of LEAVERS)
   for (const path of ['/silent', '/stream'])
     test(`the proxy closes the Pod's request at once when the client disconnects: ${title}, ${path}`, async (t) => {
       const { http, https, use } = await lab(t, [await certificate('x.example', 'default/x')]);
-      const asked = Promise.withResolvers<void>();
-      const left = Promise.withResolvers<void>();
+      const asked = Promise.withResolvers<ServerResponse>();
       const port = await pod(t, (request, response) => {
         request.resume();
         if (path === '/stream') response.write('data: 1\n\n');
-        response.on('close', () => left.resolve());
-        asked.resolve();
+        asked.resolve(response);
       });
       await use({ '/': {} }, [port]);
       const options = { host: HOST, port: https, servername: 'x.example', rejectUnauthorized: false };
@@ -244,11 +241,12 @@ for (const [title, isSecure, protocol, method] of LEAVERS)
         socket.write(
           `${method} ${path} HTTP/1.1\r\nHost: x.example\r\n${method === 'POST' ? 'Content-Length: 4\r\n\r\nbody' : '\r\n'}`,
         );
-      await asked.promise;
+      const atPod = await asked.promise;
+      t.false(atPod.closed);
       // Drop the connection as a killed browser would, without an HTTP/2 or TLS shutdown.
       socket.destroy();
-      await left.promise;
-      t.pass();
+      // The deadline is shorter than the proxy's read timeout, which would close the request too.
+      await t.notThrowsAsync(once(atPod, 'close', { signal: AbortSignal.timeout(30_000) }));
     });
 
 test("the proxy forwards a Pod's 103 Early Hints, and accepts response heads with bare line feeds", async (t) => {

@@ -122,22 +122,24 @@ test("a Gateway's port is opened and closed in all proxy workers", async (t) => 
   send({ type: 'table', table: { ...table, routes, listeners: [listenerOf(port)] } });
   await until((message) => (message.type === 'listeners' ? true : undefined));
   const marks = new Set<string>();
-  while (marks.size < 2) {
+  const deadline = AbortSignal.timeout(60_000);
+  while (marks.size < 2 && !deadline.aborted) {
     const answers = await Promise.all(Array.from({ length: 20 }, () => say(port, get('/'))));
     for (const answer of answers) marks.add(seen(answer).headers['x-request-id']?.slice(0, MARK_LETTERS) ?? '');
   }
+  t.is(marks.size, 2, 'both workers answer');
   send({ type: 'table', table: { ...table, routes: [] } });
   // The last worker closes the port a moment after the first one.
-  for (;;) {
+  let refusal: unknown;
+  do {
     const socket = connect(port, HOST);
-    const isOpen = await new Promise((resolve) => {
-      socket.on('connect', () => resolve(true));
-      socket.on('error', () => resolve(false));
-    });
+    refusal = await once(socket, 'connect').then(
+      () => undefined,
+      (error: NodeJS.ErrnoException) => error.code,
+    );
     socket.destroy();
-    if (isOpen === false) break;
-  }
-  t.pass();
+  } while (refusal !== 'ECONNREFUSED' && !deadline.aborted);
+  t.is(refusal, 'ECONNREFUSED');
 });
 
 test('the node is notified at once when the first proxy worker dies, even while another worker still has a client', async (t) => {
