@@ -75,6 +75,7 @@ test('with the real AVA, skipped tests are reported with a remedy, and each fail
     'needs',
     'skipped',
     'remedies',
+    'privileges',
     'engine',
     'on-path',
   ])

@@ -19,10 +19,11 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { needs } from '#test/support/needs.ts';
+import { isPrivilegedRoot } from '#test/support/privileges.ts';
 
 const LIBRARY = '/lib/x86_64-linux-gnu/libatomic.so.1';
 
-needs('root on x86-64, to hide a library', process.getuid?.() === 0 && process.arch === 'x64')(
+needs('root on x86-64, to hide a library', isPrivilegedRoot && process.arch === 'x64')(
   'Node runs on a machine without libatomic',
   async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'kontiki-install-'));
@@ -72,7 +73,7 @@ test('a first start that is terminated while unpacking the program removes its o
   t.deepEqual(readdirSync(programs), []);
 });
 
-needs('root, to mount a file system', process.getuid?.() === 0)(
+needs('root, to mount a file system', isPrivilegedRoot)(
   'the executable file names the cause and the fix if its folder is mounted noexec',
   async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'kontiki-noexec-'));

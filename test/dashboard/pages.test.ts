@@ -7,6 +7,7 @@ import type { Browser, Page } from 'playwright-core';
 import { CHROMIUM, dashboardLab, goTo, openDashboard } from '#test/support/dashboard.ts';
 import { eventually, kubectlPath, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
+import { canRunUnprivileged, READABLE_CHECKOUT } from '#test/support/privileges.ts';
 import { drainNode, loseLeader, makeBoat, scaleAndUndo } from './pages/changes.ts';
 import { requireFair } from './pages/fair.ts';
 import { takeTurnsWithHelm } from './pages/helm.ts';
@@ -233,7 +234,10 @@ async function loseSession(t: ExecutionContext, lab: Lab, page: Page): Promise<v
   await page.getByLabel('What would change').getByText('+   colour: orange').waitFor();
 }
 
-needs('chromium and kubectl', CHROMIUM !== undefined && kubectlPath !== undefined)(
+needs(
+  `chromium, kubectl and ${READABLE_CHECKOUT}`,
+  CHROMIUM !== undefined && kubectlPath !== undefined && canRunUnprivileged(),
+)(
   'the dashboard works on every page, by keyboard, through a leader failure, with concurrent edits and after a session expires',
   async (t) => {
     t.timeout(420_000);

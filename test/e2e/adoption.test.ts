@@ -5,21 +5,12 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { hasEngine } from '#test/support/engine.ts';
-import {
-  canMakeNetns,
-  createLab,
-  eventually,
-  isRoot,
-  kubectlPath,
-  PROJECT,
-  type Lab,
-  type Output,
-} from '#test/support/lab.ts';
+import { canMakeFullLab, createLab, eventually, FULL_LAB, PROJECT, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 import { endsWithoutItsNode, keep, killNode, podOf } from './keeper.ts';
 
-const canRun = isRoot && canMakeNetns() && kubectlPath !== undefined;
+const canRun = canMakeFullLab();
 
 /** A client in the lab's namespace that keeps one connection open and prints 'alive N' for each response on it. */
 const CLIENT = `
@@ -104,7 +95,7 @@ async function outlivesItsNode(t: ExecutionContext, lab: Lab): Promise<void> {
   }
 }
 
-needs('root, network namespaces and kubectl', canRun, { serial: true })(
+needs(FULL_LAB, canRun, { serial: true })(
   'Ctrl-C during or after kontiki up stops all nodes and containers; kill -9 of a node leaves its container and connection intact',
   async (t) => {
     t.timeout(900_000);
@@ -148,7 +139,7 @@ needs('root, network namespaces and kubectl', canRun, { serial: true })(
 
 // In a normal test run, machines.test.ts checks the same for Docker containers.
 if (isLong)
-  needs('root, network namespaces, kubectl and a Docker engine', canRun && hasEngine(), { serial: true })(
+  needs(`${FULL_LAB} and a Docker engine`, canRun && hasEngine(), { serial: true })(
     'kill -9 of a node: the Docker container keeps its id and an open connection',
     async (t) => {
       t.timeout(900_000);

@@ -13,7 +13,7 @@ import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import { formatNodeProblem } from '#src/base/problems.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import { hasEngine } from '#test/support/engine.ts';
-import { canMakeNetns, createLabWithoutTurn, eventually, kubectlPath, MAIN } from '#test/support/lab.ts';
+import { canMakeFullLab, createLabWithoutTurn, eventually, FULL_LAB, MAIN } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { PREFIX } from '#test/support/reap.ts';
 import { takeTurn } from '#test/support/turn.ts';
@@ -22,14 +22,14 @@ import { BREAKAGES, relayEngine, type Breakage, type Machine } from './breakages
 /** The number of machines that run at once. They mostly wait, so they share one test slot (`takeTurn`). */
 const AT_ONCE = 7;
 const MINUTE_MS = 60_000;
-const canRun = canMakeNetns() && kubectlPath !== undefined && hasEngine();
+const canRun = canMakeFullLab() && hasEngine();
 const inSequence = createPerKeyTaskQueue();
 let lanes = 0;
 const turn = canRun ? takeTurn() : undefined;
 test.after.always(async () => await (await turn)?.release());
 
 for (const breakage of BREAKAGES)
-  needs('root, network namespaces, kubectl and a Docker engine', canRun)(breakage.title, async (t) => {
+  needs(`${FULL_LAB} and a Docker engine`, canRun)(breakage.title, async (t) => {
     t.timeout(60 * MINUTE_MS);
     await turn;
     await inSequence(`lane ${(lanes += 1) % AT_ONCE}`, () => play(t, breakage));

@@ -4,19 +4,12 @@ import type { ExecutionContext } from 'ava';
 import type { ClusterCheckReport } from '#src/cli/check/results.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { hasEngine } from '#test/support/engine.ts';
-import {
-  canMakeNetns,
-  createLab,
-  eventually,
-  isRoot,
-  kubectlPath,
-  type Lab,
-  type LabOptions,
-} from '#test/support/lab.ts';
+import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, type LabOptions } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
+import { canRunUnprivileged, READABLE_CHECKOUT } from '#test/support/privileges.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 
-const canRun = isRoot && canMakeNetns() && kubectlPath !== undefined;
+const canRun = canMakeFullLab() && canRunUnprivileged();
 
 interface Degree {
   lab: LabOptions;
@@ -123,7 +116,7 @@ async function core(t: ExecutionContext, degree: Degree): Promise<void> {
   }
 }
 
-needs('root (to become nobody), network namespaces and kubectl', canRun, { serial: true })(
+needs(`${FULL_LAB}, ${READABLE_CHECKOUT}`, canRun, { serial: true })(
   'without root or a container engine, the README tour works with loopback addresses, a userspace proxy and an announced high port',
   (t) =>
     core(t, {
@@ -139,7 +132,7 @@ needs('root (to become nobody), network namespaces and kubectl', canRun, { seria
     }),
 );
 
-needs('root, network namespaces, nft and kubectl', canRun && findProgram('nft') !== undefined, { serial: true })(
+needs(`${FULL_LAB}, ${READABLE_CHECKOUT}`, canRun, { serial: true })(
   "as root without nft, the README tour works with loopback addresses and the Service's real port",
   (t) =>
     core(t, {
@@ -154,7 +147,7 @@ needs('root, network namespaces, nft and kubectl', canRun && findProgram('nft') 
     }),
 );
 
-needs('root, network namespaces, kubectl and a Docker engine', canRun && hasEngine(), { serial: true })(
+needs(`${FULL_LAB}, ${READABLE_CHECKOUT} and a Docker engine`, canRun && hasEngine(), { serial: true })(
   'with Docker but without root, the README tour works with a bridge network and a userspace proxy',
   (t) =>
     core(t, {

@@ -5,16 +5,7 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import {
-  background,
-  canMakeNetns,
-  createLab,
-  eventually,
-  isRoot,
-  kubectlPath,
-  PROJECT,
-  type Lab,
-} from '#test/support/lab.ts';
+import { background, canMakeFullLab, createLab, eventually, FULL_LAB, PROJECT, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 import { Manual } from './manual-lines.ts';
@@ -53,7 +44,7 @@ function linesOf(page: string): string[] {
     .map((line) => line.replace(/ +#.*| {2,}.*$/, '').trim());
 }
 
-const canRun = isRoot && canMakeNetns() && kubectlPath !== undefined;
+const canRun = canMakeFullLab();
 
 /**
  * Clones the committed sources, and reuses the packages and the compiled program of this checkout. Bundling and
@@ -97,7 +88,7 @@ async function type(t: ExecutionContext, { lab, clone, kubeconfig }: Place, line
   if (wrong !== undefined) t.fail(`${line}: ${wrong}`);
 }
 
-needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
+needs(`${FULL_LAB} and git`, canRun, { serial: true })(
   'the commands in the README and the manual work in a fresh clone',
   async (t) => {
     t.timeout(900_000);

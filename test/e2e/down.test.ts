@@ -11,7 +11,7 @@ import { findProgram } from '#src/drivers/system/commands.ts';
 import { clusterNetDevicePrefix } from '#src/drivers/dataplane/devices.ts';
 import { clusterNftTableName } from '#src/drivers/dataplane/service-nftables.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
-import { background, canMakeNetns, eventually, isRoot, kubectlPath, MAIN, type Lab } from '#test/support/lab.ts';
+import { background, canMakeFullLab, eventually, FULL_LAB, kubectlPath, MAIN, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 
@@ -66,7 +66,7 @@ async function podsRun(lab: Lab, directory: string, count: number): Promise<void
   });
 }
 
-needs('root, network namespaces and kubectl', isRoot && canMakeNetns() && kubectlPath !== undefined, { serial: true })(
+needs(FULL_LAB, canMakeFullLab(), { serial: true })(
   'kontiki down removes what kontiki server started, even after kill -9, and nothing of another node or cluster',
   async (t) => {
     t.timeout(900_000);

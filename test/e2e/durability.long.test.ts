@@ -3,8 +3,9 @@ import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import test, { type ExecutionContext } from 'ava';
-import { createLab, eventually, PROJECT, type Lab } from '#test/support/lab.ts';
+import type { ExecutionContext } from 'ava';
+import { createLab, eventually, kubectlPath, PROJECT, type Lab } from '#test/support/lab.ts';
+import { needs } from '#test/support/needs.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 
 interface Result {
@@ -103,7 +104,7 @@ async function oneFault(
   );
 }
 
-test.serial(
+needs('kubectl', kubectlPath !== undefined, { serial: true })(
   'no write of 16 clients is lost or duplicated by kill -9 or SIGSTOP of the leader, or by restarts of one or all nodes',
   async (t) => {
     t.timeout(900_000);

@@ -5,10 +5,10 @@
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Node } from '#src/api/objects/node.ts';
-import { canMakeNetns, createLab, eventually, isRoot, kubectlPath, MAIN, PROJECT } from '#test/support/lab.ts';
+import { canMakeFullLab, createLab, eventually, FULL_LAB, MAIN, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 
-const canRun = isRoot && canMakeNetns() && kubectlPath !== undefined;
+const canRun = canMakeFullLab();
 
 const MODES = `
 apiVersion: v1
@@ -22,7 +22,7 @@ spec:
       command: [sh, -c, 'stat -L -c %a /etc/resolv.conf "$KONTIKI_SERVICEACCOUNT/..data"; umask']
 `;
 
-needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
+needs(`${FULL_LAB} and git`, canRun, { serial: true })(
   "a node handles a strict umask, a git work tree, grace times, certificate names, reserved memory and the manual's first Ingress",
   async (t) => {
     t.timeout(600_000);

@@ -9,7 +9,7 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { background, canMakeNetns, createLab, eventually, isRoot, kubectlPath, MAIN } from '#test/support/lab.ts';
+import { background, canMakeFullLab, createLab, eventually, FULL_LAB, MAIN } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 
 const FIXTURES = fileURLToPath(new URL('../fixtures/', import.meta.url));
@@ -17,7 +17,7 @@ const FIXTURES = fileURLToPath(new URL('../fixtures/', import.meta.url));
 const PORT = 21_950;
 
 for (const fixture of readdirSync(FIXTURES).filter((name) => /^format-\d+\.tgz$/.test(name))) {
-  needs('root, network namespaces and kubectl', isRoot && canMakeNetns() && kubectlPath !== undefined, {
+  needs(FULL_LAB, canMakeFullLab(), {
     serial: true,
   })(
     `${fixture}: a node starts from the old data directory with all acknowledged writes, and the old backup can be restored`,

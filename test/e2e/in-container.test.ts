@@ -8,12 +8,13 @@ import type { ExecutionContext } from 'ava';
 import type { ClusterCheckReport } from '#src/cli/check/results.ts';
 import { clusterFileLayoutOf, readNodeContainerInfo } from '#src/cli/local/layout.ts';
 import { hasEngine } from '#test/support/engine.ts';
-import { canMakeNetns, createLab, eventually, kubectlPath, type Lab, type Output } from '#test/support/lab.ts';
+import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
+import { canRunUnprivileged, READABLE_CHECKOUT } from '#test/support/privileges.ts';
 import { canStartEngine, type EngineKind, startUserEngine } from '#test/support/user-engine.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 
-const canRun = canMakeNetns() && kubectlPath !== undefined;
+const canRun = canMakeFullLab() && canRunUnprivileged();
 const USER = { runtime: 'docker', nodesIn: 'auto', user: 'nobody' } as const;
 
 function succeeded(t: ExecutionContext, { code, stdout, stderr }: Output): string {
@@ -73,7 +74,7 @@ async function down(t: ExecutionContext, lab: Lab): Promise<void> {
   t.is((await lab.exec('ss', '-Hltn')).stdout, '', 'no port is forwarded any more');
 }
 
-needs('root (to become nobody), network namespaces, kubectl and a Docker engine', canRun && hasEngine(), {
+needs(`${FULL_LAB}, ${READABLE_CHECKOUT} and a Docker engine`, canRun && hasEngine(), {
   serial: true,
 })(
   'kontiki up runs the tour for a non-root user whose engine is in another network, and kontiki down stops everything',
@@ -98,7 +99,7 @@ needs('root (to become nobody), network namespaces, kubectl and a Docker engine'
 
 function withEngine(kind: EngineKind, title: string, body: (t: ExecutionContext, lab: Lab) => Promise<void>): void {
   if (!isLong) return;
-  const parts = `root, network namespaces, kubectl and dockerd${kind === 'rootless' ? ' with rootlesskit and uidmap' : ''}`;
+  const parts = `${FULL_LAB}, ${READABLE_CHECKOUT} and dockerd${kind === 'rootless' ? ' with rootlesskit and uidmap' : ''}`;
   needs(parts, canRun && canStartEngine(kind), { serial: true })(title, async (t) => {
     t.timeout(1_800_000);
     const lab = await createLab({ ...USER, env: { DOCKER_HOST: '' } });

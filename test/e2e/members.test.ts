@@ -1,9 +1,10 @@
 /** Tests of voter membership and leadership on real processes, covering automatic decisions and operator commands. */
 import { appendFileSync, cpSync, lstatSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import type { CertificatesView } from '#src/cluster/rotator.ts';
-import { background, eventually, MAIN, type Lab, type Output } from '#test/support/lab.ts';
+import { background, eventually, kubectlPath, MAIN, type Lab, type Output } from '#test/support/lab.ts';
+import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 
 interface Member {
@@ -25,7 +26,7 @@ function refused(t: ExecutionContext, output: Output, why: RegExp): void {
 const roles = (members: Record<string, string>, role: string): string[] =>
   Object.keys(members).filter((name) => members[name] === role);
 
-test.serial(
+needs('kubectl', kubectlPath !== undefined, { serial: true })(
   'a cluster replaces a lost voter with a standby, transfers leadership, removes members and rejects an old copy of a disk',
   async (t) => {
     t.timeout(900_000);

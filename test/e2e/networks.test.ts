@@ -5,14 +5,14 @@
 import { execFileSync } from 'node:child_process';
 import test, { type ExecutionContext } from 'ava';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { canMakeNetns, createLabWithoutTurn, eventually, kubectlPath, type Lab } from '#test/support/lab.ts';
+import { canMakeFullLab, createLabWithoutTurn, eventually, FULL_LAB, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { takeTurn } from '#test/support/turn.ts';
 
 /** The programs are not looked up through PATH, where an npm package has a program called nft. */
 const [IP, NFT] = ['ip', 'nft'].map((name) => findProgram(name) ?? name) as [string, string];
-const canRun = canMakeNetns() && kubectlPath !== undefined && findProgram('nft') !== undefined;
-const withMachines = needs('root, network namespaces, nft and kubectl', canRun);
+const canRun = canMakeFullLab();
+const withMachines = needs(FULL_LAB, canRun);
 const turn = canRun ? takeTurn() : undefined;
 test.after.always(async () => await (await turn)?.release());
 

@@ -3,7 +3,7 @@
  * than most scenarios and they mostly wait. Their objects therefore need distinct names.
  */
 import test, { type ExecutionContext } from 'ava';
-import { canMakeNetns, createLab, isRoot, kubectlPath, type Lab } from '#test/support/lab.ts';
+import { canMakeFullLab, createLab, FULL_LAB, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { addresses } from './addresses.ts';
 import { clusterSettings } from './cluster-settings.ts';
@@ -44,9 +44,9 @@ async function cluster(): Promise<Lab> {
   throw new Error(up.stdout + up.stderr);
 }
 
-const canRun = isRoot && canMakeNetns() && kubectlPath !== undefined;
+const canRun = canMakeFullLab();
 for (const [title, play] of Object.entries(STORIES))
-  needs('root, network namespaces and kubectl', canRun)(title, async (t) => {
+  needs(FULL_LAB, canRun)(title, async (t) => {
     t.timeout(900_000);
     shared ??= cluster();
     await play(t, await shared);

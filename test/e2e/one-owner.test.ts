@@ -6,7 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { archiveMembershipFiles, configureStoppedNodeToJoin } from '#src/cli/machine/anew.ts';
-import { canMakeNetns, type Lab, MAIN, type Output } from '#test/support/lab.ts';
+import { canMakeFullLab, FULL_LAB, MAIN, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 
@@ -28,7 +28,7 @@ async function failedScheduleChangesNothing(t: ExecutionContext, kontiki: Lab['t
   t.is(await stored(), working);
 }
 
-needs('root, for namespaces', canMakeNetns())(
+needs(FULL_LAB, canMakeFullLab())(
   "commands find the machine's node, doctor examines it while stopped, and an emptied data directory starts no new cluster",
   async (t) => {
     t.timeout(900_000);

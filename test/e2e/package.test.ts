@@ -7,8 +7,9 @@ import { detectContainerEngine } from '#src/cli/local/preflight.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { KONTIKI_VERSION } from '#src/node/version.ts';
 import { installPackage, npmPath } from '#test/support/installed-package.ts';
-import { createLab, isRoot, PROJECT, type Output } from '#test/support/lab.ts';
+import { createLab, PROJECT, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
+import { isPrivilegedRoot } from '#test/support/privileges.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 
 const LIBRARY = '/lib/x86_64-linux-gnu/libatomic.so.1';
@@ -24,7 +25,7 @@ needs('npm', npmPath !== undefined, { serial: true })(
       const commit = (findProgramCommit(PROJECT) ?? '').slice(0, 7);
       t.true(version.stdout.startsWith(`kontiki ${KONTIKI_VERSION}+${commit}, `), version.stdout + version.stderr);
       t.regex(version.stdout, /, node 26\./);
-      if (isRoot && process.arch === 'x64') {
+      if (isPrivilegedRoot && process.arch === 'x64') {
         // Hide libatomic, which a Debian system without a compiler lacks.
         const hide = existsSync(LIBRARY) ? `mount --bind /dev/null ${realpathSync(LIBRARY)} && ` : '';
         const bare = await typed(`unshare --mount sh -c '${hide}node node_modules/kontiki/src/kontiki.js --version'`);
@@ -111,7 +112,7 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
         await typed(
           'dpkg-deb --control kontiki_*.deb control; printf \'#!/bin/sh\\necho "$1"\\n\' >systemctl; chmod +x systemctl',
         );
-        for (const [hook, calls] of isRoot
+        for (const [hook, calls] of isPrivilegedRoot
           ? ([
               ['prerm remove', 'stop\n'],
               ['prerm upgrade 0.3.0', ''],

@@ -8,15 +8,23 @@ import { join } from 'node:path';
 import test from 'ava';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import { hasEngine } from '#test/support/engine.ts';
-import { canMakeNetns, createLab, eventually, isRoot, kubectlPath, type Lab, type Output } from '#test/support/lab.ts';
+import {
+  canMakeFullLab,
+  createLab,
+  eventually,
+  FULL_LAB,
+  kubectlPath,
+  type Lab,
+  type Output,
+} from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { CASES, OBJECTS, podOfCase } from './pod-cases.ts';
 import { LATER_PODS, PODS } from './pod-lives.ts';
 import { podsOf } from './reads.ts';
 
 const DEADLINE_MS = 60_000;
-const canRun = isRoot && canMakeNetns() && kubectlPath !== undefined && hasEngine();
-const each = needs('root, network namespaces, kubectl and a Docker engine', canRun);
+const canRun = canMakeFullLab() && hasEngine();
+const each = needs(`${FULL_LAB} and a Docker engine`, canRun);
 
 let lab: Lab;
 let newest: Promise<Map<string, Pod>> | undefined;

@@ -17,8 +17,9 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import test, { type ExecutionContext } from 'ava';
-import { background, eventually, MAIN, type Lab, type Output } from '#test/support/lab.ts';
+import type { ExecutionContext } from 'ava';
+import { background, eventually, kubectlPath, MAIN, type Lab, type Output } from '#test/support/lab.ts';
+import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 import { endsWithoutItsNode, keep } from './keeper.ts';
@@ -165,7 +166,7 @@ async function lookAtDamage(t: ExecutionContext, lab: Lab, damaged: string): Pro
   t.regex((await lab.tool('wal', 'dump', damaged)).stdout, /^1 {2}term 1 {2}configuration/m, 'the sound part');
 }
 
-test.serial(
+needs('kubectl', kubectlPath !== undefined, { serial: true })(
   'an operator can back up and restore a cluster, inspect its log, and recover it from one of three disks',
   async (t) => {
     t.timeout(900_000);

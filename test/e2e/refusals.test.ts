@@ -9,6 +9,8 @@ import test, { type ExecutionContext } from 'ava';
 import { isFault } from '#src/base/fault.ts';
 import { readNodeStartOptions } from '#src/cli/commands/node-start.ts';
 import { background, createLab, eventually, MAIN, type Lab } from '#test/support/lab.ts';
+import { has } from '#test/support/needs.ts';
+import { onPath } from '#test/support/on-path.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 
 const NO_STACK = /^\s+at /m;
@@ -121,9 +123,11 @@ test.serial(
         ...joining,
       );
       await eventually('it waits', 20_000, async () => node.output().includes('cannot join yet; retrying'));
-      const processes = (await lab.exec('ps', '-eo', 'args')).stdout;
-      t.true(processes.includes('--join-token hidden'), 'everybody can see this');
-      t.false(processes.includes(joining[3] ?? ''), 'and not the token');
+      if (has(t, 'ps', onPath('ps') !== undefined)) {
+        const processes = (await lab.exec('ps', '-eo', 'args')).stdout;
+        t.true(processes.includes('--join-token hidden'), 'everybody can see this');
+        t.false(processes.includes(joining[3] ?? ''), 'and not the token');
+      }
       t.is(await node.end('SIGTERM'), 0, node.output());
     } finally {
       await lab.close();

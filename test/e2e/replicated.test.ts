@@ -6,7 +6,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { eventually, type Lab } from '#test/support/lab.ts';
+import { canMakeFullLab, eventually, FULL_LAB, type Lab } from '#test/support/lab.ts';
 import { loseMachine } from '#test/support/lost-machine.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
@@ -154,7 +154,7 @@ function lastWritten({ data }: Lab, node: string, word = 'wrote'): number {
  */
 const SOON = { leaseRenewMs: 2000, nodeGraceMs: 6000, podEvictionMs: 2000 };
 
-needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefined)(
+needs(missingHere() ?? `${FULL_LAB}, FUSE and loop devices`, missingHere() === undefined && canMakeFullLab())(
   'a replicated volume and a shared volume survive the loss of their machine with every acknowledged line',
   async (t) => {
     t.timeout(900_000);

@@ -5,7 +5,7 @@
 import { appendFileSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { canMakeNetns, createLab, eventually, kubectlPath, type Lab } from '#test/support/lab.ts';
+import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 
 const PASSWORD = 'correct-horse-battery';
@@ -78,7 +78,7 @@ async function report(t: ExecutionContext, lab: Lab, pieces: string[]): Promise<
   return all;
 }
 
-needs('root, network namespaces and kubectl', canMakeNetns() && kubectlPath !== undefined, { serial: true })(
+needs(FULL_LAB, canMakeFullLab(), { serial: true })(
   'kontiki report includes versions, problems, settings and logs but no secrets, whether the cluster is running or not',
   async (t) => {
     t.timeout(600_000);

@@ -13,16 +13,7 @@ import { HTTP_IDLE_TIMEOUTS } from '#src/drivers/http/idle-connections.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
 import { hasEngine } from '#test/support/engine.ts';
-import {
-  background,
-  canMakeNetns,
-  createLab,
-  eventually,
-  isRoot,
-  kubectlPath,
-  type Lab,
-  MAIN,
-} from '#test/support/lab.ts';
+import { background, canMakeFullLab, createLab, eventually, FULL_LAB, MAIN, type Lab } from '#test/support/lab.ts';
 import type { ClusterUse, LifeOptions } from '#test/support/life/play.ts';
 import type { ProcessUse } from '#test/support/life/processes.ts';
 import { needs } from '#test/support/needs.ts';
@@ -110,13 +101,9 @@ function assertNoGrowth(t: ExecutionContext, first: ClusterUse, second: ClusterU
   t.deepEqual(grown, [], `new after the second life:\n${[...opened].join('\n')}`);
 }
 
-const canRun = isRoot && canMakeNetns() && kubectlPath !== undefined;
+const canRun = canMakeFullLab();
 for (const runtime of isLong ? (['process', 'docker'] as const) : (['process'] as const))
-  needs(
-    `root, network namespaces, kubectl and the ${runtime} runtime`,
-    canRun && (runtime === 'process' || hasEngine()),
-    { serial: true },
-  )(
+  needs(`${FULL_LAB} and the ${runtime} runtime`, canRun && (runtime === 'process' || hasEngine()), { serial: true })(
     `with the ${runtime} runtime, servers and agents use no more resources after a workload's second run than after its first`,
     async (t) => {
       t.timeout(3_600_000);

@@ -4,7 +4,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
-import { canMakeNetns, createLab, eventually, isRoot, kubectlPath, type Lab, type Output } from '#test/support/lab.ts';
+import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, type Output } from '#test/support/lab.ts';
 import { hasEngine } from '#test/support/engine.ts';
 import { needs } from '#test/support/needs.ts';
 import { isLong } from '../lab/sim/seeds.ts';
@@ -23,19 +23,15 @@ function columns(output: Output): string[] {
   return (output.stdout.split('\n')[0] ?? '').split(/\s{2,}/);
 }
 
-const canTour = isRoot && canMakeNetns() && kubectlPath !== undefined;
+const canTour = canMakeFullLab();
 const TITLE = 'the tour: deploy, scale, roll, undo, lose the leader, get it back';
 
 // Only long test runs do the tour with the process runtime, because documented.test.ts runs the same commands without
 // an engine.
-if (isLong)
-  needs('root, ip, network namespaces and kubectl', canTour, { serial: true })(`${TITLE} (process runtime)`, (t) =>
-    tour(t, 'process'),
-  );
+if (isLong) needs(FULL_LAB, canTour, { serial: true })(`${TITLE} (process runtime)`, (t) => tour(t, 'process'));
 
-needs('root, network namespaces, kubectl and a Docker engine', canTour && hasEngine(), { serial: true })(
-  `${TITLE} (Docker)`,
-  (t) => tour(t, 'docker'),
+needs(`${FULL_LAB} and a Docker engine`, canTour && hasEngine(), { serial: true })(`${TITLE} (Docker)`, (t) =>
+  tour(t, 'docker'),
 );
 
 async function tour(t: ExecutionContext, runtime: 'process' | 'docker'): Promise<void> {

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { createPluginCalls } from '#src/drivers/plugins/calls.ts';
 import { loopDevicesBelow, missingHere } from '#src/volumes/process/device.ts';
-import { eventually, type Lab } from '#test/support/lab.ts';
+import { canMakeFullLab, eventually, FULL_LAB, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 
@@ -42,7 +42,7 @@ async function damage(lab: Lab, volumeId: string): Promise<void> {
   }
 }
 
-needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefined)(
+needs(missingHere() ?? `${FULL_LAB}, FUSE and loop devices`, missingHere() === undefined && canMakeFullLab())(
   'the command that the Event names repairs a file system after a snapshot, and the waiting Pod starts',
   async (t) => {
     t.timeout(600_000);

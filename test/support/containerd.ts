@@ -5,9 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { listMountsBelow } from '#src/drivers/volumes/tmpfs.ts';
 import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
+import { isPrivilegedRoot } from './privileges.ts';
 
 export const hasContainerd = (): boolean =>
-  process.getuid?.() === 0 && findProgram('containerd') !== undefined && findProgram('ctr') !== undefined;
+  isPrivilegedRoot && findProgram('containerd') !== undefined && findProgram('ctr') !== undefined;
 
 export interface Containerd {
   socketPath: string;

@@ -16,6 +16,7 @@ import { findProgram } from '#src/drivers/system/commands.ts';
 import type { ClusterStatus } from '#src/cli/commands/status.ts';
 import type { NodeTimingSettings } from '#src/node/settings/config.ts';
 import { shareCompiled } from './compiled.ts';
+import { isPrivilegedRoot } from './privileges.ts';
 import { killWhere, PREFIX, reap, removeTree } from './reap.ts';
 import { inTurn } from './turn.ts';
 
@@ -84,7 +85,7 @@ export const kubectlPath = [
 
 export function canMakeNetns(): boolean {
   const ip = findProgram('ip');
-  if (!isRoot || !ip) return false;
+  if (!isPrivilegedRoot || !ip) return false;
   try {
     // Use a unique name, because test files probe concurrently from threads of one process.
     const probe = `${PREFIX}${process.pid}-${Math.random().toString(36).slice(2, 7)}`;
@@ -95,6 +96,11 @@ export function canMakeNetns(): boolean {
     return false; // This is a container without permission to create namespaces.
   }
 }
+
+/** What a test needs whose cluster has a Pod network and Services in the kernel, and which looks at them as a user does. */
+export const FULL_LAB = 'root, network namespaces, nft, kubectl, curl, ps';
+export const canMakeFullLab = (): boolean =>
+  kubectlPath !== undefined && ['nft', 'curl', 'ps'].every((name) => findProgram(name) !== undefined) && canMakeNetns();
 
 /**
  * Returns the environment for a lab's programs. It drops the extra CA certificates that some machines need for

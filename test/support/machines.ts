@@ -25,6 +25,7 @@ import type { DataplaneLock } from '#src/drivers/dataplane/ownership.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { canMakeNetns, eventually, inherited, kubectlPath, MAIN, PROJECT, type Output } from './lab.ts';
 import { shareCompiled } from './compiled.ts';
+import { canRunUnprivileged, READABLE_CHECKOUT } from './privileges.ts';
 import { reap, removeCgroups, removeTree } from './reap.ts';
 import { inTurn } from './turn.ts';
 
@@ -104,6 +105,7 @@ export function whyNoMachines(): string | undefined {
     (name) => findProgram(name) === undefined,
   );
   if (missing.length > 0) return `the programs ${missing.join(', ')}`;
+  if (!canRunUnprivileged()) return READABLE_CHECKOUT;
   return kubectlPath === undefined ? 'kubectl' : undefined;
 }
 

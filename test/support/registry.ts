@@ -10,6 +10,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { gzipSync } from 'node:zlib';
 import { buildTarArchive } from '#src/drivers/engines/tar.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
+import { isPrivilegedRoot } from './privileges.ts';
 
 export const BASIC = '127.0.0.1:5000';
 export const BEARER = '127.0.0.1:5001';
@@ -17,7 +18,7 @@ export const BEARER = '127.0.0.1:5001';
 export const USERS = ['ann', 'bob'];
 
 export const canStartRegistry = (): boolean =>
-  process.getuid?.() === 0 && ['ip', 'unshare', 'nsenter'].every((name) => findProgram(name) !== undefined);
+  isPrivilegedRoot && ['ip', 'unshare', 'nsenter'].every((name) => findProgram(name) !== undefined);
 
 export interface Registry {
   /** Wraps a command so that it runs in the registry's network namespace. */

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { hasEngine } from './engine.ts';
 import { onPath } from './on-path.ts';
+import { canRunUnprivileged, isPrivilegedRoot } from './privileges.ts';
 
 /** Debian's packages. One that has a program is suggested only if that program is missing. */
 const PACKAGES: [need: RegExp, name: string, program?: string][] = [
@@ -19,6 +20,7 @@ const PACKAGES: [need: RegExp, name: string, program?: string][] = [
   [/alertmanager/, 'prometheus-alertmanager'],
   [/blackbox/, 'prometheus-blackbox-exporter'],
   [/python3-kubernetes/, 'python3-kubernetes'],
+  [/\bps\b/, 'procps', 'ps'],
   [/qemu/, 'qemu-user'],
   [/user-mode-linux/, 'user-mode-linux', 'linux.uml'],
   [/xfs/, 'xfsprogs', 'mkfs.xfs'],
@@ -37,19 +39,21 @@ const PROGRAMS = [
   'npm',
   'openssl',
   'pebble',
+  'python3',
   'rootlesskit',
   'tini',
   'zsh',
 ];
 
 const OTHERS: [need: RegExp, remedy: string, isMet?: () => boolean][] = [
-  [/\broot\b|namespaces|mount/, 'run the tests as root', () => process.getuid?.() === 0],
+  [/\broot\b|namespaces|mount/, 'run the tests as root (in a container: with --privileged)', () => isPrivilegedRoot],
   [/docker/i, 'start a Docker engine that this user may use', hasEngine],
   [/minio|seaweed/i, 'put minio and weed on the PATH (conda-forge: minio-server, seaweedfs)'],
   [/clients\/prepare|helm/, 'test/compat/clients/prepare (it needs Python, Maven and a JDK)'],
   [/KONTIKI_COMPILERS/, '.ci/compilers DIR, and set KONTIKI_COMPILERS=DIR'],
   [/KONTIKI_OLD_NETFILTER/, '.ci/old-netfilter DIR, and set KONTIKI_OLD_NETFILTER=DIR'],
   [/KONTIKI_OLD_E2FSPROGS/, "set KONTIKI_OLD_E2FSPROGS to the bin folder of conda-forge's e2fsprogs=1.46.2"],
+  [/all users can read/, 'clone into a folder that all users can read', canRunUnprivileged],
   [/the commit/, 'fetch the whole history, if this is a shallow clone'],
 ];
 

@@ -2,20 +2,22 @@
  * Test fixture: the volume processes of three nodes, which the tests of a file share one after another, because
  * starting a process takes longer than most tests.
  */
-import { readFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { missingHere } from '#src/volumes/process/device.ts';
+import { hasCapability, isPrivilegedRoot } from '#test/support/privileges.ts';
 import { needs } from '../support/needs.ts';
 import { VolumeWorld, type VolumeNode } from './process-world.ts';
 
-export const real = needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefined, {
-  serial: true,
-});
+export const real = needs(
+  missingHere() ?? 'root, FUSE and loop devices',
+  missingHere() === undefined && isPrivilegedRoot,
+  {
+    serial: true,
+  },
+);
 
-/** Whether this process has CAP_SYS_RESOURCE (linux/capability.h). In some containers root lacks this capability. */
-export const MAY_GROW =
-  process.platform === 'linux' &&
-  (BigInt(`0x${/CapEff:\s*(\w+)/.exec(readFileSync('/proc/self/status', 'utf8'))![1]}`) & (1n << 24n)) !== 0n;
+/** In some containers root lacks the capability to grow a mounted file system. */
+export const MAY_GROW = hasCapability('SYS_RESOURCE');
 
 let shared: Promise<VolumeWorld> | undefined;
 const end = async (): Promise<void> => {

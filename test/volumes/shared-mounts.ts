@@ -23,6 +23,8 @@ import {
   SHARED_VOLUME_ERRNO,
   SHARED_VOLUME_FRAME,
 } from '#src/volumes/shared/protocol.ts';
+import { has } from '#test/support/needs.ts';
+import { onPath } from '#test/support/on-path.ts';
 import { inWorld, MAY_GROW } from './one-world.ts';
 import { until, type VolumeNode } from './process-world.ts';
 
@@ -127,7 +129,8 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       const held = sh(one, 'flock log sh -c "touch held; sleep 2"');
       await sh(two, 'until [ -e held ]; do sleep 0.1; done; flock -n log true && exit 1; flock log true');
       await held;
-      t.is(await sh(one, `python3 - ${two} <<'END'\n${LOCKS_OF_OPEN_FILES}\nEND`), 'taken taken free taken');
+      if (has(t, 'python3', onPath('python3') !== undefined))
+        t.is(await sh(one, `python3 - ${two} <<'END'\n${LOCKS_OF_OPEN_FILES}\nEND`), 'taken taken free taken');
       await t.throwsAsync(sh(two, 'dd if=/dev/zero of=full bs=1M count=100'), { message: /No space left on device/ });
       // The volume grows while in use, even when its file system must be remounted for that and a container that
       // started earlier still has it mounted.

@@ -34,7 +34,7 @@ import { needs } from '#test/support/needs.ts';
 import { containerSpec, ended, logOptions, NODE, run, sandboxSpec, shell, textOf, until } from './contracts/runtime.ts';
 
 const engine = connectDockerEngine();
-const hasEngine = await pingDockerEngine(engine, 3000).then(
+const hasEngine = await pingDockerEngine(engine, 60_000).then(
   () => true,
   () => false,
 );

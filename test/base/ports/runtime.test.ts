@@ -31,6 +31,7 @@ import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
+import { isPrivilegedRoot } from '#test/support/privileges.ts';
 import {
   connectByRoute,
   containerSpec,
@@ -58,7 +59,7 @@ const onLinux = needs('Linux', process.platform === 'linux', { serial: true });
 const onOwnNetns = needs('network namespaces', canMakeNetns(), { serial: true });
 const onDocker = needs(`a Docker engine at ${engine.where}`, hasEngine, { serial: true });
 /** The data plane's namespaces and mounts require root. */
-const asRoot = needs(`root and a Docker engine at ${engine.where}`, hasEngine && process.getuid?.() === 0, {
+const asRoot = needs(`root and a Docker engine at ${engine.where}`, hasEngine && isPrivilegedRoot, {
   serial: true,
 });
 

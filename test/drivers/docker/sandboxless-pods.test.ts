@@ -28,14 +28,14 @@ import {
   textOf,
   until,
 } from '#test/base/ports/contracts/runtime.ts';
+import { isPrivilegedRoot } from '#test/support/privileges.ts';
 
 const engine = connectDockerEngine();
-const isRoot = process.getuid?.() === 0;
 const hasEngine = await pingDockerEngine(engine, 60_000).then(
   () => true,
   () => false,
 );
-const asRoot = needs(`root and a Docker engine at ${engine.where}`, hasEngine && isRoot, { serial: true });
+const asRoot = needs(`root and a Docker engine at ${engine.where}`, hasEngine && isPrivilegedRoot, { serial: true });
 const onNetns = needs('root, network namespaces and an x86-64', canMakeNetns() && process.arch === 'x64');
 
 interface Node {

@@ -8,8 +8,8 @@ import test from 'ava';
 import { dialInsideNetns } from '#src/drivers/engines/dial-inside.ts';
 import type { DialedConnection } from '#src/base/ports/runtime.ts';
 import { dialTcp } from '#src/drivers/engines/dial.ts';
-import { isRoot } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
+import { isPrivilegedRoot } from '#test/support/privileges.ts';
 
 async function greeter(t: ExecutionContext): Promise<{ server: Server; port: number; heard: Promise<number> }> {
   const done = Promise.withResolvers<number>();
@@ -28,7 +28,7 @@ for (const [name, declare, dial] of [
   ['from outside', test, (port: number) => dialTcp('127.0.0.1', port)],
   [
     'inside a namespace',
-    needs('root', isRoot, {}),
+    needs('root', isPrivilegedRoot, {}),
     (port: number) => dialInsideNetns('/proc/self/ns/net', ['127.0.0.1'], port),
   ],
 ] as [string, typeof test, (port: number) => Promise<DialedConnection>][]) {
@@ -52,7 +52,7 @@ for (const [name, declare, dial] of [
 
 needs(
   'root',
-  isRoot,
+  isPrivilegedRoot,
   {},
 )('dial inside a namespace: many connections share one helper process', async (t) => {
   const server = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket));

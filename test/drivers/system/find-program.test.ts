@@ -1,8 +1,9 @@
 import { execFileSync } from 'node:child_process';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { needs } from '#test/support/needs.ts';
+import { isPrivilegedRoot } from '#test/support/privileges.ts';
 
-needs('root and unshare', process.getuid?.() === 0 && findProgram('unshare') !== undefined)(
+needs('root and unshare', isPrivilegedRoot && findProgram('unshare') !== undefined)(
   "findProgram finds a program in /usr/local/bin, but prefers the system's program of the same name",
   (t) => {
     const module = import.meta.resolve('#src/drivers/system/commands.ts');

@@ -7,6 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import { commonVolumeMethods } from '#src/drivers/volumes/common-calls.ts';
 import { createVolumeFiles } from '#src/drivers/volumes/volumes.ts';
 import { needs } from '#test/support/needs.ts';
+import { isPrivilegedRoot } from '#test/support/privileges.ts';
 
 const volume = { podUid: 'u-1', name: 'v' };
 
@@ -55,7 +56,7 @@ test('a file of a volume is read only if it is a small regular file inside the v
     await t.throwsAsync(refused, { code: 'RUNTIME_VOLUME' });
 });
 
-needs('root', process.getuid?.() === 0)(
+needs('root', isPrivilegedRoot)(
   'fsGroup is applied to all files of a local volume, but OnRootMismatch skips them once the root matches',
   async (t) => {
     const { root: path, volumes } = open(t);

@@ -12,6 +12,7 @@ import { removeSecretTmpfs, secretFolderOf } from '#src/drivers/volumes/secret-m
 import { listMountsBelow } from '#src/drivers/volumes/tmpfs.ts';
 import { mountVolumes, type VolumeSources } from '#src/kubelet/volumes/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
+import { hasCapability } from '#test/support/privileges.ts';
 
 const POD: Pod = {
   metadata: { name: 'p', namespace: 'default', uid: 'u1' },
@@ -86,11 +87,10 @@ test('on Linux as root, Secret volumes are stored in memory and ConfigMap volume
   const files = { a: { content: new TextEncoder().encode('b'), mode: 0o644 } };
   const secret = await volumes.write({ podUid: 'u', name: 's', files, isSecret: true });
   const map = await volumes.write({ podUid: 'u', name: 'm', files });
-  const isRoot = process.platform === 'linux' && process.getuid?.() === 0;
   const inMemory = listMountsBelow(secretFolderOf(directory));
   t.is(
     inMemory.some((path) => secret.hostPath.startsWith(`${path}/`)),
-    isRoot,
+    hasCapability('SYS_ADMIN'),
   );
   t.false(inMemory.some((path) => map.hostPath.startsWith(`${path}/`)));
   t.is(readFileSync(join(directory, 'u/s/a'), 'utf8'), 'b', 'both are found in the folder of the Pod');

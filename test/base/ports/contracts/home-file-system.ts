@@ -26,6 +26,7 @@ import { SIM_ERRNO, SimSystemCalls } from '#src/lab/sim/volumes/shared/system-ca
 import { missingHere } from '#src/volumes/process/device.ts';
 import { openSharedVolumeFileSystem } from '#src/volumes/shared/linux/libc.ts';
 import { needs } from '#test/support/needs.ts';
+import { isPrivilegedRoot } from '#test/support/privileges.ts';
 import { settle } from '#test/support/virtual.ts';
 
 export interface HomeRig {
@@ -40,7 +41,10 @@ export interface HomeRig {
   crash(): SharedVolumeFileSystem;
 }
 
-export const EXT4 = { needs: missingHere() ?? 'root and loop devices', isPresent: missingHere() === undefined };
+export const EXT4 = {
+  needs: missingHere() ?? 'root and loop devices',
+  isPresent: missingHere() === undefined && isPrivilegedRoot,
+};
 /** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH: nothing more is written, and every call fails. */
 const SHUT_DOWN = 0x8004587dn;
 const WITHOUT_FLUSH = Uint32Array.of(2);

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Fault } from '#src/base/fault.ts';
+import { isPrivilegedRoot } from '#test/support/privileges.ts';
 import type { Proof } from '../contracts/failures.ts';
 import type { Attempt } from './confined-process.ts';
 
@@ -15,7 +16,7 @@ let codes: Promise<Record<Attempt, string>> | undefined;
 
 export const confined = (attempt: Attempt): Proof => ({
   needs: 'root on Linux',
-  isPresent: process.platform === 'linux' && process.getuid?.() === 0,
+  isPresent: isPrivilegedRoot,
   async provoke() {
     codes ??= tryAll();
     throw new Fault((await codes)[attempt], `the confined process tried to ${attempt}`, 'never');
