@@ -24,10 +24,10 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - name: Test
         env:
-          TEST_SCRIPT: ${{ github.event_name == 'schedule' && 'test:long' || 'test' }}
+          TEST_SCRIPT: ${{ github.event_name == 'schedule' && 'test:long --jobs 3' || 'test' }}
         # The script needs Debian, and root with all rights for namespaces, mounts and an engine of its own. Overlay file systems
         # cannot be nested, so /tmp is a volume.
         run: |
           docker run --rm --init --privileged --cgroupns=host -v /dev:/dev -v /tmp \
             -v "$PWD:/kontiki" -v "$(command -v micromamba):/usr/local/bin/micromamba:ro" -w /kontiki \
-            node:22-bookworm bash -c 'git config --global safe.directory /kontiki && bash .ci/run "$0"' "$TEST_SCRIPT"
+            node:22-bookworm bash -c 'git config --global safe.directory /kontiki && bash .ci/run $0' "$TEST_SCRIPT"
