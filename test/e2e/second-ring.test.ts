@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { isLong, suiteSeed } from '#test/lab/sim/seeds.ts';
-import type { Limits } from '#test/ring/limits.ts';
+import { type Limits, SILENT_CLIENTS_MB_MAX } from '#test/ring/limits.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { runRing } from '#test/support/ring-run.ts';
@@ -52,12 +52,6 @@ test.serial(
     t.log(JSON.stringify(faultsByKind));
   },
 );
-
-/**
- * The limit on the server's memory growth while 24 clients request a quarter of a gigabyte in total and read none of
- * it.
- */
-const SILENT_CLIENTS_MB_MAX = 100;
 
 needs('root, for disks with an end', canMakeNetns(), { serial: true })(
   'a full disk loses no data, raises an alarm and recovers by itself; clients that never read cost the server little memory',

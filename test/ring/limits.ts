@@ -17,6 +17,13 @@ const READERS = 12;
 const WATCHERS = 12;
 /** How many times each large object is written while the clients are not reading. */
 const ROUNDS = 5;
+/**
+ * The limit on the server's memory growth while 24 clients request a quarter of a gigabyte in total and read none of
+ * it.
+ */
+export const SILENT_CLIENTS_MB_MAX = 100;
+/** Less than STALLED_CLIENT_TIMEOUT_MS, after which the server frees what it holds for those clients anyway. */
+const SILENT_MS_MAX = 25_000;
 
 export interface Limits {
   /** The status and responses of a node whose disk is full. */
@@ -154,6 +161,7 @@ export class LimitsOf {
     const residentMb = (): number =>
       Number(/^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1024;
     const beforeMb = residentMb();
+    const endMs = performance.now() + SILENT_MS_MAX;
     const sockets: TLSSocket[] = [];
     for (let i = 0; i < READERS; i += 1) sockets.push(await this.#ask(node, PATH));
     for (let i = 0; i < WATCHERS; i += 1) sockets.push(await this.#ask(node, `${PATH}?watch=true`));
@@ -164,7 +172,12 @@ export class LimitsOf {
       if ((await this.#writeLarge(node, i)) !== 200) refused += 1;
       slowestMs = Math.max(slowestMs, performance.now() - began);
     }
-    const afterMb = residentMb();
+    // Resident memory includes the garbage of the writes until the node collects it. What it holds for the clients stays.
+    let afterMb = residentMb();
+    while (afterMb - beforeMb >= SILENT_CLIENTS_MB_MAX && performance.now() < endMs) {
+      await sleep(200);
+      afterMb = residentMb();
+    }
     for (const socket of sockets) socket.destroy();
     return { beforeMb, afterMb, slowestMs, refused };
   }
