@@ -121,6 +121,8 @@ export async function drillMembershipChange(operator: ConsensusDrillDriver): Pro
   Object.assign(node, { retired: true, raft: undefined });
 }
 
+const LEASES_EXPIRE_MS_MAX = 10_000;
+
 /**
  * Checks that a lowered command version stays lowered and rejects commands that need a higher one, until it is raised
  * again.
@@ -131,6 +133,8 @@ export async function drillCommandVersionChange(operator: ConsensusDrillDriver):
   const { max } = store.commands;
   await operator.call(leader, 'a raise of the command version', () => members.changeCommandVersion(max));
   await operator.refused(leader, 'REPLICA_VERSION', () => members.changeCommandVersion(max + 1));
+  // The first version has no leases. A lock's lease may outlive its client, since each election renews it.
+  await group.demand("the expiry of the clients' leases", LEASES_EXPIRE_MS_MAX, () => store.leases.size === 0);
   await operator.call(leader, 'a return to the first command version', () => members.changeCommandVersion(1));
   await group.pass(3 * DRILL_RESPONSE_MS_MAX);
   const id = operator.pick(operator.members);
