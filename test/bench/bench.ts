@@ -9,6 +9,7 @@
  *     [--servers 3] [--controller-process auto|always|never] are for Kontiki
  *     These two also take [--rounds 3], [--beside COMMIT] for a further column, and [--keep], which stores the run as NAME.json
  *     unless a round failed or the peer was far slower than in the run that is stored there (comparison.ts)
+ *   npm run bench -- counts [--sites] [--keep]      each server's work for a create, a GET and a Pod; 10 s (counts/counts.ts)
  *   npm run bench -- neighbours [--quick] [--only kubernetes,kontiki,hot,releases,…]      what one tenant's mistakes cost another,
  *     compared with the same control plane; 10 minutes, quick 6 (neighbours.ts)
  *   npm run bench -- consensus [--quick] [--only writes,reads,api,failover,memory,in-process,blocks] [--clients 10,100]
@@ -52,6 +53,7 @@ import { apiAgainst } from './api-against.ts';
 import { apiBench } from './api.ts';
 import { backupsBench } from './backups.ts';
 import { consensusBench } from './consensus.ts';
+import { countsBench } from './counts/counts.ts';
 import { dashboardBench } from './dashboard.ts';
 import { databaseBench } from './database.ts';
 import { dnsBench } from './dns.ts';
@@ -81,6 +83,7 @@ const { values, positionals } = parseArgs({
     against: { type: 'string' },
     beside: { type: 'string' },
     keep: { type: 'boolean', default: false },
+    sites: { type: 'boolean', default: false },
     bytes: { type: 'string', default: '' },
     'etcd-tls': { type: 'boolean', default: false },
     rounds: { type: 'string' },
@@ -115,8 +118,14 @@ if (positionals[0] === 'kubernetes') {
   });
   process.exit();
 }
+if (positionals[0] === 'counts' && values.beside === undefined) {
+  countsBench(values);
+  process.exit();
+}
 if (values.keep || values.beside !== undefined)
-  throw new Error(`--keep and --beside are for summary and kubernetes; leave them out for ${positionals[0]}`);
+  throw new Error(
+    `--beside is for summary and kubernetes, and --keep also for counts; leave them out for ${positionals[0]}`,
+  );
 if (positionals[0] === 'neighbours') {
   await neighboursBench({ quick: values.quick, only: values.only.split(',').filter((part) => part !== '') });
   process.exit();
