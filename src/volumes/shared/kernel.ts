@@ -1,7 +1,7 @@
 /**
  * The FUSE connection of a shared volume on this machine: requests come in, responses and notifications go out (linux/fuse.h,
  * 7.31).
- * mount.ts decides the responses.
+ * The mount decides the responses.
  */
 import type { FuseConnection } from './ports.ts';
 import {

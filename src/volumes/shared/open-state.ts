@@ -1,7 +1,7 @@
 /**
  * The open files and locks that this machine's programs hold on a shared volume. A new file server learns them in the
  * handshake.
- * Pure; mount.ts reports the events.
+ * Pure; the mount reports the events.
  */
 import { LOCK_END_OF_FILE, FileLockTable, wholeFileLockRange, type SharedFileLock } from './locks.ts';
 import {

@@ -1,5 +1,5 @@
 /**
- * Tracks the files with changes that the file server has acknowledged but not synced. Pure; mount.ts reports the
+ * Tracks the files with changes that the file server has acknowledged but not synced. Pure; the mount reports the
  * events.
  *
  * Each change is tracked until a sync covers it. If the file server's file system is remounted before that, for example
