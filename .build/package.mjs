@@ -17,6 +17,7 @@ import {
 import { findProgramCommit } from '../src/host/commit.ts';
 import { manifestToJsonLines } from '../src/host/manifests.ts';
 import { bundleQuickCommands } from './bundling.ts';
+import { MODULES_MOVED_TO_TESTS, RENAMED_MODULES } from './former-modules.ts';
 
 const TARGET = 'dist';
 const PAGE = 'src/page';
@@ -32,7 +33,7 @@ const MADE_OF = '.cache/packaged';
 /** Matches the path of one of the project's modules in an import or a URL. */
 const OWN_MODULE = /(['"])((?:\.{1,2}|#src|#actors)\/[^'"\n]+)\.ts\1/g;
 
-const state = stateOf([...SOURCES, TEXTS]);
+const state = stateOf([...SOURCES, ...Object.values(MODULES_MOVED_TO_TESTS), TEXTS]);
 const isMade = existsSync(TARGET) && existsSync(MADE_OF) && readFileSync(MADE_OF, 'utf8') === state;
 if (isMade && process.argv.includes('--unless-made')) process.exit();
 rmSync(MADE_OF, { force: true });
@@ -49,12 +50,13 @@ for (const folder of ['src', 'actors', 'cluster-config']) {
     else if (EXPERIMENT.test(source))
       writeFileSync(target, readFileSync(source, 'utf8').replaceAll(/(?<=\[node, \w+)\.ts/g, '.js'));
     else if (!source.endsWith('.ts')) cpSync(source, target);
-    else {
-      const code = stripTypeScriptTypes(readFileSync(source, 'utf8'));
-      writeFileSync(target.replace(/\.ts$/, '.js'), code.replaceAll(OWN_MODULE, '$1$2.js$1'));
-    }
+    else writeModule(source, readFileSync(source, 'utf8'));
   }
 }
+for (const [former, modules] of Object.entries(RENAMED_MODULES))
+  writeModule(former, modules.map((module) => `export * from '#${module}';\n`).join(''));
+for (const [former, module] of Object.entries(MODULES_MOVED_TO_TESTS))
+  writeModule(former, readFileSync(module, 'utf8'));
 writeFileSync(join(TARGET, 'src/commit.txt'), `${findProgramCommit() ?? ''}\n`);
 // Ship a libatomic for machines that lack one (src/kontiki.js).
 for (const [file, folder] of [
@@ -80,6 +82,12 @@ await bundleQuickCommands(
 );
 mkdirSync(dirname(MADE_OF), { recursive: true });
 writeFileSync(MADE_OF, state);
+
+function writeModule(path, typeScript) {
+  const target = join(TARGET, path.replace(/\.ts$/, '.js'));
+  mkdirSync(dirname(target), { recursive: true });
+  writeFileSync(target, stripTypeScriptTypes(typeScript).replaceAll(OWN_MODULE, '$1$2.js$1'));
+}
 
 /** Returns a hash of the commit and of the contents of these files and folders. */
 function stateOf(paths) {

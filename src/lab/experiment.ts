@@ -1,5 +1,10 @@
 /**
  * The data of an experiment: one set of conditions (the world), the variants that are compared under it, and the seeds.
+ * This folder runs experiments, and produces a verdict and plots (docs/developers/laboratory.md).
+ * Owns: the experiment's file, the random streams, the order of runs, statistics, reports.
+ * Never: Raft, files, processes; the caller executes the runs.
+ * Read next: read.ts (the file), chance.ts (why runs with the same seed are comparable), campaign.ts, results.ts,
+ * report.ts.
  */
 import type { InjectedFaultKind } from './faults.ts';
 
@@ -258,9 +263,4 @@ export interface ExperimentRunOutcome {
   worldHash: string;
   /** A hash of all events, which is the same when the run is repeated. */
   traceHash: string;
-}
-
-/** Executes runs, in the simulator or on real processes. */
-export interface ExperimentTarget {
-  play(run: ExperimentRun): Promise<ExperimentRunOutcome>;
 }

@@ -2,7 +2,7 @@
 import test from 'ava';
 import fc, { describeFailure, runs } from '#test/support/fast-check.ts';
 import { resolveRollingUpdateLimits, scaleReplicaSetsProportionally } from '#actors/deployment/sizes.ts';
-import { planDeployment } from '#actors/deployment/plan.ts';
+import { planDeployment } from '#test/actors/machines/deployment-plan.ts';
 import { planDeploymentStatus } from '#actors/deployment/status.ts';
 import { templateHash } from '#actors/deployment/template-hash.ts';
 import { planNode, taintTolerationMs, type NodeInput } from '#actors/node/plan.ts';

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { FIELD_SUPPORT_TABLES, type FieldSupport } from '#src/api/effects/effects.ts';
-import { renderFieldSupportDocs } from '#src/api/effects/page.ts';
+import { renderFieldSupportDocs } from '#test/support/fields-page.ts';
 import { findTypeSchema } from '#src/api/facts/facts.ts';
 import { partOf } from '#test/support/page-part.ts';
 

@@ -11,6 +11,7 @@ import { createLab, PROJECT, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isPrivilegedRoot } from '#test/support/privileges.ts';
 import { isLong } from '../lab/sim/seeds.ts';
+import { MODULES_MOVED_TO_TESTS, RENAMED_MODULES } from '../../.build/former-modules.ts';
 
 const LIBRARY = '/lib/x86_64-linux-gnu/libatomic.so.1';
 
@@ -35,6 +36,9 @@ needs('npm', npmPath !== undefined, { serial: true })(
         "import('kontiki').then((named) => named.startCluster({ nodes: 0 })).then((cluster) => console.log(cluster.server))",
         // Earlier releases had no `exports`, so every file could be imported, and required without its extension.
         "import('kontiki/dist/src/node/version.js')",
+        ...Object.keys({ ...RENAMED_MODULES, ...MODULES_MOVED_TO_TESTS }).map(
+          (path) => `import('kontiki/dist/${path.replace(/ts$/, 'js')}')`,
+        ),
         "['package.json', 'dist/src/base/fault', 'dist/actors/life.js', 'docs/speed.md'].map((path) => require.resolve('kontiki/' + path))",
       ];
       const used = await typed(`node -e "${library.join('; ')}"`);

@@ -2,7 +2,7 @@
  * Regenerates the section "Fields" of docs/reference/fields.md from the tables of src/api/effects/: `npx node
  * test/scripts/fields.ts`.
  */
-import { renderFieldSupportDocs } from '#src/api/effects/page.ts';
+import { renderFieldSupportDocs } from '#test/support/fields-page.ts';
 import { writePart } from '#test/support/page-part.ts';
 
 writePart('fields.ts', renderFieldSupportDocs());

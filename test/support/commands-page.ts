@@ -1,5 +1,5 @@
 /** Generates the text of docs/reference/commands.md: each command's `--help` text with its example. */
-import { wrapDocText } from '#src/api/effects/page.ts';
+import { wrapDocText } from './fields-page.ts';
 import { describeCommands } from '#src/cli/cli.ts';
 import { COMMAND_EXAMPLES } from '#src/cli/examples.ts';
 import { type CommandUsageForm, formatFlagHelpLines } from '#src/cli/help.ts';

@@ -2,7 +2,7 @@
  * `kontiki lab`: runs experiments. An experiment file describes the variants to test and the simulated environment
  * (src/lab/read.ts). Worker processes on all cores execute the runs; the result is a table, a verdict, and optionally
  * an HTML page.
- * Read next: workers.ts (processes), player.ts (one run), local.ts (real nodes), src/lab/lab.ts.
+ * Read next: workers.ts (processes), player.ts (one run), local.ts (real nodes), src/lab/experiment.ts.
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';

@@ -3,8 +3,7 @@
  * recurring actions (`RecurringAction`), injected faults (`FaultScheduler`), and a scenario: a sequence of actions and
  * of conditions that must become true within a time limit. Everything is drawn from the seed, and the first violation
  * ends the scenario. A failing run is then shrunk (`shrinkFailingCase`).
- * Read next: run.ts, consensus/run.ts, federation/run.ts, sites/run.ts, volumes/run.ts, each of which defines one
- * world.
+ * Read next: run.ts, consensus/run.ts, sites/run.ts, volumes/run.ts, each of which defines one world.
  */
 import type { RunningHash } from '#src/base/ports/disk.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';

@@ -2,7 +2,7 @@
 import test from 'ava';
 
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
-import { FEDERATION_FAULTS, runFederationSim, type FederationRunResult } from '#src/lab/sim/federation/run.ts';
+import { FEDERATION_FAULTS, runFederationSim, type FederationRunResult } from '#test/lab/sim/federation/run.ts';
 import { isLong, seedsOf } from './seeds.ts';
 
 async function run(seed: number, faultsMs: number): Promise<FederationRunResult> {

@@ -2,10 +2,10 @@
  * Runs a federation from a seed: clients write and read through all clusters, while clusters lose their leaders, are
  * cut off and recover. At the end, every cluster must have every acknowledged record.
  */
-import type { SimPeerNetwork } from '../consensus/network.ts';
-import { FaultScheduler, RecurringAction, type RecordedSimFault, type SimHost } from '../engine.ts';
-import type { SimViolation } from '../history.ts';
-import type { Prng } from '../random.ts';
+import type { SimPeerNetwork } from '#src/lab/sim/consensus/network.ts';
+import { FaultScheduler, RecurringAction, type RecordedSimFault, type SimHost } from '#src/lab/sim/engine.ts';
+import type { SimViolation } from '#src/lab/sim/history.ts';
+import type { Prng } from '#src/lab/sim/random.ts';
 import { SimFederation, qualifiedNodeName, type SimFederatedCluster } from './clusters.ts';
 
 const NAMES = ['amsterdam', 'berlin', 'cairo'];

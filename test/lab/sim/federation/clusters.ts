@@ -8,16 +8,16 @@ import { ClusterHostedFederationMember } from '#src/federation/cluster-member.ts
 import type { Federation } from '#src/federation/federation.ts';
 import { type FederationMember, placeholderMemberAddress } from '#src/federation/member.ts';
 import type { FederationMembership } from '#src/federation/own-records.ts';
-import { RaftGroupChecks } from '../consensus/checks.ts';
-import type { RaftGroupNode, RaftGroupState, RunningRaftGroupNode } from '../consensus/group-state.ts';
-import { SimRaftGroup } from '../consensus/group.ts';
-import { type ConsensusSimParams, randomConsensusSimParams } from '../consensus/knobs.ts';
-import { calmPeerNetworkQuality, SimPeerNetwork, type PeerMessageDelivery } from '../consensus/network.ts';
-import { createSimWorld, type SimWorld, type SimNodeClock } from '../clock.ts';
-import { type SimHost, SynchronousSimRunner } from '../engine.ts';
-import type { SimViolation } from '../history.ts';
-import { createPrng, createSimRandom, type Prng } from '../random.ts';
-import { createEventTraceHash, type EventTraceHash } from '../state-checks.ts';
+import { RaftGroupChecks } from '#src/lab/sim/consensus/checks.ts';
+import type { RaftGroupNode, RaftGroupState, RunningRaftGroupNode } from '#src/lab/sim/consensus/group-state.ts';
+import { SimRaftGroup } from '#src/lab/sim/consensus/group.ts';
+import { type ConsensusSimParams, randomConsensusSimParams } from '#src/lab/sim/consensus/knobs.ts';
+import { calmPeerNetworkQuality, SimPeerNetwork, type PeerMessageDelivery } from '#src/lab/sim/consensus/network.ts';
+import { createSimWorld, type SimWorld, type SimNodeClock } from '#src/lab/sim/clock.ts';
+import { type SimHost, SynchronousSimRunner } from '#src/lab/sim/engine.ts';
+import type { SimViolation } from '#src/lab/sim/history.ts';
+import { createPrng, createSimRandom, type Prng } from '#src/lab/sim/random.ts';
+import { createEventTraceHash, type EventTraceHash } from '#src/lab/sim/state-checks.ts';
 import { FEDERATION_TIMES, federationReplicaSettings } from '#src/federation/settings.ts';
 
 const NODES = 3;

@@ -1,10 +1,10 @@
 /** Returns the decisions of a Deployment's machine as a plain value, for callers that have no controller. */
 import type { ReplicaSet } from '#src/api/objects/workloads.ts';
-import { planFromStateMachine } from '../machine-step.ts';
-import type { ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
-import { type DeploymentInput, type DeploymentObservation, observeDeployment } from './facts.ts';
-import { type DeploymentIntent, deploymentMachine } from './life.ts';
-import type { ReplicaSetScaleStep } from './sizes.ts';
+import { planFromStateMachine } from '#actors/machine-step.ts';
+import type { ReconcilePlan, ReconcilePlanContext } from '#actors/plan.ts';
+import { type DeploymentInput, type DeploymentObservation, observeDeployment } from '#actors/deployment/facts.ts';
+import { type DeploymentIntent, deploymentMachine } from '#actors/deployment/life.ts';
+import type { ReplicaSetScaleStep } from '#actors/deployment/sizes.ts';
 
 export function planDeploymentSteps(
   input: DeploymentInput,

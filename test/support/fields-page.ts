@@ -4,7 +4,7 @@ import {
   type FieldSupport,
   type FieldSupportTable,
   type RuntimeFieldSupport,
-} from './effects.ts';
+} from '#src/api/effects/effects.ts';
 
 const HEAD = `## Fields
 

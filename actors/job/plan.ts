@@ -1,9 +1,0 @@
-/** Returns the decisions of a Job's machine as a plain value, for callers that have no controller. */
-import { planFromStateMachine } from '../machine-step.ts';
-import type { ClockedReconcileContext, ReconcilePlan } from '../plan.ts';
-import { type JobInput, observeJob } from './facts.ts';
-import { type JobIntent, jobMachine } from './life.ts';
-
-export function planJob(input: JobInput, now: ClockedReconcileContext): ReconcilePlan<JobIntent> {
-  return planFromStateMachine(jobMachine, observeJob(input, now));
-}
