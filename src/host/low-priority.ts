@@ -38,7 +38,7 @@ export function isMachineOverloaded(loads: string, processors: number): boolean 
 
 function standBack(): void {
   const usual = getPriority();
-  setThreads(NICE);
+  setThreads(Math.max(NICE, usual));
   const isAlone = hasOwnSession();
   if (isAlone) setSession(NICE);
   setTimeout(() => {

@@ -30,8 +30,9 @@ async function after(detached: boolean, loads = IDLE): Promise<unknown> {
 }
 
 test("a stopping node lowers the priority of its process and its own session, but not of a terminal's session", async (t) => {
-  t.deepEqual(await after(true), { nice: 5, sessionToo: existsSync(SESSION) });
-  t.deepEqual(await after(false), { nice: 5, sessionToo: false });
+  const nice = Math.max(5, getPriority());
+  t.deepEqual(await after(true), { nice, sessionToo: existsSync(SESSION) });
+  t.deepEqual(await after(false), { nice, sessionToo: false });
 });
 
 test('on a busy machine a stopping node keeps its priority, so that it still exits in time', async (t) => {
