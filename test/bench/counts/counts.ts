@@ -38,10 +38,12 @@ export const readKeptCounts = (): WorkTable => JSON.parse(readFileSync(KEPT, 'ut
  */
 export function changesOfCounts(kept: WorkTable, now: WorkTable): string[] {
   return Object.keys({ ...kept, ...now }).flatMap((title) => {
-    const [before, after] = [kept[title], now[title]];
+    const before = kept[title];
+    const after = now[title];
     if (before === undefined || after === undefined) return `${title}: ${before ? 'not measured' : 'not kept'}`;
     return COUNTERS.flatMap((counter) => {
-      const [was, is] = [before[counter], after[counter]];
+      const was = before[counter];
+      const is = after[counter];
       if (Math.abs(is - was) <= Math.max(TOLERANCE.count, TOLERANCE.share * was)) return [];
       return `${title}: ${counter} ${is > was ? 'rose' : 'fell'} from ${was} to ${is}`;
     });

@@ -88,7 +88,8 @@ export class WorkMeter {
       };
     }
     network.fabric.observe = ({ from, to }) => {
-      const [sender, receiver] = [this.#counts.get(from), this.#counts.get(to)];
+      const sender = this.#counts.get(from);
+      const receiver = this.#counts.get(to);
       if (sender === undefined || receiver === undefined) return;
       sender['messages out'] += 1;
       receiver['messages in'] += 1;
