@@ -30,7 +30,7 @@ import { createProber } from '#src/drivers/probes/probes.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import { makeImage } from '#test/support/images.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
-import { needs } from '#test/support/needs.ts';
+import { has, needs } from '#test/support/needs.ts';
 import { containerSpec, ended, logOptions, NODE, run, sandboxSpec, shell, textOf, until } from './contracts/runtime.ts';
 
 const engine = connectDockerEngine();
@@ -74,6 +74,7 @@ onDocker("docker: a container's process is identified by its cgroup", async (t) 
   const { pid = 0 } = await runtime.inspectContainer(id);
   t.true(isContainerProcess(pid, id));
   t.false(isContainerProcess(pid, 'b'.repeat(64)));
+  if (!has(t, 'root', process.getuid?.() === 0)) return;
   t.true(killContainerProcess(pid, id));
   t.is((await ended(runtime, id)).exitCode, 137);
 });
