@@ -247,8 +247,13 @@ function hasNewIngress({ ingress }: { ingress: unknown[] }, { current }: CheckCo
 }
 
 /** Validates an endpoint. This is one check and not one per field, because each write of a slice has up to 1,000. */
-function sliceEndpoint(causes: ValidationCauses, field: string, endpoint: Endpoint, { object }: CheckContext): void {
-  const { addresses = [], hostname, nodeName }: Partial<Endpoint> = endpoint;
+function sliceEndpoint(
+  causes: ValidationCauses,
+  field: string,
+  endpoint: Partial<Endpoint>,
+  { object }: CheckContext,
+): void {
+  const { addresses = [], hostname, nodeName } = endpoint;
   if (addresses.length === 0) causes.required(`${field}.addresses`, 'must contain at least 1 address');
   if (addresses.length > ADDRESSES_MAX) causes.tooMany(`${field}.addresses`, addresses.length, ADDRESSES_MAX);
   for (let index = 0; index < addresses.length; index += 1) {
