@@ -187,7 +187,7 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       try {
         const small = world.records.get('late')!;
         world.answer({ change: { id: 'late', revision: small.revision, to: { ...small, bytes: 2 ** 26 } } });
-        if (!MAY_GROW) await until('the failure', () => home!.said.includes('late is still mounted here'));
+        if (!MAY_GROW) await until('the failure', () => home!.said.includes('failed to unmount volume late'));
       } finally {
         inside.kill('SIGKILL');
       }

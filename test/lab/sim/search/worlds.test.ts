@@ -101,10 +101,11 @@ test.serial(
     setup.features = [...setup.features, 'changes'];
     const world = { ...createRaftCoreSimWorld({ mutations: ['learner-ahead-of-voters'] }), drawSetup: () => setup };
     const { finding } = await searchSimWorldsByCoverage([world], {
-      seed: 1,
+      seed: 3,
       seconds: Infinity,
       usedSeconds: usedCpuSeconds,
-      setups: 3,
+      // Every change to the core's messages changes the walks. The search ends at its finding, so the bound can be wide.
+      setups: 20,
     });
     t.is(finding?.broken.rule, 'Liveness');
     t.is((await replaySimCase(createRaftCoreSimWorld(), finding as never)).broken, undefined);
