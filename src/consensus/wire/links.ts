@@ -149,6 +149,9 @@ export class PeerLinkSet {
     const { clock, log, self, hello, refusal, acceptsCluster, onAdmitted, areGroups } = this.#options;
     admitPeer(link, other, { own: hello, refusal, isDialed, acceptsCluster });
     if (this.#closed) throw new Fault('WIRE_CLOSED', `${self} is stopping`, 'later');
+    // A link of a deleted table entry would answer pings, so the peer would keep it, but nothing here could send on it.
+    if (this.peers.get(peer.name) !== peer)
+      throw new Fault('WIRE_CLOSED', `${self} removed the address of ${peer.name} during the handshake`, 'later');
     rejectDuplicatePeerProcess(peer, other, { log, established, areGroups });
     onAdmitted?.(peer.name, connectingProcessOf(other));
     const current = peer.link;
