@@ -51,6 +51,10 @@ export interface SalvagedWal {
 }
 
 interface Seen {
+  /** The files in the log's directory. */
+  names: readonly string[];
+  /** The epoch of the last synced batch according to the end marker. */
+  notedEpoch: number;
   /** The log up to the damage. */
   log: ReplayedWalState;
   vote: NewestWalVoteFinder;
@@ -82,7 +86,10 @@ export async function salvageWal(
   options: { distrustSnapshots: boolean; lastCopy?: boolean },
 ): Promise<SalvagedWal> {
   const ids = contiguousIds(names);
+  const slot = await readWalEndMarker(place, [...names]);
   const seen: Seen = {
+    names,
+    notedEpoch: slot.epoch,
     log: { entries: [], snapshot: undefined, hardState: { currentTerm: 0, votedFor: undefined, commitIndex: 0 } },
     vote: new NewestWalVoteFinder(),
     snapshots: [],
@@ -92,7 +99,6 @@ export async function salvageWal(
     soundChain: undefined,
     newestId: ids.at(-1),
   };
-  const slot = await readWalEndMarker(place, [...names]);
   let sound = true;
   for (const id of ids) {
     const ends = ids.includes(id + 1) ? await endOf(place, id) : undefined;
@@ -120,12 +126,7 @@ export async function salvageWal(
     isSnapshotDamaged:
       snapshot !== undefined && snapshot !== whole && (seen.snapshots.includes(snapshot) || snapshot.sha256 === ''),
     entries: kept,
-    repairTo: Math.max(
-      slot.index,
-      seen.highestIndex,
-      hardState.commitIndex,
-      ...seen.snapshots.map(({ meta }) => meta.index),
-    ),
+    repairTo: Math.max(slot.index, seen.highestIndex, hardState.commitIndex),
     configuration: seen.configuration?.value,
   };
 }
@@ -205,27 +206,60 @@ async function readSegment(
     if (isEnd()) return true;
     if (id === seen.newestId && isWalTailUnreadable(bytes, holes, { position, seed, chain })) sound = false;
   }
+  const rest = (): Generator<RawWalRecord> => readableRecords(bytes, { position, seed });
+  // A segment's first batch is never torn, because it is synced before the file gets its name.
+  const isTorn = sound && id === seen.newestId && position > walSectorBytes && isTornTail(seen, rest());
+  for (const record of rest()) {
+    if (!isTorn) sound = false;
+    const decoded = decodeWalRecord(record);
+    if (decoded === undefined) continue;
+    if (isTorn) noteIndex(seen, decoded);
+    else note(seen, decoded, record);
+  }
+  return sound;
+}
+
+function* readableRecords(
+  bytes: Uint8Array,
+  { position, seed }: { position: number; seed: number },
+): Generator<RawWalRecord> {
   for (let offset = position; offset < bytes.length; offset += walSectorBytes) {
     // The records within a batch follow each other without sector alignment.
     for (let record = readWalRecordAt(bytes, offset, seed); record !== undefined;) {
-      const decoded = decodeWalRecord(record);
-      if (decoded !== undefined) note(seen, decoded, record);
-      sound = false;
+      yield record;
       if (record.last) break;
       record = readWalRecordAt(bytes, record.end, seed);
     }
   }
-  return sound;
+}
+
+/**
+ * Returns true if an ordinary start discards these records after an intact log as a torn write (recovery.ts). Nothing
+ * may show that they were synced: no end marker, no later batch, and no file that was deleted because of them.
+ */
+function isTornTail({ log, names, notedEpoch, soundEpoch }: Seen, rest: Generator<RawWalRecord>): boolean {
+  const first = (log.snapshot?.meta.index ?? 0) + 1;
+  return (
+    notedEpoch <= soundEpoch &&
+    rest.every(({ epoch }) => epoch <= soundEpoch + 1) &&
+    (log.snapshot === undefined || names.includes(log.snapshot.file)) &&
+    (log.entries[0]?.index ?? first) === first &&
+    log.hardState.commitIndex < first + log.entries.length
+  );
+}
+
+function noteIndex(seen: Seen, record: WalRecord): void {
+  if (record.type === 'logEnd') seen.highestIndex = Math.max(seen.highestIndex, record.index);
+  if (record.type === 'entry') seen.highestIndex = Math.max(seen.highestIndex, record.entry.index);
+  if (record.type === 'snapshot') seen.highestIndex = Math.max(seen.highestIndex, record.snapshot.meta.index);
 }
 
 function note(seen: Seen, record: WalRecord, found: RawWalRecord): void {
   const { epoch } = found;
   seen.vote.add(found, record.type === 'hardState' ? record.hardState : undefined);
-  if (record.type === 'logEnd') {
-    seen.highestIndex = Math.max(seen.highestIndex, record.index);
-  } else if (record.type === 'entry') {
+  noteIndex(seen, record);
+  if (record.type === 'entry') {
     const { entry } = record;
-    seen.highestIndex = Math.max(seen.highestIndex, entry.index);
     if (entry.type === 'configuration' && epoch >= (seen.configuration?.epoch ?? 0)) {
       const value = JSON.parse(new TextDecoder().decode(entry.data)) as RaftConfiguration;
       seen.configuration = { epoch, value };
