@@ -91,7 +91,8 @@ export class DurableWalState {
     const before = { hardState: this.#hardState, snapshot: this.#snapshot, lastIndex: this.#terms.lastIndex };
     const { records, hardState, snapshot } = this.#place.safeguards.recordsOf(parts, before);
     const epoch = this.#epoch + 1;
-    const room = this.#segments.roomFor(parts.some((part) => part.snapshot !== undefined));
+    const hasSnapshot = parts.some((part) => part.snapshot !== undefined);
+    const room = this.#segments.roomFor(hasSnapshot);
     if (this.#end + maxWalBatchBytes(records) <= room) {
       const batch = encodeWalBatch(records, { seed: this.#segments.seed, epoch, previous: this.#chain });
       await this.#segments.file.write(this.#end, batch.chunks);
@@ -99,7 +100,7 @@ export class DurableWalState {
       this.#end += batch.bytes;
       this.#chain = batch.chain;
     } else {
-      await this.#timed(() => this.#roll(records, epoch));
+      await this.#timed(() => this.#roll(records, { epoch, hasSnapshot }));
     }
     this.#epoch = epoch;
     this.#hardState = hardState;
@@ -116,14 +117,14 @@ export class DurableWalState {
    * Starts a new segment with these records. It first repeats the hard state and the snapshot record, so that older
    * segments are needed only for their entries.
    */
-  async #roll(records: WalRecord[], epoch: number): Promise<void> {
+  async #roll(records: WalRecord[], { epoch, hasSnapshot }: { epoch: number; hasSnapshot: boolean }): Promise<void> {
     const repeated: WalRecord[] = [{ type: 'hardState', hardState: this.#hardState }];
     if (this.#snapshot !== undefined) {
       repeated.push({ type: 'snapshot', snapshot: { ...this.#snapshot, keepsLog: true } });
     }
     let batch: EncodedWalBatch | undefined;
     const next = { firstIndex: this.#terms.lastIndex + 1, previousEnd: this.#end, previousChain: this.#chain };
-    await this.#segments.roll(next, (header) => {
+    await this.#segments.roll({ ...next, hasSnapshot }, (header) => {
       batch = encodeWalBatch([...repeated, ...records], {
         seed: walSegmentCrcSeed(header),
         epoch,

@@ -52,6 +52,8 @@ export interface NextWalSegment {
   firstIndex: number;
   previousEnd: number;
   previousChain: number;
+  /** True if the first batch records a new snapshot. */
+  hasSnapshot: boolean;
 }
 
 export class WalSegmentFiles {
@@ -168,15 +170,21 @@ export class WalSegmentFiles {
    * Otherwise a power failure could undo the rename, and recovery would not find entries that had been acknowledged in
    * the new segment.
    */
-  async roll(next: NextWalSegment, encode: (header: WalSegmentHeader) => Uint8Array[]): Promise<void> {
+  async roll(
+    { hasSnapshot, ...next }: NextWalSegment,
+    encode: (header: WalSegmentHeader) => Uint8Array[],
+  ): Promise<void> {
     const { disk, clusterId, nodeId } = this.#place;
     const segmentId = (this.#list.at(-1)?.id ?? 0) + 1;
     const previousId = segmentId - 1;
     const header: WalSegmentHeader = { version: walFormatVersion, segmentId, clusterId, nodeId, previousId, ...next };
     const batch = encode(header);
-    const bytes = walSectorBytes + batch.reduce((sum, chunk) => sum + chunk.length, 0);
-    const spare = bytes <= this.#segmentBytes ? this.#spares.pop() : undefined;
-    const from = spare ?? (await this.#makeFile(this.#spareFile(), Math.max(bytes, this.#segmentBytes)));
+    const neededBytes = walSectorBytes + batch.reduce((sum, chunk) => sum + chunk.length, 0);
+    const spare = neededBytes <= this.#segmentBytes ? this.#spares.pop() : undefined;
+    const { name: from, bytes } =
+      spare === undefined
+        ? await this.#makeSegmentFile(neededBytes, { hasSnapshot })
+        : { name: spare, bytes: this.#segmentBytes };
     const file = await disk.open(this.#path(from));
     try {
       await file.write(0, [encodeSegmentHeader(header), ...batch]);
@@ -192,7 +200,25 @@ export class WalSegmentFiles {
     }
     await this.#file?.close();
     this.#file = file;
-    this.#list.push({ id: segmentId, maxIndex: 0, bytes: Math.max(bytes, this.#segmentBytes) });
+    this.#list.push({ id: segmentId, maxIndex: 0, bytes });
+  }
+
+  /**
+   * Creates the file for a new segment. Once a snapshot has used part of the reserve, the rest is less than a segment.
+   * Its record then gets a segment of just its own size, because no space is freed until that record is written.
+   */
+  async #makeSegmentFile(
+    neededBytes: number,
+    { hasSnapshot }: { hasSnapshot: boolean },
+  ): Promise<{ name: string; bytes: number }> {
+    const name = this.#spareFile();
+    const bytes = Math.max(neededBytes, this.#segmentBytes);
+    try {
+      return { name: await this.#makeFile(name, bytes), bytes };
+    } catch (error) {
+      if (!isFault(error, 'DISK_FULL') || !hasSnapshot || this.#hasReserve) throw error;
+      return { name: await this.#makeFile(name, neededBytes), bytes: neededBytes };
+    }
   }
 
   /**
