@@ -48,6 +48,7 @@ export class WorkMeter {
     this.sites = listsSites ? new Map() : undefined;
     JSON.parse = this.#counted('parses', JSON.parse as AnyFunction);
     JSON.stringify = this.#counted('serializations', JSON.stringify as AnyFunction) as typeof JSON.stringify;
+    globalThis.structuredClone = this.#counted('copies', structuredClone as AnyFunction) as typeof structuredClone;
     Object.assign(globalThis, { countCalls: this.#counted.bind(this) });
     registerHooks({
       load(url, context, next) {
