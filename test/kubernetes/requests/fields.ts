@@ -211,11 +211,13 @@ export function wrongStatuses(openapi: Json, kinds: typeof KINDS): Case[] {
     const isFirst = kinds.find(({ path }) => path === kind.path) === kind;
     if (type === undefined || !isFirst || /review/.test(kind.path)) return [];
     const request = `PATCH ${kind.path}/${kind.many.metadata.name}/status?dryRun=All`;
+    // The Job controller may or may not have written this yet, and other fields are checked against it.
+    const settled = kind.path.endsWith('/jobs') ? { ready: 0 } : {};
     const steps = oddParts(openapi.definitions, type, 2).map(({ name, part }) => ({
       name,
       request,
       type: 'merge',
-      body: { status: part },
+      body: { status: { ...settled, ...part } },
       only: ['kind'],
     }));
     const create = { request: `POST ${kind.path}`, body: kind.many, only: ['kind'] };

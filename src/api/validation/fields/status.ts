@@ -208,9 +208,10 @@ export function checkJobStatus(causes: ValidationCauses, _root: string, { spec, 
 function readyAreActive(
   causes: ValidationCauses,
   field: string,
-  { ready = 0, active = 0 }: NonNullable<Job['status']>,
+  { ready, active = 0 }: NonNullable<Job['status']>,
 ): void {
-  if (ready > Math.max(active, 0)) causes.invalid(`${field}.ready`, ready, 'cannot be greater than status.active');
+  if (ready !== undefined && ready > active)
+    causes.invalid(`${field}.ready`, ready, 'cannot be greater than status.active');
 }
 
 function firstHostIp(
