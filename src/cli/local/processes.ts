@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { startTimeInStat } from '#src/base/process-stat.ts';
 import { releaseStartupDiskReserve } from '#src/drivers/disk/start-reserve.ts';
 import { signalUnlessGone } from '#src/drivers/system/process-identity.ts';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
@@ -71,10 +72,7 @@ interface PidRecord {
  */
 export function processStartTimeOf(pid: number): string | undefined {
   try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    // A zombie has ended and waits only for its parent.
-    return fields[0] === 'Z' ? undefined : fields[19];
+    return startTimeInStat(readFileSync(`/proc/${pid}/stat`, 'utf8'));
   } catch {
     // The process does not exist, or the system has no /proc. Sending a signal to the pid distinguishes the two cases.
     try {

@@ -18,6 +18,7 @@ import { closeSync, openSync, readFileSync } from 'node:fs';
 import { link, mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
+import { startTimeInStat } from '#src/base/process-stat.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { unrefClock } from '../clock.ts';
 import { maintainStartupDiskReserve, releaseStartupDiskReserve } from './start-reserve.ts';
@@ -225,11 +226,7 @@ function identityOf(pid: number): Holder {
 function linuxIdentityOf(pid: number): Holder {
   const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
   try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // proc(5): field 2 is the command in parentheses and may hold spaces; 22 is the start time, 3 the state.
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    const dead = fields[0] === 'Z' || fields[0] === 'X';
-    return { pid, startTime: dead ? '' : (fields[19] ?? ''), bootId };
+    return { pid, startTime: startTimeInStat(readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? '', bootId };
   } catch {
     // The process does not exist, so it has exited.
     return { pid, startTime: '', bootId };

@@ -1,13 +1,12 @@
 /** Identifies a process by more than its pid, since the kernel reuses the pids of exited processes. */
 import { readFileSync } from 'node:fs';
+import { startTimeInStat } from '#src/base/process-stat.ts';
 import { rethrowIfOutOfDescriptors } from './json-files.ts';
 
-/** The start time of a process (field 22 of /proc/<pid>/stat); undefined if it does not exist or is a zombie. */
+/** The start time of a process (field 22 of /proc/<pid>/stat); undefined if it does not exist or has exited. */
 export function processStartTime(pid: number): string | undefined {
   try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    return fields[0] === 'Z' || fields[0] === 'X' ? undefined : fields[19];
+    return startTimeInStat(readFileSync(`/proc/${pid}/stat`, 'utf8'));
   } catch (error) {
     rethrowIfOutOfDescriptors(error);
     return undefined; // The process does not exist.
