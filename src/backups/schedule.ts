@@ -260,7 +260,7 @@ class LeaderSchedule {
     this.#running.add(name);
     void work()
       .catch((error: unknown) =>
-        this.#options.log.debug(`failed to record a ${name}`, { error: errorMessageOf(error) }),
+        this.#options.log.debug(`failed to save the result of a backup ${name}`, { error: errorMessageOf(error) }),
       )
       .finally(() => this.#running.delete(name));
   }

@@ -120,7 +120,7 @@ export class ClusterHostedFederationMember {
       await this.#open(membership, this.#term);
     } catch (error) {
       this.#log.warn(
-        "failed to start this cluster's federation member; retrying",
+        'failed to connect this cluster to its federation; retrying',
         { error: errorMessageOf(error) },
         NOT_STARTED,
       );

@@ -41,7 +41,7 @@ export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: L
       if (message.type === 'heartbeatReply') confirmed.set(to, { term: message.term, context: message.context });
       peers.send(to, RAFT_CHANNEL, message);
     } catch (error) {
-      log.debug('failed to send a response to another cluster', { to, error: errorMessageOf(error) });
+      log.debug('failed to send a federation Raft response to another cluster', { to, error: errorMessageOf(error) });
     } finally {
       waiting -= 1;
     }

@@ -113,7 +113,7 @@ export function startFederationMemberSync(options: FederationMemberSyncOptions):
         await work(federation.reader.local());
       } catch (error) {
         log.debug(
-          'a federation sync task failed; retrying',
+          'failed to sync cluster membership with the federation; retrying',
           { task: work.name, error: errorMessageOf(error) },
           DUTY_WAITS,
         );

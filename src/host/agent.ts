@@ -66,7 +66,7 @@ function keepStatus(data: string, node: AgentNode, log: Log): void {
       if (text !== written) await writePrivateFileAtomically(join(data, AGENT_STATUS_FILE), `${text}\n`);
       written = text;
     },
-    failed: (error) => log.warn('failed to save the status of this agent', { error: errorMessageOf(error) }),
+    failed: (error) => log.warn('failed to write the status file of this agent node', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'status-file',

@@ -55,7 +55,7 @@ export async function experimentOverridesFor(data: string, log: Log): Promise<Ex
     const message = `${EXPERIMENT_ENV_VARIABLE} is not valid JSON (${errorMessageOf(error)}); only 'kontiki lab' sets it, so remove it`;
     throw new Fault('CONFIG_INVALID', message, 'never', error);
   }
-  log.warn('this node belongs to an experiment, and accepts injected faults');
+  log.warn('this node belongs to a kontiki lab test cluster, and accepts injected faults');
   const leases = new InjectedFaultLeases(data);
   return {
     disk: (disk) => withFaultyDisk(disk, leases),

@@ -116,7 +116,7 @@ function stopOnSignals(
         deadline = setTimeout(giveUp, STOP_DEADLINE_MS + TERMINATE_PODS_TIMEOUT_MS);
       }
       await node.stop({ isGoingDown: isDown });
-      await step('save the compile cache', async () => await stopped?.(), KEEP_CODE_MS);
+      await step('cache compiled JavaScript for a faster next start', async () => await stopped?.(), KEEP_CODE_MS);
       const { user, system } = process.cpuUsage(usedBefore);
       log.debug('exiting', {
         tookMs: Math.round(performance.now() - beganMs),

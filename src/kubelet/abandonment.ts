@@ -72,7 +72,9 @@ export function createEngineOutagePodFencer(parts: {
       const message =
         'The container engine does not answer; the Pod loses its network and volumes without being stopped';
       events.record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, { type: 'Warning', reason: 'Fenced', message });
-      log.warn('fencing a pod that cannot be stopped', { pod: pod.metadata.name });
+      log.warn('cannot stop a Pod: the container runtime is not responding; detaching its network and volumes', {
+        pod: pod.metadata.name,
+      });
     }
     await dataplane.detachPod(uid);
     await csi?.unpublish(uid);

@@ -206,7 +206,7 @@ export function createClusterImageDistributor(options: {
       return await Promise.resolve(named.map(({ digest, names }) => ({ digest, names: names.map(fullImageName) })));
     };
     const added = await requireInstaller().add(archive, { namespace, choose });
-    log.info('loaded images', { images: images.join(), namespace });
+    log.info('imported container images from an archive', { images: images.join(), namespace });
     return { images, architectures, deliveries: await deliver(added) };
   }
 

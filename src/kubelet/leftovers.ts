@@ -64,7 +64,7 @@ export class OrphanedPodCleaner {
         .then(removed)
         .catch((error: unknown) =>
           log.warn(
-            'failed to remove an orphaned sandbox',
+            'failed to remove an orphaned Pod sandbox',
             { sandbox: sandbox.id, error: errorMessageOf(error) },
             LEFTOVERS,
           ),

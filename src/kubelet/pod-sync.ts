@@ -269,7 +269,7 @@ export class PodSync {
       .pod('create', () => worker.activate())
       .catch((error: unknown) =>
         kubelet.log.error(
-          'failed to start the worker of a Pod',
+          'failed to start managing a Pod assigned to this node',
           { pod: name, error: errorMessageOf(error) },
           POD_FAILED,
         ),

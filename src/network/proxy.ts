@@ -200,7 +200,7 @@ export function createServiceProxy(options: ProxyOptions): ServiceProxy {
       own().catch((error: unknown) => {
         if (!isStopped)
           log.error(
-            'failed to take over the Service rules and Pod routes of this host',
+            'failed to start managing the Service rules and Pod routes of this host',
             { error: errorMessageOf(error) },
             NOT_OWNED,
           );

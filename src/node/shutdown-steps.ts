@@ -50,5 +50,5 @@ export function createShutdownStepRunner({ clock, log }: { clock: Clock; log: Lo
 export async function announceStop(step: RunShutdownStep, kubelet: Kubelet, isGoingDown: boolean): Promise<void> {
   if (isGoingDown)
     await step('terminate the Pods and release their volumes', () => kubelet.endPods(), TERMINATE_PODS_TIMEOUT_MS);
-  else await step('extend the Lease', () => kubelet.extendLease(), EXTEND_LEASE_MS);
+  else await step('extend the node Lease to cover a restart', () => kubelet.extendLease(), EXTEND_LEASE_MS);
 }

@@ -305,7 +305,7 @@ export class WalSegmentFiles {
   /** Prepares a spare file in advance, so that starting a new segment does not wait for one. */
   async prepareSpare(): Promise<void> {
     if (this.#spares.length > 0 || this.keptBytes > 0) return;
-    await this.#whenThereIsSpace('a spare Raft log segment', async () => {
+    await this.#whenThereIsSpace('preallocating the next Raft log segment', async () => {
       this.#spares.push(await this.#makeFile(this.#spareFile(), this.#segmentBytes, { isForLater: true }));
     });
   }

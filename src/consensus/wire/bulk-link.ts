@@ -79,7 +79,11 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
     const stream = begin(id);
     const accept = once(() => send(['a', id]));
     handler(header, acceptedByUse(stream, accept)).then(accept, (error: unknown) => {
-      if (!isFault(error)) log.warn('failed to handle a stream from a peer', { method, error: errorMessageOf(error) });
+      if (!isFault(error))
+        log.warn('failed to handle a bulk transfer from another node, such as a Raft snapshot', {
+          method,
+          error: errorMessageOf(error),
+        });
       send(refusalOf(id, error));
       stream.fail(new Fault('WIRE_CANCELLED', 'refused', 'never'));
     });

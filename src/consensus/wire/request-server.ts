@@ -33,7 +33,7 @@ export function createPeerRequestServer({
 
   function refuse(id: number, method: string, error: unknown): void {
     if (!isFault(error))
-      log.error('failed to handle a request from a peer', { method, error: errorMessageOf(error) }, HANDLER_FAILS);
+      log.error('failed to handle an RPC from another node', { method, error: errorMessageOf(error) }, HANDLER_FAILS);
     const fault = isFault(error)
       ? error
       : new Fault('WIRE_HANDLER', `${method} failed: ${errorMessageOf(error)}`, 'never');

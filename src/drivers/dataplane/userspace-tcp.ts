@@ -88,7 +88,10 @@ export async function listenServiceTcp(
   });
   await listening(server, address.host, port);
   server.on('error', (error) =>
-    log.warn('a service listener failed', { address: `${address.host}:${port}`, error: error.message }),
+    log.warn('a TCP listener of the userspace Service proxy failed', {
+      address: `${address.host}:${port}`,
+      error: error.message,
+    }),
   );
   return {
     async close() {

@@ -110,6 +110,9 @@ async function drop({ calls }: DockerEngine, id: string, { name, log }: { name: 
     .remove({ force: true })
     .catch((error: unknown) => {
       if (dockerErrorStatus(error) !== 404)
-        log.warn('failed to remove a container that is used as a lock', { name, error: errorMessageOf(error) });
+        log.warn('failed to remove a lock container; other nodes on this Docker engine may wait for it', {
+          name,
+          error: errorMessageOf(error),
+        });
     });
 }

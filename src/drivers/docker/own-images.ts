@@ -109,7 +109,10 @@ async function removeOldDemos(engine: DockerEngine, log: Log): Promise<void> {
       .getImage(Id)
       .remove()
       .catch((error: unknown) =>
-        log.debug('failed to remove an old demo image', { image: Id, error: dockerErrorMessage(error) }),
+        log.debug('failed to remove an outdated kontiki/demo image from Docker', {
+          image: Id,
+          error: dockerErrorMessage(error),
+        }),
       );
   }
 }

@@ -115,7 +115,7 @@ async function runPauseContainer(
     return await withHostPorts(host, state, spec);
   } catch (error) {
     await made.remove({ force: true }).catch((failure: unknown) =>
-      log.warn('failed to remove a sandbox that did not start', {
+      log.warn('failed to remove a Pod sandbox that did not start', {
         sandbox: made.id,
         error: dockerErrorMessage(failure),
       }),

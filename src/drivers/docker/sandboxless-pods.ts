@@ -174,7 +174,10 @@ export function createSandboxlessPods(
         writeJsonFileAtomic(join(directoryOf(pod), FILE), { spec, createdAtMs, machine: madeIn, isStopped });
       } catch (error) {
         // The disk is full, or the file was removed. After a restart the node will simply stop the sandbox again.
-        log.debug('failed to record that a sandbox was stopped', { sandbox: pod.id, error: errorMessageOf(error) });
+        log.debug('failed to save the stopped state of a Pod sandbox to disk', {
+          sandbox: pod.id,
+          error: errorMessageOf(error),
+        });
       }
     },
     async remove(pod) {

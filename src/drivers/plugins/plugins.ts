@@ -133,7 +133,7 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
         clock: unrefClock,
         run: pollSockets,
         pauseMs: POLL_MS,
-        failed: (error) => log.warn('failed to scan for plug-ins', { error: errorMessageOf(error) }),
+        failed: (error) => log.warn('failed to scan for kubelet plug-ins', { error: errorMessageOf(error) }),
         log,
         problem: {
           part: 'plugins',

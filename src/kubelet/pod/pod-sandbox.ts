@@ -82,7 +82,11 @@ export class PodSandbox {
       client: kubelet.client,
       clock: kubelet.clock,
       onFailure: (error) =>
-        kubelet.log.warn('failed to renew a token; retrying', { pod: pod.pod.metadata.name, error }, TOKEN_STALE),
+        kubelet.log.warn(
+          'failed to renew the ServiceAccount token of a Pod; retrying',
+          { pod: pod.pod.metadata.name, error },
+          TOKEN_STALE,
+        ),
     });
   }
 
@@ -370,7 +374,7 @@ export class PodSandbox {
         await runtime
           .removeSandbox(id)
           .catch((error: unknown) =>
-            log.warn('failed to remove a dead sandbox', { sandbox: id, error: errorMessageOf(error) }),
+            log.warn('failed to remove a dead Pod sandbox', { sandbox: id, error: errorMessageOf(error) }),
           );
       await this.#endEarlier().catch(() => undefined); // An error is ignored here; the next attempt to create a sandbox reports it.
     };

@@ -48,7 +48,11 @@ export class PodTasks {
     try {
       await work();
     } catch (error) {
-      this.#log.error('a Pod lifecycle step failed', { pod: this.#podName, error: errorMessageOf(error) }, STEP_FAILS);
+      this.#log.error(
+        'the kubelet hit an unexpected error while running or stopping a Pod',
+        { pod: this.#podName, error: errorMessageOf(error) },
+        STEP_FAILS,
+      );
     }
   }
 }

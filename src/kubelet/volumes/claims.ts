@@ -261,7 +261,11 @@ export function createVolumeRemover(options: {
       const body = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [LOCAL_PATH_FINALIZER] } };
       await client.patch(PERSISTENT_VOLUMES, name, { type: 'strategic', body });
     } catch (error) {
-      log.warn('failed to remove a volume; retrying', { volume: name, error: errorMessageOf(error) }, NOT_REMOVED);
+      log.warn(
+        'failed to reclaim a local-path PersistentVolume; retrying',
+        { volume: name, error: errorMessageOf(error) },
+        NOT_REMOVED,
+      );
       timer?.cancel();
       timer = clock.after(REMOVE_RETRY_MS, removeDueVolumes);
     } finally {

@@ -196,7 +196,11 @@ export function createAgent(options: NodeOptions): AgentNode {
           await writeNodeIdentity(disk, { ...identity, peers, apis }, keys);
         })
         .catch((error: unknown) =>
-          log.warn('failed to save the data received from the servers', { error: errorMessageOf(error) }, NOT_SAVED),
+          log.warn(
+            'failed to save the keys and server addresses of this agent to disk',
+            { error: errorMessageOf(error) },
+            NOT_SAVED,
+          ),
         );
     };
     return createAgentServerSelector({

@@ -185,7 +185,10 @@ export function createAgentServerSelector(options: {
         else return take(name, answer);
       } catch (error) {
         if (isFault(error, 'CLUSTER_OLD_COPY') || isFault(error, 'CLUSTER_NAME_TAKEN')) options.onRemoved(error);
-        log.debug('failed to send a report to a server', { server: name, error: errorMessageOf(error) });
+        log.debug('failed to report the status of this agent to a control plane node', {
+          server: name,
+          error: errorMessageOf(error),
+        });
       }
     }
     if (unled !== undefined) return unled();

@@ -182,7 +182,7 @@ export function createApiWorkers(context: ServerContext, { auditLog }: { auditLo
         return;
       case 'used':
         records.access.used(message.fingerprint, message.client, clock.wallMs()).catch((error: unknown) => {
-          log.debug('failed to record the use of a kubeconfig', {
+          log.debug('failed to save the last-used time of a kubeconfig', {
             name: message.client.name,
             error: errorMessageOf(error),
           });

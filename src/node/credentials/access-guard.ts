@@ -72,7 +72,7 @@ export function createRevokedCertificateGuard(options: {
     seen.set(fingerprint, nowMs);
     access.used(fingerprint, { name, expiresMs }, nowMs).catch((error: unknown) => {
       seen.delete(fingerprint);
-      log.debug('failed to record the use of a kubeconfig', { name, error: errorMessageOf(error) });
+      log.debug('failed to save the last-used time of a kubeconfig', { name, error: errorMessageOf(error) });
     });
   }
 

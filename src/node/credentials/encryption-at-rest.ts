@@ -42,7 +42,9 @@ export function createEncryptionAtRestWorker(options: {
     if (wanted <= cleaned || !(await replica.state.purge())) return;
     await writeFileAtomic(disk, CLEANED, `${wanted}\n`);
     cleaned = wanted;
-    log.info('removed the Raft logs and snapshots from before the last encryption change', { index: wanted });
+    log.info('removed the Raft logs and snapshots that may hold Secrets unencrypted or under an old key', {
+      index: wanted,
+    });
   }
 
   const loop = createLoop({
@@ -50,7 +52,7 @@ export function createEncryptionAtRestWorker(options: {
     run: purgeOldVersions,
     pauseMs: POLL_MS,
     failed: (error) =>
-      log.warn('failed to remove the Raft logs from before the last encryption change; retrying', {
+      log.warn('failed to remove the Raft logs that may hold Secrets unencrypted or under an old key; retrying', {
         error: errorMessageOf(error),
       }),
     log,

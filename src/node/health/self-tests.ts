@@ -124,7 +124,7 @@ function createRunner(probe: SelfTestProbe, { clock, log, results, onResult }: R
       const found = resultOf(name);
       const failure = found?.result === 'failed' ? found.detail : undefined;
       if (failure !== undefined && before?.result !== 'failed')
-        log.debug('a self-test failed', { name, detail: failure });
+        log.debug('a health self-test of this node failed', { name, detail: failure });
       if (found === undefined) results.delete(name);
       else results.set(name, found);
       reportOrClearProblem(log.problems, kind, failure);

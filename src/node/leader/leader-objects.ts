@@ -115,7 +115,7 @@ export function createDefaultObjectsWriter(
     if (!isBootstrapped || !(await defaultObjectExists(admin, DNS_SERVICE)))
       await createDnsService(admin, { serviceCidr, clusterIp: formerDnsIp }, { term });
     await claimHealthCheckPorts(admin, { term });
-    if (created > 0) log.info('created the default objects', { created });
+    if (created > 0) log.info('created the built-in Namespaces, Services and other default objects', { created });
     if (newCluster) await finishBootstrap(options, newCluster, `${options.apiHost}:${options.apiPort}`);
     isBootstrapped = true;
   }
@@ -131,7 +131,10 @@ export function createDefaultObjectsWriter(
       if (leading() !== undefined) omitted.start();
       if (!isOutdated) giving.stop();
     },
-    failed: (error) => log.warn('failed to create the default objects; retrying', { error: errorMessageOf(error) }),
+    failed: (error) =>
+      log.warn('failed to create the built-in Namespaces, Services and other default objects; retrying', {
+        error: errorMessageOf(error),
+      }),
     log,
     problem: {
       part: 'default-objects',

@@ -135,7 +135,7 @@ export function createAgentReportServer(options: {
     try {
       await records.report(name, current);
     } catch (error) {
-      log.debug('failed to record the certificate of an agent; retrying', {
+      log.debug('failed to save which certificates an agent node uses; retrying', {
         agent: name,
         error: errorMessageOf(error),
       });

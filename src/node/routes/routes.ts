@@ -164,7 +164,7 @@ async function answerBackup(response: HttpResponse, options: RouteOptions): Prom
   response.head(200, { 'content-type': 'application/octet-stream' });
   const why = await sendBackup(response, generateBackupChunks(options.store(), facts, rest), clock);
   if (why === undefined) options.backedUp();
-  else log.scope('backup').warn('failed to send a complete backup', { error: why });
+  else log.scope('backup').warn('failed to send a backup to a client; its download is incomplete', { error: why });
 }
 
 function tokenRoutes({

@@ -87,7 +87,9 @@ export function createObjectHistorySubsystem({
    */
   const catchUp = async (): Promise<void> => {
     await askNode('objects.record', null, { timeoutMs: ASK_NODE_MS }).catch((error: unknown) =>
-      log.debug('failed to send the newest object changes', { error: errorMessageOf(error) }),
+      log.debug('failed to refresh the object history; it may lack the latest changes', {
+        error: errorMessageOf(error),
+      }),
     );
   };
 

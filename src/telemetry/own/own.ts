@@ -123,7 +123,7 @@ export function collectBuiltinMetrics(options: {
       state.error = '';
     } catch (error) {
       state.error = errorMessageOf(error);
-      if (!isOver) log.debug('the node did not report its metrics', { error: state.error }, NO_FIGURES);
+      if (!isOver) log.debug('failed to collect the metrics of this node', { error: state.error }, NO_FIGURES);
     }
     Object.assign(state, { lastMs: atMs, seconds: (clock.monotonicMs() - beganMs) / 1000 });
     if (!isOver) options.after(atMs);

@@ -300,7 +300,7 @@ export class NodeVolumeCopies {
       const isPutBack = record.writer === undefined && (await pathExists(this.#disk, join(folder, 'marks')));
       const isLast = !hasOther && known.copy.head.syncedMark > 0 && !isPutBack;
       if (!(await known.copy.files.measure()).isGone || isLast) return known;
-      this.#on.log(`the files of ${id} on this node were deleted or replaced`);
+      this.#on.log(`the files of volume ${id} on this node were deleted or replaced`);
       await this.#close(id);
     }
     this.#unnamed.delete(id);

@@ -154,7 +154,7 @@ export class VolumesProcess {
       machine,
       (message) =>
         void this.#handleNodeMessage(message).catch((error) =>
-          log(`failed to handle a message from the node: ${errorMessageOf(error)}`),
+          log(`the volume replication process failed to handle a command from its node: ${errorMessageOf(error)}`),
         ),
     );
     this.#reporter = new VolumeStateReporter({ clock, control: this.#control, collect: () => this.#state(), log });
@@ -281,7 +281,7 @@ export class VolumesProcess {
     this.#growth.stop();
     await this.#endCsi();
     const ended = this.#endVolumes().catch((error: unknown) =>
-      this.#log(`failed to stop the volumes: ${errorMessageOf(error)}`),
+      this.#log(`failed to shut down the replicated volumes of this node: ${errorMessageOf(error)}`),
     );
     await Promise.race([ended, pause(this.clock, STOP_MS)]);
     // Writes that are still pending fail now, so that nothing waits forever for unreachable copies.
@@ -535,7 +535,9 @@ export class VolumesProcess {
       // The ping is answered even after an error, because the node stops sending pings while several are unanswered.
       await this.#machine.disk
         .space(this.#folder)
-        .catch((error: unknown) => this.#log(`failed to check the disk: ${errorMessageOf(error)}`));
+        .catch((error: unknown) =>
+          this.#log(`failed to check the disk that holds the volume copies: ${errorMessageOf(error)}`),
+        );
       this.#copies.checkHealth();
       this.#control.sendToNode({ problems: this.#problems.report });
     }

@@ -233,7 +233,7 @@ export class ReceivedVolumeSnapshots {
     if (this.#isClosed) return;
     const folder = this.#folderOf(snapshot);
     this.#change(() => deleteFolder(this.#disk, folder, 'head')).catch((error: unknown) =>
-      this.#log(`failed to delete ${folder}: ${errorMessageOf(error)}`),
+      this.#log(`failed to delete the volume snapshot folder ${folder}: ${errorMessageOf(error)}`),
     );
   }
 
@@ -275,7 +275,7 @@ export class ReceivedVolumeSnapshots {
     // The file is repaired in place, because other snapshots may share it.
     await this.#change(() => writeRegionFile(this.#disk, { path, mode: 'existing' }, fetched)).then(
       () => damaged.noteRewritten(region, () => true),
-      (error: unknown) => this.#log(`failed to repair ${path}: ${errorMessageOf(error)}`),
+      (error: unknown) => this.#log(`failed to repair the volume snapshot file ${path}: ${errorMessageOf(error)}`),
     );
     return fetched;
   }

@@ -154,7 +154,7 @@ export class VolumeCopySnapshotFiles {
         await this.#make(snapshot);
         isMade = true;
       } catch (error) {
-        this.#log(`failed to create a snapshot in ${this.#folder}: ${errorMessageOf(error)}`);
+        this.#log(`failed to create a volume snapshot in ${this.#folder}: ${errorMessageOf(error)}`);
       }
     const regions = this.#chain.toKeep(marks);
     const newest = this.#chain.all.at(-1);
@@ -199,7 +199,7 @@ export class VolumeCopySnapshotFiles {
     for (const snapshot of this.#chain.lose(region)) {
       this.#log(`dropped this node's copy of the volume snapshot ${snapshot.name}: ${why}`);
       await markDropped(this.#disk, snapshot).catch((error: unknown) =>
-        this.#log(`failed to mark the snapshot in ${snapshot.folder} as dropped: ${errorMessageOf(error)}`),
+        this.#log(`failed to mark the volume snapshot in ${snapshot.folder} as dropped: ${errorMessageOf(error)}`),
       );
     }
     this.#removeDropped();
@@ -287,7 +287,7 @@ export class VolumeCopySnapshotFiles {
         ? file.heal(region * VOLUME_REGION_BYTES, found.data)
         : file.save(region, found).then(() => file.sync());
     await stored.catch((error: unknown) =>
-      this.#log(`failed to repair the snapshot ${name}: ${errorMessageOf(error)}`),
+      this.#log(`failed to repair the volume snapshot ${name}: ${errorMessageOf(error)}`),
     );
   }
 
@@ -352,7 +352,7 @@ export class VolumeCopySnapshotFiles {
         }
       })
       .catch((error: unknown) =>
-        this.#log(`failed to remove a snapshot from ${this.#folder}: ${errorMessageOf(error)}`),
+        this.#log(`failed to remove a volume snapshot from ${this.#folder}: ${errorMessageOf(error)}`),
       );
   }
 

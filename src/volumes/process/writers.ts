@@ -201,7 +201,7 @@ export class VolumeWriters {
   #reportLeftOver(id: string, kept: string | undefined): void {
     if (kept === undefined) return;
     this.#host.warn(
-      `found files that were written to the mount point of ${id} while it was unmounted; they are kept in ${kept}`,
+      `found files that were written to the mount point of volume ${id} while it was unmounted; they are kept in ${kept}`,
     );
   }
 
@@ -461,7 +461,9 @@ export class VolumeWriters {
         this.#host
           .ask({ change: { id, revision, to } })
           .catch((error: unknown) =>
-            this.#host.log(`failed to update the record of volume ${id}: ${errorMessageOf(error)}`),
+            this.#host.log(
+              `failed to save the replication state of volume ${id} in the cluster: ${errorMessageOf(error)}`,
+            ),
           );
       },
       ended: (reason) => {
@@ -543,7 +545,7 @@ export class VolumeWriters {
             })
             .catch((error: unknown) => {
               this.#host.log(
-                `failed to take over volume ${id} from the previous volume process: ${errorMessageOf(error)}`,
+                `failed to resume serving volume ${id} after the replication process was replaced: ${errorMessageOf(error)}`,
               );
               // The volume is mounted again below.
               this.served.get(id)?.volume.abandon();
@@ -582,7 +584,9 @@ export class VolumeWriters {
       );
       await this.#host
         .inTurn(id, () => this.#withdraw(id, true))
-        .catch((error: unknown) => this.#host.warn(`failed to unmount ${id}: ${errorMessageOf(error)}`));
+        .catch((error: unknown) =>
+          this.#host.warn(`failed to unmount volume ${id} at shutdown: ${errorMessageOf(error)}`),
+        );
     };
     await Promise.all([...this.served.keys()].map(end));
   }

@@ -55,7 +55,7 @@ export function createVolumeRecordAudit(options: {
     await records.change({ id: record.id, revision: record.revision ?? 0, to }, true);
     if (to.lineage?.epoch !== record.lineage?.epoch) {
       const whole = to.copies.flatMap(({ node, state }) => (state === 'whole' ? [node] : []));
-      log.info('recovered a volume from the copies on these nodes', { volume: to.id, nodes: whole.join(' ') });
+      log.info('recovered a volume from its surviving copies', { volume: to.id, nodes: whole.join(' ') });
     }
     return true;
   }
@@ -73,7 +73,7 @@ export function createVolumeRecordAudit(options: {
         if (isAwaited && isVolumeFromBeforeRestore(record, cluster)) continue;
         await store(record, correctVolumeRecord(withoutUnusedClones(record, all), rooms, cluster)).catch(
           (error: unknown) =>
-            log.debug('failed to reconcile the record of a volume with its copies; retrying', {
+            log.debug('failed to reconcile the stored replication state of a volume with its copies; retrying', {
               volume: record.id,
               error: errorMessageOf(error),
             }),

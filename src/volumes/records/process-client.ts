@@ -190,12 +190,12 @@ export class VolumeProcessSupervisor {
     if (this.#connection !== connection) return;
     if (connection.release === 'other' && !this.#replacedReleases.has(release)) {
       this.#replacedReleases.add(release);
-      log.info('upgrading the volume process to this release');
+      log.info('upgrading the volume replication process to this release');
       this.#enter({ name: 'handingOver', connection });
       connection.requestHandover();
     }
     this.#publishEndpoint({ address: `${host}:${port}` }).catch((error: unknown) => {
-      log.debug('failed to publish the address of the volume process', { error: errorMessageOf(error) });
+      log.debug('failed to publish the address of the volume replication process', { error: errorMessageOf(error) });
       // On a new connection the process tells its port again.
       if (this.#connection === connection) this.#enter(DISCONNECTED);
     });
@@ -207,7 +207,7 @@ export class VolumeProcessSupervisor {
     this.#enter(DISCONNECTED);
     // The successor has all volumes, and Pods wait until it has received the records.
     if (isHandover) this.#loop.soon(0);
-    else this.#options.log.warn('the volume process exited', {}, PROCESS_DIES);
+    else this.#options.log.warn('the volume replication process exited', {}, PROCESS_DIES);
   }
 
   /** Enters `idle` if no process runs, or if the cluster has had no volumes for a while and the process holds none. */

@@ -258,7 +258,8 @@ export class SharedVolumeManager {
     this.#ticking?.cancel();
     for (const { id, path, published } of this.#mounts.all) {
       // One stuck mount must not block the others, or the remaining writes.
-      const failed = (error: unknown): void => this.#host.warn(`failed to unmount ${id}: ${errorMessageOf(error)}`);
+      const failed = (error: unknown): void =>
+        this.#host.warn(`failed to unmount volume ${id} at shutdown: ${errorMessageOf(error)}`);
       for (const { path: target } of published) await this.#host.seal(id, target).catch(failed);
       await this.#machine.unmount(path, { isLazy: true }).catch(failed);
     }

@@ -27,9 +27,14 @@ export function failApiRequest({ options, loggedAtMs }: GateContext, exchange: A
   if (refusal.status >= 500 && !isReported && isLogDue()) {
     loggedAtMs.set(refusal.message, nowMs);
     const { method, url } = exchange.request;
-    options.log.warn('a request failed', { method, url, status: refusal.status, error: errorMessageOf(error) });
+    options.log.warn('an API request failed with a server error', {
+      method,
+      url,
+      status: refusal.status,
+      error: errorMessageOf(error),
+    });
     if (isInternalError && error instanceof Error)
-      options.log.error('internal error; please report it', { stack: error.stack });
+      options.log.error('internal error in an API request; please report it', { stack: error.stack });
   }
   if (!exchange.answered) {
     exchange.sendError(refusal);

@@ -34,7 +34,11 @@ export async function serveRoute(gate: GateContext, route: NodeHttpRoute, incomi
   } catch (error) {
     const reply = errorReply(gate, route, error);
     isInternalError = reply.status === 500;
-    if (isInternalError) gate.options.log.warn('a request failed', { path: line.path, error: errorMessageOf(error) });
+    if (isInternalError)
+      gate.options.log.warn('an API request failed with a server error', {
+        path: line.path,
+        error: errorMessageOf(error),
+      });
     if (!response.hasHead) {
       auditRecord?.refused(error instanceof ApiError ? error : new ApiError(reply.status, '', errorMessageOf(error)));
       sendReply(response, reply);

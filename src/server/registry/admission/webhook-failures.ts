@@ -47,6 +47,6 @@ export class WebhookFailures {
     if (!this.#failing.get(webhook)) return;
     this.#failing.delete(webhook);
     for (const kind of [IGNORED, REFUSED]) this.#log.problems.ended(kind, `webhook ${webhook}`);
-    this.#log.info('a webhook answers again', { webhook });
+    this.#log.info('an admission webhook answers again', { webhook });
   }
 }

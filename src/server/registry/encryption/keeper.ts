@@ -304,7 +304,9 @@ class Leadership {
       }),
     ];
     await proposer.propose([{ conditions, operations }], { deadlineMs: DEADLINE_MS });
-    log.info('finished the encryption change; older object versions are compacted', { keysDropped: old.length });
+    log.info('finished applying the encryption-at-rest settings; older object versions are compacted', {
+      keysDropped: old.length,
+    });
     return FIRST_CHECK_MS;
   }
 
