@@ -55,10 +55,19 @@ async function flowsTo(
   which: readonly string[],
 ): Promise<string> {
   const ports = [...new Set(services.flatMap(({ port, nodePort }) => [port, nodePort ?? port]))].join('|');
-  const there = `src=[^ ]+ (dst=[^ ]+) sport=[0-9]+ (dport=(${ports})) .*`;
-  const back = `(src=[^ ]+) dst=[^ ]+ (sport=[0-9]+) .*`;
-  const anybodys = String.raw`src=x \1 sport=0 \2 \4 dst=x \5 dport=0`;
-  const script = `{ "$@" || kill $$; } | LC_ALL=C sed -nE 's/.* ${there}${back}/${anybodys}/p' | sort -u`;
+  // A flow has four fields for each direction. Cutting them out takes an eighth of the time of a regular expression with
+  // groups, which exceeded the command's time limit on a busy machine.
+  const steps = [
+    '{ "$@" || kill $$; }',
+    String.raw`tr ' ' '\n'`,
+    `grep -E '^(src|dst|sport|dport)='`,
+    `paste -d ' ' - - - - - - - -`,
+    `cut -d ' ' -f 2,4,5,7`,
+    `grep -E ' dport=(${ports}) '`,
+    'sort -u',
+    String.raw`sed -E 's/(.+) (.+) (.+) (.+)/src=x \1 sport=0 \2 \3 dst=x \4 dport=0/'`,
+  ];
+  const script = `export LC_ALL=C; ${steps.join(' | ')}`;
   return await runSystemCommand('/bin/sh', ['-c', script, 'sh', program, '-L', ...which]);
 }
 
