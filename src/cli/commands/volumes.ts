@@ -62,7 +62,7 @@ export async function volumeProcessCommand(args: string[]): Promise<number> {
   for (const signal of ['SIGINT', 'SIGHUP'] as const) process.on(signal, () => undefined);
   if (limit !== undefined)
     log(
-      `volumes may stop when ${Math.round(limit / 2 ** 20)} MiB of memory are used up: give this node the capability SYS_RESOURCE, or remove its memory limit`,
+      `I/O on replicated volumes may hang when this node reaches its memory limit of ${Math.round(limit / 2 ** 20)} MiB: give this node the capability SYS_RESOURCE, or remove its memory limit`,
     );
   startIdleGc();
   // Exit explicitly even if a volume cannot be unmounted; open sockets would otherwise keep the process running.

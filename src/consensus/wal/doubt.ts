@@ -47,7 +47,7 @@ export async function saveTornWriteMarker(
     return earlier;
   const { index, term } = cutOff;
   place.log.info(
-    'the last Raft log write is incomplete; this node votes only for members that have those entries, until they are known to be uncommitted',
+    'the last Raft log write is incomplete; its entries may have been committed, so for now this node votes only for members that have them',
     { index, term },
   );
   try {

@@ -40,7 +40,7 @@ export function createPodNetworkLinks(options: {
     const namespace = readlinkSync(pod.netnsPath);
     const link = { ...linkOf(pod, namespace, network), mtu: await options.uplinkMtu(), network };
     if (!(await attachPodLink(tools, pod, link)))
-      log.info('NodePorts are not reachable on 127.0.0.1', { device: link.device });
+      log.info('failed to enable route_localnet; NodePorts are not reachable on 127.0.0.1', { device: link.device });
     attached.set(pod.podUid, { pod, namespace });
   }
 

@@ -110,9 +110,12 @@ async function drop({ calls }: DockerEngine, id: string, { name, log }: { name: 
     .remove({ force: true })
     .catch((error: unknown) => {
       if (dockerErrorStatus(error) !== 404)
-        log.warn('failed to remove a lock container; other nodes on this Docker engine may wait for it', {
-          name,
-          error: errorMessageOf(error),
-        });
+        log.warn(
+          'failed to remove the container that serves as a lock among the nodes on this Docker engine; they may wait for it',
+          {
+            name,
+            error: errorMessageOf(error),
+          },
+        );
     });
 }

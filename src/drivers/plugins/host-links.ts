@@ -34,7 +34,7 @@ export function linkKubeletDirectories(options: { directory: string; log: Log; h
     }
     if (taken.length > 0)
       log.info(
-        `kubelet plug-ins on the host must use ${directory}; these standard paths are already in use: ${taken.join(', ')}`,
+        `kubelet plug-ins on the host must create their sockets under ${directory}; these standard paths are already in use: ${taken.join(', ')}`,
       );
   } catch (error) {
     log.info(`failed to link the standard kubelet paths; kubelet plug-ins on the host must use ${directory}`, {

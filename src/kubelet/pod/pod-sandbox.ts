@@ -140,7 +140,7 @@ export class PodSandbox {
         await part();
       } catch (error) {
         log.warn(
-          "failed to restore part of a running Pod's setup after a node restart; the Pod keeps running",
+          "failed to restore a running Pod's network, volumes or devices after a node restart; the Pod keeps running",
           {
             pod: this.#pod.pod.metadata.name,
             error: errorMessageOf(error),

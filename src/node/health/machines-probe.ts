@@ -127,7 +127,7 @@ export function crossHostSelfTestProbe(parts: MachinesProbeParts): SelfTestProbe
     }
     for (const { name, route } of changes)
       if (route.isTunnelled)
-        log.info('switching Pod traffic to a direct route: the tunnel carries no packets', { node: name });
+        log.info('switching Pod traffic to a direct route: test packets through the tunnel were lost', { node: name });
       else log.info(`switching Pod traffic to the tunnel: ${TUNNEL_REASON_MESSAGE}`, { node: name });
   }
 

@@ -70,7 +70,7 @@ export function createUnreachableNodeMonitor(options: {
 
   async function mark(name: string, isUnanswered: boolean, term: number): Promise<void> {
     const isNews = await writeCondition({ client, term, nowMs: clock.wallMs() }, name, isUnanswered);
-    if (isNews) log.info(isUnanswered ? 'a node is unreachable' : 'a node answers again', { node: name });
+    if (isNews) log.info(isUnanswered ? 'a node is unreachable' : 'a node is reachable again', { node: name });
   }
 
   function watchedAgents(): readonly string[] {

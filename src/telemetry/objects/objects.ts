@@ -87,7 +87,7 @@ export function createObjectHistorySubsystem({
    */
   const catchUp = async (): Promise<void> => {
     await askNode('objects.record', null, { timeoutMs: ASK_NODE_MS }).catch((error: unknown) =>
-      log.debug('failed to refresh the object history; it may lack the latest changes', {
+      log.debug('failed to refresh the history of API objects; the dashboard may lack the latest changes', {
         error: errorMessageOf(error),
       }),
     );

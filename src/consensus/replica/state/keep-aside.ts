@@ -48,7 +48,10 @@ async function removeAll({ disk, log }: Wanted, directory: string): Promise<void
   try {
     for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`);
   } catch (error) {
-    log.warn('failed to remove an incomplete copy of the Raft log', { directory, error: errorMessageOf(error) });
+    log.warn('failed to remove an incomplete diagnostic copy of the Raft log; it only wastes disk space', {
+      directory,
+      error: errorMessageOf(error),
+    });
   }
 }
 
