@@ -113,7 +113,7 @@ export const configMap = (name: string, bytes = 256, labels: Record<string, stri
     apiVersion: 'v1',
     kind: 'ConfigMap',
     metadata: { name, labels },
-    data: { value: 'x'.repeat(bytes) },
+    data: { value: name.padEnd(bytes, 'x') },
   });
 
 /** Returns a Pod that stays Pending forever, because no scheduler has its schedulerName. */

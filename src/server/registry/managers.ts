@@ -9,7 +9,7 @@ import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
 import { type ApiWriteDraft, isPodKind } from './admission/attributes.ts';
-import { sharedContentFingerprintOf, type SharedContentFingerprint } from './validation-cache.ts';
+import { fieldOutlineOf, sharedContentFingerprintOf, type SharedContentFingerprint } from './validation-cache.ts';
 import type { RegistryCoreSubset } from './core.ts';
 import { LARGE_OBJECT_BYTES } from './large-writes.ts';
 import { withManagedFields } from './metadata.ts';
@@ -71,13 +71,13 @@ function managersOfNew(draft: ApiWriteDraft<RegistryCoreSubset<'validationCache'
   const writer = managedFieldsWriterOf(core, draft.identity, draft);
   // The creation time is used, so that a replanned write shows webhooks the same object.
   writer.time = result.metadata.creationTimestamp ?? writer.time;
-  const fingerprint = fingerprintOfNewObject(draft);
-  const known = fingerprint && core.validationCache.managedFields(kind, fingerprint, writer);
+  const outline = kind.custom === undefined && draft.bytes < LARGE_OBJECT_BYTES ? fieldOutlineOf(result) : undefined;
+  const known = outline === undefined ? undefined : core.validationCache.managedFields(kind, outline, writer);
   if (known !== undefined) return () => known;
   const entries = beginManagedFieldsUpdate(kind, undefined, result, writer);
   return () => {
     const managedFields = entries();
-    if (fingerprint !== undefined) core.validationCache.note(kind, fingerprint, writer, managedFields);
+    if (outline !== undefined) core.validationCache.note(kind, outline, writer, managedFields);
     return managedFields;
   };
 }

@@ -1,12 +1,13 @@
 /**
- * A cache for validating Pods created from one template, as a controller does hundreds of times in a row. Pods
- * that differ only in their names and in the random name of the token volume share the first one's result:
- * its spec is valid, and its creator manages the same fields.
+ * Results that a new object can share with the previous one of its kind, since controllers create hundreds of similar
+ * objects in a row. A Pod that differs only in its name and that of its token volume is valid too. An object with the
+ * same fields has the same managedFields.
  */
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { FieldManagerIdentity } from '#src/api/managed-fields/managed-fields.ts';
 import type { KubeObject, ManagedFieldsEntry } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import { isRecord } from '#src/base/is-record.ts';
 
 /** The size limit for cached objects. Larger ones are rare and would only use memory. */
 const CACHED_CHARS_MAX = 16 * 1024;
@@ -17,10 +18,10 @@ export interface SharedContentFingerprint {
   readonly content: string;
   /** `content` with a gap wherever the name of a Pod's token volume occurs. */
   readonly shape: string;
-  readonly metadata: string;
 }
 
-interface Last extends SharedContentFingerprint {
+interface Last {
+  outline: string;
   manager: string;
   managedFields: readonly ManagedFieldsEntry[];
 }
@@ -33,15 +34,27 @@ const TOKEN_VOLUME = /^kube-api-access-[a-z0-9]{5}$/;
 export function sharedContentFingerprintOf({
   apiVersion: _version,
   kind,
-  metadata,
+  metadata: _metadata,
   ...members
 }: KubeObject): SharedContentFingerprint {
-  const { name: _name, uid: _uid, creationTimestamp: _created, ...others } = metadata ?? {};
   const volumes = kind === 'Pod' ? (members as Pod).spec?.volumes : undefined;
   const volume = volumes?.find(({ name }) => TOKEN_VOLUME.test(name))?.name;
   const content = JSON.stringify(members);
   const shape = volume === undefined ? content : content.replaceAll(volume, GAP);
-  return { content, shape, metadata: JSON.stringify(others) };
+  return { content, shape };
+}
+
+/**
+ * Describes all that decides which fields the creator of a value owns. Non-empty strings are left out, except in lists,
+ * whose items are identified by their values.
+ */
+export function fieldOutlineOf(value: unknown): string {
+  if (typeof value === 'string') return value === '' ? '""' : '"';
+  if (Array.isArray(value)) return JSON.stringify(value);
+  if (!isRecord(value)) return String(value);
+  let outline = '{';
+  for (const key of Object.keys(value)) outline += `${key.length}:${key}${fieldOutlineOf(value[key])},`;
+  return `${outline}}`;
 }
 
 export class ValidationCache {
@@ -59,24 +72,14 @@ export class ValidationCache {
   }
 
   /** Returns the cached managedFields for a new object; undefined if they must be computed. */
-  managedFields(
-    kind: ApiKind,
-    { content, metadata }: SharedContentFingerprint,
-    writer: FieldManagerIdentity,
-  ): ManagedFieldsEntry[] | undefined {
+  managedFields(kind: ApiKind, outline: string, writer: FieldManagerIdentity): ManagedFieldsEntry[] | undefined {
     const last = this.#last.get(kind);
-    if (last === undefined || last.content !== content || last.metadata !== metadata) return undefined;
-    if (last.manager !== writer.manager) return undefined;
+    if (last?.outline !== outline || last.manager !== writer.manager) return undefined;
     return last.managedFields.map((entry) => ({ ...entry, time: writer.time }));
   }
 
-  note(
-    kind: ApiKind,
-    fingerprint: SharedContentFingerprint,
-    { manager }: FieldManagerIdentity,
-    managedFields: ManagedFieldsEntry[],
-  ): void {
-    if (fingerprint.content.length + fingerprint.metadata.length > CACHED_CHARS_MAX) return;
-    this.#last.set(kind, { ...fingerprint, manager, managedFields });
+  note(kind: ApiKind, outline: string, { manager }: FieldManagerIdentity, managedFields: ManagedFieldsEntry[]): void {
+    if (outline.length > CACHED_CHARS_MAX) return;
+    this.#last.set(kind, { outline, manager, managedFields });
   }
 }

@@ -14,7 +14,7 @@ import {
   validateUpdate,
 } from '#src/api/validation.ts';
 import { runMutatingAdmission, runValidatingAdmission, thenMaybeAsync } from './admission/admission.ts';
-import { isPodKind, type ApiWriteDraft, isExternalWrite } from './admission/attributes.ts';
+import { type ApiWriteDraft, isExternalWrite } from './admission/attributes.ts';
 import { defaultAndValidateApiService, markLocalApiService } from './api-services.ts';
 import type { AdmissionContext, RegistryCoreSubset } from './core.ts';
 import { acceptNamesIfCrd, applyDefaultsIfCrd, defaultAndValidateCrd } from './definitions.ts';
@@ -93,7 +93,7 @@ function applyStrategy(draft: ApiWriteDraft<RegistryCoreSubset<'clock' | 'config
 function validateKind(draft: ApiWriteDraft<RegistryCoreSubset<'validationCache' | 'clock' | 'kinds'>>): void {
   const { core, view, kind, result, old } = draft;
   const isChecked = draft.isChecked === true;
-  if (old === undefined && !isChecked && isPodKind(kind)) draft.fingerprint = fingerprintOfNewObject(draft);
+  if (old === undefined && !isChecked) draft.fingerprint = fingerprintOfNewObject(draft);
   // Pod validation reads only the spec, so it is skipped if the previous new Pod had the same spec.
   const isKnown = draft.fingerprint !== undefined && core.validationCache.isKnown(kind, draft.fingerprint);
   const found = causesOf(draft, result, old, isKnown || isChecked);

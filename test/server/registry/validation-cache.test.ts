@@ -41,6 +41,26 @@ test('the validation cache lets Pods of one template share managedFields except 
   t.true(isApiError(badName, 'Invalid'), 'so is the name of one that is alike');
 });
 
+test('a new object gets the same managedFields after a similar one as on a new server', async (t) => {
+  const resource = { group: '', version: 'v1', resource: 'configmaps' };
+  const shared = await apiFixture();
+  const variants = [
+    { data: { a: 'x' } },
+    { data: { a: 'y' } },
+    { data: { b: 'y' } },
+    { data: { b: '' } },
+    { data: { b: 'y' }, immutable: false },
+    { metadata: { finalizers: ['example.com/a'] } },
+    { metadata: { finalizers: ['example.com/b'] } },
+  ];
+  for (const [at, variant] of variants.entries()) {
+    const object: KubeObject = { ...variant, metadata: { ...variant.metadata, namespace, name: `map-${at}` } };
+    const fieldsOn = async ({ admin, run }: typeof shared) =>
+      (await run(admin.create(resource, object))).metadata?.managedFields?.[0]?.fieldsV1;
+    t.deepEqual(await fieldsOn(shared), await fieldsOn(await apiFixture()), JSON.stringify(variant));
+  }
+});
+
 test('the status that the server computes for a new ValidatingAdmissionPolicy is stored with it', async (t) => {
   const { admin, run } = await apiFixture();
   const policy = {
