@@ -67,14 +67,18 @@ export function watchCsiSidecars(informers: Informers, changed: () => void): voi
   informers.leases.onChange((type, { metadata }) => {
     if (type === 'DELETED' && metadata.namespace === LEASE_NAMESPACE) changed();
   });
+  /** Kept until a role or binding changes, because every Pod that ends needs them. */
+  let creators: ServiceAccountSubject[] | undefined;
   for (const resource of [CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS])
     informers.whole(resource).onChange((type) => {
+      creators = undefined;
       if (type !== 'ADDED') changed();
     });
   informers.pods.onChange(
     informers.whileActive((type, pod) => {
-      if ((type === 'DELETED' || hasEnded(pod)) && volumeCreatorsOf(informers).some((one) => runsAs(pod, one)))
-        changed();
+      if (type !== 'DELETED' && !hasEnded(pod)) return;
+      creators ??= volumeCreatorsOf(informers);
+      if (creators.some((one) => runsAs(pod, one))) changed();
     }),
   );
 }
