@@ -15,6 +15,7 @@ import { createRegistry } from '#src/server/registry/registry.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 import { TEST_VERSION } from '#test/support/server-fixture.ts';
 import { configMap, CONFIG_MAPS } from './api-cluster.ts';
+import { runningStatus } from './fake-nodes.ts';
 import { percentile, row, titles } from './load.ts';
 
 const ROUNDS = 45;
@@ -24,6 +25,7 @@ const REQUESTS_A_ROUND = 200;
 const AT_ONCE = 20;
 const OBJECTS = 50;
 const BINDINGS = 60;
+const PODS = '/api/v1/namespaces/default/pods';
 const TEAM = 'team';
 const RBAC = { group: 'rbac.authorization.k8s.io', version: 'v1' };
 const encoder = new TextEncoder();
@@ -52,6 +54,16 @@ export async function apiWork(): Promise<void> {
   await show(`get, by a user, ${BINDINGS} bindings`, (n) => user('GET', `${CONFIG_MAPS}/base-${n % OBJECTS}`));
   await show('create', (n) => admin('POST', CONFIG_MAPS, configMap(`new-${n}`)));
   await show('patch', (n) => admin('PATCH', `${CONFIG_MAPS}/base-${n % OBJECTS}`, `{"data":{"n":"${n}"}}`));
+  await admin('POST', '/api/v1/namespaces/default/serviceaccounts', '{"metadata":{"name":"default"}}');
+  await show('create a Pod', (n) => admin('POST', PODS, JSON.stringify(podOf(`pod-${n}`))));
+  await show("patch a Pod's status", (n) =>
+    admin('PATCH', `${PODS}/pod-${n}/status`, JSON.stringify({ status: runningStatus(n) })),
+  );
+}
+
+function podOf(name: string): object {
+  const container = { name: 'c', image: 'x', resources: { requests: { cpu: '100m', memory: '64Mi' } } };
+  return { metadata: { name, labels: { app: 'web' } }, spec: { nodeName: 'n1', containers: [container] } };
 }
 
 /** Creates a ClusterRole and many bindings, of which only the last names the requesting group. */

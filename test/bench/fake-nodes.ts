@@ -128,7 +128,7 @@ function nodeOf(name: string, at: number): object {
   };
 }
 
-function runningStatus(number: number): object {
+export function runningStatus(number: number): object {
   const now = formatTime(Date.now());
   // Nothing connects to this address.
   const ip = `172.${16 + (number >> 16)}.${(number >> 8) & 255}.${number & 255}`;
