@@ -53,7 +53,7 @@ export function medianClockOffsetMs(others: readonly number[]): number | undefin
  */
 export function clockSkewAlarm(aheadMs: number | undefined): string | undefined {
   if (aheadMs === undefined || Math.abs(aheadMs) < REPORT_APART_MS) return undefined;
-  const effect = 'tokens, certificates and times that one of them makes may be refused or misread by the others';
+  const effect = 'tokens and certificates may be rejected, and timestamps misread';
   return `CLOCK_APART: its clock is ${formatClockOffset(aheadMs)} those of the other nodes; ${effect}; ${REMEDY}`;
 }
 

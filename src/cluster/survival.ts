@@ -223,8 +223,8 @@ export function explainNoLeader(
   // shared disk, may affect all nodes.
   const hope = hindered === undefined ? ', so one should be elected within seconds' : '';
   // An isolated node cannot know whether the others have elected a leader.
-  const outlook = isEnough ? hope : `: down, or it is ${self} that is cut off`;
-  const hindrance = hindered === undefined ? '' : `; what keeps ${self} from helping: ${hindered}`;
+  const outlook = isEnough ? hope : `; either the others are down, or ${self} is isolated`;
+  const hindrance = hindered === undefined ? '' : `; ${self} cannot take part in an election: ${hindered}`;
   const rule = `${needed} of its ${voters.length} voters (${names.join(', ')}) have to reach each other${others}`;
   const moved = missing.length >= names.filter((id) => id !== self).length ? MOVED_PAGE : '';
   return `${NO_LEADER_MESSAGE}: ${rule}; ${self} ${seen}${outlook}${hindrance}; ${see}${moved}`;

@@ -103,15 +103,15 @@ export function decideVoters(view: VoterDecisionInput): VoterDecision {
 
   function propose(next: readonly string[], reason: string): VoterDecision {
     for (const [name, group] of [
-      ['present', voters],
-      ['next', next],
+      ['current', voters],
+      ['proposed', next],
     ] as const) {
       const live = group.filter(isLive);
       if (live.length * 2 <= group.length)
         return {
           type: 'wait',
           obstacle: `no-majority ${name} ${live.join()}`,
-          reason: `${reason}, but only ${live.length} of the ${group.length} ${name} voters answer`,
+          reason: `${reason}, but only ${live.length} of the ${group.length} ${name} voters can be reached`,
         };
     }
     return { type: 'change', voters: [...next], reason };
@@ -131,7 +131,7 @@ export function decideVoters(view: VoterDecisionInput): VoterDecision {
     return {
       type: 'wait',
       obstacle: `no-standby ${lost.join()}`,
-      reason: `${who}; no standby is fit to replace ${lost.length === 1 ? 'it' : 'them'}`,
+      reason: `${who}; no non-voting member is ready to replace ${lost.length === 1 ? 'it' : 'them'}`,
     };
   }
   const wanted = desiredVoterCount(voters.length + standbys.filter((id) => !view.held.has(id) && !isLost(id)).length);
@@ -292,7 +292,8 @@ export function createVoterManager(options: {
     const decision: VoterDecision =
       status.role === 'leader' && !isAlone ? decideVoters(viewOf(status)) : { type: 'none' };
     const wait = decision.type === 'wait' ? decision : undefined;
-    if (wait !== undefined && wait.obstacle !== loggedObstacle) log.warn(wait.reason);
+    if (wait !== undefined && wait.obstacle !== loggedObstacle)
+      log.warn(`cannot change the voting members: ${wait.reason}`);
     loggedObstacle = wait?.obstacle;
     waiting = wait?.reason;
     if (decision.type === 'change') {

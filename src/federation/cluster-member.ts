@@ -154,7 +154,7 @@ export class ClusterHostedFederationMember {
       });
       this.#running = { term, member, links, end: onMember(member) };
       member.start();
-      this.#log.info('this node now represents its cluster in the federation', {
+      this.#log.info("this cluster's federation member started on this node", {
         federation: membership.federationName,
         term,
       });
@@ -173,7 +173,7 @@ export class ClusterHostedFederationMember {
 
   #ended(member: FederationMember | undefined, why: string): void {
     if (member === undefined || this.#running?.member !== member) return;
-    this.#log.info('this node no longer represents its cluster in the federation', { reason: why });
+    this.#log.info("this cluster's federation member stopped on this node", { reason: why });
     const running = this.#running;
     this.#work = this.#work.then(async () => {
       if (this.#running === running) await this.#end(running);

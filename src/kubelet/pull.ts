@@ -186,7 +186,7 @@ async function loginsOf(
   try {
     return (await config.logins?.(image, account)) ?? [];
   } catch (error) {
-    log.warn('failed to get registry credentials for an image', { error: errorMessageOf(error) }, NO_LOGIN);
+    log.warn('failed to get registry credentials for an image', { image, error: errorMessageOf(error) }, NO_LOGIN);
     return [];
   }
 }

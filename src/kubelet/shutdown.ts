@@ -117,7 +117,7 @@ class Shutdown {
     if (await this.#until(leftMs(), () => group.every(isReleased))) return;
     const pods = group.filter((worker) => !isReleased(worker)).map(({ pod }) => pod.metadata.name);
     kubelet.log.warn(
-      'timed out releasing Pods at shutdown; their volumes fail over once this node is marked unreachable',
+      'shutdown timed out waiting for volumes to unmount or Pods to be deleted; the volumes fail over once this node is marked unreachable',
       {
         pods: pods.join(' '),
       },

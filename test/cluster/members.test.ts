@@ -78,7 +78,7 @@ test('a lost voter is not replaced without a standby or without a quorum, and th
   await stage.until('told', () => stage.leader?.waiting !== undefined);
   t.regex(
     stage.leader?.waiting ?? '',
-    new RegExp(`^${lost} has been unreachable for \\d+s; no standby is fit to replace it$`),
+    new RegExp(`^${lost} has been unreachable for \\d+s; no non-voting member is ready to replace it$`),
   );
   t.is(stage.members, 'n1 n2 n3');
   const refused = await stage.ask(leader, 'demote', other);

@@ -91,17 +91,17 @@ const situations: [name: string, situation: Situation, decision: string][] = [
   [
     'without a standby, a lost voter is only reported',
     { voters: 'a b c', silent: { c: 31 } },
-    'wait: c has been unreachable for 31s; no standby is fit to replace it',
+    'wait: c has been unreachable for 31s; no non-voting member is ready to replace it',
   ],
   [
     'a standby that is behind does not replace a lost voter',
     { voters: 'a b c', standbys: 'd', silent: { c: 31 }, behind: ['d'] },
-    'wait: c has been unreachable for 31s; no standby is fit to replace it',
+    'wait: c has been unreachable for 31s; no non-voting member is ready to replace it',
   ],
   [
     'a lost voter is not replaced while the current voters have no majority',
     { voters: 'a b c', standbys: 'd', silent: { b: 10, c: 31 } },
-    'wait: c has been unreachable for 31s; promoting d, but only 1 of the 3 present voters answer',
+    'wait: c has been unreachable for 31s; promoting d, but only 1 of the 3 current voters can be reached',
   ],
   [
     'five voters shrink to three when two are lost',

@@ -90,7 +90,10 @@ export async function recordLostWalEntries(
     });
   } catch (error) {
     if (!isFault(error, 'DISK_FULL')) throw error;
-    place.log.warn('no disk space to record which Raft entries were lost', { error: errorMessageOf(error) });
+    place.log.warn(
+      'failed to record the loss of Raft entries, since the disk is full; after a restart this node may vote without them',
+      { error: errorMessageOf(error) },
+    );
   }
 }
 

@@ -52,7 +52,7 @@ export function createPerNodeHostPaths(options: {
     } catch (error) {
       if (!reported.has(path))
         log.warn(
-          `failed to make this node's files available to hostPath volumes at ${path}`,
+          `failed to create the mount point ${path}; hostPath volumes will not show this node's files there`,
           { error: errorMessageOf(error) },
           HOST_PATHS_INCOMPLETE_PROBLEM,
         );

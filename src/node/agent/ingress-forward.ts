@@ -80,7 +80,9 @@ export function createAgentIngressForwarder(options: {
       try {
         listener = await relay.listen({ host, ports, targetsKnown });
       } catch (error) {
-        log.info('this agent does not serve Ingress traffic', { error: errorMessageOf(error) });
+        log.info('failed to listen on ports 80 and 443; this agent serves no Ingress traffic', {
+          error: errorMessageOf(error),
+        });
       }
     },
     leaveOpen: async () => await listener?.leaveToStandIn(),

@@ -173,7 +173,9 @@ export function createDefaultObjectsWriter(
       if (!isBootstrapped) return;
       publish(term).catch((error: unknown) => {
         if (leading() !== term) return;
-        log.warn('failed to publish the trust roots; retrying', { error: errorMessageOf(error) });
+        log.warn('failed to publish the client CA certificates for extension API servers; retrying', {
+          error: errorMessageOf(error),
+        });
         giving.start();
       });
     },

@@ -109,7 +109,7 @@ export async function prepareNetwork(
   const moving = sharedApiAddressOf(config, identity);
   if (moving !== undefined && !isRouted)
     ports.log.warn(
-      `this node cannot hold the virtual IP ${moving.ip} (setting network.clientAddress): that needs root, ip and nft`,
+      `cannot assign the virtual IP ${moving.ip} (setting network.clientAddress) to this node: that needs root and the commands ip and nft`,
       {},
       NO_CLIENT_ADDRESS,
     );

@@ -150,7 +150,9 @@ export class VolumeControlSocket {
       else if (error === undefined) this.#pending.resolve(answer, value);
       else this.#pending.reject(answer, new Fault('VOLUME_REFUSED', error, 'later'));
     } catch (error) {
-      socket.write(lineOf({ log: `a message of the node is not understood: ${errorMessageOf(error)}` }));
+      socket.write(
+        lineOf({ log: `the volume process failed to handle a message from its node: ${errorMessageOf(error)}` }),
+      );
     }
   }
 }

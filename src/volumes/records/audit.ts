@@ -81,7 +81,9 @@ export function createVolumeRecordAudit(options: {
       }
       for (const [id, facts] of unknownCopies(all, rooms, cluster)) {
         await records.create(volumeRecordForOrphanCopies(id, facts));
-        log.warn('found a volume on the nodes that is missing from the restored cluster state', { volume: id });
+        log.warn('found copies of a volume that the restored cluster state lacks; recreated its record', {
+          volume: id,
+        });
       }
       return rooms;
     },

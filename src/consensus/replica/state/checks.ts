@@ -193,7 +193,7 @@ export class StateDivergenceChecker {
   #differ(index: number, round: Round, expected: string, odd: [NodeId, string][]): void {
     this.#parts.mark('replica: states differ');
     const who = odd.map(([id]) => id).join(', ');
-    const message = `STATE_DIVERGED: the state of ${who} at index ${index} is not what a majority has (${expected})`;
+    const message = `STATE_DIVERGED: the data hash of ${who} at Raft index ${index} differs from the majority's (${expected})`;
     if (!round.isReported)
       this.#parts.log.error(message, { diverged: odd.map((one) => one.join(' ')).join(', '), expected });
     round.isReported = true;
@@ -221,7 +221,7 @@ export class StateDivergenceChecker {
     const hashes = new Set(reports.values());
     if (hashes.size < 2 || this.#majority(reports) !== undefined) return;
     this.#parts.mark('replica: states differ without a majority');
-    const message = `STATE_DIVERGED: states differ at index ${index} and no majority agrees; nothing is thrown away`;
+    const message = `STATE_DIVERGED: the members' data hashes differ at Raft index ${index} and no majority agrees; no member's data is replaced`;
     this.#parts.log.error(message, { reports: [...reports].map((one) => one.join(' ')).join(', ') });
     this.alarm = message;
   }

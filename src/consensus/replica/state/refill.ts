@@ -80,7 +80,7 @@ export class DivergedStateRepair {
    */
   begin(index: number, why: string): void {
     if (this.#reason !== undefined || this.#stopped) return;
-    this.#reason = `STATE_DIVERGED: the state of ${this.#parts.self} has ${why}; it is being replaced by the leader's`;
+    this.#reason = `STATE_DIVERGED: the data of ${this.#parts.self} differs from the majority's (${why}); replacing it with the leader's data`;
     this.#parts.log.error(this.#reason);
     this.#parts.state.applier.pause();
     void this.#run(index, why);

@@ -51,7 +51,7 @@ export async function advanceAcmeCertificate(one: DesiredCertificate, ground: Ac
   const target = await vault.read(namespace, secretName);
   const need = neededCertificateAction(target?.metadata, one, settings, clock.wallMs());
   if (target !== undefined && isUserManagedSecret(target, (pem) => crypto.describeCertificate(pem))) {
-    const message = `Secret ${secretName} has a certificate from elsewhere and stays as it is; to have one made, delete it or name another Secret`;
+    const message = `Secret ${secretName} holds a certificate that Kontiki did not request, so it is not replaced; to get an ACME certificate, delete the Secret or use another name`;
     recordEvent({ type: 'Warning', reason: 'CertificateKept', message });
     return ACME_CHECK_INTERVAL_MS;
   }

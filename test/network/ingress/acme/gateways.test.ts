@@ -86,7 +86,10 @@ test("ACME keeps a Gateway's TLS Secret that a user created, and still issues th
   await c.create(GATEWAYS, gateway('web', [https('shop.example', 'shop'), https('www.example', 'www')]));
   await c.pass(30_000);
   t.deepEqual((await c.secret('shop'))?.data, data);
-  t.regex((await c.events('CertificateKept'))[0] ?? '', /^Secret shop has a certificate from elsewhere/);
+  t.regex(
+    (await c.events('CertificateKept'))[0] ?? '',
+    /^Secret shop holds a certificate that Kontiki did not request/,
+  );
   t.truthy(await c.secret('www'));
 });
 

@@ -235,7 +235,10 @@ test('ACME never overwrites a certificate that a user stored, even in a Secret t
   await c.create(INGRESSES, shop());
   await c.pass(30_000);
   t.deepEqual((await c.secret('shop-tls'))?.data, data);
-  t.regex((await c.events('CertificateKept'))[0] ?? '', /^Secret shop-tls has a certificate from elsewhere/);
+  t.regex(
+    (await c.events('CertificateKept'))[0] ?? '',
+    /^Secret shop-tls holds a certificate that Kontiki did not request/,
+  );
   await c.run(c.admin.delete(SECRETS, 'shop-tls', { namespace: 'default' }));
   await c.pass(30_000);
   t.notDeepEqual((await c.secret('shop-tls'))?.data, data);
