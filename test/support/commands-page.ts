@@ -18,8 +18,10 @@ Pods, Services and all other objects of Kubernetes use \`kubectl\`. Most command
 ${formatFlagHelpLines(COMMON).join('\n')}
 \`\`\`
 
-- \`why\`, \`logs\`, \`net\` and \`can-i\` connect like kubectl: as the user of \`--kubeconfig\` or \`KUBECONFIG\`, in the namespace of its
-  context. With \`--data\`, or without both, they connect to the local cluster as its administrator.
+- \`why\`, \`logs\`, \`net\`, \`can-i\`, \`changes\` and \`image\` connect like kubectl: as the user of \`--kubeconfig\`, else of \`KUBECONFIG\`,
+  else of \`~/.kube/config\` unless the current folder has a \`.kontiki\`. With \`--data\`, or without any of these, they connect to
+  [this machine's cluster](../operations.md#which-node-a-command-means) as its administrator. Except in \`changes\`, the context's
+  namespace is the default.
 - Exit codes: 0 success; 1 failure; 2 the command line or a setting is wrong.
 - If the output is closed early (\`| head\`), a command that only reads exits silently. One that changes something finishes first.
 `;
