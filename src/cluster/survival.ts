@@ -143,7 +143,7 @@ const hindering = (
  */
 function doubtOf({ self, voters }: LeaderStatus, troubles: ReadonlyMap<string, VoterUnavailableReason>): string {
   const silent = voters.filter((id) => troubles.get(id) === 'silent');
-  return 2 * silent.length >= voters.length && !troubles.has(self) ? `, or it is ${self} that is cut off` : '';
+  return 2 * silent.length >= voters.length ? `, or it is ${self} that is cut off` : '';
 }
 
 /** Returns how many more voters can fail. A negative result means that fewer than a majority are healthy. */

@@ -135,6 +135,11 @@ const sentences: [what: string, got: string, want: string][] = [
     '3 voters, n2 and n3 do not answer: writes wait until n2 or n3 is back, or it is n1 that is cut off',
   ],
   [
+    'a leader with a full disk that hears from no other voter',
+    told(leaderOf(three, { n2: gone, n3: gone }), { n1: { ...fine, isDiskFull: true } }),
+    '3 voters, n2 and n3 do not answer, n1 has a full disk: writes wait until 2 of them can go on, or it is n1 that is cut off',
+  ],
+  [
     'a joint configuration in which one outgoing voter is dead',
     told(leaderOf(['n1', 'n4', 'n5'], { n2: gone }, { votersOutgoing: three })),
     '3 voters (being changed), n2 does not answer: survives no further loss until n2 is back',
