@@ -10,7 +10,6 @@ import test from 'ava';
 import { RAFT_MUTATIONS } from '#src/consensus/raft/raft.ts';
 import type { RaftMutation } from '#src/consensus/raft/raft.ts';
 import { Script } from './commands.ts';
-import { isLong } from '../../../lab/sim/seeds.ts';
 import { ConfigurationScript, QuorumScript } from './tables.ts';
 import { replay } from './transcript.ts';
 import type { Interpreter } from './transcript.ts';
@@ -41,6 +40,7 @@ for (const [path, interpreter] of folders) {
  */
 const UNNOTICED: RaftMutation[] = [
   'read-answer-of-old-life',
+  'candidate-takes-older-log',
   'candidate-cuts-within-term',
   'damaged-member-believes-heartbeat',
   'lost-write-taken-for-torn',
@@ -48,18 +48,14 @@ const UNNOTICED: RaftMutation[] = [
   'doubt-ends-in-one-round',
   'doubt-ends-without-a-voter',
   'doubt-asks-former-voters',
-  'learner-ahead-of-voters',
 ];
-
-/** The planted bugs to try. A normal run tries only some here, because ../traps.test.ts has a trap for each. */
-const PLANTED = RAFT_MUTATIONS.filter((_mutation, at) => isLong || at % 4 === 0);
 
 test('each bug planted in the Raft core changes the output of some transcript', (t) => {
   const folder = new URL('./', import.meta.url);
   const texts = readdirSync(folder)
     .filter((name) => name.endsWith('.txt'))
     .map((name) => [name, readFileSync(new URL(name, folder), 'utf8')] as const);
-  const unnoticed = PLANTED.filter((mutation) => {
+  const unnoticed = RAFT_MUTATIONS.filter((mutation) => {
     const noticed = texts.find(([, text]) => {
       try {
         return replay(text, new Script({ mutations: [mutation] })) !== text;
@@ -70,8 +66,5 @@ test('each bug planted in the Raft core changes the output of some transcript', 
     t.log(`${mutation}: ${noticed?.[0] ?? 'not noticed'}`);
     return noticed === undefined;
   });
-  t.deepEqual(
-    unnoticed,
-    UNNOTICED.filter((mutation) => PLANTED.includes(mutation)),
-  );
+  t.deepEqual(unnoticed, UNNOTICED);
 });
