@@ -86,10 +86,11 @@ const PATIENCE = 4;
 
 async function outcome({ lab, path, namespace }: Place, step: Step): Promise<string | undefined> {
   const args = step.args.map((arg) => arg.replaceAll('NAMESPACE', namespace));
+  const stdin = (step.stdin ?? '').replaceAll('NAMESPACE', namespace);
   const beganMs = performance.now();
   for (;;) {
     const askedMs = performance.now();
-    const seen = await lab.execWith(step.stdin ?? '', path, '-n', namespace, ...args);
+    const seen = await lab.execWith(stdin, path, '-n', namespace, ...args);
     const wrong = judge(
       {
         ...step,
