@@ -57,6 +57,12 @@ test.serial('sim --search finds the bug in user-supplied rules', async (t) => {
   t.regex(text, /^✘ Liveness: /m);
 });
 
+test.serial('rules that turn completes off need no leader while only a short log reaches all members', async (t) => {
+  const rules = 'cluster-config/experiments/rules/patient-voters.ts';
+  const { code, text } = await printed('--replay', 'test/lab/sim/search/short-log-at-hub.json', '--rules', rules);
+  t.is(code, 0, text);
+});
+
 test.serial('`kontiki sim --search` finds the bug in a user-supplied consensus protocol', async (t) => {
   const file = join(folder, 'hasty-raft.mts');
   const example = readFileSync('cluster-config/experiments/cores/raft.ts', 'utf8');

@@ -58,11 +58,20 @@ export function createRaftCoreSimWorld(code: RaftCodeUnderTest = {}): Searchable
     begin(setup, mark) {
       if (built?.setup !== setup || built.mark !== mark)
         built = { setup, mark, blueprints: buildRaftSimMemberBlueprints(setup, code, mark) };
-      return new RaftCoreSimRun(setup, built.blueprints);
+      return new RaftCoreSimRun(setupInForce(setup, code), built.blueprints);
     },
     small: {
       setups: SMALL,
       begin: (setup, mark) => initialRaftSimState(setup, buildRaftSimMemberBlueprints(setup, code, mark)),
     },
   };
+}
+
+/**
+ * Drops the feature `missing` if the user's rules replace `completes`. Otherwise the run would demand a leader in
+ * situations that only the built-in form of that rule resolves.
+ */
+function setupInForce(setup: RaftSimSetup, { rules }: RaftCodeUnderTest): RaftSimSetup {
+  if (rules?.completes === undefined) return setup;
+  return { ...setup, features: setup.features.filter((feature) => feature !== 'missing') };
 }
