@@ -14,6 +14,8 @@ const NOT_RUN: [RegExp, string][] = [
   [/^npm (start|test)$/, 'started below; the suite itself'],
   [/^export KUBECONFIG=/, 'set for all lines'],
   [/--minutes/, 'takes minutes by its very words'],
+  [/--mutants/, 'run by test/lab/sim/search/worlds.test.ts'],
+  [/--older/, 'needs a second checkout'],
   [/--coverage/, 'rare situations need all its seeds'],
   [/^kontiki sim --seed 17 --profile hostile$/, 'the README has the same with another seed'],
   ...(isLong
@@ -31,7 +33,7 @@ const NOT_RUN: [RegExp, string][] = [
 const FOR_EVER = / -w\b| &$/;
 const FOR_EVER_SECONDS = 2;
 /** Matches commands for which exit code 1 means that the planted bug was found. */
-const FINDS = /^kontiki sim .*(--mutation|--faults)/;
+const FINDS = /^kontiki sim .*(--mutation|--faults|--replay)/;
 
 /** Returns the commands in a page's fenced blocks, without comments and output. */
 function linesOf(page: string): string[] {
