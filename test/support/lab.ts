@@ -57,6 +57,8 @@ export interface Lab {
   id: string;
   data: string;
   port: number;
+  /** The option `env`, which every program of the lab gets. */
+  env: Record<string, string>;
   kontiki: (...args: string[]) => Promise<Output>;
   /** Runs a `kontiki` command that does not address this lab's cluster as a whole, so no --data is added. */
   tool: (...args: string[]) => Promise<Output>;
@@ -211,6 +213,7 @@ async function makeLab(options: LabOptions, turn: Pick<DataplaneLock, 'release'>
     id,
     data,
     port,
+    env: options.env ?? {},
     kontiki,
     tool,
     kubectl,
@@ -292,7 +295,7 @@ export function background(
   const inNetns = existsSync(`/run/netns/${lab.id}`) ? ['nsenter', `--net=/run/netns/${lab.id}`] : [];
   const [command = '', ...rest] = [...inNetns, program, ...args];
   const child = spawn(command, rest, {
-    env: { ...inherited(), KONTIKI_LAB: lab.id, KUBECONFIG: join(lab.data, 'kubeconfig') },
+    env: { ...inherited(), ...lab.env, KONTIKI_LAB: lab.id, KUBECONFIG: join(lab.data, 'kubeconfig') },
   });
   let text = '';
   child.stdout.on('data', (chunk: Buffer) => (text += chunk.toString()));
