@@ -27,7 +27,7 @@ export class FioWorkload {
       note() { echo $2 >$notes/new; mv $notes/new $notes/$1; }
       job() { echo --name=$1 --filename=$1 --verify_pattern=\\"$1-round-$2\\"%o; }
       run() {
-        output=\`fio --thread --size=1m --bs=4k --direct=1 --rw=randwrite --verify=pattern "$@" 2>&1\` && return
+        output=\`fio --thread --size=1m --bs=4k --direct=1 --rw=randwrite --verify=pattern --verify_state_save=0 "$@" 2>&1\` && return
         echo "$output" | grep -E '^(fio|verify|pattern):' | head -n 4 >>$notes/errors; exit 1
       }
       write() { rm -f $notes/$1; run --do_verify=0 --end_fsync=1 \`job $1 $2\`; sync .; note $1 $2; }
