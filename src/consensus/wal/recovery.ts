@@ -47,7 +47,7 @@ export async function recoverWal(place: WalContext, names: string[]): Promise<Re
     epoch: 0,
     chain: 0,
     newest: { offset: 0, bytes: new Uint8Array() },
-    holes: [],
+    toErase: [],
     cutOff: undefined,
   };
   const synced = await readWalEndMarker(place, names);
@@ -161,9 +161,9 @@ function replaySegment(
         throw walCorruptFault(place, { segment, offset, index, why: 'its first batch is damaged' });
       if (isWalTailUnreadable(bytes, holes, { position, seed, chain }))
         throw walCorruptFault(place, { segment, offset, index, why: 'the disk cannot read what follows' });
-      checkTail(place, found, { bytes, seed, position, segment });
+      const leftovers = checkTail(place, found, { bytes, seed, position, segment });
       found.cutOff = declaredLastEntryOfBatch(bytes, position, { previous: chain, epoch: found.epoch + 1 });
-      found.holes = holes.filter(({ from }) => from >= position);
+      found.toErase = [...holes.filter(({ from }) => from >= position), ...leftovers];
       break;
     }
     for (const record of batch.records) {
@@ -234,17 +234,23 @@ export function isWalTailUnreadable(
  * Examines what follows the last complete batch. Records of the immediately following batch, in any state, are a torn
  * tail. A record of any later batch proves that the following batch had been synced and acknowledged, so the log is
  * corrupt.
+ *
+ * Returns the later sectors of torn batches that begin with a valid record. They must be erased, because the batch that
+ * replaces a torn one has the same epoch and may be shorter. If that batch were damaged, salvage would take the torn
+ * batch's vote for the newest. The first sector stays as evidence of the torn write (doubt.ts).
  */
 function checkTail(
   place: WalContext,
   found: RecoveredWalContents,
   at: { bytes: Uint8Array; seed: number; position: number; segment: string },
-): void {
+): { from: number; to: number }[] {
   let torn = false;
+  const leftovers: { from: number; to: number }[] = [];
   for (let offset = at.position; offset < at.bytes.length; offset += walSectorBytes) {
     const record = readWalRecordAt(at.bytes, offset, at.seed);
     if (record === undefined) continue;
     torn = torn || record.epoch === found.epoch + 1;
+    if (offset > at.position) leftovers.push({ from: offset, to: offset + walSectorBytes });
     // This record's batch was started only after the previous batch had been synced.
     if ((place.safeguards ?? WAL_SAFEGUARDS).isMissing(found.epoch, record.epoch - 1)) {
       place.mark?.('wal: damage told from a torn tail by a later batch');
@@ -260,6 +266,7 @@ function checkTail(
       index: lastIndexOf(found) + 1,
     });
   }
+  return leftovers;
 }
 
 /**

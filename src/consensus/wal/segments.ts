@@ -30,7 +30,6 @@ import {
 } from './names.ts';
 import type { WalContext, WritableWalContext } from './safeguards.ts';
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import type { UnreadableRange } from './bad-sectors.ts';
 
 /**
  * The maximum number of spare files: as many as a busy log uses between two snapshots (about 160 MB). Further released
@@ -67,7 +66,7 @@ export class WalSegmentFiles {
   #spares: string[];
   #spareCount = 0;
   readonly #newest: RecoveredWalContents['newest'];
-  readonly #holes: RecoveredWalContents['holes'];
+  readonly #toErase: RecoveredWalContents['toErase'];
   #hasReserve: boolean;
   #isEnding = false;
   #seed: { id: number; value: number } | undefined;
@@ -81,7 +80,7 @@ export class WalSegmentFiles {
     this.#segmentBytes = options.segmentBytes;
     this.#list = options.found.segments;
     this.#newest = options.found.newest;
-    this.#holes = options.found.holes;
+    this.#toErase = options.found.toErase;
     this.#spares = [];
     this.#hasReserve = options.names.includes(walSpaceReserveFile);
   }
@@ -154,8 +153,7 @@ export class WalSegmentFiles {
       // may have marked the pages as clean and would not write them again (Rebello, ATC 2020). Older batches need no
       // rewrite, because each was synced before the next one started.
       if (this.#newest.bytes.length > 0) await this.#file.write(this.#newest.offset, [this.#newest.bytes]);
-      // Overwrite unreadable sectors, because a disk remaps a bad sector when it is written.
-      for (const { from, to } of this.#holes) await this.#file.write(from, [zeros.subarray(0, to - from)]);
+      for (const { from, to } of this.#toErase) await this.#file.write(from, [zeros.subarray(0, to - from)]);
       await this.#file.sync();
     }
     await this.#place.disk.syncDirectory(this.#place.directory);
@@ -472,8 +470,11 @@ export interface RecoveredWalContents {
   chain: number;
   /** The newest batch in the active segment, which is the only batch whose sync may have failed. */
   newest: { offset: number; bytes: Uint8Array };
-  /** The unreadable ranges after the last batch in the active segment. They do not matter until they are written. */
-  holes: readonly UnreadableRange[];
+  /**
+   * The ranges after the last batch in the active segment that are zeroed before the next write: unreadable sectors,
+   * which a disk remaps when they are written, and the leftovers of torn batches.
+   */
+  toErase: readonly { from: number; to: number }[];
   /** The last entry that the final batch was meant to contain, if that batch was torn. */
   cutOff: { index: number; term: number } | undefined;
 }

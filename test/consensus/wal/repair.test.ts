@@ -210,6 +210,28 @@ for (const places of [1, 2])
     t.log(outcomes);
   });
 
+test('WAL repair does not take the vote of a torn batch for that of the damaged batch that replaced it', async (t) => {
+  // With one of these sizes the torn batch's vote begins a sector, where salvage looks for records.
+  for (let bytes = 360; bytes <= 480; bytes += 8) {
+    const lab = createLab();
+    await written(lab, { last: 2 });
+    const tornAt = ((await usedSectors(lab, SEGMENT)).at(-1)! + 1) * 512;
+    const { wal } = await lab.open();
+    const torn = { currentTerm: 2, votedFor: 'n2', commitIndex: 1 };
+    await lab.run(wal.append({ entries: entries(3, 3, { bytes }), hardState: torn }));
+    lab.disk.flipBit(SEGMENT, tornAt + 200);
+    lab.crash('process');
+
+    const { wal: next, recovered } = await lab.open();
+    t.is(recovered.hardState.currentTerm, 1);
+    await lab.run(next.append({ hardState: { currentTerm: 3, votedFor: 'n3', commitIndex: 1 } }));
+    await lab.run(next.close());
+    lab.disk.flipBit(SEGMENT, tornAt + 30);
+    lab.crash('process');
+    await t.throwsAsync(lab.open(REPAIR), { message: /cannot know how it voted/ }, `an entry of ${bytes} bytes`);
+  }
+});
+
 test('any flipped bit in a middle WAL segment is either harmless or repaired to a prefix with the correct repairTo', async (t) => {
   let repaired = 0;
   for (let seed = 1; seed <= 40; seed += 1) {
