@@ -97,6 +97,8 @@ export function createWorkerStateFeed(options: {
   let watch: StoreWatch | undefined;
   let sequence = 0;
   let compacted = 0;
+  /** The revision up to which the snapshot and the events have been sent. */
+  let sentRevision = 0;
   let hasSnapshot = false;
   const changedCounters = new Set<StoreKey>();
   const unwatchCounters = store.watchCounters((key) => {
@@ -115,10 +117,15 @@ export function createWorkerStateFeed(options: {
     if (underWay >= UNDER_WAY_MAX) await new Promise<void>((resolve) => (goOn = resolve));
   }
 
+  const watchAfter = (afterRevision: number): StoreWatch =>
+    store.watch({ ...EVERY_KEY, afterRevision, queueBytesMax: QUEUE_BYTES_MAX });
+
   async function giveSnapshot(): Promise<number> {
     const snapshot = store.snapshot();
     const { revision } = snapshot;
     compacted = store.compactedRevision;
+    // The watch begins now, so that a compaction while the snapshot is sent does not drop the events that follow it.
+    watch = watchAfter(revision);
     for (const bytes of snapshot.chunks()) {
       await give({ type: 'snapshot', bytes });
       // Yield to the event loop, since each part takes a few milliseconds of work.
@@ -143,14 +150,14 @@ export function createWorkerStateFeed(options: {
   }
 
   async function run(): Promise<void> {
-    let revision = await giveSnapshot();
+    sentRevision = await giveSnapshot();
     while (!isOver) {
-      watch ??= store.watch({ ...EVERY_KEY, afterRevision: revision, queueBytesMax: QUEUE_BYTES_MAX });
+      watch ??= watchAfter(sentRevision);
       try {
         const events = await watch.next();
         if (events === undefined) return;
         await giveEvents(events);
-        revision = events.at(-1)!.revision;
+        sentRevision = events.at(-1)!.revision;
       } catch (error) {
         if (!isFault(error, 'STORE_WATCH_OVERFLOW')) throw error;
         watch = undefined;
@@ -174,8 +181,10 @@ export function createWorkerStateFeed(options: {
     pauseMs: POLL_MS,
     run() {
       send({ type: 'contact', ageMs: reader.ageMs(), outage: options.outage() });
-      if (store.compactedRevision <= compacted) return;
-      compacted = store.compactedRevision;
+      // A worker cannot compact what it has not received, and would keep that history until the next compaction.
+      const revision = Math.min(store.compactedRevision, sentRevision);
+      if (revision <= compacted) return;
+      compacted = revision;
       send({ type: 'compact', revision: compacted });
     },
   });
@@ -278,7 +287,7 @@ export class WorkerStoreReader implements StoreReader {
       case 'counters':
         return this.#setCounters(message.values);
       case 'compact':
-        return this.#compact(Math.min(message.revision, this.#store.revision));
+        return this.#compact(message.revision);
       case 'confirmed':
         this.#asked.resolve(message.id, message.revision);
         return this.#askLater();
