@@ -341,7 +341,9 @@ class Availability {
     this.#parts = parts;
     const { peers, raft } = parts;
     peers.onMessage(STOPPING_CHANNEL, (from) => {
-      if (configurationMembers(raft.configuration).includes(from)) this.#stopping.add(from);
+      // An announcement that arrives after the link has closed would never be cleared, and would count against the
+      // member's next process. One that is ignored wrongly is repeated when the member refuses a transfer.
+      if (configurationMembers(raft.configuration).includes(from) && !this.#gone.has(from)) this.#stopping.add(from);
     });
     peers.onDisconnect((name) => {
       this.#stopping.delete(name);
