@@ -92,10 +92,11 @@ export class VolumeRollbackFaults {
   setCopiesAside(): void {
     const sim = this.#sim;
     this.check();
-    for (const { node, setAsideAt } of sim.record.copies) {
+    for (const { node, setAsideAt, continuedFrom } of sim.record.copies) {
       const { disk, process } = sim.nodes.get(node)!;
       if (setAsideAt === undefined || disk.stored?.head.syncedMark !== setAsideAt) continue;
-      if (!this.#hasLostWrites)
+      // A volume that was never used may start over from an empty copy. Its earlier copies then look newer than it.
+      if (!this.#hasLostWrites && continuedFrom !== 0)
         sim.report({ kind: 'diverged', message: `the copy on ${node} is set aside, but the volume has lost no write` });
       sim.stop(node, 'process');
       disk.clear();
