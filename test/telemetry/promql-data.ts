@@ -19,19 +19,22 @@ export const END_MS = START_MS + 2 * 3_600_000;
  * Prometheus 3 does not.
  */
 const OFF_MS = 7;
+/** By this time every series has a few samples. */
+const ALL_BEGUN_MS = START_MS + 65 * 60_000;
 
 type Shape = (prng: Prng) => (at: number) => number;
 
 /**
- * Builds a counter. It starts high, because Prometheus 2 extrapolates differently for a counter that starts near zero.
+ * Builds a counter. It stays high until all series have begun, because Prometheus 2 extrapolates differently for a
+ * counter that starts near zero.
  */
 const counter =
   (step: number): Shape =>
   (prng) => {
     let value = 10_000 * step + prng.below(1000);
     const resets = prng.chance(0.2);
-    return () => {
-      if (resets && prng.chance(0.01)) value = prng.below(5);
+    return (atMs) => {
+      if (resets && atMs > ALL_BEGUN_MS && prng.chance(0.01)) value = prng.below(5);
       return (value += prng.below(step * 20) / 10);
     };
   };

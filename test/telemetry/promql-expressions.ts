@@ -156,7 +156,7 @@ Inf - Inf
 1 / 0
 "text"
 up[1m]
-max_over_time(up[5m:1m])[10m:5m]
+max_over_time(up[270s:1m])[10m:5m]
 up{instance=~"a|b"} + up{instance!~"c"}
 `;
 

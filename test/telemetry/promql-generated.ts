@@ -95,8 +95,12 @@ function vector(prng: Prng, depth: number): string {
   switch (prng.below(12)) {
     case 0:
     case 1:
-    case 2:
-      return `${pick(prng, AGGREGATIONS)}${grouping(prng)} (${inner()})`;
+    case 2: {
+      const name = pick(prng, AGGREGATIONS);
+      // For a group of one NaN or infinity, Prometheus 2 gives a deviation of 0, and Prometheus 3 gives NaN.
+      const operand = (): string => (name.startsWith('std') ? `(${inner()}) > -Inf < +Inf` : inner());
+      return `${name}${grouping(prng)} (${operand()})`;
+    }
     case 3:
       return `(${inner()}) ${pick(prng, ['+', '-', '*', '/'])} ${scalar(prng)}`;
     case 4:
