@@ -36,7 +36,7 @@ import { NodeVolumeCopies } from './own-copies.ts';
 import { VolumeSnapshotRepair } from './snapshot-repair.ts';
 import type { SnapshotHolders } from './snapshot-healing.ts';
 import { VolumeStateReporter } from './state-reporter.ts';
-import type { ServedVolume } from './served-volume.ts';
+import { ServedVolume } from './served-volume.ts';
 import { SharedVolumeGrower } from '#src/volumes/shared/growth.ts';
 import type { SharedVolumes, VolumeProcessPorts } from './machine.ts';
 import type { InheritedVolume } from './handover.ts';
@@ -66,6 +66,9 @@ export interface VolumesProcessOptions {
  */
 const STOP_MS = 4000;
 const GUESTS_MS = 2000;
+/** Each failed handover has held back the requests to all volumes, so there are few attempts. */
+const HANDOVER_ATTEMPTS_MAX = 5;
+const HANDOVER_RETRY_MS = 60_000;
 /** No handover begins while an operation has been waiting for the disk this long. */
 const SLOW_DISK_MS = 3000;
 
@@ -311,15 +314,24 @@ export class VolumesProcess {
 
   /**
    * A successor may open the copies only after their writes have finished. While the disk hangs, the Pods would wait for
-   * that, so this process keeps serving them.
+   * that, so this process keeps serving them. It also does so while a volume is stalled, and tries again.
    */
-  async #handOverWhenDiskResponds(program: readonly string[]): Promise<void> {
+  async #handOverWhenPossible(program: readonly string[]): Promise<void> {
     this.#successor = program;
-    while (this.#copies.stalledMs >= SLOW_DISK_MS && this.#successor === program) await pause(this.clock, SLOW_DISK_MS);
-    if (this.#successor !== program) return;
-    await this.#resumed.promise;
-    await this.#calls.suspendFor(() => this.#handOver(program));
-    this.#gone();
+    for (let attempt = 1; ; attempt += 1) {
+      while (this.#copies.stalledMs >= SLOW_DISK_MS && this.#successor === program)
+        await pause(this.clock, SLOW_DISK_MS);
+      if (this.#successor !== program) return;
+      await this.#resumed.promise;
+      try {
+        await this.#calls.suspendFor(() => this.#handOver(program));
+        return this.#gone();
+      } catch (error) {
+        if (!isFault(error, 'VOLUME_BUSY') || attempt === HANDOVER_ATTEMPTS_MAX) throw error;
+        this.#log(`failed to hand the volumes over to the new release; retrying: ${errorMessageOf(error)}`);
+      }
+      await pause(this.clock, HANDOVER_RETRY_MS);
+    }
   }
 
   /** Hands all volumes to a new program. Resolves when it has them. No call may be running. */
@@ -343,7 +355,7 @@ export class VolumesProcess {
         );
       await this.#shares.letGo(held);
       try {
-        await Promise.all(volumes.map((volume) => volume.letGo()));
+        await ServedVolume.releaseAll(this.clock, volumes);
       } catch (error) {
         this.#shares.goBack();
         throw error;
@@ -541,7 +553,7 @@ export class VolumesProcess {
       this.#copies.checkHealth();
       this.#control.sendToNode({ problems: this.#problems.report });
     }
-    if (succeed !== undefined) await this.#handOverWhenDiskResponds(succeed.program);
+    if (succeed !== undefined) await this.#handOverWhenPossible(succeed.program);
     // A volume may have been added since the node decided to end this process.
     if (end === true && this.#copies.open.size + this.#writers.served.size === 0) {
       await this.#endCsi();

@@ -190,27 +190,38 @@ export class ServedVolume {
   }
 
   /**
-   * Stops reading requests, and finishes those already read. Faults: VOLUME_BUSY if that takes too long, in which case
-   * the volume keeps being served.
+   * Releases these volumes for a successor process: stops reading requests, finishes and syncs those already read, and
+   * closes the writers. Faults: VOLUME_BUSY if that takes too long, in which case all volumes keep being served.
+   *
+   * A closed writer cannot be reopened, so none is closed until all can be. Otherwise one stalled volume would fail the
+   * handover, and leave the Pods of the others waiting for a successor that never comes.
    */
-  async letGo(): Promise<void> {
-    this.#isReleasing = true;
-    this.file.pause();
-    await this.#reached(() => this.file.waiting === 0);
-    this.closeWriter();
-    await this.#reached(() => this.hasEnded);
+  static async releaseAll(clock: Clock, volumes: readonly ServedVolume[]): Promise<void> {
+    for (const volume of volumes) volume.#holdRequests(true);
+    for (const endMs = clock.monotonicMs() + RELEASE_MS; ; await pause(clock, 1)) {
+      const busy = volumes.filter((volume) => !volume.#prepareClose());
+      if (busy.length === 0) break;
+      if (clock.monotonicMs() < endMs) continue;
+      for (const volume of volumes) volume.#holdRequests(false);
+      const ids = busy.map(({ id }) => id).join(', ');
+      throw new Fault('VOLUME_BUSY', `requests to ${ids} did not finish within ${RELEASE_MS / 1000} s`, 'later');
+    }
+    for (const volume of volumes) volume.closeWriter();
+    // A synced writer waits for its copies for at most VOLUME_COPY_UNRESPONSIVE_MS.
+    while (volumes.some(({ hasEnded }) => !hasEnded)) await pause(clock, 1);
   }
 
-  async #reached(isSo: () => boolean): Promise<void> {
-    const until = this.#clock.monotonicMs() + RELEASE_MS;
-    while (!isSo()) {
-      if (this.#clock.monotonicMs() > until) {
-        this.#isReleasing = false;
-        this.file.resume();
-        throw new Fault('VOLUME_BUSY', `the volume ${this.id} does not become idle`, 'later');
-      }
-      await pause(this.#clock, 1);
-    }
+  #holdRequests(isHeld: boolean): void {
+    this.#isReleasing = isHeld;
+    if (isHeld || this.#isPaused) this.file.pause();
+    else this.file.resume();
+    this.#pump();
+  }
+
+  #prepareClose(): boolean {
+    const isReady = this.file.waiting === 0 && this.#writer.prepareClose(this.#clock.monotonicMs());
+    this.#pump();
+    return isReady;
   }
 
   #pump(): void {

@@ -31,6 +31,13 @@ const NO_PROCESS: ProblemKind = {
   remedy: "'kontiki doctor' names what this machine lacks.",
 };
 
+const NOT_UPGRADED: ProblemKind = {
+  part: 'replicated-volumes',
+  effect: 'The replicated volumes of this node are still served by the previous release.',
+  remedy: 'Restart the node to try again; its Pods keep running.',
+  afterMs: 120_000,
+};
+
 /** The interval at which the cluster's change token for volumes is polled. Reading it is very cheap. */
 const POLL_MS = 500;
 /**
@@ -137,11 +144,14 @@ export class VolumeProcessSupervisor {
   #enter(state: SupervisorState): void {
     const before = this.#connection;
     this.#state = state;
+    if (state.name !== 'handingOver') this.#options.log.problems.ended(NOT_UPGRADED);
     if (before !== this.#connection) before?.close();
   }
 
   async #reconcile(): Promise<number | void> {
-    const { cluster, clock } = this.#options;
+    const { cluster, clock, log } = this.#options;
+    if (this.#state.name === 'handingOver')
+      log.problems.failed(NOT_UPGRADED, 'the volume process has not handed over to this release');
     const changeToken = cluster.mark();
     if (changeToken === NO_VOLUMES_STATE_MARKER) await this.#idleIfUnused();
     else if (changeToken !== undefined) {

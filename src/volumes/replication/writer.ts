@@ -178,6 +178,20 @@ export class VolumeWriter<R extends WriterVolumeRecord = WriterVolumeRecord> {
   }
 
   /**
+   * Syncs what has been written, and returns true once `close` would have nothing to wait for. Unlike `close`, it leaves
+   * the writer usable. Call it repeatedly, and send no requests meanwhile.
+   */
+  prepareClose(nowMs: number): boolean {
+    const core = this.#core;
+    if (core.state !== 'serving') return true;
+    if (core.requests > 0 || core.markPhase !== undefined) return false;
+    if (!core.isDirty) return true;
+    beginVolumeSyncMark(core, nowMs);
+    this.#advance(nowMs);
+    return false;
+  }
+
+  /**
    * Stops the writer once all requests are answered. The next writer then has nothing to wait for, and nothing to
    * resync.
    */

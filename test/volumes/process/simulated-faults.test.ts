@@ -176,6 +176,36 @@ story('a volume that is staged while a successor starts is not lost in the hando
   claim.isKubeletAway = false;
 });
 
+story('a handover that a stalled volume fails leaves all volumes usable, and is repeated', async (scene) => {
+  const { sim, claim, n1 } = scene;
+  const idle = await createSimClaim(sim);
+  await moveSimPodTo(sim, idle, n1);
+  await sim.sleep(15_000);
+  const { process } = n1;
+  await claim.pod!.write(1, 1, sim.next());
+  upgrade(n1);
+  await sim.sleep(40);
+  sim.cutOff.all.add(n1.name);
+  await sim.sleep(25_000);
+  sim.cutOff.all.clear();
+  sim.expect(n1.process === process, 'the handover has succeeded although a write is not synced');
+  for (const { id, pod } of [claim, idle]) {
+    await pod!.write(2, 1, sim.next());
+    sim.expect(!pod!.hasCrashed, `a write to ${id} fails after the handover has failed`);
+  }
+  await waitUntilSimConditionsMet(sim, () => (n1.process === process ? 'the handover is not repeated' : undefined));
+});
+
+story('a volume process that stays on the earlier release is a problem of its node', async ({ sim, n1 }) => {
+  const problems = (): string[] => n1.running!.log.problems.list().map(({ cause }) => cause);
+  n1.isReleaseBroken = true;
+  upgrade(n1);
+  await sim.sleep(125_000);
+  sim.expectEqual('the problems', problems(), ['the volume process has not handed over to this release']);
+  n1.isReleaseBroken = false;
+  upgrade(n1);
+});
+
 story('a volume that a successor cannot claim is mounted anew', async ({ sim, claim, n1 }) => {
   const { process } = n1;
   const { generation } = sim.record(claim.id)!;
