@@ -105,7 +105,10 @@ const MISTAKES = {
    */
   'append-aba': { isStillInLog: () => true, writesWereCut: () => false },
   /** Planted bug: a heartbeat's commit index is not limited to the entries that the member has. */
-  'unclamped-heartbeat-commit': { commitFor: (_log, commitIndex) => ({ commitIndex }) },
+  'unclamped-heartbeat-commit': {
+    commitFor: (_log, commitIndex) => ({ commitIndex }),
+    believesHeartbeat: (core) => !core.impaired,
+  },
   /** Planted bug: a delayed, shorter append message truncates the log. */
   'truncate-on-stale-append': { firstConflict: (_log, entries) => Math.min(0, entries.length - 1) },
   /** Planted bug: leadership is transferred to a member that lacks entries. */

@@ -402,7 +402,8 @@ function onHeartbeat(core: RaftCoreState, from: NodeId, message: RaftMessage & {
     core.repairTo = message.commitIndex;
     core.repairTerm = Infinity;
   }
-  if (core.safeguards.believesHeartbeat(core)) commitTo(core, Math.min(message.commitIndex, core.log.lastIndex));
+  if (core.safeguards.believesHeartbeat(core, message.commitTerm))
+    commitTo(core, Math.min(message.commitIndex, core.log.lastIndex));
   core.outbox.send(from, { type: 'heartbeatReply', term: core.currentTerm, context: message.context });
   // Send a rejection, because the leader may believe that this member has every entry and would otherwise send nothing.
   if (core.impaired) refuseFrom(core, from, core.log.lastIndex);

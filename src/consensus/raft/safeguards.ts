@@ -169,9 +169,11 @@ export const RAFT_SAFEGUARDS = {
     commitIndex < termStartIndex && !isVoter(configuration, id),
   /**
    * Whether this member trusts a heartbeat's commit index. A damaged disk may have lost entries that the leader
-   * believes to be here, and only a matching append proves that they are.
+   * believes to be here, and only a matching append proves that they are. A heartbeat without `commitTerm` cannot reveal
+   * such a loss, so it is not trusted either.
    */
-  believesHeartbeat: (core: State): boolean => !core.impaired,
+  believesHeartbeat: (core: State, commitTerm: number | undefined): boolean =>
+    !core.impaired && commitTerm !== undefined,
   /**
    * Returns the position of the first entry that the log lacks or conflicts with, or -1. The log is truncated only at a
    * real conflict, so a delayed, shorter message truncates nothing (Raft §5.3).

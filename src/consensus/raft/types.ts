@@ -149,7 +149,7 @@ export type RaftMessage =
       commitIndex: number;
       /**
        * The term of the entry at `commitIndex`. If the member has a different entry there, its disk has lost
-       * acknowledged data.
+       * acknowledged data. Absent if the leader has compacted that entry.
        */
       commitTerm?: number;
       context: number;

@@ -283,7 +283,7 @@ test('raft §5.3: appends carry the commit index, and a follower applies entries
     follower.committed.map(({ index }) => index),
     [1, 2],
   );
-  follower.deliver('n2', heartbeat({ commitIndex: 3 }));
+  follower.deliver('n2', heartbeat({ commitIndex: 3, commitTerm: 1 }));
   t.deepEqual(
     follower.committed.map(({ index }) => index),
     [1, 2, 3],

@@ -1074,7 +1074,7 @@ trap(
     // Entries 3 and 4 had been replaced with entries of term 2 and acknowledged, but the disk reverted to the old ones.
     const follower = core({ logTerms: [1, 1, 1, 1], term: 2, commitIndex: 4, repairTo: 4 });
     t.is(follower.raft.commitIndex, 0, 'also its own note speaks of entries that may be lost');
-    const sent = follower.deliver('n2', heartbeat({ term: 2, commitIndex: 4 }));
+    const sent = follower.deliver('n2', heartbeat({ term: 2, commitIndex: 4, commitTerm: 2 }));
     t.deepEqual(follower.committed, []);
     t.like(only(sent, 'appendReply'), [{ rejected: true, impaired: true, hintIndex: 4, hintTerm: 1 }]);
     const entries = [entry(3, 2), entry(4, 2)];
@@ -1097,6 +1097,13 @@ test('A3.18: a member whose disk reverted to overwritten entries does not treat 
   follower.deliver('n2', append({ term: 2, prevIndex: 2, prevTerm: 1, entries: [entry(3, 2)], commitIndex: 3 }));
   t.is(follower.raft.log.lastTerm, 2);
   t.false(follower.raft.impaired, 'refilled');
+});
+
+test('A3.18: a heartbeat commits nothing if the leader no longer knows the term of that entry', (t) => {
+  // The member had acknowledged entry 3 of term 2, which is now in the leader's snapshot, and has the old entry again.
+  const follower = core({ logTerms: [1, 1, 1, 1], commitIndex: 2, term: 2 });
+  follower.deliver('n2', heartbeat({ term: 2, commitIndex: 3 }));
+  t.is(follower.raft.commitIndex, 2);
 });
 
 test('A3.18: a member detects from a heartbeat that its disk lost acknowledged entries, and is repaired', (t) => {
