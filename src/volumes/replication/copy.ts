@@ -199,6 +199,7 @@ export class VolumeCopyProtocol {
       return;
     }
     if (!this.#isCurrent(message)) return;
+    if (message.type === 'beat' || message.type === 'bye') this.#forgetExpiredLeases(nowMs);
     if (message.type === 'beat') {
       this.#leases.set(from, nowMs + VOLUME_WRITER_LEASE_MS);
       this.#reply({ type: 'beat', session: message.session, sentMs: message.sentMs });
@@ -382,14 +383,23 @@ export class VolumeCopyProtocol {
    */
   #acceptWriter(from: string, message: Extract<MessageToVolumeCopy, { type: 'hello' }>, nowMs: number): void {
     const { generation, session } = message;
-    for (const [node, untilMs] of this.#leases) if (untilMs <= nowMs) this.#leases.delete(node);
-    this.#head = { ...this.#head, generation, writers: [...new Set([...this.#leases.keys(), from])] };
+    this.#head = { ...this.#head, generation };
     this.#session = session;
     this.#writer = from;
+    this.#forgetExpiredLeases(nowMs);
     this.#unsynced = [];
     this.#unwritten.clear();
     this.#awaitingHeader = [message];
     this.#writeHeaderAndMarks();
+  }
+
+  /**
+   * Reduces the header's writers to the current one and those whose lease still runs. A restart renews the lease of each
+   * writer in the header, so an expired one that stayed there would delay every later start of the volume.
+   */
+  #forgetExpiredLeases(nowMs: number): void {
+    for (const [node, untilMs] of this.#leases) if (untilMs <= nowMs) this.#leases.delete(node);
+    this.#head = { ...this.#head, writers: [...new Set([...this.#leases.keys(), this.#writer])] };
   }
 
   #welcome({ wantsProof }: Extract<MessageToVolumeCopy, { type: 'hello' }>, nowMs: number): void {

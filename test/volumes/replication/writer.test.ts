@@ -110,6 +110,19 @@ test("a cleanly closed volume is taken over at once, and an open one only after 
   t.is(volume.open('a'), 0, 'a node knows that its own writer is gone');
 });
 
+for (const end of ['is closed', 'crashes'])
+  test(`a lease that expired after a failover does not delay a restart when the new writer ${end}`, (t) => {
+    const volume = new Volume('a', 'b');
+    volume.open('a');
+    t.true(volume.open('b') > 0);
+    volume.pass(VOLUME_WRITER_LEASE_MS);
+    if (end === 'crashes') volume.ask('write', 0, [1]);
+    else volume.writer.close(volume.nowMs);
+    volume.pump();
+    volume.restart('b', {});
+    t.is(volume.open('b'), 0);
+  });
+
 test('a damaged block of a volume copy is read from another copy and is repaired', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
