@@ -16,6 +16,7 @@ const NOT_RUN: [RegExp, string][] = [
   [/--minutes/, 'takes minutes by its very words'],
   [/--mutants/, 'run by test/lab/sim/search/worlds.test.ts'],
   [/--older/, 'needs a second checkout'],
+  [/FILE#ID/, 'needs the id of a survivor'],
   [/--coverage/, 'rare situations need all its seeds'],
   [/^kontiki sim --seed 17 --profile hostile$/, 'the README has the same with another seed'],
   ...(isLong
@@ -74,6 +75,7 @@ async function type(t: ExecutionContext, { lab, clone, kubeconfig }: Place, line
     .replace(/^kontiki check\b/, '$& --timeout 300')
     .replace(/^kontiki /, `${process.execPath} src/main.ts `)
     .replace(/--seeds \d+(?!.*--shrink)/, `--seeds 1${isLong ? '' : ' --writes 20'}`)
+    .replace(/--count \d+/, '--count 2')
     .replace(FOR_EVER, (found) => found.replace(' &', ''));
   const timed = FOR_EVER.test(line) ? `timeout ${FOR_EVER_SECONDS} ${command}` : command;
   const run = async (): Promise<string | undefined> => {
