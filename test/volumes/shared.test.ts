@@ -222,6 +222,23 @@ test('file server: a request that is resent after a broken link is not run twice
   t.like(hello('n1', 's', { locks: [lock] }), { lost: ['5'] }, 'it hears that its lock is gone');
 });
 
+test('file server: after its session has timed out, a client repeats no change, and asks again for its locks', (t) => {
+  const { home, done, ask, hello } = createHome();
+  const lock = lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE);
+  hello('n1', 's');
+  hello('n2', 'other');
+  t.deepEqual([...ask('n1', 2, FUSE_OP.WRITE), ...ask('n1', 4, FUSE_OP.OPEN)], [0, 0]);
+  t.deepEqual(ask('n1', 6, FUSE_OP.SETLK, lock), [0]);
+  home.closed('n1', 0);
+  home.tick(1 + FILE_SERVER_SESSION_TIMEOUT_MS);
+  t.deepEqual(ask('n2', 2, FUSE_OP.SETLK, lock), [0]);
+  done.length = 0;
+  hello('n1', 's', { pending: ['2', '4', '6'] });
+  t.deepEqual([...ask('n1', 2, FUSE_OP.WRITE), ...ask('n1', 4, FUSE_OP.OPEN)], [0, 0]);
+  t.deepEqual(done, ['retain 5 1'], 'the file is open again, and nothing was executed');
+  t.deepEqual(ask('n1', 6, FUSE_OP.SETLK, lock), [SHARED_VOLUME_ERRNO.EAGAIN]);
+});
+
 test('file server: a successor restores earlier locks, and grants new ones only after the grace period for reclaiming them', (t) => {
   const { home, ask, hello } = createHome(true);
   hello('n2', 'b');

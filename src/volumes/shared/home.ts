@@ -97,6 +97,8 @@ function errnoOf(error: unknown): number {
 export class SharedVolumeFileServer {
   readonly #options: SharedVolumeFileServerOptions;
   readonly #sessions = new Map<string, SharedVolumeClientSession>();
+  /** Each machine's last session that has timed out. The machine may still return and repeat its requests. */
+  readonly #expired = new Map<string, SharedVolumeClientSession>();
   readonly #locks: FileServerLocks;
   readonly #leases: FileLeaseTable;
   /** The end of the grace period. Until then, only reclaimed locks are granted. */
@@ -195,8 +197,11 @@ export class SharedVolumeFileServer {
 
   tick(nowMs: number): void {
     this.#nowMs = nowMs;
-    for (const [client, { silentSinceMs }] of this.#sessions)
-      if (silentSinceMs !== undefined && nowMs - silentSinceMs > FILE_SERVER_SESSION_TIMEOUT_MS) this.#forget(client);
+    for (const [client, session] of this.#sessions) {
+      if (nowMs - (session.silentSinceMs ?? nowMs) <= FILE_SERVER_SESSION_TIMEOUT_MS) continue;
+      this.#forget(client);
+      this.#expired.set(client, session);
+    }
     this.#leases.tick(nowMs);
     while (this.#failed.length > 0 && nowMs - this.#failed[0]!.sinceMs >= ERROR_DELAY_MS)
       this.#failed.shift()!.answer();
@@ -213,6 +218,9 @@ export class SharedVolumeFileServer {
       this.#forget(client);
       session = new SharedVolumeClientSession(client, hello, this.#options.files);
       this.#sessions.set(client, session);
+      const expired = this.#expired.get(client);
+      if (expired?.id === session.id) session.inheritAnswers(expired);
+      this.#expired.delete(client);
       if (nowMs < this.#graceUntilMs)
         for (const other of [...(hello.others ?? []), ...(session.remembers ? [client] : [])])
           if (!this.#returned.has(other)) this.#awaited.add(other);
@@ -291,7 +299,8 @@ export class SharedVolumeFileServer {
     );
     const answer = encodeFuseResponse(unique, errno, body);
     if (session.running.size > 0) session.running.delete(unique);
-    if (isNonIdempotentFuseOp(operation)) session.keepAnswer(unique, fuseResponseForRetry(operation, answer));
+    if (isNonIdempotentFuseOp(operation))
+      session.keepAnswer(unique, operation, fuseResponseForRetry(operation, answer));
     this.#send(
       session.client,
       encodeSharedVolumeFrame(isKnown ? SHARED_VOLUME_FRAME.KNOWN : SHARED_VOLUME_FRAME.ANSWER, answer),

@@ -3,13 +3,16 @@
  */
 import { assert } from '#src/base/fault.ts';
 import type { SharedFileLock } from './locks.ts';
-import type { SharedMountHello } from './protocol.ts';
+import { FUSE_OP, type SharedMountHello } from './protocol.ts';
 
 /** The number of responses that are kept for a machine's retries. A machine has fewer such requests in flight. */
 const ANSWERS_MAX = 512;
 
 /** A change that a request has made to its machine's state, which the machine learns only from the response. */
 type Effect = { node: bigint; opens: 1 | -1 } | { lock: SharedFileLock };
+
+/** The operations that take or release locks. Their effect ends with the session, so their responses do too. */
+const LOCKING_OPCODES: ReadonlySet<number> = new Set([FUSE_OP.SETLK, FUSE_OP.SETLKW, FUSE_OP.RELEASE]);
 
 export interface RetainedFiles {
   retain(node: bigint, count?: number): void;
@@ -38,7 +41,7 @@ export class SharedVolumeClientSession {
    */
   lost: Set<bigint> = new Set();
   #open = new Map<bigint, number>();
-  readonly #answers = new Map<bigint, Buffer>();
+  readonly #answers = new Map<bigint, { operation: number; answer: Buffer }>();
   /**
    * The numbers of the kept responses, as a ring buffer. A Map could find its oldest entry only by skipping all deleted
    * ones.
@@ -58,10 +61,10 @@ export class SharedVolumeClientSession {
   // ── retries ─────────────────────────────────────────────────────────────────────────────────
 
   answerTo(unique: bigint): Buffer | undefined {
-    return this.#answers.get(unique);
+    return this.#answers.get(unique)?.answer;
   }
 
-  keepAnswer(unique: bigint, answer: Buffer): void {
+  keepAnswer(unique: bigint, operation: number, answer: Buffer): void {
     const oldest = this.#order[this.#next];
     if (oldest !== undefined) {
       this.#answers.delete(oldest);
@@ -69,8 +72,18 @@ export class SharedVolumeClientSession {
     }
     this.#order[this.#next] = unique;
     this.#next = (this.#next + 1) % ANSWERS_MAX;
-    this.#answers.set(unique, answer);
+    this.#answers.set(unique, { operation, answer });
     assert(this.#answers.size === this.#order.length, 'a request of % was executed twice', this.client);
+  }
+
+  /** Takes over the responses of the same mount's session that has timed out, so that its changes are not repeated. */
+  inheritAnswers(expired: SharedVolumeClientSession): void {
+    for (const [unique, { operation, answer }] of expired.#answers) {
+      if (LOCKING_OPCODES.has(operation)) continue;
+      this.keepAnswer(unique, operation, answer);
+      const effect = expired.#effects.get(unique);
+      if (effect !== undefined) this.#effects.set(unique, effect);
+    }
   }
 
   /** Returns the locks that were granted to these requests. */
