@@ -2,6 +2,7 @@
  * Drills (scripted checks of a fault-free Raft group) for operator actions: leadership transfers, graceful stops,
  * membership changes and command version changes.
  */
+import { VOTERS_MAX } from '#src/consensus/raft/configuration.ts';
 import { simRaftNodeAddress } from '../group.ts';
 import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type ConsensusDrillDriver } from './operator.ts';
 
@@ -81,6 +82,8 @@ export async function drillMembershipChange(operator: ConsensusDrillDriver): Pro
   const { group, leader } = operator;
   const id = `n${group.nodes.size + 1}`;
   const { members } = operator.replica(leader);
+  // The drill needs room for one more voter.
+  if (members.status().voters.length >= VOTERS_MAX) return;
   const change = async (what: string, call: () => Promise<void>, wanted: string): Promise<void> => {
     await operator.call(leader, what, call, CATCH_UP_MS);
     const { voters, learners, votersOutgoing, removed } = members.status();
