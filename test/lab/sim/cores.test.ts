@@ -27,7 +27,11 @@ import { replaySimCase } from '#src/lab/sim/search/finding.ts';
 import type { ReplicaSimSetup } from '#src/lab/sim/search/replica-setup.ts';
 import { createReplicaSimWorld } from '#src/lab/sim/search/replicas.ts';
 import { searchSimWorldsByCoverage } from '#src/lab/sim/search/search.ts';
+import { needs } from '#test/support/needs.ts';
+import { onPath } from '#test/support/on-path.ts';
 import { isLong } from './seeds.ts';
+
+const withPython = needs('python3', onPath('python3') !== undefined, { serial: true });
 
 async function play(core: CoreMaker | undefined, played: ConsensusSimCase): Promise<ConsensusSimResult> {
   const host = createSimHost();
@@ -69,7 +73,7 @@ for (const [name, load] of EXAMPLES)
     },
   );
 
-test.serial('the example Raft core in Python runs without a violation', async (t) => {
+withPython('the example Raft core in Python runs without a violation', async (t) => {
   const core = await loadConsensusCore({ run: ['python3', 'cluster-config/experiments/cores/raft.py'] });
   const { knobs, ...rest } = drawn(29, 'hostile', isLong ? 4000 : 300);
   const clients = { registers: 1, lists: 0, bank: 0, watchers: 0, locks: 0, thinkMs: 40, padBytes: 0 };
@@ -81,12 +85,12 @@ test.serial('the example Raft core in Python runs without a violation', async (t
 // The folder of the example cores. The test below heals a quorum drawn from the seed, and some seeds must leave the
 // leader out of it.
 const FOLDER = 'cluster-config/experiments/cores';
-for (const [name, core, seeds] of [
-  ['raft.ts', resolve(FOLDER, 'raft.ts'), 6],
-  ['paxos.ts', resolve(FOLDER, 'paxos.ts'), 6],
-  ['raft.py', { run: ['python3', `${FOLDER}/raft.py`] }, 1],
-] as [string, ConsensusCoreChoice, number][])
-  test.serial(`in ${name}, the other members replace a leader that can send but not receive`, async (t) => {
+for (const [name, core, seeds, declare] of [
+  ['raft.ts', resolve(FOLDER, 'raft.ts'), 6, test.serial],
+  ['paxos.ts', resolve(FOLDER, 'paxos.ts'), 6, test.serial],
+  ['raft.py', { run: ['python3', `${FOLDER}/raft.py`] }, 1, withPython],
+] as [string, ConsensusCoreChoice, number, typeof withPython][])
+  declare(`in ${name}, the other members replace a leader that can send but not receive`, async (t) => {
     const saved = (await readSavedSimulationCase('test/lab/sim/search/paused-leader.json')).setup as ReplicaSimSetup;
     const world = await SIM_SEARCH_WORLDS['replicas']!.load({ core });
     for (let seed = saved.seed; seed < saved.seed + seeds; seed += 1) {
