@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { hasEngine } from '#test/support/engine.ts';
+import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, PROJECT, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isLong } from '../lab/sim/seeds.ts';
@@ -139,7 +139,7 @@ needs(FULL_LAB, canRun, { serial: true })(
 
 // In a normal test run, machines.test.ts checks the same for Docker containers.
 if (isLong)
-  needs(`${FULL_LAB} and a Docker engine`, canRun && hasEngine(), { serial: true })(
+  needs(`${FULL_LAB}, ${ENGINE}`, canRun && hasEngine(), { serial: true })(
     'kill -9 of a node: the Docker container keeps its id and an open connection',
     async (t) => {
       t.timeout(900_000);

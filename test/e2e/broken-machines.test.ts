@@ -12,7 +12,7 @@ import test, { type ExecutionContext } from 'ava';
 import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import { formatNodeProblem } from '#src/base/problems.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
-import { hasEngine } from '#test/support/engine.ts';
+import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeFullLab, createLabWithoutTurn, eventually, FULL_LAB, MAIN } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { PREFIX } from '#test/support/reap.ts';
@@ -29,7 +29,7 @@ const turn = canRun ? takeTurn() : undefined;
 test.after.always(async () => await (await turn)?.release());
 
 for (const breakage of BREAKAGES)
-  needs(`${FULL_LAB} and a Docker engine`, canRun)(breakage.title, async (t) => {
+  needs(`${FULL_LAB}, ${ENGINE}`, canRun)(breakage.title, async (t) => {
     t.timeout(60 * MINUTE_MS);
     await turn;
     await inSequence(`lane ${(lanes += 1) % AT_ONCE}`, () => play(t, breakage));

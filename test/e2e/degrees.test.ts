@@ -3,7 +3,7 @@ import { readFileSync, readdirSync } from 'node:fs';
 import type { ExecutionContext } from 'ava';
 import type { ClusterCheckReport } from '#src/cli/check/results.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { hasEngine } from '#test/support/engine.ts';
+import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, type LabOptions } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { canRunUnprivileged, READABLE_CHECKOUT } from '#test/support/privileges.ts';
@@ -147,7 +147,7 @@ needs(`${FULL_LAB}, ${READABLE_CHECKOUT}`, canRun, { serial: true })(
     }),
 );
 
-needs(`${FULL_LAB}, ${READABLE_CHECKOUT} and a Docker engine`, canRun && hasEngine(), { serial: true })(
+needs(`${FULL_LAB}, ${READABLE_CHECKOUT}, ${ENGINE}`, canRun && hasEngine(), { serial: true })(
   'with Docker but without root, the README tour works with a bridge network and a userspace proxy',
   (t) =>
     core(t, {

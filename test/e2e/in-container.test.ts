@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { ClusterCheckReport } from '#src/cli/check/results.ts';
 import { clusterFileLayoutOf, readNodeContainerInfo } from '#src/cli/local/layout.ts';
-import { hasEngine } from '#test/support/engine.ts';
+import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { canRunUnprivileged, READABLE_CHECKOUT } from '#test/support/privileges.ts';
@@ -74,7 +74,7 @@ async function down(t: ExecutionContext, lab: Lab): Promise<void> {
   t.is((await lab.exec('ss', '-Hltn')).stdout, '', 'no port is forwarded any more');
 }
 
-needs(`${FULL_LAB}, ${READABLE_CHECKOUT} and a Docker engine`, canRun && hasEngine(), {
+needs(`${FULL_LAB}, ${READABLE_CHECKOUT}, ${ENGINE}`, canRun && hasEngine(), {
   serial: true,
 })(
   'kontiki up runs the tour for a non-root user whose engine is in another network, and kontiki down stops everything',

@@ -7,7 +7,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
-import { hasEngine } from '#test/support/engine.ts';
+import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import {
   canMakeFullLab,
   createLab,
@@ -24,7 +24,7 @@ import { podsOf } from './reads.ts';
 
 const DEADLINE_MS = 60_000;
 const canRun = canMakeFullLab() && hasEngine();
-const each = needs(`${FULL_LAB} and a Docker engine`, canRun);
+const each = needs(`${FULL_LAB}, ${ENGINE}`, canRun);
 
 let lab: Lab;
 let newest: Promise<Map<string, Pod>> | undefined;

@@ -5,7 +5,7 @@ import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, type Output } from '#test/support/lab.ts';
-import { hasEngine } from '#test/support/engine.ts';
+import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { needs } from '#test/support/needs.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 import { podsOf, readObject } from './reads.ts';
@@ -30,7 +30,7 @@ const TITLE = 'the tour: deploy, scale, roll, undo, lose the leader, get it back
 // an engine.
 if (isLong) needs(FULL_LAB, canTour, { serial: true })(`${TITLE} (process runtime)`, (t) => tour(t, 'process'));
 
-needs(`${FULL_LAB} and a Docker engine`, canTour && hasEngine(), { serial: true })(`${TITLE} (Docker)`, (t) =>
+needs(`${FULL_LAB}, ${ENGINE}`, canTour && hasEngine(), { serial: true })(`${TITLE} (Docker)`, (t) =>
   tour(t, 'docker'),
 );
 

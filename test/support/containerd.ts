@@ -5,10 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { listMountsBelow } from '#src/drivers/volumes/tmpfs.ts';
 import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
+import { hasStaticBusybox } from './engine.ts';
 import { isPrivilegedRoot } from './privileges.ts';
 
 export const hasContainerd = (): boolean =>
-  isPrivilegedRoot && findProgram('containerd') !== undefined && findProgram('ctr') !== undefined;
+  isPrivilegedRoot && hasStaticBusybox() && findProgram('containerd') !== undefined && findProgram('ctr') !== undefined;
 
 export interface Containerd {
   socketPath: string;

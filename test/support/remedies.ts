@@ -1,6 +1,6 @@
 /** Turns the needs of skipped tests (needs.ts) into advice. A need often names several things, of which only some are missing. */
 import { existsSync } from 'node:fs';
-import { hasEngine } from './engine.ts';
+import { engineResponds } from './engine.ts';
 import { onPath } from './on-path.ts';
 import { canRunUnprivileged, isPrivilegedRoot } from './privileges.ts';
 
@@ -47,7 +47,7 @@ const PROGRAMS = [
 
 const OTHERS: [need: RegExp, remedy: string, isMet?: () => boolean][] = [
   [/\broot\b|namespaces|mount/, 'run the tests as root (in a container: with --privileged)', () => isPrivilegedRoot],
-  [/docker/i, 'start a Docker engine that this user may use', hasEngine],
+  [/docker/i, 'start a Docker engine that this user may use', engineResponds],
   [/minio|seaweed/i, 'put minio and weed on the PATH (conda-forge: minio-server, seaweedfs)'],
   [/clients\/prepare|helm/, 'test/compat/clients/prepare (it needs Python, Maven and a JDK)'],
   [/KONTIKI_COMPILERS/, '.ci/compilers DIR, and set KONTIKI_COMPILERS=DIR'],

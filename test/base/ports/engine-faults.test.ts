@@ -21,7 +21,7 @@ import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import { runContainerCommand } from '#src/kubelet/pod/run-command.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
 import { hasContainerd, startContainerd } from '#test/support/containerd.ts';
-import { hasEngine } from '#test/support/engine.ts';
+import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 import { logOptions, NODE, run, shell, textOf } from './contracts/runtime.ts';
@@ -135,7 +135,7 @@ function directoryFor(t: ExecutionContext): string {
   return directory;
 }
 
-needs('a Docker engine', hasEngine(), { serial: true })(
+needs(ENGINE, hasEngine(), { serial: true })(
   'docker: an interrupted call or stream fails only its caller',
   async (t) => {
     const directory = directoryFor(t);
@@ -151,7 +151,7 @@ needs('a Docker engine', hasEngine(), { serial: true })(
   },
 );
 
-needs('root and containerd', hasContainerd(), { serial: true })(
+needs('root, containerd and a static busybox', hasContainerd(), { serial: true })(
   'containerd: an interrupted call or stream fails only its caller',
   async (t) => {
     const containerd = await startContainerd();

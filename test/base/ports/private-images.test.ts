@@ -87,7 +87,7 @@ async function archiveOf(runtime: Runtime, image: string): Promise<AsyncIterable
 }
 
 for (const [name, isHere, make] of ENGINES) {
-  const onEngine = needs(`root, unshare and the program of ${name}`, isHere, { serial: true });
+  const onEngine = needs(`root, unshare, ${name} and a static busybox`, isHere, { serial: true });
 
   onEngine(
     `${name}: a private image is pulled with the registry's credentials, using Basic or Bearer authentication`,
@@ -216,7 +216,7 @@ for (const [name, isHere, make] of ENGINES) {
   );
 }
 
-needs('root, unshare and the program of docker', docker !== undefined, { serial: true })(
+needs('root, unshare, docker and a static busybox', docker !== undefined, { serial: true })(
   'docker: the sandbox image is re-created after it was pruned',
   async (t) => {
     const engine = docker?.engine as DockerEngine;

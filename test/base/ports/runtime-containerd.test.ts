@@ -34,7 +34,7 @@ import { podLimitsContract } from './contracts/pod-limits.ts';
 import { confinementContract } from './contracts/runtime-confinement.ts';
 
 const isThere = hasContainerd();
-const onContainerd = needs('root and the program containerd', isThere, { serial: true });
+const onContainerd = needs('root, containerd and a static busybox', isThere, { serial: true });
 const containerd = isThere ? await startContainerd() : undefined;
 const engine = connectCri(containerd?.socketPath ?? '/no/such/containerd.sock');
 const facts = containerd ? await prepareCriEngine(engine, memoryLog()) : { version: '', network: 'netns' as const };

@@ -19,7 +19,7 @@ import { createServer as createTcp, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { connectDockerEngine, createDockerRuntime, pingDockerEngine } from '#src/drivers/docker/docker.ts';
+import { connectDockerEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
 import { createDockerImages } from '#src/drivers/docker/images.ts';
 import { runOnceWithDockerLock } from '#src/drivers/docker/engine-lock.ts';
 import { createPrivilegedFileHelper } from '#src/drivers/docker/root-helper.ts';
@@ -29,16 +29,13 @@ import { buildContainerSecurityOptions } from '#src/drivers/engines/security.ts'
 import { createProber } from '#src/drivers/probes/probes.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import { makeImage } from '#test/support/images.ts';
+import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { has, needs } from '#test/support/needs.ts';
 import { containerSpec, ended, logOptions, NODE, run, sandboxSpec, shell, textOf, until } from './contracts/runtime.ts';
 
 const engine = connectDockerEngine();
-const hasEngine = await pingDockerEngine(engine, 60_000).then(
-  () => true,
-  () => false,
-);
-const onDocker = needs(`a Docker engine at ${engine.where}`, hasEngine, { serial: true });
+const onDocker = needs(ENGINE, hasEngine(), { serial: true });
 const onLinux = needs('Linux', process.platform === 'linux');
 
 const prober = createProber();

@@ -20,7 +20,7 @@ import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { connectDockerEngine, createDockerRuntime, pingDockerEngine } from '#src/drivers/docker/docker.ts';
+import { connectDockerEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
 import { imageNameInContainerEngine } from '#src/drivers/engines/demo-image.ts';
 import { attachToDockerContainer } from '#src/drivers/docker/sessions.ts';
 import { openCriLogFile } from '#src/drivers/engines/log-files.ts';
@@ -28,6 +28,7 @@ import { createProcessRuntime } from '#src/drivers/process/process.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { chooseRuntime } from '#src/drivers/runtime.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
+import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
@@ -51,15 +52,11 @@ import { podLimitsContract } from './contracts/pod-limits.ts';
 import { confinementContract } from './contracts/runtime-confinement.ts';
 
 const engine = connectDockerEngine();
-const hasEngine = await pingDockerEngine(engine, 60_000).then(
-  () => true,
-  () => false,
-);
 const onLinux = needs('Linux', process.platform === 'linux', { serial: true });
 const onOwnNetns = needs('network namespaces', canMakeNetns(), { serial: true });
-const onDocker = needs(`a Docker engine at ${engine.where}`, hasEngine, { serial: true });
+const onDocker = needs(ENGINE, hasEngine(), { serial: true });
 /** The data plane's namespaces and mounts require root. */
-const asRoot = needs(`root and a Docker engine at ${engine.where}`, hasEngine && isPrivilegedRoot, {
+const asRoot = needs(`root, ${ENGINE}`, hasEngine() && isPrivilegedRoot, {
   serial: true,
 });
 

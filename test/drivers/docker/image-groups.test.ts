@@ -8,14 +8,14 @@ import type { ContainerSpec } from '#src/base/ports/runtime.ts';
 import { createDockerRuntime } from '#src/drivers/docker/docker.ts';
 import { buildTarArchive, type TarEntry, streamTarArchive } from '#src/drivers/engines/tar.ts';
 import { containerSpec, ended, logOptions, NODE, sandboxSpec, textOf } from '#test/base/ports/contracts/runtime.ts';
-import { hasEngine } from '#test/support/engine.ts';
+import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { fileEntry } from '#test/support/image-archives.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 import { onPath } from '#test/support/on-path.ts';
 
 const busybox = onPath('busybox');
-const test = needs('a Docker engine and a static busybox', hasEngine() && busybox !== undefined, { serial: true });
+const test = needs(ENGINE, hasEngine(), { serial: true });
 const file = (path: string, text: string): TarEntry => fileEntry(path, Buffer.from(text));
 
 /** Loads an image with these files. Returns the function that runs `id -G` in it. */

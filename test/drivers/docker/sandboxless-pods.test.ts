@@ -8,13 +8,14 @@ import { mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { connectDockerEngine, createDockerRuntime, pingDockerEngine } from '#src/drivers/docker/docker.ts';
+import { connectDockerEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
 import { createDockerImages } from '#src/drivers/docker/images.ts';
 import { resolveContainerCommand } from '#src/drivers/docker/sandboxless-specs.ts';
 import { installContainerStartGate, openContainerStartGate } from '#src/drivers/docker/start-gate.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
+import { ENGINE, hasEngine } from '#test/support/engine.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 import {
@@ -31,11 +32,7 @@ import {
 import { isPrivilegedRoot } from '#test/support/privileges.ts';
 
 const engine = connectDockerEngine();
-const hasEngine = await pingDockerEngine(engine, 60_000).then(
-  () => true,
-  () => false,
-);
-const asRoot = needs(`root and a Docker engine at ${engine.where}`, hasEngine && isPrivilegedRoot, { serial: true });
+const asRoot = needs(`root, ${ENGINE}`, hasEngine() && isPrivilegedRoot, { serial: true });
 const onNetns = needs('root, network namespaces and an x86-64', canMakeNetns() && process.arch === 'x64');
 
 interface Node {
