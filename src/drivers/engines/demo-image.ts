@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
-import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
@@ -23,12 +23,16 @@ const COMMAND_TIMEOUT_MS = 5000;
  */
 const TOOLS = ['sh', 'cat', 'ls', 'sleep', 'echo', 'env', 'date', 'hostname', 'ps', 'rm', 'wget', 'curl'];
 
+/** The size of the host's busybox, or 0 if it has none. It is read once, so that a running node keeps its image. */
+let busyboxBytes: number | undefined;
+
 /**
- * The version of the demo image. It changes with Kontiki's files in the image and with the Node.js version, so that an
- * older image is rebuilt.
+ * The version of the demo image. It changes with Kontiki's files in the image, with the Node.js version and with the
+ * host's busybox, so that an older image is rebuilt.
  */
 export function demoImageVersion(): string {
-  const own = Buffer.concat([readFileSync(SERVER), Buffer.from(WGET_SCRIPT + LAYOUT)]);
+  busyboxBytes ??= statSync(findProgram('busybox') ?? '', { throwIfNoEntry: false })?.size ?? 0;
+  const own = Buffer.concat([readFileSync(SERVER), Buffer.from(`${WGET_SCRIPT}${LAYOUT} ${busyboxBytes}`)]);
   return `${process.version}-${hash('sha256', own).slice(0, 12)}`;
 }
 
