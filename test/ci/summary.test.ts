@@ -77,6 +77,7 @@ test('with the real AVA, skipped tests are reported with a remedy, and each fail
     'remedies',
     'privileges',
     'engine',
+    'kubectls',
     'on-path',
   ])
     cpSync(join(PROJECT, `test/support/${name}.ts`), join(project, `test/support/${name}.ts`));

@@ -8,7 +8,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { canMakeNetns, createLab, eventually, isRoot, kubectlPath, type Lab } from '#test/support/lab.ts';
+import { canMakeFullLab, canMakeNetns, createLab, eventually, FULL_LAB, isRoot, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isSkippingForbidden } from '#test/support/skipped.ts';
 import { isLong } from '../lab/sim/seeds.ts';
@@ -53,7 +53,7 @@ async function cluster(t: ExecutionContext): Promise<Lab> {
 }
 
 // This test runs first, because it lists every object of the cluster and other tests create and delete objects.
-needs('root, network namespaces and kubectl', canRun && kubectlPath !== undefined, { serial: true })(
+needs(FULL_LAB, canMakeFullLab(), { serial: true })(
   'every verb of every supported kubectl behaves as it does with Kubernetes',
   async (t) => await transcripts(t, await cluster(t)),
 );
@@ -137,7 +137,7 @@ needs('root and network namespaces', canRun, { serial: true })(
 );
 
 // This test runs last, because its webhooks apply to all namespaces.
-needs('root, network namespaces and kubectl', canRun && kubectlPath !== undefined, { serial: true })(
+needs(FULL_LAB, canMakeFullLab(), { serial: true })(
   'a Pod behind a Service works as an admission webhook, a conversion webhook and an aggregated API server',
   async (t) => await podCases(t, await cluster(t)),
 );

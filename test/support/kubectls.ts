@@ -1,7 +1,8 @@
 /** Finds the kubectl on PATH, or its siblings `kubectl.1.NN` if there are any. */
 import { execFileSync } from 'node:child_process';
-import { accessSync, constants, readdirSync, realpathSync } from 'node:fs';
-import { delimiter, dirname, join } from 'node:path';
+import { readdirSync, realpathSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { onPath } from './on-path.ts';
 
 export interface Kubectl {
   path: string;
@@ -9,12 +10,16 @@ export interface Kubectl {
   minor: number;
 }
 
+/** The oldest minor version that Kontiki supports. Debian 12's kubectl is older. */
+const OLDEST_MINOR = 27;
+
+/** Returns the kubectl on PATH, unless it is too old. */
+export const supportedKubectl = (): string | undefined =>
+  kubectls(OLDEST_MINOR).length > 0 ? onPath('kubectl') : undefined;
+
 /** Returns the oldest and the newest kubectl from `oldestMinor` on, or all of them with KONTIKI_KUBECTLS=all. */
 export function kubectls(oldestMinor: number): Kubectl[] {
-  const found = (process.env['PATH'] ?? '')
-    .split(delimiter)
-    .map((directory) => join(directory, 'kubectl'))
-    .find(isExecutable);
+  const found = onPath('kubectl');
   if (found === undefined) return [];
   const directory = dirname(realpathSync(found));
   const siblings = readdirSync(directory)
@@ -22,17 +27,9 @@ export function kubectls(oldestMinor: number): Kubectl[] {
     .filter(({ minor }) => minor >= oldestMinor)
     .toSorted((a, b) => a.minor - b.minor);
   const oldest = siblings[0];
-  if (oldest === undefined) return [{ path: found, minor: releaseOf(found) }];
+  if (oldest === undefined)
+    return [{ path: found, minor: releaseOf(found) }].filter(({ minor }) => minor >= oldestMinor);
   return process.env['KONTIKI_KUBECTLS'] === 'all' ? siblings : [oldest, ...siblings.slice(1).slice(-1)];
-}
-
-function isExecutable(path: string): boolean {
-  try {
-    accessSync(path, constants.X_OK);
-    return true;
-  } catch {
-    return false; // The next directory on PATH may have kubectl.
-  }
 }
 
 function releaseOf(path: string): number {

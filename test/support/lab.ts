@@ -3,7 +3,7 @@
  * root) its own network namespace. Everything carries the run's id, so that the reaper finds what a dead run left
  * behind.
  */
-import { execFile, execFileSync, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdtempSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -16,6 +16,7 @@ import { findProgram } from '#src/drivers/system/commands.ts';
 import type { ClusterStatus } from '#src/cli/commands/status.ts';
 import type { NodeTimingSettings } from '#src/node/settings/config.ts';
 import { shareCompiled } from './compiled.ts';
+import { supportedKubectl } from './kubectls.ts';
 import { isPrivilegedRoot } from './privileges.ts';
 import { killWhere, PREFIX, reap, removeTree } from './reap.ts';
 import { inTurn } from './turn.ts';
@@ -80,10 +81,7 @@ export interface Lab {
 
 export const isRoot = process.getuid?.() === 0;
 
-export const kubectlPath = [
-  ...(process.env['PATH'] ?? '').split(':').map((dir) => join(dir, 'kubectl')),
-  '/usr/bin/kubectl',
-].find((path) => existsSync(path));
+export const kubectlPath = supportedKubectl();
 
 export function canMakeNetns(): boolean {
   const ip = findProgram('ip');
@@ -100,9 +98,15 @@ export function canMakeNetns(): boolean {
 }
 
 /** What a test needs whose cluster has a Pod network and Services in the kernel, and which looks at them as a user does. */
-export const FULL_LAB = 'root, network namespaces, nft, kubectl, curl, ps';
+export const FULL_LAB = 'root, network namespaces, nft, conntrack, kubectl, curl, ps, libatomic';
 export const canMakeFullLab = (): boolean =>
-  kubectlPath !== undefined && ['nft', 'curl', 'ps'].every((name) => findProgram(name) !== undefined) && canMakeNetns();
+  kubectlPath !== undefined &&
+  ['nft', 'conntrack', 'curl', 'ps'].every((name) => findProgram(name) !== undefined) &&
+  hasLibatomic() &&
+  canMakeNetns();
+
+/** The tests' Pods run this Node.js without the replacement library that .build/ensure-modules sets up. */
+const hasLibatomic = (): boolean => spawnSync(process.execPath, ['--version'], { env: {} }).status === 0;
 
 /**
  * Returns the environment for a lab's programs. It drops the extra CA certificates that some machines need for

@@ -1,12 +1,12 @@
 /** Turns the needs of skipped tests (needs.ts) into advice. A need often names several things, of which only some are missing. */
 import { existsSync } from 'node:fs';
 import { engineResponds } from './engine.ts';
+import { supportedKubectl } from './kubectls.ts';
 import { onPath } from './on-path.ts';
 import { canRunUnprivileged, isPrivilegedRoot } from './privileges.ts';
 
 /** Debian's packages. One that has a program is suggested only if that program is missing. */
 const PACKAGES: [need: RegExp, name: string, program?: string][] = [
-  [/kubectl/, 'kubernetes-client', 'kubectl'],
   [/docker/i, 'docker.io', 'dockerd'],
   [/containerd/, 'containerd', 'containerd'],
   [/namespaces|\b(ip|ss|tc)\b/, 'iproute2', 'ip'],
@@ -15,6 +15,7 @@ const PACKAGES: [need: RegExp, name: string, program?: string][] = [
   [/WireGuard/, 'wireguard-tools', 'wg'],
   [/WireGuard/, 'wireguard-go', 'wireguard-go'],
   [/busybox/, 'busybox-static'],
+  [/libatomic/, 'libatomic1'],
   [/chromium/i, 'chromium', 'chromium'],
   [/promtool/, 'prometheus'],
   [/alertmanager/, 'prometheus-alertmanager'],
@@ -30,6 +31,7 @@ const PACKAGES: [need: RegExp, name: string, program?: string][] = [
 ];
 /** Debian's packages that have the name of their program. */
 const PROGRAMS = [
+  'conntrack',
   'curl',
   'fio',
   'fish',
@@ -48,6 +50,11 @@ const PROGRAMS = [
 const OTHERS: [need: RegExp, remedy: string, isMet?: () => boolean][] = [
   [/\broot\b|namespaces|mount/, 'run the tests as root (in a container: with --privileged)', () => isPrivilegedRoot],
   [/docker/i, 'start a Docker engine that this user may use', engineResponds],
+  [
+    /kubectl/,
+    'put kubectl 1.27 or later on the PATH (conda-forge or Debian 13: kubernetes-client)',
+    () => supportedKubectl() !== undefined,
+  ],
   [/minio|seaweed/i, 'put minio and weed on the PATH (conda-forge: minio-server, seaweedfs)'],
   [/clients\/prepare|helm/, 'test/compat/clients/prepare (it needs Python, Maven and a JDK)'],
   [/KONTIKI_COMPILERS/, '.ci/compilers DIR, and set KONTIKI_COMPILERS=DIR'],
