@@ -5,7 +5,7 @@
  * killed.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readlinkSync, rmSync, statfsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -17,6 +17,7 @@ const ID_LENGTH = 16;
 /** The marker files that Docker and Podman create in each of their containers. */
 const OF_CONTAINERS = ['/.dockerenv', '/run/.containerenv'];
 const OPTIONS = 'mode=0711,nosuid,nodev';
+const TMPFS_MAGIC = 0x01_02_19_94;
 
 export interface SecretTmpfs {
   /** The tmpfs folder to write files to; undefined if they must go on disk. */
@@ -29,7 +30,8 @@ export const secretFolderOf = (volumes: string): string =>
 
 /**
  * `isEngineApart` is true if a separate engine creates the containers. Such an engine cannot see the mounts of a node
- * that itself runs in a container, so in that case everything goes on disk, which both can see.
+ * that itself runs in a container, so in that case everything goes on disk, which both can see. A node that only has
+ * its own mount namespace shares /run with the engine, and uses that if it is a tmpfs.
  */
 export function createSecretTmpfs(of: { volumes: string; isEngineApart: boolean; log?: Log }): SecretTmpfs {
   const folder = secretFolderOf(of.volumes);
@@ -41,7 +43,9 @@ export function createSecretTmpfs(of: { volumes: string; isEngineApart: boolean;
     if (!isPossible || isHidden()) return undefined;
     try {
       mkdirSync(folder, { recursive: true, mode: 0o711 });
-      if (!listMountsBelow(folder).includes(folder)) await mountAt(folder);
+      if (of.isEngineApart && hasOwnMountNamespace()) {
+        if (statfsSync(folder).type !== TMPFS_MAGIC) throw new Error('the node has its own mount namespace');
+      } else if (!listMountsBelow(folder).includes(folder)) await mountAt(folder);
       // Removes the folders of Pods that were left behind when a data directory was deleted.
       for (const podUid of readdirSync(folder))
         if (!existsSync(join(of.volumes, podUid))) rmSync(join(folder, podUid), { recursive: true, force: true });
@@ -53,6 +57,14 @@ export function createSecretTmpfs(of: { volumes: string; isEngineApart: boolean;
   }
 
   return { folder: () => (ready ??= mounted()) };
+}
+
+function hasOwnMountNamespace(): boolean {
+  try {
+    return readlinkSync('/proc/self/ns/mnt') !== readlinkSync('/proc/1/ns/mnt');
+  } catch {
+    return false; // Process 1 may be hidden from this one.
+  }
 }
 
 /** Mounts the tmpfs, with `noswap` if possible. Kernels before 6.4 do not support that option. */
