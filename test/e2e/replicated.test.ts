@@ -10,6 +10,7 @@ import { canMakeFullLab, eventually, FULL_LAB, type Lab } from '#test/support/la
 import { loseMachine } from '#test/support/lost-machine.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
+import { s3ServerProgram } from '#test/support/s3-servers.ts';
 import { bringShopBack, closeShop, moveShop } from './restored.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
@@ -154,7 +155,9 @@ function lastWritten({ data }: Lab, node: string, word = 'wrote'): number {
  */
 const SOON = { leaseRenewMs: 2000, nodeGraceMs: 6000, podEvictionMs: 2000 };
 
-needs(missingHere() ?? `${FULL_LAB}, FUSE and loop devices`, missingHere() === undefined && canMakeFullLab())(
+const canRun = missingHere() === undefined && canMakeFullLab() && s3ServerProgram('MinIO') !== undefined;
+
+needs(missingHere() ?? `${FULL_LAB}, FUSE, loop devices and MinIO`, canRun)(
   'a replicated volume and a shared volume survive the loss of their machine with every acknowledged line',
   async (t) => {
     t.timeout(900_000);
