@@ -2,7 +2,7 @@
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { connect, createServer, isIPv6, type Server, type Socket } from 'node:net';
 import type { Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
-import { Fault } from '#src/base/fault.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
 import { serveUdpBursts, type UdpPacketServer, type UdpPacketServerOptions } from './udp-bursts.ts';
 
 const TCP_CONNECTIONS_MAX = 256;
@@ -16,6 +16,7 @@ const TCP_PENDING_MAX = 64;
 const TCP_UNREAD_BYTES_MAX = 1024 * 1024;
 /** The requested size of the UDP receive buffer, which absorbs bursts of queries. The kernel may grant less. */
 const RECEIVE_BYTES = 1024 * 1024;
+const PORT_ATTEMPTS_MAX = 10;
 
 type Serve = Parameters<Datagrams['serve']>[0];
 type Ask = Parameters<Datagrams['ask']>[0];
@@ -83,7 +84,18 @@ async function servePackets({
   return { port, close: () => new Promise((resolve) => void udp.close(() => resolve())) };
 }
 
+/** For port 0 the kernel chooses a free UDP port, which may be in use for TCP. Another one is then tried. */
 async function serve(options: Serve): Promise<DatagramServer> {
+  for (let attempt = 1; ; attempt += 1)
+    try {
+      return await serveUdpAndTcp(options);
+    } catch (error) {
+      if (options.port !== 0 || !isFault(error, 'DATAGRAM_ADDRESS_IN_USE') || attempt === PORT_ATTEMPTS_MAX)
+        throw error;
+    }
+}
+
+async function serveUdpAndTcp(options: Serve): Promise<DatagramServer> {
   const { host, shared = false } = options;
   const wanted = { ...options, isShared: shared, receiveBytes: RECEIVE_BYTES };
   const udp = serveUdpBursts(wanted) ?? (await servePackets(wanted));
