@@ -44,10 +44,15 @@ export const isNodeReachable = new ObservableValue(true);
 /** The hook that is called when the node no longer accepts the user's login. */
 export const loginRejectedHook = { notify: (): void => undefined };
 
+/** Whether this tab has sent a token, so that a request without one means that its session has ended. */
+let hasSentToken = false;
+
 /** Sends a request to the API. @throws `ApiRejectionError`; TypeError if the node cannot be reached. */
 export async function fetchFromCluster(path: string, asked: PageRequestOptions = {}): Promise<Response> {
   const { method = 'GET', body, type = 'application/json', accept = 'application/json', signal, isHome } = asked;
   const bearer = sessionToken.value;
+  const hasSessionEnded = hasSentToken && bearer === undefined;
+  hasSentToken ||= bearer !== undefined;
   let answer: Response;
   try {
     answer = await fetch(isHome ? path : apiBasePath + path, {
@@ -70,7 +75,9 @@ export async function fetchFromCluster(path: string, asked: PageRequestOptions =
   }
   isNodeReachable.set(true);
   if (answer.ok) return answer;
-  const refusal = new ApiRejectionError(answer.status, await answer.json().catch(() => ({})));
+  // Without a token the node answers 403, which a view would take as final. After a 401 it waits for the next session.
+  const status = hasSessionEnded && answer.status === 403 ? 401 : answer.status;
+  const refusal = new ApiRejectionError(status, await answer.json().catch(() => ({})));
   // Only a 401 from the page's own cluster ends the session, because another cluster may reject a login that is valid
   // here.
   if (answer.status === 401 && bearer === sessionToken.value && (isHome || apiBasePath === ''))
