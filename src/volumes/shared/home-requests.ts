@@ -170,6 +170,15 @@ export class FileServerRequests {
     if (others.some((other) => this.#leases.isAloneElsewhere(client, other)))
       if (this.#waits(session, request, [], others)) return;
     if (operation === FUSE_OP.OPEN) session.opened(unique, node);
+    this.#answerAndLease(session, request, outcome);
+  }
+
+  /**
+   * Grants no lease or delegation while another machine's write is held, since the next file server may still apply that
+   * write. It would then take the later writes of this machine for the overtaken ones.
+   */
+  #answerAndLease(session: SharedVolumeClientSession, request: FuseRequest, outcome: RequestOutcome): void {
+    outcome.isOutdated ||= this.#failed.some(({ write }) => write !== undefined && write.client !== session.client);
     this.#responder.answerAndLease(session, request, outcome);
   }
 
@@ -189,7 +198,7 @@ export class FileServerRequests {
     });
     void this.#answerLater(session, request, committed, () => {
       outcome.isOutdated ||= files.some((file) => this.#leases.isAloneElsewhere(session.client, file));
-      this.#responder.answerAndLease(session, request, outcome);
+      this.#answerAndLease(session, request, outcome);
     }).then(() => this.#committing.delete(outcome));
   }
 

@@ -27,7 +27,7 @@ import type { SharedVolumeClientSession } from './session.ts';
 export interface RequestOutcome {
   answer: Buffer;
   changed: readonly bigint[];
-  /** True if the files may have changed again, so that the response must not be cached. */
+  /** True if the files may have changed again or may still change, so that the response must not be cached. */
   isOutdated: boolean;
 }
 
