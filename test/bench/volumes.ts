@@ -1,20 +1,9 @@
 /**
- * Compares a replicated volume with two copies to ext4 on a plain loop device, in alternating rounds. Both copies are on
- * this disk, which syncs them one after the other, and the first line shows that cost without any volume. Needs root,
- * FUSE and loop devices.
+ * Compares a replicated volume with two copies to ext4 on a plain loop device and to the floor (volumes-floor.ts), in
+ * alternating rounds. Both copies are on this disk, which syncs them one after the other. Needs root, FUSE and loop devices.
  */
 import { execFile } from 'node:child_process';
-import {
-  fdatasync,
-  mkdirSync,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  truncateSync,
-  writeFileSync,
-  writeSync,
-  closeSync,
-} from 'node:fs';
+import { mkdtempSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -24,8 +13,10 @@ import { format, missingHere, mountDevice, unmount } from '#src/volumes/process/
 import { type VolumeNode, VolumeWorld } from '../volumes/process-world.ts';
 import { hasPostgres, pgbenchRates } from './database.ts';
 import { comparisonRows } from './volumes-comparison.ts';
+import { FloorVolume } from './volumes-floor.ts';
 import { sharedRows } from './volumes-shared.ts';
 import { cpuSeconds, median, row, titles } from './load.ts';
+import { cpuOf } from './processes.ts';
 
 const LOAD = fileURLToPath(new URL('volumes-load.ts', import.meta.url));
 const VOLUME_BYTES = 2 ** 30;
@@ -43,7 +34,12 @@ const UNITS = {
   directReads: '4 KiB read with O_DIRECT, a second',
 };
 
-type Place = readonly [name: string, path: string];
+/** A mounted file system, and the processes that serve it. */
+interface Place {
+  name: string;
+  path: string;
+  pids: readonly number[];
+}
 
 export async function volumesBench({
   quick,
@@ -66,32 +62,31 @@ export async function volumesBench({
   const world = await VolumeWorld.startIn(elsewhere === undefined ? {} : { n2: elsewhere }, 'n1', 'n2');
   const [node] = world.nodes;
   const image = join(world.directory, 'image');
+  const floor = new FloorVolume(world.directory, elsewhere ?? world.directory);
   let loop: string | undefined;
   try {
     if (only === 'comparison') return await comparisonRows(world, quick ? 2 : 6);
     if (only === 'memory') return await memoryRows(world);
     if (only === '' || only === 'files') await sharedRows(world, { quick, beside, files });
     if (only === 'files') return;
-    const plain = join(world.directory, 'plain');
-    mkdirSync(plain);
-    const one = await syncsOfDisk(plain, ['a'], ms);
-    const two = await syncsOfDisk(plain, ['a', 'b'], ms);
-    console.log(
-      `4 KiB written in place and synced, a second: ${one.toFixed(0)} in one plain file, ${two.toFixed(0)} in two at the same time`,
-    );
     writeFileSync(image, '');
     truncateSync(image, VOLUME_BYTES);
     loop = (await runVolumeCommand('losetup', ['--find', '--show', '--direct-io=on', image])).trim();
     await format(loop, 'ext4');
     await mountDevice(loop, 'ext4', `${image}.mounted`, []);
+    await floor.start(VOLUME_BYTES);
+    const path = await publishNew(node!, 'pvc-measured', VOLUME_BYTES);
     const places: Place[] = [
-      ['loop device', `${image}.mounted`],
-      ['two copies', await publishNew(node!, 'pvc-measured', VOLUME_BYTES)],
+      { name: 'loop device', path: `${image}.mounted`, pids: [] },
+      { name: 'floor', path: floor.path, pids: floor.pids },
+      { name: 'two copies', path, pids: world.nodes.map(({ pid }) => pid) },
     ];
-    titles(['Median', ...places.map(([name]) => name), 'Times as good']);
-    if (only !== 'database') await byteRows(world, places, { rounds, ms });
+    titles(['Median', ...places.map(({ name }) => name), 'Times as good', 'The floor, times as good']);
+    if (only !== 'database') await byteRows(places, { rounds, ms });
     if (only === 'database' || (only === '' && hasPostgres())) await databaseRows(places, rounds);
+    await floor.verify();
   } finally {
+    await floor.end();
     await unmount(`${image}.mounted`);
     if (loop !== undefined) await runVolumeCommand('losetup', ['-d', loop]);
     await world.end();
@@ -103,29 +98,28 @@ async function publishNew(node: VolumeNode, name: string, requiredBytes: number)
   return await node.publish(name);
 }
 
-async function byteRows(
-  world: VolumeWorld,
-  places: readonly Place[],
-  { rounds, ms }: { rounds: number; ms: number },
-): Promise<void> {
-  const used = (): number => world.nodes.reduce((sum, { pid }) => sum + cpuSeconds(pid), 0);
-  /** For each kind of work, the processor seconds of both volume processes for one of its units. */
+async function byteRows(places: readonly Place[], { rounds, ms }: { rounds: number; ms: number }): Promise<void> {
+  /** For each kind of work and each place, the processor seconds that its processes take for one unit. */
   const costs = new Map<string, number[]>();
   for (const [work, text] of Object.entries(UNITS)) {
-    const rates = places.map((): number[] => []);
+    const samples = places.map(() => ({ rates: [] as number[], seconds: [] as number[] }));
     for (let round = 0; round < rounds; round += 1)
-      for (const [index, [, path]] of places.entries()) {
-        const before = used();
+      for (const [index, { path, pids }] of places.entries()) {
+        const before = cpuOf(pids);
         const { stdout } = await promisify(execFile)(process.execPath, [LOAD, work, path, `${ms}`, `${FILE_MB}`]);
-        rates[index]!.push(Number(stdout));
         const units = work === 'sequentialWrite' ? FILE_MB : (Number(stdout) * ms) / 1000;
-        if (index > 0) costs.set(work, [...(costs.get(work) ?? []), (used() - before) / units]);
+        samples[index]!.rates.push(Number(stdout));
+        samples[index]!.seconds.push((cpuOf(pids) - before) / units);
       }
-    row([text, ...withRatio(rates.map(median))]);
+    row([text, ...withRatios(samples.map(({ rates }) => median(rates)))]);
+    costs.set(
+      work,
+      samples.slice(1).map(({ seconds }) => median(seconds)),
+    );
   }
-  const costOf = (work: keyof typeof UNITS): number => median(costs.get(work)!);
-  row(['CPU of both copies for a GiB written in one go, s', '', (costOf('sequentialWrite') * 1024).toFixed(1), '']);
-  row(['CPU of both copies for a synced write, µs', '', (costOf('syncedOverwrites') * 1e6).toFixed(0), '']);
+  const costsOf = (work: keyof typeof UNITS, factor: number): number[] => costs.get(work)!.map((cost) => cost * factor);
+  row(['CPU of both copies for a GiB written in one go, s', '', ...costsOf('sequentialWrite', 1024), '', '']);
+  row(['CPU of both copies for a synced write, µs', '', ...costsOf('syncedOverwrites', 1e6), '', '']);
 }
 
 async function memoryRows(world: VolumeWorld): Promise<void> {
@@ -155,32 +149,17 @@ const ownMemoryMb = (pid: number): number =>
     .matchAll(/^Private_(?:Clean|Dirty):\s+(\d+)/gm)
     .reduce((sum, [, kilobytes]) => sum + Number(kilobytes) / 1024, 0);
 
-/**
- * Returns how many times per second the disk can write and sync all of these files together, as two volume copies do.
- */
-async function syncsOfDisk(folder: string, names: string[], ms: number): Promise<number> {
-  const block = Buffer.alloc(4096, 'volumes');
-  const files = names.map((name) => openSync(join(folder, name), 'w+'));
-  const write = (): unknown => files.map((file) => writeSync(file, block, 0, block.length, 0));
-  const sync = async (): Promise<unknown> => await Promise.all(files.map((file) => promisify(fdatasync)(file)));
-  write();
-  await sync();
-  const start = performance.now();
-  let count = 0;
-  for (; performance.now() - start < ms; count += 1) {
-    write();
-    await sync();
-  }
-  const seconds = (performance.now() - start) / 1000;
-  files.forEach(closeSync);
-  return count / seconds;
-}
-
-const withRatio = ([plain = NaN, own = NaN]: number[]): number[] => [plain, own, own / plain];
+const withRatios = ([plain = NaN, floor = NaN, own = NaN]: number[]): number[] => [
+  plain,
+  floor,
+  own,
+  own / plain,
+  floor / plain,
+];
 
 async function databaseRows(places: readonly Place[], rounds: number): Promise<void> {
-  const paths = places.map(([, path]) => path);
+  const paths = places.map(({ path }) => path);
   const rates = await pgbenchRates(paths, { clients: CLIENTS, rounds, seconds: 5 });
   for (const [index, clients] of CLIENTS.entries())
-    row([`pgbench, clients: ${clients}, transactions a second`, ...withRatio(rates[index]!)]);
+    row([`pgbench, clients: ${clients}, transactions a second`, ...withRatios(rates[index]!)]);
 }
