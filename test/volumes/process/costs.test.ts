@@ -133,6 +133,15 @@ test('the costs of a read, a write, a flush and a commit do not rise', async (t)
   });
 });
 
+test('a write that waits for a flush begins at once when the copy is hurried', async (t) => {
+  const { copy, send, write, costOf } = await openCopy(t);
+  await write(2, 0, 4 * KIB);
+  const message = { type: 'write', mark: 2, at: 0, length: KIB * 4, data: Buffer.alloc(4 * KIB), mayWait: true };
+  // No timer can fire between these two counts.
+  t.like(await costOf(() => Promise.resolve(void send(message))), { hops: 0 });
+  t.like(await costOf(() => Promise.resolve(copy.hurry())), { hops: 1 });
+});
+
 test('scattered writes cost twice their bytes more under a snapshot, and nothing more between backups', async (t) => {
   const { copy, write, snapshot, release, costOf, heldSnapshots } = await openCopy(t);
   const scatter = (mark: number) =>
