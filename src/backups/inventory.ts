@@ -16,8 +16,11 @@ export const formatMebibytes = (bytes = 0): string => `${(bytes / 1024 ** 2).toF
 
 const counted = (count: string, noun: string): string => `${count} ${noun}${count === '1' ? '' : 's'}`;
 
-/** Lists the items of the last scheduled backup. Its objects are always in it. */
-export function inventoryOfLastBackup(record: Omit<BackupStatusRecord, 'bytes'>): InventoryItem[] {
+/** Lists the items of the last scheduled backup. Its objects are always in it. `keyFile` is where the key is known to be. */
+export function inventoryOfLastBackup(
+  record: Omit<BackupStatusRecord, 'bytes'>,
+  { keyFile }: { keyFile?: string } = {},
+): InventoryItem[] {
   const { writtenAt, volumes = '0', images = '0', uncovered, uncoveredClaims = '', region, authority } = record;
   const sizes = `${formatMebibytes(Number(record.volumeBytes))}; ${formatMebibytes(Number(record.newBytes))} of it was new`;
   const more = Number(uncovered) - uncoveredClaims.split(', ').length;
@@ -29,7 +32,7 @@ export function inventoryOfLastBackup(record: Omit<BackupStatusRecord, 'bytes'>)
     ['images', 'in the backup', images !== '0' && counted(images, 'loaded image')],
     ['images', 'retried', record.missingImages],
     ['images', 'lost', record.omitsImages && 'loaded images'],
-    ['key', 'keep it yourself', writtenAt && "the cluster's key ('kontiki secrets key FILE')"],
+    ['key', 'keep it yourself', writtenAt && `the cluster's key (${keyFile ?? "'kontiki secrets key FILE'"})`],
     ['login', 'keep it yourself', region && 'AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY'],
     ['authority', 'keep it yourself', authority && "the certificate of the bucket's CA"],
   ];

@@ -59,3 +59,11 @@ test('the status warns when backups are on the same disk as the data', (t) => {
   t.regex(told('data'), /^BACKUP is on the same disk as the data, and would be lost with it/m);
   t.notRegex(told('other'), /BACKUP/);
 });
+
+test('the reminder of the key names its file if that is known, and otherwise the command that saves it', (t) => {
+  const at = '2026-01-01T00:00:00Z';
+  const good = { triedAt: at, goodAt: at, writtenAt: at, place: '/b/x', bytes: 1 };
+  const told = (hints = {}): string => describeBackups(good, Date.parse(at), hints).join('\n');
+  t.regex(told({ keyFile: 'my.key' }), /also needs the cluster's key \(my\.key\);/);
+  t.regex(told(), /also needs the cluster's key \('.*secrets key FILE'\);/);
+});

@@ -145,7 +145,7 @@ export function describeBackups(
     unchecked && `${UNCHECKED}: ${unchecked}`,
     from && `backup: to restore it: ${formatRestoreCommand(backups, hints)}`,
     retention && `backup: the schedule keeps ${retention}`,
-    ...describeInventory(inventoryOfLastBackup(backups)),
+    ...describeInventory(inventoryOfLastBackup(backups, hints)),
     ...describeVolumes(backups, age),
     ...describeReadBack(backups),
     writtenAt &&
