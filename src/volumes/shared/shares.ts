@@ -340,11 +340,16 @@ export class SharedVolumeManager {
     used.mount.connect((bytes) => this.#sendHome(used, bytes));
   }
 
+  /** False once the volume is unmounted. A hello of that mount would end the session of the next one. */
+  #isCurrent(used: Used): boolean {
+    return !used.hasEnded && this.#used.get(used.id) === used;
+  }
+
   async #findHome(used: Used): Promise<void> {
     if (used.isSeeking) return;
     used.isSeeking = true;
     const sinceMs = this.#clock.monotonicMs();
-    while (!used.mount.hasHome && !used.hasEnded && !this.#isStopped && this.#used.get(used.id) === used) {
+    while (!used.mount.hasHome && !this.#isStopped && this.#isCurrent(used)) {
       try {
         await this.#check(used, sinceMs);
       } catch (error) {
@@ -361,6 +366,7 @@ export class SharedVolumeManager {
   async #check(used: Used, sinceMs: number): Promise<void> {
     const { node } = this.#host;
     const record = await this.#host.newest(used.id);
+    if (!this.#isCurrent(used)) return;
     const { writer } = record;
     if (writer !== undefined && writer !== used.home) {
       // Another node became the shared volume's file server first, and gets the same timeout as the previous server. A
@@ -378,7 +384,7 @@ export class SharedVolumeManager {
     // The cluster rejects this takeover while other nodes still reach the shared volume's current file server. This
     // node may itself be replaced before the volume is mounted.
     await waitForWorkOrTimeout(this.#clock, SILENT_MS, this.#homes.start(used.id, record));
-    if (!this.#homes.isRunning(used.id)) return;
+    if (!this.#homes.isRunning(used.id) || !this.#isCurrent(used)) return;
     used.home = node;
     this.#greet(used);
   }
