@@ -175,6 +175,9 @@ export class SharedVolumeFileServer {
     }
     session.silentSinceMs = undefined;
     session.reopen(hello, pending);
+    // Any open file may have had a delegation from an earlier file server.
+    if (isNew && pending.size > 0)
+      for (const { node } of [...hello.open, ...(hello.closing ?? [])]) this.#leases.lapsed(client, BigInt(node));
     this.#locks.reclaim(session, hello.locks, { pending, isNew });
     const welcome: FileServerWelcome = {
       mounted: this.#options.mounted,

@@ -25,6 +25,11 @@ const WRITERS_MAX = 100_000;
  */
 const SILENT_MS = SHARED_VOLUME_CACHE_LEASE_MS + 1000;
 
+/** Stands for the last writer of a file whose delegated writes are overtaken for all machines. */
+const NO_MACHINE = '';
+
+const keyOf = (client: string, node: bigint): string => `${client} ${node}`;
+
 interface Waiting {
   nodes: readonly bigint[];
   /** The machines that have not confirmed the recall yet, each with the files that it has leases on. */
@@ -38,6 +43,11 @@ export class FileLeaseTable {
   readonly #alone = new Map<bigint, string>();
   /** The last machine that wrote each file, in order of last write. */
   readonly #writers = new Map<bigint, string>();
+  /**
+   * The delegations that ended without a confirmation, by machine and file. Their writes may still arrive, also after an
+   * open or another write of the same machine, which must therefore not make it the last writer again.
+   */
+  readonly #lapsed = new Map<string, true>();
   /** The files that a request is waiting for. No leases are granted on them. */
   readonly #wanted = new Map<bigint, number>();
   /**
@@ -105,6 +115,7 @@ export class FileLeaseTable {
    */
   leaveAlone(client: string, node: bigint): boolean {
     if (this.#wanted.has(node) || this.#holders.get(node) !== this.#single.get(client)) return false;
+    if (this.#hasOvertakenWrites(client, node)) return false;
     assert(!this.isAloneElsewhere(client, node), '% is not the only machine that is alone with a file', client);
     this.#alone.set(node, client);
     // The machine counts as the last writer from now on, so that writes still held by an unresponsive machine are
@@ -115,8 +126,9 @@ export class FileLeaseTable {
 
   wrote(client: string, node: bigint): void {
     if (this.#writers.get(node) === client) return;
+    const writer = this.#hasOvertakenWrites(client, node) ? NO_MACHINE : client;
     this.#writers.delete(node);
-    this.#writers.set(node, client);
+    this.#writers.set(node, writer);
     evictOldestEntries(this.#writers, WRITERS_MAX);
   }
 
@@ -125,9 +137,20 @@ export class FileLeaseTable {
     return (this.#writers.get(node) ?? client) !== client;
   }
 
+  /** Records that writes which a machine has acknowledged for this file may still arrive. */
+  lapsed(client: string, node: bigint): void {
+    this.#lapsed.set(keyOf(client, node), true);
+    evictOldestEntries(this.#lapsed, WRITERS_MAX);
+  }
+
+  #hasOvertakenWrites(client: string, node: bigint): boolean {
+    return this.isOvertaken(client, node) && this.#lapsed.has(keyOf(client, node));
+  }
+
   /** Ends a write delegation, because the machine has closed the file and all its writes have arrived. */
   closed(client: string, node: bigint): void {
     if (this.#alone.get(node) === client) this.#alone.delete(node);
+    if (this.#lapsed.size > 0) this.#lapsed.delete(keyOf(client, node));
   }
 
   /** Whether several machines have used the file very recently. */
@@ -173,7 +196,10 @@ export class FileLeaseTable {
   /** Records that a machine has released its leases on these files. */
   confirmed(client: string, confirmed: readonly bigint[]): void {
     const nodes = confirmed.filter((node) => this.#unconfirmed.get(client)?.delete(node));
-    for (const node of nodes) this.#drop(client, node);
+    for (const node of nodes) {
+      this.closed(client, node);
+      this.#drop(client, node);
+    }
     this.#resume(client, nodes);
   }
 
@@ -199,7 +225,10 @@ export class FileLeaseTable {
   }
 
   #drop(client: string, node: bigint): void {
-    this.closed(client, node);
+    if (this.#alone.get(node) === client) {
+      this.#alone.delete(node);
+      this.lapsed(client, node);
+    }
     const left = this.#holders.get(node)?.filter((other) => other !== client) ?? [];
     if (left.length === 0) this.#holders.delete(node);
     else this.#holders.set(node, left.length === 1 ? (this.#single.get(left[0]!) ?? left) : left);
