@@ -52,12 +52,16 @@ export class FileServerLocks {
   ask(session: SharedVolumeClientSession, request: FuseRequest): void {
     const { operation, node, body, unique } = request;
     const wish = parseLockRequest(session.client, node, body);
+    const isDelayed = this.#delayed !== undefined && !this.#table.covers(wish);
+    const isFull = this.#table.size >= LOCKS_MAX;
+    // As with flock(2), a conversion ends the old lock even if it fails. The machine has already forgotten that lock.
+    if (wish.kind === 'flock' && (isDelayed || isFull) && !this.#table.covers(wish)) this.#table.free(wish);
     if (operation !== FUSE_OP.GETLK && isFuseUnlockRequest(body)) {
       this.#table.free(wish);
       this.#answer(session, request, 0);
-    } else if (this.#delayed !== undefined && !this.#table.covers(wish)) this.#keep(this.#delayed, session, request);
+    } else if (isDelayed) this.#keep(this.#delayed!, session, request);
     else if (operation === FUSE_OP.GETLK) this.#answer(session, request, 0, this.#holderFor(wish, body));
-    else if (this.#table.size >= LOCKS_MAX) this.#answer(session, request, SHARED_VOLUME_ERRNO.ENOLCK);
+    else if (isFull) this.#answer(session, request, SHARED_VOLUME_ERRNO.ENOLCK);
     else if (operation === FUSE_OP.SETLK && !this.#table.take(wish))
       this.#answer(session, request, SHARED_VOLUME_ERRNO.EAGAIN);
     else {

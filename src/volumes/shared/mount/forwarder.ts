@@ -89,6 +89,8 @@ export class RequestForwarder {
       return;
     }
     if (operation === FUSE_OP.SETLKW && this.#pending.lockWaits >= LOCK_WAITS_MAX) {
+      // The request may have ended a lock here, which the file server still has.
+      this.#link.needsHello = true;
       this.#kernel.answer(unique, SHARED_VOLUME_ERRNO.ENOLCK);
       return;
     }
