@@ -27,6 +27,10 @@ import type { MountLeases } from './leases.ts';
 
 const COMMIT_ERRNOS = new Set<number>([SHARED_VOLUME_ERRNO.EIO, SHARED_VOLUME_ERRNO.EROFS, SHARED_VOLUME_ERRNO.ENOSPC]);
 
+/** Whether a successful response is that of a copy from beyond the end of a file, which changes nothing. */
+const isEmptyCopy = (operation: number, answer: Buffer): boolean =>
+  operation === FUSE_OP.COPY_FILE_RANGE && answer.readUInt32LE(FUSE_OUT_HEADER_BYTES) === 0;
+
 interface Parts {
   kernel: SharedFuseKernel;
   pending: PendingFuseRequests;
@@ -122,7 +126,7 @@ export class FileServerResponseHandler {
     if (fuseOpMayDeleteFile(operation) && COMMIT_ERRNOS.has(errno)) this.#leases.dropAll();
     if (operation === FUSE_OP.SYNCFS) this.#syncsAll = errno !== SHARED_VOLUME_ERRNO.ENOSYS;
     // A new hard link counts only as a change of its folder.
-    if (errno === 0 && !isSynced)
+    if (errno === 0 && !isSynced && !isEmptyCopy(operation, answer))
       for (const file of operation === FUSE_OP.LINK ? [node] : changes) this.#noteUnsynced(file);
     const noted = errno === 0 ? this.#recordEffect(pending, answer, isLeased) : answer;
     if (!isLeased && errno === 0) disableKernelCaching(operation, noted);
