@@ -32,14 +32,17 @@ function outputOf({ code, stdout, stderr }: Output): string {
 export async function backupsBench({
   quick,
   rounds = quick ? 2 : 3,
+  // A shorter period is harder on the backups: they run more often, and fewer of a period's writes hit the same block.
+  seconds = quick ? 45 : 300,
 }: {
   quick: boolean;
   rounds?: number | undefined;
+  /** The period of the backups, and so the length of a round. */
+  seconds?: number | undefined;
 }): Promise<void> {
   const missing = missingHere() ?? (hasPostgres() ? undefined : 'PostgreSQL and pgbench are not installed');
   if (missing !== undefined) throw new Error(missing);
-  // A shorter period is harder on the backups: they run more often, and fewer of a period's writes hit the same block.
-  const { scale, seconds } = quick ? { scale: 100, seconds: 45 } : { scale: 680, seconds: 300 };
+  const scale = quick ? 100 : 680;
   const labs: Lab[] = [];
   async function startSite(): Promise<Site> {
     const lab = await createLab({ runtime: 'process', nodes: 2 });
