@@ -17,6 +17,7 @@ import type {
 } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { MessageFromVolumeCopy, MessageToVolumeCopy } from '#src/volumes/replication/messages.ts';
+import { NewestFileLinks } from '#src/volumes/shared/newest-links.ts';
 import { BATCH_BYTES_MAX, BatchTimer } from './batch-timer.ts';
 import { releaseBuffer } from './buffer-pool.ts';
 import {
@@ -93,6 +94,7 @@ export class VolumeLinks {
   #certificates: VolumeTlsCredentials | undefined;
   #server: VolumeServerHandle | undefined;
   readonly #outgoing = new Map<string, Outgoing>();
+  readonly #fileLinks = new NewestFileLinks();
   #addresses: Readonly<Record<string, string>> = {};
   #wanted: ReadonlyMap<string, VolumeLinkTarget> = new Map();
   #retry: Timer | undefined;
@@ -180,11 +182,21 @@ export class VolumeLinks {
     }
     const written = new WriteBuffers();
     let hadFiles = false;
-    socket.onClose(() => this.#events.left(from, hadFiles));
+    const leave = (): void => {
+      this.#events.left(from, hadFiles);
+      hadFiles = false;
+    };
+    socket.onClose(leave);
+    const isNewest = this.#fileLinks.add(from, () => {
+      // The socket reports its end later, when that would be taken for the end of the newer link.
+      if (hadFiles) leave();
+      socket.close();
+    });
     const send = createSender(socket, this.#clock);
     this.#read(socket, from, (frame) => {
       const { volume, message } = decodeMessageToVolumeCopy(frame);
       if (isSharedFilesMessage(message)) {
+        if (!isNewest()) return;
         hadFiles = true;
         this.#events.asked(
           from,
