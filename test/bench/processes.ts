@@ -12,7 +12,7 @@ export function othersCpuSeconds(): number {
 }
 
 /** Returns the CPU seconds of these processes, including their exited children. */
-export const cpuOf = (pids: number[]): number =>
+export const cpuOf = (pids: readonly number[]): number =>
   pids.reduce((sum, pid) => sum + (read(() => cpuSecondsWithChildren(pid)) ?? 0), 0);
 
 /** Returns these pids and those of their children. */

@@ -21,19 +21,25 @@ const file = openSync(path, 'r+');
 
 async function runCopy(): Promise<void> {
   const head = Buffer.alloc(HEAD_BYTES);
-  let [filled, at, left] = [0, 0, 0];
+  let filled = 0;
+  let at = 0;
+  let left = 0;
   const server = createServer({ noDelay: true }, (socket) => {
     socket.on('data', (chunk: Buffer) => {
       for (let from = 0; from < chunk.length;) {
         if (left > 0) {
           const count = writeSync(file, chunk, from, Math.min(left, chunk.length - from), at);
-          [from, at, left] = [from + count, at + count, left - count];
+          from += count;
+          at += count;
+          left -= count;
           continue;
         }
         const count = chunk.copy(head, filled, from);
-        [from, filled] = [from + count, (filled + count) % HEAD_BYTES];
+        from += count;
+        filled = (filled + count) % HEAD_BYTES;
         if (filled > 0) continue;
-        [at, left] = [head.readDoubleLE(0), head.readUInt32LE(8)];
+        at = head.readDoubleLE(0);
+        left = head.readUInt32LE(8);
         if (left > 0) continue;
         fdatasyncSync(file);
         socket.write(FLUSHED);
@@ -59,7 +65,8 @@ async function runWriter(): Promise<void> {
     socket.cork();
     for (const { part, sent } of batch) socket.write(part, sent);
     socket.uncork();
-    [batch, batchBytes] = [[], 0];
+    batch = [];
+    batchBytes = 0;
   };
   const flushes: number[] = [];
   const readBuffer = Buffer.alloc(1024 * 1024);

@@ -33,9 +33,9 @@ test("a node's older links deliver no file requests once a newer one has, and th
     left: (from, hadFiles) => hadFiles && seen.push(`${from} left`),
   };
   const [silent, old, other, newest] = Array.from({ length: 4 }, () => new HeldConnection());
-  const listen: VolumeNetwork['listen'] = (_certificates, port, { linked }) => {
+  const listen: VolumeNetwork['listen'] = (_certificates, port, listener) => {
     for (const connection of [silent!, old!, other!, newest!])
-      linked({ node: connection === other ? 'b' : 'a', isAgent: false }, connection, true);
+      listener.linked({ node: connection === other ? 'b' : 'a', isAgent: false }, connection, true);
     return Promise.resolve({ port, connections: 4, renew: () => undefined, close: () => undefined });
   };
   const ports = { clock: createClock(), network: { listen } as VolumeNetwork };
