@@ -174,8 +174,8 @@ export class FileServerRequests {
   }
 
   /**
-   * Grants no lease or delegation while another machine's write is held, since the next file server may still apply that
-   * write. It would then take the later writes of this machine for the overtaken ones.
+   * Grants no lease or delegation while the error of another machine's write is held back. The next file server may apply
+   * that write first, and would then refuse the newer writes that this machine has acknowledged.
    */
   #answerAndLease(session: SharedVolumeClientSession, request: FuseRequest, outcome: RequestOutcome): void {
     outcome.isOutdated ||= this.#failed.some(({ write }) => write !== undefined && write.client !== session.client);
