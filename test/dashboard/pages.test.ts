@@ -218,7 +218,8 @@ async function loseSession(t: ExecutionContext, lab: Lab, page: Page): Promise<v
   await goTo(page, '#/list/core/nodes');
   await page.getByText('You may not list Nodes').waitFor();
   await goTo(page, '#/list/core/pods');
-  await page.getByRole('link', { name: /^web-/ }).waitFor();
+  // A Pod of the lost leader's node may still be listed beside its replacement.
+  await page.getByRole('link', { name: /^web-/ }).first().waitFor();
   await goTo(page, '#/object/core/configmaps/default/notes/yaml');
   await editor(page).waitFor();
   await replaceInEditor(page, 'blue', 'orange');
