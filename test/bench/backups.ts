@@ -40,6 +40,8 @@ export async function backupsBench({
   /** The period of the backups, and so the length of a round. */
   seconds?: number | undefined;
 }): Promise<void> {
+  if (!Number.isInteger(seconds) || seconds < 1)
+    throw new Error(`--period is ${seconds}; give whole seconds, such as 300`);
   const missing = missingHere() ?? (hasPostgres() ? undefined : 'PostgreSQL and pgbench are not installed');
   if (missing !== undefined) throw new Error(missing);
   const scale = quick ? 100 : 680;

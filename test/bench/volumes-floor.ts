@@ -49,8 +49,11 @@ export class FloorVolume {
   }
 
   async end(): Promise<void> {
-    await cleanUp(this.#fuseFolder);
-    for (const child of this.#children) child.kill();
+    try {
+      await cleanUp(this.#fuseFolder);
+    } finally {
+      for (const child of this.#children) child.kill();
+    }
   }
 
   /** Returns the line that the process prints when it is ready. */

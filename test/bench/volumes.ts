@@ -21,6 +21,8 @@ import { cpuOf } from './processes.ts';
 const LOAD = fileURLToPath(new URL('volumes-load.ts', import.meta.url));
 const VOLUME_BYTES = 2 ** 30;
 const FILE_MB = 256;
+/** A load that takes longer hangs. */
+const LOAD_MS_MAX = 120_000;
 const IDLE_MS = 5000;
 /** The time after which an idle volume process has released its memory (src/host/idle-gc.ts). */
 const SETTLED_MS = 75_000;
@@ -106,7 +108,10 @@ async function byteRows(places: readonly Place[], { rounds, ms }: { rounds: numb
     for (let round = 0; round < rounds; round += 1)
       for (const [index, { path, pids }] of places.entries()) {
         const before = cpuOf(pids);
-        const { stdout } = await promisify(execFile)(process.execPath, [LOAD, work, path, `${ms}`, `${FILE_MB}`]);
+        const args = [LOAD, work, path, `${ms}`, `${FILE_MB}`];
+        const { stdout } = await promisify(execFile)(process.execPath, args, {
+          signal: AbortSignal.timeout(LOAD_MS_MAX),
+        });
         const units = work === 'sequentialWrite' ? FILE_MB : (Number(stdout) * ms) / 1000;
         samples[index]!.rates.push(Number(stdout));
         samples[index]!.seconds.push((cpuOf(pids) - before) / units);
