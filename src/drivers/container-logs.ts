@@ -154,7 +154,8 @@ function giveName(path: string, name: string): void {
   if (file !== undefined && named?.ino === file.ino && named.dev === file.dev) return;
   if (named?.isSymbolicLink() && readlinkSync(name) === path) return;
   // Skip a missing log file: the engine creates it only when the container starts, and removes it with the container.
-  if (file === undefined && existsSync(dirname(path))) return;
+  // Without its directory and without an earlier hard link, the file may just be invisible to this process.
+  if (file === undefined && (named?.isFile() || existsSync(dirname(path)))) return;
   mkdirSync(dirname(name), { recursive: true, mode: 0o755 });
   const made = `${name}.new`;
   rmSync(made, { force: true });

@@ -102,6 +102,15 @@ test("a container's log path appears as soon as the engine creates the log file"
   t.is(readFileSync(at('data/logs', LINK), 'utf8'), 'first\n');
 });
 
+test("a log stays readable from the engine's removal of the container until the node notices it", (t) => {
+  const { at, log, open } = lab(t);
+  const logs = open();
+  logs.show([log]);
+  rmSync(at('engine'), { recursive: true });
+  logs.show([log]);
+  t.is(readFileSync(at('data/logs', LINK), 'utf8'), 'one\n');
+});
+
 test("the only node on a machine links its logs into the machine's /var/log, and removes links left by deleted nodes", (t) => {
   const { at, log, open } = lab(t);
   mkdirSync(at('var-log/pods/foreign'), { recursive: true });

@@ -48,7 +48,7 @@ async function playTelemetry(t: ExecutionContext) {
       return { send: (message) => 'id' in message && own.take(message as TelemetryRpcMessage), end: () => undefined };
     },
   };
-  const files = createMachineFiles(join(data, 'logs'));
+  const files = createMachineFiles(join(data, 'logs'), clock);
   const idle = { start: () => undefined, stop: () => undefined, onChange: () => undefined };
   const telemetry = createTelemetry({
     companions,

@@ -81,7 +81,7 @@ export function createLogSubsystem(
       const history = openLogHistory({ directory, limits, now: readClock, log });
       const containers = createContainerLogReader({
         // The log directory is next to this process's directory. Both are in the node's data directory.
-        files: options.files ?? createMachineFiles(options.logs ?? join(directory, '..', '..', 'logs')),
+        files: options.files ?? createMachineFiles(options.logs ?? join(directory, '..', '..', 'logs'), clock),
         history,
         nowMs,
         log,

@@ -127,6 +127,7 @@ class Reader {
   read(followed: FollowedLog): State | Promise<State> {
     const isUnexplained = followed.noteUntilMs > this.#options.nowMs();
     if ((followed.follower === undefined || isUnexplained) && !this.#open(followed) && !followed.isOver) return 'read';
+    if (followed.file !== undefined) followed.hadFile = true;
     if (!followed.isAsked && !followed.isOver && this.#isMissing(followed)) this.#askEngine(followed);
     const taken = this.#take(followed);
     return taken instanceof Promise ? taken.then((lines) => this.#keep(followed, lines)) : this.#keep(followed, taken);
@@ -194,8 +195,8 @@ class Reader {
   }
 
   /** Whether a log still has no file after the grace period. A container that has just started has none yet. */
-  #isMissing({ file, foundMs, hasRead }: FollowedLog): boolean {
-    return !hasRead && this.#options.nowMs() - foundMs > ABSENT_MS && file === undefined;
+  #isMissing({ foundMs, hasRead, hadFile }: FollowedLog): boolean {
+    return !hasRead && !hadFile && this.#options.nowMs() - foundMs > ABSENT_MS;
   }
 
   /** Switches to reading through the container engine, because this process cannot see the file or may not read it. */

@@ -4,6 +4,7 @@
  */
 import { readdirSync, readlinkSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { ListedContainerLog, LogFilePosition, NodeMachineFiles } from '#src/base/ports/machine-files.ts';
 import { readFilesystemUsage } from '#src/telemetry/own/machine-files.ts';
 import { allocateLogReadBuffer, type LogFileReader, openLogFile } from './log-file.ts';
@@ -12,6 +13,11 @@ import { allocateLogReadBuffer, type LogFileReader, openLogFile } from './log-fi
 const STAMP_MS = 50;
 /** How long a removed log stays open for its last lines, unless they are read earlier. */
 const REMOVED_MS_MAX = 120_000;
+/**
+ * How long logs stay open while nobody lists them, as when the disk is nearly full or the telemetry process is down. An
+ * open log would keep its disk space after its removal.
+ */
+const IDLE_MS_MAX = 120_000;
 const LINK = /^\.\.\/pods\/([^_/]+)_([^_/]+)_([^_/]+)\/([^/]+)\/(\d+)\.log$/;
 
 interface KnownLog extends Omit<ListedContainerLog, 'file'> {
@@ -22,11 +28,12 @@ interface KnownLog extends Omit<ListedContainerLog, 'file'> {
 }
 
 /** `directory` contains the `containers` directory. */
-export function createMachineFiles(directory: string): NodeMachineFiles {
+export function createMachineFiles(directory: string, clock: Pick<Clock, 'after' | 'monotonicMs'>): NodeMachineFiles {
   const folder = join(directory, 'containers');
   const known = new Map<string, KnownLog>();
   let lookedAtMs = 0;
   let buffer: Buffer | undefined;
+  let idle: Timer | undefined;
 
   /** Reads the directory if it has changed. */
   function discover(): void {
@@ -35,7 +42,8 @@ export function createMachineFiles(directory: string): NodeMachineFiles {
     lookedAtMs = Date.now();
     if (changedMs === 0) return;
     const names = new Set(readdirSync(folder));
-    for (const [name, log] of known) log.removedMs = names.has(name) ? undefined : (log.removedMs ?? performance.now());
+    for (const [name, log] of known)
+      log.removedMs = names.has(name) ? undefined : (log.removedMs ?? clock.monotonicMs());
     for (const name of names) {
       const found = known.has(name) ? undefined : logOf(directory, name);
       if (found !== undefined) known.set(name, found);
@@ -48,14 +56,21 @@ export function createMachineFiles(directory: string): NodeMachineFiles {
     lookedAtMs = 0;
   }
 
+  function close(): void {
+    idle?.cancel();
+    for (const log of known.values()) forget(log);
+  }
+
   return {
     async listLogs() {
+      idle?.cancel();
+      idle = clock.after(IDLE_MS_MAX, close);
       discover();
       const listed: ListedContainerLog[] = [];
       for (const log of known.values()) {
         const { name, id, run, path, removedMs } = log;
         if (removedMs === undefined) listed.push({ name, id, run, file: fileAt(path) });
-        else if (performance.now() - removedMs > REMOVED_MS_MAX) forget(log);
+        else if (clock.monotonicMs() - removedMs > REMOVED_MS_MAX) forget(log);
       }
       return listed;
     },
@@ -74,9 +89,7 @@ export function createMachineFiles(directory: string): NodeMachineFiles {
     },
     filesystems: async () => readFilesystemUsage(),
     hasContainer: (id) => known.values().some((log) => log.id === id),
-    close() {
-      for (const log of known.values()) forget(log);
-    },
+    close,
   };
 }
 

@@ -21,6 +21,8 @@ export interface FollowedLog extends ListedContainerLog {
   /** The next time to ask the node whether the container has exited, while a line is incomplete. */
   askEndMs?: number;
   isAsked?: true;
+  /** True once the log has been listed with a file. If the file is missing later, its container has been removed. */
+  hadFile?: true;
   hasRead?: true;
   hasFailed?: true;
 }

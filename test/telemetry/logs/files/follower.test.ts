@@ -7,6 +7,8 @@ import {
   linkSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
+  readlinkSync,
   renameSync,
   rmSync,
   symlinkSync,
@@ -27,7 +29,9 @@ import { LOG_LINE_CHARS_MAX } from '#src/telemetry/logs/line.ts';
 import { openLogHistory } from '#src/telemetry/logs/store/history.ts';
 import { readContainerRunLogLines } from '#src/telemetry/logs/store/ranges.ts';
 import type { TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
+import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
+import { needs } from '#test/support/needs.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 
 const TIME = '2026-12-21T07:58:29.123456789Z';
@@ -162,14 +166,16 @@ function containerLab(t: ExecutionContext) {
   for (const one of [folder, join(data, 'containers'), join(data, 'history')]) mkdirSync(one, { recursive: true });
   const path = join(folder, '0.log');
   writeFileSync(path, '');
-  symlinkSync('../pods/shop_web_u1/main/0.log', join(data, 'containers', 'web_shop_main-abc.log'));
+  const link = join(data, 'containers', 'web_shop_main-abc.log');
+  symlinkSync('../pods/shop_web_u1/main/0.log', link);
+  const { clock, move } = byHand();
   let nowMs = Date.now();
   const log = memoryLog();
   const limits = { bytesMax: 2 ** 30, ageMsMax: 86_400_000 };
   const history = openLogHistory({ directory: join(data, 'history'), limits, now: () => steadyAt(nowMs), log });
   const restarts: TelemetryPodInfo['restarts'] = [];
   const containers = createContainerLogReader({
-    files: createMachineFiles(data),
+    files: createMachineFiles(data, clock),
     history,
     log,
     leaveOut: () => '',
@@ -188,8 +194,46 @@ function containerLab(t: ExecutionContext) {
       .flatMap((source) => readContainerRunLogLines(history, source, 0, 1000))
       .map(({ text }) => text);
   };
-  return { path, look, restarts, containers, log };
+  return { path, link, look, move, restarts, containers, log };
 }
+
+/** Whether this process has a file open, even a deleted one. */
+const isOpen = (path: string): boolean =>
+  readdirSync('/proc/self/fd').some((descriptor) => {
+    try {
+      return readlinkSync(`/proc/self/fd/${descriptor}`).startsWith(path);
+    } catch {
+      return false; // The descriptor of the listing itself is closed by now.
+    }
+  });
+const onLinux = needs('/proc', process.platform === 'linux');
+
+onLinux('an empty log whose file disappears before its link is closed when the link is removed', async (t) => {
+  const c = containerLab(t);
+  await c.look();
+  t.true(isOpen(c.path));
+  rmSync(c.path);
+  symlinkSync(`${c.path}.gone`, c.path);
+  await c.look();
+  for (const path of [c.path, c.link]) rmSync(path);
+  await c.look();
+  t.false(isOpen(c.path));
+  t.deepEqual(c.log.lines, []);
+});
+
+onLinux('logs are closed while nothing reads them, as on a full disk, and reading resumes where it was', async (t) => {
+  const c = containerLab(t);
+  writeFileSync(c.path, cri('one'));
+  for (let round = 0; round < 3; round += 1) {
+    await c.look();
+    c.move(100_000);
+    t.true(isOpen(c.path));
+  }
+  c.move(20_000);
+  t.false(isOpen(c.path));
+  appendFileSync(c.path, cri('two'));
+  t.deepEqual(await c.look(), ['one', 'two']);
+});
 
 test("a container's last output without a line feed is stored once the container has exited", async (t) => {
   const c = containerLab(t);
