@@ -3,6 +3,8 @@
  * Read next: volumes.ts (the format), volume-upload.ts (which snapshot, and on which base).
  */
 import { assert, Fault } from '#src/base/fault.ts';
+import { freeBuffer } from '#src/base/free-buffer.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { indexNameOf } from './backup-names.ts';
 import { markAsDamaged } from './damage.ts';
 import { EMPTY_PACK, EXTENT_NUMBERS, overlayExtents, sortExtentsByPage } from './extents.ts';
@@ -55,7 +57,7 @@ export interface VolumeBackupUpload {
   /** The checkpoint of an interrupted upload of this snapshot. */
   begun?: VolumeBackupIndex | undefined;
   /** The ranges that differ from the older snapshot, in order of offset. */
-  pieces: AsyncIterable<BackupExtent>;
+  pieces: AsyncIterable<VolumeExtent>;
   /** Yields at least the content of these MiB of the snapshot. Without it, a damaged pack fails the upload. */
   readRegions?: (regions: number[]) => AsyncIterable<BackupExtent>;
 }
@@ -85,7 +87,10 @@ export async function uploadVolumeBackup(
   // A diff against another snapshot covers different ranges.
   const checkpoints = { since: base?.cut, begun: begun?.since === base?.cut ? begun : undefined };
   const changes = new Packer(store, { about, attempt, checkpoints });
-  for await (const piece of pieces) await changes.add(piece);
+  for await (const piece of pieces) {
+    await changes.add(piece);
+    if (piece.isFreeable) freeBuffer(piece.bytes);
+  }
   await changes.flush();
   const changed = mergeVolumeBackupIndexes(about, store.key.keyId, base, changes.written());
 

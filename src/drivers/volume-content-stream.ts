@@ -8,8 +8,10 @@
  * and those of the response. LOST is added to the offset of a piece whose blocks are lost.
  */
 import { once } from 'node:events';
+import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { freeBuffer } from '#src/base/free-buffer.ts';
 import { VOLUME_EXTENT_BYTES_MAX, type VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 
@@ -100,8 +102,11 @@ const sendPiece = (socket: Duplex, { offset, bytes, isLost }: VolumeExtent): Pro
 
 async function send(socket: Duplex, offset: number, bytes: Uint8Array): Promise<void> {
   if (socket.destroyed) throw new Fault('VOLUME_LINK', 'the connection has ended', 'later');
+  socket.cork();
   socket.write(headOf(offset, bytes.length));
-  if (socket.write(bytes)) return;
+  socket.write(bytes);
+  socket.uncork();
+  if (!socket.writableNeedDrain) return;
   // A socket may emit `close` without ever emitting `drain`.
   const ended = new AbortController();
   try {
@@ -122,7 +127,8 @@ async function* piecesIn(
     const { offset, bytes } = next.value;
     if (offset === ALIVE) continue;
     if (offset >= 0) {
-      yield Number.isInteger(offset) ? { offset, bytes } : { offset: offset - LOST, bytes, isLost: true };
+      const piece = { offset, bytes, isFreeable: true } as const;
+      yield Number.isInteger(offset) ? piece : { ...piece, offset: offset - LOST, isLost: true };
       continue;
     }
     const parsed = JSON.parse(bytes.toString()) as {
@@ -138,32 +144,28 @@ async function* piecesIn(
 }
 
 async function* framesIn(socket: Duplex): AsyncGenerator<{ offset: number; bytes: Buffer }, void, void> {
-  let chunks: Buffer[] = [];
-  let have = 0;
-  let wanted = HEAD_BYTES;
+  const head = Buffer.alloc(HEAD_BYTES);
+  /** The head or the frame's bytes, and how much of it has arrived. */
+  let part = head;
+  let filled = 0;
   let isWaiting = true;
   const silence = setTimeout(() => (isWaiting ? socket.destroy() : silence.refresh()), SILENT_MS);
   try {
     for await (const chunk of socket.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       isWaiting = false;
-      chunks.push(chunk);
-      have += chunk.length;
-      while (have >= wanted) {
-        const all = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, have);
-        const length = all.readUInt32LE(8);
-        if (length > VOLUME_EXTENT_BYTES_MAX)
-          throw new Fault(
-            'VOLUME_FRAME',
-            `a piece has ${length} bytes; at most ${VOLUME_EXTENT_BYTES_MAX} are taken`,
-            'never',
-          );
-        wanted = HEAD_BYTES + length;
-        chunks = [all];
-        if (have < wanted) break;
-        yield { offset: all.readDoubleLE(0), bytes: all.subarray(HEAD_BYTES, wanted) };
-        const rest = all.subarray(wanted);
-        [chunks, have, wanted] = [[rest], rest.length, HEAD_BYTES];
+      for (let at = 0; ; filled = 0) {
+        const copied = chunk.copy(part, filled, at);
+        at += copied;
+        filled += copied;
+        if (filled < part.length) break;
+        if (part === head) part = Buffer.allocUnsafeSlow(frameLengthIn(head));
+        else {
+          yield { offset: head.readDoubleLE(0), bytes: part };
+          part = head;
+        }
       }
+      // Other streams pass on the writer's own buffers, and a small chunk may be a slice of Node's shared pool.
+      if (socket instanceof Socket && chunk.length === chunk.buffer.byteLength) freeBuffer(chunk);
       isWaiting = true;
       silence.refresh();
     }
@@ -173,4 +175,10 @@ async function* framesIn(socket: Duplex): AsyncGenerator<{ offset: number; bytes
   } finally {
     clearTimeout(silence);
   }
+}
+
+function frameLengthIn(head: Buffer): number {
+  const length = head.readUInt32LE(8);
+  if (length <= VOLUME_EXTENT_BYTES_MAX) return length;
+  throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes; at most ${VOLUME_EXTENT_BYTES_MAX} are taken`, 'never');
 }

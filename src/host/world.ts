@@ -47,7 +47,8 @@ import { readManifestFile } from './user-files.ts';
 
 /** zstd compression, which runs in the thread pool and is fast enough for a whole disk. */
 const COMPRESSION: NonNullable<HostInfo['compression']> = {
-  pack: async (bytes) => await promisify(zstdCompress)(bytes),
+  // Each chunk of output is a task of its own in the pool, and the default is only 16 KiB.
+  pack: async (bytes) => await promisify(zstdCompress)(bytes, { chunkSize: 256 * 1024 }),
   unpack: async (bytes, maxOutputLength) => await promisify(zstdDecompress)(bytes, { maxOutputLength }),
 };
 

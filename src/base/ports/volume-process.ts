@@ -15,6 +15,8 @@ export interface VolumeExtent {
   bytes: Uint8Array;
   /** Set if no copy has these blocks intact. `bytes` are then zeros. */
   isLost?: true;
+  /** Set if `bytes` is a whole buffer that only the reader has, so that it may call `freeBuffer`. */
+  isFreeable?: true;
 }
 
 /** The options of a read of a snapshot. A volume process of an earlier release ignores them. */
