@@ -184,6 +184,7 @@ export class VolumeCopySnapshotFiles {
       );
     }
     this.#removeDropped();
+    this.#options.changed();
   }
 
   // ── reads ───────────────────────────────────────────────────────────────────────────────────
