@@ -69,6 +69,8 @@ class ProcessRun implements SimSearchRun<VolumeProcessSimStep> {
   readonly #faults: FaultScheduler<FaultStep>;
   #actions = 0;
   #hasBegun = false;
+  /** Whether a fault was scheduled, and no time has passed since. */
+  #hasNewFault = false;
 
   constructor(host: SimHost & { close(): void }, setup: VolumeProcessSimSetup, trace?: (line: string) => void) {
     this.#host = host;
@@ -115,6 +117,8 @@ class ProcessRun implements SimSearchRun<VolumeProcessSimStep> {
     const sim = this.#sim;
     if (step.do === 'fault' && sim.node(step.node) === undefined) return false;
     let isPossible = true;
+    const followsFault = this.#hasNewFault;
+    this.#hasNewFault = step.do === 'fault' || (followsFault && step.do === 'act');
     await sim.play(async () => {
       if (!this.#hasBegun) await this.#run('the first volume', () => createSimClaim(sim));
       this.#hasBegun = true;
@@ -123,6 +127,8 @@ class ProcessRun implements SimSearchRun<VolumeProcessSimStep> {
       else if (step.do === 'fault') this.#strike({ ...step, atMs: 0 });
       else if (step.do === 'act') isPossible = this.#act(step.action);
       else {
+        // Shrinking may remove the pause after a fault, which would then begin during the check.
+        if (followsFault) await sim.pass(1);
         for (const { disk } of sim.nodes) disk.beforeChange = undefined;
         this.#faults.endPresent();
         await this.#run('the check', () => settleAndCheckVolumes(sim, () => this.#actions > 0));
