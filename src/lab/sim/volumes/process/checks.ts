@@ -106,10 +106,11 @@ function lackingOf(sim: VolumeProcessSim, claim: SimVolumeClaim): string | undef
 
 function lackingOn(
   sim: VolumeProcessSim,
-  { name, running, process, release, kernel }: SimVolumeMachine,
+  { name, running, process, release, kernel, connected }: SimVolumeMachine,
 ): string | undefined {
   if (sim.claims.size === 0) return undefined;
   if (running === undefined || process?.csi === undefined) return `${name} has no volume process`;
+  if (!connected.has(running.life)) return `${name} is not connected to its volume process`;
   if (running.client.storageReport().reportsCopies !== true)
     return `the process of ${name} is not of release ${release}`;
   const isPast = (cause: string): boolean =>

@@ -77,6 +77,8 @@ export interface RunningVolumeNode {
 }
 
 export class SimVolumeMachine {
+  /** The runs of the node that are connected to its volume process. */
+  readonly connected = new WeakSet<SimProcessIncarnation>();
   readonly name: string;
   readonly disk: SimVolumeDisk;
   kernel: SimVolumeKernel;
@@ -196,7 +198,12 @@ export class SimVolumeMachine {
         const connection = socket;
         let text = '';
         let isClosed = false;
-        connection.onClose(() => isClosed || on.closed());
+        this.connected.add(life);
+        connection.onClose(() => {
+          if (isClosed) return;
+          this.connected.delete(life);
+          on.closed();
+        });
         connection.onData((chunk) => {
           const lines = (text + chunk.toString('latin1')).split('\n');
           text = lines.pop()!;
@@ -204,8 +211,9 @@ export class SimVolumeMachine {
         });
         return {
           send: (message) => connection.write([Buffer.from(`${JSON.stringify(message)}\n`)]),
-          close() {
+          close: () => {
             isClosed = true;
+            this.connected.delete(life);
             connection.close();
           },
         };
