@@ -60,8 +60,8 @@ export async function* requestVolumeContent(
 export async function serveVolumeContentRequest(socket: Duplex, answerer: VolumeContentHandler): Promise<void> {
   stayAlive(socket);
   let pieces: ReturnType<VolumeContentHandler> | undefined;
+  const frames = framesIn(socket);
   try {
-    const frames = framesIn(socket);
     const first = await frames.next();
     if (first.done === true) return;
     pieces = answerer(JSON.parse(first.value.bytes.toString()) as object, piecesIn(frames));
@@ -73,8 +73,9 @@ export async function serveVolumeContentRequest(socket: Duplex, answerer: Volume
     await send(socket, FAULT, jsonOf({ code, retry, message: errorMessageOf(error) })).catch(() => undefined);
   } finally {
     await pieces?.return(undefined).catch(() => undefined);
-    // Unread input is drained, because it would hide that the peer has closed the connection.
-    socket.resume();
+    // Unread input is drained, because it would hide that the peer has closed the connection. The socket flows
+    // only once `frames` has let go of it, which may have to wait for a read that the handler has begun.
+    void frames.return().then(() => socket.resume());
     socket.end();
   }
 }

@@ -1,9 +1,11 @@
 /** Tests the framing of volume content on a socket. */
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
+import { Fault } from '#src/base/fault.ts';
 import { freeBuffer } from '#src/base/free-buffer.ts';
+import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import { requestVolumeContent, serveVolumeContentRequest } from '#src/drivers/volume-content-stream.ts';
 
 function frameOf(offset: number, bytes: Buffer, length = bytes.length): Buffer {
@@ -23,6 +25,21 @@ function arriving(bytes: Buffer, chunkBytes: number): Duplex {
       this.push(at < bytes.length ? bytes.subarray(at, (at += chunkBytes)) : null);
     },
   });
+}
+
+/** Returns both ends of a connection on which `handler` serves one request. */
+async function serving(
+  t: ExecutionContext,
+  handler: VolumeContentHandler,
+): Promise<{ client: Socket; served: Socket }> {
+  const server = createServer().listen(0, '127.0.0.1');
+  t.teardown(() => server.close());
+  await once(server, 'listening');
+  const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  const [served] = (await once(server, 'connection')) as [Socket];
+  t.teardown(() => served.destroy());
+  void serveVolumeContentRequest(served, handler);
+  return { client, served };
 }
 
 test('frames are read whole, wherever the chunks of the connection end', async (t) => {
@@ -45,19 +62,29 @@ test('a frame that is too long or cut off is an error', async (t) => {
 
 test('a reader may free some pieces and keep others', async (t) => {
   const sent = [1, 256, 2, 1, 1, 64, 256, 3].map((blocks, index) => Buffer.alloc(blocks * 4096, index + 1));
-  const server = createServer((socket) => {
-    void serveVolumeContentRequest(socket, async function* () {
-      yield* sent.map((bytes, index) => ({ offset: index * 2 ** 20, bytes }));
-      return {};
-    });
-  }).listen(0, '127.0.0.1');
-  t.teardown(() => server.close());
-  await once(server, 'listening');
+  const { client } = await serving(t, async function* () {
+    yield* sent.map((bytes, index) => ({ offset: index * 2 ** 20, bytes }));
+    return {};
+  });
   const received: Uint8Array[] = [];
-  for await (const piece of requestVolumeContent(connect((server.address() as AddressInfo).port, '127.0.0.1'), {}))
+  for await (const piece of requestVolumeContent(client, {}))
     if (received.push(piece.bytes) % 2 === 0 && piece.isFreeable) freeBuffer(piece.bytes);
   t.deepEqual(
     received.map((bytes, index) => (bytes.length === 0 ? 'freed' : sent[index]!.equals(bytes))),
     [true, 'freed', true, 'freed', true, 'freed', true, 'freed'],
   );
+});
+
+test('the serving side closes its socket although it has not read all of the request', async (t) => {
+  t.timeout(20_000);
+  const { client, served } = await serving(t, async function* () {
+    yield { offset: 0, bytes: Buffer.alloc(4096) };
+    throw new Fault('VOLUME_FILLED', 'the volume is in use', 'never');
+  });
+  const closed = new Promise((resolve) => served.on('close', resolve));
+  async function* upload(): AsyncGenerator<{ offset: number; bytes: Buffer }> {
+    for (let piece = 0; piece < 64; piece += 1) yield { offset: piece * 2 ** 20, bytes: Buffer.alloc(2 ** 20) };
+  }
+  await t.throwsAsync(Array.fromAsync(requestVolumeContent(client, {}, upload())), { code: 'VOLUME_FILLED' });
+  await closed;
 });
