@@ -155,10 +155,10 @@ class Reader {
    * line is final, but the CRI format does not.
    */
   #lastWords({ run, follower, isOver }: FollowedLog): LogReadResult | undefined {
-    if (follower?.isWithinLine !== true || isOver === true) return undefined;
+    if (follower?.isWithinLine !== true) return undefined;
     const restarts = this.#pods.get(run.podUid)?.facts.restarts ?? [];
     const hasEnded = restarts.some(({ container, attempt }) => container === run.container && attempt > run.attempt);
-    return hasEnded ? follower.finish?.() : undefined;
+    return hasEnded || isOver === true ? follower.finish?.() : undefined;
   }
 
   #countGap(run: ContainerRun): void {

@@ -14,10 +14,10 @@ const STAMP_MS = 50;
 /** How long a removed log stays open for its last lines, unless they are read earlier. */
 const REMOVED_MS_MAX = 120_000;
 /**
- * How long logs stay open while nobody lists them, as when the disk is nearly full or the telemetry process is down. An
- * open log would keep its disk space after its removal.
+ * The interval at which removed logs are closed while nobody lists them, as when the disk is nearly full or the telemetry
+ * process is down. An open log keeps its disk space.
  */
-const IDLE_MS_MAX = 120_000;
+const SWEEP_MS = 30_000;
 const LINK = /^\.\.\/pods\/([^_/]+)_([^_/]+)_([^_/]+)\/([^/]+)\/(\d+)\.log$/;
 
 interface KnownLog extends Omit<ListedContainerLog, 'file'> {
@@ -33,7 +33,7 @@ export function createMachineFiles(directory: string, clock: Pick<Clock, 'after'
   const known = new Map<string, KnownLog>();
   let lookedAtMs = 0;
   let buffer: Buffer | undefined;
-  let idle: Timer | undefined;
+  let sweep: Timer | undefined;
 
   /** Reads the directory if it has changed. */
   function discover(): void {
@@ -56,22 +56,27 @@ export function createMachineFiles(directory: string, clock: Pick<Clock, 'after'
     lookedAtMs = 0;
   }
 
-  function close(): void {
-    idle?.cancel();
-    for (const log of known.values()) forget(log);
+  /** Notices new and removed logs. It repeats by itself unless it is called again in time. */
+  function refresh(): void {
+    sweep?.cancel();
+    sweep = clock.after(SWEEP_MS, () => {
+      try {
+        refresh();
+      } catch {
+        // The directory cannot be read. The next `listLogs` reports that.
+      }
+    });
+    discover();
+    for (const log of known.values())
+      if (clock.monotonicMs() - (log.removedMs ?? Infinity) >= REMOVED_MS_MAX) forget(log);
   }
 
   return {
     async listLogs() {
-      idle?.cancel();
-      idle = clock.after(IDLE_MS_MAX, close);
-      discover();
+      refresh();
       const listed: ListedContainerLog[] = [];
-      for (const log of known.values()) {
-        const { name, id, run, path, removedMs } = log;
+      for (const { name, id, run, path, removedMs } of known.values())
         if (removedMs === undefined) listed.push({ name, id, run, file: fileAt(path) });
-        else if (clock.monotonicMs() - removedMs > REMOVED_MS_MAX) forget(log);
-      }
       return listed;
     },
     async readLog(name, from) {
@@ -89,7 +94,10 @@ export function createMachineFiles(directory: string, clock: Pick<Clock, 'after'
     },
     filesystems: async () => readFilesystemUsage(),
     hasContainer: (id) => known.values().some((log) => log.id === id),
-    close,
+    close() {
+      sweep?.cancel();
+      for (const log of known.values()) forget(log);
+    },
   };
 }
 

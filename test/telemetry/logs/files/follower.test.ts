@@ -221,17 +221,28 @@ onLinux('an empty log whose file disappears before its link is closed when the l
   t.deepEqual(c.log.lines, []);
 });
 
-onLinux('logs are closed while nothing reads them, as on a full disk, and reading resumes where it was', async (t) => {
+onLinux(
+  'a removed log is closed while nothing reads, as on a full disk, and its unfinished line is stored',
+  async (t) => {
+    const c = containerLab(t);
+    writeFileSync(c.path, cri('one') + cri('fatal', 'P'));
+    await c.look();
+    for (const path of [c.path, c.link]) rmSync(path);
+    c.move(120_000);
+    t.true(isOpen(c.path));
+    c.move(60_000);
+    t.false(isOpen(c.path));
+    t.deepEqual(await c.look(), ['one', 'fatal']);
+  },
+);
+
+test('a long pause in reading loses no line of a container that is removed just before its end', async (t) => {
   const c = containerLab(t);
   writeFileSync(c.path, cri('one'));
-  for (let round = 0; round < 3; round += 1) {
-    await c.look();
-    c.move(100_000);
-    t.true(isOpen(c.path));
-  }
-  c.move(20_000);
-  t.false(isOpen(c.path));
+  await c.look();
+  c.move(3_600_000);
   appendFileSync(c.path, cri('two'));
+  for (const path of [c.path, c.link]) rmSync(path);
   t.deepEqual(await c.look(), ['one', 'two']);
 });
 
