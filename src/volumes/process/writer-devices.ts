@@ -122,12 +122,12 @@ export class VolumeDevices {
       await this.withdraw(id, true);
       // e2fsck also complains if it cannot read the volume, and then the file system is not at fault.
       if (isFault(error, 'VOLUME_NEEDS_REPAIR') && state === 'serving') throw needsRepairFault(id, error);
-      const now = this.#host.records.get(id);
+      // The cached record may not show the other writer yet, and two nodes would then take the volume from each other.
+      const now = state === 'replaced' ? await this.#host.records.newest(id).catch(() => undefined) : undefined;
       const isOurs = now?.writer === this.#host.node() && now.generation === record.generation;
       // If the copies report a newer generation although no other writer claimed the volume, the record comes from a
       // restored cluster and is older than the copies. Retry with a higher generation.
-      if (state !== 'replaced' || !isOurs || attempt === GENERATIONS_MAX)
-        throw state === 'empty' ? emptyFault(record) : error;
+      if (!isOurs || attempt === GENERATIONS_MAX) throw state === 'empty' ? emptyFault(record) : error;
       await this.serve(wanted, isUsed, attempt + 1);
     }
   }
