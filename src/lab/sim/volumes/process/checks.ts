@@ -170,8 +170,8 @@ async function checkSnapshots(sim: VolumeProcessSim, claim: SimVolumeClaim): Pro
   for (const name of lost) await deleteSimClaimSnapshot(sim, claim, name);
   const names = [...claim.snapshots].toSorted(([, a], [, b]) => a.order - b.order).map(([name]) => name);
   const holders = sim.record(claim.id)!.copies.map(({ node }) => sim.node(node));
-  // A process that has just restarted may have a new port, which the other nodes learn at their next poll.
-  if (names.length > 0 && !sim.isCalm && !sim.setup.hasFixedPorts) await sim.sleep(1000);
+  // A process that has just been restarted or upgraded may have a new port, which the other nodes learn at their next poll.
+  if (names.length > 0 && !sim.setup.hasFixedPorts) await sim.sleep(1000);
   for (const [at, name] of names.entries()) {
     for (const node of new Set([...holders, sim.server()])) {
       if (sim.isAgent(node.name) && !holders.includes(node)) continue;
