@@ -1,5 +1,5 @@
 /** Reading, syncing and deleting the folders of copies, so that neither an error nor a crash is mistaken for missing data. */
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { isFault } from '#src/base/fault.ts';
 
@@ -49,3 +49,13 @@ export const MARKS_FILES = ['regions', 'marks'] as const;
 
 export const deleteVolumeCopyFolder = (disk: VolumeDisk, folder: string): Promise<void> =>
   deleteFolder(disk, folder, ...MARKS_FILES);
+
+/**
+ * Moves a folder durably. After a power cut the copy must not reappear in its old location, because the record has
+ * changed since.
+ */
+export async function moveVolumeCopyFolder(disk: VolumeDisk, from: string, to: string): Promise<void> {
+  await disk.makeFolder(dirname(to));
+  await disk.rename(from, to);
+  for (const path of [dirname(to), dirname(dirname(to)), dirname(from)]) await disk.syncFolder(path);
+}

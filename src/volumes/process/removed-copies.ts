@@ -12,6 +12,7 @@ import { VolumeCopyFiles } from './copy-files.ts';
 import {
   deleteVolumeCopyFolder,
   listFolderIfExists,
+  moveVolumeCopyFolder,
   pathExists,
   undefinedIfFilesDamaged,
   undefinedIfPathMissing,
@@ -44,10 +45,9 @@ export class RemovedVolumeCopies {
       await deleteVolumeCopyFolder(this.#disk, from);
       return;
     }
-    await this.#disk.makeFolder(this.#removed);
     await deleteVolumeCopyFolder(this.#disk, to);
-    await this.#disk.rename(from, to);
-    await this.#disk.setModified(to, nowMs);
+    await this.#disk.setModified(from, nowMs);
+    await moveVolumeCopyFolder(this.#disk, from, to);
   }
 
   /**
@@ -71,8 +71,7 @@ export class RemovedVolumeCopies {
       return false;
     }
     await deleteVolumeCopyFolder(this.#disk, to);
-    await this.#disk.makeFolder(this.#copies);
-    await this.#disk.rename(from, to);
+    await moveVolumeCopyFolder(this.#disk, from, to);
     return true;
   }
 

@@ -2,12 +2,12 @@
  * Volume copies with writes that the volume in use may lack, in volumes/set-aside/ID/NAME. Nothing here is overwritten,
  * and nothing is deleted until an administrator discards it or the volume is deleted.
  */
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { QuarantinedCopyReport } from '#src/volumes/records/messages.ts';
 import { readVolumeCopyIdentity, readVolumeCopyMetadata } from './copy-label.ts';
-import { deleteVolumeCopyFolder, listFolderIfExists, pathExists } from './folders.ts';
+import { deleteVolumeCopyFolder, listFolderIfExists, moveVolumeCopyFolder, pathExists } from './folders.ts';
 import type { VolumeStoragePorts } from './machine.ts';
 
 /** The separator between the time and the cluster id in the name of a set-aside copy. */
@@ -34,7 +34,7 @@ export class QuarantinedVolumeCopies {
    */
   async add(id: string, cluster: string | undefined): Promise<string> {
     const to = join(this.#folder, id, `${new Date(this.#clock.wallMs()).toISOString()}${BY}${cluster ?? ''}`);
-    await move(this.#disk, join(this.#copies, id), to);
+    await moveVolumeCopyFolder(this.#disk, join(this.#copies, id), to);
     return to;
   }
 
@@ -44,7 +44,7 @@ export class QuarantinedVolumeCopies {
 
   /** Makes a set-aside copy this node's active copy. The node must not have one. */
   async takeBack(id: string, name: string): Promise<void> {
-    await move(this.#disk, join(this.#folder, id, name), join(this.#copies, id));
+    await moveVolumeCopyFolder(this.#disk, join(this.#folder, id, name), join(this.#copies, id));
   }
 
   async discard(id: string, name: string): Promise<void> {
@@ -90,14 +90,4 @@ async function describe(disk: VolumeDisk, folder: string, name: string): Promise
   const data = await disk.stat(join(folder, 'data')).catch(() => undefined);
   const facts = await readVolumeCopyMetadata(disk, folder).catch(() => undefined);
   return { name, writtenAt: new Date(data?.modifiedMs ?? 0).toISOString(), usedBytes: data?.usedBytes ?? 0, facts };
-}
-
-/**
- * Moves a folder durably. After a power cut the copy must not reappear in its old location, because the record has
- * changed since.
- */
-async function move(disk: VolumeDisk, from: string, to: string): Promise<void> {
-  await disk.makeFolder(dirname(to));
-  await disk.rename(from, to);
-  for (const path of [dirname(to), dirname(dirname(to)), dirname(from)]) await disk.syncFolder(path);
 }
