@@ -72,7 +72,13 @@ for (const [side, makePair] of [
     const to = pair.destination((await pair.listen({ answererFor: () => answerer })).port);
     const ask = (request: object, node = to.node) =>
       pair.run(collect(pair.caller.askContent({ ...to, node }, request)));
-    t.deepEqual(await ask({ id: 'v' }), { pieces: [piece], result: { request: { id: 'v' } } });
+    const { pieces, result } = await ask({ id: 'v' });
+    // An implementation may or may not allow freeing a piece.
+    t.deepEqual(
+      pieces.map(({ isFreeable: _hint, ...content }) => content),
+      [piece],
+    );
+    t.deepEqual(result, { request: { id: 'v' } });
     await t.throwsAsync(ask({ shallFail: true }), { code: 'VOLUME_FULL' });
     await t.throwsAsync(ask({ id: 'v' }, 'c'), { code: 'VOLUME_LINK' }, 'another node listens at the address');
   });
