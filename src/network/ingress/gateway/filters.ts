@@ -17,6 +17,27 @@ interface Filtering {
   mirrorTo: (reference: BackendReference) => string;
 }
 
+/** The field that holds the settings of each type of filter. Any other type is unknown, and may be a login. */
+const FILTER_FIELDS: ReadonlyMap<string, keyof RouteFilter> = new Map([
+  ['RequestHeaderModifier', 'requestHeaderModifier'],
+  ['ResponseHeaderModifier', 'responseHeaderModifier'],
+  ['RequestRedirect', 'requestRedirect'],
+  ['URLRewrite', 'urlRewrite'],
+  ['RequestMirror', 'requestMirror'],
+  ['CORS', 'cors'],
+  ['ExtensionRef', 'extensionRef'],
+]);
+
+/** Describes the first filter of a rule that cannot be read. Gateway API demands `Accepted=False` for its whole route. */
+export function unknownRouteFilter({ filters = [], backendRefs = [] }: RouteRule<unknown>): string | undefined {
+  for (const filter of [...filters, ...backendRefs.flatMap((backend) => backend.filters ?? [])]) {
+    const field = FILTER_FIELDS.get(filter.type);
+    if (field === undefined) return `filters of type ${filter.type} are not supported`;
+    if (filter[field] === undefined) return `the filter of type ${filter.type} has no field ${field}`;
+  }
+  return undefined;
+}
+
 /**
  * Describes what a rule uses that is not supported; undefined if everything is. Such a rule is never served partially:
  * it responds with 500.

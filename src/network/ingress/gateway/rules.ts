@@ -5,7 +5,12 @@ import type { IngressRoute, RouteBackend, RouteProxySettings } from '../route.ts
 import type { RouteAttachment } from './attach.ts';
 import type { BackendReferenceContext, GatewayBackendPools } from './backends.ts';
 import type { GatewayRejection } from './facts.ts';
-import { backendHeaderChanges, proxySettingsFromRouteRule, unsupportedRouteRuleFeature } from './filters.ts';
+import {
+  backendHeaderChanges,
+  proxySettingsFromRouteRule,
+  unknownRouteFilter,
+  unsupportedRouteRuleFeature,
+} from './filters.ts';
 import { type GatewayListenerState, isListenerServed } from './listeners.ts';
 import { type RankedRouteMatch, rankGrpcMatch, rankHttpMatch } from './matches.ts';
 import { type AnyGatewayRoute, gatewayObjectKey, type RouteRule } from './objects.ts';
@@ -23,6 +28,8 @@ export interface TranslatedRouteRules {
   unresolved: GatewayRejection[];
   /** The reason for each rule that is not served. */
   dropped: string[];
+  /** Set if one of those rules has a filter that cannot be read. */
+  hasUnknownFilter?: true;
 }
 
 /** Translates one Gateway API route into routing table entries, for all its parents. */
@@ -46,7 +53,10 @@ export function translateRouteRules(
       return [gateway, partsOf(rule, asking, backends)] as const;
     });
     const made = new Map(asked);
-    const problem = unsupportedRouteRuleFeature(rule) ?? patternProblem(made.values().next().value?.matches ?? []);
+    const unknown = unknownRouteFilter(rule);
+    if (unknown !== undefined) ruled.hasUnknownFilter = true;
+    const problem =
+      unknown ?? unsupportedRouteRuleFeature(rule) ?? patternProblem(made.values().next().value?.matches ?? []);
     if (problem !== undefined) ruled.dropped.push(`rule ${rule.name ?? i}: ${problem}`);
     for (const place of places) {
       const parts = made.get(gatewayObjectKey(place.state.gateway));

@@ -199,7 +199,8 @@ export function buildRouteStatus(
       ({ controllerName, parentRef }) => controllerName === GATEWAY_CONTROLLER_NAME && isSameParent(parentRef, parent),
     );
     const text = dropped.join('; ');
-    const isUseless = dropped.length > 0 && dropped.length === (route.spec.rules ?? []).length;
+    const isUseless =
+      state?.hasUnknownFilter ?? (dropped.length > 0 && dropped.length === (route.spec.rules ?? []).length);
     const useless = isUseless ? { reason: 'UnsupportedValue', message: text } : undefined;
     const said = [unless('Accepted', refused ?? useless), unless('ResolvedRefs', unresolved[0])];
     if (dropped.length > 0 && !isUseless)

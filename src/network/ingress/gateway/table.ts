@@ -57,7 +57,7 @@ export interface ListenerSetState {
   listeners: GatewayListenerState[];
 }
 
-export interface GatewayRouteState extends Pick<TranslatedRouteRules, 'unresolved' | 'dropped'> {
+export interface GatewayRouteState extends Pick<TranslatedRouteRules, 'unresolved' | 'dropped' | 'hasUnknownFilter'> {
   route: AnyGatewayRoute;
   attachments: RouteAttachment[];
 }

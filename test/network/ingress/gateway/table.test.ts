@@ -398,11 +398,27 @@ const PARENTS: [title: string, objects: Objects, want: string[]][] = [
     },
     ['Accepted ResolvedRefs PartiallyInvalid+UnsupportedValue'],
   ],
+  [
+    'a filter of an unknown type, in one of two rules',
+    { routes: [httpRoute('r', { rules: [{ filters: [{ type: 'Login' }] }, ...to(web).rules] })] },
+    ['Accepted-UnsupportedValue ResolvedRefs'],
+  ],
 ];
 for (const [title, objects, want] of PARENTS)
   test(`a route gets the expected parent status: ${title}`, (t) => {
     const services = [service('web'), service('secure', { appProtocol: 'kubernetes.io/wss' })];
     t.deepEqual(parents({ services, ...objects }), want);
+  });
+
+for (const type of ['Login', 'RequestRedirect'])
+  test(`a rule with a filter of type ${type} that cannot be read keeps its place, and leads to no Pod`, (t) => {
+    const closed = { matches: [{ path: { value: '/admin' } }], filters: [{ type }], backendRefs: [web] };
+    const routes = [httpRoute('r', { rules: [...to(web).rules, closed] })];
+    const { part } = buildGatewayRoutingTable(factsOf({ routes, services: [service('web')] }));
+    t.deepEqual(
+      part.routes.map(({ path, backends }) => `${path.value}/ ${backends.length}`),
+      ['/admin/ 0', '/ 1'],
+    );
   });
 
 test('attachedRoutes counts accepted routes only, also those of a listener that is not served', (t) => {
