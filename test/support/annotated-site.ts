@@ -21,6 +21,7 @@ import { freePort } from './free-port.ts';
 import { agentBefore } from './ingress-agent.ts';
 import { certificate, HOST, pod, podHttp2, portOf, proxyLab, rawPod, say, signed, until } from './ingress-proxy.ts';
 import { type NginxDirectives, startNginx } from './nginx.ts';
+import { revocationListOf } from './revocation-list.ts';
 
 export const VISITOR = '127.0.9.1';
 export const STRANGER = '127.0.9.2';
@@ -95,6 +96,7 @@ async function clientOf(authority: typeof ROOT, chain = ''): Promise<{ cert: str
 
 const CLIENTS = {
   trusted: await clientOf(ROOT),
+  revoked: await clientOf(ROOT),
   foreign: await clientOf(FOREIGN),
   indirect: await clientOf(BRANCH, await crypto.crossSign(ROOT, BRANCH.certificatePem)),
 };
@@ -104,9 +106,12 @@ const [OF_SITE, OF_POD, FALLBACK] = await Promise.all([
   certificate('fallback', ''),
 ]);
 const PASSWORD = `{SHA}${hash('sha1', 'secret', 'base64')}`;
+/** The list that matters is the second. */
+const REVOCATIONS = (await revocationListOf(FOREIGN, [])) + (await revocationListOf(ROOT, [CLIENTS.revoked.cert]));
 const SECRETS: Readonly<Record<string, Record<string, string>>> = {
   tls: { 'tls.crt': OF_SITE.certificatePem, 'tls.key': OF_SITE.keyPem },
   ca: { 'ca.crt': ROOT.certificatePem },
+  'ca-and-list': { 'ca.crt': ROOT.certificatePem, 'ca.crl': REVOCATIONS },
   users: { auth: `ann:${PASSWORD}` },
   'users-by-key': { ann: PASSWORD },
 };
@@ -292,13 +297,14 @@ export async function annotatedSite(t: ExecutionContext) {
       return { site, problems: reports.flatMap(({ problems }) => problems.map(({ message }) => message)) };
     },
 
-    /** Starts nginx with an upstream for each Service. Its folder has the files `users` and `ca.crt`. */
+    /** Starts nginx with an upstream for each Service. Its folder has the files `users`, `ca.crt` and `ca.crl`. */
     async serveByNginx({ service = 'web' }: SiteSpec, directives: NginxDirectives): Promise<Site> {
       const directory = mkdtempSync(join(tmpdir(), 'kt-nginx-'));
       const pemFile = join(directory, 'site.pem');
       writeFileSync(pemFile, `${OF_SITE.certificatePem.trimEnd()}\n${OF_SITE.keyPem}`);
       writeFileSync(join(directory, 'users'), `ann:${PASSWORD}\n`);
       writeFileSync(join(directory, 'ca.crt'), ROOT.certificatePem);
+      writeFileSync(join(directory, 'ca.crl'), REVOCATIONS);
       const upstreams = Object.entries(pods.ports).map(([name, all]) => {
         const servers = all.map((port) => `server ${HOST}:${port} max_fails=0;`).join(' ') || `server ${HOST}:1 down;`;
         return `upstream ${name} { ${name === service ? (directives.upstream ?? '') : ''} ${servers} }`;

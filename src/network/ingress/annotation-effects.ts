@@ -1,6 +1,6 @@
 /** The effects of annotations that are too long for their row in annotation-table.ts. Pure. */
 import type { AnnotatedSettings, AnnotationContext } from './annotation-settings.ts';
-import { parseBasicAuthUsers } from './annotation-values.ts';
+import { parseBasicAuthUsers, parseRevocationLists } from './annotation-values.ts';
 import { isFramingField } from './header-changes.ts';
 import { parseHeaderSnippet } from './header-snippets.ts';
 import type { HeaderEdit, RouteProxySettings } from './route.ts';
@@ -42,12 +42,17 @@ export const requireClientCertificates: Effect<string> = (settings, name, { secr
   const { mode, depth, ...more } = settings.options.clients;
   // Under nginx, the Pod gets these headers from the proxy even then.
   if (mode === 'off') return dropRequestHeaders(settings.handling, ['ssl-client-*']);
-  const authoritiesPem = Buffer.from(secret(name)?.data?.['ca.crt'] ?? '', 'base64').toString();
+  const textOf = (key: string): string => Buffer.from(secret(name)?.data?.[key] ?? '', 'base64').toString();
+  const authoritiesPem = textOf('ca.crt');
+  const lists = textOf('ca.crl');
   if (!authoritiesPem.includes('-----BEGIN CERTIFICATE-----'))
     return close("a Secret in the namespace of the Ingress with certificates in its key 'ca.crt'");
+  const revocationsPem = parseRevocationLists(lists);
+  if (lists !== '' && revocationsPem === undefined)
+    return close("a Secret whose key 'ca.crl' has revocation lists in PEM");
   const id = `${namespace}/${name.split('/').at(-1)}`;
   settings.handling.clients = { trust: id, mode, ...more };
-  settings.clientTrust = { id, authoritiesPem, depth };
+  settings.clientTrust = { id, authoritiesPem, depth, ...(revocationsPem && { revocationsPem }) };
 };
 
 /** A path that allows every origin allows no credentials, because any page could otherwise act on behalf of its visitor. */

@@ -267,7 +267,7 @@ export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<strin
       apply: (s, isOn) => (s.passesTlsThrough = isOn),
     }),
     'auth-tls-secret': row(T.text, {
-      doc: 'a Secret whose `ca.crt` must have signed the certificates of clients',
+      doc: 'a Secret whose `ca.crt` must have signed the certificates of clients, and whose `ca.crl` may revoke some',
       protects: true,
       refersTo: 'Secret',
       apply: requireClientCertificates,

@@ -2,6 +2,7 @@
 import { parseCidr } from '#src/api/cidr.ts';
 import { isIpv6 } from '#src/api/names.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
+import { parseDerElements } from '#src/base/der.ts';
 import { isIpv4 } from '#src/base/ip-numbers.ts';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 import { tryCompileRegexp } from '#src/base/re2.ts';
@@ -160,4 +161,22 @@ export function parseBasicAuthUsers({ data = {} }: Secret, isMap: boolean): Basi
     hashes: Object.fromEntries(known.map(({ user, hash }) => [user, hash])),
     refused: refused.map(({ user }) => user),
   };
+}
+
+/** Splits a text into its certificate revocation lists. Returns undefined if it has none, or one that is damaged. */
+export function parseRevocationLists(text: string): string[] | undefined {
+  const lists = [...text.matchAll(/-----BEGIN X509 CRL-----([\s\w+/=]+)-----END X509 CRL-----/g)];
+  const isWhole = lists.length > 0 && lists.length === text.split('-----BEGIN X509 CRL').length - 1;
+  return isWhole && lists.every(([, base64 = '']) => isSignedDer(base64)) ? lists.map(([pem]) => pem) : undefined;
+}
+
+/** Whether the bytes consist of content, an algorithm and a signature (RFC 5280 §5.1). */
+function isSignedDer(base64: string): boolean {
+  try {
+    const [outer] = parseDerElements(Buffer.from(base64, 'base64'));
+    return outer !== undefined && parseDerElements(outer.content).length === 3;
+  } catch {
+    // The caller reports the list as damaged.
+    return false;
+  }
 }

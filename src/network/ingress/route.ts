@@ -183,6 +183,8 @@ export interface MutualTlsSettings {
   /** The id of a Gateway listener, as for `IngressCertificate`. */
   listener?: string;
   authoritiesPem: string;
+  /** Certificate revocation lists, each in PEM. If there are any, every CA of a client's chain needs a current one. */
+  revocationsPem?: string[];
   /** The maximum number of intermediate certificates between the client's certificate and the CA. */
   depth?: number;
   /** If set, connections of clients without a valid certificate are closed. Otherwise each route decides. */

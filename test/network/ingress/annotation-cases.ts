@@ -407,13 +407,22 @@ export const ANNOTATION_CASES: Readonly<Record<string, AnnotationCase | Annotati
     sees: 'pod.example',
     without: 'fallback',
   },
-  'auth-tls-secret': {
-    value: 'default/ca',
-    probe: status(...EACH_CLIENT),
-    sees: [200, 400, 400],
-    without: [200, 200, 200],
-    nginx: clientsInNginx('on'),
-  },
+  'auth-tls-secret': [
+    {
+      value: 'default/ca',
+      probe: status(...EACH_CLIENT),
+      sees: [200, 400, 400],
+      without: [200, 200, 200],
+      nginx: clientsInNginx('on'),
+    },
+    {
+      value: 'default/ca-and-list',
+      probe: status({ tls: 'trusted' }, { tls: 'revoked' }),
+      sees: [200, 400],
+      without: [200, 200],
+      nginx: clientsInNginx('on', 'ssl_crl ca.crl;'),
+    },
+  ],
   'auth-tls-verify-client': [
     {
       value: 'optional',

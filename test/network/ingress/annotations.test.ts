@@ -73,6 +73,19 @@ test('an invalid value gives an Event that names the annotation, and closes the 
   }
 });
 
+test('a ca.crl that is not in PEM, or is cut off, closes the path', (t) => {
+  const annotations = { [`${NGINX_ANNOTATION_PREFIX}auth-tls-secret`]: 'ca' };
+  const begin = '-----BEGIN X509 CRL-----\n';
+  for (const list of ['0\x06\x05\0\x05\0\x05\0', `${begin}MAYFAAUA\n-----END X509 CRL-----`, `${begin}MAYF`]) {
+    const data = { 'ca.crt': btoa('-----BEGIN CERTIFICATE-----'), 'ca.crl': btoa(list) };
+    const { settings } = readIngressAnnotations(
+      { metadata: { annotations } },
+      { secret: () => ({ metadata: {}, data }) },
+    );
+    t.is(settings.handling.closed, 'auth-tls-secret');
+  }
+});
+
 /** Values that charts use. */
 const TUNING = {
   'proxy-buffering': 'off',

@@ -20,6 +20,7 @@ import {
   routeOf,
   seen,
 } from '#test/support/ingress-proxy.ts';
+import { revocationListOf } from '#test/support/revocation-list.ts';
 
 async function ask(port: number, name: string, host: string, more: ConnectionOptions = {}, ...fields: string[]) {
   const socket = connectSecurely({ port, host: HOST, servername: name, rejectUnauthorized: false, ...more });
@@ -37,13 +38,14 @@ async function clientOf(commonName: string) {
   const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();
   const spec = { publicKeyPem, commonName, usages: ['client' as const], validityDays: 1 };
   const cert = await crypto.issueCertificate(authority, spec);
-  return { authoritiesPem: authority.certificatePem, shown: { cert, key: privateKeyPem } };
+  const revoke = () => revocationListOf(authority, [cert]);
+  return { authoritiesPem: authority.certificatePem, shown: { cert, key: privateKeyPem }, revoke };
 }
 
 async function lab(t: ExecutionContext, handling: RouteProxySettings, trust: Omit<MutualTlsSettings, 'names' | 'id'>) {
   const proxy = await proxyLab(t);
   const clients = handling.clients ?? { trust: 'default/ca', mode: 'on' };
-  await proxy.use({
+  const table = {
     pools: { pods: poolOf([await pod(t, echo)]) },
     routes: [
       routeOf('/', 'pods', { host: 'safe.example', handling: { ...handling, clients } }),
@@ -53,9 +55,13 @@ async function lab(t: ExecutionContext, handling: RouteProxySettings, trust: Omi
       await certificate('safe.example', 'default/safe'),
       await certificate('open.example', 'default/open'),
     ],
-    clientTrusts: [{ id: 'default/ca', names: ['safe.example'], ...trust }],
-  });
-  return proxy;
+  };
+  const useTrust = ({ authoritiesPem, revocationsPem }: typeof trust) => {
+    const given = { authoritiesPem, ...(revocationsPem && { revocationsPem }) };
+    return proxy.use({ ...table, clientTrusts: [{ id: 'default/ca', names: ['safe.example'], ...given }] });
+  };
+  await useTrust(trust);
+  return { ...proxy, useTrust };
 }
 
 test('auth-tls-secret admits only clients with a certificate from the CA, and passes the certificate to the Pod', async (t) => {
@@ -76,6 +82,27 @@ test('auth-tls-secret admits only clients with a certificate from the CA, and pa
     t.regex(await ask(https, 'safe.example', 'safe.example', shown), /^HTTP\/1\.1 400 /);
   t.regex(await ask(https, 'open.example', 'open.example'), /^HTTP\/1\.1 200 /);
   t.regex(await ask(https, 'open.example', 'safe.example', friend.shown), /^HTTP\/1\.1 400 /);
+});
+
+test('a new revocation list ends the open connection of a revoked client, and refuses its next one', async (t) => {
+  const friend = await clientOf('friend');
+  const { https, useTrust } = await lab(t, {}, friend);
+  const options = { port: https, host: HOST, servername: 'safe.example', rejectUnauthorized: false };
+  const kept = connectSecurely({ ...options, ...friend.shown });
+  kept.write('GET / HTTP/1.1\r\nHost: safe.example\r\n\r\n');
+  t.regex(String(await once(kept, 'data')), /^HTTP\/1\.1 200 /);
+  const closed = once(kept.resume(), 'close');
+  await useTrust({ ...friend, revocationsPem: [await friend.revoke()] });
+  await closed;
+  t.regex(await ask(https, 'safe.example', 'safe.example', friend.shown), /^HTTP\/1\.1 400 /);
+});
+
+test('a revocation list that OpenSSL cannot read admits nobody, and leaves other hosts alone', async (t) => {
+  const friend = await clientOf('friend');
+  const revocationsPem = ['-----BEGIN X509 CRL-----\nMAYFAAUABQA=\n-----END X509 CRL-----'];
+  const { https } = await lab(t, {}, { ...friend, revocationsPem });
+  t.regex(await ask(https, 'safe.example', 'safe.example', friend.shown), /^HTTP\/1\.1 400 /);
+  t.regex(await ask(https, 'open.example', 'open.example'), /^HTTP\/1\.1 200 /);
 });
 
 test('auth-tls-verify-client admits a client without a certificate in optional mode, and any certificate when the Pod decides', async (t) => {

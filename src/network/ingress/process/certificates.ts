@@ -8,6 +8,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { createSniCertificateIndex } from '#src/network/ingress/match.ts';
 import { SortedRoutingEntries } from '#src/network/ingress/parts.ts';
 import type { IngressCertificate, MutualTlsSettings, RoutingListener } from '#src/network/ingress/route.ts';
+import { clientVerificationOptions } from './client-certificates.ts';
 import { tlsContextOptions } from './protocol-options.ts';
 
 export interface LoadedTlsCertificate {
@@ -134,7 +135,7 @@ export function createProxyCertificates(hasLegacyCiphers: () => boolean): ProxyC
       const known = asking.get(ready) ?? new WeakMap<MutualTlsSettings, SecureContext>();
       asking.set(ready, known);
       const { certificatePem: cert, keyPem: key } = ready;
-      const made = known.get(trust) ?? createSecureContext({ cert, key, ca: trust.authoritiesPem });
+      const made = known.get(trust) ?? createSecureContext({ cert, key, ...clientVerificationOptions(trust) });
       known.set(trust, made);
       return made;
     },

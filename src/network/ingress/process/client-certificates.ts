@@ -4,7 +4,7 @@
  * same connection gets 421.
  */
 import type { X509Certificate } from 'node:crypto';
-import type { TLSSocket } from 'node:tls';
+import { createSecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
 import type { MutualTlsSettings, RouteProxySettings } from '#src/network/ingress/route.ts';
 import type { LocalProxyReply } from './answers.ts';
 import { type ClientCertificateInfo, type ConnectionOrigin, headerField, type ProxyRequest } from './downstream.ts';
@@ -12,6 +12,21 @@ import { redirectTo } from './redirects.ts';
 
 /** Formats a distinguished name with its parts in reverse order, as nginx does (RFC 2253). */
 const nameOf = (lines: string): string => lines.split('\n').toReversed().join(',');
+
+/** Returns the options with which a handshake verifies a client. If OpenSSL cannot read a revocation list, no client is valid. */
+export function clientVerificationOptions({
+  authoritiesPem,
+  revocationsPem: crl,
+}: MutualTlsSettings): SecureContextOptions {
+  if (crl === undefined) return { ca: authoritiesPem };
+  try {
+    createSecureContext({ ca: [], crl });
+    return { ca: authoritiesPem, crl };
+  } catch {
+    // The access log has each refusal.
+    return { ca: [] };
+  }
+}
 
 /** Reads the result of a handshake in which the client was asked for a certificate. */
 export function readClientCertificate(socket: TLSSocket, { id, depth = 1 }: MutualTlsSettings): ClientCertificateInfo {

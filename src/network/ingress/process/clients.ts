@@ -13,6 +13,8 @@ export interface ProxyClientConnections {
   check(nowMs: number): void;
   /** Closes the connections of one port, or of all ports, once their current requests have finished. */
   finish(door?: number): void;
+  /** Closes, in the same way, the connections whose clients were verified against one of these MutualTlsSettings. */
+  finishVerifiedBy(trusts: ReadonlySet<string>): void;
   /** Tells each HTTP/1 client, in its next response, to reconnect. */
   drain(): void;
   readonly isBusy: boolean;
@@ -64,6 +66,11 @@ export function createClientConnections(context: ClientConnectionContext): Proxy
     finish(door) {
       clients.each((client) => {
         if (door === undefined || client.origin.door === door) client.finish();
+      });
+    },
+    finishVerifiedBy(trusts) {
+      clients.each((client) => {
+        if (trusts.has(client.origin.client?.trust ?? '')) client.finish();
       });
     },
     drain() {

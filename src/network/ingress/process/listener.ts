@@ -16,7 +16,7 @@ import type { ConnectionOrigin, NoteRefusal } from './downstream.ts';
 import type { AgentTrust } from './agent-trust.ts';
 import type { BalancedEndpoint } from './balance.ts';
 import type { LoadedTlsCertificate } from './certificates.ts';
-import { readClientCertificate } from './client-certificates.ts';
+import { clientVerificationOptions, readClientCertificate } from './client-certificates.ts';
 import { type ClientQuotas, TOO_MANY_CONNECTIONS } from './client-quotas.ts';
 import { readConnectionPreface } from './connection-preface.ts';
 import { coarseClock } from './pod-link.ts';
@@ -130,7 +130,7 @@ export class ProxyPort {
   /** Sets the certificate for clients that send no server name (SNI). */
   #show(server: SecureServer, { certificatePem, keyPem }: LoadedTlsCertificate): void {
     const trust = server === this.#asking ? this.#options.trustFor(this.port, '') : undefined;
-    const ca = trust === undefined ? {} : { ca: trust.authoritiesPem };
+    const ca = trust === undefined ? {} : clientVerificationOptions(trust);
     // This call resets every option that it does not name.
     const options = this.#contextOptions(server === this.#asking);
     server.setSecureContext({ ...options, cert: certificatePem, key: keyPem, ...ca });

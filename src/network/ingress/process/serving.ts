@@ -162,8 +162,13 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
       handler.put(key, now, before);
     for (const { key, now } of applyRoutingEntryChanges(held.certificates, change.certificates))
       certificates.put(key, now);
-    for (const { key, now } of applyRoutingEntryChanges(held.clientTrusts, change.clientTrusts))
+    const outdated = new Set<string>();
+    for (const { key, now, before } of applyRoutingEntryChanges(held.clientTrusts, change.clientTrusts)) {
       certificates.putTrust(key, now);
+      if (before !== undefined && JSON.stringify(before) !== JSON.stringify(now)) outdated.add(before.id);
+    }
+    // A certificate is verified only in the handshake, so a revoked client could stay as long as its connection.
+    if (outdated.size > 0) clients.finishVerifiedBy(outdated);
     for (const { key, now } of applyRoutingEntryChanges(held.pools, change.pools)) {
       if (now?.external === undefined) continue;
       hasNames = true;
