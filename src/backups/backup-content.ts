@@ -60,11 +60,6 @@ export class BackupContent {
     this.#earlier = earlier;
   }
 
-  /** The error that kept the snapshots of earlier backups from being removed. */
-  get trouble(): string | undefined {
-    return this.#taken.find(({ trouble }) => trouble !== undefined)?.trouble;
-  }
-
   get #taken(): BackupVolumeSnapshots[] {
     return this.#snapshots.filter((one) => typeof one !== 'string');
   }

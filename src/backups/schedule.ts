@@ -67,8 +67,11 @@ const REHEARSAL_MS = 45 * 60_000;
 const CHECK_TIMEOUT_MS = 10 * 60_000;
 /** How often the last backup is looked for. Requests to a bucket cost money, and its content takes many requests. */
 const CHECK_EVERY_MS = { directory: 0, bucket: 60_000, content: 3_600_000 };
+const CLEANUP_EVERY_MS = 3_600_000;
 
 const DAILY: BackupSettings = { schedule: '@daily', timeZone: 'UTC' };
+
+type BackgroundWork = 'rehearsal' | 'check' | 'cleanup';
 
 interface BackupAttempt {
   outcome?: BackupStatusRecord;
@@ -89,6 +92,8 @@ export interface BackupScheduleOptions {
   wire: Peers;
   parse: (text: string) => unknown;
   coverage: () => Promise<BackupCoverage>;
+  /** Removes the snapshots that backups have left, while there is no schedule. Returns the first failure. */
+  removeSnapshots?: () => Promise<string | undefined>;
   /**
    * Reports the time of the last successful backup or, if there is none yet, the time at which backups were first
    * configured.
@@ -150,7 +155,9 @@ class LeaderSchedule {
   readonly #status: BackupStatusWriter;
   readonly #rereader: Client;
   /** The work that runs beside the polls, because it can take minutes. */
-  readonly #running = new Set<'rehearsal' | 'check'>();
+  readonly #running = new Set<BackgroundWork>();
+  /** When the snapshots of backups were last removed, on the monotonic clock. */
+  #cleanedMs = -Infinity;
   /** When the last backup's file, and its content, were last looked for, on the monotonic clock. */
   readonly #checkedMs = { file: -Infinity, content: -Infinity };
 
@@ -193,8 +200,10 @@ class LeaderSchedule {
       reportBackupProblems(log.problems, {}, clock.wallMs());
       reportNext(0);
       reportVolumes([], 0);
+      this.#startOnce('cleanup', () => this.#removeSnapshots());
       return await this.#status.amend(() => ({}));
     }
+    this.#cleanedMs = -Infinity;
     const stored = this.#checkSettings(section.text);
     const due = dueBackup(before, stored, clock.wallMs());
     const { settings } = stored;
@@ -315,7 +324,7 @@ class LeaderSchedule {
     }
   }
 
-  #startOnce(name: 'rehearsal' | 'check', work: () => Promise<void>): void {
+  #startOnce(name: BackgroundWork, work: () => Promise<void>): void {
     if (this.#running.has(name)) return;
     this.#running.add(name);
     void work()
@@ -323,6 +332,15 @@ class LeaderSchedule {
         this.#options.log.debug(`failed to save the result of a backup ${name}`, { error: errorMessageOf(error) }),
       )
       .finally(() => this.#running.delete(name));
+  }
+
+  /** With a schedule, each attempt does this. */
+  async #removeSnapshots(): Promise<void> {
+    const { clock, log, removeSnapshots } = this.#options;
+    if (clock.monotonicMs() - this.#cleanedMs < CLEANUP_EVERY_MS) return;
+    this.#cleanedMs = clock.monotonicMs();
+    const error = await removeSnapshots?.();
+    if (error !== undefined) log.warn('failed to remove the snapshots of earlier backups', { error });
   }
 
   /** Records whether the last backup is still there. Without an answer, an earlier finding stands. */

@@ -10,12 +10,13 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { findCurrentMember } from '#src/cluster/member-names.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import type { VolumeView } from '#src/volumes/record.ts';
+import type { VolumeSnapshotRecord, VolumeView } from '#src/volumes/record.ts';
 import type { VolumeContentClient } from '#src/volumes/records/volume-content.ts';
 import {
   backupContentFolder,
   backupSnapshotName,
   backupSnapshotTakenAtMs,
+  formatBackupTimestamp,
   indexNameOf,
   RESTORE_REHEARSAL_NAMESPACE,
 } from './backup-names.ts';
@@ -28,10 +29,18 @@ import type { S3Credentials } from './s3-signature.ts';
 import type { BackupContentKey, CompressionCodec } from './sealed-files.ts';
 import { isRestorePlaceholderClaim } from './set-aside.ts';
 import { backupPlaceOf, type S3Settings } from './settings.ts';
+import {
+  askForSnapshotsInUse,
+  holdsData,
+  idleSnapshotsAmong,
+  type SnapshotInUse,
+  SNAPSHOTS_IN_USE_RPC,
+} from './snapshot-owners.ts';
 import type { BackupFileStore } from './target.ts';
 import { UploadQueue } from './upload-queue.ts';
 import { fillVolumeFromBackup, findVolumeBackupContent, type VolumeRestoreSource } from './volume-reader.ts';
 import {
+  findResumableSnapshots,
   isUsableSnapshot,
   newUploadAttemptId,
   type TakenSnapshot,
@@ -88,8 +97,6 @@ export interface BackupVolumeSnapshots {
   /** The local-path directories. They have no snapshot; their files are read when they are uploaded. */
   directories: BackupCoverage['directories'];
   failed: VolumeSaveOutcome[];
-  /** The error that prevented the removal of earlier backups' snapshots. */
-  trouble?: string | undefined;
 }
 
 export interface VolumeSaveOutcome {
@@ -120,6 +127,7 @@ export interface VolumeBackupOptions {
   peers: Peers;
   coverage: () => Promise<BackupCoverage>;
   membership: RaftMembership;
+  otherServers?: () => string[];
   ports: Pick<Ports, 'crypto' | 'clock' | 'random'>;
   compression: CompressionCodec | undefined;
   content: BackedUpVolumeContent | undefined;
@@ -138,15 +146,62 @@ export function createVolumeBackupService(options: VolumeBackupOptions): VolumeB
     const { s3, credentials, ...task } = payload as UploadTask & BucketAccess;
     return await service.uploadHere(options.openPlace(backupPlaceOf({ s3 }, credentials)), task);
   });
+  options.wire.onRequest(SNAPSHOTS_IN_USE_RPC, async () => service.snapshotsInUseHere);
   return service;
 }
 
 export class VolumeBackupService {
   readonly #options: VolumeBackupOptions;
   readonly #uploads = new UploadQueue();
+  /** The names of the snapshots that the running attempt has taken. A server runs one attempt at a time. */
+  readonly #attempted = new Set<string>();
+  /** The names of this server's snapshots of which no upload has begun, so that the place cannot need them. */
+  readonly #unsent = new Set<string>();
 
   constructor(options: VolumeBackupOptions) {
     this.#options = options;
+  }
+
+  get snapshotsInUseHere(): SnapshotInUse[] {
+    return [...[...this.#attempted].map((name) => ({ name })), ...this.#uploads.snapshots];
+  }
+
+  /** Gives up the snapshots that `takeSnapshots` has taken. Those that an upload still reads keep that owner. */
+  endAttempt(): void {
+    this.#attempted.clear();
+  }
+
+  /**
+   * Removes the snapshots of backups that have no owner (snapshot-owners.ts). Without a place, no upload can resume.
+   * Returns the first failure; the next call tries again.
+   */
+  async reconcileSnapshots(place?: BackupFileStore): Promise<string | undefined> {
+    const unsent = this.#unsent.difference(this.#attempted);
+    let isPlaceAway = false;
+    const findResumable = async (volume: string, snapshots: VolumeSnapshotRecord[]): Promise<string[]> => {
+      if (place === undefined || snapshots.length === 0) return [];
+      const store = this.#storeOf(place, this.#folderOf(volume));
+      const time = formatBackupTimestamp(this.#options.ports.clock.wallMs());
+      const found = isPlaceAway
+        ? undefined
+        : await findResumableSnapshots(store, snapshots, time).catch(() => undefined);
+      isPlaceAway = found === undefined;
+      // An outage must not end an upload that has run for days. That upload has the oldest snapshot.
+      return found ?? [snapshots[0]!.id];
+    };
+    let trouble: string | undefined;
+    for (const view of (await this.#options.list()).filter(({ snapshots = 0 }) => snapshots > 0))
+      try {
+        const idle = await this.#findIdleSnapshots(view);
+        const sent = isClaimed(view) ? idle.filter((one) => holdsData(one) && !unsent.has(one.id)) : [];
+        const resumable = await findResumable(view.id, sent);
+        for (const { id } of idle) if (!resumable.includes(id)) await this.#content().drop(view.id, id);
+      } catch (error) {
+        if (!isFault(error, 'VOLUME_UNKNOWN'))
+          trouble ??= `failed to delete a backup's snapshot of ${view.id}: ${errorMessageOf(error)}`;
+      }
+    for (const name of unsent) this.#unsent.delete(name);
+    return trouble;
   }
 
   async claimed(): Promise<ClaimedVolume[]> {
@@ -156,11 +211,12 @@ export class VolumeBackupService {
   /** Snapshots the wanted ones of the volumes that claims use, at nearly the same moment. */
   async takeSnapshots(isWanted: (id: string) => boolean = () => true): Promise<BackupVolumeSnapshots> {
     const views = await this.#options.list();
-    const trouble = await this.#dropBackupSnapshots(views.filter((view) => !isClaimed(view)));
     const waiting = views.filter((view) => isBackedUp(view) && isWanted(view.id));
     const volumes: BackupVolumeSnapshots['volumes'] = [];
     const failed: VolumeSaveOutcome[] = [];
     const name = backupSnapshotName(this.#options.ports.clock.wallMs());
+    this.#attempted.add(name);
+    this.#unsent.add(name);
     const work = async (): Promise<void> => {
       for (let view = waiting.shift(); view !== undefined; view = waiting.shift())
         try {
@@ -174,7 +230,7 @@ export class VolumeBackupService {
     await Promise.all(Array.from({ length: SNAPSHOTS_AT_ONCE }, work));
     const { directories } = await this.#options.coverage();
     const claimed = claimedAmong(views, directories);
-    return { claimed, volumes, failed, trouble, directories: directories.filter(({ id }) => isWanted(id)) };
+    return { claimed, volumes, failed, directories: directories.filter(({ id }) => isWanted(id)) };
   }
 
   /** Uploads the volumes, and resumes where an earlier call was interrupted. Failures are in the result. */
@@ -184,7 +240,7 @@ export class VolumeBackupService {
     time: string;
     taken: BackupVolumeSnapshots;
   }): Promise<VolumeSaveOutcome[]> {
-    const { wire, clusterId, ownKey, ports } = this.#options;
+    const { wire } = this.#options;
     const { place, bucket, time, taken } = to;
     const outcomes = [...taken.failed];
     const note = (id: string, upload: Promise<UploadedVolume>): Promise<unknown> =>
@@ -192,12 +248,11 @@ export class VolumeBackupService {
         (uploaded) => outcomes.push({ id, uploaded }),
         (error: unknown) => outcomes.push({ id, failure: errorMessageOf(error) }),
       );
-    const { clusterKey, keyId } = ownKey();
-    const folderOf = (id: string): Pick<UploadTask, 'folder' | 'key'> => ({
-      folder: `${backupContentFolder(clusterId, 'volumes')}/${id}`,
-      key: deriveVolumeBackupKey(clusterKey, keyId, id, ports.crypto),
-    });
+    // The key may be rotated meanwhile, and a restore opens all volumes of a backup with one key.
+    const ownKey = this.#options.ownKey();
+    const folderOf = (id: string): Pick<UploadTask, 'folder' | 'key'> => this.#folderOf(id, ownKey);
     for (const view of taken.volumes) {
+      this.#unsent.delete(view.snapshot.name);
       const task: UploadTask = { volume: view.id, ...folderOf(view.id), time, snapshot: view.snapshot };
       const uploader = bucket === undefined ? wire.self : this.#chooseUploader(view);
       const isHere = bucket === undefined || uploader === wire.self;
@@ -214,7 +269,8 @@ export class VolumeBackupService {
   /** Uploads a volume from this node. */
   async uploadHere(place: BackupFileStore, task: UploadTask): Promise<UploadedVolume> {
     const context = { ...this.#options.ports, store: this.#storeOf(place, task), content: this.#content() };
-    return await this.#uploads.run(task.volume, () => this.#whileLinkBreaks(() => uploadVolume(context, task)));
+    const snapshot = { volume: task.volume, name: task.snapshot.name };
+    return await this.#uploads.run(snapshot, () => this.#whileLinkBreaks(() => uploadVolume(context, task)));
   }
 
   /** Returns the names of a volume's snapshots that an upload can read or build on. */
@@ -281,25 +337,38 @@ export class VolumeBackupService {
     }
   }
 
+  #folderOf(id: string, { clusterKey, keyId } = this.#options.ownKey()): Pick<UploadTask, 'folder' | 'key'> {
+    const { clusterId, ports } = this.#options;
+    return {
+      folder: `${backupContentFolder(clusterId, 'volumes')}/${id}`,
+      key: deriveVolumeBackupKey(clusterKey, keyId, id, ports.crypto),
+    };
+  }
+
   #storeOf(place: BackupFileStore, { folder, key }: Pick<UploadTask, 'folder' | 'key'>): VolumeBackupStore {
     return { place, folder, key, crypto: this.#options.ports.crypto, compression: this.#options.compression };
   }
 
-  /**
-   * Drops the backup snapshots of unclaimed volumes, because the deletion of a volume waits until its last snapshot is
-   * dropped. Returns the first failure; the next backup tries again.
-   */
-  async #dropBackupSnapshots(views: readonly VolumeView[]): Promise<string | undefined> {
-    let trouble: string | undefined;
-    for (const { id: volume } of views.filter(({ snapshots = 0 }) => snapshots > 0))
-      try {
-        for (const { id } of await this.#content().list(volume))
-          if (backupSnapshotTakenAtMs(id) !== undefined) await this.#content().drop(volume, id);
-      } catch (error) {
-        if (!isFault(error, 'VOLUME_UNKNOWN'))
-          trouble ??= `failed to delete a backup's snapshot of ${volume}: ${errorMessageOf(error)}`;
-      }
-    return trouble;
+  async #snapshotsInUse(): Promise<SnapshotInUse[]> {
+    const { wire, otherServers } = this.#options;
+    return [...(await askForSnapshotsInUse(wire, otherServers?.() ?? [])), ...this.snapshotsInUseHere];
+  }
+
+  async #backupSnapshotsOf(volume: string): Promise<VolumeSnapshotRecord[]> {
+    return (await this.#content().list(volume)).filter(({ id }) => backupSnapshotTakenAtMs(id) !== undefined);
+  }
+
+  /** Returns the backups' snapshots of a volume that no running work uses, apart from the last released one. */
+  async #findIdleSnapshots(view: VolumeView): Promise<VolumeSnapshotRecord[]> {
+    const listed = await this.#backupSnapshotsOf(view.id);
+    // The deletion of a volume waits until its last snapshot is dropped.
+    if (!isClaimed(view)) return listed;
+    if (idleSnapshotsAmong(listed, view.id, []).length === 0) return [];
+    // The order matters. Work claims a snapshot before it takes it, so the owner of each listed one is in the answers. And
+    // an upload that has ended before the answers has released its snapshot, which the second listing shows.
+    const inUse = await this.#snapshotsInUse();
+    const idle = idleSnapshotsAmong(await this.#backupSnapshotsOf(view.id), view.id, inUse);
+    return idle.filter(({ id }) => listed.some((one) => one.id === id));
   }
 
   /** Chooses a server with an in-sync copy of the volume, preferably its writer, or else this node. */

@@ -98,6 +98,22 @@ async function olderSnapshots(
   );
 }
 
+/**
+ * Returns the names of those of the snapshots that the next upload will use: the one whose upload it resumes, and the one
+ * that it builds on, if that could not be released. `time` is the present, as a backup's timestamp.
+ */
+export async function findResumableSnapshots(
+  store: VolumeBackupStore,
+  snapshots: readonly VolumeSnapshotRecord[],
+  time: string,
+): Promise<string[]> {
+  const names = await store.place.names(store.folder);
+  const begun = snapshots.findLast(({ id }) => checkpointsAmong(names, id).length > 0);
+  const index = await findIndexOf(store, snapshots, time);
+  const base = index === undefined ? undefined : await readVolumeBackupIndexHeader(store, index);
+  return [begun?.id, base?.cut].filter((name) => name !== undefined);
+}
+
 /** Returns the number of bytes that it has sent. */
 async function finishInterruptedUpload(context: VolumeUploadContext, upload: VolumeUpload): Promise<number> {
   const { store } = context;

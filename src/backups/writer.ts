@@ -89,7 +89,8 @@ export interface BackupWriterOptions extends BackupContentSources {
   crypto: Crypto;
   compression: ReadBackContext['compression'];
   otherServers?: () => string[];
-  volumes: BackupContentSources['volumes'] & Pick<VolumeBackupService, 'snapshotsOf'>;
+  volumes: BackupContentSources['volumes'] &
+    Pick<VolumeBackupService, 'snapshotsOf' | 'reconcileSnapshots' | 'endAttempt'>;
 }
 
 export function serveBackupWriteRequests(options: BackupWriterOptions): void {
@@ -132,7 +133,7 @@ class BackupWriter {
       await this.#running.written.catch(() => undefined);
     this.#running ??= {
       settings,
-      written: this.#write(request).finally(() => {
+      written: this.#attempt(request).finally(() => {
         this.#running = undefined;
         this.#turns.end();
       }),
@@ -195,13 +196,26 @@ class BackupWriter {
     }
   }
 
-  async #write(request: BackupWriteRequest): Promise<WrittenBackup> {
+  /** Writes a backup. However that ends, no snapshot without an owner is left before or after it. */
+  async #attempt(request: BackupWriteRequest): Promise<WrittenBackup> {
+    const { volumes, openPlace } = this.#options;
+    const isWithData = await this.#isOnDataDisk(request);
+    const target = openPlace(backupPlaceOf(request.settings, request.credentials));
+    const reconcile = (): Promise<string | undefined> => volumes.reconcileSnapshots(target).catch(errorMessageOf);
+    await reconcile();
+    const [outcome] = await Promise.allSettled([this.#write(target, request)]);
+    volumes.endAttempt();
+    const left = await reconcile();
+    if (outcome.status === 'rejected') throw outcome.reason;
+    const trouble = outcome.value.trouble ?? left;
+    return { ...outcome.value, isWithData, ...(trouble !== undefined && { trouble }) };
+  }
+
+  async #write(target: BackupTarget, request: BackupWriteRequest): Promise<WrittenBackup> {
     const options = this.#options;
     const { clock, clusterId, openPlace } = options;
     const { settings, credentials } = request;
-    const isWithData = await this.#isOnDataDisk(request);
     const place = backupPlaceOf(settings, credentials);
-    const target = openPlace(place);
     // Read first, so that this backup already replaces what is damaged.
     const unread = await this.#readBackDueFiles(target, request).catch(errorMessageOf);
     await this.#turns.beginWriting(target.place);
@@ -227,16 +241,13 @@ class BackupWriter {
     });
     this.#lastTakenMs = written.takenAtMs;
     const { warnings = [], notes } = await this.#reviewPlace(target, written);
-    const trouble = written.trouble ?? content.trouble;
     const time = formatBackupTimestamp(written.takenAtMs);
     return {
       ...written,
       ...summary,
-      isWithData,
       warnings: [...warnings, ...(typeof unread === 'string' ? [`older files were not read back: ${unread}`] : [])],
       address: backupAddressOf(place),
       ...(notes && { notes }),
-      ...(trouble !== undefined && { trouble }),
       ...(pruned && { kept: summarizeKeptBackups(pruned, { clusterId, time, nowMs: clock.wallMs() }) }),
       ...(this.#readBack && { readBack: this.#readBack }),
     };

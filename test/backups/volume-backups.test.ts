@@ -21,9 +21,9 @@ test('a backup snapshot left unfinished by a crash is removed from a deleted vol
     list: () => Promise.resolve([{ id: 'pvc-1', snapshots: 2 }]),
     coverage: () => Promise.resolve({ directories: [] }),
   } as never);
-  t.regex((await work.takeSnapshots()).trouble ?? '', /snapshot of pvc-1: no leader$/);
+  t.regex((await work.reconcileSnapshots()) ?? '', /snapshot of pvc-1: no leader$/);
   isRefused = false;
-  t.is((await work.takeSnapshots()).trouble, undefined);
+  t.is(await work.reconcileSnapshots(), undefined);
   t.deepEqual(
     record.snapshots.map(({ id }) => id),
     ['monday'],

@@ -28,7 +28,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { LoadedImage } from '#src/client/loaded-images.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import type { VolumeView } from '#src/volumes/record.ts';
+import type { VolumeSnapshotRecord, VolumeView } from '#src/volumes/record.ts';
 import { chunked } from '#test/support/image-archives.ts';
 import { compression, crypto } from './memory-place.ts';
 import { hurriedClock } from './s3-answers.ts';
@@ -50,7 +50,8 @@ export class WriterLab {
   readonly lost = new Set<number>();
   /** The cluster's loaded images, by digest. An image without an archive is on no node. */
   readonly archives = new Map<string, Buffer | undefined>();
-  readonly #snapshots = new Map<string, Pages>();
+  readonly snapshots = new Map<string, Pages>();
+  readonly released = new Set<string>();
   readonly #handlers = new Map<string, (from: string, payload: unknown) => Promise<unknown>>();
   readonly request: BackupWriteRequest;
   readonly #volumes: VolumeBackupService;
@@ -77,7 +78,11 @@ export class WriterLab {
       coverage: () => Promise.resolve({ directories: [], replicated: [], uncovered: [] }),
       content: this.#content(),
       list: () =>
-        Promise.resolve(this.hasVolume ? [{ id: 'pvc-1', claim: 'shop/db', copies: [] } as unknown as VolumeView] : []),
+        Promise.resolve(
+          this.hasVolume
+            ? [{ id: 'pvc-1', claim: 'shop/db', copies: [], snapshots: this.snapshots.size } as unknown as VolumeView]
+            : [],
+        ),
       remove: () => Promise.resolve(),
     });
     this.#images = new ImageBackups({
@@ -152,13 +157,19 @@ export class WriterLab {
   }
 
   #content(): BackedUpVolumeContent {
-    const snapshots = this.#snapshots;
-    const recordOf = (id: string): never => ({ id, at: '', bytes: 2 ** 30, nodes: ['a'] }) as never;
+    const { snapshots, released } = this;
+    const recordOf = (id: string): VolumeSnapshotRecord => ({
+      id,
+      at: '',
+      bytes: 2 ** 30,
+      nodes: ['a'],
+      ...(released.has(id) && { isReleased: true }),
+    });
     return {
       snapshot: (_volume, name) => Promise.resolve((snapshots.set(name, new Map(this.pages)), recordOf(name))),
       list: () => Promise.resolve(this.hasVolume ? [...snapshots.keys()].map(recordOf) : []),
       drop: (_volume, name) => Promise.resolve(void snapshots.delete(name)),
-      release: () => Promise.resolve(),
+      release: (_volume, name) => Promise.resolve(void released.add(name)),
       read: ({ name, since = '' }) => {
         if ((this.brokenReads -= 1) >= 0) throw new Fault('VOLUME_LINK', 'the connection has ended', 'later');
         const changed = [...snapshots.get(name)!].filter(([page, value]) => snapshots.get(since)?.get(page) !== value);

@@ -79,6 +79,10 @@ export function createServerBackups(
     const { clusterKey } = keyringForStoreState(own.keys, replica.store);
     return { clusterKey, keyId: clusterKeyIdOf(clusterKey) };
   }
+  function otherServers(): string[] {
+    const { voters, learners } = replica.members.status();
+    return [...voters, ...learners].filter((member) => member !== wire.self);
+  }
   const volumeBackups = createVolumeBackupService({
     wire,
     peers,
@@ -87,6 +91,7 @@ export function createServerBackups(
     clusterId,
     openPlace,
     ownKey,
+    otherServers,
     membership: replica.members,
     content: volumes.content,
     compression: host.compression,
@@ -117,10 +122,7 @@ export function createServerBackups(
     crypto: ports.crypto,
     compression: host.compression,
     keys: () => allClusterKeys(own.keys),
-    otherServers() {
-      const { voters, learners } = replica.members.status();
-      return [...voters, ...learners].filter((member) => member !== wire.self);
-    },
+    otherServers,
   });
   const restores = new RestoreService({
     wire,
@@ -148,6 +150,7 @@ export function createServerBackups(
     parse,
     coverage,
     membership: replica.members,
+    removeSnapshots: () => volumeBackups.reconcileSnapshots(),
     reportVolumes: createVolumeBackupGauges(metrics),
     reportNext: (atMs) => metrics.gauge(...NEXT_BACKUP_TIME_GAUGE).set({}, atMs / 1000),
     reportLast(atMs) {

@@ -13,6 +13,7 @@ import {
   type VolumeSnapshotRecord,
 } from '#src/volumes/record.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { requireRoomForSnapshot } from '#src/volumes/snapshot-limit.ts';
 import type { NewVolumeSnapshotInfo } from './snapshot-heads.ts';
 import { LOST_BLOCKS_TRAVEL } from './snapshot-healing.ts';
 import type { VolumesProcess } from './process.ts';
@@ -45,7 +46,6 @@ export interface VolumeContentRequest {
 const WRITES_MAX = 8;
 const FLUSH_BYTES = 32 * VOLUME_REGION_BYTES;
 const PAGE_BYTES = 4096;
-const SNAPSHOTS_MAX = 256;
 
 /** Returns the handler for content requests. `agent` is the name of the requesting node, if it is an agent. */
 export const createVolumeContentHandler = (process: VolumesProcess, agent: string | undefined): VolumeContentHandler =>
@@ -135,12 +135,7 @@ async function takeLocally(process: VolumesProcess, served: ServedVolume, name: 
   // Volume copies delete snapshots that the volume record does not list, so the snapshot's name is recorded first.
   const record = await process.records.change(id, (now) => {
     if (findIn(now, name) !== undefined) return undefined;
-    if (now.snapshots.length >= SNAPSHOTS_MAX)
-      throw new Fault(
-        'VOLUME_CUTS',
-        `the volume ${id} has ${SNAPSHOTS_MAX} snapshots, which is the limit: delete some`,
-        'never',
-      );
+    requireRoomForSnapshot(now, name);
     const snapshot = { id: name, at: new Date(process.clock.wallMs()).toISOString(), bytes: now.bytes };
     return { ...now, snapshots: [...now.snapshots, snapshot] };
   });

@@ -21,6 +21,7 @@ export const BACKUP_RULES = {
   lastStates: 'Last states stay',
   recovery: 'Recovery',
   reported: 'Age is reported',
+  snapshots: 'Snapshots are bounded',
 } as const;
 
 /** A state of a volume that is older than its backup by more than this was taken for an earlier backup. */

@@ -175,6 +175,7 @@ export class SimBackupCluster {
       clusterId: this.id,
       compression: SIM_PAGE_COMPRESSION,
       ownKey: () => SIM_BACKUP_KEY,
+      otherServers: () => SIM_BACKUP_SERVERS.filter((other) => other !== name),
       coverage: async () => ({
         directories: [],
         uncovered: [],
@@ -199,7 +200,6 @@ export class SimBackupCluster {
       chunks: () => this.#backupChunks(server),
       placeOf: undefined,
       keys: () => [CLUSTER_KEY],
-      otherServers: () => SIM_BACKUP_SERVERS.filter((other) => other !== name),
     });
     createBackupSchedule({
       ...shared,

@@ -9,6 +9,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeSnapshotRecord, VolumeView } from '#src/volumes/record.ts';
+import { requireRoomForSnapshot } from '#src/volumes/snapshot-limit.ts';
 
 const PAGE_BYTES = 4096;
 const REGION_PAGES = 256;
@@ -45,9 +46,11 @@ export class SimBackedUpVolumes {
   readonly #nowMs: () => number;
   /** True for a volume process of an earlier release, which fails on a lost block in either snapshot. */
   readonly #isEarlierRelease: boolean;
+  readonly #snapshotsMax: number | undefined;
   #writes = 0;
 
-  constructor(nowMs: () => number, isEarlierRelease: boolean) {
+  constructor(nowMs: () => number, isEarlierRelease: boolean, snapshotsMax?: number) {
+    this.#snapshotsMax = snapshotsMax;
     this.#nowMs = nowMs;
     this.#isEarlierRelease = isEarlierRelease;
   }
@@ -106,6 +109,8 @@ export class SimBackedUpVolumes {
     return {
       snapshot: async (id, name) => {
         const volume = reachable(await recorded(id));
+        const snapshots = [...volume.snapshots.values()].map(({ record }) => record);
+        if (!volume.snapshots.has(name)) requireRoomForSnapshot({ id, snapshots }, name, this.#snapshotsMax);
         const at = new Date(clock.wallMs()).toISOString();
         const snapshot = volume.snapshots.getOrInsertComputed(name, () => ({
           record: { id: name, at, bytes: volume.pages.length * PAGE_BYTES, nodes: [volume.writer] },

@@ -13,7 +13,7 @@ import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { type SimHost, SynchronousSimRunner } from '#src/lab/sim/engine.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import { booleanValidator, enumValidator } from '#src/base/validators.ts';
+import { booleanValidator, enumValidator, integerRangeValidator, optionalValidator } from '#src/base/validators.ts';
 import {
   assertGuarantee,
   createModelBasedWorld,
@@ -63,6 +63,8 @@ interface BackupSizes {
   /** True if the first volume needs several packs. */
   isLarge: boolean;
   hasEarlierVolumeProcess: boolean;
+  /** A lower limit on a volume's snapshots than the shipped one, so that a short outage reaches it. */
+  snapshotsMax?: number;
 }
 
 const MINUTE_MS = 60_000;
@@ -88,11 +90,15 @@ const RETENTIONS: Partial<BackupSettings>[] = [
 const POLLS_PER_BACKUP = 4;
 const PAGES = { small: 48, large: 4200 };
 const CLAIMS_MAX = 3;
+/** The last uploaded one, one that can resume, and on each server those of an attempt, an upload and the next upload. */
+const OWNED_SNAPSHOTS_MAX = 2 + 3 * SIM_BACKUP_SERVERS.length;
+const SCALED_SNAPSHOTS_MAX = OWNED_SNAPSHOTS_MAX + 1;
 
 export const BACKUPS_SIM_CASE_SCHEMA = modelBasedCaseSchema(WEIGHTS, {
   place: enumValidator(SIM_PLACE_KINDS),
   isLarge: booleanValidator,
   hasEarlierVolumeProcess: booleanValidator,
+  snapshotsMax: optionalValidator(integerRangeValidator(1)),
 });
 
 export const createBackupsSimWorld = (
@@ -107,6 +113,7 @@ export const createBackupsSimWorld = (
       place: prng.chance(0.4) ? 'folder' : pickWithPrng(SIM_PLACE_KINDS, prng),
       isLarge: prng.chance(0.2),
       hasEarlierVolumeProcess: prng.chance(0.2),
+      ...(prng.chance(0.5) && { snapshotsMax: SCALED_SNAPSHOTS_MAX }),
     }),
     describe: ({ place, isLarge, hasEarlierVolumeProcess }) =>
       `3 servers; place: ${place}; ${isLarge ? 'a volume of several packs' : 'small volumes'}` +
@@ -143,7 +150,7 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       return hash?.digest() ?? simulated.sha256(bytes);
     };
     this.#around = { world: this.world, prng, crypto: { ...simulated, sha256 }, places: this.#places };
-    const volumes = new SimBackedUpVolumes(() => this.world.nowMs(), setup.hasEarlierVolumeProcess);
+    const volumes = new SimBackedUpVolumes(() => this.world.nowMs(), setup.hasEarlierVolumeProcess, setup.snapshotsMax);
     this.#cluster = new SimBackupCluster('c0ffee00', volumes, this.#around);
     this.#place = this.#addPlace(setup.place);
     this.#schedule = pickWithPrng(SCHEDULES, prng);
@@ -413,6 +420,12 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
     const { goodAt, place = '' } = this.#cluster.status;
     for (const [name, { checks }] of this.#places) if (goodAt && place.includes(name)) checks.checkGood(goodAt);
     this.#checkAgeIsReported();
+    for (const { id, snapshots } of this.#cluster.volumes.all.values())
+      assertGuarantee(
+        snapshots.size <= OWNED_SNAPSHOTS_MAX,
+        BACKUP_RULES.snapshots,
+        `${id} has ${snapshots.size} snapshots`,
+      );
   }
 
   #checkAgeIsReported(): void {

@@ -1,4 +1,4 @@
-/** Stories of the simulated world `backups`. Each broke an invariant in release 0.4.0. */
+/** Stories of the simulated world `backups`. Each broke an invariant in an earlier release. */
 import test from 'ava';
 import { SIM_SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { describeSimCase } from '#src/lab/sim/search/finding.ts';
@@ -26,6 +26,7 @@ const STORIES: [title: string, setup: object, steps: string][] = [
   ["Google's versions are pruned", { seed: KEEP[2], place: 'generations' }, 'heal:1'],
   ['a key that may not list uploads causes no problem', { seed: KEEP[2], place: 'few rights' }, 'heal:1'],
   ['a restore asks after a drill', { seed: KEEP[2] }, 'wait:3 drill:1'],
+  ['a week without the place leaves no snapshots', { seed: KEEP[2] }, 'wait:3 away:1 wait:1 heal:1'],
 ];
 
 for (const [title, given, steps] of STORIES)
