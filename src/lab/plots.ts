@@ -70,8 +70,8 @@ export function plotLines(
   const placeY = (value: number): number =>
     HEIGHT - BOTTOM - ((value - bottom) / (top - bottom || 1)) * (HEIGHT - BOTTOM - TOP);
   const shapes: DrawingShape[] = [
-    ...ticksOf(low, high, isLog).flatMap((value) => upright(placeX(value), formatMeasurement(value))),
-    ...ticksOf(bottom, top, false).flatMap((value): DrawingShape[] => [
+    ...axisTicks(low, high, isLog).flatMap((value) => upright(placeX(value), formatMeasurement(value))),
+    ...axisTicks(bottom, top, false).flatMap((value): DrawingShape[] => [
       { type: 'line', from: [LEFT, placeY(value)], to: [WIDTH - RIGHT, placeY(value)], ink: 'grid' },
       { type: 'text', at: [LEFT - 6, placeY(value) + 4], text: formatMeasurement(value), anchor: 'end' },
     ]),
@@ -157,7 +157,7 @@ export function plotMeans(
   const bottom = TOP + rows.length * ROW + 4;
   const place = (value: number): number => left + ((value - low) / (high - low || 1)) * (WIDTH - left - RIGHT);
   const shapes: DrawingShape[] = [
-    ...ticksOf(low, high, false).flatMap((value) => upright(place(value), formatMeasurement(value), bottom)),
+    ...axisTicks(low, high, false).flatMap((value) => upright(place(value), formatMeasurement(value), bottom)),
     ...rows.flatMap(({ name, interval }, i): DrawingShape[] => {
       const y = TOP + (i + 0.5) * ROW;
       const text: DrawingShape = { type: 'text', at: [left - 8, y + 4], text: name, anchor: 'end' };
@@ -175,7 +175,7 @@ export function plotMeans(
 const least = (values: readonly number[]): number => values.reduce((a, b) => Math.min(a, b), Infinity);
 const most = (values: readonly number[]): number => values.reduce((a, b) => Math.max(a, b), -Infinity);
 
-function ticksOf(low: number, high: number, isLog: boolean): number[] {
+export function axisTicks(low: number, high: number, isLog: boolean): number[] {
   if (isLog) {
     const ticks: number[] = [];
     for (let power = Math.floor(low); power <= high; power += 1)

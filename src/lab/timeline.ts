@@ -1,0 +1,150 @@
+/**
+ * The timeline of one run: the latency and errors of its clients, its faults, and what else happened, on one time axis.
+ * Every kind of experiment can fill it. Pure.
+ */
+import { type Drawing, type DrawingColour, type DrawingShape, estimateTextWidth } from './drawing.ts';
+import { axisTicks } from './plots.ts';
+import { formatMeasurement } from './results.ts';
+
+/** All times are in ms since the run began. */
+export interface RunTimeline {
+  durationMs: number;
+  /** `atMs` is the start of a request. */
+  requests: readonly TimelineRequest[];
+  /** A fault without duration has `toMs` equal to `fromMs`. */
+  faults: readonly { fromMs: number; toMs: number; label: string }[];
+  /** Marks with the same `lane`, such as "restarts" or "new leader", share a row. */
+  marks: readonly { atMs: number; lane: string; label: string }[];
+}
+
+export interface TimelineRequest {
+  atMs: number;
+  latencyMs: number;
+  /** `lost` is a write that was acknowledged, and missing later. */
+  outcome: 'ok' | 'failed' | 'lost';
+}
+
+const WIDTH = 760;
+const LEFT = 84;
+const RIGHT = 16;
+const TOP = 24;
+const PLOT_BOTTOM = 184;
+const LANE = 18;
+/** Requests are drawn by column, so the size of a drawing does not grow with their number. */
+const COLUMN = 2;
+const INKS = { ok: '#0072b2', failed: '#e69f00', lost: '#d55e00', fault: '#cc79a7', mark: '#808080' } as const;
+
+export function drawTimeline(timeline: RunTimeline): Drawing {
+  const { durationMs, requests, faults, marks } = timeline;
+  const placeX = (ms: number): number =>
+    LEFT + Math.min(1, Math.max(0, ms / (durationMs || 1))) * (WIDTH - LEFT - RIGHT);
+  const startsOf = (outcome: string): number[] => requests.flatMap((one) => (one.outcome === outcome ? one.atMs : []));
+  const lanes: { name: string; ink: DrawingColour; times: number[] }[] = [
+    { name: 'errors', ink: INKS.failed, times: startsOf('failed') },
+    ...(startsOf('lost').length > 0 ? [{ name: 'lost writes', ink: INKS.lost, times: startsOf('lost') }] : []),
+    ...[...Map.groupBy(marks, ({ lane }) => lane)].map(([name, all]) => ({
+      name,
+      ink: INKS.mark,
+      times: all.map(({ atMs }) => atMs),
+    })),
+  ];
+  const bottom = PLOT_BOTTOM + LANE * lanes.length + 8;
+  const shapes: DrawingShape[] = [
+    ...axisTicks(0, durationMs / 1000, false).flatMap((seconds): DrawingShape[] => [
+      { type: 'line', from: [placeX(seconds * 1000), TOP], to: [placeX(seconds * 1000), bottom], ink: 'grid' },
+      { type: 'text', at: [placeX(seconds * 1000), bottom + 14], text: String(seconds), anchor: 'middle' },
+    ]),
+    ...faultShapes(faults, { placeX, bottom }),
+    ...latencyShapes(requests, placeX),
+    ...lanes.flatMap(({ name, ink, times }, row): DrawingShape[] => {
+      const y = PLOT_BOTTOM + 8 + LANE * row;
+      const columns = new Set(times.map((ms) => columnOf(placeX(ms))));
+      return [
+        { type: 'text', at: [LEFT - 6, y + 11], text: name, anchor: 'end' },
+        ...[...columns].map((x): DrawingShape => ({ type: 'box', at: [x, y], width: COLUMN, height: LANE - 4, ink })),
+      ];
+    }),
+    { type: 'text', at: [(LEFT + WIDTH - RIGHT) / 2, bottom + 32], text: 'Time (s)', anchor: 'middle' },
+  ];
+  const label = `Latency and errors of ${requests.length} requests over time, with ${faults.length} faults marked`;
+  return { width: WIDTH, height: bottom + 40, label, shapes };
+}
+
+const columnOf = (x: number): number => Math.floor(x / COLUMN) * COLUMN;
+
+function faultShapes(
+  faults: RunTimeline['faults'],
+  { placeX, bottom }: { placeX: (ms: number) => number; bottom: number },
+): DrawingShape[] {
+  const ink = INKS.fault;
+  let freeX = 0;
+  return faults
+    .toSorted((a, b) => a.fromMs - b.fromMs)
+    .flatMap(({ fromMs, toMs, label }): DrawingShape[] => {
+      const x = placeX(fromMs);
+      const textX = Math.min(x, WIDTH - estimateTextWidth(label));
+      // A label that would cover the one before it is left out; the list of the timeline has them all.
+      const hasRoom = textX >= freeX;
+      if (hasRoom) freeX = textX + estimateTextWidth(label);
+      return [
+        { type: 'line', from: [x, TOP - 6], to: [x, bottom], ink, dash: [4, 3] },
+        { type: 'box', at: [x, TOP - 6], width: Math.max(COLUMN, placeX(toMs) - x), height: 5, ink },
+        ...(hasRoom ? [{ type: 'text', at: [textX, TOP - 11], text: label, anchor: 'start', ink } as const] : []),
+      ];
+    });
+}
+
+/** Draws the range from the fastest to the slowest answer of each column, on a logarithmic axis. */
+function latencyShapes(requests: readonly TimelineRequest[], placeX: (ms: number) => number): DrawingShape[] {
+  const ranges = new Map<number, [least: number, most: number]>();
+  for (const { atMs, latencyMs, outcome } of requests) {
+    if (outcome === 'failed') continue;
+    const x = columnOf(placeX(atMs));
+    const power = Math.log10(Math.max(0.1, latencyMs));
+    const [least, most] = ranges.get(x) ?? [power, power];
+    ranges.set(x, [Math.min(least, power), Math.max(most, power)]);
+  }
+  const powers = ranges.size === 0 ? [0] : [...ranges.values()].flat();
+  const low = Math.floor(Math.min(...powers));
+  const high = Math.max(low + 1, Math.ceil(Math.max(...powers)));
+  const placeY = (power: number): number => PLOT_BOTTOM - ((power - low) / (high - low)) * (PLOT_BOTTOM - TOP - 6);
+  return [
+    { type: 'text', at: [16, (TOP + PLOT_BOTTOM) / 2], text: 'Latency (ms)', anchor: 'middle', isUpwards: true },
+    ...Array.from({ length: high - low + 1 }, (_, at) => low + at).flatMap((power): DrawingShape[] => [
+      { type: 'line', from: [LEFT, placeY(power)], to: [WIDTH - RIGHT, placeY(power)], ink: 'grid' },
+      { type: 'text', at: [LEFT - 6, placeY(power) + 4], text: formatMeasurement(10 ** power), anchor: 'end' },
+    ]),
+    ...[...ranges].map(([x, [least, most]]): DrawingShape => {
+      const height = placeY(least) - placeY(most) + COLUMN;
+      return { type: 'box', at: [x, placeY(most) - COLUMN / 2], width: COLUMN, height, ink: INKS.ok };
+    }),
+  ];
+}
+
+/** Lists the faults, the marks and each streak of failed or lost requests, in the order of time. */
+export function listTimeline({ requests, faults, marks }: RunTimeline): { atMs: number; text: string }[] {
+  const streaks: { outcome: TimelineRequest['outcome']; atMs: number; endMs: number; count: number }[] = [];
+  for (const { atMs, latencyMs, outcome } of requests.toSorted((a, b) => a.atMs - b.atMs)) {
+    const last = streaks.at(-1);
+    if (last?.outcome === outcome) Object.assign(last, { endMs: atMs + latencyMs, count: last.count + 1 });
+    else streaks.push({ outcome, atMs, endMs: atMs + latencyMs, count: 1 });
+  }
+  return [
+    ...faults.map(({ fromMs, toMs, label }) => ({
+      atMs: fromMs,
+      text: `⚡ ${label}${toMs > fromMs ? ` for ${formatTimelineSeconds(toMs - fromMs)}` : ''}`,
+    })),
+    ...marks.map(({ atMs, label }) => ({ atMs, text: label })),
+    ...streaks.flatMap(({ outcome, atMs, endMs, count }) => {
+      const texts = {
+        ok: undefined,
+        failed: `${count} ${count === 1 ? 'request fails' : 'requests fail'} in ${formatTimelineSeconds(endMs - atMs)}`,
+        lost: `${count} ${count === 1 ? 'write is' : 'writes are'} acknowledged, and later lost`,
+      };
+      const text = texts[outcome];
+      return text === undefined ? [] : { atMs, text };
+    }),
+  ].sort((a, b) => a.atMs - b.atMs);
+}
+
+export const formatTimelineSeconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;

@@ -1,0 +1,38 @@
+import test from 'ava';
+import { drawTimeline, listTimeline, type RunTimeline, type TimelineRequest } from '#src/lab/timeline.ts';
+
+const outcomes = ['ok', 'lost', 'lost', 'failed', 'failed', 'failed', 'ok'] as const;
+const timeline: RunTimeline = {
+  durationMs: 7000,
+  requests: outcomes.map((outcome, at) => ({ atMs: at * 1000, latencyMs: 100, outcome })),
+  faults: [{ fromMs: 2500, toMs: 4500, label: 'isolate db' }],
+  marks: [{ atMs: 5500, lane: 'restarts', label: 'db restarts' }],
+};
+
+test('the list of a timeline has faults, marks and streaks of bad requests in the order of time', (t) => {
+  t.deepEqual(listTimeline(timeline), [
+    { atMs: 1000, text: '2 writes are acknowledged, and later lost' },
+    { atMs: 2500, text: '⚡ isolate db for 2.0 s' },
+    { atMs: 3000, text: '3 requests fail in 2.1 s' },
+    { atMs: 5500, text: 'db restarts' },
+  ]);
+});
+
+test('the drawing of a timeline names its faults and has a row for each kind of mark', (t) => {
+  const texts = drawTimeline(timeline).shapes.flatMap((shape) => (shape.type === 'text' ? shape.text : []));
+  for (const text of ['isolate db', 'errors', 'lost writes', 'restarts']) t.true(texts.includes(text), text);
+});
+
+test('a drawing stays small and within its frame, with no request and with 200,000', (t) => {
+  for (const length of [0, 200_000]) {
+    const requests = Array.from({ length }, (_, at): TimelineRequest => ({
+      atMs: at / 25,
+      latencyMs: at % 999,
+      outcome: 'ok',
+    }));
+    const { shapes, width, height } = drawTimeline({ ...timeline, requests });
+    t.true(shapes.length < 500);
+    const points = shapes.flatMap((shape) => ('at' in shape ? [shape.at] : []));
+    t.true(points.every(([x, y]) => x >= 0 && x <= width && y >= 0 && y <= height));
+  }
+});
