@@ -12,7 +12,7 @@ import {
   type VolumeWriterResponse,
   type VolumeWriterSnapshotResult,
 } from '#src/volumes/replication/writer.ts';
-import { FUSE_FILE_ERRNO } from './fuse.ts';
+import { FUSE_FILE_ERRNO, type FuseFileRequestHandler } from './fuse.ts';
 import type { VolumeFuseFile, VolumeKernel } from './machine.ts';
 import { releaseBuffer } from './buffer-pool.ts';
 
@@ -47,6 +47,8 @@ const RELEASE_MS = 20_000;
 export class ServedVolume {
   readonly id: string;
   readonly file: VolumeFuseFile;
+  /** Takes the kernel's requests. An injected fault replaces its methods while it lasts. */
+  readonly requests: FuseFileRequestHandler;
   readonly #clock: Clock;
   readonly #writer: VolumeWriter<VolumeRecord>;
   readonly #options: ServedVolumeOptions;
@@ -70,7 +72,7 @@ export class ServedVolume {
     this.#options = options;
     this.#writer = new VolumeWriter({ node, record, nowMs: this.#clock.monotonicMs() });
     const now = (): number => this.#clock.monotonicMs();
-    this.file = kernel.fileOf(descriptor, record.bytes, {
+    this.requests = {
       write: (request, at, data) => {
         this.#writer.write(request, at, data, now());
         this.#pump();
@@ -89,7 +91,8 @@ export class ServedVolume {
         this.#writer.flush(request, now());
         this.#pump();
       },
-    });
+    };
+    this.file = kernel.fileOf(descriptor, record.bytes, this.requests);
   }
 
   get state(): string {
