@@ -1,6 +1,6 @@
 /**
  * The modules of earlier releases that are no longer at their path. Every file of the npm package can be imported, so
- * package.mjs fills the former paths in dist/. test/docs/former-modules.test.ts finds a module that is missing here.
+ * package.mjs fills the former paths in dist/. test/docs/former-modules.integration.test.ts finds a module that is missing here.
  */
 
 /** The former path passes on the exports of these modules, which have what is left of its code. */

@@ -25,7 +25,7 @@ const reason = whyNotReleasable(ROOT, tag) ?? whyNodeIsBehind(ROOT);
 if (reason !== undefined) refuse(reason);
 const missing = missingImageTools();
 if (missing.length > 0) refuse(`the image would lack ${missing.join(', ')}; on Debian, run .build/install-image-tools`);
-for (const script of process.argv.includes('--tested') ? [] : ['check', 'test'])
+for (const script of process.argv.includes('--tested') ? [] : ['check', 'test:all'])
   if (spawnSync('npm', ['run', script], { cwd: ROOT, stdio: 'inherit' }).status !== 0)
     refuse(`'npm run ${script}' failed`);
 

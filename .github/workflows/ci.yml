@@ -1,4 +1,4 @@
-# Each change gets `.ci/run`. Each night the same script runs `npm run test:long` in place of `npm test`, and the
+# Each change gets the stages of `.ci/run`, as parallel jobs. Each night the same script runs `npm run test:long` instead, and the
 # simulator searches each of its worlds with a new seed.
 name: CI
 
@@ -18,6 +18,12 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 90 }}
+    strategy:
+      fail-fast: false
+      matrix:
+        stages: >-
+          ${{ fromJSON(github.event_name == 'schedule' && '["test:long --jobs 3"]' ||
+          '["check test", "test:sim", "kubernetes-sample", "test:integration", "test:e2e"]') }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -26,13 +32,13 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - name: Test
         env:
-          TEST_SCRIPT: ${{ github.event_name == 'schedule' && 'test:long --jobs 3' || 'test' }}
+          STAGES: ${{ matrix.stages }}
         # The script needs Debian, and root with all rights for namespaces, mounts and an engine of its own. Overlay file systems
         # cannot be nested, so /tmp is a volume.
         run: |
           docker run --rm --init --privileged --cgroupns=host -v /dev:/dev -v /tmp \
             -v "$PWD:/kontiki" -v "$(command -v micromamba):/usr/local/bin/micromamba:ro" -w /kontiki \
-            node:22-bookworm bash -c 'git config --global safe.directory /kontiki && bash .ci/run $0' "$TEST_SCRIPT"
+            node:22-bookworm bash -c 'git config --global safe.directory /kontiki && bash .ci/run $0' "$STAGES"
 
   search:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

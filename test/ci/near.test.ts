@@ -6,9 +6,6 @@ import test, { type ExecutionContext } from 'ava';
 import { readImports, type Imports } from '#test/scripts/imports.ts';
 import { choose } from '#test/scripts/near.ts';
 
-/** The name is split so that this file is not mistaken for a test that starts clusters. */
-const CREATE_LAB = ['create', 'Lab'].join('');
-
 const FILES = {
   'src/leaf.ts': `export const leaf = 1;`,
   'src/part.ts': `import { leaf } from './leaf.ts';\n// It's on its own.\nexport { leaf };`,
@@ -17,7 +14,7 @@ const FILES = {
   'src/typed.ts': `import type {\n  leaf,\n} from './leaf.ts';`,
   'test/leaf.test.ts': `import { leaf } from '#src/leaf.ts';`,
   'test/part.test.ts': `const { leaf } = await import('#src/part.ts');`,
-  'test/program.test.ts': `import { ${CREATE_LAB} } from '#test/support/lab.ts';\nrun('src/main.ts');`,
+  'test/program.e2e.test.ts': `run('src/main.ts');`,
   'test/starter.test.ts': `import '#src/starter.ts';`,
   'test/typed.test.ts': `import '#src/typed.ts';`,
   'test/folder.test.ts': `read(new URL('../docs/old/', import.meta.url));`,
@@ -46,10 +43,10 @@ test('a test file depends on what it imports or names, at any depth, but not on 
   t.deepEqual(noticing(imports, 'src/leaf.ts'), {
     'test/leaf.test.ts': 1,
     'test/part.test.ts': 2,
-    'test/program.test.ts': 3,
+    'test/program.e2e.test.ts': 3,
   });
   t.deepEqual(noticing(imports, 'docs/old/page.md'), { 'test/folder.test.ts': 1 });
-  t.deepEqual(noticing(imports, 'src/main.ts'), { 'test/program.test.ts': 1 });
+  t.deepEqual(noticing(imports, 'src/main.ts'), { 'test/program.e2e.test.ts': 1 });
 });
 
 test('test:near runs the tests most closely related to a change that fit the time budget, longest first, and explains each skipped test', (t) => {
@@ -60,11 +57,10 @@ test('test:near runs the tests most closely related to a change that fit the tim
       imports,
       tests: imports.tests.toSorted(),
       secondsOf: (file) => seconds[file] ?? 1,
-      read: (file) => FILES[file as keyof typeof FILES],
     });
     return [run, Object.fromEntries(left)];
   };
-  const clusters = { 'they start clusters': ['test/program.test.ts'] };
+  const clusters = { "they are too slow; 'npm run test:e2e' runs them": ['test/program.e2e.test.ts'] };
   t.deepEqual(chosen('src/leaf.ts', { 'test/part.test.ts': 5 }), [
     ['test/part.test.ts', 'test/leaf.test.ts'],
     clusters,
@@ -74,7 +70,7 @@ test('test:near runs the tests most closely related to a change that fit the tim
     { ...clusters, 'there is no time for them, and others are nearer to the change': ['test/part.test.ts'] },
   ]);
   t.deepEqual(chosen('package.json'), [
-    imports.tests.filter((file) => file !== 'test/program.test.ts').toSorted(),
+    imports.tests.filter((file) => file !== 'test/program.e2e.test.ts').toSorted(),
     clusters,
   ]);
   t.deepEqual(chosen('LICENSE'), [[], {}]);

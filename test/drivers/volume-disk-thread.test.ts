@@ -1,4 +1,4 @@
-/** Tests of the thread that writes and syncs the files of volumes. test/base/ports/volume-disk.test.ts tests its calls. */
+/** Tests of the thread that writes and syncs the files of volumes. test/base/ports/volume-disk.integration.test.ts tests its calls. */
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

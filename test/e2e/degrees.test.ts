@@ -120,7 +120,7 @@ needs(`${FULL_LAB}, ${READABLE_CHECKOUT}`, canRun, { serial: true })(
   'without root or a container engine, the README tour works with loopback addresses, a userspace proxy and an announced high port',
   (t) =>
     core(t, {
-      // Only long runs kill a leader here. test/dashboard/pages.test.ts does that to unprivileged nodes in every run.
+      // Only long runs kill a leader here. test/dashboard/pages.e2e.test.ts does that to unprivileged nodes in every run.
       lab: { runtime: 'process', nodes: isLong ? 3 : 1, user: 'nobody' },
       podIp: /^127\./,
       nodeIp: /^127\.\d+\.\d+\.1$/,

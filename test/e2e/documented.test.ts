@@ -1,51 +1,15 @@
 /**
- * Runs the commands of README.md, docs/operations.md, docs/first-week.md and docs/developers/simulator.md in order in a
- * fresh clone, as a newcomer would. NOT_RUN lists the skipped commands with the reason.
+ * Runs the commands of docs/operations.md, docs/first-week.md and docs/developers/simulator.md in order in a fresh
+ * clone, as a newcomer would. Those of the README are in test/tour.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { background, canMakeFullLab, createLab, eventually, FULL_LAB, PROJECT, type Lab } from '#test/support/lab.ts';
+import { canMakeFullLab, createLab, FULL_LAB, PROJECT, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isLong } from '../lab/sim/seeds.ts';
+import { linesOf, type Place, type } from './typed-commands.ts';
 import { Manual } from './manual-lines.ts';
-
-const NOT_RUN: [RegExp, string][] = [
-  [/^npm (start|test)$/, 'started below; the suite itself'],
-  [/^export KUBECONFIG=/, 'set for all lines'],
-  [/--minutes/, 'takes minutes by its very words'],
-  [/--mutants/, 'run by test/lab/sim/search/worlds.test.ts'],
-  [/--older/, 'needs a second checkout'],
-  [/FILE#ID/, 'needs the id of a survivor'],
-  [/--coverage/, 'rare situations need all its seeds'],
-  [/^kontiki sim --seed 17 --profile hostile$/, 'the README has the same with another seed'],
-  ...(isLong
-    ? []
-    : ([
-        [/^kontiki check\b/, 'run by check.test.ts'],
-        [/^kontiki sim /, 'test/lab/sim/command.test.ts has its flags'],
-        [/^kontiki lab init$/, 'test/lab/answers.test.ts has the file that it writes'],
-      ] satisfies [RegExp, string][])),
-  [/^kontiki sim --tier federation/, 'run by test/lab/sim/sites.test.ts, with another seed'],
-  [/^npx node test\/ring/, 'run by second-ring.test.ts'],
-  [/soak\.ts|^npm run test:long/, 'take hours'],
-];
-/** Matches commands that run until Ctrl-C or in the background. */
-const FOR_EVER = / -w\b| &$/;
-const FOR_EVER_SECONDS = 2;
-/** Matches commands for which exit code 1 means that the planted bug was found. */
-const FINDS = /^kontiki sim .*(--mutation|--faults|--replay)/;
-
-/** Returns the commands in a page's fenced blocks, without comments and output. */
-function linesOf(page: string): string[] {
-  // Blocks with a language tag are file contents, not commands.
-  const blocks = [...readFileSync(join(PROJECT, page), 'utf8').matchAll(/^```(\w*)\n(.*?)^```$/gms)];
-  return blocks
-    .flatMap(([, language, text = '']) => (language === '' ? text.split('\n') : []))
-    .map((line) => line.replace(/^\$ /, '').replace('npm run -s kontiki --', 'kontiki'))
-    .filter((line) => /^(kontiki|kubectl|npm|npx|export|curl) /.test(line))
-    .map((line) => line.replace(/ +#.*| {2,}.*$/, '').trim());
-}
 
 const canRun = canMakeFullLab();
 
@@ -62,38 +26,8 @@ async function cloneInto(lab: Lab, clone: string): Promise<void> {
   }
 }
 
-interface Place {
-  lab: Lab;
-  clone: string;
-  kubeconfig: string;
-}
-
-async function type(t: ExecutionContext, { lab, clone, kubeconfig }: Place, line: string): Promise<void> {
-  if (NOT_RUN.some(([lines]) => lines.test(line))) return;
-  // Bypass npm, which costs a second per command. The npm script itself is tested once.
-  const command = line
-    .replace(/^kontiki check\b/, '$& --timeout 300')
-    .replace(/^kontiki /, `${process.execPath} src/main.ts `)
-    .replace(/--seeds \d+(?!.*--shrink)/, `--seeds 1${isLong ? '' : ' --writes 20'}`)
-    .replace(/--count \d+/, '--count 2')
-    .replace(FOR_EVER, (found) => found.replace(' &', ''));
-  const timed = FOR_EVER.test(line) ? `timeout ${FOR_EVER_SECONDS} ${command}` : command;
-  const run = async (): Promise<string | undefined> => {
-    const shell = `cd ${clone} && export KUBECONFIG=${kubeconfig} DOCKER_HOST=unix:///dev/null && ${timed}`;
-    const { code, stdout, stderr } = await lab.exec('bash', '-c', shell);
-    const isFine = code === 0 || (FOR_EVER.test(line) && code === 124) || (FINDS.test(line) && code === 1);
-    return isFine ? undefined : `exit code ${code}\n${stdout.slice(-2000)}${stderr.slice(-2000)}`;
-  };
-  let wrong = await run();
-  // Retry kubectl and curl, as a user would while something is starting. A kontiki command is not retried, because a
-  // second run might do something else.
-  if (wrong !== undefined && /^(kubectl|curl)/.test(line))
-    await eventually(line, 30_000, async () => (wrong = await run()) === undefined).catch(() => undefined);
-  if (wrong !== undefined) t.fail(`${line}: ${wrong}`);
-}
-
 needs(`${FULL_LAB} and git`, canRun, { serial: true })(
-  'the commands in the README and the manual work in a fresh clone',
+  'the commands in the manual work in a fresh clone',
   async (t) => {
     t.timeout(900_000);
     const lab = await createLab({ runtime: 'process' });
@@ -102,16 +36,8 @@ needs(`${FULL_LAB} and git`, canRun, { serial: true })(
     try {
       mkdirSync(lab.data, { recursive: true });
       await cloneInto(lab, clone);
-      const start = background(lab, 'bash', '-c', `cd ${clone} && DOCKER_HOST=unix:///dev/null exec npm start`);
-      await eventually('npm start', 60_000, async () => start.output().includes('Ctrl-C stops all nodes'));
-      for (const line of linesOf('README.md')) await type(t, place, line);
-      t.is((await lab.exec('bash', '-c', `cd ${clone} && npm run -s kontiki -- down`)).code, 0);
-      await eventually('npm start ends, too', 20_000, async () =>
-        start.output().includes('stopped from another terminal'),
-      );
-
       await severalMachines(t, place);
-      // In a normal run, test/lab/sim/command.test.ts checks the simulator's flags, and test/docs/pages.test.ts checks
+      // In a normal run, test/lab/sim/command.integration.test.ts checks the simulator's flags, and test/docs/pages.test.ts checks
       // the flags on all pages.
       const simulated = linesOf('docs/developers/simulator.md').filter((line) => !line.startsWith('kontiki lab')); // The `kontiki lab` commands are skipped because test/lab covers them.
       if (isLong) for (const line of simulated) await type(t, place, line);

@@ -1,5 +1,5 @@
 /**
- * Leak test: the same workload runs twice, and resource use must not grow with history. `npm test` runs one round on a
+ * Leak test: the same workload runs twice, and resource use must not grow with history. `test:all` runs one round on a
  * server and an agent. `test:long` runs many rounds on three servers and an agent, with each runtime, and waits until
  * the store has dropped its history.
  * To find what grows, set KONTIKI_HEAP_SNAPSHOTS to a folder, and compare the two snapshots of a process in Chrome's

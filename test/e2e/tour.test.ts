@@ -1,4 +1,7 @@
-/** Runs the README's tour with the stock kubectl, real processes and real containers. */
+/**
+ * The README's tour in depth, with the stock kubectl, real processes and real containers: rollouts, Services, the
+ * example shop, and Pods that move off a dead node. test/tour types the README's own commands.
+ */
 import type { ExecutionContext } from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
@@ -26,8 +29,8 @@ function columns(output: Output): string[] {
 const canTour = canMakeFullLab();
 const TITLE = 'the tour: deploy, scale, roll, undo, lose the leader, get it back';
 
-// Only long test runs do the tour with the process runtime, because documented.test.ts runs the same commands without
-// an engine.
+// Only long test runs do the tour with the process runtime, because test/tour and degrees.test.ts run the same
+// commands without an engine.
 if (isLong) needs(FULL_LAB, canTour, { serial: true })(`${TITLE} (process runtime)`, (t) => tour(t, 'process'));
 
 needs(`${FULL_LAB}, ${ENGINE}`, canTour && hasEngine(), { serial: true })(`${TITLE} (Docker)`, (t) =>
@@ -122,12 +125,11 @@ async function tour(t: ExecutionContext, runtime: 'process' | 'docker'): Promise
 
     await surviveLeaderLoss(t, lab, clusterIp);
 
+    // kubectl 1.34 and later add the namespace.
+    const deleted = await lab.kubectl('delete', 'deploy/hello', 'svc/hello');
     t.is(
-      (await lab.kubectl('delete', 'deploy/hello', 'svc/hello')).stdout,
-      'deployment.apps "hello" deleted from default namespace\nservice "hello" deleted from default namespace\n'.replaceAll(
-        ' from default namespace',
-        '',
-      ),
+      deleted.stdout.replaceAll(' from default namespace', ''),
+      'deployment.apps "hello" deleted\nservice "hello" deleted\n',
     );
     await eventually('no Pod left', 60_000, async () => (await helloPods(lab)).length === 0);
     const down = await lab.kontiki('down');

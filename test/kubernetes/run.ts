@@ -13,7 +13,6 @@ import { parseArgs } from 'node:util';
 import { PART_OPTIONS, runInParts, type SuitePart } from '#test/scripts/parts.ts';
 import { canMakeNetns, MAIN, PROJECT } from '#test/support/lab.ts';
 import { removeTree } from '#test/support/reap.ts';
-import type { TestFileResult } from '../../.ci/results.ts';
 import { findPrograms, startControlPlane, type RunningCluster } from './control-plane.ts';
 import { listSceneFiles } from './node/scenes.ts';
 
@@ -31,9 +30,9 @@ const PARTS: Record<string, string> = {
 /** The comparison program that starts its own clusters, after the shared clusters have stopped. */
 const OWN_CLUSTERS = 'node';
 const PORTS_PER_PART = 50;
-const UNRECORDED_OPTIONS = ['sample', 'only', 'results', 'install'];
+const UNRECORDED_OPTIONS = ['sample', 'only', 'install'];
 const USAGE = `npm run test:kubernetes -- [PART]... [--list] [--again] [--jobs COUNT] [--seed NUMBER] [--port PORT]
-npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--results FILE] [--install] [-- FLAGS OF THE PART]`;
+npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--install] [-- FLAGS OF THE PART]`;
 /** Kubernetes' default timings, which a local Kontiki cluster would otherwise shorten. */
 const TIMES = { leaseRenewMs: 10_000, nodeGraceMs: 40_000, podEvictionMs: 300_000 };
 
@@ -47,7 +46,6 @@ const { values: options, positionals: chosen } = parseArgs({
     sample: { type: 'boolean' },
     only: { type: 'string' },
     port: { type: 'string', default: '16443' },
-    results: { type: 'string' },
     install: { type: 'boolean' },
   },
 });
@@ -77,7 +75,8 @@ async function startKontiki(directory: string, port: number): Promise<RunningClu
   throw new Error('Kontiki did not start');
 }
 
-const results: TestFileResult[] = [];
+/** The exit code of each part that has run. */
+const exitCodes = new Map<string, number>();
 
 async function runParts(names: string[]): Promise<void> {
   const flags = [
@@ -88,18 +87,8 @@ async function runParts(names: string[]): Promise<void> {
   for (const [name, program] of Object.entries(PARTS)) {
     if (!names.includes(name)) continue;
     console.log(`--- ${name}`);
-    const startedMs = performance.now();
-    const code = await run(process.execPath, [join(import.meta.dirname, program), ...flags]);
-    results.push({
-      file: `test/kubernetes/${program}`,
-      passed: Number(code === 0),
-      failed: Number(code !== 0),
-      skipped: 0,
-      seconds: (performance.now() - startedMs) / 1000,
-      ...(code !== 0 && { failure: `exited with code ${code}; its differences are printed above` }),
-    });
+    exitCodes.set(name, await run(process.execPath, [join(import.meta.dirname, program), ...flags]));
   }
-  if (options.results !== undefined) writeFileSync(options.results, JSON.stringify(results));
 }
 
 async function install(names: string[]): Promise<number> {
@@ -146,7 +135,10 @@ async function main(): Promise<number> {
     await withClusters(() => runParts(shared));
     await runParts(names.filter((name) => name === OWN_CLUSTERS));
   }
-  return Number(results.some(({ failed }) => failed > 0));
+  const failed = [...exitCodes].filter(([, code]) => code !== 0);
+  for (const [name, code] of failed) console.log(`${name} exited with code ${code}; its differences are printed above`);
+  console.log(`${exitCodes.size - failed.length} passed, ${failed.length} failed`);
+  return Number(failed.length > 0);
 }
 
 async function withClusters(work: () => Promise<void>): Promise<void> {

@@ -1,4 +1,4 @@
-/** Tests of the rules computed from NetworkPolicies. test/base/ports/dataplane.test.ts tests them in the kernel. */
+/** Tests of the rules computed from NetworkPolicies. test/base/ports/dataplane.e2e.test.ts tests them in the kernel. */
 import test from 'ava';
 import type { NetworkPolicy, NetworkPolicySpec } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

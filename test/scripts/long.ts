@@ -1,9 +1,10 @@
 /**
  * `npm run test:long`: each `*.long.test.ts` is a part, and so is each test file that does more in a long run, which it
- * learns from test/lab/sim/seeds.ts. The other files would only repeat `npm test`.
+ * learns from test/lab/sim/seeds.ts. The other files would only repeat `npm run test:all`.
  */
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { tierOf } from '#test/runner/tiers.ts';
 import { readImports } from './imports.ts';
 import { PART_OPTIONS, runInParts, type SuitePart } from './parts.ts';
 
@@ -23,7 +24,7 @@ const SPLIT: Record<string, Record<string, string>> = {
 };
 
 function partsOf(file: string): SuitePart[] {
-  const name = file.slice('test/'.length, -'.test.ts'.length);
+  const name = file.slice('test/'.length).replace(/(?:\.(?:sim|integration|e2e))?\.test\.ts$/, '');
   const matching = (patterns: string[]) => () => [
     'node_modules/.bin/ava',
     '--timeout=60m',
@@ -47,7 +48,7 @@ const { values, positionals: names } = parseArgs({ allowPositionals: true, optio
 const imports = readImports(ROOT, ['test']);
 const doingMore = imports.noticing(['test/lab/sim/seeds.ts']);
 const parts = imports.tests
-  .filter((file) => file.endsWith('.long.test.ts') || doingMore.has(file))
+  .filter((file) => tierOf(file) === 'long' || doingMore.has(file))
   .toSorted()
   .flatMap(partsOf);
 process.exitCode = await runInParts({ name: 'long', root: ROOT, parts, environment }, { ...values, names });

@@ -6,16 +6,17 @@
  * result.
  */
 import { execFileSync, spawn } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { realProgramsIn } from '#test/support/real-programs.ts';
+import { describeJob } from '#test/runner/report.ts';
+import type { JobResult } from '#test/runner/results.ts';
+import { runJobs } from '#test/runner/run-jobs.ts';
+import { type Tier, tierOf, TIERS } from '#test/runner/tiers.ts';
 import { readImports, type Imports } from './imports.ts';
-import type { TestFileResult } from '../../.ci/results.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
-const RESULTS = join(ROOT, '.cache/near.json');
 /**
  * The file with each test file's shortest duration on this machine. Longer durations only mean that the machine was
  * busy.
@@ -26,7 +27,7 @@ const SECONDS = join(ROOT, '.cache/test-seconds.json');
 const STOP_AFTER_SECONDS = 110;
 /** The time budget for choosing tests. It is below the stop time, because the estimates are inexact. */
 const TEST_SECONDS = 70;
-/** The number of test files that run concurrently (ava.config.js). */
+/** The number of test files that run concurrently. */
 const AT_ONCE = availableParallelism() + 2;
 /** The time needed to start a process and load a test file's imports. */
 const LOAD_SECONDS = 2;
@@ -38,8 +39,8 @@ const SECONDS_SIMULATED = 20;
  * nearest to the change.
  */
 const SECONDS_MAX = 40;
-/** Matches the imports that show that a test file simulates full nodes or many replicas. */
-const SIMULATED = /\/stage\.ts|node-seeds|sim\/(?:cluster|consensus|rehearsal|run|sites\/run)\.ts/;
+/** The tiers whose files are too slow for this check. */
+const SLOW_TIERS: Tier[] = ['tour', 'e2e', 'long'];
 
 /**
  * Tests within this import distance of the change are the most informative, so they run first in case time runs out.
@@ -47,7 +48,7 @@ const SIMULATED = /\/stage\.ts|node-seeds|sim\/(?:cluster|consensus|rehearsal|ru
 const NEXT_STEPS = 2;
 
 /** Files whose change can affect every test. */
-const EVERYWHERE = ['package.json', 'package-lock.json', 'ava.config.js', 'test/support/finish.ts'];
+const EVERYWHERE = ['package.json', 'package-lock.json', 'ava.config.js', 'test/runner/worker-setup.ts'];
 /** The tests that read all files, to check the paths and names in documentation and comments. */
 const LOOKS_EVERYWHERE = 'test/docs/';
 
@@ -63,11 +64,10 @@ export interface Change {
   imports: Pick<Imports, 'noticing'>;
   tests: readonly string[];
   secondsOf: (file: string) => number;
-  read: (file: string) => string;
 }
 
 /** Chooses the test files nearest to the change, as many as the time budget allows. */
-export function choose({ changed, imports, tests, secondsOf, read }: Change): Choice {
+export function choose({ changed, imports, tests, secondsOf }: Change): Choice {
   const steps = imports.noticing(changed);
   const isEverywhere = changed.some((file) => EVERYWHERE.includes(file));
   const stepsTo = (test: string): number | undefined =>
@@ -82,9 +82,8 @@ export function choose({ changed, imports, tests, secondsOf, read }: Change): Ch
     return far === undefined ? [] : [{ test, far, seconds: secondsOf(test) + LOAD_SECONDS }];
   });
   for (const { test, seconds } of noticing.toSorted((a, b) => a.far - b.far || a.seconds - b.seconds)) {
-    const kind = realProgramsIn(read(test));
-    if (test.endsWith('.long.test.ts')) leave('only test:long runs them', test);
-    else if (kind !== undefined) leave(`they start ${kind}`, test);
+    const tier = SLOW_TIERS.find((slow) => slow === tierOf(test));
+    if (tier !== undefined) leave(`they are too slow; '${TIERS[tier].command}' runs them`, test);
     else if (seconds > secondsLeft) leave('there is no time for them, and others are nearer to the change', test);
     else {
       run.push(test);
@@ -131,25 +130,16 @@ async function check(name: string, args: string[]): Promise<{ name: string; outp
 }
 
 /** Runs the test files and returns the results of those that finished. */
-async function runTests(files: string[]): Promise<{ results: TestFileResult[]; isGood: boolean }> {
-  if (files.length === 0) return { results: [], isGood: true };
-  rmSync(RESULTS, { force: true });
-  const child = spawn(process.execPath, [join(ROOT, 'node_modules/.bin/ava'), ...files], {
-    cwd: ROOT,
-    stdio: 'inherit',
-    env: { ...process.env, TEST_RESULTS: RESULTS },
+async function runTests(files: string[]): Promise<JobResult[]> {
+  if (files.length === 0) return [];
+  return await runJobs({
+    root: ROOT,
+    jobs: files.map((name) => ({ name })),
+    concurrency: AT_ONCE,
+    log: '.cache/test-logs/near.log',
+    signal: AbortSignal.timeout(STOP_AFTER_SECONDS * 1000),
+    onResult: (result) => console.log(describeJob(result).join('\n')),
   });
-  const ended = new Promise((resolve) => child.once('close', resolve));
-  let isStopped = false;
-  const stop = setTimeout(() => {
-    isStopped = true;
-    child.kill('SIGINT');
-  }, STOP_AFTER_SECONDS * 1000);
-  const status = await ended;
-  clearTimeout(stop);
-  const results = existsSync(RESULTS) ? (JSON.parse(readFileSync(RESULTS, 'utf8')) as TestFileResult[]) : [];
-  const isBad = results.some(({ failure }) => failure !== undefined);
-  return { results, isGood: !isBad && (status === 0 || isStopped) };
 }
 
 async function main(commit: string | undefined): Promise<void> {
@@ -160,14 +150,12 @@ async function main(commit: string | undefined): Promise<void> {
   if (changed.length === 0) return;
 
   const seconds = readSeconds();
-  const read = (file: string): string => readFileSync(join(ROOT, file), 'utf8');
   const imports = readImports(ROOT);
   const { run, left } = choose({
     changed,
     imports,
     tests: imports.tests,
-    secondsOf: (file) => seconds[file] ?? (SIMULATED.test(read(file)) ? SECONDS_SIMULATED : SECONDS_UNKNOWN),
-    read,
+    secondsOf: (file) => seconds[file] ?? (tierOf(file) === 'sim' ? SECONDS_SIMULATED : SECONDS_UNKNOWN),
   });
   const count = [...left.values()].reduce((sum, files) => sum + files.length, run.length);
   const all = imports.tests.length;
@@ -183,20 +171,21 @@ async function main(commit: string | undefined): Promise<void> {
     ...(near.length === 0 ? [] : [check('oxlint', ['--type-aware', ...near])]),
     ...(present.length === 0 ? [] : [check('oxfmt', ['--check', '--no-error-on-unmatched-pattern', ...present])]),
   ];
-  const tests = await runTests(run);
+  const results = await runTests(run);
   const checked = await Promise.all(checks);
 
   for (const { name, output, isGood } of checked)
     console.log(isGood ? `${name}: nothing found` : `${name}:\n${output}`);
-  const ended = new Set(tests.results.map(({ file }) => file));
+  const ended = new Set(results.map(({ name }) => name));
   const unfinished = run.filter((file) => !ended.has(file));
   if (unfinished.length > 0)
-    console.log(`not judged (stopped after ${STOP_AFTER_SECONDS} s, or AVA failed):\n  ${unfinished.join('\n  ')}`);
+    console.log(`not judged (stopped after ${STOP_AFTER_SECONDS} s):\n  ${unfinished.join('\n  ')}`);
   mkdirSync(join(ROOT, '.cache'), { recursive: true });
-  for (const { file, seconds: took } of tests.results)
+  for (const { name: file, seconds: took } of results)
     seconds[file] = Math.min(Math.round(took * 10) / 10, seconds[file] ?? SECONDS_MAX);
   writeFileSync(SECONDS, JSON.stringify(seconds));
-  if (!tests.isGood || checked.some(({ isGood }) => !isGood)) process.exitCode = 1;
+  if (results.some(({ failures }) => failures.length > 0) || checked.some(({ isGood }) => !isGood))
+    process.exitCode = 1;
   else if (unfinished.length > 0) process.exitCode = 2;
 }
 

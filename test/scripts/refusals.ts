@@ -1,5 +1,5 @@
 /**
- * Writes the fixture with which `npm test` checks each validation rule without a real server. It has one request for
+ * Writes the fixture with which `test:all` checks each validation rule without a real server. It has one request for
  * each distinct rejection in a recording of `test/kubernetes/requests/compare.ts --record FOLDER`. Run `node
  * test/scripts/refusals.ts FOLDER`.
  */

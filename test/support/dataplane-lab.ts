@@ -1,5 +1,5 @@
 /**
- * Run by dataplane.test.ts in its own network namespace. It sets up two Pods (sleeping processes that hold a network
+ * Run by dataplane.e2e.test.ts in its own network namespace. It sets up two Pods (sleeping processes that hold a network
  * namespace, each with a web server that responds with its name), one Service, real veths and nftables.
  * Prints one JSON line with its observations.
  */

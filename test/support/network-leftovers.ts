@@ -1,5 +1,5 @@
 /**
- * Run by leftovers.test.ts in its own network namespace. It connects a node's two self-test namespaces, removes the
+ * Run by leftovers.e2e.test.ts in its own network namespace. It connects a node's two self-test namespaces, removes the
  * node's network while they still exist, and prints the names of the links before and after as JSON.
  */
 import { clusterNetDevicePrefix, podDeviceName } from '#src/drivers/dataplane/devices.ts';

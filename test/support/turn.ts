@@ -4,8 +4,11 @@
  */
 import { availableParallelism } from 'node:os';
 import { createDataplaneLock, type DataplaneLock } from '#src/drivers/dataplane/ownership.ts';
+import { type Tier, TIER_VARIABLE } from '#test/runner/tiers.ts';
 
-const TURNS = availableParallelism() + 1;
+const TURNS = availableParallelism();
+/** The tiers that run beside other work, and promise to be fast. */
+const WITHOUT_CLUSTERS = new Set<unknown>(['quick', 'sim', 'integration'] satisfies Tier[]);
 
 /** Takes a slot and calls `make`, whose result holds the slot until it ends. If `make` throws, the slot is released. */
 export async function inTurn<T>(make: (turn: DataplaneLock) => Promise<T>): Promise<T> {
@@ -20,6 +23,9 @@ export async function inTurn<T>(make: (turn: DataplaneLock) => Promise<T>): Prom
 
 /** Waits for a free slot on this machine. The slot is freed by `release`, or when this process exits. */
 export async function takeTurn(): Promise<DataplaneLock> {
+  const tier = process.env[TIER_VARIABLE];
+  if (WITHOUT_CLUSTERS.has(tier))
+    throw new Error(`a test of the tier '${tier}' starts a real cluster; name its file NAME.e2e.test.ts`);
   // Keep the event loop alive, because the process would exit if nothing else were pending.
   const waiting = setInterval(() => undefined, 60_000);
   const turns = Array.from({ length: TURNS }, (_, i) => createDataplaneLock(`e2e-turn-${i}`));

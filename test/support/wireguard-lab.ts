@@ -1,5 +1,5 @@
 /**
- * Run by wireguard.test.ts inside a network namespace. It sets up two machines, each with a node's data plane, whose
+ * Run by wireguard.e2e.test.ts inside a network namespace. It sets up two machines, each with a node's data plane, whose
  * link passes only WireGuard traffic. Prints one JSON line with its observations.
  */
 import { spawn } from 'node:child_process';

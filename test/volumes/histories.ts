@@ -1,6 +1,6 @@
 /**
  * Scenarios with real volume processes in which the volume record is older than the data, or comes from an earlier
- * release. process.test.ts runs them.
+ * release. process.e2e.test.ts runs them.
  */
 import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

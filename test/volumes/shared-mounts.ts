@@ -1,5 +1,5 @@
 /**
- * Scenarios for shared volumes on real mounts. They run last in process.test.ts, since their file servers keep running
+ * Scenarios for shared volumes on real mounts. They run last in process.e2e.test.ts, since their file servers keep running
  * for half a minute.
  */
 import { execFile, spawn } from 'node:child_process';

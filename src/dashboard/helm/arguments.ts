@@ -1,6 +1,6 @@
 /**
  * Argument checking for chart template functions. Go checks the number and types of arguments, and so does `typedTemplateFunction`.
- * Each reader accepts only the values for which test/dashboard/helm/functions.test.ts finds the same result as Helm;
+ * Each reader accepts only the values for which test/dashboard/helm/functions.integration.test.ts finds the same result as Helm;
  * all others are rejected.
  */
 import type { TemplateFunction } from '#src/base/go-template/go.ts';

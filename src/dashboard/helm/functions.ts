@@ -1,6 +1,6 @@
 /**
  * The functions available to chart templates. Each either returns what Helm returns or throws;
- * test/dashboard/helm/functions.test.ts compares them with Helm itself. Charts that need other functions, such as
+ * test/dashboard/helm/functions.integration.test.ts compares them with Helm itself. Charts that need other functions, such as
  * certificate generation, must be installed with Helm.
  * Sources: helm.sh/helm/v4, pkg/engine/funcs.go; Masterminds/sprig 3.
  */

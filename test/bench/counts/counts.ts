@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- counts` prints the work of each server for one create, one GET and the life of one Pod. Times are
  * too noisy to show a loss of 10 %. These counts come from the simulator, and are the same on every machine.
- * Read next: scenes.ts (what is played), meter.ts (how it is counted), counts.test.ts.
+ * Read next: scenes.ts (what is played), meter.ts (how it is counted), counts.integration.test.ts.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';

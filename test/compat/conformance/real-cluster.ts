@@ -1,6 +1,6 @@
 /**
  * A real cluster for the tests whose backend is a Pod behind a Service. It is the same cluster that the stock clients
- * use (clients.test.ts).
+ * use (clients.e2e.test.ts).
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { Agent, request } from 'node:https';

@@ -333,7 +333,7 @@ export function render(): string {
     '- The tests of the API machinery follow the list of v1.32.',
     '- The environment and the lifecycle of containers are tested on a Docker engine (`test/e2e/pods.test.ts`; needs root).',
     '- Admission webhooks, conversion and another API server are also tested in a real cluster, as a Pod behind a Service',
-    '  (`test/compat/clients.test.ts`; needs root).',
+    '  (`test/compat/clients.e2e.test.ts`; needs root).',
     '',
     '### Incomplete counterparts',
     '',

@@ -1,4 +1,4 @@
-/** Steps of pages.test.ts: what is broken shows in every view, also on a phone; backups are taken and restored. */
+/** Steps of pages.e2e.test.ts: what is broken shows in every view, also on a phone; backups are taken and restored. */
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { Locator, Page } from 'playwright-core';

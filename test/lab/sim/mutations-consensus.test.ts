@@ -78,7 +78,7 @@ const OTHERS: Found[] = [
 ];
 /**
  * Planted bugs that random runs are not known to find. The simulator's guided search finds them
- * (search/worlds.test.ts).
+ * (search/worlds.sim.test.ts).
  */
 const NEVER: ReplicaPlantedBug[] = [
   ...(['leads-before-own-vote', 'candidate-takes-older-log', 'candidate-cuts-within-term', 'cut-raises-term'] as const),

@@ -22,7 +22,7 @@ const DRAWN: [ReplicaPlantedBug, 'flaky' | 'hostile', number, SimViolation['kind
   ['lost-watch-event', 'flaky', 3, ['watch'], 1],
   ['ack-before-sync', 'hostile', 20, ['consensus', 'lost', 'diverged'], 11],
 ];
-// An ordinary test run covers the first of these bugs in command.test.ts.
+// An ordinary test run covers the first of these bugs in command.integration.test.ts.
 for (const [mutation, profile, seedsMax, kinds, known] of isLong ? DRAWN : []) {
   test.serial(`the planted bug ${mutation} is found by ${profile} faults within ${seedsMax} seeds`, async (t) => {
     for (const seed of [known, ...Array.from({ length: seedsMax }, (_, i) => i + 1)]) {

@@ -1,4 +1,4 @@
-/** For each annotation, what a client or a Pod sees with it and without it. annotations.test.ts runs these. */
+/** For each annotation, what a client or a Pod sees with it and without it. annotations.integration.test.ts runs these. */
 import {
   type Site,
   type SiteAnswer,

@@ -1,6 +1,6 @@
 /**
  * Every option of TCP, TLS and HTTP/2 that the proxy sets, with its reason. Node's defaults suit near and trusted peers,
- * so none is inherited unread. test/network/ingress/process/protocol-options.test.ts reads them off the wire.
+ * so none is inherited unread. test/network/ingress/process/protocol-options.integration.test.ts reads them off the wire.
  */
 import { constants } from 'node:crypto';
 import type { ClientSessionOptions, ServerOptions } from 'node:http2';

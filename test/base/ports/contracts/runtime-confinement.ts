@@ -1,5 +1,5 @@
 /**
- * Contract tests of the Runtime port for volumes, users and termination messages. runtime.test.ts runs them on each
+ * Contract tests of the Runtime port for volumes, users and termination messages. runtime.e2e.test.ts runs them on each
  * driver.
  */
 import {

@@ -1,4 +1,4 @@
-/** Contract tests that every implementation of the Runtime port must pass. runtime.test.ts runs them on each driver. */
+/** Contract tests that every implementation of the Runtime port must pass. runtime.e2e.test.ts runs them on each driver. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';

@@ -33,7 +33,7 @@ export const dataplaneFailures: PortFailures<Failure> = {
     'acquire DATAPLANE_RELEASED': { gap: 'it needs two data planes in a network namespace' },
     'attachPod DATAPLANE_NAMESPACE': { gap: 'it needs a data plane in a network namespace' },
     'cross DATAPLANE_ATTACH': OF_KERNEL,
-    'applyServices DATAPLANE_COMMAND': { shownIn: 'test/base/ports/dataplane.test.ts' },
+    'applyServices DATAPLANE_COMMAND': { shownIn: 'test/base/ports/dataplane.e2e.test.ts' },
   },
   simulated: {
     'prepareNode DATAPLANE_SYSCTL': simulated('prepareNode DATAPLANE_SYSCTL', (one) => one.prepareNode({} as never)),

@@ -1,6 +1,6 @@
 /**
  * Tests of automatic ACME certificates for Ingresses, in virtual time. The driver is tested against a real certificate
- * authority in test/base/ports/acme.test.ts.
+ * authority in test/base/ports/acme.e2e.test.ts.
  */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';

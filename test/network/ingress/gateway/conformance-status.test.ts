@@ -1,7 +1,7 @@
 /**
  * Tests of the object statuses that the Gateway API conformance tests check, for the features that the GatewayClass
  * claims. Each title starts with the name of the conformance test. More status tests are in table.test.ts; tests that
- * send requests are in conformance.test.ts.
+ * send requests are in conformance.integration.test.ts.
  */
 import test from 'ava';
 import { pooledGatewayAddressing } from '#src/network/ingress/gateway/addresses.ts';

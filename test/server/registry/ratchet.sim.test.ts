@@ -1,7 +1,7 @@
 /**
  * Tests of validation ratcheting: whatever an earlier release stored can be restored, read, changed in other fields and
  * deleted. The invalid objects are generated for every field of every kind, so a new rule is covered without a new
- * case. `npm test` tries a fixed tenth of them, and `npm run test:long` all.
+ * case. `test:all` tries a fixed tenth of them, and `npm run test:long` all.
  */
 import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';

@@ -36,7 +36,7 @@ test('the simulator reports no violation when a candidate that crashed before pe
   t.deepEqual((await run(700_007, 'hostile', 4800)).violations, []);
 });
 
-// Only in long test runs. Ordinary runs check this with a calm seed (command.test.ts) and with the trace hashes of
+// Only in long test runs. Ordinary runs check this with a calm seed (command.integration.test.ts) and with the trace hashes of
 // SEEN_ELSEWHERE.
 if (isLong)
   test('a consensus seed gives the same trace in this process and in another process', async (t) => {

@@ -1,16 +1,15 @@
 /**
  * Runs stock clients against a cluster: kubectl through its transcripts, and the clients of other languages through a
  * list of checks that each runs inside the lab. One node is enough, and costs a fifth as much as three. The loss of a
- * leader is tested in dashboard/pages.test.ts. `clients/prepare` downloads the clients that come from other registries,
+ * leader is tested in dashboard/pages.e2e.test.ts. `clients/prepare` downloads the clients that come from other registries,
  * and docs/reference/clients.md lists them all.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { canMakeFullLab, canMakeNetns, createLab, eventually, FULL_LAB, isRoot, type Lab } from '#test/support/lab.ts';
+import { canMakeFullLab, canMakeNetns, createLab, FULL_LAB, isRoot, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
-import { isSkippingForbidden } from '#test/support/skipped.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 import { podCases } from './conformance/pods.ts';
 import { transcripts } from './kubectl.ts';
@@ -18,11 +17,6 @@ import { transcripts } from './kubectl.ts';
 const PYTHON = '/usr/bin/python3';
 const SCRIPTS = fileURLToPath(new URL('clients/', import.meta.url));
 const PREPARED = fileURLToPath(new URL('../../.cache/clients/', import.meta.url));
-/**
- * The timeout for downloading the clients. It is a fifth of what .ci/run allows, because `eventually` extends its
- * timeout.
- */
-const PREPARED_WITHIN_MS = 100_000;
 const canRun = isRoot && canMakeNetns();
 
 function hasPythonClient(): boolean {
@@ -105,21 +99,11 @@ const FROM_REGISTRIES = [
   ...(isLong ? [java('official', 'Official')] : []),
 ] satisfies [string, [string, ...string[]]][];
 
-/** Waits until a client is downloaded, which CI does while other tests run. */
-async function prepared(part: string): Promise<void> {
-  const ready = `${PREPARED}${part}.ready`;
-  const missing = `${PREPARED}${part}.missing`;
-  const isOver = (): Promise<boolean> => Promise.resolve(existsSync(ready) || existsSync(missing));
-  await eventually(`'test/compat/clients/prepare ${part}'`, PREPARED_WITHIN_MS, isOver);
-  if (!existsSync(ready)) throw new Error(readFileSync(missing, 'utf8'));
-}
-
 for (const [part, command] of FROM_REGISTRIES) {
   const name = command.flatMap((arg) => (arg.startsWith(SCRIPTS) ? [arg.slice(SCRIPTS.length)] : [])).join(', ');
-  const isThere = canRun && (isSkippingForbidden || existsSync(`${PREPARED}${part}.ready`));
+  const isThere = canRun && existsSync(`${PREPARED}${part}.ready`);
   needs(`root, and what 'test/compat/clients/prepare ${part}' brings`, isThere, { serial: true })(name, async (t) => {
     t.timeout(1_200_000);
-    await prepared(part);
     await checks(t, () => command);
   });
 }

@@ -170,7 +170,7 @@ const execSteps: typeof everyday = [
 ];
 
 // The kubectl binaries to test. The oldest version, which reads different discovery documents, runs its transcripts in
-// test/compat/clients.test.ts.
+// test/compat/clients.e2e.test.ts.
 const binaries = kubectls(29)
   .map(({ path }) => path)
   .slice(isLong ? 0 : -1);

@@ -27,7 +27,7 @@ import {
 import { runFor, settle } from '#test/support/virtual.ts';
 
 const DAY_MS = 86_400_000;
-/** The days between simulated days. `npm test` simulates one day every two months, on one server. */
+/** The days between simulated days. `test:all` simulates one day every two months, on one server. */
 const DAYS_PER_STEP = isLong ? 1 : 62;
 const STEPS = Math.ceil(370 / DAYS_PER_STEP);
 const BACKUPS_KEPT = 3;

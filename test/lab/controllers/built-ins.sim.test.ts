@@ -1,5 +1,5 @@
 /**
- * Tests of the built-in controllers, the restore and federation placement under the lab's injected faults. `npm test`
+ * Tests of the built-in controllers, the restore and federation placement under the lab's injected faults. `test:all`
  * runs a few injection points. `test:long` runs a sample of each scenario, chosen by the day's seed. KONTIKI_PLACES
  * sets the sample size; `all` takes over an hour.
  */
