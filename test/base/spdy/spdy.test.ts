@@ -24,7 +24,6 @@ import {
   type SpdyConnection,
   type SpdyStream,
 } from '#src/base/spdy/spdy.ts';
-import { drained } from '#test/support/virtual.ts';
 
 const text = (bytes: Uint8Array | undefined): string => new TextDecoder().decode(bytes);
 const bytes = (value: string): Uint8Array => new TextEncoder().encode(value);
@@ -230,8 +229,9 @@ function pair(): { client: Side; server: Side } {
   return { client, server };
 }
 
+/** Waits for turns of the event loop, in each of which the transport of `pair` delivers what was written. */
 async function settled(): Promise<void> {
-  for (let i = 0; i < 50; i += 1) await drained();
+  for (let i = 0; i < 50; i += 1) await new Promise((resolve) => void setImmediate(resolve));
 }
 
 test('SPDY: a stream carries bytes in both directions, and each direction closes separately', async (t) => {
