@@ -1,5 +1,5 @@
 /**
- * Tests how trust roots age and what their rotation waits for. test/node/credentials/certificates.test.ts tests rotation in whole
+ * Tests how trust roots age and what their rotation waits for. test/node/credentials/certificates.sim.test.ts tests rotation in whole
  * clusters.
  */
 import test from 'ava';

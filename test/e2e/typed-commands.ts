@@ -24,7 +24,7 @@ const NOT_RUN: [RegExp, string][] = [
         [/^kontiki sim /, 'test/lab/sim/command.integration.test.ts has its flags'],
         [/^kontiki lab init$/, 'test/lab/answers.integration.test.ts has the file that it writes'],
       ] satisfies [RegExp, string][])),
-  [/^kontiki sim --tier federation/, 'run by test/lab/sim/sites.test.ts, with another seed'],
+  [/^kontiki sim --tier federation/, 'run by test/lab/sim/sites.sim.test.ts, with another seed'],
   [/^npx node test\/ring/, 'run by second-ring.test.ts'],
   [/soak\.ts|^npm run test:long/, 'take hours'],
 ];

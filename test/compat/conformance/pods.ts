@@ -225,7 +225,7 @@ async function removed(c: RealCluster, h: Hooked, propagationPolicy: string): Pr
 /**
  * The webhook cases that a normal run tests with a Pod as the backend: a request about a running Pod, a request about a
  * new Pod, and a webhook whose Service does not respond. These suffice because the server treats all webhook responses
- * alike, and webhooks.test.ts runs all cases.
+ * alike, and webhooks.sim.test.ts runs all cases.
  */
 const BY_A_POD: readonly Case['row'][] = ['denyAttach', 'mutateDefaults', 'failClosed'];
 

@@ -1,4 +1,4 @@
-/** Tests that a late or missing answer passes no guard of a command, and ends no restore. See also upgrade/guard.test.ts. */
+/** Tests that a late or missing answer passes no guard of a command, and ends no restore. See also upgrade/guard.sim.test.ts. */
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer as createHttpsServer } from 'node:https';
