@@ -1,16 +1,22 @@
 /**
  * The channel between a node and a companion that it does not trust: length-prefixed frames on a socket pair. Node's
  * own IPC channel buffers without limit, throws in the parent for a malformed message, and accepts descriptors.
+ * Read next: value-codec.ts (what a companion sends).
  */
 import { Socket } from 'node:net';
 import { deserialize, serialize } from 'node:v8';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
-import { parseStrictJson } from '#src/base/strict-json.ts';
 import { NODE_CHANNEL_DESCRIPTOR } from './plan.ts';
+import { decodeValue, encodeValue } from './value-codec.ts';
 
-/** The variable that tells a companion that it has this channel, and its encoding. */
+/** The variable that tells a companion that it has this channel, and the encoding of the node's messages. */
 export const CHANNEL_ENCODING_VARIABLE = 'KONTIKI_CHANNEL';
+/**
+ * Set if the node reads the encoding of value-codec.ts. A node of release 0.5.0, which starts the new program after the
+ * files were upgraded, expects its own encoding back.
+ */
+export const CHANNEL_VALUES_VARIABLE = 'KONTIKI_CHANNEL_VALUES';
 /** `bytes` is V8's serialization format. */
 export type ChannelEncoding = 'json' | 'bytes';
 
@@ -19,8 +25,6 @@ const MIB = 1024 * 1024;
 const MESSAGE_BYTES_MAX: Record<ChannelEncoding, number> = { json: 32 * MIB, bytes: 128 * MIB };
 /** The most that the node queues for a companion that does not read. */
 const UNREAD_BYTES_MAX = 256 * MIB;
-/** How many times larger than its frame a message may be once its shared objects are written out. */
-const EXPANSION_MAX = 32;
 
 const encode = (message: object, encoding: ChannelEncoding): Uint8Array =>
   encodeLengthPrefixedFrame(encoding === 'json' ? Buffer.from(JSON.stringify(message)) : serialize(message));
@@ -39,8 +43,7 @@ export function openChannelToCompanion(
   socket.on('error', () => undefined); // The process has exited, which its `close` event reports.
   socket.on('data', (chunk: Buffer) => {
     try {
-      for (const frame of frames.push(chunk))
-        on.message(encoding === 'json' ? parseStrictJson(frame).value : deserializeBounded(frame));
+      for (const frame of frames.push(chunk)) on.message(decodeValue(frame));
     } catch (error) {
       fail(`it sent an invalid message: ${errorMessageOf(error)}`);
     }
@@ -52,28 +55,10 @@ export function openChannelToCompanion(
   };
 }
 
-/** V8's format has references and sparse arrays, with which a few bytes describe a value that no loop gets through. */
-function deserializeBounded(frame: Uint8Array): unknown {
-  let left = 16 * MIB + EXPANSION_MAX * frame.length;
-  const measure = (value: unknown): void => {
-    if (typeof value === 'string' || Array.isArray(value)) left -= value.length;
-    else if (ArrayBuffer.isView(value)) left -= value.byteLength;
-    left -= 8;
-    if (left < 0) throw new Error(`its ${frame.length} bytes expand to more than ${EXPANSION_MAX} times as much`);
-    if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return;
-    if (Array.isArray(value)) for (const inner of value) measure(inner);
-    else
-      for (const entry of value instanceof Map || value instanceof Set ? value : Object.entries(value)) measure(entry);
-  };
-  const message = deserialize(frame) as unknown;
-  measure(message);
-  return message;
-}
-
 /** A companion's end of the channel. */
 export interface ParentChannel {
   readonly isConnected: boolean;
-  /** Drops the message if the parent has gone. */
+  /** Drops the message if the parent has gone. @throws Error if it is beyond the limits of value-codec.ts. */
   send(message: object): void;
   /** `handle` is a socket that came with the message. */
   listen(on: { message: (message: unknown, handle?: unknown) => void; disconnect: () => void }): void;
@@ -87,6 +72,7 @@ export function connectToParent(): ParentChannel | undefined {
   if (process.send !== undefined) return process.connected ? ipcChannel() : undefined;
   const encoding = process.env[CHANNEL_ENCODING_VARIABLE];
   if (encoding !== 'json' && encoding !== 'bytes') return undefined;
+  const isEarlierNode = process.env[CHANNEL_VALUES_VARIABLE] === undefined;
   const socket = new Socket({ fd: NODE_CHANNEL_DESCRIPTOR, readable: true, writable: true });
   socket.on('error', () => undefined); // The node has exited, and `close` follows.
   return {
@@ -94,7 +80,8 @@ export function connectToParent(): ParentChannel | undefined {
       return socket.writable;
     },
     send(message) {
-      if (socket.writable) socket.write(encode(message, encoding));
+      if (!socket.writable) return;
+      socket.write(isEarlierNode ? encode(message, encoding) : encodeLengthPrefixedFrame(encodeValue(message)));
     },
     listen(on) {
       const frames = new LengthPrefixedFrameReader(Infinity);

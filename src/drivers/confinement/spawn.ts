@@ -10,7 +10,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { CompanionConfinement, HelperProcess } from '#src/base/ports/companions.ts';
 import type { ProblemKind, Problems } from '#src/base/ports/problems.ts';
 import { unrefClock } from '../clock.ts';
-import { CHANNEL_ENCODING_VARIABLE, openChannelToCompanion } from './channel.ts';
+import { CHANNEL_ENCODING_VARIABLE, CHANNEL_VALUES_VARIABLE, openChannelToCompanion } from './channel.ts';
 import {
   COMPANION_USER_IDS,
   compileCacheFor,
@@ -114,7 +114,7 @@ export function createUntrustedSpawner(options: {
 
   return (launch, confinement) => {
     const encoding = launch.hasBytes ? 'bytes' : 'json';
-    const env = { [CHANNEL_ENCODING_VARIABLE]: encoding };
+    const env = { [CHANNEL_ENCODING_VARIABLE]: encoding, [CHANNEL_VALUES_VARIABLE]: '1' };
     const child = canConfine()
       ? spawnConfined(launch, confinement, env)
       : spawn(process.execPath, [...launch.flags, standIn ?? main, launch.command], {

@@ -5,7 +5,8 @@ import { serialize } from 'node:v8';
 import test from 'ava';
 import { encodeLengthPrefixedFrame } from '#src/base/length-frames.ts';
 import type { CompanionUser, HelperProcesses } from '#src/base/ports/companions.ts';
-import { type ChannelEncoding, openChannelToCompanion } from '#src/drivers/confinement/channel.ts';
+import { openChannelToCompanion } from '#src/drivers/confinement/channel.ts';
+import { encodeValue, MESSAGE_VALUES_MAX } from '#src/drivers/confinement/value-codec.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { drained } from '#test/support/virtual.ts';
@@ -16,13 +17,12 @@ async function playCompanion(user: CompanionUser) {
   const { clock, move } = byHand();
   const log = memoryLog(clock);
   const socket = new Duplex({ read: () => undefined, write: (_chunk, _encoding, done) => done() });
-  let encoding: ChannelEncoding = 'json';
   let whyKilled: string | undefined;
   const companions: HelperProcesses = {
     logFile: (name) => name,
     folder: (name) => name,
     start(_command, on, needs) {
-      encoding = needs?.hasBytes === true ? 'bytes' : 'json';
+      const encoding = needs?.hasBytes === true ? 'bytes' : 'json';
       const send = openChannelToCompanion(socket as Socket, encoding, { ...on, broken: (why) => (whyKilled = why) });
       return { send, end: () => undefined };
     },
@@ -32,8 +32,7 @@ async function playCompanion(user: CompanionUser) {
   await drained();
   /** Sends a message, or bytes as they are. Returns why the node has killed the companion, if it has. */
   async function send(message: unknown): Promise<string | undefined> {
-    const content = (): Uint8Array => (encoding === 'json' ? Buffer.from(JSON.stringify(message)) : serialize(message));
-    socket.push(message instanceof Uint8Array ? message : encodeLengthPrefixedFrame(content()));
+    socket.push(message instanceof Uint8Array ? message : encodeLengthPrefixedFrame(encodeValue(message)));
     await drained();
     return whyKilled;
   }
@@ -41,18 +40,16 @@ async function playCompanion(user: CompanionUser) {
 }
 
 const frame = (text: string): Uint8Array => encodeLengthPrefixedFrame(Buffer.from(text));
-const cycle: Record<string, unknown> = {};
-cycle['self'] = cycle;
-const doubled = (depth: number): unknown[] => {
-  const inner = depth === 0 ? 'leaf' : doubled(depth - 1);
-  return [inner, inner];
-};
+const hexFrame = (hex: string): Uint8Array => encodeLengthPrefixedFrame(Buffer.from(hex, 'hex'));
+/** V8 would reserve 240 MB for each of these arrays. */
+const sparse = Array.from({ length: 40 }, () => Object.assign([], { [3e7]: 0 }));
 const KIND = { part: 'telemetry', effect: 'Nothing is stored.', afterMs: 0 };
 
 const REFUSED: [CompanionUser, what: string, message: unknown, why: RegExp][] = [
   ['ingress', 'a frame of 4 GiB', Uint8Array.of(255, 255, 255, 255), /announces 4294967295 bytes/],
-  ['ingress', 'JSON without an end', frame('{"type":'), /invalid message/],
-  ['ingress', 'deeply nested JSON', frame('['.repeat(100_000)), /invalid message/],
+  ['ingress', 'a string without its end', hexFrame('06000000ff61'), /ends within a value/],
+  ['ingress', 'deeply nested arrays', hexFrame('0900000001'.repeat(100_000)), /nested deeper/],
+  ['ingress', 'too many empty objects', hexFrame(`09ffffffff${'0a00000000'.repeat(MESSAGE_VALUES_MAX)}`), /more than/],
   ['ingress', 'null', null, /its type is undefined/],
   ['ingress', 'an unknown type', { type: 'constructor' }, /its type is "constructor"/],
   ['ingress', 'a log level that is another method', { type: 'log', level: 'scope', message: '' }, /'level' is invalid/],
@@ -60,14 +57,8 @@ const REFUSED: [CompanionUser, what: string, message: unknown, why: RegExp][] = 
   ['ingress', 'metrics that are no text', { type: 'metrics', text: 1 }, /'text' is invalid/],
   ['relay', 'an address as its port', { type: 'listening', port: '1@example.com' }, /'port' is invalid/],
   ['telemetry', 'bytes that are no value', frame('nonsense'), /invalid message/],
-  ['telemetry', 'a value that contains itself', { type: 'answer', id: 1, answer: cycle }, /invalid message/],
-  ['telemetry', 'a value of 2^60 shared parts', { type: 'answer', id: 1, answer: doubled(60) }, /expand/],
-  [
-    'telemetry',
-    'an empty array of 4 billion',
-    { type: 'answer', id: 1, answer: Object.assign([], { length: 4e9 }) },
-    /expand/,
-  ],
+  ['telemetry', 'an empty array of 4 billion', hexFrame('09ffffffff'), /ends within a value/],
+  ['telemetry', "sparse arrays in V8's format", encodeLengthPrefixedFrame(serialize(sparse)), /unknown tag/],
   ...(['ingress', 'relay', 'telemetry'] as const).map((user): (typeof REFUSED)[number] => [
     user,
     'a problem that would take the node out of service',
@@ -94,7 +85,7 @@ test("a companion's log line is one line of bounded length in the node's log", a
 test('a companion may report problems, but not without limit', async (t) => {
   const { send, log } = await playCompanion('telemetry');
   const report = (id: number): Uint8Array =>
-    encodeLengthPrefixedFrame(serialize({ type: 'problem', id, kind: KIND, cause: 'full' }));
+    encodeLengthPrefixedFrame(encodeValue({ type: 'problem', id, kind: KIND, cause: 'full' }));
   t.is(await send(report(0)), undefined);
   t.like(log.problems.list(), [{ part: 'telemetry', cause: 'full' }]);
   t.regex((await send(Buffer.concat(Array.from({ length: 2000 }, (_, id) => report(id))))) ?? '', /kinds of problem/);
