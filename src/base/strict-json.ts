@@ -36,7 +36,23 @@ export const ANONYMOUS_JSON_DEPTH_MAX = 32;
 export function parseAnonymousJson(bytes: Uint8Array): unknown {
   if (bytes.length > ANONYMOUS_JSON_BYTES_MAX)
     throw new Fault('JSON_SIZE', `the JSON is longer than ${ANONYMOUS_JSON_BYTES_MAX} bytes`, 'never');
-  return new Scanner(decodeUtf8(bytes), true).document();
+  return new Scanner(decodeUtf8(bytes), { depthMax: ANONYMOUS_JSON_DEPTH_MAX, partsMax: Infinity }).document();
+}
+
+/** Bounds the heap that a companion's JSON takes. Each value is a part, and so is each escape in a string. */
+export const COMPANION_JSON_PARTS_MAX = 500_000;
+
+/**
+ * Parses JSON from a companion process, which may have been taken over. As in `parseAnonymousJson`, no part of it is given to
+ * `JSON.parse`. Faults: those of `parseStrictJson`, and JSON_SIZE.
+ */
+export const parseCompanionJson = (bytes: Uint8Array): unknown =>
+  new Scanner(decodeUtf8(bytes), { depthMax: ANONYMOUS_JSON_DEPTH_MAX, partsMax: COMPANION_JSON_PARTS_MAX }).document();
+
+/** The limits for a text that is not trusted. */
+interface UntrustedLimits {
+  depthMax: number;
+  partsMax: number;
 }
 
 function decodeUtf8(bytes: Uint8Array): string {
@@ -77,11 +93,12 @@ class Scanner {
   /** Keys and indexes from the root to here; its length is the depth. */
   readonly #path: (string | number)[] = [];
 
-  readonly #isAnonymous: boolean;
+  readonly #untrusted: UntrustedLimits | undefined;
+  #parts = 0;
 
-  constructor(text: string, isAnonymous = false) {
+  constructor(text: string, untrusted?: UntrustedLimits) {
     this.#text = text;
-    this.#isAnonymous = isAnonymous;
+    this.#untrusted = untrusted;
   }
 
   document(): unknown {
@@ -91,7 +108,13 @@ class Scanner {
     return value;
   }
 
+  #countPart({ partsMax }: UntrustedLimits): void {
+    if (++this.#parts > partsMax)
+      throw new Fault('JSON_SIZE', `the JSON has more than ${partsMax} values and escapes`, 'never');
+  }
+
   #value(): unknown {
+    if (this.#untrusted) this.#countPart(this.#untrusted);
     this.#skipSpace();
     const code = this.#text.charCodeAt(this.#at);
     if (code === QUOTE) return this.#string();
@@ -156,7 +179,7 @@ class Scanner {
   }
 
   #descend(): void {
-    const depthMax = this.#isAnonymous ? ANONYMOUS_JSON_DEPTH_MAX : JSON_DEPTH_MAX;
+    const depthMax = this.#untrusted?.depthMax ?? JSON_DEPTH_MAX;
     if (this.#path.length >= depthMax) {
       throw new Fault('JSON_DEPTH', `the JSON is nested deeper than ${depthMax} levels`, 'never');
     }
@@ -182,7 +205,7 @@ class Scanner {
 
   /** Reads the string from its first backslash on; the part before it is already scanned. */
   #escapedString(start: number, firstEscape: number): string {
-    if (this.#isAnonymous) return this.#escapedSlowly(start, firstEscape);
+    if (this.#untrusted) return this.#escapedSlowly(start, firstEscape);
     const text = this.#text;
     let end = firstEscape;
     for (let code = BACKSLASH; code !== QUOTE; code = text.charCodeAt(end)) {
@@ -203,17 +226,17 @@ class Scanner {
   /** Reads the string escape by escape. */
   #escapedSlowly(start: number, firstEscape: number): string {
     this.#at = firstEscape;
-    let result = this.#text.slice(start, this.#at);
-    for (;;) {
+    let result = '';
+    // The text between escapes is added in one piece, because each `+` allocates.
+    for (let plain = start; ; ) {
       const code = this.#text.charCodeAt(this.#at);
-      if (code === QUOTE) {
-        this.#at++;
-        return result.toWellFormed();
-      }
-      if (code < SPACE) throw this.#syntax('in string literal');
-      if (Number.isNaN(code)) throw this.#syntax('in string literal');
-      if (code === BACKSLASH) result += this.#escape();
-      else result += this.#text[this.#at++] ?? '';
+      if (code === QUOTE) return (result + this.#text.slice(plain, this.#at++)).toWellFormed();
+      if (!(code >= SPACE)) throw this.#syntax('in string literal');
+      if (code === BACKSLASH) {
+        if (this.#untrusted) this.#countPart(this.#untrusted);
+        result += this.#text.slice(plain, this.#at) + this.#escape();
+        plain = this.#at;
+      } else this.#at++;
     }
   }
 
@@ -274,7 +297,7 @@ class Scanner {
   }
 
   #noteDuplicate(): void {
-    if (this.#isAnonymous || this.duplicates.length >= JSON_DUPLICATES_MAX) return;
+    if (this.#untrusted || this.duplicates.length >= JSON_DUPLICATES_MAX) return;
     const path = this.#pathText();
     if (!this.duplicates.includes(path)) this.duplicates.push(path);
   }

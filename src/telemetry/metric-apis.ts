@@ -12,6 +12,7 @@ import { PODS, SERVICES } from '#src/api/resources.ts';
 import { formatLabels } from '#src/api/selectors.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
+import { parseCompanionJson } from '#src/base/strict-json.ts';
 import type { Client } from '#src/client/client.ts';
 import { buildMetricSeriesQuery, buildMetricSumQuery, type MetricSumRequest } from './metric-queries.ts';
 import type { Telemetry } from './telemetry.ts';
@@ -169,7 +170,7 @@ function historyOf(telemetry: Options['telemetry']): AskHistory {
       .catch(unavailable)) as {
       body: Uint8Array;
     };
-    const said = JSON.parse(new TextDecoder().decode(body)) as { data?: { result: Sample[] }; error?: string };
+    const said = parseCompanionJson(body) as { data?: { result: Sample[] }; error?: string };
     if (said.data === undefined)
       throw new ApiError(503, 'ServiceUnavailable', `the metrics history: ${said.error ?? 'no answer'}`);
     if (said.data.result.length > SERIES_MAX)

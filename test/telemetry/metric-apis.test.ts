@@ -6,6 +6,7 @@ import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { PODS, SERVICES } from '#src/api/resources.ts';
+import { COMPANION_JSON_PARTS_MAX } from '#src/base/strict-json.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { createMetricApis } from '#src/telemetry/metric-apis.ts';
 import type { TimeSeries } from '#src/telemetry/series/series.ts';
@@ -144,4 +145,17 @@ for (const [path, refusal] of [
     const { add, values } = await lab();
     add('up', { pod: 'web-1' }, () => 1);
     t.is(await values(path), refusal);
+  });
+
+for (const [what, padding] of [
+  ['values', `[${'0,'.repeat(COMPANION_JSON_PARTS_MAX)}0]`],
+  ['escapes', `"${'\\n'.repeat(COMPANION_JSON_PARTS_MAX)}"`],
+])
+  test(`an answer of the telemetry process with too many ${what} is refused`, async (t) => {
+    const { admin, clock, run } = objectsFixture();
+    const body = Buffer.from(`{"data":{"result":[]},"padding":${padding}}`);
+    const apis = createMetricApis({ telemetry: { ask: () => Promise.resolve({ body }) }, client: admin, clock });
+    const { route, query } = parseRequestTarget('/apis/external.metrics.k8s.io/v1beta1/namespaces/default/jobs');
+    if (route.type !== 'resource') throw new Error('the path names no resource');
+    await t.throwsAsync(run(apis.read(route, query)), { code: 'JSON_SIZE' });
   });

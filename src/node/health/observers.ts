@@ -8,6 +8,7 @@ import { Fault } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { boundedMapCheck, boundedStringCheck, findInvalidField } from '#src/base/shape.ts';
+import { parseCompanionJson } from '#src/base/strict-json.ts';
 import type { Identity } from '#src/client/client.ts';
 import { isPodObservation, OBSERVE_POD_RPC, type PodObservation } from '#src/kubelet/observations.ts';
 import type { IngressController } from '#src/network/ingress/ingress.ts';
@@ -107,7 +108,7 @@ async function alertsFor(identity: Identity, { registry, telemetry }: ObserverOp
   const answer = await telemetry.ask('metrics.api', { path: 'alerts', params: [] }, { timeoutMs: ANSWER_MS_MAX });
   const body = isRecord(answer) ? answer['body'] : undefined;
   const isSmall = body instanceof Uint8Array && body.length <= ALERTS_BYTES_MAX;
-  const parsed = isSmall ? (JSON.parse(new TextDecoder().decode(body)) as { data?: { alerts?: unknown } }) : undefined;
+  const parsed = isSmall ? (parseCompanionJson(body) as { data?: { alerts?: unknown } }) : undefined;
   const all = parsed?.data?.alerts;
   if (!Array.isArray(all) || all.some((one) => findInvalidField(one, ALERT) !== undefined))
     throw new Fault('TELEMETRY_BAD_ANSWER', 'the list of alerts is not valid, or is too long', 'never');

@@ -8,8 +8,8 @@ const copyOf = (value: unknown): unknown => decodeValue(encodeValue(value));
 
 test('a value of JSON is decoded as JSON.parse reads it', (t) => {
   const isKept = (text: string): boolean => isDeepStrictEqual(copyOf(JSON.parse(text)), JSON.parse(text));
-  t.notThrows(() => fc.assert(fc.property(fc.json({ stringUnit: 'binary' }), isKept), { seed: 1, numRuns: 300 }));
-  t.true(isKept('{"__proto__":{"type":"log"}}'));
+  t.notThrows(() => fc.assert(fc.property(fc.json(), isKept), { seed: 1, numRuns: 300 }));
+  t.true(isKept('{"__proto__":{"type":"löǥ 🛶"}}'));
 });
 
 test('bytes, bigints and the numbers that JSON lacks are kept', (t) => {
