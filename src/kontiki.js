@@ -4,7 +4,7 @@
  * with the Node that the package contains, unless its own is as new. In a checkout it runs the sources, and in an installed package the modules
  * that .build/package.mjs has built from them.
  */
-import module, { createRequire } from 'node:module';
+import { createRequire } from 'node:module';
 
 const MAJOR_MIN = 26;
 const PARENT_CHECK_MS = 500;
@@ -102,7 +102,7 @@ if (Number(process.versions.node.split('.')[0]) >= MAJOR_MIN && !isOwnNodeNewer(
   process.argv[1] = main;
   // The cache is enabled before the first TypeScript module loads, because stripping types takes longer than all the
   // rest of a short command.
-  module.enableCompileCache();
+  require(join(main, '../host/compile-cache.js')).enableOwnCompileCache();
   await import(main);
 } else {
   const node = ownNode();

@@ -2,8 +2,9 @@
  * The program `kontiki COMMAND`. Every node of a cluster runs `kontiki server`.
  * Read next: cli/cli.ts (the commands), host/host.ts (a node on a real machine), node/node.ts (what a node is made of).
  */
-import { createRequire, enableCompileCache } from 'node:module';
+import { createRequire } from 'node:module';
 import type { main as Main } from './cli/cli.ts';
+import { enableOwnCompileCache } from './host/compile-cache.js';
 import type { SaveCodeCache } from './host/compiled.ts';
 
 // A V8 flag that is reset after startup. V8 accepts cached code only under the flags with which it was compiled,
@@ -13,9 +14,9 @@ const SPENT = '--initial-old-space-size';
 if (process.execArgv.some((flag) => flag.startsWith(SPENT)))
   process.getBuiltinModule('node:v8').setFlagsFromString(`${SPENT}=0`);
 
-// Modules loaded after this call come from the compile cache with their types already stripped, so no other module is
-// imported statically above.
-enableCompileCache();
+// Modules loaded after this call come from the compile cache with their types already stripped, so no TypeScript
+// module is imported statically above.
+enableOwnCompileCache();
 // A companion that must run without privileges gives them up first, and then starts again from the top of this file.
 if (process.env['KONTIKI_CONFINE'] !== undefined)
   await (await import('./drivers/confinement/enter.ts')).enterConfinement();

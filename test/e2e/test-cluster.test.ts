@@ -158,7 +158,7 @@ async function placeOf(t: ExecutionContext, create = createLabWithoutTurn): Prom
       ...args,
     ],
     left: () => ({
-      files: readdirSync(folder).filter((name) => name !== 'node-compile-cache'),
+      files: readdirSync(folder).filter((name) => !name.includes('compile-cache')),
       processes: readdirSync('/proc').flatMap(processOf),
     }),
   };

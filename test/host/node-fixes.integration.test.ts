@@ -46,6 +46,7 @@ for (const [version, runs] of [
     t.teardown(() => rmSync(root, { recursive: true }));
     cpSync('src/kontiki.js', join(root, 'src/kontiki.js'));
     writeFileSync(join(root, 'package.json'), '{"type":"module"}');
+    cpSync('src/host/compile-cache.js', join(root, 'src/host/compile-cache.js'));
     writeFileSync(join(root, 'src/main.js'), "console.log('own');");
     for (const name of Object.keys(bundled)) {
       const folder = join(root, 'node_modules', name);

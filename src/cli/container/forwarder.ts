@@ -5,7 +5,8 @@ import { fileURLToPath } from 'node:url';
 import { Fault } from '#src/base/fault.ts';
 import { type ClusterFileLayout, readNodeContainerInfo } from '../local/layout.ts';
 import { isPortListening } from '../local/preflight.ts';
-import { AGENT_V8_FLAGS, NODE_COMPILE_CACHE_DIRECTORY, readNodeLogTail, waitFor } from '../local/processes.ts';
+import { claimCompileCacheDirectory } from '#src/host/compile-cache.js';
+import { AGENT_V8_FLAGS, readNodeLogTail, waitFor } from '../local/processes.ts';
 
 const PROGRAM = fileURLToPath(new URL('./forwarder-process.ts', import.meta.url));
 const NAME = 'forwarder';
@@ -22,7 +23,7 @@ export async function ensurePortForwarder(layout: ClusterFileLayout): Promise<vo
   const child = spawn(process.execPath, [...AGENT_V8_FLAGS, PROGRAM, layout.directory], {
     detached: true,
     stdio: ['ignore', log, log, 'ipc'],
-    env: { NODE_COMPILE_CACHE: NODE_COMPILE_CACHE_DIRECTORY, ...process.env },
+    env: { NODE_COMPILE_CACHE: claimCompileCacheDirectory(), ...process.env },
   });
   closeSync(log);
   const timer = setTimeout(() => child.kill('SIGKILL'), START_MS);

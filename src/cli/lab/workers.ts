@@ -10,7 +10,7 @@ import type { ExperimentCampaign } from '#src/lab/campaign.ts';
 import type { ExperimentRun, ExperimentRunOutcome } from '#src/lab/experiment.ts';
 import type { ShrunkFailingRun } from '#src/lab/results.ts';
 import { failedRunOutcome } from './player.ts';
-import { NODE_COMPILE_CACHE_DIRECTORY } from '../local/processes.ts';
+import { claimCompileCacheDirectory } from '#src/host/compile-cache.js';
 
 /**
  * The CPU time that a worker may use without sending a heartbeat. A worker sends a heartbeat every second unless a
@@ -60,7 +60,7 @@ interface Answer {
 class Worker {
   readonly #child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), {
     serialization: 'advanced',
-    env: { NODE_COMPILE_CACHE: NODE_COMPILE_CACHE_DIRECTORY, ...process.env },
+    env: { NODE_COMPILE_CACHE: claimCompileCacheDirectory(), ...process.env },
   });
   readonly #silenceMs: number;
   #waiting: { answer: (answer: Answer) => void; gone: (why: string) => void } | undefined;

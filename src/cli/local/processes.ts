@@ -4,14 +4,13 @@
  */
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { startTimeInStat } from '#src/base/process-stat.ts';
 import { releaseStartupDiskReserve } from '#src/drivers/disk/start-reserve.ts';
 import { signalUnlessGone } from '#src/drivers/system/process-identity.ts';
+import { claimCompileCacheDirectory, compileCachePath } from '#src/host/compile-cache.js';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
 import { BUNDLE_PATH_VARIABLE, currentBundleFolder, isAgentSettingsFile } from '../bundles.ts';
 import type { ClusterFileLayout } from './layout.ts';
@@ -51,11 +50,8 @@ export const GLIBC_MALLOC_SETTINGS = {
   MALLOC_TRIM_THRESHOLD_: '262144',
   MALLOC_ARENA_MAX: '2',
 };
-/**
- * Node.js's default compile cache directory (`enableCompileCache`). Passing it in the environment makes it apply to the
- * entry module too; otherwise the type stripper is loaded just for that module, which adds 80 ms to startup.
- */
-export const NODE_COMPILE_CACHE_DIRECTORY = join(tmpdir(), 'node-compile-cache');
+/** Where the compile cache is. Only `claimCompileCacheDirectory` checks that it is safe to use. */
+export const NODE_COMPILE_CACHE_DIRECTORY = compileCachePath();
 
 interface PidRecord {
   pid: number;
@@ -139,7 +135,8 @@ export async function spawnServer(layout: ClusterFileLayout, node: string): Prom
       stdio: ['ignore', log, log],
       env: {
         ...GLIBC_MALLOC_SETTINGS,
-        NODE_COMPILE_CACHE: NODE_COMPILE_CACHE_DIRECTORY,
+        // In the environment, the cache applies to the entry module too. Loading the type stripper for it takes 80 ms.
+        NODE_COMPILE_CACHE: claimCompileCacheDirectory(),
         // Pass the bundle's location, because finding it would cost an agent a tenth of its memory.
         ...(isAgent ? { [BUNDLE_PATH_VARIABLE]: currentBundleFolder() } : {}),
         ...process.env,

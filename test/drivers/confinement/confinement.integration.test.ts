@@ -144,7 +144,7 @@ for (const user of USERS)
       new Set(['-> /dev/null']),
     );
     t.deepEqual([statSync(files[0]!).uid, statSync(files[1]!).uid], [0, 0], 'links in its folder give it no file');
-    t.false(existsSync(join(data, user, 'node-compile-cache')), 'root loads no code from its folder');
+    t.false(existsSync(join(data, user, 'kontiki-compile-cache-0')), 'root loads no code from its folder');
     t.deepEqual(log.problems.list(), []);
   });
 
