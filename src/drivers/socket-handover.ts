@@ -85,17 +85,17 @@ export const socketHandover: SocketHandover<Server> = {
 export async function cancelSocketHandover(path: string): Promise<number | undefined> {
   const holder = await dial(path);
   if (holder === undefined) return undefined;
-  const pid = peerPidOf(holder);
+  const pid = peerCredentialsOf(holder)?.pid || undefined;
   holder.setTimeout(ANSWER_MS, () => holder.destroy());
   await new Promise((resolve) => holder.resume().once('close', resolve));
   return pid;
 }
 
 /**
- * The pid of a Unix socket's peer. struct ucred begins with the pid, which is 0 for a process outside this pid
- * namespace.
+ * The struct ucred of a Unix socket's peer. The pid is 0 for a process outside this pid namespace. Undefined if this
+ * Node build cannot call libc.
  */
-function peerPidOf(socket: Socket): number | undefined {
+export function peerCredentialsOf(socket: Socket): { pid: number; userId: number } | undefined {
   const block = new ArrayBuffer(UCRED_BYTES + 4);
   const memory = Buffer.from(block);
   memory.writeInt32LE(UCRED_BYTES, UCRED_BYTES);
@@ -103,11 +103,13 @@ function peerPidOf(socket: Socket): number | undefined {
     const { ffi, library } = (libc ??= openLibc());
     const start = ffi.getRawPointer(block);
     const length = start + BigInt(UCRED_BYTES);
-    library.functions['getsockopt']!(socketDescriptorOf(socket) ?? -1, SOL_SOCKET, SO_PEERCRED, start, length);
+    const descriptor = socketDescriptorOf(socket) ?? -1;
+    if (Number(library.functions['getsockopt']!(descriptor, SOL_SOCKET, SO_PEERCRED, start, length)) < 0)
+      return undefined;
   } catch {
-    // This Node build cannot call libc.
+    return undefined;
   }
-  return memory.readInt32LE(0) || undefined;
+  return { pid: memory.readInt32LE(0), userId: memory.readUInt32LE(4) };
 }
 
 /** Connects to the predecessor. The connection is paused, because a plain read would drop the passed descriptors. */

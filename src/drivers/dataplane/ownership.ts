@@ -1,11 +1,14 @@
 /**
  * A lock that elects one data plane owner per network namespace and cluster, using an abstract Unix socket. When the
  * owner is killed, the kernel frees the socket and closes the connections of the waiting processes.
+ * Read next: lock-socket.ts (how the socket is taken).
  */
-import { connect, createServer, type Server, type Socket } from 'node:net';
+import type { Server, Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
+import { takeLockSocket } from './lock-socket.ts';
 
+/** A random part is added, so that two processes that gave way to each other do not collide again. */
 const RETRY_MS = 50;
 /**
  * How long `isAlone` waits for other processes to connect. Every process that wants the lock retries several times
@@ -33,41 +36,27 @@ export interface DataplaneLock {
 }
 
 export function createDataplaneLock(name: string): DataplaneLock {
-  const path = `\0kontiki-dataplane-${name}`;
+  const socketName = `kontiki-dataplane-${name}`;
   let held: Server | undefined;
   const waiting = new Set<Socket>();
   const works = new Set<Promise<void>>();
   let released = false;
 
-  function tryListen(): Promise<boolean> {
-    return new Promise((resolve, reject) => {
-      const server = createServer((socket) => {
-        // The connection stays open until this process exits; its closing notifies the waiting process.
-        waiting.add(socket);
-        socket.on('error', () => socket.destroy());
-        socket.on('close', () => waiting.delete(socket));
-        socket.unref();
-      });
-      server.once('error', (error: NodeJS.ErrnoException) => {
-        if (error.code === 'EADDRINUSE') resolve(false);
-        else reject(new Fault('DATAPLANE_LOCK', `cannot take the data plane lock: ${error.message}`, 'later', error));
-      });
-      server.listen(path, () => {
-        server.unref();
-        held = server;
-        resolve(true);
-      });
+  /** Takes the lock if it is free. Otherwise it returns a connection to the holder. */
+  async function tryTake(): Promise<Socket | undefined> {
+    const outcome = await takeLockSocket(socketName, (socket) => {
+      // The connection stays open until this process exits; its closing notifies the waiting process.
+      waiting.add(socket);
+      socket.on('close', () => waiting.delete(socket));
     });
+    if ('holder' in outcome) return outcome.holder;
+    held = outcome.server;
+    return undefined;
   }
 
-  function untilHolderEnds(): Promise<void> {
-    return new Promise((resolve) => {
-      const socket = connect(path);
-      const again = (): void => void setTimeout(resolve, RETRY_MS).unref();
-      socket.on('error', () => undefined);
-      socket.on('close', again);
-      socket.unref();
-    });
+  async function untilClosed(holder: Socket): Promise<void> {
+    if (!holder.closed) await new Promise((resolve) => holder.once('close', resolve));
+    await sleep(RETRY_MS * (1 + Math.random()), undefined, { ref: false });
   }
 
   async function settled(): Promise<void> {
@@ -87,11 +76,14 @@ export function createDataplaneLock(name: string): DataplaneLock {
 
   return {
     async acquire() {
-      while (!released && !(await tryListen())) await untilHolderEnds();
+      while (!released) {
+        const holder = await tryTake();
+        if (holder === undefined) break;
+        await untilClosed(holder);
+      }
       if (!released) return;
       // The lock was acquired just as `release` was called.
-      held?.close();
-      held = undefined;
+      await free();
       throw new Fault('DATAPLANE_RELEASED', 'the data plane was released while waiting for its lock', 'never');
     },
     owns: () => held !== undefined && !released,
@@ -106,7 +98,9 @@ export function createDataplaneLock(name: string): DataplaneLock {
     },
     settled,
     async isAlone() {
-      if (!(await tryListen())) return false;
+      const holder = await tryTake();
+      holder?.destroy();
+      if (holder !== undefined) return false;
       await sleep(OTHERS_ASK_MS);
       return waiting.size === 0;
     },
