@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { onChildProcessExit } from '#src/base/child-process.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Problems } from '#src/base/ports/problems.ts';
-import { type CompanionLaunch, createUntrustedSpawner, type SpawnedCompanion } from './confinement/spawn.ts';
+import { type CompanionLaunch, createUntrustedSpawner, END_MS_USUAL, type SpawnedCompanion } from './confinement/spawn.ts';
 
 /**
  * V8 flags that keep a helper process small: it has few long-lived objects, and its memory matters even when it is
@@ -28,8 +28,6 @@ const BUSY_FLAGS = ['--min-semi-space-size=8', '--max-semi-space-size=8'];
 export const LOW_MEMORY_V8_FLAGS = ['--min-semi-space-size=2', '--max-semi-space-size=2', '--single-threaded'];
 /** The maximum number of characters kept from a helper process's stderr. */
 const SAID_CHARS_MAX = 500;
-/** The default time between asking a helper process to exit and killing it. */
-const END_MS_USUAL = 15_000;
 
 export function createHelperProcesses(options: {
   directory: string;
@@ -47,11 +45,11 @@ export function createHelperProcesses(options: {
     start(command, on, needs = {}) {
       const heap = needs.heapMbMax === undefined ? [] : [`--max-old-space-size=${needs.heapMbMax}`];
       const sizes = needs.isSmall === true ? LOW_MEMORY_V8_FLAGS : needs.isBusy === true ? BUSY_FLAGS : COMPANION_FLAGS;
-      const { confinement, hasBytes = false } = needs;
+      const { confinement, hasBytes = false, endMsMax = END_MS_USUAL } = needs;
       const folder = needs.folder === undefined ? undefined : folderOf(join(directory, needs.folder));
       // The supervisor's notification socket is for the node only, so helper processes do not inherit it.
       const env = { ...process.env, NOTIFY_SOCKET: undefined, NODE_OPTIONS: undefined };
-      const launch = { flags: [...sizes, ...heap], command, folder, env, hasBytes, onMessage: on.message };
+      const launch = { flags: [...sizes, ...heap], command, folder, env, hasBytes, endMsMax, onMessage: on.message };
       const { child, send, disconnect, whyKilled } =
         confinement === undefined ? spawnTrusted(main, launch) : spawnUntrusted(launch, confinement);
       if (needs.isSecondary) setNiceness(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
@@ -69,7 +67,7 @@ export function createHelperProcesses(options: {
             (child.stderr as Socket | null)?.unref();
           }
           disconnect();
-          const late = setTimeout(() => child.kill('SIGKILL'), needs.endMsMax ?? END_MS_USUAL);
+          const late = setTimeout(() => child.kill('SIGKILL'), endMsMax);
           late.unref();
           child.once('close', () => clearTimeout(late));
           child.unref();

@@ -2,9 +2,9 @@
  * Runs the companions that read strangers' bytes without privileges, on a node that is root. Each has its own user, its
  * own root directory, and no way to gain a capability.
  * Owns: their user ids, what they see of the machine, and their environment.
- * Read next: enter.ts (what the started process does), channel.ts (its messages), shared-log.ts.
+ * Read next: enter.ts (what the started process does), channel.ts (its messages), shared-log.ts, leftovers.ts.
  */
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, isAbsolute, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -19,6 +19,22 @@ export const COMPANION_USER_IDS: Readonly<Record<CompanionUser, number>> = {
   relay: 60_902,
   telemetry: 60_903,
 };
+
+/**
+ * The values of oom_score_adj, in place of the -999 that an installed node would hand down. When memory runs out,
+ * telemetry goes before Pods with requests. The proxy and the relay go after those, and before Guaranteed Pods.
+ */
+const OOM_SCORE_ADJUSTMENTS: Readonly<Record<CompanionUser, number>> = { ingress: 0, relay: 0, telemetry: 1000 };
+
+/** Raises a companion's OOM score. If root sets it, the process cannot lower it again. */
+export function raiseOomScore(pid: number, user: CompanionUser): void {
+  const file = `/proc/${pid}/oom_score_adj`;
+  try {
+    writeFileSync(file, String(Math.max(Number(readFileSync(file, 'latin1')), OOM_SCORE_ADJUSTMENTS[user])));
+  } catch {
+    // The process has exited, or this is not Linux.
+  }
+}
 
 const NEEDED_CAPABILITIES = {
   CAP_CHOWN: 0,

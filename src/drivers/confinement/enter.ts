@@ -20,6 +20,9 @@ const PR = { SET_KEEPCAPS: 8, CAPBSET_DROP: 24, SET_NO_NEW_PRIVS: 38, CAP_AMBIEN
 const CAP_NET_BIND_SERVICE = 10;
 const CAPABILITY_VERSION_3 = 0x2008_0522;
 const F_SETFD = 2;
+const RLIMIT_NPROC = 6;
+/** The most processes and threads of a companion's user, on all nodes of a machine. One process has about ten threads. */
+const TASKS_MAX = 2048n;
 
 /**
  * The errors with which a machine refuses confinement for good. After any other the process just fails, because a
@@ -52,6 +55,7 @@ export async function enterConfinement(): Promise<void> {
     enterPrivateRoot(call, { ...plan, writable, hidden: plan.dataDirectory, files });
     process.chdir(folder);
     dropPrivileges(call, plan);
+    limitTasks(call);
     call('fcntl', NODE_CHANNEL_DESCRIPTOR, F_SETFD, 0);
   } catch (error) {
     const { message } = error as Error;
@@ -60,6 +64,13 @@ export async function enterConfinement(): Promise<void> {
     process.exit(1);
   }
   process.execve!(process.execPath, [process.execPath, ...plan.arguments], environment);
+}
+
+/** Keeps a taken-over process from using up the machine's process ids. A lower limit stays. */
+function limitTasks(call: Syscall): void {
+  const limits = new BigUint64Array(new ArrayBuffer(16));
+  call('getrlimit', RLIMIT_NPROC, limits.buffer);
+  call('setrlimit', RLIMIT_NPROC, limits.map((limit) => (limit < TASKS_MAX ? limit : TASKS_MAX)).buffer);
 }
 
 /** See "Effect of user ID changes on capabilities" and "Ambient" in capabilities(7). */

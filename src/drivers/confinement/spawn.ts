@@ -19,7 +19,9 @@ import {
   inheritedEnvironment,
   isRootWithOtherUsers,
   programPaths,
+  raiseOomScore,
 } from './confinement.ts';
+import { killCompanionLeftovers } from './leftovers.ts';
 import {
   CONFINEMENT_PLAN_VARIABLE,
   type ConfinementPlan,
@@ -40,6 +42,15 @@ const LOG_UNLINKED: ProblemKind = {
   effect: 'New lines are missing from that log, or it is not rotated.',
   remedy: 'Check the free space. The log must be a regular file on the file system of the data directory.',
 };
+const LEFTOVERS: ProblemKind = {
+  part: 'confinement',
+  effect: 'An earlier proxy, relay or telemetry process has left processes running, so it may have been taken over.',
+  remedy: 'Restart the machine.',
+  afterMs: 0,
+};
+
+/** The default time between asking a helper process to exit and killing it. */
+export const END_MS_USUAL = 15_000;
 const LOG_POLL_MS = 1000;
 /** How long the last output of a process that has exited is awaited. */
 const LINGER_MS = 1000;
@@ -52,6 +63,8 @@ export interface CompanionLaunch {
   /** The environment, unless the process is confined. */
   env: NodeJS.ProcessEnv;
   hasBytes: boolean;
+  /** The time that the process has to exit. What it leaves running has as long. */
+  endMsMax?: number | undefined;
   onMessage: (message: unknown) => void;
 }
 
@@ -62,6 +75,9 @@ export interface SpawnedCompanion {
   /** Says why the node has killed the process, if it has. */
   whyKilled?: () => string | undefined;
 }
+
+/** The pids of this process's confined children. */
+const current = new Set<number>();
 
 export function createUntrustedSpawner(options: {
   directory: string;
@@ -109,6 +125,7 @@ export function createUntrustedSpawner(options: {
     // The descriptor closes at the exec, so the confined program cannot ask to be run as root.
     child.stdio?.[REFUSAL_DESCRIPTOR]?.on('data', (text) => (refusal = String(text))).on('error', () => undefined);
     if (stopLog !== undefined) child.once('close', stopLog).once('error', stopLog);
+    endLeftoversAround(child, { userId, folder, graceMs: launch.endMsMax ?? END_MS_USUAL }, problems);
     return child;
   }
 
@@ -122,6 +139,7 @@ export function createUntrustedSpawner(options: {
           cwd: launch.folder,
           env: { ...launch.env, ...env },
         });
+    if (child.pid !== undefined) raiseOomScore(child.pid, confinement.user);
     // A process that could not be started for lack of descriptors has no channel. Its `error` event follows.
     const socket = child.stdio?.[NODE_CHANNEL_DESCRIPTOR] as Socket | undefined;
     if (!socket) return { child, send: () => undefined, disconnect: () => undefined };
@@ -137,6 +155,27 @@ export function createUntrustedSpawner(options: {
     child.once('exit', () => unrefClock.after(LINGER_MS, () => child.stdio.forEach((stream) => stream?.destroy())));
     return { child, send, disconnect: () => socket.destroySoon(), whyKilled: () => whyKilled };
   };
+}
+
+/** Kills what earlier companions have left, and later what this one leaves. A predecessor first gets time to finish. */
+function endLeftoversAround(
+  child: ChildProcess,
+  { userId, folder, graceMs }: { userId: number; folder: string; graceMs: number },
+  problems: Problems | undefined,
+): void {
+  const { pid } = child;
+  if (pid === undefined) return;
+  const kill = (): void =>
+    void killCompanionLeftovers({ userId, folder, current }).then(
+      () => problems?.ended(LEFTOVERS, folder),
+      (error: unknown) => problems?.failed(LEFTOVERS, errorMessageOf(error), folder),
+    );
+  current.add(pid);
+  unrefClock.after(graceMs, kill);
+  child.once('exit', () => {
+    current.delete(pid);
+    unrefClock.after(graceMs, kill);
+  });
 }
 
 /** Links the log now and after each rotation. Returns the function that stops this. */

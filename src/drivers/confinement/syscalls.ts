@@ -13,6 +13,8 @@ const SIGNATURES = {
   setgroups: ['u64', 'pointer'],
   setresgid: ['u32', 'u32', 'u32'],
   setresuid: ['u32', 'u32', 'u32'],
+  getrlimit: ['i32', 'pointer'],
+  setrlimit: ['i32', 'pointer'],
   fcntl: ['i32', 'i32', 'i32'],
 };
 

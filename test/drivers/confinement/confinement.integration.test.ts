@@ -119,6 +119,7 @@ for (const user of USERS)
       [['signal', String(ofRoot.pid)], 'EPERM'],
       [['setuid', '0'], 'EPERM'],
       [['run', 'unshare --version'], 'done'],
+      [['run', "grep -Eq '^Max processes +([0-9]{1,3}|1[0-9]{3}|2048) ' /proc/self/limits"], 'done'],
       [['run', 'unshare --user true'], 'failed'],
     ];
     const { log, report } = startStandIn(
@@ -165,6 +166,39 @@ asRoot(
     t.is(readFileSync(late, 'utf8'), 'last\nstand-in\n');
   },
 );
+
+asRoot("what a companion has started ends after it, and the children of running companions do not", async (t) => {
+  const [data, otherNode] = [dataDirectory(t), dataDirectory(t)];
+  async function start(directory: string) {
+    const folder = join(directory, 'relay');
+    rmSync(join(folder, 'report.json'), { force: true });
+    put(join(folder, 'orders.json'), JSON.stringify([['run', 'setsid sleep 600 & echo $! >child']]));
+    const companion = createHelperProcesses({ directory, standIn }).start(
+      'relay',
+      { message: () => undefined, ended: () => undefined },
+      { folder: 'relay', endMsMax: 100, confinement: { user: 'relay' } },
+    );
+    await eventually('the report', DEADLINE_MS, async () => existsSync(join(folder, 'report.json')));
+    const pid = Number(readFileSync(join(folder, 'child'), 'utf8'));
+    const isRunning = (): boolean => existsSync(`/proc/${pid}/root`);
+    t.teardown(() => {
+      companion.end();
+      if (isRunning()) process.kill(pid, 'SIGKILL');
+    });
+    return { companion, isRunning };
+  }
+  const [first, ofOtherNode] = await Promise.all([start(data), start(otherNode)]);
+  const second = await start(data);
+  t.true(first.isRunning());
+  first.companion.end();
+  await eventually('the end of the child', DEADLINE_MS, async () => !first.isRunning());
+  t.deepEqual([second.isRunning(), ofOtherNode.isRunning()], [true, true]);
+});
+
+asRoot("the kernel's OOM killer takes telemetry first", async (t) => {
+  const { report } = startStandIn(t, dataDirectory(t), 'telemetry', [['run', 'grep -qx 1000 /proc/self/oom_score_adj']]);
+  t.deepEqual((await report()).outcomes, ['done']);
+});
 
 needs(`root who may mount, and ${READABLE_CHECKOUT}`, isPrivilegedRoot && canRunUnprivileged())(
   'a node that cannot confine its companions runs them, and has a problem that says why',
