@@ -136,12 +136,17 @@ function connectPaused(path: string): Promise<Socket | undefined> {
 
 function send(to: Socket, sockets: ReadonlyMap<string, Server>): void {
   const listening = [...sockets].filter(([, server]) => server.listening).slice(0, SOCKETS_MAX);
-  if (listening.length === 0) return;
-  const text = listening.map(([name]) => name).join(' ');
-  const { memory, call } = createMessage(listening.length, Buffer.byteLength(text));
+  sendDescriptors(to, new Map(listening.map(([name, server]) => [name, socketDescriptorOf(server) ?? -1])));
+}
+
+/** Sends open files or sockets by name, for the other end's `take`. Throws if this Node build cannot call libc. */
+export function sendDescriptors(to: Socket, descriptors: ReadonlyMap<string, number>): void {
+  if (descriptors.size === 0) return;
+  const text = [...descriptors.keys()].join(' ');
+  const { memory, call } = createMessage(descriptors.size, Buffer.byteLength(text));
   memory.write(text, TEXT_AT);
-  for (const [at, [, server]] of listening.entries())
-    memory.writeInt32LE(socketDescriptorOf(server) ?? -1, CONTROL.descriptors + 4 * at);
+  for (const [at, descriptor] of [...descriptors.values()].entries())
+    memory.writeInt32LE(descriptor, CONTROL.descriptors + 4 * at);
   call('sendmsg', to, MSG_NOSIGNAL);
 }
 

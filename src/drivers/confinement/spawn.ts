@@ -28,7 +28,7 @@ import {
   NODE_CHANNEL_DESCRIPTOR,
   REFUSAL_DESCRIPTOR,
 } from './plan.ts';
-import { type SharedLog, syncSharedLog } from './shared-log.ts';
+import { closeSharedLog, type SharedLog, syncSharedLog } from './shared-log.ts';
 
 const UNCONFINED: ProblemKind = {
   part: 'confinement',
@@ -37,10 +37,10 @@ const UNCONFINED: ProblemKind = {
   afterMs: 0,
 };
 
-const LOG_UNLINKED: ProblemKind = {
+const LOG_UNSHARED: ProblemKind = {
   part: 'access-log',
   effect: 'New lines are missing from that log, or it is not rotated.',
-  remedy: 'Check the free space. The log must be a regular file on the file system of the data directory.',
+  remedy: 'Check the free space. The log must be a regular file.',
 };
 const LEFTOVERS: ProblemKind = {
   part: 'confinement',
@@ -117,7 +117,7 @@ export function createUntrustedSpawner(options: {
       compileCache: compileCacheFor(userId),
       arguments: [...flags, standIn ?? main, command],
     };
-    const stopLog = log && keepLogLinked(log, problems);
+    const stopLog = log && keepLogShared(log, problems);
     const child = spawn(process.execPath, [...flags, main, command], {
       stdio: ['ignore', 'ignore', 'pipe', 'pipe', 'pipe'],
       env: { ...inheritedEnvironment(), ...env, [CONFINEMENT_PLAN_VARIABLE]: JSON.stringify(plan) },
@@ -178,14 +178,14 @@ function endLeftoversAround(
   });
 }
 
-/** Links the log now and after each rotation. Returns the function that stops this. */
-function keepLogLinked(log: SharedLog, problems: Problems | undefined): () => void {
+/** Offers the log now and after each rotation. Returns the function that stops this. */
+function keepLogShared(log: SharedLog, problems: Problems | undefined): () => void {
   const run = (): void => {
     try {
       syncSharedLog(log);
-      problems?.ended(LOG_UNLINKED);
+      problems?.ended(LOG_UNSHARED);
     } catch (error) {
-      problems?.failed(LOG_UNLINKED, errorMessageOf(error));
+      problems?.failed(LOG_UNSHARED, errorMessageOf(error));
     }
   };
   run();
@@ -193,6 +193,7 @@ function keepLogLinked(log: SharedLog, problems: Problems | undefined): () => vo
   loop.start();
   return () => {
     loop.stop();
-    problems?.ended(LOG_UNLINKED);
+    closeSharedLog(log); // The loop of a successor offers it again.
+    problems?.ended(LOG_UNSHARED);
   };
 }

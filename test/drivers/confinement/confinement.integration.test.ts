@@ -10,11 +10,9 @@ import {
   mkdirSync,
   mkdtempSync,
   readFileSync,
-  renameSync,
   rmSync,
   statSync,
   symlinkSync,
-  truncateSync,
   writeFileSync,
 } from 'node:fs';
 import { createServer } from 'node:net';
@@ -26,7 +24,6 @@ import type { CompanionUser } from '#src/base/ports/companions.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { COMPANION_USER_IDS } from '#src/drivers/confinement/confinement.ts';
-import { syncSharedLog } from '#src/drivers/confinement/shared-log.ts';
 import { lockDataDirectory } from '#src/drivers/disk/lock.ts';
 import { announceSuccessorToProxy, stopWaitingProxy } from '#src/host/waiting-proxy.ts';
 import { eventually } from '#test/support/lab.ts';
@@ -105,7 +102,7 @@ for (const user of USERS)
     const expected: [Order, string][] = [
       [['read', ofEarlierRelease], 'done'],
       [['append', ofEarlierRelease], 'done'],
-      [['append', join(data, 'ingress-access.log')], user === 'ingress' ? 'done' : 'EACCES'],
+      [['append', join(data, 'ingress-access.log')], user === 'ingress' ? 'ENXIO' : 'EACCES'],
       ...files.map((path): [Order, string] => [['read', path], 'ENOENT']),
       [['read', '../pki.json'], 'ENOENT'],
       [['read', 'link'], 'ENOENT'],
@@ -221,30 +218,6 @@ needs(`root who may mount, and ${READABLE_CHECKOUT}`, isPrivilegedRoot && canRun
     t.is(said, 'confinement the node lacks CAP_SYS_ADMIN\n');
   },
 );
-
-test('the link to a shared log follows a rotation by size and one by logrotate', (t) => {
-  const data = dataDirectory(t);
-  const log = { path: join(data, 'a.log'), link: join(data, 'own/a.log'), userId: process.getuid!(), bytesMax: 100 };
-  mkdirSync(dirname(log.link));
-  const write = (text: string): void => {
-    syncSharedLog(log);
-    writeFileSync(log.link, text, { flag: 'a' });
-  };
-  put(log.path, 'earlier ');
-  write('one');
-  t.is(readFileSync(log.path, 'utf8'), 'earlier one');
-  renameSync(log.path, `${log.path}.old`);
-  write('two');
-  t.is(readFileSync(log.path, 'utf8'), 'two');
-  truncateSync(log.path, 100);
-  write('three');
-  t.deepEqual([readFileSync(log.path, 'utf8'), statSync(`${log.path}.1`).size], ['three', 100]);
-  t.is(statSync(`${log.link}.1`).size, 100, 'a later proxy finds the rotated file');
-  rmSync(log.link);
-  symlinkSync(put(join(data, 'pki.json'), 'key'), log.link);
-  write(' four');
-  t.deepEqual([readFileSync(log.path, 'utf8'), readFileSync(join(data, 'pki.json'), 'utf8')], ['three four', 'key']);
-});
 
 needs('Linux', process.platform === 'linux')(
   'the node follows no link that a proxy has left in its folder',

@@ -1,10 +1,11 @@
 /**
  * The access log: its line format and its file. A full file is renamed to FILE.1 and a new file is started. Several
  * processes may write to it. One process rotates it and the rest notice within a second, as they do when a user's tool
- * has rotated it. A confined proxy cannot rename the file, and its node rotates it (drivers/confinement/shared-log.ts).
+ * has rotated it. A confined proxy gets the file from its node, which rotates it (drivers/confinement/shared-log.ts).
  */
 import { closeSync, fstatSync, openSync, renameSync, statSync, writeSync } from 'node:fs';
 import { ROTATED, rotateLog } from '#src/base/rotate-log.js';
+import { isSharedLog, openSharedLog } from '#src/drivers/confinement/shared-log-client.ts';
 import { type ProxyRequest, type RequestFieldMemo, requestFieldValue } from './downstream.ts';
 import type { AccessLogEntry } from './handler.ts';
 import type { PassthroughLogEntry } from './passthrough.ts';
@@ -19,13 +20,14 @@ export interface AccessLogFile {
 
 /** Opens the access log. `bytesMax` is undefined if another process rotates the file. Faults: those of openSync. */
 export function openAccessLogFile(path: string, bytesMax: number | undefined): AccessLogFile {
+  if (isSharedLog(path)) return openSharedLog(path);
   let file = openSync(path, 'a+', 0o600);
   let files = [file];
   tried(() => files.push(openSync(path + ROTATED, 'r')));
 
   function reopen(): void {
     const next = openSync(path, 'a+', 0o600);
-    // The last file stays open, because a confined proxy cannot reach it by its name.
+    // The last file stays open, because a user's tool may have given it any name.
     for (const older of files.slice(1)) closeSync(older);
     files = [next, file];
     file = next;
