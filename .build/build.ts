@@ -1,6 +1,7 @@
 /**
- * `npm run build [-- x64|arm64 …]` writes a release to build/. For each platform there is one executable file that
- * contains the program and Node.js, and a Debian package; for this machine's platform there is also a container image.
+ * `npm run build [-- x64|arm64 …]` writes a release to build/, by default for this machine's processor. For each platform
+ * there is one executable file that contains the program and Node.js, and a Debian package; for this machine's platform
+ * there is also a container image. SHA256SUMS lists what was built.
  * .build/one-file.sh is the header of the executable and explains how it starts. `--quick` skips compression and uses
  * the packages installed here; `--into DIR` selects another output folder.
  */
@@ -16,7 +17,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { findProgramCommit } from '../src/host/commit.ts';
@@ -25,8 +26,9 @@ import { SERVER_V8_FLAGS } from '../src/cli/local/processes.ts';
 import { COMPILE_AHEAD_FLAGS } from './compile-ahead.ts';
 import { buildDebianPackage } from './debian.ts';
 import { buildContainerImage, canMakeImage } from './image.ts';
+import { writeChecksums } from './checksums.ts';
 import { bundleModules } from './bundling.ts';
-import { copyProductionPackages } from './packages.ts';
+import { copyProductionPackages, lockForPlatform } from './packages.ts';
 import { appendFiles, packFolder } from './packing.ts';
 
 const ROOT = fileURLToPath(new URL('../', import.meta.url));
@@ -104,15 +106,13 @@ async function stageRelease(architecture: Architecture): Promise<string> {
   return folder;
 }
 
-/** Installs the production packages for the given platform. npm leaves out the native addons of other platforms. */
+/** Installs the production packages for the given platform. */
 function installPackages(architecture: Architecture, folder: string): void {
   const files = ['package.json', 'package-lock.json', '.npmrc'];
   for (const file of files) cpSync(join(ROOT, file), join(folder, file));
+  writeFileSync(join(folder, 'package-lock.json'), lockForPlatform({ os: 'linux', cpu: architecture }));
   const install = ['ci', '--omit=dev', '--ignore-scripts', '--prefer-offline', '--loglevel=error'];
-  execFileSync('npm', [...install, '--os=linux', `--cpu=${architecture}`, '--libc=glibc'], {
-    cwd: folder,
-    stdio: 'inherit',
-  });
+  execFileSync('npm', install, { cwd: folder, stdio: 'inherit' });
   for (const file of files) rmSync(join(folder, file));
 }
 
@@ -136,13 +136,15 @@ async function executable(architecture: Architecture, folder: string): Promise<s
   return file;
 }
 
+if (wanted.length === 0) wanted.push(process.arch);
 for (const name of wanted)
   if (!(name in ARCHITECTURES)) throw new Error(`'${name}' is no platform: x64 and arm64 are built`);
 execFileSync(process.execPath, ['--no-warnings', '.build/package.mjs', '--unless-made'], {
   cwd: ROOT,
   stdio: 'inherit',
 });
-for (const architecture of (wanted.length > 0 ? wanted : Object.keys(ARCHITECTURES)) as Architecture[]) {
+const built: string[] = [];
+for (const architecture of wanted as Architecture[]) {
   const folder = await stageRelease(architecture);
   const files = [
     await executable(architecture, folder),
@@ -154,4 +156,6 @@ for (const architecture of (wanted.length > 0 ? wanted : Object.keys(ARCHITECTUR
     );
   rmSync(folder, { recursive: true });
   for (const file of files) console.log(`${file}  ${Math.round(statSync(file).size / 1e6)} MB`);
+  built.push(...files.map((file) => basename(file)));
 }
+writeChecksums(TARGET, built);

@@ -8,6 +8,7 @@ import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { listBundled } from './bundled-list.ts';
+import { writeChecksums } from './checksums.ts';
 import { missingImageTools } from './image.ts';
 import { whyNodeIsBehind, whyNotReleasable } from './release-guard.ts';
 
@@ -33,8 +34,6 @@ rmSync(TARGET, { recursive: true, force: true });
 mkdirSync(TARGET, { recursive: true });
 // npm always rebuilds dist/, and build.ts then reuses it.
 execFileSync('npm', ['pack', '--loglevel=error', '--pack-destination', TARGET], { cwd: ROOT, stdio: 'inherit' });
-execFileSync(process.execPath, ['.build/build.ts', '--into', TARGET], { cwd: ROOT, stdio: 'inherit' });
+execFileSync(process.execPath, ['.build/build.ts', 'x64', 'arm64', '--into', TARGET], { cwd: ROOT, stdio: 'inherit' });
 writeFileSync(join(TARGET, 'BUNDLED.txt'), `${listBundled(ROOT).join('\n')}\n`);
-const sums = execFileSync('sha256sum', readdirSync(TARGET).toSorted(), { cwd: TARGET, encoding: 'utf8' });
-writeFileSync(join(TARGET, 'SHA256SUMS'), sums);
-console.log(sums.trimEnd());
+console.log(writeChecksums(TARGET, readdirSync(TARGET)).trimEnd());

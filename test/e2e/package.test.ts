@@ -79,6 +79,7 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
       // do that.
       const build = ['.build/build.ts', process.arch, ...(isLong ? [] : ['--quick']), '--into', lab.data];
       await promisify(execFile)(process.execPath, build, { cwd: PROJECT, env: { ...process.env, MAKE: 'false' } });
+      t.regex((await typed('sha256sum --check SHA256SUMS')).stdout, /^(kontiki\S+: OK\n){2,3}$/);
       const version = await typed(`${bare} ./${file} --version`);
       t.regex(version.stdout, /^kontiki [\d.]+\+[0-9a-f]{7}, .*, node 26\./, version.stderr);
       const up = await typed(`${bare} ./${file} up --detach --nodes 1 --runtime process --port ${lab.port} --data own`);
