@@ -2,13 +2,14 @@
  * Waits for a previous telemetry process, which a node may have left running, because two processes must not write to
  * one directory. Each process writes its pid into the directory.
  */
-import { readFileSync, readlinkSync, realpathSync, writeFileSync } from 'node:fs';
+import { closeSync, constants, openSync, readFileSync, readlinkSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { COMPANION_PID_FILE } from '#src/base/ports/companions.ts';
 
 const POLL_MS = 100;
+const PID_CHARS = 10;
 /** The time that the previous telemetry process gets to write its data before it is killed. */
 const WAIT_MS_MAX = 15_000;
 
@@ -20,7 +21,22 @@ export async function acquireTelemetryDirectory(directory: string, clock: Clock)
     if (clock.monotonicMs() > endMs) killUnlessGone(before);
     await pause(clock, POLL_MS);
   }
-  writeFileSync(file, String(process.pid));
+  try {
+    recordPid(file);
+  } catch (error) {
+    // Alerts matter most when the disk is full. Without the pid, a successor only does not wait for this process.
+    if (!['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+  }
+}
+
+/** Overwrites the file in place, which on most file systems needs no free block. */
+function recordPid(file: string): void {
+  const descriptor = openSync(file, constants.O_WRONLY | constants.O_CREAT);
+  try {
+    writeFileSync(descriptor, String(process.pid).padEnd(PID_CHARS));
+  } finally {
+    closeSync(descriptor);
+  }
 }
 
 function killUnlessGone(pid: number): void {
