@@ -31,6 +31,7 @@ const MAY_IMPORT = {
   'network/ingress/process': [
     'base',
     'network/ingress',
+    'drivers/confinement/shared-log-client.ts',
     'drivers/egress',
     'drivers/trust.ts',
     'pkg:bcryptjs',

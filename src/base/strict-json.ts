@@ -228,7 +228,7 @@ class Scanner {
     this.#at = firstEscape;
     let result = '';
     // The text between escapes is added in one piece, because each `+` allocates.
-    for (let plain = start; ; ) {
+    for (let plain = start; ;) {
       const code = this.#text.charCodeAt(this.#at);
       if (code === QUOTE) return (result + this.#text.slice(plain, this.#at++)).toWellFormed();
       if (!(code >= SPACE)) throw this.#syntax('in string literal');

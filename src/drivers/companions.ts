@@ -11,7 +11,12 @@ import { fileURLToPath } from 'node:url';
 import { onChildProcessExit } from '#src/base/child-process.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Problems } from '#src/base/ports/problems.ts';
-import { type CompanionLaunch, createUntrustedSpawner, END_MS_USUAL, type SpawnedCompanion } from './confinement/spawn.ts';
+import {
+  type CompanionLaunch,
+  createUntrustedSpawner,
+  END_MS_USUAL,
+  type SpawnedCompanion,
+} from './confinement/spawn.ts';
 
 /**
  * V8 flags that keep a helper process small: it has few long-lived objects, and its memory matters even when it is

@@ -164,8 +164,9 @@ asRoot(
   },
 );
 
-asRoot("what a companion has started ends after it, and the children of running companions do not", async (t) => {
-  const [data, otherNode] = [dataDirectory(t), dataDirectory(t)];
+asRoot('what a companion has started ends after it, and the children of running companions do not', async (t) => {
+  const data = dataDirectory(t);
+  const otherNode = dataDirectory(t);
   async function start(directory: string) {
     const folder = join(directory, 'relay');
     rmSync(join(folder, 'report.json'), { force: true });
@@ -193,7 +194,9 @@ asRoot("what a companion has started ends after it, and the children of running 
 });
 
 asRoot("the kernel's OOM killer takes telemetry first", async (t) => {
-  const { report } = startStandIn(t, dataDirectory(t), 'telemetry', [['run', 'grep -qx 1000 /proc/self/oom_score_adj']]);
+  const { report } = startStandIn(t, dataDirectory(t), 'telemetry', [
+    ['run', 'grep -qx 1000 /proc/self/oom_score_adj'],
+  ]);
   t.deepEqual((await report()).outcomes, ['done']);
 });
 

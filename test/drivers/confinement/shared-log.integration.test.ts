@@ -1,6 +1,17 @@
 /** Tests the access log of a confined proxy: the node's end, the proxy's end, and the real logrotate. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { fstatSync, linkSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  fstatSync,
+  linkSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -11,7 +22,10 @@ import { needs } from '#test/support/needs.ts';
 
 const DEADLINE_MS = 60_000;
 const onLinux = needs('Linux', process.platform === 'linux');
-const withLogrotate = needs('logrotate', process.platform === 'linux' && spawnSync('logrotate', ['--version']).status === 0);
+const withLogrotate = needs(
+  'logrotate',
+  process.platform === 'linux' && spawnSync('logrotate', ['--version']).status === 0,
+);
 
 function sharedLog(t: ExecutionContext) {
   const top = mkdtempSync(join(tmpdir(), 'kt-shared-log-'));
@@ -38,17 +52,20 @@ function sharedLog(t: ExecutionContext) {
 }
 
 for (const mode of ['create', 'nocreate', 'copytruncate'])
-  withLogrotate(`logrotate with '${mode}' rotates the log, also after an upgrade, and new lines go to the new file`, async (t) => {
-    const { log, data, open, write, read } = sharedLog(t);
-    // Release 0.5.0 wrote through a second hard link.
-    linkSync(log.path, log.link);
-    const proxy = open();
-    await write(proxy, 'one');
-    writeFileSync(join(data, 'rules'), `${log.path} {\nrotate 30\n${mode}\n}\n`, { mode: 0o600 });
-    execFileSync('logrotate', ['--force', '--state', join(data, 'state'), join(data, 'rules')]);
-    await write(proxy, 'two');
-    t.deepEqual([read('.1'), read()], ['earlier one', 'two']);
-  });
+  withLogrotate(
+    `logrotate with '${mode}' rotates the log, also after an upgrade, and new lines go to the new file`,
+    async (t) => {
+      const { log, data, open, write, read } = sharedLog(t);
+      // Release 0.5.0 wrote through a second hard link.
+      linkSync(log.path, log.link);
+      const proxy = open();
+      await write(proxy, 'one');
+      writeFileSync(join(data, 'rules'), `${log.path} {\nrotate 30\n${mode}\n}\n`, { mode: 0o600 });
+      execFileSync('logrotate', ['--force', '--state', join(data, 'state'), join(data, 'rules')]);
+      await write(proxy, 'two');
+      t.deepEqual([read('.1'), read()], ['earlier one', 'two']);
+    },
+  );
 
 onLinux('the node rotates a full log, and a later proxy can search the rotated file', async (t) => {
   const { log, open, write, read } = sharedLog(t);

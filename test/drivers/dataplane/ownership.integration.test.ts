@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
 import { createDataplaneLock, type DataplaneLock } from '#src/drivers/dataplane/ownership.ts';
 import { needs } from '#test/support/needs.ts';
 import { isPrivilegedRoot } from '#test/support/privileges.ts';
@@ -50,11 +50,10 @@ asRoot("another user who has the lock's name keeps no node out, and there is sti
   t.false(await create().isAlone(), 'the owner is found when the name is free again');
 });
 
-asRoot("another user's connection does not count as a waiting node", async (t) => {
+asRoot("the owner closes another user's connection, which would count as a waiting node", async (t) => {
   const { path, create } = locks(t);
   await create().acquire();
-  await asStranger(t, path, "net.connect(path).on('close', ready)");
-  t.pass('the owner has closed it');
+  await t.notThrowsAsync(asStranger(t, path, "net.connect(path).on('close', ready)"));
 });
 
 onLinux('a node waits for one of release 0.5.0, and keeps it out afterwards', async (t) => {
