@@ -28,6 +28,12 @@ import { type BuiltInImages, createBuiltInImages } from './own-images.ts';
 import { imagePullProgressError, pullImage } from './pull.ts';
 import { dockerOutputStream, parseJsonLines } from './streams.ts';
 
+/**
+ * The engine copies a whole image to a temporary folder before it sends the first byte, which takes minutes for a large one
+ * on a busy disk. An engine that dies meanwhile closes the connection, so this only ends the wait for one that hangs.
+ */
+const SAVE_OPEN_MS = 2 * 3_600_000;
+
 /** The command that an image runs by default. */
 export interface ImageCommand {
   entrypoint: string[];
@@ -117,6 +123,7 @@ export function createDockerImages(
         engine,
         `image ${image}`,
         streams.getImage(imageNameInContainerEngine(image)).get(),
+        SAVE_OPEN_MS,
       );
       return dockerOutputStream(await archive, { raw: true });
     },
