@@ -6,7 +6,8 @@
  *   bookmark/manifest   a manifest for each written region (manifest-file.ts)
  *   bookmark/head       JSON; it is absent while the manifests change
  *
- * Whatever is damaged or missing here counts as changed, so it costs a larger backup and no data.
+ * Whatever is damaged or missing here counts as changed, so it costs a larger backup and no data. A copy without the head
+ * serves no difference at all (`hasPassed` in snapshot-files.ts).
  */
 import { join } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
@@ -43,6 +44,10 @@ export class Bookmark {
 
   get names(): string[] {
     return this.#head !== undefined && this.#isListed ? [this.#head.name] : [];
+  }
+
+  isAt(mark: number): boolean {
+    return this.#head?.mark === mark;
   }
 
   /** Returns what a region held in the snapshot with this mark, or undefined if that is not known here. */

@@ -8,22 +8,24 @@ import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import {
   cloneSourceSnapshotName,
+  isBackupSnapshot,
   nodeWritesOrStoresVolume,
   type VolumeRecord,
   type VolumeSnapshotRecord,
 } from '#src/volumes/record.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { requireRoomForSnapshot } from '#src/volumes/snapshot-limit.ts';
-import type { NewVolumeSnapshotInfo } from './snapshot-heads.ts';
 import { LOST_BLOCKS_TRAVEL } from './snapshot-healing.ts';
 import type { VolumesProcess } from './process.ts';
 import type { ServedVolume } from './served-volume.ts';
+import { findSnapshotIn, lostVolumeSnapshotFault, takeSnapshotsHere } from './take-snapshots.ts';
 
 /** A request about a volume's content, with exactly one operation set. The result of `make` is a VolumeSnapshot. */
 export interface VolumeContentRequest {
   /** Returns the volume's record, once this process and its node are connected. */
   look?: { volume: string };
   make?: { volume: string; name: string };
+  /** Takes snapshots of several volumes at one moment. They must not have different writers. */
+  makeTogether?: { volumes: string[]; name: string };
   /** Reads a snapshot. With `since`, only the differences from that older snapshot are returned. */
   read?: { volume: string; name: string; since?: string } & SnapshotReadOptions;
   /** Reads the intact blocks of one region of this node's snapshot, to repair the caller's. */
@@ -55,6 +57,7 @@ export const createVolumeContentHandler = (process: VolumesProcess, agent: strin
     if (asked.make !== undefined) return yield* make(process, asked);
     if (asked.read !== undefined) return yield* read(process, asked);
     if (asked.readRegion !== undefined) return yield* readRegion(process, asked.readRegion);
+    if (asked.makeTogether !== undefined) return yield* makeTogether(process, asked);
     if (asked.fill !== undefined) return await fill(process, asked.fill.volume, given);
     if (asked.copy !== undefined) return await fillVolumeFromSource(process, asked.copy.volume);
     if (asked.requireUnmounted !== undefined || asked.repair !== undefined) return yield* repair(process, asked);
@@ -105,7 +108,27 @@ async function* make(
   const { volume, name } = asked.make!;
   const { writer } = await process.records.newest(volume);
   if (writer !== undefined && writer !== process.node) return yield* forward(process, writer, asked);
-  return await process.lend(volume, (served) => takeLocally(process, served, name));
+  return await process.lend(volume, async (served) => (await takeSnapshotsHere(process, [served], name))[0]);
+}
+
+async function* makeTogether(
+  process: VolumesProcess,
+  asked: VolumeContentRequest,
+): AsyncGenerator<VolumeExtent, unknown, void> {
+  const { volumes, name } = asked.makeTogether!;
+  // The same order everywhere, so that two requests cannot wait for each other's volumes.
+  const ids = [...new Set(volumes)].toSorted();
+  const records = await Promise.all(ids.map((id) => process.records.newest(id)));
+  const [writer = process.node, other] = new Set(records.flatMap((record) => record.writer ?? []));
+  if (other !== undefined)
+    throw new Fault('VOLUME_CUT', `${ids.join(', ')} are written by both ${writer} and ${other}`, 'later');
+  if (writer !== process.node) return yield* forward(process, writer, asked);
+  const lendRest = async (lent: ServedVolume[]): Promise<VolumeSnapshotRecord[]> =>
+    lent.length === ids.length
+      ? await takeSnapshotsHere(process, lent, name)
+      : await process.lend(ids[lent.length]!, (served) => lendRest([...lent, served]));
+  const made = await lendRest([]);
+  return { snapshots: volumes.map((id) => made[ids.indexOf(id)]) };
 }
 
 async function* repair(
@@ -119,63 +142,14 @@ async function* repair(
   return await process.fileSystems.repairFileSystem(volume);
 }
 
-export const lostVolumeSnapshotFault = (volume: string, name: string): Fault =>
-  new Fault(
-    'VOLUME_CUT_LOST',
-    `the snapshot ${name} of ${volume} is lost: no copy of the volume has it any more`,
-    'never',
-  );
-
-const findIn = ({ snapshots }: VolumeRecord, name: string): VolumeSnapshotRecord | undefined =>
-  snapshots.find(({ id }) => id === name);
-
-async function takeLocally(process: VolumesProcess, served: ServedVolume, name: string): Promise<VolumeSnapshotRecord> {
-  const { id } = served;
-  const others = ({ snapshots }: VolumeRecord): VolumeSnapshotRecord[] => snapshots.filter((one) => one.id !== name);
-  // Volume copies delete snapshots that the volume record does not list, so the snapshot's name is recorded first.
-  const record = await process.records.change(id, (now) => {
-    if (findIn(now, name) !== undefined) return undefined;
-    requireRoomForSnapshot(now, name);
-    const snapshot = { id: name, at: new Date(process.clock.wallMs()).toISOString(), bytes: now.bytes };
-    return { ...now, snapshots: [...now.snapshots, snapshot] };
-  });
-  const known = findIn(record, name);
-  // The snapshot is lost, and taking it again would reuse its name for different content.
-  if (known?.nodes?.length === 0) throw lostVolumeSnapshotFault(id, name);
-  if (known?.nodes !== undefined) return known;
-  try {
-    await process.syncFiles(id);
-    // Flushes first, so that little is left to flush while writes wait for the snapshot.
-    await served.flush();
-    const at = new Date(process.clock.wallMs()).toISOString();
-    const about: NewVolumeSnapshotInfo = { name, revision: record.revision ?? 0 };
-    const { nodes, mark } = await served.snapshot(Buffer.from(JSON.stringify(about)));
-    if (nodes.length === 0) throw new Fault('VOLUME_CUT', `no copy of ${id} could keep the snapshot`, 'later');
-    const made: VolumeSnapshotRecord = { id: name, at, bytes: record.bytes, nodes, mark };
-    await process.records.change(id, (now) => {
-      // A newer writer may have taken the snapshot again, and already reported success to its caller.
-      if (now.generation !== served.generation)
-        throw new Fault('VOLUME_CUT', `another writer has the volume ${id} by now`, 'later');
-      return { ...now, snapshots: [...others(now), made] };
-    });
-    return made;
-  } catch (error) {
-    const isUnfinished = (now: VolumeRecord): boolean => findIn(now, name)?.nodes === undefined;
-    await process.records
-      .change(id, (now) => (isUnfinished(now) ? { ...now, snapshots: others(now) } : undefined))
-      .catch(() => undefined);
-    throw error;
-  }
-}
-
 async function* read(
   process: VolumesProcess,
   asked: VolumeContentRequest,
 ): AsyncGenerator<VolumeExtent, unknown, void> {
   const { volume, name, since } = asked.read!;
   const record = await process.records.newest(volume);
-  const wanted = findIn(record, name);
-  const older = since === undefined ? undefined : findIn(record, since);
+  const wanted = findSnapshotIn(record, name);
+  const older = since === undefined ? undefined : findSnapshotIn(record, since);
   if (wanted?.nodes === undefined)
     throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${name}`, 'never');
   if (since !== undefined && (older?.mark === undefined || older.mark > wanted.mark!))
@@ -184,9 +158,16 @@ async function* read(
     throw new Fault('VOLUME_CUT', `the snapshot ${name} of ${volume} was released, and holds no data`, 'never');
   if (wanted.nodes.length === 0) throw lostVolumeSnapshotFault(volume, name);
   const files = (await process.copyOf(volume))?.snapshots;
+  const base = older && { name: older.id, mark: older.mark! };
+  const noBase = new Fault('VOLUME_CUT_BASE', `no copy of ${volume} has both ${name} and ${since}`, 'never');
+  let lacksBase = false;
   if (files?.has(name) === true) {
-    yield* files.read(name, older && { name: older.id, mark: older.mark! }, asked.read);
-    return {};
+    lacksBase = base !== undefined && isBackupSnapshot(base.name) && !files.hasPassed(base);
+    if (!lacksBase) {
+      yield* files.read(name, base, asked.read);
+      return {};
+    }
+    if (asked.isPassedOn === true) throw noBase;
   }
   const failures: string[] = [];
   for (const node of wanted.nodes.filter((one) => one !== process.node)) {
@@ -200,9 +181,11 @@ async function* read(
     } catch (error) {
       // The read cannot be retried once data has been delivered to the caller.
       if (hasBegun) throw error;
-      failures.push(`${node}: ${errorMessageOf(error)}`);
+      if (isFault(error, 'VOLUME_CUT_BASE')) lacksBase = true;
+      else failures.push(`${node}: ${errorMessageOf(error)}`);
     }
   }
+  if (lacksBase && failures.length === 0) throw noBase;
   const why = failures.join('; ') || `the copy on ${wanted.nodes.join(' and ')} has lost it`;
   throw new Fault('VOLUME_CUT', `the snapshot ${name} of ${volume} cannot be read: ${why}`, 'later');
 }
@@ -313,7 +296,10 @@ export async function fillVolumeFromSource(process: VolumesProcess, volume: stri
 /** Removes a snapshot from the volume record. The volume's copies then delete the snapshot's files. */
 export async function dropVolumeSnapshot(process: VolumesProcess, volume: string, name: string): Promise<void> {
   await process.records
-    .change(volume, (now) => findIn(now, name) && { ...now, snapshots: now.snapshots.filter(({ id }) => id !== name) })
+    .change(
+      volume,
+      (now) => findSnapshotIn(now, name) && { ...now, snapshots: now.snapshots.filter(({ id }) => id !== name) },
+    )
     .catch((error: unknown) => {
       if (!isFault(error, 'VOLUME_UNKNOWN')) throw error;
     });

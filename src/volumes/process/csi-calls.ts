@@ -14,7 +14,8 @@ import {
 import { checkVolumeSize } from '#src/volumes/records/space.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { SHARED_MOUNT_OPTIONS } from '#src/volumes/shared/shares.ts';
-import { dropVolumeSnapshot, fillVolumeFromSource, lostVolumeSnapshotFault, takeVolumeSnapshot } from './content.ts';
+import { dropVolumeSnapshot, fillVolumeFromSource, takeVolumeSnapshot } from './content.ts';
+import { lostVolumeSnapshotFault } from './take-snapshots.ts';
 import type { VolumesProcess } from './process.ts';
 
 export const REPLICATED_CSI_DRIVER_NAME = 'replicated.kontiki';

@@ -63,6 +63,8 @@ export class ServedVolume {
     { resolve: (answer: VolumeWriterResponse) => void; reject: (error: Error) => void }
   >();
   #nextOwn = 1;
+  /** The answers that the kernel does not get yet; undefined unless answers are held. */
+  #heldAnswers: VolumeWriterResponse[] | undefined;
 
   /** `descriptor` is a FUSE descriptor that is already mounted. */
   constructor(descriptor: number, options: ServedVolumeOptions) {
@@ -192,6 +194,17 @@ export class ServedVolume {
     return (await this.#ask((request) => this.#writer.snapshot(request, about, this.#clock.monotonicMs()))).snapshot!;
   }
 
+  /** Keeps the answers to the kernel's writes and flushes until `releaseAnswers`. The requests are carried out, and reads go on. */
+  holdAnswers(): void {
+    this.#heldAnswers ??= [];
+  }
+
+  releaseAnswers(): void {
+    const held = this.#heldAnswers ?? [];
+    this.#heldAnswers = undefined;
+    for (const answer of held) this.#answer(answer);
+  }
+
   async #ask(begin: (request: number) => void): Promise<VolumeWriterResponse> {
     return await new Promise((resolve, reject) => {
       const request = this.#nextOwn;
@@ -278,6 +291,8 @@ export class ServedVolume {
       this.#own.delete(request);
       if (error === undefined) own.resolve(answer);
       else own.reject(new Fault('VOLUME_FAILED', `the volume ${this.id} does not answer: ${error}`, 'later'));
+    } else if (this.#heldAnswers !== undefined && data === undefined && error === undefined) {
+      this.#heldAnswers.push(answer);
     } else if (error === undefined) {
       this.file.answer(request, data);
       // The kernel has copied the data, so the buffer can be reused.

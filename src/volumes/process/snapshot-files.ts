@@ -200,6 +200,14 @@ export class VolumeCopySnapshotFiles {
   }
 
   /**
+   * Whether this copy has taken that snapshot, so that its marks show all changes since. Otherwise its files may have been
+   * put back from before the snapshot: the writes that were undone then have no mark, and a backup would keep them.
+   */
+  hasPassed({ name, mark }: { name: string; mark: number }): boolean {
+    return this.#chain.find(name) !== undefined || this.#bookmark.isAt(mark);
+  }
+
+  /**
    * Yields the content of a snapshot in order, without zeros. With `since`, yields only the differences from that older
    * snapshot, including zeros. `since` has the older snapshot's mark, and its name in case it is still stored here.
    * Faults: VOLUME_CUT if the snapshot is not here, or is dropped meanwhile; VOLUME_DAMAGED.

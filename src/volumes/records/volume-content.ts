@@ -24,8 +24,14 @@ export interface VolumeContentClient {
    */
   snapshot(volume: string, name: string): Promise<VolumeSnapshotRecord>;
   /**
+   * Takes snapshots of several volumes, which together are crash-consistent for a Pod that writes them. Returns them in
+   * the same order. Faults: VOLUME_QUESTION if their writer runs a release that cannot do that.
+   */
+  snapshotTogether(volumes: readonly string[], name: string): Promise<VolumeSnapshotRecord[]>;
+  /**
    * Yields the non-zero pieces by offset, at most 1 MiB each. With `since`, an older snapshot, yields what may differ from
-   * it, including zeros. A slow reader blocks nothing.
+   * it, including zeros. A slow reader blocks nothing. Faults: VOLUME_CUT_BASE if `since` is a backup's snapshot, and no
+   * copy has both; only the whole snapshot can be read then.
    */
   read(of: { volume: string; name: string; since?: string } & SnapshotReadOptions): AsyncIterable<VolumeExtent>;
   /**
@@ -112,7 +118,25 @@ export function createVolumeContentClient(options: {
     }
   }
 
+  /** No Pod writes volumes on two nodes, so each node cuts its own, provided that none of them moves meanwhile. */
+  async function snapshotTogether(volumes: readonly string[], name: string): Promise<VolumeSnapshotRecord[]> {
+    const before = await Promise.all(volumes.map(ready));
+    const first = before.find(({ writer }) => writer !== undefined)?.writer;
+    const parts = [...Map.groupBy(before, ({ writer }) => writer ?? first).values()];
+    const made = new Map<string, VolumeSnapshotRecord>();
+    for (const part of parts) {
+      const asked = { makeTogether: { volumes: part.map(({ id }) => id), name } };
+      const { snapshots } = (await resultOf(asked)) as { snapshots: VolumeSnapshotRecord[] };
+      for (const [at, { id }] of part.entries()) made.set(id, snapshots[at]!);
+    }
+    for (const { id, writer } of parts.length > 1 ? before : [])
+      if ((await ready(id)).writer !== writer)
+        throw new Fault('VOLUME_CUT', `the volume ${id} has moved while its group was cut`, 'later');
+    return volumes.map((id) => made.get(id)!);
+  }
+
   return {
+    snapshotTogether,
     async snapshot(volume, name) {
       await ready(volume);
       return (await resultOf({ make: { volume, name } })) as VolumeSnapshotRecord;
