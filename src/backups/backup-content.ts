@@ -3,8 +3,15 @@ import { deepEqual } from '#src/api/object.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { LoadedImage } from '#src/client/loaded-images.ts';
 import { backupContentFolder } from './backup-names.ts';
+import { divideIntoGroups } from './claim-groups.ts';
 import type { BackupAtPlace, ImageBackups } from './image-backups.ts';
-import { type BackupManifest, writeManifest } from './manifest.ts';
+import {
+  type BackedUpGroup,
+  type BackupLocation,
+  type BackupManifest,
+  lackingVolumesOf,
+  writeManifest,
+} from './manifest.ts';
 import type { BackupSettings } from './settings.ts';
 import type { BackupTarget } from './target.ts';
 import type { BackupVolumeSnapshots, BucketAccess, VolumeBackupService, VolumeSaveOutcome } from './volume-backups.ts';
@@ -14,7 +21,7 @@ type BackupAtTarget = BackupAtPlace & { place: BackupTarget };
 
 export interface BackupContentSources {
   loadedImages: () => Promise<LoadedImage[]>;
-  volumes: Pick<VolumeBackupService, 'takeSnapshots' | 'save' | 'claimed'>;
+  volumes: Pick<VolumeBackupService, 'takeSnapshots' | 'save' | 'canComplete'>;
   images: Pick<ImageBackups, 'save'>;
 }
 
@@ -33,16 +40,16 @@ export interface BackupContentSummary {
   images?: { count: number; failed: string[] };
 }
 
-/** Returns true if a retry can complete this backup. A volume or image that is gone since then stays missing. */
-export async function canCompleteBackup(sources: BackupContentSources, manifest: BackupManifest): Promise<boolean> {
-  const { isComplete, volumes, omitsVolumes, images } = manifest;
+/** Returns true if a retry can complete this backup. If not, as when a volume or image is gone, a new one is written. */
+export async function canCompleteBackup(
+  sources: BackupContentSources,
+  backup: BackupLocation,
+  manifest: BackupManifest,
+): Promise<boolean> {
+  const { isComplete, volumes, images } = manifest;
   if (isComplete || volumes === undefined || images === undefined) return false;
-  const there = new Set([
-    ...(await sources.volumes.claimed()).map(({ id }) => id),
-    ...(await sources.loadedImages()).map(({ digest }) => digest),
-  ]);
-  const lacking = omitsVolumes ? [] : volumes.flatMap(({ id, state }) => (state === undefined ? [id] : []));
-  return [...lacking, ...images.missing].every((id) => there.has(id));
+  const loaded = new Set((await sources.loadedImages()).map(({ digest }) => digest));
+  return images.missing.every((digest) => loaded.has(digest)) && (await sources.volumes.canComplete(backup, manifest));
 }
 
 /** The content of one backup, from the snapshots before its objects are saved to its manifest. */
@@ -53,11 +60,21 @@ export class BackupContent {
   readonly #earlier: BackupManifest | undefined;
   readonly #snapshots: (BackupVolumeSnapshots | string)[] = [];
   readonly #imageLists: (LoadedImage[] | string)[] = [];
+  #written: BackupManifest | undefined;
 
   constructor(sources: BackupContentSources, settings: BackupSettings, earlier: BackupManifest | undefined) {
     this.#sources = sources;
     this.#settings = settings;
     this.#earlier = earlier;
+  }
+
+  /** The manifest, once it is at the place. */
+  get manifest(): BackupManifest | undefined {
+    return this.#written;
+  }
+
+  get warnings(): string[] {
+    return [...new Set(this.#taken.flatMap(({ warnings }) => warnings))];
   }
 
   get #taken(): BackupVolumeSnapshots[] {
@@ -70,12 +87,47 @@ export class BackupContent {
    */
   async capture(): Promise<void> {
     const { volumes, loadedImages } = this.#sources;
-    const seen = new Set(this.#taken.flatMap(({ claimed }) => claimed.map(({ id }) => id)));
-    const isLacking = (id: string): boolean =>
-      this.#earlier?.volumes?.some((one) => one.id === id && one.state === undefined) ?? true;
-    const isWanted = (id: string): boolean => this.#settings.volumes !== false && !seen.has(id) && isLacking(id);
-    this.#snapshots.push(await volumes.takeSnapshots(isWanted).catch(errorMessageOf));
+    this.#snapshots.push(await volumes.takeSnapshots((groups) => this.#choose(groups)).catch(errorMessageOf));
     this.#imageLists.push(this.#settings.images === false ? [] : await loadedImages().catch(errorMessageOf));
+  }
+
+  /** Chooses what a capture takes. A group that has grown since the first one is taken again as a whole. */
+  #choose(groups: string[][]): BackedUpGroup[] {
+    if (this.#settings.volumes === false) return [];
+    const earlier = this.#earlier;
+    if (earlier === undefined) {
+      const taken = this.#taken.flatMap((one) => [
+        ...one.groups.map(({ volumes }) => volumes),
+        ...one.directories.map(({ id }) => [id]),
+      ]);
+      const isNew = (group: string[]): boolean => !taken.some((other) => group.every((id) => other.includes(id)));
+      return groups.filter(isNew).map((volumes) => ({ volumes }));
+    }
+    if (this.#taken.length > 0) return [];
+    const lacking = lackingVolumesOf(earlier);
+    const recorded = earlier.groups ?? [];
+    const parts = divideIntoGroups(
+      lacking,
+      recorded.map(({ volumes }) => volumes),
+    );
+    return parts.map((volumes) => ({ ...recorded.find((group) => group.volumes.includes(volumes[0]!)), volumes }));
+  }
+
+  /** Returns the groups of two or more, each with the last snapshot that was taken of it. */
+  #groups(): BackedUpGroup[] {
+    const taken = this.#taken.flatMap(({ groups }) => groups);
+    if (this.#earlier !== undefined)
+      return (this.#earlier.groups ?? []).map((group) => ({
+        ...taken.find(({ volumes }) => group.volumes.includes(volumes[0]!)),
+        ...group,
+      }));
+    const isRetaken = (id: string, at: number): boolean =>
+      taken.slice(at + 1).some(({ volumes }) => volumes.includes(id));
+    return taken
+      .flatMap((group, at) =>
+        group.volumes.length > 1 ? [{ ...group, volumes: group.volumes.filter((id) => !isRetaken(id, at)) }] : [],
+      )
+      .filter(({ volumes }) => volumes.length > 1);
   }
 
   /** What is missing is in the result. Faults: those of the place, if the manifest cannot be written. */
@@ -86,15 +138,18 @@ export class BackupContent {
     const omitsVolumes = this.#settings.volumes === false;
     const hasVolumes = omitsVolumes || entries?.every(({ state }) => state !== undefined && !state.lostBlocks) === true;
     const isComplete = hasVolumes && images.failed.length === 0;
+    const groups = this.#groups();
     const manifest: BackupManifest = {
       isComplete,
       ...(entries && { volumes: entries }),
+      ...(groups.length > 0 && { groups }),
       ...(omitsVolumes && { omitsVolumes }),
       ...(entry && { images: entry }),
     };
     const hasImages = images.count + images.failed.length > 0;
     const isBare = entries?.length === 0 && !hasImages && !(await hasContentFolders(backup));
     if (!isBare && !deepEqual(manifest, this.#earlier)) await writeManifest(backup, manifest);
+    this.#written = manifest;
     return {
       isComplete,
       ...(!omitsVolumes && entries?.length !== 0 && { volumes }),
@@ -122,16 +177,41 @@ export class BackupContent {
     return { ...saved, failed, entry: { ...saved.entry, stored, missing: [...missing, ...gone] } };
   }
 
+  async #upload(
+    backup: Pick<BackupAtPlace, 'place' | 'time'>,
+    bucket: BucketAccess | undefined,
+  ): Promise<Map<string, VolumeSaveOutcome>> {
+    const outcomes = new Map<string, VolumeSaveOutcome>();
+    const grouped = new Set(this.#groups().flatMap(({ volumes }) => volumes));
+    for (const [at, capture] of this.#taken.entries()) {
+      const later = new Set(
+        this.#taken.slice(at + 1).flatMap(({ groups }) => groups.flatMap(({ volumes }) => volumes)),
+      );
+      const taken = { ...capture, volumes: capture.volumes.filter(({ id }) => !later.has(id)) };
+      for (const outcome of await this.#sources.volumes.save({ ...backup, taken, bucket }))
+        outcomes.set(outcome.id, outcome);
+      // An upload returns the index of this backup if there is one, which another server may have written meanwhile.
+      for (const { id, snapshot } of taken.volumes.filter((one) => grouped.has(one.id)))
+        if ((outcomes.get(id)?.uploaded?.cutAt ?? snapshot.at) !== snapshot.at)
+          outcomes.set(id, { id, failure: 'an earlier attempt has saved it at another moment than its group' });
+    }
+    return outcomes;
+  }
+
   async #storeVolumes(
     { place, time }: BackupAtPlace,
     bucket: BucketAccess | undefined,
   ): Promise<NonNullable<BackupContentSummary['volumes']> & { entries: BackupManifest['volumes'] }> {
     const unknown = this.#snapshots.findLast((one) => typeof one === 'string');
-    const outcomes = new Map<string, VolumeSaveOutcome>();
-    for (const taken of this.#taken)
-      for (const outcome of await this.#sources.volumes.save({ place, time, taken, bucket }))
-        outcomes.set(outcome.id, outcome);
+    const outcomes = await this.#upload({ place, time }, bucket);
     const claimed = new Map(this.#taken.flatMap((taken) => taken.claimed.map((one) => [one.id, one])));
+    for (const one of this.#taken.at(-1)?.unrestored ?? []) {
+      claimed.set(one.id, one);
+      outcomes.set(one.id, {
+        id: one.id,
+        failure: `a restore has not finished; repeat or undo it, or delete the volume ${one.id}`,
+      });
+    }
     const wanted: NonNullable<BackupManifest['volumes']> = this.#earlier?.volumes ?? [...claimed.values()];
     const entries = wanted.map((entry) => {
       const { uploaded } = outcomes.get(entry.id) ?? {};

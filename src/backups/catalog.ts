@@ -12,6 +12,7 @@ import {
   type BackedUpVolumeState,
   type BackupManifest,
   type DescribedBackup,
+  groupOfVolume,
   manifestFolderOf,
   manifestsAmong,
   readManifestUnlessDamaged,
@@ -90,6 +91,7 @@ export interface CatalogedVolumeState extends Partial<BackedUpVolumeState> {
   index: string;
   /** The timestamp of the oldest backup that restores this state. */
   time: string;
+  /** False if it lacks a block, or if the backup lacks the rest of its claim group at that moment. */
   isWhole: boolean;
 }
 
@@ -101,7 +103,10 @@ export function volumeStatesIn({ backups, indexes }: BackupCatalog, id: string):
     const index = volumeIndexOf(backup, id, all);
     if (index === undefined || states.has(index) || !all.includes(index)) continue;
     const state = backup.manifest?.volumes?.find((one) => one.id === id)?.state;
-    states.set(index, { ...state, index, time: backup.time, isWhole: !state?.lostBlocks });
+    const hasGroup = (groupOfVolume(backup.manifest, id) ?? []).every(
+      (mate) => volumeIndexOf(backup, mate, indexes.get(mate) ?? []) === index,
+    );
+    states.set(index, { ...state, index, time: backup.time, isWhole: hasGroup && !state?.lostBlocks });
   }
   return [...states.values()];
 }

@@ -5,9 +5,15 @@ import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { readBackupHeader, type BackupHeader } from './backup.ts';
 import type { BackupTarget } from './target.ts';
 import { backupTimeFromName, formatBackupTimestamp, parseBackupName } from './backup-names.ts';
+import { findManifest, lackingVolumesOf } from './manifest.ts';
 
 /** The number of backups per cluster, latest names first, whose headers are compared. */
 const COMPARED_MAX = 100;
+/**
+ * How many backups a restore goes back by itself for a mixed claim group. All other data goes back with it, so more than that
+ * is for the user to choose.
+ */
+const UNMIXED_BACK_MAX = 3;
 
 /** Returns the timestamp under which a backup's volumes are stored. */
 export const backupVolumeTimestamp = (name: string, { takenAtMs }: Pick<BackupHeader, 'takenAtMs'>): string =>
@@ -115,4 +121,37 @@ export async function chooseBackupWithVolumes<T extends BackupVolumePresence>(
       return { chosen: other, note: `${names[0]} is newer, but lacks the data of volumes; --backup chooses it` };
   }
   return { chosen: first };
+}
+
+export interface MixedBackup {
+  /** The name of the backup's file. */
+  name: string;
+  /** The volumes of the claim groups that it does not have from one moment, by id. */
+  mixed: readonly string[];
+}
+
+/**
+ * Finds the newest backup before `first` that has its mixed claim groups from one moment. Returns undefined if `first` has
+ * no such group, or if no such backup is found.
+ */
+export async function chooseUnmixedBackup<T extends MixedBackup>(
+  target: BackupTarget,
+  first: T,
+  load: (name: string) => Promise<T | undefined>,
+): Promise<{ chosen: T; note: string } | undefined> {
+  const { cluster: clusterId, time: newest = '' } = parseBackupName(first.name) ?? {};
+  if (first.mixed.length === 0 || clusterId === undefined) return undefined;
+  let tries = 0;
+  for (const name of (await target.list()).toSorted().toReversed()) {
+    const { cluster, time = '' } = parseBackupName(name) ?? {};
+    if (cluster !== clusterId || time >= newest) continue;
+    if ((tries += 1) > UNMIXED_BACK_MAX) break;
+    const manifest = await findManifest({ place: target, clusterId, time });
+    if (manifest !== undefined && lackingVolumesOf(manifest).some((id) => first.mixed.includes(id))) continue;
+    const chosen = await load(name);
+    if (chosen?.mixed.length !== 0) continue;
+    const note = `${first.name} is newer, but does not have all claims of a Pod from one moment; --backup chooses it`;
+    return { chosen, note };
+  }
+  return undefined;
 }

@@ -33,6 +33,7 @@ import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import { isBackupSnapshot, type VolumeRecord } from '#src/volumes/record.ts';
 import { listVolumeRecords } from '#src/volumes/records/records.ts';
 import type { BackupVolumePresence } from './choose-backup.ts';
+import { findClaimGroups, groupMixtureRefusal, mixedVolumesOf, withGroupCheck } from './claim-groups.ts';
 import {
   clusterRestoreRecordData,
   CLUSTER_RESTORE_CONFIG_MAP,
@@ -60,6 +61,8 @@ export interface ClusterRestoreInput {
   /** The name of the backup file. `find` returns the backup's content of a volume. */
   backup: string;
   find: (id: string) => Promise<BackupVolumeContent | undefined>;
+  /** If true, the volumes of a claim group are restored although they are not from one moment. */
+  isPartial?: boolean | undefined;
   /** The name of the new node. */
   node: string;
   uuid: () => string;
@@ -79,6 +82,8 @@ export type VolumeRestoreOutcome = { volume: string; claim: string } & (
 );
 
 export interface ClusterRestorePlan extends BackupVolumePresence {
+  /** The volumes of the claim groups that the backup does not have from one moment, by id. */
+  mixed: string[];
   namespaces: string[];
   objectCount: number;
   nodeCount: number;
@@ -93,7 +98,19 @@ export interface ClusterRestorePlan extends BackupVolumePresence {
 export async function planClusterRestore(facts: ClusterRestoreInput): Promise<ClusterRestorePlan> {
   const { store, backup, node } = facts;
   const claims = planClaims(facts);
-  const volumes = await planVolumes(facts, claims.staying);
+  const groups = findClaimGroups({
+    pods: listed<Pod>(facts, 'Pod'),
+    claims: [...claims.staying.values()],
+    volumes: listed<PersistentVolume>(facts, 'PersistentVolume'),
+  });
+  const findChecked = withGroupCheck(facts.find, groups);
+  const mixed = new Set<string>();
+  const find: ClusterRestoreInput['find'] = async (id) => {
+    const content = await findChecked(id);
+    for (const one of mixedVolumesOf(content)) mixed.add(one);
+    return content;
+  };
+  const volumes = await planVolumes({ ...facts, find }, claims.staying);
   const nodes = planNodes(facts);
   const pods = planPods(facts);
   const lost = volumes.fates.flatMap((one): UnrestorableVolume[] =>
@@ -114,6 +131,7 @@ export async function planClusterRestore(facts: ClusterRestoreInput): Promise<Cl
     nodeCount: listed(facts, 'Node').length,
     images: loadedImagesIn(store, facts.open),
     volumes: volumes.fates,
+    mixed: [...mixed],
     has: filled.filter((one) => !damaged.includes(one)).map(({ volume }) => volume),
     lacks: [...lost, ...damaged].map(({ volume }) => volume),
     notes: [...nodes.notes, ...pods.notes, ...claims.notes, ...volumes.notes],
@@ -186,7 +204,7 @@ async function planVolumes(
     const named = claims.get(keyOf({ metadata: claimRef }));
     // A claim with another uid was created after the deletion of this volume's claim.
     const claim = claimRef.uid === undefined || claimRef.uid === named?.metadata.uid ? named : undefined;
-    const fate = await fateOf(volume, { claim, record, find: facts.find });
+    const fate = await fateOf(volume, { ...facts, claim, record });
     fates.push(fate);
     if (fate.fate === 'deleted') {
       operations.push(remove('PersistentVolume', volume));
@@ -235,7 +253,10 @@ async function planVolumes(
 
 async function fateOf(
   volume: PersistentVolume,
-  of: { claim: PersistentVolumeClaim | undefined; record: VolumeRecord | undefined; find: ClusterRestoreInput['find'] },
+  of: { claim: PersistentVolumeClaim | undefined; record: VolumeRecord | undefined } & Pick<
+    ClusterRestoreInput,
+    'find' | 'isPartial'
+  >,
 ): Promise<VolumeRestoreOutcome> {
   const { claim, record, find } = of;
   const { claimRef = {}, hostPath, local } = volume.spec ?? {};
@@ -257,6 +278,9 @@ async function fateOf(
     return { ...about, fate: 'deleted', why: 'its claim was being deleted' };
   try {
     const content = await find(volumeHandle);
+    // No Pod starts without a volume that is absent or damaged, so the rest of such a group can be filled.
+    if (content?.mixture === 'moment' && of.isPartial !== true)
+      return { ...about, fate: 'lost', why: groupMixtureRefusal(content.mixture) };
     if (content !== undefined) return { ...about, fate: 'filled', content };
   } catch (error) {
     // One damaged volume must not keep the rest of the cluster from being restored.

@@ -65,9 +65,12 @@ async function collectVolume(
   const uploading = new Set(snapshots);
   const old: string[] = [];
   let isKnown = true;
+  let isCopy = false;
   const readHeader = async (name: string): Promise<{ cut: string; files: string[] } | undefined> => {
     const reading = await readOrFindDamage(of, () => readVolumeBackupIndexHeader(of, name));
     const header = reading.state === 'read' ? reading.value : undefined;
+    isCopy ||= header !== undefined && header.volume !== id;
+    if (isCopy) return undefined;
     if (referenced.has(name))
       damage.add(folder, name, header === undefined || marked.has(name) ? [name] : damagedPacksAmong(usable, header));
     // A header that cannot be read today may be readable again, or by a newer release, and then needs its packs.
@@ -82,6 +85,8 @@ async function collectVolume(
     if (stays) for (const file of files) needed.add(file);
     else old.push(name);
   }
+  // Somebody has copied a volume's folder under another name.
+  if (isCopy) return;
   for (const backup of run.kept)
     if (damage.indexes.has(`${folder}/${volumeIndexOf(backup, id, indexes)}`)) damage.backups.add(backup.time);
 

@@ -2,12 +2,13 @@
  * Determines which claims have their content in backups: claims of replicated volumes, and `local-path` claims that
  * request a copy of their files. Pure.
  */
-import { localPathOf } from '#src/api/local-path.ts';
+import { localPathOf, volumeIdentityOf } from '#src/api/local-path.ts';
 import { controllerOf } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { isClaimBound, LOCAL_PATH_EXISTED_MARKER, REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import type { LocalPathDirectory } from './claim-files.ts';
 import { RESTORE_REHEARSAL_NAMESPACE } from './backup-names.ts';
+import { claimAwaitedFromRestore } from './set-aside.ts';
 
 /**
  * The claim annotation that controls backups. `files`: backups copy the files of its directory. `none`: it needs no
@@ -38,6 +39,10 @@ export interface BackupCoverage {
   directories: (LocalPathDirectory & { claim: string })[];
   replicated: string[];
   uncovered: string[];
+  /** The replicated claims with `kontiki/backup=none`. Absent if there are none. */
+  excluded?: string[];
+  /** The claims that an unfinished restore has deleted and not created again, with their next volumes. Likewise. */
+  unrestored?: { id: string; claim: string }[];
 }
 
 /**
@@ -54,13 +59,21 @@ export function computeBackupCoverage(
     const { namespace, name } = one.metadata;
     const volume = byName.get(one.spec?.volumeName);
     if (volume === undefined || !isClaimBound(one) || namespace === RESTORE_REHEARSAL_NAMESPACE) continue;
-    if (!needsBackup(one)) continue;
     const claim = `${namespace}/${name}`;
+    if (one.metadata.annotations?.[BACKUP_ANNOTATION] === 'none' && isCoveredByBackups(one, volume))
+      (coverage.excluded ??= []).push(claim);
+    if (!needsBackup(one)) continue;
     const { handle: id = '', node = '' } = localPathOf(volume) ?? {};
     if (!isCoveredByBackups(one, volume)) coverage.uncovered.push(claim);
     else if (!requestsFileBackup(one, volume)) coverage.replicated.push(claim);
     else if (volume.metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER] !== undefined)
       coverage.directories.push({ claim, id, node });
+  }
+  const existing = new Set(claims.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
+  for (const volume of volumes) {
+    const claim = claimAwaitedFromRestore(volume);
+    if (claim !== undefined && !existing.has(claim) && !claim.startsWith(`${RESTORE_REHEARSAL_NAMESPACE}/`))
+      (coverage.unrestored ??= []).push({ id: volumeIdentityOf(volume).volumeHandle ?? '', claim });
   }
   return coverage;
 }

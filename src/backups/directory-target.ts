@@ -1,6 +1,7 @@
 /** A directory as the destination of backups. */
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
+import { ownNameTestOf } from './own-names.ts';
 import { type BackupTarget, verifyWrittenBackup, backupAbsentFault } from './target.ts';
 
 const PARTIAL = '.partial';
@@ -8,11 +9,20 @@ const PARTIAL = '.partial';
 /** Stores backups as files in a directory. A file has the suffix `.partial` until it has been read back. */
 export function createDirectoryBackupTarget(disk: Disk, path: string): BackupTarget {
   async function withFile<T>(name: string, work: (file: DiskFile) => Promise<T>): Promise<T> {
-    const file = await disk.open(name);
+    const file = await disk.open(name, { readOnly: true });
     try {
       return await work(file);
     } finally {
       await file.close();
+    }
+  }
+  async function names(folder: string): Promise<string[]> {
+    try {
+      return (await disk.list(folder)).filter(ownNameTestOf(folder));
+    } catch (error) {
+      // It is somebody's file with the name of a folder.
+      if (isFault(error, 'DISK_NOT_FOUND')) return [];
+      throw error;
     }
   }
   return {
@@ -69,10 +79,10 @@ export function createDirectoryBackupTarget(disk: Disk, path: string): BackupTar
         read: async (offset, length) => await withFile(name, (file) => file.read(offset, length)),
       };
     },
-    names: async (folder) => await disk.list(folder),
+    names,
     async sizes(folder, suffix) {
       const sizes = new Map<string, number>();
-      for (const name of (await disk.list(folder)).filter((one) => one.endsWith(suffix)))
+      for (const name of (await names(folder)).filter((one) => one.endsWith(suffix)))
         try {
           sizes.set(name, await withFile(`${folder}/${name}`, (file) => file.size()));
         } catch (error) {

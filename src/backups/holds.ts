@@ -8,7 +8,7 @@
  * hold and then reads; the pruning deletes the backup's own file and then lists the holds again before it deletes content.
  * So a restore that has found the backup's file after its hold was written keeps all that it needs.
  */
-import { errorMessageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { type BackupLocation, manifestFolderOf } from './manifest.ts';
@@ -36,9 +36,10 @@ export async function withBackupHold<T>(
     place.put(pathOf(written + 1), new TextEncoder().encode('a restore reads this backup\n')).then(
       () => ((written += 1) > 1 ? release(written - 1) : undefined),
       (error: unknown) => {
+        const why = isFault(error, 'DISK_PERMISSION') ? 'it can only be read' : errorMessageOf(error);
         if (!hasSaid)
           say(
-            `warning: a hold on the backup cannot be written to ${place.place} (${errorMessageOf(error)}). ` +
+            `warning: a hold on the backup cannot be written to ${place.place} (${why}). ` +
               'The restore goes on, and fails if retention deletes the backup meanwhile',
           );
         hasSaid = true;

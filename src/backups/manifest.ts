@@ -25,11 +25,21 @@ export interface BackedUpVolumeState {
   lostBlocks?: number;
 }
 
+export interface BackedUpGroup {
+  volumes: string[];
+  cut?: string;
+}
+
 export interface BackupManifest {
   /** True if the backup has every volume and image that the settings ask for, without a lost block. */
   isComplete: boolean;
   /** The claimed volumes; absent if they could not be listed. `claim` is NAMESPACE/NAME. */
   volumes?: { id: string; claim: string; state?: BackedUpVolumeState }[];
+  /**
+   * The claim groups among them (claim-groups.ts), as volume ids. `cut` names a group's snapshot, if that could be taken. A
+   * retry must upload that one.
+   */
+  groups?: BackedUpGroup[];
   /** Set if the settings exclude the content of volumes. */
   omitsVolumes?: true;
   /** The digests of the loaded images, and the index of those that are stored; absent if they could not be listed. */
@@ -107,6 +117,22 @@ export function volumeIndexOf(
   const entry = manifest?.volumes?.find((one) => one.id === id);
   if (entry?.state !== undefined) return indexNameOf(time);
   return entry === undefined && manifest?.volumes !== undefined ? undefined : newestIndexAt(indexes, time);
+}
+
+/** Returns the volumes of a volume's group, itself included; undefined if it is in none. */
+export const groupOfVolume = (manifest: BackupManifest | undefined, id: string): string[] | undefined =>
+  manifest?.groups?.find(({ volumes }) => volumes.includes(id))?.volumes;
+
+/** Returns the ids of the volumes that a backup should have, and lacks. */
+export const lackingVolumesOf = ({ volumes = [], omitsVolumes }: BackupManifest): string[] =>
+  omitsVolumes ? [] : volumes.flatMap(({ id, state }) => (state === undefined ? [id] : []));
+
+/** Returns the snapshots that a retry of this backup will upload. */
+export function snapshotsAwaitedBy(manifest: BackupManifest | undefined): { volume: string; name: string }[] {
+  const lacking = manifest === undefined ? [] : lackingVolumesOf(manifest);
+  return (manifest?.groups ?? []).flatMap(({ volumes, cut }) =>
+    cut === undefined ? [] : volumes.filter((id) => lacking.includes(id)).map((volume) => ({ volume, name: cut })),
+  );
 }
 
 /** Returns the index from which a backup restores images. */

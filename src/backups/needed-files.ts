@@ -36,7 +36,9 @@ export async function listNeededFiles(
     const folder = `${volumes}/${id}`;
     const names = await place.names(folder);
     if (!names.includes(own)) continue;
-    const { packs } = await readVolumeBackupIndexHeader({ place, folder }, own);
+    const { volume, packs } = await readVolumeBackupIndexHeader({ place, folder }, own);
+    // It is somebody's copy of a volume's folder.
+    if (volume !== id) continue;
     const damaged = markedAsDamaged(names).union(new Set(await findDamagedPacks({ place, folder }, { packs })));
     add(folder, [own, ...packs.map(([name]) => `${name}.pack`)], (name) => damaged.has(name));
     found.volumeCount += 1;

@@ -153,7 +153,8 @@ async function listStoredFiles(context: ReadBackContext, isWanted: (path: string
       const readHeader = (): ReturnType<typeof readVolumeBackupIndexHeader> => readVolumeBackupIndexHeader(of, index);
       const reading = await readOrFindDamage(of, readHeader);
       if (reading.state === 'damaged') add(index, 0, readHeader);
-      if (reading.state !== 'read') continue;
+      // An index of another volume is in somebody's copy of that volume's folder.
+      if (reading.state !== 'read' || reading.value.volume !== id) continue;
       const { keyId, packs } = reading.value;
       const key = keys.get(keyId);
       const store =

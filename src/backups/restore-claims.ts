@@ -18,6 +18,7 @@ import {
   storageClassNameOf,
 } from '#src/api/volume-binding.ts';
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
+import { describeGroupMixture, type GroupedContent } from './claim-groups.ts';
 import { isCoveredByBackups, missingBackupContentReason, needsBackup } from './coverage.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
 import type { RestorableObject } from './namespace.ts';
@@ -32,12 +33,10 @@ import {
 
 const MEBIBYTE = 1024 ** 2;
 
-export interface BackupVolumeContent {
+export interface BackupVolumeContent extends GroupedContent {
   cutAt: string;
   bytes: number;
   usedBytes: number;
-  /** Why the content cannot be restored, although the backup lists it. */
-  damage?: string;
   /** What a partial restore is known to leave out. */
   gaps?: string;
   /** True if the backup lacks the volume, and this is its last state before that. */
@@ -262,8 +261,12 @@ function fillOf(
 }
 
 /** Says how the content that is restored differs from the volume at the time of the backup. */
-export function describeContentCaveat({ isOlder, gaps }: BackupVolumeContent): string | undefined {
-  const caveats = [isOlder && 'OLDER than this backup, which lacks it', gaps && `IN PART: ${gaps}`];
+export function describeContentCaveat({ isOlder, gaps, mixture }: BackupVolumeContent): string | undefined {
+  const caveats = [
+    isOlder && 'OLDER than this backup, which lacks it',
+    gaps && `IN PART: ${gaps}`,
+    mixture && `MIXED: ${describeGroupMixture(mixture)}`,
+  ];
   return caveats.filter(Boolean).join('; ') || undefined;
 }
 

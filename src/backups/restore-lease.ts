@@ -21,6 +21,10 @@ const POLL_MS = 500;
 const QUIET_MS = 2 * RENEW_MS;
 /** The Lease annotation that means that the holder has done all its writes and waits for the Pods. */
 const WAITING = 'kontiki/restore-waits-for-pods';
+/** The Lease annotation that means that the holder has begun to change the namespace. Until then it only fills volumes. */
+const CHANGING = 'kontiki/restore-changes-namespace';
+/** How long a backup waits for restores. Each of their waits for objects to go takes five minutes at most. */
+const BACKUP_WAIT_MS = 15 * 60_000;
 const HERE = { namespace: CLUSTER_SETTINGS_NAMESPACE };
 
 interface Request {
@@ -46,10 +50,13 @@ const isLost = (error: unknown): boolean =>
   isApiError(error, 'NotFound') || isApiError(error, 'Conflict') || isApiError(error, 'Invalid');
 
 /**
- * Runs `work` while holding the namespace's restore Lease. `work` must write with the client that it is given. Faults:
- * RESTORE_RUNNING, RESTORE_REPLACED.
+ * Runs `work` while holding the namespace's restore Lease. `work` must write with the client that it is given, and call
+ * `beginChanges` before it changes the namespace. Faults: RESTORE_RUNNING, RESTORE_REPLACED.
  */
-export async function withRestoreLease<T>(request: Request, work: (client: Client) => Promise<T>): Promise<T> {
+export async function withRestoreLease<T>(
+  request: Request,
+  work: (client: Client, beginChanges: () => Promise<void>) => Promise<T>,
+): Promise<T> {
   const { client, clock, namespace, wait } = request;
   const name = nameOf(namespace);
   const uid = (await acquire(request)).metadata.uid ?? '';
@@ -65,14 +72,15 @@ export async function withRestoreLease<T>(request: Request, work: (client: Clien
   const renewals = createLoop({ clock, pauseMs: RENEW_MS, run: () => renew().catch(() => undefined) });
   renewals.start();
   try {
-    const result = await work({
+    const holder: Client = {
       ...client,
       create: (...all) => renew().then(() => client.create(...all)),
       update: (...all) => renew().then(() => client.update(...all)),
       patch: (...all) => renew().then(() => client.patch(...all)),
       delete: (...all) => renew().then(() => client.delete(...all)),
       batch: (...all) => renew().then(() => client.batch(...all)),
-    });
+    };
+    const result = await work(holder, () => renew({ annotations: { [CHANGING]: '' } }));
     // Ignore a failure to set the annotation: the work is done, and other restores only have to wait longer.
     if (wait !== undefined) await renew({ annotations: { [WAITING]: '' } }).then(wait, wait);
     return result;
@@ -80,6 +88,42 @@ export async function withRestoreLease<T>(request: Request, work: (client: Clien
     renewals.stop();
     // Release the Lease. If the deletion fails, the Lease expires by itself.
     await client.delete(LEASES, name, { ...HERE, preconditions: { uid } }).catch(() => undefined);
+  }
+}
+
+/**
+ * Yields the chunks of a backup whose objects are from a moment at which no restore was changing a namespace. In between, a
+ * namespace lacks claims and its workloads are stopped. `open` must fix that moment before it yields its first chunk.
+ * Faults: RESTORE_RUNNING.
+ */
+export async function* betweenRestores<T>(
+  { client, clock }: Pick<Request, 'client' | 'clock'>,
+  open: () => AsyncIterable<T>,
+): AsyncGenerator<T, void, void> {
+  /** When each version of a Lease was first seen. One that stays for the Lease's duration has a dead holder. */
+  const seenMs = new Map<string, number>();
+  const findChanging = async (): Promise<Lease | undefined> =>
+    (await client.list<Lease>(LEASES, HERE)).items.find(({ metadata: { annotations = {}, resourceVersion = '' } }) => {
+      if (!(CHANGING in annotations) || WAITING in annotations) return false;
+      return clock.monotonicMs() - seenMs.getOrInsert(resourceVersion, clock.monotonicMs()) < LEASE_MS;
+    });
+  for (const untilMs = clock.monotonicMs() + BACKUP_WAIT_MS; ; await pause(clock, RENEW_MS)) {
+    let changing = await findChanging();
+    let hasBegun = false;
+    for await (const chunk of changing === undefined ? open() : []) {
+      // A restore may have begun between the first look and the moment of the backup.
+      if (!hasBegun && (changing = await findChanging()) !== undefined) break;
+      hasBegun = true;
+      yield chunk;
+    }
+    if (changing === undefined) return;
+    if (clock.monotonicMs() < untilMs) continue;
+    const namespace = changing.metadata.name?.slice(nameOf('').length);
+    throw new Fault(
+      'RESTORE_RUNNING',
+      `a restore has been changing ${namespace} for ${BACKUP_WAIT_MS / 60_000} minutes`,
+      'later',
+    );
   }
 }
 

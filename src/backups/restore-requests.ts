@@ -1,9 +1,11 @@
 /** The requests and responses of the restore API (restores.ts). */
 import { Fault } from '#src/base/fault.ts';
 import type { BackupPlace } from './place.ts';
+import type { ClaimCopy } from './restore-one-claim.ts';
 import type { RestorePlan } from './restore.ts';
 
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
+const CLAIM_NAME = /^(?=.{1,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/;
 
 export interface RestoreRequest {
   namespace: string;
@@ -18,6 +20,8 @@ export interface RestoreRequest {
   backup?: string;
   /** The encryption keys of another cluster, in hex. */
   keys?: string[];
+  /** Restores only this claim, under a name that is free. */
+  claim?: ClaimCopy;
   keepsNew?: boolean;
   keepsVolumes?: boolean;
   /** Restores volumes although some of their blocks are lost. */
@@ -74,7 +78,18 @@ export function checkRestoreRequest(given: unknown): RestoreRequest {
         'never',
       );
   }
-  const { backup, undo, forget } = request;
+  const { backup, undo, forget, claim } = request;
+  for (const field of claim === undefined ? [] : (['name', 'as'] as const)) {
+    const value: unknown = claim?.[field];
+    if (typeof value !== 'string' || !CLAIM_NAME.test(value))
+      throw new Fault(
+        'CLUSTER_REQUEST',
+        `claim.${field} is ${JSON.stringify(value)}; it must be the name of a claim`,
+        'never',
+      );
+  }
+  if (claim !== undefined && (undo ?? forget) !== undefined)
+    throw new Fault('CLUSTER_REQUEST', 'claim cannot be combined with undo or forget', 'never');
   if (undo !== undefined && undo !== true && !Number.isSafeInteger(undo))
     throw new Fault(
       'CLUSTER_REQUEST',

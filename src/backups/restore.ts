@@ -33,6 +33,7 @@ import {
 } from './restore-executor.ts';
 import { createPatientClient } from './patience.ts';
 import { withRestoreLease } from './restore-lease.ts';
+import { type ClaimCopy, planClaimCopySteps } from './restore-one-claim.ts';
 import {
   claimBindingsOf,
   planPreRestoreDeletionSteps,
@@ -69,6 +70,8 @@ export interface RestorePlan extends RestorePreview {
   to: string;
   /** The number of the saved state to which an undo returns. */
   undoes?: number;
+  /** Set if only this claim is restored. */
+  claim?: ClaimCopy;
 }
 
 export interface RestoreOptions {
@@ -82,6 +85,8 @@ export interface RestoreOptions {
   keepsNew?: boolean;
   /** If true, existing claims keep their content. */
   keepsVolumes?: boolean;
+  /** If set, only this claim is restored. */
+  claim?: ClaimCopy | undefined;
   /** True for a rehearsal, which restores an isolated copy (rehearsal-copy.ts). */
   isQuiet?: boolean;
   volumes: BackupVolumeReader;
@@ -190,15 +195,16 @@ export async function planPreRestoreStateDeletion(options: Local): Promise<Prepa
 }
 
 async function planReturn(options: RestoreOptions, undo?: Undo): Promise<PreparedRestore> {
-  const { client, clock, backup, to, volumes, before, keepsNew = false, keepsVolumes = false } = options;
+  const { client, clock, backup, to, volumes, before, claim, keepsNew = false, keepsVolumes = false } = options;
   const { clusterId: cluster, takenAtMs } = backup.header;
   const source = JSON.stringify([cluster, takenAtMs, backup.name, keepsNew, keepsVolumes, undo?.number]);
   const names = new Map<string, string>();
-  const newVolume = (claim: string): string => names.getOrInsertComputed(claim, () => `pvc-${options.uuid()}`);
+  const newVolume = (name: string): string => names.getOrInsertComputed(name, () => `pvc-${options.uuid()}`);
 
   async function planSteps(reader: Client): Promise<RestoreStep[]> {
     const reading = { ...options, client: reader };
     const facts = await observe(reading, { source, newVolume, isUndo: undo !== undefined });
+    if (claim !== undefined) return planClaimCopySteps(facts, claim);
     const steps = planRestoreSteps({ ...facts, immutable: await immutableIn(planRestoreSteps(facts), reading) });
     const notes = (undo?.notes ?? []).map((text): RestoreStep => ({ type: 'note', text }));
     // The limit on saved states does not apply to an undo, because the user may need to undo the very restore that
@@ -237,18 +243,26 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
   const steps = await planSteps(client);
   const about = { cluster, takenAt: new Date(takenAtMs).toISOString(), from: backup.name, to };
   return {
-    plan: { ...about, ...(undo && { undoes: undo.number }), ...buildRestorePreview(steps) },
+    plan: { ...about, ...(undo && { undoes: undo.number }), ...(claim && { claim }), ...buildRestorePreview(steps) },
     run: async (say, wait) =>
       await withRestoreLease(
-        { client: createPatientClient(client, { clock, say }), clock, namespace: to, isForget: false, say, wait },
-        async (holder) =>
+        {
+          client: createPatientClient(client, { clock, say }),
+          clock,
+          namespace: to,
+          isForget: false,
+          say,
+          wait: claim ? undefined : wait,
+        },
+        async (holder, beginChanges) =>
           executeRestoreSteps(unchanged(steps, await planSteps(holder)), {
             client: holder,
             clock,
             namespace: to,
             volumes,
-            before,
-            save,
+            // Backups leave a rehearsal's volumes out, so they need not wait for it.
+            before: () => (options.isQuiet === true ? Promise.resolve() : beginChanges()).then(before),
+            save: (step, writer) => beginChanges().then(() => save(step, writer)),
             say,
           }),
       ),

@@ -25,7 +25,7 @@ import {
   readClusterRestore,
 } from './cluster-restore-record.ts';
 import { type ClusterRestoreProgress, type ClusterRestoreResult, runClusterRestore } from './cluster-restore.ts';
-import { BackupCatalogReader } from './catalog.ts';
+import { BackupCatalogReader, isCompleteBackup } from './catalog.ts';
 import { withBackupHold } from './holds.ts';
 import { describeLacks } from './manifest.ts';
 import { BACKUP_VERIFY_RPC } from './writer.ts';
@@ -66,6 +66,8 @@ const RESTORE_RPC = 'backups.restore';
 const ASK_MS = 300_000;
 const NOW_MS = 30_000;
 const SIZES_AT_ONCE = 16;
+/** What a backup without a manifest lacks. */
+const UNFINISHED = 'volumes or images: it is running, or was interrupted';
 /** The remedies for a cluster without a schedule. */
 const SCHEDULE_FIRST = "set one with 'kontiki backup schedule PLACE --key FILE'";
 const NAME_A_PLACE = 'name the file or the folder with --from';
@@ -154,12 +156,16 @@ export class RestoreService {
     request: RestoreRequest,
     more: Partial<RestoreOptions>,
   ): Promise<{ backup: string; restore: PreparedRestore }> {
-    const { client, clock, uuid, volumes, images } = this.#options;
+    const { client, clock, uuid, images } = this.#options;
     const { namespace, to = namespace, keepsNew = false, keepsVolumes = false } = request;
-    const wanted = { namespace, name: request.backup, needsVolumes: !keepsVolumes };
+    const wanted = {
+      namespace,
+      name: request.backup,
+      needsVolumes: !keepsVolumes,
+      isPartial: request.isPartial === true,
+    };
     const { chosen, note } = await chooseNamespaceSource(await this.#sourceOf(request), wanted);
-    const { name, backup, stored } = chosen;
-    const contents = volumes.contents({ ...stored, isPartial: request.isPartial === true });
+    const { name, backup, stored, contents } = chosen;
     const restore = await planRestore({
       client,
       clock,
@@ -168,12 +174,13 @@ export class RestoreService {
       to,
       keepsNew,
       keepsVolumes,
+      claim: request.claim,
       volumes: contents,
       ...more,
     });
     if (note !== undefined) restore.plan.notes.push(note);
     const openImages = (): ReturnType<ImageBackups['open']> => images.open(stored);
-    const whole = await withNamespaceImages(restore, { client, backup, openImages });
+    const whole = request.claim ? restore : await withNamespaceImages(restore, { client, backup, openImages });
     const readsPlace = whole.plan.volumes.some(({ fate }) => fate === 'filled') || (backup.images?.length ?? 0) > 0;
     const run: PreparedRestore['run'] = (say, wait) => this.#holding({ name, stored, say }, () => whole.run(say, wait));
     return { backup: name, restore: readsPlace ? { ...whole, run } : whole };
@@ -298,11 +305,13 @@ export class RestoreService {
   async #listHere(): Promise<BackupListResponse> {
     const target = await this.#ownTarget(SCHEDULE_FIRST);
     const { affected = '' } = await readBackupStatusRecord(this.#options.client);
-    const backups = (await this.#catalogs.read(target)).backups.toReversed().map(({ name, time, manifest }) => ({
+    const catalog = await this.#catalogs.read(target);
+    const backups = catalog.backups.toReversed().map(({ name, time, manifest }) => ({
       name,
       takenAt: new Date(parseBackupTimestamp(time)).toISOString(),
       bytes: 0,
       ...(manifest?.isComplete === false && { lacks: describeLacks(manifest) }),
+      ...(manifest === undefined && !isCompleteBackup(catalog, { time, manifest }) && { lacks: [UNFINISHED] }),
       ...(affected.includes(name) && { isDamaged: true as const }),
     }));
     for (let at = 0; at < backups.length; at += SIZES_AT_ONCE)

@@ -5,6 +5,7 @@
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { BackupSource } from './backup.ts';
+import { ownNameTestOf } from './own-names.ts';
 import {
   isFinalRefusal,
   S3_READ_BYTES,
@@ -105,16 +106,17 @@ class S3BackupTarget implements BackupTarget {
   }
 
   async names(folder: string): Promise<string[]> {
-    return await this.#namesBelow(`${folder}/`);
+    return (await this.#namesBelow(`${folder}/`)).filter(ownNameTestOf(folder));
   }
 
   async sizes(folder: string, suffix: string): Promise<Map<string, number>> {
     const { length } = `${await this.#client.keyPrefix()}${folder}/`;
     const sizes = new Map<string, number>();
+    const isOwn = ownNameTestOf(folder);
     for await (const page of this.#listingOf(`${folder}/`))
       for (const object of xmlElements(page, 'Contents')) {
         const name = xmlValues(object, 'Key')[0]?.slice(length) ?? '';
-        if (name.endsWith(suffix)) sizes.set(name, Number(xmlValues(object, 'Size')[0]));
+        if (name.endsWith(suffix) && isOwn(name)) sizes.set(name, Number(xmlValues(object, 'Size')[0]));
       }
     return sizes;
   }

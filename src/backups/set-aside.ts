@@ -56,6 +56,17 @@ export const isReservedByRestore = ({ spec }: PersistentVolume, why: 'saved' | '
 export const isRestorePlaceholderClaim = (claim: string): boolean =>
   ['saved', 'filling'].some((why) => claim.startsWith(`${CLUSTER_SETTINGS_NAMESPACE}/restore-${why}.`));
 
+/** Returns the claim (NAMESPACE/NAME) for which a restore has reserved the volume, until that claim is bound to it. */
+export function claimAwaitedFromRestore({
+  metadata: { annotations = {} },
+  spec,
+}: PersistentVolume): string | undefined {
+  const { namespace, name, uid = '' } = spec?.claimRef ?? {};
+  const isHeld = FILLED_BY_RESTORE_ANNOTATION in annotations || REPLACED_BY_RESTORE_ANNOTATION in annotations;
+  const claim = `${namespace}/${name}`;
+  return isHeld && name !== undefined && uid === '' && !isRestorePlaceholderClaim(claim) ? claim : undefined;
+}
+
 /** Returns true if an interrupted restore has written data into the volume, and no claim was ever bound to it. */
 export function isUnusedRestoredVolume(volume: PersistentVolume, namespace: string): boolean {
   const { metadata, spec: { claimRef } = {} } = volume;

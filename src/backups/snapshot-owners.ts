@@ -3,8 +3,8 @@
  * one that is forgotten fills the disk. No attempt is trusted to remove its own, since it may crash or hang at any step:
  * each snapshot needs an owner, and the reconciliation removes all others (`VolumeBackupService.reconcileSnapshots`).
  *
- * The owners are a running attempt or upload on any server, an interrupted upload that can resume, and the next
- * incremental backup, which needs the last uploaded snapshot.
+ * The owners are a running attempt or upload on any server, an interrupted upload that can resume, the retry of a claim
+ * group that the last backup lacks, and the next incremental backup, which needs the last uploaded snapshot.
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { VolumeSnapshotRecord } from '#src/volumes/record.ts';

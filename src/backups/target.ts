@@ -10,7 +10,7 @@ export interface BackupFileStore {
   put(name: string, bytes: Uint8Array): Promise<void>;
   /** Opens a file for reading. Faults: BACKUP_ABSENT. */
   open(name: string): Promise<BackupSource>;
-  /** Lists the files and folders in a folder; [] if it does not exist. */
+  /** Lists the files and folders in a folder, apart from those of others (own-names.ts); [] if it does not exist. */
   names(folder: string): Promise<string[]>;
   /** Returns the sizes of the files in a folder whose names end with `suffix`, by name; NaN if a server omits one. */
   sizes(folder: string, suffix: string): Promise<Map<string, number>>;

@@ -21,8 +21,10 @@ import {
   RESTORE_REHEARSAL_NAMESPACE,
 } from './backup-names.ts';
 import { backUpClaimFiles, type LocalPathDirectory } from './claim-files.ts';
+import { divideIntoGroups } from './claim-groups.ts';
 import type { BackupCoverage } from './coverage.ts';
 import type { BackupPlaceOpener } from './locate.ts';
+import { type BackedUpGroup, type BackupLocation, type BackupManifest, lackingVolumesOf } from './manifest.ts';
 import type { BackupVolumeReader } from './restore-executor.ts';
 import type { RestoreVolumeDataStep } from './restore-steps.ts';
 import type { S3Credentials } from './s3-signature.ts';
@@ -69,7 +71,7 @@ const LINK_RETRY_MS = 2000;
 
 export type BackedUpVolumeContent = Pick<
   VolumeContentClient,
-  'snapshot' | 'list' | 'read' | 'drop' | 'release' | 'fill'
+  'snapshot' | 'snapshotTogether' | 'list' | 'read' | 'drop' | 'release' | 'fill'
 >;
 
 interface UploadTask extends VolumeUpload {
@@ -84,7 +86,7 @@ export interface BucketAccess {
   credentials: S3Credentials;
 }
 
-interface ClaimedVolume {
+export interface ClaimedVolume {
   id: string;
   /** NAMESPACE/NAME. */
   claim: string;
@@ -93,10 +95,15 @@ interface ClaimedVolume {
 export interface BackupVolumeSnapshots {
   /** All volumes that belong into a backup, wanted or not. */
   claimed: ClaimedVolume[];
+  /** The claims that would belong into it, if a restore had not left them deleted. */
+  unrestored: ClaimedVolume[];
+  /** The chosen groups of replicated volumes, with their snapshots. */
+  groups: BackedUpGroup[];
   volumes: (VolumeView & { snapshot: TakenSnapshot })[];
   /** The local-path directories. They have no snapshot; their files are read when they are uploaded. */
   directories: BackupCoverage['directories'];
   failed: VolumeSaveOutcome[];
+  warnings: string[];
 }
 
 export interface VolumeSaveOutcome {
@@ -109,9 +116,6 @@ const isClaimed = ({ claim }: VolumeView): boolean => claim !== undefined && !is
 
 const isBackedUp = (view: VolumeView): view is VolumeView & ClaimedVolume =>
   isClaimed(view) && !view.claim?.startsWith(`${RESTORE_REHEARSAL_NAMESPACE}/`);
-
-const claimedAmong = (views: readonly VolumeView[], directories: readonly ClaimedVolume[]): ClaimedVolume[] =>
-  [...views.filter(isBackedUp), ...directories].map(({ id, claim }) => ({ id, claim }));
 
 const stillUploading = (cause?: unknown): Fault =>
   new Fault(
@@ -126,11 +130,15 @@ export interface VolumeBackupOptions {
   /** The same peer connections as `wire`, addressed by node name. */
   peers: Peers;
   coverage: () => Promise<BackupCoverage>;
+  /** Returns the claim groups, as volume ids (claim-groups.ts). */
+  claimGroups?: () => Promise<string[][]>;
   membership: RaftMembership;
   otherServers?: () => string[];
   ports: Pick<Ports, 'crypto' | 'clock' | 'random'>;
   compression: CompressionCodec | undefined;
   content: BackedUpVolumeContent | undefined;
+  /** A lower limit than BACKUP_EXTENTS_MAX, for the simulator. */
+  extentsMax?: number | undefined;
   list: () => Promise<VolumeView[]>;
   remove: (volume: string) => Promise<void>;
   openPlace: BackupPlaceOpener;
@@ -173,9 +181,12 @@ export class VolumeBackupService {
 
   /**
    * Removes the snapshots of backups that have no owner (snapshot-owners.ts). Without a place, no upload can resume.
-   * Returns the first failure; the next call tries again.
+   * `awaited` are those that a retry will upload. Returns the first failure; the next call tries again.
    */
-  async reconcileSnapshots(place?: BackupFileStore): Promise<string | undefined> {
+  async reconcileSnapshots(
+    place?: BackupFileStore,
+    awaited: readonly SnapshotInUse[] = [],
+  ): Promise<string | undefined> {
     const unsent = this.#unsent.difference(this.#attempted);
     let isPlaceAway = false;
     const findResumable = async (volume: string, snapshots: VolumeSnapshotRecord[]): Promise<string[]> => {
@@ -192,7 +203,7 @@ export class VolumeBackupService {
     let trouble: string | undefined;
     for (const view of (await this.#options.list()).filter(({ snapshots = 0 }) => snapshots > 0))
       try {
-        const idle = await this.#findIdleSnapshots(view);
+        const idle = await this.#findIdleSnapshots(view, awaited);
         const sent = isClaimed(view) ? idle.filter((one) => holdsData(one) && !unsent.has(one.id)) : [];
         const resumable = await findResumable(view.id, sent);
         for (const { id } of idle) if (!resumable.includes(id)) await this.#content().drop(view.id, id);
@@ -204,33 +215,119 @@ export class VolumeBackupService {
     return trouble;
   }
 
-  async claimed(): Promise<ClaimedVolume[]> {
-    return claimedAmong(await this.#options.list(), (await this.#options.coverage()).directories);
+  /**
+   * Returns true if a retry can add the volumes that a backup lacks, and still has each claim group from one moment. For a
+   * group it needs the original snapshot, or else that nothing of the group was uploaded.
+   */
+  async canComplete({ place, time }: Omit<BackupLocation, 'clusterId'>, manifest: BackupManifest): Promise<boolean> {
+    const { claimed, groups } = await this.#survey();
+    for (const id of lackingVolumesOf(manifest)) {
+      if (!claimed.some((one) => one.id === id)) return false;
+      const group = manifest.groups?.find(({ volumes }) => volumes.includes(id));
+      // An earlier release has recorded no groups.
+      if (group === undefined && groups.some((volumes) => volumes.length > 1 && volumes.includes(id))) return false;
+      if (group === undefined) continue;
+      const store = this.#storeOf(place, this.#folderOf(id));
+      if ((await place.names(store.folder)).includes(indexNameOf(time))) {
+        if ((await readVolumeBackupIndexHeader(store, indexNameOf(time))).cut !== group.cut) return false;
+      } else if (group.cut !== undefined) {
+        const snapshots = await this.#backupSnapshotsOf(id);
+        if (!snapshots.some((one) => one.id === group.cut && holdsData(one))) return false;
+      }
+    }
+    return true;
   }
 
-  /** Snapshots the wanted ones of the volumes that claims use, at nearly the same moment. */
-  async takeSnapshots(isWanted: (id: string) => boolean = () => true): Promise<BackupVolumeSnapshots> {
-    const views = await this.#options.list();
-    const waiting = views.filter((view) => isBackedUp(view) && isWanted(view.id));
-    const volumes: BackupVolumeSnapshots['volumes'] = [];
-    const failed: VolumeSaveOutcome[] = [];
-    const name = backupSnapshotName(this.#options.ports.clock.wallMs());
+  /**
+   * Snapshots volumes that claims use, each claim group at one moment. `choose` gets the groups, in which a volume or
+   * directory without one is alone, and returns those to take. For one with a `cut`, that earlier snapshot is used.
+   */
+  async takeSnapshots(choose: (groups: string[][]) => BackedUpGroup[]): Promise<BackupVolumeSnapshots> {
+    const { views, claimed, groups, directories, unrestored } = await this.#survey();
+    const chosen = choose(groups);
+    const taken: BackupVolumeSnapshots = {
+      claimed,
+      unrestored,
+      groups: [],
+      volumes: [],
+      failed: [],
+      warnings: [],
+      directories: directories.filter(({ id }) => chosen.some(({ volumes }) => volumes.includes(id))),
+    };
+    let nameMs = this.#options.ports.clock.wallMs();
+    while (this.#attempted.has(backupSnapshotName(nameMs))) nameMs += 1;
+    const name = backupSnapshotName(nameMs);
     this.#attempted.add(name);
     this.#unsent.add(name);
+    for (const { cut } of chosen) if (cut !== undefined) this.#attempted.add(cut);
+    const waiting = chosen.filter(({ volumes }) => volumes.every((id) => views.has(id)));
     const work = async (): Promise<void> => {
-      for (let view = waiting.shift(); view !== undefined; view = waiting.shift())
+      for (let group = waiting.shift(); group !== undefined; group = waiting.shift()) {
+        const { volumes, cut = name } = group;
         try {
-          const volume = view.id;
-          const { id, at, bytes } = await this.#whileLinkBreaks(() => this.#content().snapshot(volume, name));
-          volumes.push({ ...view, snapshot: { name: id, at, bytes } });
+          const members = volumes.map((id) => views.get(id)!);
+          const snapshots = await (cut === name ? this.#cut(members, name, taken) : this.#findCut(volumes, cut));
+          for (const [i, { at, bytes }] of snapshots.entries())
+            taken.volumes.push({ ...members[i]!, snapshot: { name: cut, at, bytes } });
+          taken.groups.push({ volumes, cut });
         } catch (error) {
-          failed.push({ id: view.id, failure: errorMessageOf(error) });
+          taken.failed.push(...volumes.map((id) => ({ id, failure: errorMessageOf(error) })));
+          taken.groups.push(group);
         }
+      }
     };
     await Promise.all(Array.from({ length: SNAPSHOTS_AT_ONCE }, work));
-    const { directories } = await this.#options.coverage();
-    const claimed = claimedAmong(views, directories);
-    return { claimed, volumes, failed, directories: directories.filter(({ id }) => isWanted(id)) };
+    return taken;
+  }
+
+  /** Lists what belongs into a backup now. */
+  async #survey() {
+    const { list, coverage, claimGroups } = this.#options;
+    const all = await list();
+    const { directories, excluded = [], unrestored = [] } = await coverage();
+    const isWanted = ({ id, claim }: ClaimedVolume): boolean =>
+      !excluded.includes(claim) && !unrestored.some((one) => one.id === id);
+    const views = new Map(
+      all
+        .filter(isBackedUp)
+        .filter(isWanted)
+        .map((view) => [view.id, view]),
+    );
+    const claimed = [...views.values(), ...directories].map(({ id, claim }) => ({ id, claim }));
+    const ids = claimed.map(({ id }) => id);
+    const groups = divideIntoGroups(ids, views.size > 1 ? ((await claimGroups?.()) ?? []) : []);
+    return { views, claimed, groups, directories, unrestored };
+  }
+
+  async #cut(
+    group: readonly ClaimedVolume[],
+    name: string,
+    { warnings }: Pick<BackupVolumeSnapshots, 'warnings'>,
+  ): Promise<VolumeSnapshotRecord[]> {
+    const ids = group.map(({ id }) => id);
+    const apart = (): Promise<VolumeSnapshotRecord[]> =>
+      Promise.all(ids.map((id) => this.#whileLinkBreaks(() => this.#content().snapshot(id, name))));
+    if (ids.length === 1) return await apart();
+    try {
+      return await this.#whileLinkBreaks(() => this.#content().snapshotTogether(ids, name));
+    } catch (error) {
+      if (!isFault(error, 'VOLUME_QUESTION')) throw error;
+      const claims = group.map(({ claim }) => claim).join(', ');
+      warnings.push(
+        `${claims} were not captured at one moment, because their node runs an earlier release: upgrade it`,
+      );
+      return await apart();
+    }
+  }
+
+  async #findCut(ids: readonly string[], cut: string): Promise<VolumeSnapshotRecord[]> {
+    const found: VolumeSnapshotRecord[] = [];
+    for (const id of ids) {
+      const snapshot = (await this.#backupSnapshotsOf(id)).find((one) => one.id === cut);
+      if (snapshot === undefined) throw new Fault('VOLUME_CUT', `the snapshot ${cut} of ${id} is gone`, 'never');
+      found.push(snapshot);
+    }
+    return found;
   }
 
   /** Uploads the volumes, and resumes where an earlier call was interrupted. Failures are in the result. */
@@ -268,7 +365,8 @@ export class VolumeBackupService {
 
   /** Uploads a volume from this node. */
   async uploadHere(place: BackupFileStore, task: UploadTask): Promise<UploadedVolume> {
-    const context = { ...this.#options.ports, store: this.#storeOf(place, task), content: this.#content() };
+    const { ports, extentsMax } = this.#options;
+    const context = { ...ports, extentsMax, store: this.#storeOf(place, task), content: this.#content() };
     const snapshot = { volume: task.volume, name: task.snapshot.name };
     return await this.#uploads.run(snapshot, () => this.#whileLinkBreaks(() => uploadVolume(context, task)));
   }
@@ -359,14 +457,14 @@ export class VolumeBackupService {
   }
 
   /** Returns the backups' snapshots of a volume that no running work uses, apart from the last released one. */
-  async #findIdleSnapshots(view: VolumeView): Promise<VolumeSnapshotRecord[]> {
+  async #findIdleSnapshots(view: VolumeView, awaited: readonly SnapshotInUse[]): Promise<VolumeSnapshotRecord[]> {
     const listed = await this.#backupSnapshotsOf(view.id);
     // The deletion of a volume waits until its last snapshot is dropped.
     if (!isClaimed(view)) return listed;
-    if (idleSnapshotsAmong(listed, view.id, []).length === 0) return [];
+    if (idleSnapshotsAmong(listed, view.id, awaited).length === 0) return [];
     // The order matters. Work claims a snapshot before it takes it, so the owner of each listed one is in the answers. And
     // an upload that has ended before the answers has released its snapshot, which the second listing shows.
-    const inUse = await this.#snapshotsInUse();
+    const inUse = [...awaited, ...(await this.#snapshotsInUse())];
     const idle = idleSnapshotsAmong(await this.#backupSnapshotsOf(view.id), view.id, inUse);
     return idle.filter(({ id }) => listed.some((one) => one.id === id));
   }

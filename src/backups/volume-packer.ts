@@ -58,6 +58,8 @@ export interface VolumeBackupUpload {
   begun?: VolumeBackupIndex | undefined;
   /** The ranges that differ from the older snapshot, in order of offset. */
   pieces: AsyncIterable<VolumeExtent>;
+  /** By default BACKUP_EXTENTS_MAX. More changes than that fail with BACKUP_SCATTERED; a full upload never does. */
+  extentsMax?: number | undefined;
   /** Yields at least the content of these MiB of the snapshot. Without it, a damaged pack fails the upload. */
   readRegions?: (regions: number[]) => AsyncIterable<BackupExtent>;
 }
@@ -83,10 +85,10 @@ export async function uploadVolumeBackup(
   store: VolumeBackupStore,
   upload: VolumeBackupUpload,
 ): Promise<{ index: VolumeBackupIndex; sentBytes: number }> {
-  const { time, attempt, about, base, begun, pieces } = upload;
+  const { time, attempt, about, base, begun, pieces, extentsMax = BACKUP_EXTENTS_MAX } = upload;
   // A diff against another snapshot covers different ranges.
   const checkpoints = { since: base?.cut, begun: begun?.since === base?.cut ? begun : undefined };
-  const changes = new Packer(store, { about, attempt, checkpoints });
+  const changes = new Packer(store, { about, attempt, checkpoints, extentsMax });
   for await (const piece of pieces) {
     await changes.add(piece);
     if (piece.isFreeable) freeBuffer(piece.bytes);
@@ -94,7 +96,7 @@ export async function uploadVolumeBackup(
   await changes.flush();
   const changed = mergeVolumeBackupIndexes(about, store.key.keyId, base, changes.written());
 
-  const again = new Packer(store, { about, attempt: `${attempt}r` });
+  const again = new Packer(store, { about, attempt: `${attempt}r`, extentsMax });
   const stale = await rewriteOldContent(store, changed, { ...upload, packer: again });
   const emptied = { packs: [], extents: Uint32Array.from(stale.flatMap((page) => [page, 1, EMPTY_PACK, 0])) };
   let index = changed;
@@ -146,6 +148,7 @@ async function rewriteOldContent(
 interface PackerOptions {
   about: About;
   attempt: string;
+  extentsMax: number;
   /** Present if the content comes in order of offset, so that an interrupted upload can resume. */
   checkpoints?: { since: string | undefined; begun: VolumeBackupIndex | undefined };
 }
@@ -186,16 +189,37 @@ class Packer {
       if (offset + at < this.#from || only?.has(number) === false) continue;
       const page = bytes.subarray(at, at + BACKUP_PAGE_BYTES);
       if (isLost) this.#noteLost(number);
-      if (isLost || Buffer.compare(page, ZEROS) === 0) this.#note(number, EMPTY_PACK, 0);
-      else {
+      if (isLost || Buffer.compare(page, ZEROS) === 0) {
+        // A full upload has no older content that these pages would have to hide.
+        if (!this.#isFull) this.#note(number, EMPTY_PACK, 0);
+        if (isLost || !this.#isFull) this.#reached = offset + at + BACKUP_PAGE_BYTES;
+        continue;
+      }
+      for (let next = number - this.#gapToFillBefore(number); next <= number; next += 1) {
         if (this.#pages === PACK_PAGES) await this.#flushAndCheckpoint();
         if (this.#content.length === this.#pages * BACKUP_PAGE_BYTES) this.#grow();
-        this.#content.set(page, this.#pages * BACKUP_PAGE_BYTES);
-        this.#note(number, this.#packs.length, this.#pages);
+        this.#content.set(next === number ? page : ZEROS, this.#pages * BACKUP_PAGE_BYTES);
+        this.#note(next, this.#packs.length, this.#pages);
         this.#pages += 1;
+        this.#reached = (next + 1) * BACKUP_PAGE_BYTES;
       }
-      this.#reached = offset + at + BACKUP_PAGE_BYTES;
     }
+  }
+
+  get #isFull(): boolean {
+    const { checkpoints } = this.#options;
+    return checkpoints !== undefined && checkpoints.since === undefined;
+  }
+
+  /**
+   * Returns how many empty pages before this one are stored too. Each gap costs an extent, so once a full upload has used half
+   * of them, it fills all gaps that are short enough for another quarter to suffice. Zeros compress to almost nothing.
+   */
+  #gapToFillBefore(page: number): number {
+    const { about, extentsMax } = this.#options;
+    if (!this.#isFull || this.#extents.length < (extentsMax / 2) * EXTENT_NUMBERS) return 0;
+    const gap = page - this.#reached / BACKUP_PAGE_BYTES;
+    return gap <= Math.max(REGION_PAGES, about.bytes / BACKUP_PAGE_BYTES / (extentsMax / 4)) ? gap : 0;
   }
 
   #grow(): void {
@@ -221,6 +245,9 @@ class Packer {
       (pack === EMPTY_PACK || extents[last + 3]! + length === from);
     if (follows) extents[last + 1] = length + 1;
     else extents.push(page, 1, pack, from);
+    const { about, checkpoints, extentsMax } = this.#options;
+    if (checkpoints?.since !== undefined && extents.length > extentsMax * EXTENT_NUMBERS)
+      throw new Fault('BACKUP_SCATTERED', `the changes of ${about.volume} are too scattered to list`, 'never');
   }
 
   async flush(): Promise<void> {
@@ -232,8 +259,6 @@ class Packer {
     this.sentBytes += bytes;
     this.#packs.push([name, this.#pages, bytes]);
     this.#pages = 0;
-    if (this.#extents.length > BACKUP_EXTENTS_MAX * EXTENT_NUMBERS)
-      throw new Fault('BACKUP_SCATTERED', `the content of ${about.volume} is too scattered for a backup`, 'never');
   }
 
   async #flushAndCheckpoint(): Promise<void> {

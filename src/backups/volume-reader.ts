@@ -1,12 +1,12 @@
 /** Reads the volumes of a backup for a restore: what the backup has of each, and the content itself. */
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { backupContentFolder, indexesAmong, indexNameOf } from './backup-names.ts';
 import { restoreClaimFiles } from './claim-files.ts';
 import { markAsDamaged, markedAsDamaged, readOrFindDamage } from './damage.ts';
 import { describeLostBlocks } from './lost-blocks.ts';
-import { type BackupLocation, findManifest, volumeIndexOf } from './manifest.ts';
+import { type BackupLocation, findManifest, groupOfVolume, volumeIndexOf } from './manifest.ts';
 import type { BackupVolumeContent } from './restore-claims.ts';
 import type { RestoreVolumeDataStep } from './restore-steps.ts';
 import type { CompressionCodec } from './sealed-files.ts';
@@ -34,7 +34,8 @@ async function locateIndex(of: BackupLocation, id: string) {
   const names = await place.names(folder);
   const manifest = await findManifest(of);
   const name = volumeIndexOf({ time, manifest }, id, indexesAmong(names));
-  return name === undefined ? undefined : { place, folder, name, isMarked: markedAsDamaged(names).has(name) };
+  if (name === undefined) return undefined;
+  return { place, folder, name, isMarked: markedAsDamaged(names).has(name), group: groupOfVolume(manifest, id) };
 }
 
 /** Returns what a backup has of a volume, for the plan of a restore. */
@@ -44,7 +45,7 @@ export async function findVolumeBackupContent(
 ): Promise<BackupVolumeContent | undefined> {
   const found = await locateIndex(of, id);
   if (found === undefined) return undefined;
-  const { folder, name, isMarked } = found;
+  const { folder, name, isMarked, group } = found;
   const reading = await readOrFindDamage(found, () => readVolumeBackupIndexHeader(found, name));
   // One volume's index must not keep the others from being restored.
   if (reading.state !== 'read')
@@ -54,8 +55,15 @@ export async function findVolumeBackupContent(
       usedBytes: 0,
       damage: `${errorMessageOf(reading.error)}; name an older backup with --backup`,
     };
-  const { cutAt, bytes, usedBytes, lost = [] } = reading.value;
-  const content = { cutAt, bytes, usedBytes, ...(name !== indexNameOf(of.time) && { isOlder: true }) };
+  const { cut, cutAt, bytes, usedBytes, lost = [] } = reading.value;
+  const content = {
+    cut,
+    cutAt,
+    bytes,
+    usedBytes,
+    ...(group && { group }),
+    ...(name !== indexNameOf(of.time) && { isOlder: true }),
+  };
   if (isMarked) return { ...content, damage: `${folder}/${name} is damaged; name an older backup with --backup` };
   const absent = await findDamagedPacks(found, reading.value);
   const gaps = [
@@ -74,7 +82,8 @@ export interface VolumeFillContext {
   isOwn: boolean;
   crypto: Pick<Crypto, 'seal' | 'open' | 'sha256'>;
   compression: CompressionCodec | undefined;
-  peers: Peers;
+  /** Without it, only `fillReplicated` can be filled. */
+  peers?: Peers;
   fillReplicated: (to: RestoreVolumeDataStep['to'], pieces: AsyncIterable<BackupExtent>) => Promise<void>;
   onRead: VolumeContentReading['onRead'];
 }
@@ -114,6 +123,7 @@ export async function fillVolumeFromBackup(
     if (!allowsLoss) throw refuse(errorMessageOf(error), error);
   };
   if (node !== undefined) {
+    assert(peers !== undefined, `the files of ${id} cannot be sent to ${node} without a link`);
     await restoreClaimFiles(store, { peers, index, directory: { id: to.id, node }, onRead, onUnreadable });
     return undefined;
   }

@@ -11,6 +11,7 @@ import { backupSnapshotTakenAtMs, formatBackupTimestamp, indexesAmong, indexName
 import { markAsDamaged, readOrFindDamage } from './damage.ts';
 import { EXTENT_NUMBERS } from './extents.ts';
 import type { BackedUpVolumeState } from './manifest.ts';
+import { removeUnlockedFiles } from './target.ts';
 import { checkpointsAmong, findCheckpoint, RESENT_PACKS_MAX, uploadVolumeBackup } from './volume-packer.ts';
 import {
   BACKUP_EXTENTS_MAX,
@@ -43,6 +44,8 @@ export interface VolumeUploadContext {
   store: VolumeBackupStore;
   content: Pick<VolumeContentClient, 'list' | 'read' | 'drop' | 'release'>;
   random: Pick<Random, 'uuid'>;
+  /** By default BACKUP_EXTENTS_MAX. */
+  extentsMax?: number | undefined;
 }
 
 export interface UploadedVolume extends BackedUpVolumeState {
@@ -67,6 +70,7 @@ export const isUsableSnapshot = ({ nodes = [] }: VolumeSnapshotRecord): boolean 
 const isUnreadable = (error: unknown): boolean =>
   isFault(error, 'VOLUME_DAMAGED') ||
   isFault(error, 'VOLUME_CUT_LOST') ||
+  isFault(error, 'VOLUME_CUT_BASE') ||
   (isFault(error, 'VOLUME_CUT') && error.retry === 'never');
 
 /** An interrupted upload is finished first, so that little remains to be sent even over a slow link. */
@@ -135,12 +139,12 @@ async function finishInterruptedUpload(context: VolumeUploadContext, upload: Vol
 }
 
 async function uploadSnapshot(context: VolumeUploadContext, upload: VolumeUpload): Promise<UploadedVolume> {
-  const { store, content, random } = context;
+  const { store, content, random, extentsMax } = context;
   const { volume, time, snapshot } = upload;
   const older = await olderSnapshots(context, upload);
   const begun = await findCheckpoint(store, snapshot.name);
   const isBegunInFull = begun !== undefined && begun.since === undefined;
-  const base = isBegunInFull ? undefined : await chooseBaseIndex(store, older.filter(isUsableSnapshot), time);
+  const base = isBegunInFull ? undefined : await chooseBaseIndex(context, older.filter(isUsableSnapshot), time);
   // Drop the snapshots of earlier attempts that left nothing usable.
   for (const { id } of older) if (id !== base?.cut) await content.drop(volume, id);
   const read = { volume, name: snapshot.name, reportsLost: true, requiresComparison: true } as const;
@@ -149,13 +153,17 @@ async function uploadSnapshot(context: VolumeUploadContext, upload: VolumeUpload
       time,
       begun,
       base: on,
+      extentsMax,
       attempt: newUploadAttemptId(random),
       about: { volume, cut: snapshot.name, cutAt: snapshot.at, bytes: snapshot.bytes },
       pieces: content.read({ ...read, ...(on && { since: on.cut }) }),
       readRegions: (regions) => content.read({ ...read, regions }),
     });
   const { index, sentBytes } = await uploadOn(base).catch(async (error: unknown) => {
-    if (base === undefined || !isUnreadable(error)) throw error;
+    if (base === undefined || !(isUnreadable(error) || isFault(error, 'BACKUP_SCATTERED'))) throw error;
+    // After an interruption the full upload must resume, and not the one that cannot end.
+    const abandoned = checkpointsAmong(await store.place.names(store.folder), snapshot.name);
+    await removeUnlockedFiles(store.place, abandoned, store.folder);
     return await uploadOn(undefined);
   });
   // The next incremental backup needs only the checksums of the new snapshot.
@@ -191,7 +199,7 @@ async function findIndexOf(
 
 /** Returns the index on which an incremental backup can build; undefined if the volume must be uploaded in full. */
 async function chooseBaseIndex(
-  store: VolumeBackupStore,
+  { store, extentsMax = BACKUP_EXTENTS_MAX }: VolumeUploadContext,
   snapshots: readonly VolumeSnapshotRecord[],
   time: string,
 ): Promise<VolumeBackupIndex | undefined> {
@@ -202,6 +210,6 @@ async function chooseBaseIndex(
   if (reading.state !== 'read') return undefined;
   const index = reading.value;
   // The extent list of a volume with scattered writes grows until a full upload resets it.
-  if (index.extents.length >= BACKUP_EXTENTS_MAX * EXTENT_NUMBERS) return undefined;
+  if (index.extents.length >= extentsMax * EXTENT_NUMBERS) return undefined;
   return (await findDamagedPacks(store, index)).length <= RESENT_PACKS_MAX ? index : undefined;
 }

@@ -20,7 +20,7 @@ import { backupName, formatBackupTimestamp } from './backup-names.ts';
 import { summarizeKeptBackups, type WrittenBackup } from './backup-outcome.ts';
 import { markedAsDamaged } from './damage.ts';
 import { type BackupPlaceOpener, findBackupAgain } from './locate.ts';
-import { type BackupManifest, findManifest, manifestFolderOf } from './manifest.ts';
+import { type BackupManifest, findManifest, manifestFolderOf, snapshotsAwaitedBy } from './manifest.ts';
 import { listNeededFiles } from './needed-files.ts';
 import { backupAddressOf } from './place.ts';
 import { PlaceTurns } from './place-turns.ts';
@@ -201,17 +201,26 @@ class BackupWriter {
     const { volumes, openPlace } = this.#options;
     const isWithData = await this.#isOnDataDisk(request);
     const target = openPlace(backupPlaceOf(request.settings, request.credentials));
-    const reconcile = (): Promise<string | undefined> => volumes.reconcileSnapshots(target).catch(errorMessageOf);
-    await reconcile();
     const [outcome] = await Promise.allSettled([this.#write(target, request)]);
     volumes.endAttempt();
-    const left = await reconcile();
+    const left = await this.#reconcileSnapshots(
+      target,
+      outcome.status === 'fulfilled' ? outcome.value.manifest : undefined,
+    );
     if (outcome.status === 'rejected') throw outcome.reason;
-    const trouble = outcome.value.trouble ?? left;
-    return { ...outcome.value, isWithData, ...(trouble !== undefined && { trouble }) };
+    const { manifest: _stored, trouble = left, ...written } = outcome.value;
+    return { ...written, isWithData, ...(trouble !== undefined && { trouble }) };
   }
 
-  async #write(target: BackupTarget, request: BackupWriteRequest): Promise<WrittenBackup> {
+  /** Returns the first failure. `last` is the manifest of the backup that a retry would complete. */
+  async #reconcileSnapshots(target: BackupTarget, last: BackupManifest | undefined): Promise<string | undefined> {
+    return await this.#options.volumes.reconcileSnapshots(target, snapshotsAwaitedBy(last)).catch(errorMessageOf);
+  }
+
+  async #write(
+    target: BackupTarget,
+    request: BackupWriteRequest,
+  ): Promise<WrittenBackup & { manifest: BackupManifest | undefined }> {
     const options = this.#options;
     const { clock, clusterId, openPlace } = options;
     const { settings, credentials } = request;
@@ -220,6 +229,7 @@ class BackupWriter {
     const unread = await this.#readBackDueFiles(target, request).catch(errorMessageOf);
     await this.#turns.beginWriting(target.place);
     const unfinished = await this.#findUnfinished(target, request);
+    await this.#reconcileSnapshots(target, unfinished);
     // Backup names have a resolution of one second.
     if (Math.floor(clock.wallMs() / 1000) === Math.floor(this.#lastTakenMs / 1000)) await pause(clock, 1000);
     const content = new BackupContent(options, settings, unfinished);
@@ -245,7 +255,12 @@ class BackupWriter {
     return {
       ...written,
       ...summary,
-      warnings: [...warnings, ...(typeof unread === 'string' ? [`older files were not read back: ${unread}`] : [])],
+      manifest: content.manifest,
+      warnings: [
+        ...content.warnings,
+        ...warnings,
+        ...(typeof unread === 'string' ? [`older files were not read back: ${unread}`] : []),
+      ],
       address: backupAddressOf(place),
       ...(notes && { notes }),
       ...(pruned && { kept: summarizeKeptBackups(pruned, { clusterId, time, nowMs: clock.wallMs() }) }),
@@ -261,9 +276,12 @@ class BackupWriter {
     const { clusterId } = this.#options;
     if (unfinishedMs === undefined || !(await target.list()).includes(backupName(clusterId, unfinishedMs)))
       return undefined;
-    const manifest = await findManifest({ place: target, clusterId, time: formatBackupTimestamp(unfinishedMs) });
+    const backup = { place: target, clusterId, time: formatBackupTimestamp(unfinishedMs) };
+    const manifest = await findManifest(backup);
     // If the volumes or images cannot be listed, the new backup reports that.
-    return manifest && (await canCompleteBackup(this.#options, manifest).catch(() => false)) ? manifest : undefined;
+    return manifest && (await canCompleteBackup(this.#options, backup, manifest).catch(() => false))
+      ? manifest
+      : undefined;
   }
 
   #readBackContext(target: BackupTarget): ReadBackContext {

@@ -242,10 +242,11 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     group: 'data',
     bundle: 'further',
     runsIn: 'host',
-    summary: 'schedule backups to a folder or bucket, list or verify them, or write one now',
+    summary: 'schedule backups to a folder or bucket, list or verify them, write one now, or export a claim',
     forms: async () => [
       { names: 'schedule PLACE', flags: (await import('./commands/backup-schedule.ts')).BACKUP_SCHEDULE_FLAGS },
       { names: 'list|now|verify', flags: (await import('./commands/backup.ts')).BACKUP_FLAGS },
+      { names: 'export NAMESPACE/CLAIM', flags: (await import('./commands/backup-export.ts')).BACKUP_EXPORT_FLAGS },
     ],
     run: async (args) => (await import('./commands/backup.ts')).backupCommand(args),
   },
@@ -255,7 +256,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     runsIn: 'host',
     summary: 'restore one namespace, or after the loss of all machines the whole cluster, with its volumes',
     forms: async () => [
-      { names: 'NAMESPACE', flags: (await import('./commands/restore.ts')).RESTORE_NAMESPACE_FLAGS },
+      { names: 'NAMESPACE[/CLAIM]', flags: (await import('./commands/restore.ts')).RESTORE_NAMESPACE_FLAGS },
       { names: '--cluster', flags: (await import('./commands/restore-cluster.ts')).RESTORE_CLUSTER_FLAGS },
     ],
     run: async (args) => (await import('./commands/restore.ts')).restoreCommand(args),

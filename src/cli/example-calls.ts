@@ -56,6 +56,7 @@ snapshot $ kontiki snapshot restore backup --to NEWDIR --name r1
 backup $ kontiki backup schedule /mnt/backups --key cluster.key
 backup $ kontiki backup list
 backup $ kontiki backup now
+backup $ kontiki backup export shop/data --from /mnt/backups --key cluster.key --to data.img
 backup $ kontiki backup verify
 restore $ kontiki restore shop
 restore $ kontiki restore --cluster --from /mnt/backups --key cluster.key --host 192.0.2.1

@@ -2,8 +2,6 @@
 import { readdir } from 'node:fs/promises';
 import { cpus, freemem, totalmem } from 'node:os';
 import { join, resolve } from 'node:path';
-import { promisify } from 'node:util';
-import { zstdCompress, zstdDecompress } from 'node:zlib';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { TAR_ARCHIVES } from '#src/drivers/archives.ts';
@@ -31,6 +29,7 @@ import type { NodeConfig } from '#src/node/settings/config.ts';
 import type { HostUsage } from '#src/node/node.ts';
 import type { HostInfo, NodeOptions } from '#src/node/options.ts';
 import { createBackupDiskInspector, openBackupDirectory } from './backup-disk.ts';
+import { ZSTD_COMPRESSION } from './compression.ts';
 import { findProgramCommit, programReleaseId } from './commit.ts';
 import type { SaveCodeCache } from './compiled.ts';
 import { createCredentialProviders } from './credential-providers.ts';
@@ -44,13 +43,6 @@ import { forwardedPodPorts } from '#src/drivers/system/node-container.ts';
 import { hostRoutes, hostIpsForEngineNetwork, readSystemInfo } from './machine.ts';
 import { isInstalledNode, isStderrJournal, withJournalPriority } from './supervisor.ts';
 import { readManifestFile } from './user-files.ts';
-
-/** zstd compression, which runs in the thread pool and is fast enough for a whole disk. */
-const COMPRESSION: NonNullable<HostInfo['compression']> = {
-  // Each chunk of output is a task of its own in the pool, and the default is only 16 KiB.
-  pack: async (bytes) => await promisify(zstdCompress)(bytes, { chunkSize: 256 * 1024 }),
-  unpack: async (bytes, maxOutputLength) => await promisify(zstdDecompress)(bytes, { maxOutputLength }),
-};
 
 export interface NodeProcessOptions {
   /** The node's data directory. */
@@ -143,7 +135,7 @@ function hostFacts({ data, ip }: NodeProcessOptions, imageDirectory: () => Promi
     forwardedPorts: forwardedPodPorts(),
     usage: hostUsage,
     openDirectory: openBackupDirectory,
-    compression: COMPRESSION,
+    compression: ZSTD_COMPRESSION,
     archives: TAR_ARCHIVES,
     placeOf: createBackupDiskInspector(data),
     room: async () => measureHostFreeResources(data, await imageDirectory()),

@@ -33,7 +33,7 @@ import { readNamespaceBackup, type NamespaceBackup } from '#src/backups/namespac
 import type { BackupVolumeReader } from '#src/backups/restore-executor.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 
-const KEY = 'ab'.repeat(32);
+export const KEY = 'ab'.repeat(32);
 const SNAPSHOTS = readFileSync(
   new URL('../../cluster-config/manifests/volume-snapshots.jsonl', import.meta.url),
   'utf8',
@@ -153,7 +153,8 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
       if (isClaimBound(claim)) this.content.set(claim.spec?.volumeName ?? '', `${claim.metadata.name} ${word}`);
   }
 
-  async backUp(): Promise<Backup> {
+  /** Also returns the bytes of the backup's file. */
+  async backUp(): Promise<Backup & { file: Uint8Array }> {
     const { replica, clock } = this.plane;
     const operations = [...this.copies].map(([id, wanted]) =>
       putClusterRecord(`/kontiki/volumes/${id}`, { id, wanted }),
@@ -189,7 +190,7 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
       drop: (id) => Promise.resolve(void this.content.delete(id)),
       copies: () => Promise.resolve(this.copies),
     };
-    return { backup: await readNamespaceBackup(file, { name: 'shop', crypto, clusterKey: KEY }), volumes };
+    return { backup: await readNamespaceBackup(file, { name: 'shop', crypto, clusterKey: KEY }), volumes, file: bytes };
   }
 
   #play(): void {

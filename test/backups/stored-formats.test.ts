@@ -12,6 +12,7 @@ import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { TAR_ARCHIVES } from '#src/drivers/archives.ts';
 import { restoreClaimFiles } from '#src/backups/claim-files.ts';
+import { findManifest, snapshotsAwaitedBy } from '#src/backups/manifest.ts';
 import { planRestoreUndo } from '#src/backups/restore.ts';
 import { findDamagedPacks, readVolumeBackupIndex } from '#src/backups/volumes.ts';
 import { memoryStore } from './memory-place.ts';
@@ -61,4 +62,11 @@ test("a claim's files are restored from an earlier release's backup with their c
   t.is(readFileSync(join(folder, 'secret'), 'utf8'), 'ahoy');
   t.is(statSync(join(folder, 'secret')).mode & 0o777, 0o640);
   t.is(readlinkSync(join(folder, 'link')), 'sub/gap');
+});
+
+test('the first manifest with claim groups names the snapshot that its retry needs', async (t) => {
+  const stored = Object.entries(fixture('backup-manifest-with-groups.json') as Record<string, string>);
+  const { place } = memoryStore(new Map(stored.map(([name, text]) => [name, Uint8Array.fromBase64(text)])));
+  const manifest = await findManifest({ place, clusterId: 'c', time: '20260102T000000Z' });
+  t.deepEqual(snapshotsAwaitedBy(manifest), [{ volume: 'pvc-2', name: 'backup-1767312000000' }]);
 });

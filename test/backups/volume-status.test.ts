@@ -2,7 +2,7 @@
 import test from 'ava';
 import { reportBackupProblems } from '#src/backups/schedule-problems.ts';
 import { updateVolumeStates, volumeBackupDeadlines, volumeStatesOf } from '#src/backups/volume-status.ts';
-import { formatVerifyProgress } from '#src/cli/commands/backup-verify.ts';
+import { formatByteProgress } from '#src/cli/commands/byte-progress.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 
@@ -50,7 +50,7 @@ test('a backup that lacks a volume is not called good, and is a problem', (t) =>
 
 test('the progress of verify is a bar with the bytes read', (t) => {
   t.is(
-    formatVerifyProgress({ doneBytes: 2 ** 20, totalBytes: 3 * 2 ** 20 }),
+    formatByteProgress({ doneBytes: 2 ** 20, totalBytes: 3 * 2 ** 20 }),
     `[${'#'.repeat(10)}${'.'.repeat(20)}] 1.0 MiB of 3.0 MiB`,
   );
 });

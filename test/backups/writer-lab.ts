@@ -167,6 +167,7 @@ export class WriterLab {
     });
     return {
       snapshot: (_volume, name) => Promise.resolve((snapshots.set(name, new Map(this.pages)), recordOf(name))),
+      snapshotTogether: () => Promise.reject(new Error('the lab has one volume')),
       list: () => Promise.resolve(this.hasVolume ? [...snapshots.keys()].map(recordOf) : []),
       drop: (_volume, name) => Promise.resolve(void snapshots.delete(name)),
       release: (_volume, name) => Promise.resolve(void released.add(name)),

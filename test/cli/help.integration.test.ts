@@ -80,7 +80,7 @@ test.serial(
   async (t) => {
     const cases: [words: string[], message: RegExp][] = [
       [['drain', 'n1'], /^kontiki: unknown command 'drain'; use 'kubectl drain'\n/],
-      [['backup'], /^kontiki backup: a subcommand is missing; it must be one of schedule, list, now, verify\n/],
+      [['backup'], /^kontiki backup: a subcommand is missing; it must be one of schedule, list, now, verify, export\n/],
       [
         ['wal', 'frob'],
         /^kontiki wal: 'frob' is not a subcommand; it must be one of dump, verify\nusage: npm run -s kontiki -- wal dump/,

@@ -281,7 +281,7 @@ start it with: kontiki up --data NEWDIR
   },
   backup: {
     about:
-      'See [scheduled backups](../backups.md#scheduled-backups). `schedule` and `now` wait until the backup is complete, including its volumes. `verify` reads every file to find [damage](../backups.md#damage).',
+      'See [scheduled backups](../backups.md#scheduled-backups). `schedule` and `now` wait until the backup is complete, including its volumes. `verify` reads every file to find [damage](../backups.md#damage). `export` [writes a claim to a file](../restore.md#get-files-without-a-cluster), without a cluster.',
     text: `
 $ kontiki backup schedule /mnt/backups --key cluster.key
 a writes a backup to /mnt/backups at '0 3 * * *'
@@ -296,6 +296,9 @@ TAKEN                 OBJECTS   NAME
 $ kontiki backup now
 backup: the last good one is 1s old, /mnt/backups/kontiki-650a23bb-20261222T101531Z.backup (718027 bytes); the next at 2026-12-23T03:00:00Z
 …
+$ kontiki backup export shop/data --from /mnt/backups --key cluster.key --to data.img
+shop/data, as it was at 2026-12-22T10:15:31Z (kontiki-650a23bb-20261222T101531Z.backup)
+/home/ada/data.img: a disk image of 1024.0 MiB, with 212.4 MiB of data
 $ kontiki backup verify
 a has read 212 files, 827.3 MiB: none damaged or missing`,
   },

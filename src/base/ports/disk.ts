@@ -26,8 +26,11 @@ export interface RunningHash {
 }
 
 export interface Disk {
-  /** Opens a file. With `create`, a missing file is created, but its parents must exist. Faults: DISK_NOT_FOUND. */
-  open(path: string, options?: { create?: boolean }): Promise<DiskFile>;
+  /**
+   * Opens a file. With `create`, a missing file is created, but its parents must exist. With `readOnly`, it needs no right
+   * to write, and must not be written. Faults: DISK_NOT_FOUND.
+   */
+  open(path: string, options?: { create?: boolean; readOnly?: boolean }): Promise<DiskFile>;
   exists(path: string): Promise<boolean>;
   /** The names (not paths) in a directory, sorted; [] when it does not exist. */
   list(directory: string): Promise<string[]>;

@@ -6,21 +6,11 @@ import { Fault } from '#src/base/fault.ts';
 import { requestIfSupported } from '../local/admin.ts';
 import { describeBackups, type ScheduledBackupStatus } from '../local/backups.ts';
 import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
+import { ByteProgressBar } from './byte-progress.ts';
 
 const ANSWER_MS = 60_000;
 const POLL_MS = 500;
-/** How often a line of progress is printed where there is no terminal. */
-const LINE_MS = 30_000;
-const BAR_WIDTH = 30;
 const NAMED_MAX = 20;
-
-export function formatVerifyProgress({
-  doneBytes,
-  totalBytes,
-}: Pick<BackupVerifyProgress, 'doneBytes' | 'totalBytes'>): string {
-  const bar = '#'.repeat(Math.floor((doneBytes / (totalBytes || 1)) * BAR_WIDTH)).padEnd(BAR_WIDTH, '.');
-  return `[${bar}] ${formatMebibytes(doneBytes)} of ${formatMebibytes(totalBytes)}`;
-}
 
 /** Returns the exit code: 1 if a file is damaged, or could not be checked. Ctrl-C stops the waiting but not the reading. */
 export async function verifyBackups(
@@ -60,20 +50,15 @@ async function readAll(layout: ClusterFileLayout): Promise<BackupVerifyProgress>
     const request = { method: 'POST', path: '/cluster/v1/backups/verify', body, timeoutMs: ANSWER_MS };
     return (await requestIfSupported(layout, shape, request)) as BackupVerifyProgress;
   };
-  const { isTTY } = process.stderr;
+  const bar = new ByteProgressBar();
   let progress = await post({});
   try {
-    for (let shownMs = performance.now(); progress.isDone !== true; progress = await post({ node: progress.node })) {
-      if (isTTY || performance.now() - shownMs >= LINE_MS) {
-        shownMs = performance.now();
-        process.stderr.write(
-          isTTY ? `\r\x1b[K${formatVerifyProgress(progress)}` : `${formatVerifyProgress(progress)}\n`,
-        );
-      }
+    for (; progress.isDone !== true; progress = await post({ node: progress.node })) {
+      bar.show(progress);
       await sleep(POLL_MS);
     }
   } finally {
-    if (isTTY) process.stderr.write('\r\x1b[K');
+    bar.clear();
   }
   if (progress.error === undefined) return progress;
   throw new Fault('BACKUP_FAILED', `${progress.node} could not read all backups: ${progress.error}`, 'later');

@@ -1,4 +1,4 @@
-/** `kontiki backup schedule|list|now|verify`: schedules backups, lists them, creates one at once, or reads them all. */
+/** `kontiki backup`: schedules backups, lists them, creates one at once, reads them all, or exports a claim. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatMebibytes } from '#src/backups/inventory.ts';
 import { lacksContent } from '#src/backups/record.ts';
@@ -32,7 +32,8 @@ export const BACKUP_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 
 export async function backupCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  const task = requireSubcommand(given, ['schedule', 'list', 'now', 'verify']);
+  const task = requireSubcommand(given, ['schedule', 'list', 'now', 'verify', 'export']);
+  if (task === 'export') return await (await import('./backup-export.ts')).exportBackedUpClaim(rest);
   const flags = task === 'schedule' ? readFlags(rest, BACKUP_SCHEDULE_FLAGS, 1) : readFlags(rest, BACKUP_FLAGS);
   const layout = chooseCluster(flags);
   const isJson = flags.values['json'] === true;

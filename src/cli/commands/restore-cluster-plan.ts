@@ -1,7 +1,12 @@
 /** The plan of `kontiki restore --cluster`: finds and reads the backup on this machine, and describes what comes back. */
 import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { openBackup, type BackupHeader } from '#src/backups/backup.ts';
-import { backupVolumeTimestamp, findLatestBackups, SeveralClustersFault } from '#src/backups/choose-backup.ts';
+import {
+  backupVolumeTimestamp,
+  chooseUnmixedBackup,
+  findLatestBackups,
+  SeveralClustersFault,
+} from '#src/backups/choose-backup.ts';
 import {
   planClusterRestore,
   type ClusterRestorePlan,
@@ -28,6 +33,7 @@ import { withUserInvocation } from '../self.ts';
 import { promptForAnswer, type RestoreSource } from './restore-source.ts';
 
 export interface LoadedClusterBackup extends ClusterRestorePlan {
+  name: string;
   backup: string;
   header: BackupHeader;
   clusterKey: string;
@@ -66,16 +72,20 @@ export async function loadClusterBackup(
       open: createBackupDecryptor(store, createCrypto(), clusterKey),
       backup,
       find: (id) => findVolumeBackupContent({ ...stored, isPartial }, id),
+      isPartial,
       node,
       uuid: () => random.uuid(),
       nowMs: Date.now(),
     });
     const images = await storedImagesOf({ ...stored, keyId: clusterKeyIdOf(clusterKey) });
     const inventory = inventoryOfImages(plan.images, ({ digest }) => images.has(digest));
-    return { ...plan, backup, header, clusterKey, store, node, inventory };
+    return { ...plan, name: backup, backup, header, clusterKey, store, node, inventory };
   }
 
-  const chosen = await load(source.backup ?? (await chooseLatestBackup(target, keys)));
+  const first = await load(source.backup ?? (await chooseLatestBackup(target, keys)));
+  const isFree = source.backup === undefined && isPartial !== true;
+  const { chosen = first, note } = (isFree ? await chooseUnmixedBackup(target, first, load) : undefined) ?? {};
+  if (note !== undefined) chosen.notes.push(note);
   if (isInFuture(chosen.header.takenAtMs, Date.now()))
     chosen.notes.push("the backup is dated in the future: check this machine's clock first");
   return chosen;

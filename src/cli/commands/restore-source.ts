@@ -28,7 +28,8 @@ export const BUCKET_FLAGS = {
 
 export const PARTIAL_FLAG = {
   type: 'boolean',
-  meaning: 'restore a volume although blocks of it are lost or damaged, and name what is missing',
+  meaning:
+    "restore a volume although blocks of it are lost or damaged, or its Pod's other claims are from another moment",
 } as const;
 
 type BucketFlags = Partial<Pick<Bucket, 'region' | 'authority'>>;

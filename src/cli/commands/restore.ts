@@ -40,7 +40,11 @@ const NAMED_MAX = 8;
 
 export const RESTORE_NAMESPACE_FLAGS = {
   data: DATA_FLAG,
-  as: { type: 'string', value: 'NAME', meaning: 'restore into a namespace of this name' },
+  as: {
+    type: 'string',
+    value: 'NAME',
+    meaning: 'restore into a namespace of this name; for a single claim, its new name',
+  },
   from: {
     type: 'string',
     value: 'PLACE',
@@ -73,7 +77,7 @@ export async function restoreCommand(args: string[]): Promise<number> {
   const layout = chooseCluster(flags);
   const shape = readClusterTopology(layout);
   const isJson = flags.values['json'] === true;
-  const [namespace = ''] = flags.positionals;
+  const [, namespace = '', claim] = /^([^/]*)(?:\/(.*))?$/s.exec(flags.positionals[0] ?? '') ?? [];
   const local = localOf(flags);
   const [as, from, backup, key] = (['as', 'from', 'backup', 'key'] as const).map((name) =>
     readTextFlag(flags, name, ''),
@@ -82,7 +86,7 @@ export async function restoreCommand(args: string[]): Promise<number> {
   const request: RestoreRequest = {
     namespace,
     ...local,
-    ...(as !== '' && { to: as }),
+    ...(claim === undefined ? as !== '' && { to: as } : { claim: claimCopyOf(flags, claim) }),
     ...(backup !== '' && { backup }),
     ...(from && parseBackupSource(from, backup ?? '', bucket)),
     ...readRestoreKeys(key ?? '', from ?? ''),
@@ -100,6 +104,13 @@ export async function restoreCommand(args: string[]): Promise<number> {
     throw new Fault(
       'CLI_OLDER_NODE',
       'the responding node runs an earlier release, which saves no states; upgrade all nodes first',
+      'later',
+    );
+  // It also ignores `claim`, and plans to replace the whole namespace.
+  if (claim !== undefined && plan.claim === undefined)
+    throw new Fault(
+      'CLI_OLDER_NODE',
+      'the responding node runs an earlier release, which restores no single claim; upgrade all nodes first',
       'later',
     );
   if (!isJson) for (const line of formatRestorePlan(planned)) console.log(line);
@@ -133,6 +144,13 @@ function localOf(flags: ParsedFlags): Pick<RestoreRequest, 'undo' | 'forget'> | 
   return { undo: readIntegerFlag(flags, 'saved', 0, { min: 1, max: Number.MAX_SAFE_INTEGER }) || true };
 }
 
+/** @throws UsageError for flags that do not apply to a single claim. */
+function claimCopyOf(flags: ParsedFlags, name: string): RestoreRequest['claim'] {
+  const wrong = ['undo', 'forget', 'keep-new', 'keep-volumes'].find((flag) => flags.values[flag] === true);
+  if (wrong !== undefined) throw new UsageError(`--${wrong} is for a namespace, not for a single claim`);
+  return { name, as: readTextFlag(flags, 'as', name) };
+}
+
 const requestRestore = async (
   layout: ClusterFileLayout,
   shape: ClusterTopology,
@@ -145,8 +163,9 @@ const requestRestore = async (
 export function formatRestorePlan({ plan, backup }: Pick<PlannedRestoreResponse, 'plan' | 'backup'>): string[] {
   const { from, to, isNew, takenAt, changes, volumes, stopped, notes, undoes, forgets, savesAs, setAside = [] } = plan;
   if (forgets !== undefined) return forgetting(to, forgets);
-  const where = to === from ? '' : ` as ${to}`;
-  const how = isNew ? 'the namespace does not exist now' : 'replaces the current contents';
+  const where = plan.claim ? `/${plan.claim.name} as ${plan.claim.as}` : to === from ? '' : ` as ${to}`;
+  const inPlace = plan.claim ? 'nothing else changes' : 'replaces the current contents';
+  const how = isNew ? 'the namespace does not exist now' : inPlace;
   const lines = [
     `${from}${where}, as it was at ${takenAt.slice(0, 19)}Z (${undoes === undefined ? backup : `saved state ${undoes}`}); ${how}`,
   ];
@@ -242,9 +261,10 @@ async function follow(
     for (const trouble of troubles) console.log(`NOT RESTORED ${trouble}`);
     for (const one of unready) console.log(`not ready: ${one}`);
     const isWhole = troubles.length + unready.length === 0;
-    console.log(
-      `${plan.to} is ${isWhole ? 'restored, and its Pods are ready' : 'restored in part'}, after ${(ms / 1000).toFixed(1)} s`,
-    );
+    const [what, whole] = plan.claim
+      ? [`${plan.to}/${plan.claim.as}`, 'restored']
+      : [plan.to, 'restored, and its Pods are ready'];
+    console.log(`${what} is ${isWhole ? whole : 'restored in part'}, after ${(ms / 1000).toFixed(1)} s`);
     const back = plan.undoes === undefined ? '--undo' : `--undo --saved ${plan.savesAs}`;
     if (plan.savesAs !== undefined)
       console.log(

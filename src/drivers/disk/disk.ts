@@ -30,7 +30,7 @@ export function createDisk(root: string): DataDirectory {
   let release: (() => Promise<void>) | undefined;
   return {
     root: base,
-    open: (path, options) => openFile(path, at(path), options?.create === true),
+    open: (path, options) => openFile(path, at(path), options),
     exists: (path) =>
       access(at(path)).then(
         () => true,
@@ -87,8 +87,8 @@ function checked(path: string): string {
   return path;
 }
 
-async function openFile(path: string, full: string, create: boolean): Promise<DiskFile> {
-  const flags = constants.O_RDWR | (create ? constants.O_CREAT : 0);
+async function openFile(path: string, full: string, { create = false, readOnly = false } = {}): Promise<DiskFile> {
+  const flags = (readOnly ? constants.O_RDONLY : constants.O_RDWR) | (create ? constants.O_CREAT : 0);
   const handle = await open(full, flags, fileMode).catch(rethrow('open', full));
   const pace = new DiskSyncPacer();
   return {

@@ -3,8 +3,9 @@
  * the leader.
  * Read next: src/backups/schedule.ts.
  */
+import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { parseYamlBody } from '#src/server/apiserver/body.ts';
@@ -16,6 +17,8 @@ import type { ServerVolumes } from '../storage/volumes.ts';
 import { computeBackupCoverage, type BackupCoverage } from '#src/backups/coverage.ts';
 import { rehearseRestore, RESTORE_REHEARSAL_RPC } from '#src/backups/rehearsals.ts';
 import { createVolumeBackupGauges } from '#src/backups/gauges.ts';
+import { findClaimGroups } from '#src/backups/claim-groups.ts';
+import { betweenRestores } from '#src/backups/restore-lease.ts';
 import { RestoreService } from '#src/backups/restores.ts';
 import { createBackupSchedule, type BackupSchedule } from '#src/backups/schedule.ts';
 import { createVolumeBackupService } from '#src/backups/volume-backups.ts';
@@ -73,6 +76,12 @@ export function createServerBackups(
     await Promise.all([claims.caughtUp(), all.caughtUp()]);
     return computeBackupCoverage(claims.list(), all.list());
   }
+  const claimGroups = async (): Promise<string[][]> =>
+    findClaimGroups({
+      pods: (await client.list<Pod>(PODS, { isLean: true })).items,
+      claims: cache.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).list(),
+      volumes: cache.whole<PersistentVolume>(PERSISTENT_VOLUMES).list(),
+    });
   const openPlace = createBackupPlaceOpener(ports, host.openDirectory);
   const replicated = async (): Promise<VolumeView[]> => (await volumes.view()).volumes;
   function ownKey(): { clusterKey: string; keyId: string } {
@@ -87,6 +96,7 @@ export function createServerBackups(
     wire,
     peers,
     coverage,
+    claimGroups,
     ports,
     clusterId,
     openPlace,
@@ -111,7 +121,7 @@ export function createServerBackups(
   serveBackupWriteRequests({
     wire,
     clock,
-    chunks,
+    chunks: () => betweenRestores({ client, clock }, chunks),
     clusterId,
     openPlace,
     ownKey,

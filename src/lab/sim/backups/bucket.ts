@@ -46,6 +46,7 @@ export class SimBucket {
     const key = decodeURIComponent(pathname).split('/').slice(2).join('/');
     await this.#place.call(clock, request.method === 'DELETE' || query.size > 0 ? '' : key);
     if (this.#place.isAway) throw new Fault('HTTP_CONNECT', `${this.#place.name} does not answer`, 'later');
+    if (this.#place.isReadOnly && request.method !== 'GET') return refusal(403, 'AccessDenied');
     if (key === '') return this.#answerAboutBucket(query);
     if (query.has('uploads') || query.has('uploadId')) return this.#answerAboutUpload(key, query, request);
     if (query.has('retention')) return this.#answerAboutLock(key, request);

@@ -3,8 +3,10 @@
  * place as another cluster would, and compares the result with what the volumes and images were.
  */
 import { openBackup } from '#src/backups/backup.ts';
+import { withGroupCheck } from '#src/backups/claim-groups.ts';
 import { createDirectoryBackupTarget } from '#src/backups/directory-target.ts';
 import { type BackupImageReader, ImageBackups } from '#src/backups/image-backups.ts';
+import { findManifest } from '#src/backups/manifest.ts';
 import type { BackupTarget } from '#src/backups/target.ts';
 import { VolumeBackupService } from '#src/backups/volume-backups.ts';
 import { backupTimeFromName, formatBackupTimestamp } from '#src/backups/backup-names.ts';
@@ -13,7 +15,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import { assertGuarantee } from '#src/lab/sim/search/modelled.ts';
 import { SIM_BACKUP_KEY, type SimBackupCluster, type SimBackupObjects, simImageOf } from './cluster.ts';
 import type { SimBackupPlace } from './place.ts';
-import { collectPages, LOST_PAGE, SIM_PAGE_COMPRESSION, type SimVolumeSnapshot } from './volumes.ts';
+import { collectPages, COMMIT_PAGE, LOST_PAGE, SIM_PAGE_COMPRESSION, type SimVolumeSnapshot } from './volumes.ts';
 
 export const BACKUP_RULES = {
   exact: 'Exact restore',
@@ -21,6 +23,7 @@ export const BACKUP_RULES = {
   lastStates: 'Last states stay',
   recovery: 'Recovery',
   reported: 'Age is reported',
+  moment: 'One moment',
   snapshots: 'Snapshots are bounded',
 } as const;
 
@@ -76,6 +79,8 @@ export class SimBackupChecks {
     if (revision === this.#seen.revision) return;
     const isTampered = tampered.length > this.#seen.tampered;
     this.#seen = { revision, tampered: tampered.length };
+    for (const path of this.#place.foreign)
+      assertGuarantee(this.#place.files.has(path), BACKUP_RULES.needed, `somebody else's file ${path} is deleted`);
     if (isTampered) this.#results.clear();
     const before = this.backups;
     this.backups = await this.#restoreAll();
@@ -119,7 +124,7 @@ export class SimBackupChecks {
     const { size } = await this.#restoreAll();
     assertGuarantee(size === keep, BACKUP_RULES.recovery, `${size} backups are left, although ${keep} are to be kept`);
     const left = [...this.#place.files.keys()].filter(
-      (path) => path.includes(this.#cluster.id) && !this.#opened.has(path),
+      (path) => path.includes(this.#cluster.id) && !this.#opened.has(path) && !this.#place.foreign.has(path),
     );
     assertGuarantee(left.length === 0, BACKUP_RULES.recovery, `no backup needs ${left.slice(0, 5).join(', ')}`);
   }
@@ -146,9 +151,31 @@ export class SimBackupChecks {
         );
         if (result !== undefined) restored.set(id, result);
       }
+      await this.#checkGroups(name, { atMs, objects });
       backups.set(name, { atMs, objects, restored });
     }
     return backups;
+  }
+
+  /** Checks that a restore gives a Pod both claims with the same commit, or neither, and both if the backup is complete. */
+  async #checkGroups(name: string, { atMs, objects }: Pick<SeenBackup, 'atMs' | 'objects'>): Promise<void> {
+    const reader = this.#volumes.contents(this.#backupAt(atMs));
+    const find = withGroupCheck((id) => reader.find(id), objects.groups);
+    const isComplete = objects.groups.length > 0 && (await findManifest(this.#backupAt(atMs)))?.isComplete === true;
+    for (const group of objects.groups) {
+      const commits: (number | undefined)[] = [];
+      for (const id of group) {
+        const content = await find(id);
+        const isFit = content?.mixture === undefined || !isComplete || this.#place.tampered.length > 0;
+        assertGuarantee(isFit, BACKUP_RULES.moment, `${name} is called complete, and ${id} does not fit its group`);
+        const isTaken = content !== undefined && (content.damage ?? content.mixture) === undefined;
+        commits.push(
+          isTaken ? this.#cluster.volumes.all.get(id)!.history.get(content.cutAt)?.pages[COMMIT_PAGE] : undefined,
+        );
+      }
+      const message = `${name} restores ${group.join(' and ')} with the commits ${commits.map(String).join(' and ')}`;
+      assertGuarantee(new Set(commits).size === 1, BACKUP_RULES.moment, message);
+    }
   }
 
   async #unlessTampered<T>(what: string, read: () => Promise<T>): Promise<T | undefined> {

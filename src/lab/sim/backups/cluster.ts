@@ -41,6 +41,7 @@ export interface SimBackupSurroundings {
   world: SimWorld;
   prng: Prng;
   crypto: Crypto;
+  extentsMax: number | undefined;
   places: ReadonlyMap<string, { place: SimBackupPlace; bucket: SimBucket }>;
 }
 
@@ -63,6 +64,8 @@ export interface SimBackupServer {
 export interface SimBackupObjects {
   takenMs: number;
   volumes: string[];
+  /** The claim groups of its Pods. */
+  groups: string[][];
   images: string[];
 }
 
@@ -184,12 +187,14 @@ export class SimBackupCluster {
     };
     server.volumes = createVolumeBackupService({
       ...shared,
+      extentsMax: this.#around.extentsMax,
       ports: { crypto, clock, random: createSimRandom(prng) },
       content: {
         ...this.volumes.contentFor(clock),
         fill: async ({ id, bytes }, pieces) => void this.filled.set(id, await collectPages(bytes, pieces)),
       },
       list: async () => this.volumes.views(),
+      claimGroups: async () => this.volumes.groups,
       remove: () => Promise.resolve(),
     });
     serveBackupWriteRequests({
@@ -227,7 +232,9 @@ export class SimBackupCluster {
   async *#backupChunks({ name: node, clock }: SimBackupServer): AsyncGenerator<Uint8Array> {
     await pause(clock, CALL_MS);
     const volumes = this.volumes.claimed.map(({ id }) => id);
-    const term = this.backedUp.push({ takenMs: this.#around.world.nowMs(), volumes, images: this.loadedDigests }) - 1;
+    const { groups } = this.volumes;
+    const term =
+      this.backedUp.push({ takenMs: this.#around.world.nowMs(), volumes, groups, images: this.loadedDigests }) - 1;
     const facts = { clusterId: this.id, node, term, voters: [], takenAtMs: clock.wallMs() };
     yield* generateBackupChunks(this.#store, { ...facts, keys: { clusterKey: CLUSTER_KEY } }, () => Promise.resolve());
   }

@@ -29,6 +29,9 @@ export class SimBackupPlace {
   readonly tampered: string[] = [];
   capacityBytes = Infinity;
   isAway = false;
+  isReadOnly = false;
+  /** The files that other people and programs have left. */
+  readonly foreign = new Set<string>();
   /** How long it takes to send or fetch a pack. */
   packMs = 0;
   calls = 0;
@@ -70,7 +73,11 @@ export class SimBackupPlace {
 
   /** Loses a file, or changes one of its bytes. Each type of file is equally likely. Returns the path. */
   tamper(how: 'lose' | 'change', prng: Prng): string | undefined {
-    const types = [...Map.groupBy(this.files.keys(), (path) => path.slice(path.lastIndexOf('.'))).values()];
+    const types = [
+      ...Map.groupBy(new Set(this.files.keys()).difference(this.foreign), (path) =>
+        path.slice(path.lastIndexOf('.')),
+      ).values(),
+    ];
     if (types.length === 0) return undefined;
     const paths = types[prng.below(types.length)]!;
     const path = paths[prng.below(paths.length)]!;
@@ -78,6 +85,27 @@ export class SimBackupPlace {
     if (bytes.length > 0) bytes[prng.below(bytes.length)]! ^= 1;
     this.set(path, how === 'lose' ? undefined : bytes);
     this.tampered.push(path);
+    return path;
+  }
+
+  /** Leaves somebody else's file or folder in one of the folders. Returns its path. */
+  addForeignFile(prng: Prng): string {
+    const own = [...new Set(this.files.keys()).difference(this.foreign)];
+    const beside = own.length === 0 ? 'file' : own[prng.below(own.length)]!;
+    const folders = beside.split('/').slice(0, prng.below(beside.split('/').length));
+    const name = beside.split('/').at(-1)!;
+    const names = [
+      '.DS_Store',
+      'notes.index',
+      '@eaDir/thumbs',
+      `._${name}`,
+      `${name}.bak`,
+      'old.pack/file',
+      'pvc-notes',
+    ];
+    const path = [...folders, names[prng.below(names.length)]].join('/');
+    this.set(path, Buffer.from('not a backup'));
+    this.foreign.add(path);
     return path;
   }
 
@@ -92,6 +120,9 @@ export class SimBackupPlace {
       const bytes = this.files.get(path);
       if (bytes === undefined) throw new Fault('DISK_NOT_FOUND', `${path} does not exist`, 'never');
       return bytes;
+    };
+    const mustWrite = (): void => {
+      if (this.isReadOnly) throw new Fault('DISK_PERMISSION', `${this.name} is read-only`, 'never');
     };
     const nothing = (): Promise<void> => Promise.resolve();
     const fileOf = (path: string): DiskFile => ({
@@ -114,8 +145,9 @@ export class SimBackupPlace {
       close: nothing,
     });
     return {
-      open: async (path, { create = false } = {}) => {
+      open: async (path, { create = false, readOnly = false } = {}) => {
         if (create) await call();
+        if (!readOnly) mustWrite();
         if (create && !this.files.has(path)) this.set(path, new Uint8Array());
         bytesOf(path);
         return fileOf(path);
@@ -123,15 +155,17 @@ export class SimBackupPlace {
       exists: async (path) => (await call(), this.files.has(path)),
       list: async (folder) => {
         await call();
+        if (this.files.has(folder)) throw new Fault('DISK_NOT_FOUND', `${folder} is not a directory`, 'never');
         const prefix = folder === '' ? '' : `${folder}/`;
         return this.below(prefix).map((path) => path.slice(prefix.length).replace('/', ''));
       },
       rename: async (from, to) => {
         await call();
+        mustWrite();
         this.set(to, bytesOf(from));
         this.set(from, undefined);
       },
-      remove: async (path) => (await call(), this.set(path, undefined)),
+      remove: async (path) => (await call(), mustWrite(), this.set(path, undefined)),
       makeDirectory: nothing,
       syncDirectory: nothing,
       lock: nothing,

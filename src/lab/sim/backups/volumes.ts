@@ -14,6 +14,8 @@ import { requireRoomForSnapshot } from '#src/volumes/snapshot-limit.ts';
 const PAGE_BYTES = 4096;
 const REGION_PAGES = 256;
 const CALL_MS = 50;
+/** The page in which both claims of a Pod have the number of its last commit. */
+export const COMMIT_PAGE = 0;
 /** The number of a restored page that is reported as lost. */
 export const LOST_PAGE = 0xffff_ffff;
 
@@ -34,6 +36,8 @@ export interface SimBackedUpVolume {
   readonly lost: Set<number>;
   readonly everLost: Set<number>;
   isAway: boolean;
+  /** True while snapshots can be taken, but not read, as when the link to the uploading node fails. */
+  isUnreadable: boolean;
   readonly snapshots: Map<string, SimVolumeSnapshot>;
   /** All snapshots that it ever had, by their `at`. */
   readonly history: Map<string, SimVolumeSnapshot>;
@@ -43,6 +47,8 @@ export interface SimBackedUpVolume {
 
 export class SimBackedUpVolumes {
   readonly all = new Map<string, SimBackedUpVolume>();
+  /** Pods with two claims. Each writes a number to its log and then to its data, between any two calls about them. */
+  readonly #pods: { log: SimBackedUpVolume; data: SimBackedUpVolume }[] = [];
   readonly #nowMs: () => number;
   /** True for a volume process of an earlier release, which fails on a lost block in either snapshot. */
   readonly #isEarlierRelease: boolean;
@@ -59,6 +65,28 @@ export class SimBackedUpVolumes {
     return [...this.all.values()].filter(({ claim }) => claim !== undefined);
   }
 
+  /** The claim groups, as volume ids. A Pod ends with either of its claims. */
+  get groups(): string[][] {
+    return this.#livePods.map(({ log, data }) => [log.id, data.id]);
+  }
+
+  get #livePods(): { log: SimBackedUpVolume; data: SimBackedUpVolume }[] {
+    return this.#pods.filter(({ log, data }) => log.claim !== undefined && data.claim !== undefined);
+  }
+
+  startPod(log: SimBackedUpVolume, data: SimBackedUpVolume): void {
+    this.#pods.push({ log, data });
+    this.#commit();
+  }
+
+  #commit(): void {
+    for (const { log, data } of this.#livePods) {
+      this.write(log, COMMIT_PAGE);
+      data.pages[COMMIT_PAGE] = log.pages[COMMIT_PAGE]!;
+      data.lost.delete(COMMIT_PAGE);
+    }
+  }
+
   create(writer: string, pages: Uint32Array, claim = `shop/db-${this.all.size}`): SimBackedUpVolume {
     const volume: SimBackedUpVolume = {
       id: `pvc-${this.all.size}`,
@@ -68,6 +96,7 @@ export class SimBackedUpVolumes {
       lost: new Set(),
       everLost: new Set(),
       isAway: false,
+      isUnreadable: false,
       snapshots: new Map(),
       history: new Map(),
       readMs: this.#nowMs(),
@@ -101,25 +130,31 @@ export class SimBackedUpVolumes {
   contentFor(clock: Clock): Omit<BackedUpVolumeContent, 'fill'> {
     const recorded = async (id: string): Promise<SimBackedUpVolume> => {
       await pause(clock, CALL_MS);
+      this.#commit();
       const volume = this.all.get(id);
       if (volume !== undefined && (volume.claim !== undefined || volume.snapshots.size > 0)) return volume;
       throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
     };
     const read = this.#read.bind(this);
+    const cut = (volume: SimBackedUpVolume, name: string): VolumeSnapshotRecord => {
+      const snapshots = [...volume.snapshots.values()].map(({ record }) => record);
+      if (!volume.snapshots.has(name)) requireRoomForSnapshot({ id: volume.id, snapshots }, name, this.#snapshotsMax);
+      const at = new Date(clock.wallMs()).toISOString();
+      const snapshot = volume.snapshots.getOrInsertComputed(name, () => ({
+        record: { id: name, at, bytes: volume.pages.length * PAGE_BYTES, nodes: [volume.writer] },
+        takenMs: this.#nowMs(),
+        pages: volume.pages.slice(),
+        lost: new Set(volume.lost),
+      }));
+      volume.history.set(snapshot.record.at, snapshot);
+      return snapshot.record;
+    };
     return {
-      snapshot: async (id, name) => {
-        const volume = reachable(await recorded(id));
-        const snapshots = [...volume.snapshots.values()].map(({ record }) => record);
-        if (!volume.snapshots.has(name)) requireRoomForSnapshot({ id, snapshots }, name, this.#snapshotsMax);
-        const at = new Date(clock.wallMs()).toISOString();
-        const snapshot = volume.snapshots.getOrInsertComputed(name, () => ({
-          record: { id: name, at, bytes: volume.pages.length * PAGE_BYTES, nodes: [volume.writer] },
-          takenMs: this.#nowMs(),
-          pages: volume.pages.slice(),
-          lost: new Set(volume.lost),
-        }));
-        volume.history.set(snapshot.record.at, snapshot);
-        return snapshot.record;
+      snapshot: async (id, name) => cut(reachable(await recorded(id)), name),
+      snapshotTogether: async (ids, name) => {
+        const volumes = await Promise.all(ids.map(recorded));
+        this.#commit();
+        return volumes.map(reachable).map((volume) => cut(volume, name));
       },
       list: async (id) => [...(await recorded(id)).snapshots.values()].map(({ record }) => record),
       drop: async (id, name) => {
@@ -143,6 +178,7 @@ export class SimBackedUpVolumes {
     if (record.isReleased === true) throw new Fault('VOLUME_CUT', `the snapshot ${name} was released`, 'never');
     if (older !== undefined && older.takenMs > takenMs)
       throw new Fault('VOLUME_CUT', `${volume.id} has no snapshot ${since} that is older than ${name}`, 'never');
+    if (volume.isUnreadable) throw new Fault('VOLUME_LINK', `the link to ${volume.id} has ended`, 'later');
     const bytes = new Uint8Array(PAGE_BYTES);
     for (let page = 0; page < pages.length; page += 1) {
       if (pages[page] === (older?.pages[page] ?? 0)) continue;

@@ -33,6 +33,8 @@ const WEIGHTS = {
   'begin-backup': 16,
   write: 24,
   create: 4,
+  'create-pod': 6,
+  'unreadable-volume': 4,
   grow: 2,
   delete: 4,
   restore: 6,
@@ -45,6 +47,9 @@ const WEIGHTS = {
   full: 2,
   slow: 4,
   away: 2,
+  'read-only': 2,
+  'foreign-file': 4,
+  scatter: 4,
   'lose-file': 2,
   'change-byte': 4,
   elect: 4,
@@ -65,6 +70,8 @@ interface BackupSizes {
   hasEarlierVolumeProcess: boolean;
   /** A lower limit on a volume's snapshots than the shipped one, so that a short outage reaches it. */
   snapshotsMax?: number;
+  /** Likewise for the extents of an index, so that a few scattered writes reach it. */
+  extentsMax?: number;
 }
 
 const MINUTE_MS = 60_000;
@@ -92,12 +99,14 @@ const PAGES = { small: 48, large: 4200 };
 const CLAIMS_MAX = 3;
 /** The last uploaded one, one that can resume, and on each server those of an attempt, an upload and the next upload. */
 const OWNED_SNAPSHOTS_MAX = 2 + 3 * SIM_BACKUP_SERVERS.length;
+const SCALED_EXTENTS_MAX = 16;
 const SCALED_SNAPSHOTS_MAX = OWNED_SNAPSHOTS_MAX + 1;
 
 export const BACKUPS_SIM_CASE_SCHEMA = modelBasedCaseSchema(WEIGHTS, {
   place: enumValidator(SIM_PLACE_KINDS),
   isLarge: booleanValidator,
   hasEarlierVolumeProcess: booleanValidator,
+  extentsMax: optionalValidator(integerRangeValidator(8)),
   snapshotsMax: optionalValidator(integerRangeValidator(1)),
 });
 
@@ -114,6 +123,7 @@ export const createBackupsSimWorld = (
       isLarge: prng.chance(0.2),
       hasEarlierVolumeProcess: prng.chance(0.2),
       ...(prng.chance(0.5) && { snapshotsMax: SCALED_SNAPSHOTS_MAX }),
+      ...(prng.chance(0.5) && { extentsMax: SCALED_EXTENTS_MAX }),
     }),
     describe: ({ place, isLarge, hasEarlierVolumeProcess }) =>
       `3 servers; place: ${place}; ${isLarge ? 'a volume of several packs' : 'small volumes'}` +
@@ -149,7 +159,8 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       hash?.update(bytes);
       return hash?.digest() ?? simulated.sha256(bytes);
     };
-    this.#around = { world: this.world, prng, crypto: { ...simulated, sha256 }, places: this.#places };
+    const { extentsMax } = setup;
+    this.#around = { world: this.world, prng, extentsMax, crypto: { ...simulated, sha256 }, places: this.#places };
     const volumes = new SimBackedUpVolumes(() => this.world.nowMs(), setup.hasEarlierVolumeProcess, setup.snapshotsMax);
     this.#cluster = new SimBackupCluster('c0ffee00', volumes, this.#around);
     this.#place = this.#addPlace(setup.place);
@@ -203,6 +214,8 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       'begin-backup': () => this.#beginBackup(prng),
       write: onVolume((volume) => this.#write(volume, prng)),
       create: () => (volumes.claimed.length < CLAIMS_MAX ? this.#create(prng, PAGES.small) : 'enough claims'),
+      'create-pod': () => this.#createPod(prng),
+      'unreadable-volume': onVolume((volume) => (volume.isUnreadable = true)),
       grow: onVolume((volume) => (volume.pages = Uint32Array.of(...volume.pages, ...new Uint32Array(16)))),
       delete: onVolume((volume) => (volume.claim = undefined)),
       restore: () => this.#beginRestore(node, prng),
@@ -215,6 +228,9 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       full: fault(() => (place.capacityBytes = Math.floor(place.usedBytes * pickWithPrng([0.9, 1, 1.3], prng)))),
       slow: () => `${(place.packMs = pickWithPrng([10 * MINUTE_MS, 4 * HOUR_MS, 14 * HOUR_MS], prng))} ms a pack`,
       away: fault(() => (place.isAway = true)),
+      'read-only': fault(() => (place.isReadOnly = true)),
+      'foreign-file': () => place.addForeignFile(prng),
+      scatter: onVolume((volume) => this.#scatter(volume, prng)),
       'lose-file': fault(() => place.tamper('lose', prng) ?? 'no file'),
       'change-byte': fault(() => place.tamper('change', prng) ?? 'no file'),
       elect: () => this.#elect(node),
@@ -261,11 +277,29 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
     return volume.id;
   }
 
+  /** Starts a Pod with a new claim for its log. Its data is on a claim that no Pod has yet, or on a new one too. */
+  #createPod(prng: Prng): string {
+    const { volumes } = this.#cluster;
+    if (volumes.claimed.length > CLAIMS_MAX) return 'enough claims';
+    const free = volumes.claimed.find(({ id }) => !volumes.groups.flat().includes(id));
+    const data = free ?? volumes.all.get(this.#create(prng, PAGES.small))!;
+    const log = volumes.all.get(this.#create(prng, PAGES.small))!;
+    volumes.startPod(log, data);
+    return `${log.id} and ${data.id}`;
+  }
+
   #write(volume: SimBackedUpVolume, prng: Prng): void {
     const { length } = volume.pages;
     const from = prng.below(length);
     const count = prng.chance(0.1) ? length * 0.8 : 1 + prng.below(12);
     for (let at = 0; at < count; at += 1) this.#cluster.volumes.write(volume, (from + at) % length, prng.chance(0.02));
+  }
+
+  /** Writes every other page, and may empty the pages between them. */
+  #scatter(volume: SimBackedUpVolume, prng: Prng): void {
+    const empties = prng.chance(0.5);
+    for (let page = 0; page < volume.pages.length; page += 1)
+      if (page % 2 === 0 || empties) this.#cluster.volumes.write(volume, page, page % 2 === 1);
   }
 
   #loadImage(prng: Prng): string {
@@ -301,7 +335,7 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
   async #beginRestore(node: string, prng: Prng): Promise<string> {
     const cluster = this.#cluster;
     const server = cluster.servers.get(node);
-    const { name, kind, isAway, capacityBytes, tampered, files } = this.#place;
+    const { name, kind, isAway, isReadOnly, capacityBytes, tampered, files } = this.#place;
     const [[file = '', backup] = []] = this.#checks.backups;
     const ids = backup?.objects.volumes.filter((id) => backup.restored.get(id)?.isWhole) ?? [];
     if (server === undefined || backup === undefined || ids.length === 0) return 'nothing to restore';
@@ -311,7 +345,7 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
     const stored = { place, clusterId: cluster.id, time: formatBackupTimestamp(backup.atMs), ...SIM_BACKUP_KEY };
     const disturbances = this.#disturbances;
     const mayFail = (): boolean =>
-      isAway || capacityBytes < Infinity || tampered.length > 0 || disturbances !== this.#disturbances;
+      isAway || isReadOnly || capacityBytes < Infinity || tampered.length > 0 || disturbances !== this.#disturbances;
     let hasBegun = false;
     const restore = async (): Promise<void> => {
       hasBegun = files.has(file);
@@ -389,13 +423,13 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
   #mend(): string {
     const cluster = this.#cluster;
     for (const { place } of this.#places.values())
-      Object.assign(place, { capacityBytes: Infinity, isAway: false, packMs: 0 });
+      Object.assign(place, { capacityBytes: Infinity, isAway: false, isReadOnly: false, packMs: 0 });
     for (const node of SIM_BACKUP_SERVERS) {
       cluster.setClockAhead(node, 0);
       cluster.start(node);
     }
     for (const volume of cluster.volumes.claimed) {
-      volume.isAway = false;
+      volume.isAway = volume.isUnreadable = false;
       for (const page of volume.lost) cluster.volumes.write(volume, page);
     }
     for (const image of cluster.images.values()) image.isAway = false;

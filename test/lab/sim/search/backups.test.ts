@@ -27,6 +27,23 @@ const STORIES: [title: string, setup: object, steps: string][] = [
   ['a key that may not list uploads causes no problem', { seed: KEEP[2], place: 'few rights' }, 'heal:1'],
   ['a restore asks after a drill', { seed: KEEP[2] }, 'wait:3 drill:1'],
   ['a week without the place leaves no snapshots', { seed: KEEP[2] }, 'wait:3 away:1 wait:1 heal:1'],
+  ["a Pod's claims are cut together", { seed: KEEP[2] }, 'create-pod:1 wait:3'],
+  [
+    "a retry has a Pod's claims from one moment",
+    { seed: KEEP[2] },
+    'create-pod:1 wait:3 unreadable-volume:1 wait:3 mend:1 wait:3 heal:1',
+  ],
+  [
+    'scattered writes and scattered holes end no backups',
+    { seed: KEEP[2], isLarge: true, extentsMax: 16 },
+    'wait:3 scatter:1 wait:3 scatter:2 wait:3 scatter:3 heal:1',
+  ],
+  ['a read-only folder restores', { seed: KEEP[2] }, 'wait:3 read-only:1 change-byte:1 restore:1 wait:3 heal:1'],
+  ...['folder', 'bucket'].map((place): (typeof STORIES)[number] => [
+    `other people's files in a ${place} stay, and stop nothing`,
+    { seed: KEEP[2], place },
+    `load-image:1 wait:3 ${Array.from({ length: 40 }, (_, seed) => `foreign-file:${seed}`).join(' ')} heal:1`,
+  ]),
 ];
 
 for (const [title, given, steps] of STORIES)
