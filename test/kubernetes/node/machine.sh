@@ -26,13 +26,22 @@ printf '127.0.0.1 localhost\n172.30.0.1 n1\n172.30.0.2 outside.corp.test\n' >/et
 printf 'nameserver 172.30.0.2\nsearch corp.test\noptions timeout:1 attempts:1\n' >/etc/resolv.conf
 
 # In the cgroup namespace each hierarchy begins at this machine's own cgroup: no other can be seen or removed.
+[ -e /sys/fs/cgroup/cgroup.controllers ] && is_v2=true || is_v2=false
 umount -l /sys
 mount -t sysfs sysfs /sys
-mount -t tmpfs -o mode=755 cgroup /sys/fs/cgroup
-for controller in $(cut -d: -f2 /proc/self/cgroup); do
-  mkdir "/sys/fs/cgroup/${controller#name=}"
-  mount -t cgroup -o "${controller/name=/none,name=}" cgroup "/sys/fs/cgroup/${controller#name=}"
-done
+if $is_v2; then
+  mount -t cgroup2 cgroup2 /sys/fs/cgroup
+  # A cgroup passes its controllers on only if it holds no process itself.
+  mkdir /sys/fs/cgroup/init
+  echo $$ >/sys/fs/cgroup/init/cgroup.procs
+  sed -E 's/[a-z_]+/+&/g' /sys/fs/cgroup/cgroup.controllers >/sys/fs/cgroup/cgroup.subtree_control
+else
+  mount -t tmpfs -o mode=755 cgroup /sys/fs/cgroup
+  for controller in $(cut -d: -f2 /proc/self/cgroup); do
+    mkdir "/sys/fs/cgroup/${controller#name=}"
+    mount -t cgroup -o "${controller/name=/none,name=}" cgroup "/sys/fs/cgroup/${controller#name=}"
+  done
+fi
 mount -o remount,bind,ro /sys
 # Only the network's sysctls belong to the namespace. For the six that a kubelet insists on, it reads files with the values it wants.
 mount --bind /proc/sys/net /proc/sys/net

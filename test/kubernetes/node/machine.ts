@@ -11,11 +11,13 @@ import { onPath } from '#test/support/on-path.ts';
 
 const PROGRAMS = 'busybox containerd ctr curl docker dockerd go ip iptables jq kubectl mkfs.ext4 nft script unshare';
 const REMOVE_MS_MAX = 30_000;
+const CGROUPS = '/sys/fs/cgroup';
+const isCgroupsV2 = existsSync(join(CGROUPS, 'cgroup.controllers'));
 
 /** Returns the first prerequisite for isolated machines that this computer lacks, or undefined if none is missing. */
 export function missingForMachines(): string | undefined {
   if (process.getuid?.() !== 0) return 'root';
-  if (!existsSync('/sys/fs/cgroup/memory')) return 'cgroups v1';
+  if (!isCgroupsV2 && !existsSync(join(CGROUPS, 'memory'))) return 'cgroups';
   if (!existsSync('/dev/loop-control')) return 'loop devices';
   return PROGRAMS.split(' ').find((program) => onPath(program) === undefined);
 }
@@ -26,14 +28,17 @@ export function missingForMachines(): string | undefined {
  */
 export async function runOnMachine(directory: string, command: string[], signal: AbortSignal): Promise<number> {
   mkdirSync(directory, { recursive: true });
-  const groups = makeCgroups(`${basename(dirname(directory))}-${basename(directory)}`);
+  const name = `${basename(dirname(directory))}-${basename(directory)}`;
+  const groups = isCgroupsV2 ? [makeCgroupV2(name)] : makeCgroupsV1(name);
   const joining = groups.map((group) => `echo $$ >'${group}/cgroup.procs'`).join(' && ');
-  const namespaces = '--mount --net --uts --ipc --cgroup --pid --fork --kill-child --mount-proc';
+  const namespaces = '--mount --net --uts --ipc --pid --fork --kill-child --mount-proc'.split(' ');
   const machine = [join(import.meta.dirname, 'machine.sh'), directory, ...command];
   const env = Object.fromEntries(
-    Object.entries(process.env).filter(([name]) => !/_proxy$|^DOCKER_|^KUBECONFIG$/i.test(name)),
+    Object.entries(process.env).filter(([variable]) => !/_proxy$|^DOCKER_|^KUBECONFIG$/i.test(variable)),
   );
-  const child = spawn('sh', ['-c', `${joining} && exec unshare ${namespaces} "$@"`, 'sh', ...machine], {
+  // Only process 1 joins, and not the unshare that waits for it: with cgroups v2 the machine must empty its root cgroup.
+  const first = ['sh', '-c', `${joining} && exec unshare --cgroup "$@"`, 'sh', ...machine];
+  const child = spawn('unshare', [...namespaces, ...first], {
     env,
     stdio: ['ignore', 'inherit', 'inherit'],
   });
@@ -46,10 +51,10 @@ export async function runOnMachine(directory: string, command: string[], signal:
 }
 
 /** Creates the machine's cgroups as children of this process's cgroups, so that this process's limits still apply. */
-function makeCgroups(name: string): string[] {
+function makeCgroupsV1(name: string): string[] {
   const lines = readFileSync('/proc/self/cgroup', 'utf8').matchAll(/^\d+:(?:name=)?([^:]+):(.*)$/gm);
   return [...lines].map(([, controller = '', path = '']) => {
-    const group = join('/sys/fs/cgroup', controller, path, name);
+    const group = join(CGROUPS, controller, path, name);
     mkdirSync(group);
     // With the default weight, all processes of the machine together would get only as much CPU time as one outside
     // process.
@@ -59,6 +64,21 @@ function makeCgroups(name: string): string[] {
         writeFileSync(join(group, file), readFileSync(join(group, '..', file)));
     return group;
   });
+}
+
+/** Creates the machine's cgroup at the top, since a cgroup that holds processes can pass no controllers to children. */
+function makeCgroupV2(name: string): string {
+  const controllers = '+cpu +cpuset +memory +pids';
+  try {
+    writeFileSync(join(CGROUPS, 'cgroup.subtree_control'), controllers);
+  } catch (cause) {
+    throw new Error(`cannot enable ${controllers} in ${CGROUPS}; start a container with --cgroupns=host`, { cause });
+  }
+  const group = join(CGROUPS, name);
+  mkdirSync(group);
+  // Four times the default, as in makeCgroupsV1.
+  writeFileSync(join(group, 'cpu.weight'), '400');
+  return group;
 }
 
 /** Removes a cgroup, waiting for the machine's last processes, which the kernel is still killing. */
