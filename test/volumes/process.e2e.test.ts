@@ -368,12 +368,12 @@ real(
       writeFileSync(join(path, 'a'), 'synced');
       await sync(join(path, 'a'));
       await node!.kill();
-      const startMs = performance.now();
-      await t.throwsAsync(async () => {
+      const write = async (): Promise<void> => {
         writeFileSync(join(path, 'b'), 'x');
         await sync(join(path, 'b'));
-      });
-      t.true(performance.now() - startMs < 5000);
+      };
+      const failure: Error & { killed?: boolean } = await t.throwsAsync(write);
+      t.not(failure.killed, true, 'the kernel refuses the write, and does not wait for the next process');
       rmSync(node!.path('volumes/copies/gone'), { recursive: true });
       await node!.start();
       await until('the volume', () => existsSync(join(path, 'a')));
