@@ -19,7 +19,7 @@ const planted: [what: string, parse: FuzzTarget['parse'], failure: RegExp][] = [
   ['trusts a length', (input) => input.readUInt8(input[0] ?? 0), /out of range|outside buffer bounds/],
   [
     'copies its input for each byte',
-    (input) => [...input].filter((_, at) => at % 100 === 0).map(() => [...input].length),
+    (input) => Array.from({ length: input.length / 20 }, () => input.toString('latin1').length),
     /it allocated/,
   ],
   ['repeats its input for each byte', (input) => Array<string>(input.length).fill(input.toString()), /its result has/],

@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
 import { connectDockerEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
 import { findImageStorage } from '#src/drivers/docker/image-directory.ts';
@@ -13,6 +14,17 @@ import { needs } from '#test/support/needs.ts';
 import { containerSpec, sandboxSpec, shell } from './contracts/runtime.ts';
 
 const ANSWER_TIMEOUT_MS = 1000;
+
+// Timers count turns of the event loop, one for each millisecond. The engine is in this process and answers within a
+// few turns, so only a request that hangs meets its timeout, however busy the machine is.
+test.before(() => {
+  mock.timers.enable({ apis: ['setTimeout'] });
+  const tick = (): void => {
+    mock.timers.tick(1);
+    setImmediate(tick);
+  };
+  tick();
+});
 
 /** Starts a fake engine that handles requests with `answer`. A request hangs if `answer` does nothing. */
 async function engineThat(
