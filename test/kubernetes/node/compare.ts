@@ -62,7 +62,8 @@ async function playOn(kind: NodeKind, parent: string, expected?: Recording): Pro
     places: { directory, cache: CACHE },
     scenes,
     atOnce: Number(flags['at-once']),
-    ...(expected && { expected }),
+    // The sample is part of CI, which repeats nothing. None of its scenes depends on time or order.
+    ...(expected && !flags.sample && { expected }),
   };
   mkdirSync(directory);
   writeFileSync(join(directory, 'task.json'), JSON.stringify(task));

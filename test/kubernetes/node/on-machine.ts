@@ -18,7 +18,7 @@ export interface Task {
   places: Places;
   scenes: Scene[];
   atOnce: number;
-  /** The output recorded on the real node. Absent when this task runs the real node. */
+  /** The output of the real node. If it is given, a scene that differs from it is played once more. */
   expected?: Recording;
 }
 
