@@ -3,13 +3,21 @@
  * runs in the user's Node, from version 18 on, and in test runners that cannot load ES modules.
  */
 const { join } = require('node:path');
+const { injectFault } = require('./cli/run/inject-fault.cjs');
 const { launchCluster } = require('./cli/run/launch.cjs');
 
 exports.startCluster = async function startCluster(options = {}) {
   const launched = await launchCluster(join(__dirname, 'kontiki.js'), options);
   const { kubeconfig, server, tls, env } = launched;
   const stop = () => launched.stop();
-  const cluster = { kubeconfig, server, tls, env, stop };
+  const fault = async (kind, target, more = {}) => {
+    if (options.faults !== true)
+      throw Object.assign(new Error("this cluster takes no faults; start it with { pods: 'real', faults: true }"), {
+        code: 'POD_FAULT_OFF',
+      });
+    return await injectFault({ server, tls }, { ...more, kind, target });
+  };
+  const cluster = { kubeconfig, server, tls, env, fault, stop };
   if (Symbol.asyncDispose !== undefined) cluster[Symbol.asyncDispose] = stop;
   return cluster;
 };

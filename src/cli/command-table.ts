@@ -370,6 +370,14 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     },
     run: async (args) => (await import('./commands/volume.ts')).volumeCommand(args),
   },
+  fault: {
+    group: 'testing',
+    bundle: 'shared',
+    runsIn: 'host',
+    summary: 'cut the power, network or disk of Pods, in a cluster started with --faults: kontiki fault power pod/db',
+    forms: async () => [(await import('./commands/fault.ts')).FAULT_USAGE_FORM],
+    run: async (args) => (await import('./commands/fault.ts')).faultCommand(args),
+  },
   'kill-leader': {
     group: 'testing',
     bundle: 'further',

@@ -92,6 +92,8 @@ export interface Kubelet {
   problemsChanged(): void;
   runTestContainer: SelfTestContainer['run'];
   listActors(): PodWorkerView[];
+  /** Lets the running containers of a Pod restart at once after their next exit, which an injected fault will cause. */
+  resetBackoff(podUid: string): void;
   /**
    * Terminates the Pods because the machine is shutting down, so that traffic, Pods and volumes move to other nodes
    * (shutdown.ts). Takes up to `POD_SHUTDOWN_TOTAL_MS_MAX`.
@@ -402,6 +404,12 @@ class NodeKubelet implements Kubelet {
 
   async extendLease(): Promise<void> {
     await this.#keeper.extendLease();
+  }
+
+  resetBackoff(podUid: string): void {
+    for (const tracked of this.#workers.get(podUid)?.containers ?? [])
+      if (tracked.state.value === 'running')
+        tracked.state = { ...tracked.state, context: { ...tracked.state.context, backoffMs: 0 } };
   }
 
   listActors(): PodWorkerView[] {

@@ -446,6 +446,13 @@ app:2: removed
   n1: removed
   n2: removed`,
   },
+  fault: {
+    about: 'See [fault experiments](../fault-experiments.md#faults-by-hand).',
+    text: `
+$ kontiki fault isolate app=db --from app=web --for 5s
+isolate for 5 s: default/db-0
+default/db-0: dropped 14 packets`,
+  },
   'kill-leader': {
     text: `
 $ kontiki kill-leader

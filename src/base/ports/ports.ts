@@ -22,6 +22,7 @@ import type { Dataplane } from './dataplane.ts';
 import type { Disk } from './disk.ts';
 import type { Http } from './http.ts';
 import type { Plugins } from './plugins.ts';
+import type { PodFaultTools } from './pod-fault-tools.ts';
 import type { VolumeProcess } from './volume-process.ts';
 import type { Volumes } from './volumes.ts';
 import type { JwtSignatureVerifier } from './web-keys.ts';
@@ -63,4 +64,6 @@ export interface Ports {
   webKeys?: JwtSignatureVerifier;
   /** The runner for user policies. If absent, this node cannot run them. */
   policies?: UserPolicyRunner;
+  /** If absent, no faults can be injected into this node's Pods. */
+  podFaults?: PodFaultTools | undefined;
 }

@@ -32,6 +32,7 @@ const FLAGS = {
     choices: ['pretended', 'real'],
     meaning: 'pretended: Pods become ready and nothing runs; real: containers run',
   },
+  faults: { type: 'boolean', meaning: "with --pods real: allow 'kontiki fault', and put claims on replicated volumes" },
   without: {
     type: 'string',
     value: 'NAMES',
@@ -75,6 +76,7 @@ function optionsOf(flags: ParsedFlags): object {
     apply: readRepeatedFlag(flags, 'apply'),
     nodes: /^\d+$/.test(nodes) ? Number(nodes) : nodes,
     pods: flags.values['pods'],
+    faults: flags.values['faults'],
     without: names('without'),
     only: names('only'),
     log: flags.values['log'],

@@ -12,13 +12,10 @@ import type { SaveCodeCache } from '#src/host/compiled.ts';
 import { applyInitialManifests } from '../run/apply.ts';
 import { WrappedCommandProcesses } from '../run/command-processes.ts';
 import { startInMemoryTestCluster } from '../run/in-memory.ts';
-import { DIRECTORY_PREFIX, type Reply, type Request } from '../run/launch.cjs';
+import { DIRECTORY_PREFIX, NODES_FOLDER, type Reply, type Request } from '../run/launch.cjs';
 import { parseTestClusterOptions, type TestClusterOptions } from '../run/options.ts';
 import type { StartedTestCluster } from '../run/started-cluster.ts';
 import { readFlags, UsageError } from '../usage.ts';
-
-/** The subdirectory of the cluster's directory that holds the data of real (not in-memory) nodes. */
-const NODES = 'nodes';
 
 export async function testClusterCommand(args: string[], keepCode?: SaveCodeCache): Promise<number> {
   readFlags(args, {});
@@ -43,7 +40,7 @@ export async function testClusterCommand(args: string[], keepCode?: SaveCodeCach
   over.abort();
   const options = await started;
   await processes.end();
-  const nodes = join(directory, NODES);
+  const nodes = join(directory, NODES_FOLDER);
   if (existsSync(nodes)) await (await import('../run/real-nodes.ts')).removeRealTestClusterNodes(nodes, options?.log);
   rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
   if (options?.pods === 'pretended') await keepCode?.(writePrivateFileAtomically);
@@ -85,7 +82,9 @@ async function start(directory: string, options: TestClusterOptions, signal: Abo
   }
   const cluster =
     options.pods === 'real'
-      ? await (await import('../run/real-nodes.ts')).startRealTestClusterNodes(join(directory, NODES), options, signal)
+      ? await (
+          await import('../run/real-nodes.ts')
+        ).startRealTestClusterNodes(join(directory, NODES_FOLDER), options, signal)
       : await startInMemoryTestCluster(options);
   const server = `https://127.0.0.1:${cluster.port}`;
   const kubeconfig = join(directory, 'kubeconfig');

@@ -53,6 +53,8 @@ export async function upCommand(args: string[]): Promise<number> {
       throw new UsageError('a node that other machines join runs on the machine, not in a container');
     if (flags.values['json'] === true)
       throw new UsageError("--json is for a local cluster; 'kontiki status --json' describes this machine's node");
+    if (flags.values['faults'] === true)
+      throw new UsageError('--faults is for a local cluster, not for a node that other machines join');
     requireLinux('a node that other machines join');
     return await bringUpFirstHostNode(layout.directory, flags);
   }

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { NODE_CONTAINER_INFO_FILE } from '../local/layout.ts';
+import { findRunClusterDirectory } from '../machine/default-data.ts';
 import { DATA_FLAG } from '../usage.ts';
 
 /** How a command's arguments name the cluster in whose container it runs. */
@@ -18,7 +19,7 @@ export type ContainerRouting =
 export function containerClusterOf(routing: ContainerRouting, args: readonly string[]): string | undefined {
   const words = splitFlags(args);
   if (routing.containerOf === 'cluster')
-    return [resolve(valueOf(words, '--data') ?? DATA_FLAG.default)].find(hasContainer);
+    return [resolve(valueOf(words, '--data') ?? findRunClusterDirectory() ?? DATA_FLAG.default)].find(hasContainer);
   const nodes = words.filter((_word, at) => isDirectoryArgument(routing, words, at));
   return nodes.map((path) => dirname(resolve(path))).find(hasContainer);
 }

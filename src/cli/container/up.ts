@@ -158,10 +158,16 @@ async function upInside(
 
 /** Returns the flags for `kontiki up` in the container: the user's flags, with defaults from the recorded topology. */
 export function upFlagsForContainer(
-  { nodes, sharedPort, runtime }: ClusterTopology,
+  { nodes, sharedPort, runtime, faults }: ClusterTopology,
   { values }: ParsedFlags,
 ): string[] {
-  const all: ParsedFlags['values'] = { nodes: String(nodes.length), port: String(sharedPort), runtime, ...values };
+  const all: ParsedFlags['values'] = {
+    nodes: String(nodes.length),
+    port: String(sharedPort),
+    runtime,
+    ...(faults && { faults }),
+    ...values,
+  };
   // With `auto`, nodes that cannot reach the engine would silently run processes instead of images.
   if (all['runtime'] === 'auto') all['runtime'] = 'docker';
   return Object.entries(all)

@@ -65,6 +65,7 @@ export function topologyFromFlags(flags: ParsedFlags, defaults: LocalClusterDefa
       apiPort: port + i + 1,
       peerPort: port + PEER_PORT_OFFSET + i + 1,
     })),
+    ...(flags.values['faults'] === true && { faults: true }),
   };
 }
 
@@ -114,6 +115,7 @@ export function resolveClusterTopology(
     flags.values['runtime'] !== undefined &&
       wanted.runtime !== shape.runtime &&
       `--runtime ${wanted.runtime} (it uses ${shape.runtime})`,
+    wanted.faults === true && shape.faults !== true && '--faults (it takes none)',
   ].filter((one) => one !== false);
   if (conflicts.length > 0) throw flagConflictError(layout, conflicts);
   return { shape, isNew: false };

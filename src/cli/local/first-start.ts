@@ -45,6 +45,7 @@ async function writeSettings(
     ...(join ? { join } : {}),
     runtime: shape.runtime,
     hostShare: { index: shape.nodes.indexOf(node), count: shape.nodes.length },
+    ...(shape.faults && { faults: true }),
     ...common,
   };
   await writeOutputFile(layout.settings(node.name), stringify(settings), { isSecret: true });

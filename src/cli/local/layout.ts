@@ -47,6 +47,8 @@ export interface ClusterTopology {
   sharedPort: number;
   runtime: 'auto' | 'docker' | 'containerd' | 'process';
   nodes: TopologyNode[];
+  /** Set if faults can be injected into the Pods. */
+  faults?: true;
   /**
    * Set for a multi-machine cluster, where local files describe only one node, and the other nodes are learned from
    * that node's reports.

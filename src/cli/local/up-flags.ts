@@ -105,6 +105,10 @@ export const buildUpCommandFlags = ({ nodes, port, runtime }: LocalClusterDefaul
       'for the first start: nodes, port, runtime, times, telemetry and controllers, in place of cluster-config/local.yaml',
   },
   ...settingFlags('pod-range', 'service-range'),
+  faults: {
+    type: 'boolean',
+    meaning: "for the first start: allow 'kontiki fault', and put claims on replicated volumes",
+  },
   fresh: { type: 'boolean', meaning: 'delete the existing cluster and create a new one' },
   detach: { type: 'boolean', meaning: "return when the cluster is ready; 'kontiki down' stops the cluster" },
   json: { type: 'boolean', meaning: 'when ready, print the kubeconfig and addresses as JSON, and all else to stderr' },

@@ -1,6 +1,6 @@
 /**
- * The default data directory of a command without `--data`: a cluster in the current directory, or else this machine's
- * node.
+ * The default data directory of a command without `--data`: the cluster of an enclosing `kontiki run`, a cluster in the
+ * current directory, or else this machine's node.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,10 +13,21 @@ const holdsAny = (directory: string, names: readonly string[]): boolean =>
   names.some((name) => existsSync(join(directory, name)));
 const holdsNode = (directory: string): boolean => holdsAny(directory, ['identity.json', 'settings.yaml']);
 
+const holdsCluster = (directory: string): boolean => holdsAny(directory, ['cluster.json', 'container.json']);
+
 export function defaultDataDirectory(): string {
-  return holdsAny(LOCAL_CLUSTER_DIRECTORY, ['cluster.json', 'container.json'])
-    ? LOCAL_CLUSTER_DIRECTORY
-    : (findNodeDataDirectory() ?? LOCAL_CLUSTER_DIRECTORY);
+  return (
+    findRunClusterDirectory() ??
+    [LOCAL_CLUSTER_DIRECTORY].find(holdsCluster) ??
+    findNodeDataDirectory() ??
+    LOCAL_CLUSTER_DIRECTORY
+  );
+}
+
+/** Returns the directory of the real nodes that `kontiki run` or `startCluster` has named to this process (../run/launch.cjs). */
+export function findRunClusterDirectory(): string | undefined {
+  const directory = process.env['KONTIKI_RUN_NODES'];
+  return directory !== undefined && holdsCluster(directory) ? directory : undefined;
 }
 
 /**

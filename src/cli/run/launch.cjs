@@ -11,6 +11,8 @@ const { join, resolve } = require('node:path');
 
 const MARK = 'KONTIKI_RUN';
 const DIRECTORY_PREFIX = 'kontiki-run-';
+/** The folder in the cluster's directory that holds the data of real nodes. */
+const NODES_FOLDER = 'nodes';
 /** How much of the error output is kept, in characters. */
 const ERROR_OUTPUT_MAX = 4000;
 
@@ -82,6 +84,8 @@ function environmentFor(kubeconfig, directory) {
     ...inherited,
     KUBECONFIG: kubeconfig,
     USE_EXISTING_CLUSTER: 'true',
+    // Kontiki's own commands find real nodes by this.
+    KONTIKI_RUN_NODES: join(directory, NODES_FOLDER),
     // Give kubectl a private cache, or it would keep a folder in ~/.kube/cache for every port that a cluster ever had.
     KUBECACHEDIR: join(directory, 'cache'),
   };
@@ -89,4 +93,4 @@ function environmentFor(kubeconfig, directory) {
 
 const errorOf = (message, code) => Object.assign(new Error(message), { code });
 
-module.exports = { launchCluster, MARK, DIRECTORY_PREFIX };
+module.exports = { launchCluster, MARK, DIRECTORY_PREFIX, NODES_FOLDER };

@@ -20,7 +20,7 @@ export type Reply =
   | ({ type: 'ready' } & Pick<Cluster, 'kubeconfig' | 'server' | 'tls'>)
   | { type: 'failed'; message: string; code: string };
 
-export interface LaunchedCluster extends Cluster {
+export interface LaunchedCluster extends Omit<Cluster, 'fault'> {
   /** The environment for a command whose processes end with the cluster. */
   readonly commandEnv: Record<string, string>;
   /** Resolves when the cluster's process has ended, for whatever reason. */
@@ -35,3 +35,5 @@ export function launchCluster(launcher: string, options: unknown, session?: stri
 export const MARK: string;
 /** The name of a cluster's directory begins with this. */
 export const DIRECTORY_PREFIX: string;
+/** The folder in a cluster's directory that holds the data of real nodes. */
+export const NODES_FOLDER: string;

@@ -10,13 +10,14 @@ import { manifestFilesIn, readTextFile } from '#src/host/user-files.ts';
 import { extractManifestObjects, missingManifestFields } from '#src/lab/controllers/manifests.ts';
 import { SWITCHABLE_CONTROLLERS } from '#src/node/memory-cluster/memory-cluster.ts';
 
-const NAMES = ['apply', 'nodes', 'pods', 'without', 'only', 'log'];
+const NAMES = ['apply', 'nodes', 'pods', 'faults', 'without', 'only', 'log'];
 const NODES = { pretended: { min: 0, max: 100 }, real: { min: 1, max: 9 } };
 
 export interface TestClusterOptions {
   manifests: TestClusterManifest[];
   nodes: number;
   pods: 'pretended' | 'real';
+  faults: boolean;
   /** The names of the controllers that run. */
   controllers: readonly string[];
   log: string | undefined;
@@ -32,7 +33,7 @@ export interface TestClusterManifest {
 export function parseTestClusterOptions(given: unknown): TestClusterOptions {
   if (!isRecord(given))
     throw wrong(`options are ${inspect(given)}; they must be an object such as { apply: ['crds'] }`);
-  const { apply = [], nodes = 1, pods = 'pretended', without, only, log } = given;
+  const { apply = [], nodes = 1, pods = 'pretended', faults = false, without, only, log } = given;
   const unknown = Object.keys(given).find((name) => !NAMES.includes(name));
   if (unknown !== undefined) throw wrong(`${unknown} is not an option; the options are ${NAMES.join(', ')}`);
   if (pods !== 'pretended' && pods !== 'real') throw wrong(`pods is ${inspect(pods)}; it must be pretended or real`);
@@ -43,10 +44,14 @@ export function parseTestClusterOptions(given: unknown): TestClusterOptions {
     throw wrong(
       `${only === undefined ? 'without' : 'only'} needs pretended Pods, since real nodes run all controllers`,
     );
+  if (typeof faults !== 'boolean') throw wrong(`faults is ${inspect(faults)}; it must be true or false`);
+  if (faults && pods !== 'real')
+    throw wrong('faults needs real Pods, since nothing runs in pretended ones; set pods to real');
   return {
     manifests: [apply].flat().flatMap(manifestsOf),
     nodes,
     pods,
+    faults,
     controllers: controllersOf({ without, only }),
     log: log === undefined ? undefined : logFileOf(log),
   };

@@ -27,14 +27,28 @@ const CONFIG = { telemetry: false, times: { nodeGraceMs: 40_000, podEvictionMs: 
  */
 export async function startRealTestClusterNodes(
   data: string,
-  { nodes }: TestClusterOptions,
+  { nodes, faults }: TestClusterOptions,
   signal: AbortSignal,
 ): Promise<StartedTestCluster> {
   const config = `${data}.json`;
   await writePrivateFileAtomically(config, JSON.stringify({ ...CONFIG, nodes }));
   for (let attempt = 1; ; attempt += 1) {
     try {
-      await kontiki(['up', '--detach', '--fresh', '--port', '0', '--config', config, '--data', data], signal);
+      await kontiki(
+        [
+          'up',
+          '--detach',
+          '--fresh',
+          '--port',
+          '0',
+          '--config',
+          config,
+          '--data',
+          data,
+          ...(faults ? ['--faults'] : []),
+        ],
+        signal,
+      );
       break;
     } catch (error) {
       if (attempt === START_ATTEMPTS_MAX || signal.aborted || !PORT_TAKEN.test(errorMessageOf(error))) throw error;

@@ -33,6 +33,7 @@ import { createClusterDiagnoser, privilegedSourcesOf } from '../health/diagnoses
 import { createObserver } from '../health/observers.ts';
 import type { ExplanationSources } from '../health/why/why.ts';
 import { createClusterOverview } from '../health/overview.ts';
+import { createPodFaultRoutes } from '../faults/faults.ts';
 import { imageRoutes } from './image-routes.ts';
 import { clusterRoutes } from './routes.ts';
 import { createLogRoutes } from './log-routes.ts';
@@ -74,6 +75,7 @@ export function createNodeRoutes(
     ...(logs === undefined ? [] : createLogRoutes({ registry, telemetry: logs, clock: options.ports.clock })),
     ...(telemetry === undefined ? [] : createMetricsRoutes({ registry: context.registry, telemetry })),
     ...context.federation.routes,
+    ...createPodFaultRoutes(context, parts.kubelet),
     ...clusterRoutesOf(context, { ...parts, overview, why }),
     ...dashboardOf(context, { members: overview, volumes: parts.volumes, telemetry, gate, live }),
   ];

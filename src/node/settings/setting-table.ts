@@ -7,6 +7,7 @@ import { labelValueErrors, qualifiedNameErrors } from '#src/api/names.ts';
 import { parseImageReference } from '#src/base/image-reference.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
 import {
+  booleanValidator,
   enumValidator,
   integerRangeValidator,
   invalidFieldError,
@@ -254,6 +255,10 @@ export const NODE_SETTING_ROWS = {
     default: {},
     defaultText: 'on',
     doc: '`false`: no telemetry process and no history on this node',
+  },
+  faults: {
+    check: booleanValidator,
+    doc: '`true`: administrators can [inject faults](../fault-experiments.md) into Pods; `kontiki up --faults` sets it',
   },
   times: { check: TIMES_SECTION, default: {} },
 } satisfies SettingRows;

@@ -3,6 +3,7 @@
  * that has it, and restored into a new volume, which this process writes meanwhile. Requests come from the node, and from the
  * processes of other nodes.
  */
+import type { DeviceFaultRequest } from '#src/base/pod-faults.ts';
 import type { SnapshotReadOptions, VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
@@ -38,6 +39,8 @@ export interface VolumeContentRequest {
   requireUnmounted?: { volume: string };
   /** Repairs the volume's file system on the node that writes it, or else on `node`, or else here. */
   repair?: { volume: string; node?: string | undefined };
+  /** Begins or ends an injected fault of volumes that are mounted here. */
+  fault?: DeviceFaultRequest;
   /** Set if another process forwarded the request, which must then be handled locally. */
   isPassedOn?: boolean;
   /** The volume that will be filled from this snapshot. */
@@ -61,6 +64,7 @@ export const createVolumeContentHandler = (process: VolumesProcess, agent: strin
     if (asked.fill !== undefined) return await fill(process, asked.fill.volume, given);
     if (asked.copy !== undefined) return await fillVolumeFromSource(process, asked.copy.volume);
     if (asked.requireUnmounted !== undefined || asked.repair !== undefined) return yield* repair(process, asked);
+    if (asked.fault !== undefined && agent === undefined) return await process.faults.answer(asked.fault);
     throw new Fault('VOLUME_QUESTION', `unknown request: ${Object.keys(asked).join(', ')}`, 'elsewhere');
   };
 

@@ -24,6 +24,7 @@ import { SharedVolumeGrower } from '#src/volumes/shared/growth.ts';
 import type { SharedVolumesHost } from '#src/volumes/shared/ports.ts';
 import { VolumeCallQueue } from './call-queue.ts';
 import { type ReportedVolumeState, type VolumeControlMessage, VolumeControlSocket } from './control.ts';
+import { VolumeDeviceFaults } from './device-faults.ts';
 import type { InheritedVolume } from './handover.ts';
 import { IdleVolumeRepair } from './idle-repair.ts';
 import { routeVolumeLinkEvents } from './link-routing.ts';
@@ -78,6 +79,7 @@ export class VolumesProcess {
   readonly clock: Clock;
   readonly records: VolumeRecordCache;
   readonly mountCalls: VolumeMountCalls;
+  readonly faults: VolumeDeviceFaults;
   readonly #machine: VolumeProcessPorts;
   readonly #folder: string;
   readonly #log: (message: string) => void;
@@ -161,6 +163,7 @@ export class VolumesProcess {
     this.#writers = writers;
     this.#devices = devices;
     this.#staging = new VolumeStaging({ ...services, writers, devices, podPaths, shares });
+    this.faults = new VolumeDeviceFaults({ ...services, writers, devices });
     this.#upkeep = new VolumeUpkeep({ ...services, writers, devices });
     this.mountCalls = new VolumeMountCalls({ ...services, staging: this.#staging, devices, shares });
     this.#growth = new SharedVolumeGrower({

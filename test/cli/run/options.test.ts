@@ -15,6 +15,7 @@ const MISTAKES: [unknown, RegExp][] = [
   [{ crds: [] }, /^crds is not an option; the options are apply,/],
   [{ nodes: '2x' }, /^nodes is '2x'; with pretended Pods it must be a whole number from 0 to 100/],
   [{ pods: 'real', nodes: 0 }, /^nodes is 0; with real Pods it must be a whole number from 1 to 9/],
+  [{ faults: true }, /^faults needs real Pods/],
   [{ pods: 'fake' }, /^pods is 'fake'; it must be pretended or real/],
   [{ without: ['deployments'] }, /^without has 'deployments', which is not a controller; .* deployment,/],
   [{ without: 'job', only: 'job' }, /^only cannot be combined with 'without'/],

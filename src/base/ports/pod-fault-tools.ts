@@ -1,0 +1,38 @@
+/**
+ * The port through which a node injects faults into the processes, links and file systems of its Pods. Only nodes of a
+ * cluster that was started with `--faults` have it. Each change is undone when the node's process exits, however it
+ * exits. Faults: POD_FAULT_REFUSED, with the reason why this machine cannot do it.
+ */
+import type { PodFaultDirection } from '../pod-faults.ts';
+
+export interface AppliedPodFault {
+  /** Undoes the change, and returns how much it has affected. */
+  end(): Promise<number>;
+}
+
+export interface PodLinkName {
+  clusterId: string;
+  podUid: string;
+}
+
+export interface PacketFilter {
+  direction: PodFaultDirection;
+  /** The addresses whose packets are dropped. If absent: all. */
+  only?: readonly string[] | undefined;
+  /** The address ranges whose packets pass. */
+  except?: readonly string[] | undefined;
+}
+
+export interface PodFaultTools {
+  /** Stops all processes of running containers. Its end sends them the signal `then`, and counts them. */
+  freeze(
+    containers: readonly { id: string; pid: number; isIsolated: boolean }[],
+    then: 'CONT' | 'KILL',
+  ): Promise<AppliedPodFault>;
+  /** Drops a Pod's packets, and counts them. */
+  dropPackets(link: PodLinkName, filter: PacketFilter): Promise<AppliedPodFault>;
+  /** Delays the packets to a Pod, and counts them. */
+  delayPackets(link: PodLinkName, byMs: number): Promise<AppliedPodFault>;
+  /** Takes the free space of the file system at `path`, and counts it in bytes. */
+  fillFileSystem(path: string): Promise<AppliedPodFault>;
+}

@@ -1,0 +1,35 @@
+/**
+ * Builds the nftables table that isolates one Pod. Pure.
+ *
+ * The rules name the Pod's link, which keeps its name when a container restarts. They have no exception for established
+ * connections. Their hooks lie after a Service's address has been translated and before a source is masqueraded, so both
+ * ends of a packet are the Pods' own addresses.
+ */
+import type { PacketFilter } from '#src/base/ports/pod-fault-tools.ts';
+
+export function dropRulesTable(table: string, device: string, { direction, only, except = [] }: PacketFilter): string {
+  const rules = (link: 'iifname' | 'oifname', peer: 'saddr' | 'daddr'): string[] => {
+    const matches = (addresses: readonly string[]): string[] =>
+      [...Map.groupBy(new Set(addresses), (address) => (address.includes(':') ? 'ip6' : 'ip'))].map(
+        ([family, some]) => `${family} ${peer} { ${some.join(', ')} } `,
+      );
+    return [
+      ...matches(except).map((match) => `${link} "${device}" ${match}accept`),
+      ...(only === undefined ? [''] : matches(only)).map((match) => `${link} "${device}" ${match}counter drop`),
+    ];
+  };
+  const chain = (hook: string, lines: readonly string[]): string[] => [
+    `chain at_${hook} {`,
+    `type filter hook ${hook} priority -20; policy accept;`,
+    ...lines,
+    '}',
+  ];
+  const sent = rules('iifname', 'daddr');
+  return [
+    `table inet ${table} {`,
+    ...(direction === 'in' ? [] : [...chain('forward', sent), ...chain('input', sent)]),
+    ...(direction === 'out' ? [] : chain('postrouting', rules('oifname', 'saddr'))),
+    '}',
+    '',
+  ].join('\n');
+}

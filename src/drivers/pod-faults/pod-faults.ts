@@ -1,0 +1,76 @@
+/**
+ * Injects faults into Pods with signals, nftables, netem and fallocate.
+ * Read next: undo-shell.ts (how each fault ends), freeze.ts, drop-rules.ts.
+ */
+import { randomBytes } from 'node:crypto';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import type { PodFaultTools, PodLinkName } from '#src/base/ports/pod-fault-tools.ts';
+import { podDeviceName } from '../dataplane/devices.ts';
+import { hasNetworkDevice } from '../dataplane/host-network.ts';
+import { clusterNftTableName } from '../dataplane/service-nftables.ts';
+import { findProgram } from '../system/commands.ts';
+import { dropRulesTable } from './drop-rules.ts';
+import { freezeContainers } from './freeze.ts';
+import { applyUntilUndone } from './undo-shell.ts';
+
+/**
+ * Allocates ever smaller pieces until not even a block is left. The file has no name, so the application does not see
+ * it, and its space returns when the shell exits, or when the file system recovers from a power cut.
+ */
+const FILL = `exec 3>"$2"; rm "$2"; at=0; piece=1099511627776
+while [ $piece -ge 4096 ]; do
+  if "$1" -o $at -l $piece /proc/self/fd/3 2>/dev/null; then at=$((at + piece)); else piece=$((piece / 2)); fi
+done`;
+
+export const POD_FAULT_TOOLS: PodFaultTools = {
+  freeze: freezeContainers,
+
+  async dropPackets(link, filter) {
+    const table = `${clusterNftTableName(link.clusterId)}-fault-${randomName()}`;
+    const rules = dropRulesTable(table, requireDevice(link), filter);
+    const undo = await applyUntilUndone(
+      { apply: 'printf %s "$3" | "$1" -f -', undo: '"$1" list table inet "$2"; "$1" delete table inet "$2"' },
+      [requireProgram('nft'), table, rules],
+    );
+    return { end: async () => sumOf(await undo(), /counter packets (\d+)/g) };
+  },
+
+  async delayPackets(link, byMs) {
+    const scripts = {
+      // With netem's default limit of 1000 packets, a long delay would also drop packets.
+      apply: '"$1" qdisc add dev "$2" root netem delay "$3" limit 100000',
+      undo: '"$1" -s qdisc show dev "$2"; "$1" qdisc del dev "$2" root',
+    };
+    const undo = await applyUntilUndone(scripts, [requireProgram('tc'), requireDevice(link), `${byMs}ms`]).catch(
+      (error: unknown) => {
+        throw refusal(`tc cannot add a delay, which needs the kernel module sch_netem: ${errorMessageOf(error)}`);
+      },
+    );
+    return { end: async () => sumOf(await undo(), /Sent \d+ bytes (\d+) pkt/g) };
+  },
+
+  async fillFileSystem(path) {
+    const undo = await applyUntilUndone({ apply: FILL, undo: 'echo "bytes $at"' }, [
+      requireProgram('fallocate'),
+      `${path}/.kontiki-fault-${randomName()}`,
+    ]);
+    return { end: async () => sumOf(await undo(), /bytes (\d+)/g) };
+  },
+};
+
+const randomName = (): string => randomBytes(4).toString('hex');
+const refusal = (message: string): Fault => new Fault('POD_FAULT_REFUSED', message, 'never');
+const sumOf = (text: string, pattern: RegExp): number =>
+  [...text.matchAll(pattern)].reduce((sum, [, count]) => sum + Number(count), 0);
+
+function requireProgram(name: string): string {
+  const path = findProgram(name);
+  if (path === undefined) throw refusal(`the program ${name} is not installed on the node`);
+  return path;
+}
+
+function requireDevice({ clusterId, podUid }: PodLinkName): string {
+  const device = podDeviceName(clusterId, podUid);
+  if (hasNetworkDevice(device)) return device;
+  throw refusal("it has no link of its own: it uses the host's network, or the node runs without root and Docker");
+}

@@ -1,0 +1,88 @@
+/**
+ * The faults that are in force on this node. Each is a lease: it ends at its time on this node's clock, whatever becomes
+ * of the client or of the node that ordered it.
+ */
+import { errorMessageOf } from '#src/base/fault.ts';
+import type { PodFaultEffect, PodFaultKind } from '#src/base/pod-faults.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import { beginPodFault, type NodeFaultOrder, type PodFaultHost } from './pod-fault.ts';
+import { podFaultRefusal } from './targets.ts';
+
+const LEASES_MAX = 64;
+/** How long the report of a fault that has ended can be fetched. */
+const REPORT_KEPT_MS = 60_000;
+
+/** Two faults that use the same part of a Pod would end each other. */
+const PARTS_USED: Record<PodFaultKind, readonly string[]> = {
+  power: ['processes', 'disk'],
+  kill: ['processes'],
+  pause: ['processes'],
+  isolate: [],
+  delay: ['delay'],
+  'slow-disk': ['disk'],
+  'full-disk': ['disk'],
+  'disk-errors': ['disk'],
+};
+
+interface Lease {
+  endNow(): void;
+  ended: Promise<PodFaultEffect[]>;
+}
+
+export class PodFaultLeases {
+  readonly #host: PodFaultHost;
+  readonly #log: Log;
+  readonly #active = new Set<NodeFaultOrder>();
+  readonly #leases = new Map<string, Lease>();
+
+  constructor(host: PodFaultHost, log: Log) {
+    this.#host = host;
+    this.#log = log;
+  }
+
+  /** Faults: POD_FAULT_REFUSED if the order conflicts with a fault in force. */
+  check({ request, pods }: NodeFaultOrder): void {
+    if (this.#active.size >= LEASES_MAX) throw podFaultRefusal(`a node takes at most ${LEASES_MAX} faults at a time`);
+    for (const other of this.#active) {
+      const pod = pods.find(({ uid }) => other.pods.some((one) => one.uid === uid));
+      if (pod !== undefined && PARTS_USED[request.kind].some((part) => PARTS_USED[other.request.kind].includes(part)))
+        throw podFaultRefusal(`${pod.name} is still under the fault ${other.request.kind}; wait for its end`);
+    }
+  }
+
+  /** Resolves when the fault is in force. Faults: those of `check` and `beginPodFault`. */
+  async begin(order: NodeFaultOrder): Promise<void> {
+    const { id, request, pods } = order;
+    const { clock } = this.#host.ports;
+    this.check(order);
+    this.#active.add(order);
+    const end = await beginPodFault(this.#host, order).catch((error: unknown) => {
+      this.#active.delete(order);
+      throw error;
+    });
+    this.#log.info('injected a fault', {
+      kind: request.kind,
+      pods: pods.map(({ name }) => name).join(' '),
+      forMs: request.forMs,
+    });
+    const due = Promise.withResolvers<void>();
+    const timer = clock.after(request.forMs, due.resolve);
+    const ended = due.promise.then(end).finally(() => {
+      timer.cancel();
+      this.#active.delete(order);
+      clock.after(REPORT_KEPT_MS, () => this.#leases.delete(id));
+    });
+    ended.catch((error: unknown) =>
+      this.#log.warn('failed to end an injected fault', { error: errorMessageOf(error) }),
+    );
+    this.#leases.set(id, { endNow: due.resolve, ended });
+  }
+
+  /** Waits for the end of a fault, or with `isEarly` ends it now. */
+  async ended({ id, isEarly }: { id: string; isEarly: boolean }): Promise<PodFaultEffect[]> {
+    const lease = this.#leases.get(id);
+    if (lease === undefined) throw podFaultRefusal('the node has restarted, which ended the fault');
+    if (isEarly) lease.endNow();
+    return await lease.ended;
+  }
+}

@@ -1,0 +1,207 @@
+/** Applies each kind of fault to the targets on this node, and says afterwards what it did. */
+import { errorMessageOf } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import type {
+  DeviceFault,
+  DeviceFaultCounts,
+  DeviceFaultRequest,
+  PodFaultEffect,
+  PodFaultRequest,
+} from '#src/base/pod-faults.ts';
+import type { AppliedPodFault, PacketFilter, PodFaultTools } from '#src/base/ports/pod-fault-tools.ts';
+import type { Ports } from '#src/base/ports/ports.ts';
+import type { Kubelet } from '#src/kubelet/kubelet.ts';
+import { type FaultTargetPod, podFaultRefusal } from './targets.ts';
+
+/**
+ * How long the processes outlive the cut of their disks. What they write meanwhile is in the device's volatile cache,
+ * and a program that acknowledges before its sync has returned gets the time to do so.
+ */
+const POWER_CUT_MS = 100;
+
+/** The part of a fault that one node carries out. */
+export interface NodeFaultOrder {
+  id: string;
+  request: PodFaultRequest;
+  pods: FaultTargetPod[];
+  filter: PacketFilter;
+}
+
+export interface PodFaultHost {
+  ports: Pick<Ports, 'clock' | 'runtime' | 'volumeProcess'>;
+  tools: PodFaultTools;
+  kubelet: Pick<Kubelet, 'resetBackoff'>;
+  clusterId: string;
+}
+
+export type EndPodFault = () => Promise<PodFaultEffect[]>;
+
+/** Faults: POD_FAULT_REFUSED, VOLUME_*, RUNTIME_*. Whatever has been applied by then is undone. */
+export async function beginPodFault(host: PodFaultHost, order: NodeFaultOrder): Promise<EndPodFault> {
+  const { request, pods, filter } = order;
+  const { tools, clusterId } = host;
+  const onEach = async (apply: (pod: FaultTargetPod) => Promise<AppliedPodFault>, did: (count: number) => string) => {
+    const end = await applyToAll(pods, apply);
+    return async () => (await end()).map((count, at) => effectOn(pods[at]!, count > 0, did(count)));
+  };
+  switch (request.kind) {
+    case 'power':
+      return await cutPower(host, order);
+    case 'kill':
+      return await onEach(await freezerOf(host, pods, 'KILL'), (count) => `killed ${counted(count, 'process')}`);
+    case 'pause':
+      return await onEach(
+        await freezerOf(host, pods, 'CONT'),
+        (count) => `froze and resumed ${counted(count, 'process')}`,
+      );
+    case 'isolate':
+      return await onEach(
+        ({ uid }) => tools.dropPackets({ clusterId, podUid: uid }, filter),
+        (count) => `dropped ${counted(count, 'packet')}`,
+      );
+    case 'delay':
+      return await onEach(
+        ({ uid }) => tools.delayPackets({ clusterId, podUid: uid }, request.byMs),
+        (count) => `delayed ${counted(count, 'packet')} by ${request.byMs} ms`,
+      );
+    case 'full-disk':
+      return await fillClaims(host, pods);
+    case 'slow-disk':
+    case 'disk-errors': {
+      const end = await beginDeviceFault(host, order, request.kind);
+      const verb = request.kind === 'slow-disk' ? 'delayed' : 'failed';
+      return async () =>
+        (await end()).map(({ requests }, at) =>
+          effectOn(pods[at]!, requests > 0, `${verb} ${counted(requests, 'request')} to ${claimsText(pods[at]!)}`),
+        );
+    }
+  }
+}
+
+/**
+ * The order keeps a process from seeing anything that it would not see on a real machine. The disks go first, and answer
+ * no sync from then on. The processes are frozen before their pending requests fail, and killed only when the file
+ * systems are gone, because the kubelet restarts them at once.
+ */
+async function cutPower(host: PodFaultHost, order: NodeFaultOrder): Promise<EndPodFault> {
+  const { pods } = order;
+  const freeze = await freezerOf(host, pods, 'KILL');
+  const endDisks = await beginDeviceFault(host, order, 'power');
+  await pause(host.ports.clock, POWER_CUT_MS);
+  const kill = await applyToAll(pods, freeze).catch(async (error: unknown) => {
+    await endDisks();
+    throw error;
+  });
+  return async () => {
+    const ended = endDisks();
+    await Promise.allSettled([ended]);
+    const killed = await kill();
+    const disks = await ended;
+    return pods.map((pod, at) => {
+      const { keptBlocks, lostBlocks } = disks[at]!;
+      const blocks = `of ${counted(keptBlocks + lostBlocks, 'block')} in flight, ${keptBlocks} reached the disk`;
+      const disk =
+        pod.claims.length === 0 ? 'it has no claim' : `${claimsText(pod)} lost what was not synced (${blocks})`;
+      return effectOn(pod, true, `killed ${counted(killed[at]!, 'process')}; ${disk}`);
+    });
+  };
+}
+
+async function fillClaims(host: PodFaultHost, pods: readonly FaultTargetPod[]): Promise<EndPodFault> {
+  const volumes = volumesOf(pods);
+  const paths = (await askVolumeProcess(host, { paths: volumes })) as string[];
+  if (paths.includes('')) throw podFaultRefusal('a raw block volume has no file system that could be full');
+  const end = await applyToAll(
+    volumes.map((name, at) => ({ name, path: paths[at]! })),
+    ({ path }) => host.tools.fillFileSystem(path),
+  );
+  return async () => {
+    const taken = await end();
+    return pods.map((pod) => {
+      const bytes = pod.claims.reduce((sum, { volume }) => sum + taken[volumes.indexOf(volume)]!, 0);
+      return effectOn(pod, bytes > 0, `took the free ${(bytes / 2 ** 20).toFixed(1)} MiB of ${claimsText(pod)}`);
+    });
+  };
+}
+
+/** Returns the function that ends the fault, and sums its counts for each Pod. */
+async function beginDeviceFault(
+  host: PodFaultHost,
+  { id, request: { forMs, byMs, seed }, pods }: NodeFaultOrder,
+  kind: DeviceFault['kind'],
+): Promise<() => Promise<DeviceFaultCounts[]>> {
+  const volumes = volumesOf(pods);
+  if (volumes.length > 0) await askVolumeProcess(host, { begin: { id, kind, volumes, forMs, byMs, seed } });
+  return async () => {
+    const counts = (volumes.length > 0 ? await askVolumeProcess(host, { end: { id } }) : {}) as Record<
+      string,
+      DeviceFaultCounts
+    >;
+    return pods.map(({ claims }) => {
+      const sum = (name: keyof DeviceFaultCounts): number =>
+        claims.reduce((all, one) => all + counts[one.volume]![name], 0);
+      return { requests: sum('requests'), keptBlocks: sum('keptBlocks'), lostBlocks: sum('lostBlocks') };
+    });
+  };
+}
+
+async function askVolumeProcess({ ports }: PodFaultHost, fault: DeviceFaultRequest): Promise<unknown> {
+  if (ports.volumeProcess === undefined) throw podFaultRefusal('this node has no replicated volumes');
+  // The answer has no content, so its first step is the result.
+  return (await ports.volumeProcess.exchange({ fault }).next()).value;
+}
+
+/** Finds the running containers of all Pods first, so that the Pods are then frozen at nearly the same moment. */
+async function freezerOf(
+  { ports: { runtime }, tools, kubelet }: PodFaultHost,
+  pods: readonly FaultTargetPod[],
+  then: 'CONT' | 'KILL',
+): Promise<(pod: FaultTargetPod) => Promise<AppliedPodFault>> {
+  const isIsolated = (await runtime.info()).containers === 'isolated';
+  const listed = (await runtime.listContainers()).filter(({ podUid }) => pods.some(({ uid }) => uid === podUid));
+  const states = await Promise.all(
+    listed.filter(({ state }) => state === 'running').map(({ id }) => runtime.inspectContainer(id)),
+  );
+  const containersOf = ({ uid }: FaultTargetPod) =>
+    states.flatMap(({ id, pid = 0, podUid, state }) =>
+      podUid === uid && state === 'running' && pid > 1 ? { id, pid, isIsolated } : [],
+    );
+  const idle = pods.find((pod) => containersOf(pod).length === 0);
+  if (idle !== undefined) throw podFaultRefusal(`${idle.name}: no container is running`);
+  return async (pod) => {
+    const frozen = await tools.freeze(containersOf(pod), then);
+    // The exit is not the program's own, so it must not lead to CrashLoopBackOff.
+    if (then === 'KILL') kubelet.resetBackoff(pod.uid);
+    return frozen;
+  };
+}
+
+/** Applies a change to all targets or to none, and returns the function that ends them all. */
+async function applyToAll<Target extends { name: string }>(
+  targets: readonly Target[],
+  apply: (target: Target) => Promise<AppliedPodFault>,
+): Promise<() => Promise<number[]>> {
+  const outcomes = await Promise.allSettled(targets.map(apply));
+  const applied = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value : []));
+  const end = (): Promise<number[]> => Promise.all(applied.map((one) => one.end()));
+  for (const [at, outcome] of outcomes.entries()) {
+    if (outcome.status === 'fulfilled') continue;
+    await end();
+    throw podFaultRefusal(`${targets[at]!.name}: ${errorMessageOf(outcome.reason)}`);
+  }
+  return end;
+}
+
+const volumesOf = (pods: readonly FaultTargetPod[]): string[] => [
+  ...new Set(pods.flatMap(({ claims }) => claims.map(({ volume }) => volume))),
+];
+const claimsText = ({ claims }: FaultTargetPod): string =>
+  `${claims.length === 1 ? 'claim' : 'claims'} ${claims.map(({ name }) => name).join(', ')}`;
+const counted = (count: number, noun: string): string =>
+  `${count} ${noun}${count === 1 ? '' : noun.endsWith('s') ? 'es' : 's'}`;
+const effectOn = ({ name, notReached }: FaultTargetPod, acted: boolean, did: string): PodFaultEffect => ({
+  pod: name,
+  acted,
+  did,
+  notReached,
+});

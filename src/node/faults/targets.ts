@@ -1,0 +1,122 @@
+/** Finds the Pods that a fault is aimed at, with their claims, and the addresses from which it cuts them off. */
+import { isApiError } from '#src/api/api-error.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { NODES, VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS } from '#src/api/resources.ts';
+import { Fault } from '#src/base/fault.ts';
+import { faultTargetNodeOf, type PodFaultKind, type PodFaultRequest, podListOptionsOf } from '#src/base/pod-faults.ts';
+import type { PacketFilter } from '#src/base/ports/pod-fault-tools.ts';
+import type { Client } from '#src/client/client.ts';
+import { replicatedVolumeIdOf } from '../storage/volume-objects.ts';
+
+const DISK_KINDS: readonly PodFaultKind[] = ['power', 'slow-disk', 'full-disk', 'disk-errors'];
+const TARGETS_MAX = 250;
+
+export interface FaultTargetPod {
+  /** `NAMESPACE/NAME`. */
+  name: string;
+  uid: string;
+  node: string;
+  /** For a fault of the disk: the claims that it reaches, and descriptions of the other writable volumes. */
+  claims: { name: string; volume: string }[];
+  notReached: string[];
+}
+
+export const podFaultRefusal = (message: string): Fault => new Fault('POD_FAULT_REFUSED', message, 'never');
+
+/** Faults: POD_FAULT_REFUSED if no running Pod matches, or if the fault could not act on them, and on them alone. */
+export async function findFaultTargets(client: Client, request: PodFaultRequest): Promise<FaultTargetPod[]> {
+  const { kind, target, namespace } = request;
+  const pods = await findRunningPods(client, target, namespace);
+  if (!DISK_KINDS.includes(kind)) return pods.map((pod) => ({ ...identify(pod), claims: [], notReached: [] }));
+  const targets = await Promise.all(pods.map(async (pod) => ({ ...identify(pod), ...(await storageOf(client, pod)) })));
+  const reached = targets.filter(({ claims }) => claims.length > 0);
+  // A Pod without claims can lose power too, but a cut that reaches none of the claims would only seem to test them.
+  if (reached.length === 0 && (kind !== 'power' || pods.some((pod) => claimNamesOf(pod).length > 0))) {
+    const others = [...new Set(targets.flatMap(({ notReached }) => notReached))];
+    const has = others.length === 0 ? 'none' : `only ${others.join(', ')}`;
+    throw podFaultRefusal(
+      `${kind} acts on ReadWriteOnce claims of the class replicated, and ${target} has ${has}; a claim that names no class gets that one, unless 'kontiki volume' says that no node can host it`,
+    );
+  }
+  await requireUnsharedClaims(client, { pods, reached });
+  return kind === 'power' ? targets : reached;
+}
+
+/** The Pods of a node that is isolated still reach each other, and their node. */
+export async function packetFilterOf(client: Client, request: PodFaultRequest): Promise<PacketFilter> {
+  const { target, from, namespace, direction } = request;
+  if (from !== undefined) {
+    const peers = await findRunningPods(client, from, namespace);
+    return { direction, only: peers.flatMap(({ status }) => status?.podIPs?.flatMap(({ ip }) => ip ?? []) ?? []) };
+  }
+  const node = faultTargetNodeOf(target);
+  return { direction, except: node === undefined ? [] : ((await client.get<Node>(NODES, node)).spec?.podCIDRs ?? []) };
+}
+
+async function findRunningPods(client: Client, target: string, namespace: string): Promise<Pod[]> {
+  const isNode = faultTargetNodeOf(target) !== undefined;
+  const options = { ...podListOptionsOf(target), ...(!isNode && { namespace }) };
+  const { items } = await client.list<Pod>(PODS, options).catch((error: unknown) => {
+    throw isApiError(error, 'BadRequest')
+      ? podFaultRefusal(`'${target}' is no label selector: ${error.message}`)
+      : error;
+  });
+  const running = items.filter(isRunning);
+  const place = isNode ? '' : ` in the namespace ${namespace}`;
+  if (running.length === 0)
+    throw podFaultRefusal(`${target} matches no ${items.length === 0 ? '' : 'running '}Pod${place}`);
+  if (running.length > TARGETS_MAX)
+    throw podFaultRefusal(`${target} matches ${running.length} Pods${place}; a fault takes at most ${TARGETS_MAX}`);
+  return running;
+}
+
+const isRunning = ({ status }: Pod): boolean =>
+  [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])].some(
+    ({ state }) => state?.running !== undefined,
+  );
+
+const identify = ({ metadata, spec }: Pod): Pick<FaultTargetPod, 'name' | 'uid' | 'node'> => ({
+  name: `${metadata.namespace}/${metadata.name}`,
+  uid: metadata.uid ?? '',
+  node: spec?.nodeName ?? '',
+});
+
+const claimNamesOf = ({ metadata, spec }: Pod): string[] =>
+  (spec?.volumes ?? []).flatMap(({ name, ephemeral, persistentVolumeClaim }) =>
+    ephemeral === undefined ? (persistentVolumeClaim?.claimName ?? []) : `${metadata.name}-${name}`,
+  );
+
+async function storageOf(client: Client, pod: Pod): Promise<Pick<FaultTargetPod, 'claims' | 'notReached'>> {
+  const namespace = pod.metadata.namespace ?? '';
+  const claims: FaultTargetPod['claims'] = [];
+  const notReached = (pod.spec?.volumes ?? []).flatMap((volume) =>
+    (['emptyDir', 'hostPath', 'nfs', 'csi'] as const).flatMap((type) => (volume[type] ? `${type} ${volume.name}` : [])),
+  );
+  for (const name of new Set(claimNamesOf(pod))) {
+    const { spec } = await client.get<PersistentVolumeClaim>(VOLUME_CLAIMS, name, { namespace });
+    const volume = replicatedVolumeIdOf(await client.get<PersistentVolume>(PERSISTENT_VOLUMES, spec?.volumeName ?? ''));
+    const isShared = spec?.accessModes?.some((mode) => mode.endsWith('Many')) === true;
+    if (volume !== undefined && !isShared) claims.push({ name, volume });
+    else notReached.push(`claim ${name} (${isShared ? 'shared' : `class ${spec?.storageClassName || 'none'}`})`);
+  }
+  return { claims, notReached };
+}
+
+/** A fault of a claim would also hit the other Pods that use it. */
+async function requireUnsharedClaims(
+  client: Client,
+  { pods, reached }: { pods: readonly Pod[]; reached: readonly FaultTargetPod[] },
+): Promise<void> {
+  const uids = new Set(pods.map(({ metadata }) => metadata.uid));
+  const claims = new Set(reached.flatMap((pod) => pod.claims.map(({ name }) => `${pod.name.split('/')[0]}/${name}`)));
+  for (const node of new Set(reached.map((pod) => pod.node)))
+    for (const other of (await client.list<Pod>(PODS, { fieldSelector: `spec.nodeName=${node}` })).items) {
+      const shared = claimNamesOf(other).find((name) => claims.has(`${other.metadata.namespace}/${name}`));
+      if (shared !== undefined && isRunning(other) && !uids.has(other.metadata.uid))
+        throw podFaultRefusal(
+          `the Pod ${other.metadata.name} uses the claim ${shared} too; choose a target with both Pods`,
+        );
+    }
+}

@@ -1,0 +1,129 @@
+/** `kontiki fault` on two real nodes, judged by what the programs in the Pods see. */
+import test from 'ava';
+import { missingHere } from '#src/volumes/process/device.ts';
+import { background, canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, MAIN } from '#test/support/lab.ts';
+import { needs } from '#test/support/needs.ts';
+
+const isPossible = canMakeFullLab() && missingHere() === undefined;
+const withCluster = needs(`${FULL_LAB}, FUSE and loop devices`, isPossible, { serial: true });
+
+/** The server counts on each connection, ten times a second. The client keeps one open, and prints each pause. */
+const SERVER = `require('net').createServer((s) => { s.on('error', () => {}); setInterval(() => s.write('.'), 100); }).listen(80)`;
+const CLIENT = `let last; require('net').connect(80, process.env.DB_SERVICE_HOST).on('data', () => {
+  if (last === undefined) console.log('connected'); else if (Date.now() - last > 2500) console.log('pause');
+  last = Date.now(); })`;
+
+const pod = (name: string, nodeName: string, program: string, claimName?: string): object => ({
+  apiVersion: 'v1',
+  kind: 'Pod',
+  metadata: { name, labels: { app: name } },
+  spec: {
+    nodeSelector: { 'kubernetes.io/hostname': nodeName },
+    terminationGracePeriodSeconds: 1,
+    volumes: [{ name: 'scratch', emptyDir: {} }, ...(claimName ? [{ name: 'data', persistentVolumeClaim: { claimName } }] : [])],
+    containers: [
+      {
+        name: 'main',
+        image: 'none',
+        command: [process.execPath, '-e', program],
+        volumeMounts: claimName ? [{ name: 'data', mountPath: '/data' }] : [],
+      },
+    ],
+  },
+});
+
+let lab: Lab;
+const inDb = (line: string) => lab.kubectl('exec', 'db', '--', 'sh', '-c', `cd $KONTIKI_VOLUME_DATA && ${line}`);
+const countInLog = async (word: string): Promise<number> => (await lab.kubectl('logs', 'web')).stdout.split(word).length - 1;
+const restartsOfDb = (count: number): Promise<boolean> =>
+  eventually(`db runs after ${count} restarts`, 20_000, async () =>
+    new RegExp(`1/1 +Running +${count}\\b`).test((await lab.kubectl('get', 'pod', 'db')).stdout),
+  );
+
+/** Starts a fault, and returns when it is in force. */
+async function begin(...args: string[]): Promise<ReturnType<typeof background>> {
+  const command = background(lab, process.execPath, MAIN, 'fault', ...args, '--data', lab.data);
+  await eventually('the fault begins', 20_000, () => Promise.resolve(command.output().includes('default/db')));
+  return command;
+}
+
+test.before(async () => {
+  if (!isPossible) return;
+  lab = await createLab({ runtime: 'process', nodes: 2, times: { nodeGraceMs: 120_000 } });
+  const { code, stderr } = await lab.up('--faults');
+  if (code !== 0) throw new Error(stderr);
+  const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '50Mi' } } };
+  const items = [
+    { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'data' }, spec: claim },
+    { apiVersion: 'v1', kind: 'Service', metadata: { name: 'db' }, spec: { selector: { app: 'db' }, ports: [{ port: 80 }] } },
+    pod('db', 'n2', SERVER, 'data'),
+  ];
+  await lab.apply(JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
+  await eventually('db answers through its Service', 60_000, async () => {
+    const { stdout: address } = await lab.kubectl('get', 'service', 'db', '-o', 'jsonpath={.spec.clusterIP}');
+    return (await lab.exec('bash', '-c', `timeout 2 head -c1 </dev/tcp/${address}/80`)).stdout === '.';
+  });
+  await lab.apply(JSON.stringify(pod('web', 'n1', CLIENT)));
+  await eventually('web is connected', 30_000, async () => (await countInLog('connected')) > 0);
+});
+
+test.after.always(async () => await (lab as Lab | undefined)?.close());
+
+withCluster('isolate stops an open connection through a Service, and ends although its command is killed', async (t) => {
+  const pauses = await countInLog('pause');
+  const command = await begin('isolate', 'app=db', '--from', 'pod/web', '--direction', 'out', '--for', '3s');
+  await command.end('SIGKILL');
+  await eventually('the connection goes on', 20_000, async () => (await countInLog('pause')) > pauses);
+  t.notRegex((await lab.exec('nft', 'list', 'tables')).stdout, /fault/);
+  t.regex((await lab.kontiki('fault', 'isolate', 'node/n1', '--for', '2s')).stdout, /^default\/web: dropped [1-9]\d* packets?$/m);
+  t.like(await lab.kontiki('fault', 'isolate', 'pod/db', '--from', 'pod/db', '--for', '500ms'), {
+    code: 3,
+    stdout: 'isolate for 0.5 s: default/db\ndefault/db: dropped 0 packets\n',
+  });
+});
+
+withCluster('pause freezes a Pod and resumes it', async (t) => {
+  const pauses = await countInLog('pause');
+  t.regex((await lab.kontiki('fault', 'pause', 'pod/db', '--for', '3s')).stdout, /froze and resumed 1 process$/m);
+  await eventually('the connection goes on', 20_000, async () => (await countInLog('pause')) > pauses);
+});
+
+withCluster('kill keeps unsynced writes, power only synced ones, and neither leads to a back-off', async (t) => {
+  const write = (name: string) => inDb(`echo kept >synced; sync synced .; echo ${name} >${name}`);
+  await write('cached');
+  t.regex((await lab.kontiki('fault', 'kill', 'pod/db')).stdout, /killed 1 process$/m);
+  await restartsOfDb(1);
+  t.is((await inDb('cat cached')).stdout, 'cached\n');
+  await write('lost');
+  const { stdout } = await lab.kontiki('fault', 'power', 'pod/db');
+  t.regex(stdout, /claim data lost what was not synced.*\n.*not reached: emptyDir scratch$/m);
+  await restartsOfDb(2);
+  t.is((await inDb('cat synced lost')).stdout, 'kept\n');
+  t.notRegex((await lab.kubectl('get', 'events', '--field-selector', 'involvedObject.name=db')).stdout, /BackOff/);
+});
+
+withCluster('the faults of a disk act while they last, and the claim works afterwards', async (t) => {
+  const write = 'dd if=/dev/zero of=file bs=64k count=1 conv=fsync';
+  const cases = [
+    [['full-disk'], /No space left/, /took the free \d\d\.\d MiB/],
+    [['slow-disk', '--by', '1s'], /copied, [1-9][\d.]* s/, /delayed [1-9]\d* requests?/],
+    [['disk-errors'], /Input\/output error|Read-only/, /failed [1-9]\d* requests?/],
+  ] as const;
+  for (const [[kind, ...flags], seen, reported] of cases) {
+    await inDb('rm -f file; sync -f .');
+    const command = await begin(kind, 'pod/db', '--for', '6s', ...flags);
+    t.regex((await inDb(write)).stderr, seen);
+    t.is(await command.exited, 0);
+    t.regex(command.output(), reported);
+    await eventually('the claim takes writes', 30_000, async () => (await inDb(write)).code === 0);
+  }
+  t.is((await inDb('cat synced')).stdout, 'kept\n');
+});
+
+withCluster('a fault that cannot act is refused with the reason', async (t) => {
+  t.regex((await lab.kontiki('fault', 'kill', 'app=none')).stderr, /app=none matches no Pod in the namespace default/);
+  t.regex((await lab.kontiki('fault', 'full-disk', 'pod/web')).stderr, /pod\/web has only emptyDir scratch/);
+  const hasNetem = (await lab.exec('unshare', '--net', 'tc', 'qdisc', 'add', 'dev', 'lo', 'root', 'netem')).code === 0;
+  const { stdout, stderr } = await lab.kontiki('fault', 'delay', 'pod/db', '--for', '1s');
+  t.regex(stdout + stderr, hasNetem ? /delayed \d+ packets? by 100 ms/ : /needs the kernel module sch_netem/);
+});
