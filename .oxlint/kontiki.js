@@ -351,6 +351,8 @@ const STAYS_INSIDE = [
   'drivers/volume-process.ts',
   'cli/local/preflight.ts',
   'cli/container/tunnel.ts',
+  'cli/lab/application/client-shell.ts',
+  'cli/run/inject-fault.cjs',
   'network/ingress/process/localhost-relay.ts',
   // Programs that run in Pods.
   'cli/check/probe.js',

@@ -48,8 +48,13 @@ export function renderExperimentReport(
     `<p>Kontiki ${escapeMarkup(version)}; seeds ${first} to ${first + count - 1}; ${outcomes.length} runs, ${virtualS.toFixed(0)} s of virtual time in ${(tookMs / 1000).toFixed(1)} s.</p>`,
     `<details><summary>The experiment</summary><pre>${escapeMarkup(source)}</pre></details>`,
   ];
+  return renderReportPage(experiment.name, sections);
+}
+
+/** Puts sections of HTML into a page with the reports' style. Empty sections are left out. */
+export function renderReportPage(title: string, sections: readonly string[]): string {
   return `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escapeMarkup(experiment.name)}</title>
+<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escapeMarkup(title)}</title>
 <style>${STYLE}</style></head><body><main>
 ${sections.filter((one) => one !== '').join('\n')}
 </main></body></html>

@@ -20,7 +20,10 @@ const pod = (name: string, nodeName: string, program: string, claimName?: string
   spec: {
     nodeSelector: { 'kubernetes.io/hostname': nodeName },
     terminationGracePeriodSeconds: 1,
-    volumes: [{ name: 'scratch', emptyDir: {} }, ...(claimName ? [{ name: 'data', persistentVolumeClaim: { claimName } }] : [])],
+    volumes: [
+      { name: 'scratch', emptyDir: {} },
+      ...(claimName ? [{ name: 'data', persistentVolumeClaim: { claimName } }] : []),
+    ],
     containers: [
       {
         name: 'main',
@@ -34,7 +37,8 @@ const pod = (name: string, nodeName: string, program: string, claimName?: string
 
 let lab: Lab;
 const inDb = (line: string) => lab.kubectl('exec', 'db', '--', 'sh', '-c', `cd $KONTIKI_VOLUME_DATA && ${line}`);
-const countInLog = async (word: string): Promise<number> => (await lab.kubectl('logs', 'web')).stdout.split(word).length - 1;
+const countInLog = async (word: string): Promise<number> =>
+  (await lab.kubectl('logs', 'web')).stdout.split(word).length - 1;
 const restartsOfDb = (count: number): Promise<boolean> =>
   eventually(`db runs after ${count} restarts`, 20_000, async () =>
     new RegExp(`1/1 +Running +${count}\\b`).test((await lab.kubectl('get', 'pod', 'db')).stdout),
@@ -55,7 +59,12 @@ test.before(async () => {
   const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '50Mi' } } };
   const items = [
     { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'data' }, spec: claim },
-    { apiVersion: 'v1', kind: 'Service', metadata: { name: 'db' }, spec: { selector: { app: 'db' }, ports: [{ port: 80 }] } },
+    {
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: { name: 'db' },
+      spec: { selector: { app: 'db' }, ports: [{ port: 80 }] },
+    },
     pod('db', 'n2', SERVER, 'data'),
   ];
   await lab.apply(JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
@@ -69,18 +78,24 @@ test.before(async () => {
 
 test.after.always(async () => await (lab as Lab | undefined)?.close());
 
-withCluster('isolate stops an open connection through a Service, and ends although its command is killed', async (t) => {
-  const pauses = await countInLog('pause');
-  const command = await begin('isolate', 'app=db', '--from', 'pod/web', '--direction', 'out', '--for', '3s');
-  await command.end('SIGKILL');
-  await eventually('the connection goes on', 20_000, async () => (await countInLog('pause')) > pauses);
-  t.notRegex((await lab.exec('nft', 'list', 'tables')).stdout, /fault/);
-  t.regex((await lab.kontiki('fault', 'isolate', 'node/n1', '--for', '2s')).stdout, /^default\/web: dropped [1-9]\d* packets?$/m);
-  t.like(await lab.kontiki('fault', 'isolate', 'pod/db', '--from', 'pod/db', '--for', '500ms'), {
-    code: 3,
-    stdout: 'isolate for 0.5 s: default/db\ndefault/db: dropped 0 packets\n',
-  });
-});
+withCluster(
+  'isolate stops an open connection through a Service, and ends although its command is killed',
+  async (t) => {
+    const pauses = await countInLog('pause');
+    const command = await begin('isolate', 'app=db', '--from', 'pod/web', '--direction', 'out', '--for', '3s');
+    await command.end('SIGKILL');
+    await eventually('the connection goes on', 20_000, async () => (await countInLog('pause')) > pauses);
+    t.notRegex((await lab.exec('nft', 'list', 'tables')).stdout, /fault/);
+    t.regex(
+      (await lab.kontiki('fault', 'isolate', 'node/n1', '--for', '2s')).stdout,
+      /^default\/web: dropped [1-9]\d* packets?$/m,
+    );
+    t.like(await lab.kontiki('fault', 'isolate', 'pod/db', '--from', 'pod/db', '--for', '500ms'), {
+      code: 3,
+      stdout: 'isolate for 0.5 s: default/db\ndefault/db: dropped 0 packets\n',
+    });
+  },
+);
 
 withCluster('pause freezes a Pod and resumes it', async (t) => {
   const pauses = await countInLog('pause');

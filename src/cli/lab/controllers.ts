@@ -29,6 +29,8 @@ import {
   type ControllerOutcome,
   decideControllerOutcome,
   inconclusiveReasonsOf,
+  OUTCOME_EXIT_CODES,
+  OUTCOME_MARKS,
   worstControllerOutcome,
 } from '#src/lab/controllers/verdict.ts';
 import { createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
@@ -47,9 +49,6 @@ const OTHER_FLAGS = ['precision', 'csv', 'samples', 'figures', 'html'];
 /** The interval between progress lines when the output is not a terminal. */
 const LINE_MS = 10_000;
 const DEFAULT_LANES_MAX = 8;
-/** The exit code for each outcome. Code 2 is reserved for command-line errors. */
-const EXIT_CODES: Record<ControllerOutcome, number> = { passed: 0, failed: 1, 'not-judged': 3 };
-const MARKS: Record<ControllerOutcome, string> = { passed: '✔', failed: '✘', 'not-judged': '?' };
 
 /**
  * Runs a controller experiment, or replays a failure that such an experiment has saved. Returns exit code 1 if a
@@ -63,7 +62,9 @@ export async function controllerExperimentCommand(
   for (const name of OTHER_FLAGS.filter((one) => flags.values[one] !== undefined))
     throw new UsageError(`--${name} is not for experiments on a controller; leave it out`);
   const finding = readLabFindingFile(path);
-  return EXIT_CODES[await (finding === undefined ? playAll(path, flags, signal) : replay(finding, flags, signal))];
+  return OUTCOME_EXIT_CODES[
+    await (finding === undefined ? playAll(path, flags, signal) : replay(finding, flags, signal))
+  ];
 }
 
 /** Reads a controller experiment from its file. Faults: UsageError, LAB_FILE. */
@@ -192,7 +193,7 @@ function verdictLines(
     ...formatMeasuredTiming(verdicts),
     ...formatIgnoredDifferences(verdicts),
     ...formatInconclusiveReasons(verdicts, unjudgedMax),
-    `${MARKS[worst]} ${title}: ${summarizeControllerVerdict(variant, verdicts[outcomes.indexOf(worst)]!, unjudgedMax)}\n`,
+    `${OUTCOME_MARKS[worst]} ${title}: ${summarizeControllerVerdict(variant, verdicts[outcomes.indexOf(worst)]!, unjudgedMax)}\n`,
   ];
 }
 

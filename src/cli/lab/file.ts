@@ -6,6 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { dirname, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isMap, isScalar, parseAllDocuments } from 'yaml';
+import { isApplicationExperiment } from '#src/lab/application/experiment.ts';
 import { isControllerExperiment } from '#src/lab/controllers/read.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
@@ -68,6 +69,8 @@ export function experimentPath(given: string): string {
 export function parseExperimentText(path: string, text: string, onFile?: (path: string) => void): Experiment {
   if (isControllerExperiment(text))
     throw new UsageError(`${path} is an experiment on a controller; only 'lab run' plays it`);
+  if (isApplicationExperiment(text))
+    throw new UsageError(`${path} is an experiment on an application; only 'lab run' plays it`);
   const locate = (module: string): string | undefined => {
     const there = resolveExperimentFile(path, module);
     if (there !== undefined) onFile?.(there);

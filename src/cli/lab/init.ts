@@ -1,4 +1,4 @@
-/** `kontiki lab init`: writes a starter experiment, on a Raft rule or on an operator. */
+/** `kontiki lab init`: writes a starter experiment, on a Raft rule, an operator or an application. */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { prepareOutputFile } from '#src/host/output-file.ts';
@@ -6,32 +6,42 @@ import { STARTER_RAFT_RULES_MODULE, starterExperimentText } from '#src/lab/start
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { quoteShellWord, readFlags, UsageError } from '../usage.ts';
 
-const OPERATOR = new URL('../../../cluster-config/experiments/first-operator/', import.meta.url);
-const OPERATOR_FILES = ['operator.mjs', 'crd.yaml', 'database.yaml'];
+const EXPERIMENTS = new URL('../../../cluster-config/experiments/', import.meta.url);
+/** The examples that are copied, by their flags. */
+const EXAMPLES = {
+  operator: { folder: 'first-operator/', files: ['operator.mjs', 'crd.yaml', 'database.yaml'] },
+  application: { folder: 'applications/redis/', files: ['redis.yaml'] },
+};
+type ExampleKind = keyof typeof EXAMPLES;
 
 export const LAB_INIT_FLAGS = {
   operator: {
     type: 'boolean',
     meaning: 'write a small operator and an experiment on it, by default into my-operator/',
   },
+  application: {
+    type: 'boolean',
+    meaning: 'write an experiment that cuts the power of a Redis, by default into my-application/',
+  },
 } as const;
 
 export async function labInitCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, LAB_INIT_FLAGS, 'optional');
-  const isOperator = flags.values['operator'] === true;
-  const [path = isOperator ? 'my-operator/experiment.yaml' : 'experiment.yaml'] = flags.positionals;
+  const [kind, second] = (['operator', 'application'] as const).filter((name) => flags.values[name] === true);
+  if (second !== undefined) throw new UsageError(`--${kind} and --${second} are both given; leave one of them out`);
+  const [path = kind ? `my-${kind}/experiment.yaml` : 'experiment.yaml'] = flags.positionals;
   if (!/\.ya?ml$/.test(path)) throw new UsageError(`'${path}' must end with .yaml`);
-  const files = isOperator ? operatorFiles(path) : ruleFiles(path);
-  const other = isOperator ? '--operator other/experiment.yaml' : 'other.yaml';
+  const files = kind ? exampleFiles(kind, path) : ruleFiles(path);
+  const other = kind ? `--${kind} other/experiment.yaml` : 'other.yaml';
   for (const file of files.keys())
     if (existsSync(file)) throw new UsageError(`${file} already exists; name another file, as in lab init ${other}`);
-  if (isOperator) mkdirSync(dirname(path), { recursive: true });
+  if (kind) mkdirSync(dirname(path), { recursive: true });
   // Check that every file is writable before writing the first one.
   const outputs = await Promise.all(
     [...files].map(async ([file, text]) => ({ output: await prepareOutputFile(file), text })),
   );
   for (const { output, text } of outputs) await output.write(text);
-  const next = isOperator ? `run ${quoteShellWord(path)}` : `compare ${quoteShellWord(path)} --html report.html`;
+  const next = kind ? `run ${quoteShellWord(path)}` : `compare ${quoteShellWord(path)} --html report.html`;
   console.log(
     `${new Intl.ListFormat('en-GB').format(files.keys())} are written; now: ${KONTIKI_INVOCATION} lab ${next}`,
   );
@@ -46,12 +56,13 @@ function ruleFiles(path: string): Map<string, string> {
   ]);
 }
 
-function operatorFiles(path: string): Map<string, string> {
-  if (OPERATOR_FILES.includes(basename(path)))
-    throw new UsageError(`'${path}' is the name of one of the operator's manifests; name the experiment differently`);
-  const read = (name: string): string => readFileSync(new URL(name, OPERATOR), 'utf8');
+function exampleFiles(kind: ExampleKind, path: string): Map<string, string> {
+  const { folder, files } = EXAMPLES[kind];
+  if (files.includes(basename(path)))
+    throw new UsageError(`'${path}' is the name of one of the ${kind}'s manifests; name the experiment differently`);
+  const read = (name: string): string => readFileSync(new URL(folder + name, EXPERIMENTS), 'utf8');
   return new Map([
     [path, read('experiment.yaml')],
-    ...OPERATOR_FILES.map((name) => [join(dirname(path), name), read(name)] as const),
+    ...files.map((name) => [join(dirname(path), name), read(name)] as const),
   ]);
 }

@@ -6,6 +6,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
+import { isApplicationExperiment } from '#src/lab/application/experiment.ts';
 import { ExperimentCampaign, worldAndVariantOf } from '#src/lab/campaign.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { mergeExperimentResults } from '#src/lab/merge.ts';
@@ -42,7 +43,7 @@ import {
   recordExperimentProvenance,
 } from './archive.ts';
 import { LAB_COURSE_FLAGS, labCourseCommand } from './course.ts';
-import { experimentPath, isControllerExperimentFile, loadExperimentFile } from './file.ts';
+import { experimentPath, isControllerExperimentFile, loadExperimentFile, readExperimentFileText } from './file.ts';
 import { prepareFigureOutput, writeFigures } from './figures.ts';
 import { prepareHistoryFolder } from './history.ts';
 import { runExperimentLocally } from './local.ts';
@@ -103,7 +104,7 @@ const RUN_FLAGS = {
 } as const;
 
 const CONTROLLER_FLAGS = {
-  variant: { type: 'string', value: 'NAME', meaning: 'with a controller: play only this variant' },
+  variant: { type: 'string', value: 'NAME', meaning: 'with a controller or an application: play only this variant' },
   findings: {
     type: 'string',
     value: 'DIR',
@@ -115,7 +116,16 @@ const CONTROLLER_FLAGS = {
     value: 'MINUTES',
     meaning: 'with a controller: play the most promising places first, and begin none after this time',
   },
-  junit: { type: 'string', value: 'FILE', meaning: 'with a controller: write a JUnit report (- for stdout)' },
+  junit: {
+    type: 'string',
+    value: 'FILE',
+    meaning: 'with a controller or an application: write a JUnit report (- for stdout)',
+  },
+  times: {
+    type: 'string',
+    value: 'COUNT',
+    meaning: 'with an application: inject each fault this often, instead of the file’s times',
+  },
 } as const;
 
 export const LAB_USAGE_FORMS: readonly CommandUsageForm[] = [
@@ -124,7 +134,7 @@ export const LAB_USAGE_FORMS: readonly CommandUsageForm[] = [
     flags: { ...RUN_FLAGS, ...CONTROLLER_FLAGS },
     notes: [
       'FILE: an experiment, or a finding of an experiment on a controller, which is replayed',
-      'exit code with a controller: 0 passed, 1 failed, 3 not judged',
+      'exit code with a controller or an application: 0 passed, 1 failed, 3 not judged',
     ],
   },
   {
@@ -210,7 +220,13 @@ async function resultsFrom(path: string): Promise<ExperimentResults> {
 async function runCommand(args: string[], { compares }: { compares: boolean }): Promise<number> {
   const flags = readFlags(args, compares ? RUN_FLAGS : { ...RUN_FLAGS, ...CONTROLLER_FLAGS }, 1);
   const path = experimentPath(flags.positionals[0] ?? '');
-  if (!compares && isControllerExperimentFile(path)) return runOnController(path, flags);
+  // Both are imported on demand: experiments on controllers load the API server and all controllers.
+  if (!compares && isApplicationExperiment(readExperimentFileText(path)))
+    return runToVerdict((await import('./application/command.ts')).applicationExperimentCommand, { path, flags });
+  if (flags.values['times'] !== undefined)
+    throw new UsageError(`--times is for experiments on an application, and ${path} has no field 'application'`);
+  if (!compares && isControllerExperimentFile(path))
+    return runToVerdict((await import('./controllers.ts')).controllerExperimentCommand, { path, flags });
   for (const name of ['variant', 'minutes', 'junit'].filter((one) => flags.values[one] !== undefined))
     throw new UsageError(`--${name} is for experiments on a controller, and ${path} has no field 'controller'`);
   const experiment = withSeeds(await loadExperimentFile(path), flags);
@@ -230,14 +246,15 @@ async function runCommand(args: string[], { compares }: { compares: boolean }): 
   return isWritten && meetsExpectations(results) ? 0 : 1;
 }
 
-async function runOnController(path: string, flags: ParsedFlags): Promise<number> {
-  // Imported on demand: it loads the API server and all controllers.
-  const { controllerExperimentCommand } = await import('./controllers.ts');
+async function runToVerdict(
+  command: (path: string, flags: ParsedFlags, signal: AbortSignal) => Promise<number>,
+  { path, flags }: { path: string; flags: ParsedFlags },
+): Promise<number> {
   const end = new EarlyEnd();
   const stop = new AbortController();
   end.onEnd = () => stop.abort();
   end.isPatient = true;
-  const code = await controllerExperimentCommand(path, flags, stop.signal);
+  const code = await command(path, flags, stop.signal);
   end.forget();
   if (end.signal !== undefined) process.exit(SIGNALLED + end.signal);
   return code;

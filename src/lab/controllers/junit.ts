@@ -19,15 +19,21 @@ export interface JunitSuite {
   tookMs: number;
 }
 
-interface Case {
+export interface JunitCase {
   name: string;
   /** Why the test case did not pass; absent if it passed. */
   result?: { tag: 'failure' | 'error' | 'skipped'; message: string; lines?: readonly string[] };
 }
 
 export function formatJunitReport(suites: readonly JunitSuite[], unjudgedMax: number): string {
+  return formatJunitSuites(
+    suites.map((suite) => ({ ...suite, cases: [...placeCases(suite), verdictCase(suite, unjudgedMax)] })),
+  );
+}
+
+export function formatJunitSuites(suites: readonly { title: string; tookMs: number; cases: JunitCase[] }[]): string {
   const lines = suites.flatMap((suite) => {
-    const cases = [...placeCases(suite), verdictCase(suite, unjudgedMax)];
+    const { cases } = suite;
     const count = (tag: string): number => cases.filter(({ result }) => result?.tag === tag).length;
     const counts = `tests="${cases.length}" failures="${count('failure')}" errors="${count('error')}" skipped="${count('skipped')}"`;
     return [
@@ -39,13 +45,13 @@ export function formatJunitReport(suites: readonly JunitSuite[], unjudgedMax: nu
   return ['<?xml version="1.0" encoding="UTF-8"?>', '<testsuites>', ...lines, '</testsuites>', ''].join('\n');
 }
 
-function placeCases({ variant, verdict }: JunitSuite): Case[] {
+function placeCases({ variant, verdict }: JunitSuite): JunitCase[] {
   const nameOf = (fault: PlannedControllerFault): string => `${fault.kind}: ${describeControllerFault(fault)}`;
-  const skipped = (fault: PlannedControllerFault, message: string): Case => ({
+  const skipped = (fault: PlannedControllerFault, message: string): JunitCase => ({
     name: nameOf(fault),
     result: { tag: 'skipped', message },
   });
-  const played = verdict.played.map((fault): Case => {
+  const played = verdict.played.map((fault): JunitCase => {
     const isOwn = (finding: ControllerFinding): boolean => finding.fault === fault;
     if (verdict.unconfirmed.some(isOwn)) return skipped(fault, 'a difference showed in only one of three runs');
     const finding = verdict.findings.find(isOwn);
@@ -64,7 +70,7 @@ function placeCases({ variant, verdict }: JunitSuite): Case[] {
  * Builds the test case for the verdict. An inconclusive experiment is reported as an error, because report viewers show
  * skipped cases as harmless.
  */
-function verdictCase({ variant, verdict }: JunitSuite, unjudgedMax: number): Case {
+function verdictCase({ variant, verdict }: JunitSuite, unjudgedMax: number): JunitCase {
   const outcome = decideControllerOutcome(variant, verdict, unjudgedMax);
   if (outcome === 'passed') return { name: 'verdict' };
   const withoutFault = verdict.findings.filter(({ fault }) => fault === undefined);
@@ -76,7 +82,7 @@ function verdictCase({ variant, verdict }: JunitSuite, unjudgedMax: number): Cas
   return { name: 'verdict', result: { tag: outcome === 'failed' ? 'failure' : 'error', message, lines } };
 }
 
-function caseElement({ name, result }: Case, suite: string): string {
+function caseElement({ name, result }: JunitCase, suite: string): string {
   const start = `<testcase classname="${escaped(suite)}" name="${escaped(name)}"`;
   if (result === undefined) return `${start}/>`;
   const { tag, message, lines = [] } = result;

@@ -50,6 +50,9 @@ export type InconclusiveReason =
   | 'not-played';
 
 export type ControllerOutcome = 'passed' | 'failed' | 'not-judged';
+/** The exit code for each outcome. Code 2 is reserved for command-line errors. */
+export const OUTCOME_EXIT_CODES: Record<ControllerOutcome, number> = { passed: 0, failed: 1, 'not-judged': 3 };
+export const OUTCOME_MARKS: Record<ControllerOutcome, string> = { passed: '✔', failed: '✘', 'not-judged': '?' };
 
 /**
  * Lists the reasons why a verdict is inconclusive. Up to `unjudgedMax` injection points may be unreached or

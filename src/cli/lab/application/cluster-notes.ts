@@ -1,0 +1,100 @@
+/** Collects what the cluster does to an application for its timeline: restarts, warnings, and log lines. */
+import { text } from 'node:stream/consumers';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import type { ClusterNote } from '#src/lab/application/testbed.ts';
+import { type LabApiConnection, readWatchLines } from '../real-controller/api-connection.ts';
+
+const NOTES_MAX = 10_000;
+const LOGGED_CONTAINERS_MAX = 12;
+const LOG_LINES = 20;
+const LINE_CHARACTERS_MAX = 300;
+
+interface WarningEvent {
+  involvedObject: { name?: string };
+  reason?: string;
+  message?: string;
+}
+
+export class ClusterNotes {
+  readonly #api: LabApiConnection;
+  readonly #notes: ClusterNote[] = [];
+  readonly #restarts = new Map<string, number>();
+
+  constructor(api: LabApiConnection, signal: AbortSignal) {
+    this.#api = api;
+    void this.#watch<Pod>('/api/v1/pods?watch=true', signal, (pod) => this.#notePod(pod));
+    void this.#watch<WarningEvent>('/api/v1/events?watch=true&fieldSelector=type%3DWarning', signal, (event) =>
+      this.#note('Events', `${event.involvedObject.name}: ${event.reason}: ${event.message}`),
+    );
+  }
+
+  /** With `logsSinceMs`, adds the last lines of each container's current and previous attempt. */
+  async list(logsSinceMs?: number): Promise<ClusterNote[]> {
+    if (logsSinceMs === undefined) return [...this.#notes];
+    const logs = await this.#readLogs().catch((error: unknown): ClusterNote[] => [
+      { atMs: Date.now(), lane: 'logs', label: `the logs cannot be read: ${errorMessageOf(error)}` },
+    ]);
+    return [...this.#notes, ...logs.filter(({ atMs }) => atMs >= logsSinceMs)];
+  }
+
+  #note(lane: ClusterNote['lane'], label: string): void {
+    if (this.#notes.length > NOTES_MAX) return;
+    const isLast = this.#notes.length === NOTES_MAX;
+    const shown = isLast ? `more than ${NOTES_MAX} restarts and Events; the rest are not listed` : label;
+    this.#notes.push({ atMs: Date.now(), lane, label: shown.slice(0, LINE_CHARACTERS_MAX) });
+  }
+
+  #notePod({ metadata, status }: Pod): void {
+    for (const { name, restartCount = 0, lastState } of status?.containerStatuses ?? []) {
+      const key = `${metadata.uid}/${name}`;
+      if (restartCount > (this.#restarts.get(key) ?? 0))
+        this.#note(
+          'restarts',
+          `${metadata.name}: ${name} restarts after exit code ${lastState?.terminated?.exitCode ?? 'unknown'}`,
+        );
+      this.#restarts.set(key, restartCount);
+    }
+  }
+
+  async #watch<T>(path: string, signal: AbortSignal, take: (object: T) => void): Promise<void> {
+    try {
+      const answer = await this.#api.open({ method: 'GET', path: `${path}&timeoutSeconds=86400`, signal });
+      for await (const line of readWatchLines(answer)) {
+        const { type, object } = JSON.parse(line) as { type: string; object: T };
+        if (type === 'ADDED' || type === 'MODIFIED') take(object);
+      }
+      throw new Error('the watch has ended');
+    } catch (error) {
+      if (!signal.aborted) this.#note('Events', `later restarts or Events are missing: ${errorMessageOf(error)}`);
+    }
+  }
+
+  async #readLogs(): Promise<ClusterNote[]> {
+    const { items } = await this.#api.require<{ items: Pod[] }>('GET', '/api/v1/pods');
+    const containers = items
+      .flatMap(({ metadata, status }) =>
+        [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])].map((one) => ({
+          metadata,
+          ...one,
+        })),
+      )
+      .sort((a, b) => (b.restartCount ?? 0) - (a.restartCount ?? 0))
+      .slice(0, LOGGED_CONTAINERS_MAX);
+    const notes: ClusterNote[] = [];
+    for (const { metadata, name } of containers)
+      for (const previous of [true, false]) {
+        const query = `container=${name}&previous=${previous}&timestamps=true&tailLines=${LOG_LINES}`;
+        const path = `/api/v1/namespaces/${metadata.namespace}/pods/${metadata.name}/log?${query}`;
+        const answer = await this.#api.open({ method: 'GET', path, signal: AbortSignal.timeout(10_000) });
+        // A container that has not restarted has no previous log, and the refusal has no line of this form.
+        for (const [, time = '', line = ''] of (await text(answer)).matchAll(/^(\d{4}-\S+) (.*)$/gm))
+          notes.push({
+            atMs: Date.parse(time),
+            lane: 'logs',
+            label: `${metadata.name} | ${line.slice(0, LINE_CHARACTERS_MAX)}`,
+          });
+      }
+    return notes;
+  }
+}

@@ -1,0 +1,43 @@
+/** Writes the results of an application experiment as one HTML page, with a timeline for each run. Pure. */
+import { escapeMarkup, renderSvg } from '../drawing.ts';
+import { renderReportPage } from '../report.ts';
+import { drawTimeline, listTimeline } from '../timeline.ts';
+import type { ApplicationExperiment } from './experiment.ts';
+import {
+  type ApplicationResult,
+  applicationTimelineOf,
+  formatCaveats,
+  formatTimelineLines,
+  SEED_NOTE,
+} from './text.ts';
+
+/** `again` is the command that repeats the experiment; `source` is the text of its file. */
+export function renderApplicationReport(
+  { name, question }: ApplicationExperiment,
+  results: readonly ApplicationResult[],
+  { again, source }: { again: string; source: string },
+): string {
+  return renderReportPage(name, [
+    `<h1>${escapeMarkup(name)}</h1>`,
+    question === '' ? '' : `<p class="question">${escapeMarkup(question)}</p>`,
+    ...results.flatMap(sectionsOf),
+    `<h2>Again</h2><pre>${escapeMarkup(again)}</pre><p>${SEED_NOTE}</p>`,
+    `<details><summary>The experiment</summary><pre>${escapeMarkup(source)}</pre></details>`,
+  ]);
+}
+
+function sectionsOf({ title, run, verdict: { outcome, reasons } }: ApplicationResult): string[] {
+  const timeline = applicationTimelineOf(run);
+  const effects = run.faults.flatMap(({ toMs, effects }) =>
+    effects.map(({ pod, did }) => ({ atMs: toMs, text: `${pod}: ${did}` })),
+  );
+  const lines = formatTimelineLines([...listTimeline(timeline), ...effects].sort((a, b) => a.atMs - b.atMs));
+  const isGood = outcome === 'passed';
+  return [
+    `<h2>${escapeMarkup(title)}: ${outcome.replace('-', ' ')}</h2>`,
+    ...reasons.map((reason) => `<p class="${isGood ? 'good' : 'bad'}">${escapeMarkup(reason)}</p>`),
+    ...formatCaveats(run).map((caveat) => `<p>${escapeMarkup(caveat)}</p>`),
+    renderSvg(drawTimeline({ ...timeline, marks: timeline.marks.filter(({ lane }) => lane !== 'logs') })),
+    `<details${isGood ? '' : ' open'}><summary>What happened</summary><pre>${escapeMarkup(lines.join('\n'))}</pre></details>`,
+  ];
+}

@@ -1,0 +1,29 @@
+import { tmpdir } from 'node:os';
+import test, { type ExecutionContext } from 'ava';
+import { ClientShell, shellOnMachine } from '#src/cli/lab/application/client-shell.ts';
+
+function shellOf(t: ExecutionContext) {
+  const shell = new ClientShell(shellOnMachine({ cwd: tmpdir(), env: { PATH: process.env['PATH'] ?? '' } }));
+  t.teardown(() => shell.close());
+  return (command: string, timeoutMs = 60_000) =>
+    shell.run(command, { variables: { N: '7', ODD: "it's $N" }, timeoutMs });
+}
+
+test("a client's command gets its variables, and its exit code and two outputs are kept apart", async (t) => {
+  const run = shellOf(t);
+  t.like(await run('printf %s "$N $ODD"; cat'), { isOk: true, stdout: "7 it's $N" });
+  t.deepEqual(await run('echo 1; echo bad >&2; exit 4'), {
+    isOk: false,
+    stdout: '1\n',
+    summary: "exit code 4, output '1 bad'",
+  });
+  t.like(await run('"unclosed'), { isOk: false });
+  t.is((await run('seq 100000')).stdout.split('\n').length, 100_001);
+});
+
+test('a command that hangs or kills its shell fails, and the next one runs', async (t) => {
+  const run = shellOf(t);
+  t.like(await run('sleep 600', 100), { isOk: false, summary: 'no answer in 0.1 s' });
+  t.like(await run('kill -9 $PPID'), { isOk: false, summary: 'the shell has exited' });
+  t.like(await run('echo next'), { isOk: true, stdout: 'next\n' });
+});
