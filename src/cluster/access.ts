@@ -97,6 +97,8 @@ export interface ClientCertificateRegistry {
   list(): Promise<ClientCertificateView[]>;
   /** Revokes certificates by id or by user name, and returns them. Faults: CLUSTER_ACCESS_UNKNOWN. */
   withdraw(asked: string, nowMs: number): Promise<ClientCertificateView[]>;
+  /** Revokes the kubeconfigs that were written into this node's data directory, also earlier ones, and returns them. */
+  withdrawOfNode(node: string, nowMs: number): Promise<ClientCertificateView[]>;
   /**
    * Removes the records of all certificates signed by a CA that is no longer trusted, and ends the sessions that were
    * started with them.
@@ -169,6 +171,27 @@ export function createCertificateRegistry(options: {
     ]);
   }
 
+  /** Revokes the selected certificates and those that were requested with them. */
+  async function withdrawWhere(
+    isMeant: (fingerprint: string, record: ClientCertificateRecord) => boolean,
+    nowMs: number,
+  ): Promise<ClientCertificateView[]> {
+    const all = [...readClientCertificateRecords(await confirm())].filter(
+      ([, { withdrawnMs }]) => withdrawnMs === undefined,
+    );
+    const meant = all.filter(([one, record]) => isMeant(one, record));
+    if (meant.length === 0) return [];
+    const tools = all.filter(([, { by }]) => meant.some(([one]) => one === by));
+    const found = [...new Map([...meant, ...tools])];
+    await write(
+      found.flatMap(([one, record]) => [
+        putClientCertificateRecord(one, { ...plain(record), withdrawnMs: nowMs }),
+        putClusterRecord(WITHDRAWN + one, {}),
+      ]),
+    );
+    return found.map(viewOf);
+  }
+
   return {
     register,
     async used(fingerprint, { name, expiresMs }, nowMs) {
@@ -183,26 +206,15 @@ export function createCertificateRegistry(options: {
     },
     list: async () => [...readClientCertificateRecords(await confirm())].map(viewOf),
     async withdraw(asked, nowMs) {
-      const all = [...readClientCertificateRecords(await confirm())].filter(
-        ([, { withdrawnMs }]) => withdrawnMs === undefined,
+      const withdrawn = await withdrawWhere(
+        (one, { name }) => name === asked || (asked.length >= ID_DIGITS && one.startsWith(asked)),
+        nowMs,
       );
-      const meant = all.filter(
-        ([one, { name }]) => name === asked || (asked.length >= ID_DIGITS && one.startsWith(asked)),
-      );
-      if (meant.length === 0) {
-        const message = `no kubeconfig has the id or name '${asked.slice(0, 64)}'; 'kontiki access list' shows them`;
-        throw new Fault('CLUSTER_ACCESS_UNKNOWN', message, 'never');
-      }
-      const tools = all.filter(([, { by }]) => meant.some(([one]) => one === by));
-      const found = [...new Map([...meant, ...tools])];
-      await write(
-        found.flatMap(([one, record]) => [
-          putClientCertificateRecord(one, { ...plain(record), withdrawnMs: nowMs }),
-          putClusterRecord(WITHDRAWN + one, {}),
-        ]),
-      );
-      return found.map(viewOf);
+      if (withdrawn.length > 0) return withdrawn;
+      const message = `no kubeconfig has the id or name '${asked.slice(0, 64)}'; 'kontiki access list' shows them`;
+      throw new Fault('CLUSTER_ACCESS_UNKNOWN', message, 'never');
     },
+    withdrawOfNode: (node, nowMs) => withdrawWhere((_, record) => record.node === node, nowMs),
     async forget(asked, nowMs) {
       const view = await confirm();
       const all = readClientCertificateRecords(view);

@@ -71,12 +71,21 @@ export async function executeMembershipRequest(
   const { membership, records } = options;
   const status = membership.status();
   if (action === 'command-version') return await changeVersion(membership, status, Number(asked));
+  /**
+   * Ends a removal. Credentials are revoked after the membership has ended, because a member would replace them. A
+   * request that is interrupted in between can be repeated.
+   */
+  const removed = async (member: string): Promise<string> => {
+    const node = nodeNameOfMember(member);
+    const hasRejoined = findCurrentMember(membership.status(), node) !== undefined;
+    return removalMessage(member) + (hasRejoined ? '' : await withdrawCredentialsOf(node, options));
+  };
   const agent = records.localAgents().find(({ name, member }) => name === asked || member === asked);
   if (agent !== undefined) {
     if (action !== 'remove') throw refused(`${agent.name} is an agent, which holds no log; only servers vote or lead`);
     if (force !== true && options.isHeard?.(agent.member) === true) throw stillThere(agent.name);
     await records.release(agent.name);
-    return removed(agent.name);
+    return await removed(agent.name);
   }
   const name = findCurrentMember(status, asked) ?? asked;
   if (action === 'remove') requireNotLeaving(status, asked);
@@ -84,10 +93,10 @@ export async function executeMembershipRequest(
   if (action === 'remove' && name === asked && !isMember(status, name)) {
     // The member is already removed. The request was repeated because its response was lost, perhaps on a link of the
     // removed node.
-    if (lastRemovedMember(status, nodeNameOfMember(name)) !== undefined) return removed(name);
+    if (lastRemovedMember(status, nodeNameOfMember(name)) !== undefined) return await removed(name);
     // The node was admitted but never became a Raft member. Release its name, which must be possible even if its disk
     // is lost.
-    if (await records.release(name)) return removed(name);
+    if (await records.release(name)) return await removed(name);
   }
   requireMember(status, name);
   const reason = `${action} ${name}, by the operator`;
@@ -124,7 +133,8 @@ export async function executeMembershipRequest(
       }
       await records.hold(name, false);
       await membership.remove(name, reason);
-      return await done(removed(name));
+      await records.note({ atMs: options.clock.wallMs(), reason });
+      return await removed(name);
   }
 }
 
@@ -140,7 +150,18 @@ function stillThere(name: string): Fault {
   );
 }
 
-function removed(name: string): string {
+/** Revokes the credentials in a node's data directory. Returns a line that names them, or '' if it had none. */
+async function withdrawCredentialsOf(
+  node: string,
+  { records, clock }: { records: ClusterRecords; clock: Clock },
+): Promise<string> {
+  const tokens = await records.tokens.withdrawOfNode(node);
+  const kubeconfigs = await records.access.withdrawOfNode(node, clock.wallMs());
+  const all = [...kubeconfigs.map(({ id }) => `kubeconfig ${id}`), ...tokens.map(({ id }) => `join token ${id}`)];
+  return all.length === 0 ? '' : `\nits credentials are withdrawn, and so are all copies of them: ${all.join(', ')}`;
+}
+
+function removalMessage(name: string): string {
   return `${name} was removed; its node can rejoin as ${nodeNameOfMember(name)}, and keep its volumes ('kontiki join --anew')`;
 }
 

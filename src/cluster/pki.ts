@@ -61,6 +61,8 @@ export interface TrustBundle {
   formerAccounts?: string[];
   /** The hashes of CAs that are no longer trusted, if any. */
   ended?: string[];
+  /** How often the roots were replaced because they were stolen (compromise.ts). Absent means never. */
+  compromises?: number;
 }
 
 /**
@@ -77,6 +79,7 @@ export interface PublicTrustBundle {
    * The hashes of CAs that are no longer trusted, if any. They are used to explain why an old join token is rejected.
    */
   ended?: string[];
+  compromises?: number;
 }
 
 export function toPublicTrustBundle(trust: TrustBundle): PublicTrustBundle {
@@ -85,7 +88,7 @@ export function toPublicTrustBundle(trust: TrustBundle): PublicTrustBundle {
     const other = rotation?.state === 'spreading' ? rotation.next.certificatePem : rotation?.former;
     return joinPems([trust[root].certificatePem, ...(other === undefined ? [] : [other])]);
   };
-  const { serviceAccount, formerAccounts = [], rotations, ended } = trust;
+  const { serviceAccount, formerAccounts = [], rotations, ended, compromises } = trust;
   const next = rotations?.serviceAccount === undefined ? [] : [rotations.serviceAccount.next.publicKeyPem];
   return {
     peer: of('peer'),
@@ -94,6 +97,7 @@ export function toPublicTrustBundle(trust: TrustBundle): PublicTrustBundle {
     frontProxy: of('frontProxy'),
     serviceAccount: joinPems([serviceAccount.publicKeyPem, ...next, ...formerAccounts]),
     ...(ended === undefined ? {} : { ended }),
+    ...(compromises === undefined ? {} : { compromises }),
   };
 }
 

@@ -79,6 +79,8 @@ export interface CertificatesView {
    * The nodes that have reported no certificates, because they have been off since they joined or run an older release.
    */
   silent: string[];
+  /** The nodes whose last report names a root that is no longer trusted. Earlier releases do not report them. */
+  outdated?: string[];
   /** The state of the cluster key. Earlier releases do not report it. */
   clusterKey?: ClusterKeyView;
 }
@@ -89,8 +91,11 @@ export interface TrustRotator {
   view(): Promise<CertificatesView>;
   /** Starts rotating these roots. With `ownKey`, the cluster key is rotated first. Faults: CLUSTER_ROTATING. */
   rotate(names: readonly TrustBundleEntryName[], ownKey?: boolean): Promise<void>;
-  /** Distrusts the former roots without waiting for kubeconfigs to be replaced. Faults: CLUSTER_ROTATING. */
-  finish(names: readonly TrustBundleEntryName[]): Promise<void>;
+  /**
+   * Distrusts the former roots without waiting for kubeconfigs to be replaced. With `isStolen`, all nodes also close
+   * their connections (compromise.ts). Faults: CLUSTER_ROTATING.
+   */
+  finish(names: readonly TrustBundleEntryName[], isStolen?: boolean): Promise<void>;
 }
 
 export function createTrustRotator(options: {
@@ -204,14 +209,16 @@ export function createTrustRotator(options: {
       const all = new Set([...known.nodes, ...known.agents]);
       const clusterKey = ownKey.view(trust);
       const reports = [...known.reports].filter(([node]) => all.has(node));
+      const roots = TRUST_BUNDLE_ENTRY_NAMES.map((name) => rootView(crypto, trust, name, known));
+      const trusted = new Set(roots.flatMap(({ subject, others }) => [subject, ...others]));
       return {
-        roots: TRUST_BUNDLE_ENTRY_NAMES.map((name) => {
-          const root = rootView(crypto, trust, name, known);
-          const isNext = root.state === 'stable' && clusterKey.roots.includes(name);
+        roots: roots.map((root) => {
+          const isNext = root.state === 'stable' && clusterKey.roots.includes(root.name);
           return isNext ? { ...root, state: 'spreading', waitsFor: ["the cluster's next own key"] } : root;
         }),
         nodes: reports.flatMap(([node, { certificates }]) => certificates.map((one) => ({ node, ...one }))),
         silent: [...all].filter((node) => !known.reports.has(node)),
+        outdated: reports.filter(([, { trusts }]) => trusts.some((one) => !trusted.has(one))).map(([node]) => node),
         clusterKey,
       };
     },
@@ -223,7 +230,7 @@ export function createTrustRotator(options: {
         return next;
       });
     },
-    async finish(names) {
+    async finish(names, isStolen = false) {
       let client = '';
       await change(async (trust) => {
         // Skip rotations that have already finished. `--all` may name some, because rotations of the peer roots finish
@@ -251,7 +258,7 @@ export function createTrustRotator(options: {
             );
           next = distrustFormerCa(crypto, next, name);
         }
-        return next;
+        return isStolen ? { ...next, compromises: (next.compromises ?? 0) + 1 } : next;
       });
       if (client !== '') await records.access.forget(client, clock.wallMs());
     },

@@ -47,6 +47,8 @@ interface TokenRecord extends JoinTokenTerms {
   usedByName?: string;
   /** The role in which the token was used. Absent if an earlier release admitted the node. */
   usedAs?: 'server' | 'agent';
+  /** The node that has this token in its data directory. The token is revoked when that node is removed. */
+  node?: string;
 }
 
 export interface JoinTokenView extends JoinTokenTerms {
@@ -67,6 +69,10 @@ export interface JoinTokenRegistry {
   list(): Promise<JoinTokenView[]>;
   /** Revokes the token with this id. Faults: CLUSTER_TOKEN_UNKNOWN. */
   withdraw(id: string): Promise<void>;
+  /** Records that this node has the token in its data directory. Does nothing for an unknown token. */
+  noteHolder(hash: string, node: string): Promise<void>;
+  /** Revokes the tokens in this node's data directory, and returns them. */
+  withdrawOfNode(node: string): Promise<JoinTokenView[]>;
   /** Whether a node could join with this token now. */
   isGood(hash: string, nowMs: number): Promise<boolean>;
   isForAgentsOnly(hash: string): Promise<boolean>;
@@ -116,6 +122,22 @@ export function createJoinTokenRegistry(options: {
         throw new Fault('CLUSTER_TOKEN_UNKNOWN', message, 'never');
       }
       await write(found.map(({ hash }) => removal(hash)));
+    },
+    async noteHolder(hash, node) {
+      const view = await confirm();
+      const { key, record } = tokenIn(view, hash);
+      if (record === undefined || record.node === node) return;
+      const { revision: _own, ...terms } = record as TokenRecord & { revision?: number };
+      // The condition keeps a token that is revoked meanwhile from being written again.
+      const conditions = [keyUnchangedCondition(view, key)];
+      await proposer.propose([{ conditions, operations: [putClusterRecord(key, { ...terms, node })] }], {
+        deadlineMs: CLUSTER_RECORD_DEADLINE_MS,
+      });
+    },
+    async withdrawOfNode(node) {
+      const found = tokensIn(await confirm()).filter(({ record }) => record.node === node);
+      if (found.length > 0) await write(found.map(({ hash }) => removal(hash)));
+      return found.map(viewOf);
     },
     async isGood(hash, nowMs) {
       const { record } = tokenIn(await confirm(), hash);

@@ -6,6 +6,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeConnection, VolumeNetwork, VolumePeerAddress } from '#src/base/ports/volume-network.ts';
 import { shortenSocketPath } from './plugins/socket-path.ts';
 import { requestVolumeContent, serveVolumeContentRequest } from './volume-content-stream.ts';
+import { isPeerSignedBy } from './crypto/peer-certificate.ts';
 
 const CONNECT_MS = 5000;
 /**
@@ -50,7 +51,10 @@ export function createVolumeNetwork(protocol: string): VolumeNetwork {
         get connections() {
           return sockets.size;
         },
-        renew: (renewed) => server.setSecureContext(renewed),
+        renew(renewed) {
+          server.setSecureContext({ ...renewed, minVersion: options.minVersion });
+          for (const socket of sockets) if (!isPeerSignedBy(socket, renewed.ca)) socket.destroy();
+        },
         close() {
           server.close();
           for (const socket of sockets) socket.destroy();

@@ -2,7 +2,7 @@
  * Keeps an up-to-date kubeconfig for all nodes in each node's data directory while the node runs. If a machine is lost,
  * an operator can still reach the cluster from any other machine.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -12,7 +12,7 @@ import { unrefClock } from '#src/drivers/clock.ts';
 import type { KontikiNode } from '#src/node/node.ts';
 import { withKubeconfigNodes } from './kubeconfig-file.ts';
 import { createKubeconfigRenewal } from './kubeconfig-renewal.ts';
-import { writeOutputFile } from './output-file.ts';
+import { readKubeconfigText, writeNodeKubeconfig } from './locked-kubeconfig.ts';
 
 const CHECK_MS = 2000;
 /** The interval between certificate checks, which is longer because each has to decode the certificates. */
@@ -22,40 +22,49 @@ const RENEWAL_CHECK_MS = 10_000;
 export function keepKubeconfigUpdated(options: {
   data: string;
   own: string;
-  node: Pick<KontikiNode, 'status' | 'issueAdmin' | 'isOutdated' | 'noteKubeconfig'>;
+  node: Pick<
+    KontikiNode,
+    'status' | 'issueAdmin' | 'isOutdated' | 'noteKubeconfig' | 'noteJoinToken' | 'onCredentialsChange'
+  >;
   log: Log;
 }): void {
   const { data, own, node, log } = options;
   let done = '';
   let reported = '';
   let renewedMs = -Infinity;
+  let isTokenNoted = false;
+  /** Counts the events that may have outdated the kubeconfig, so that none is missed during a check. */
+  let changes = 0;
   const file = join(data, 'kubeconfig');
   const renew = createKubeconfigRenewal({ data, node });
   const updateKubeconfig = async (): Promise<number | void> => {
     const { apis, replica } = node.status();
     const isDue = performance.now() - renewedMs >= RENEWAL_CHECK_MS;
     if (isDue && replica.leader !== undefined && !existsSync(join(data, 'birth.json'))) {
+      const seen = changes;
       await renew();
+      if (!isTokenNoted) await node.noteJoinToken();
+      isTokenNoted = true;
       // If the kubeconfig does not exist yet, it is written below and its certificate is checked in the next iteration.
-      if (existsSync(file)) renewedMs = performance.now();
+      if (existsSync(file) && seen === changes) renewedMs = performance.now();
     }
     const wanted = JSON.stringify(apis);
     // With nothing to do, the next check can wait longer, since reading the whole status takes half a millisecond.
-    if (wanted === done) return RENEWAL_CHECK_MS;
+    if (wanted === done) return isDue && replica.leader === undefined ? CHECK_MS : RENEWAL_CHECK_MS;
     // Nothing is written without a leader, because the node may have been removed. The first node gets its kubeconfig
     // during bootstrap.
     if (wanted === '{}' || replica.leader === undefined || existsSync(join(data, 'birth.json'))) return;
     const text = existsSync(file)
-      ? withKubeconfigNodes(readFileSync(file, 'utf8'), apis, own)
+      ? withKubeconfigNodes(readKubeconfigText(file), apis, own)
       : formatKubeconfigText({
           ...(await node.issueAdmin()),
           defaultServer: `https://${own}`,
           nodes: Object.entries(apis).map(([name, address]) => ({ name, server: `https://${address}` })),
         });
-    if (text !== undefined) await writeOutputFile(file, text, { isSecret: true });
+    if (text !== undefined) await writeNodeKubeconfig(file, text);
     done = wanted;
   };
-  createLoop({
+  const loop = createLoop({
     clock: unrefClock,
     run: updateKubeconfig,
     pauseMs: CHECK_MS,
@@ -71,5 +80,11 @@ export function keepKubeconfigUpdated(options: {
       remedy: 'Check the free space and the permissions of the data directory.',
       needsLeader: true,
     },
-  }).start(0);
+  });
+  loop.start(0);
+  node.onCredentialsChange(() => {
+    changes += 1;
+    renewedMs = -Infinity;
+    loop.soon();
+  });
 }

@@ -2,10 +2,11 @@
  * Replaces the certificate in a data directory's kubeconfig when it was revoked or is about to expire. Anyone who can
  * read the data directory is an administrator anyway, so a server's machine always has a working kubeconfig.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { KontikiNode } from '#src/node/node.ts';
 import { type KubeconfigAdminCredentials, parseKubeconfigAdmin, withKubeconfigCredentials } from './kubeconfig-file.ts';
+import { readKubeconfigText, writeNodeKubeconfig } from './locked-kubeconfig.ts';
 import { writeOutputFile } from './output-file.ts';
 
 /** Returns a function that checks the kubeconfig files and rewrites those that need it. */
@@ -27,7 +28,7 @@ export function createKubeconfigRenewal({
 
   function read(file: string): { text: string; credentials: KubeconfigAdminCredentials | undefined } | undefined {
     if (!existsSync(file)) return undefined;
-    const text = readFileSync(file, 'utf8');
+    const text = readKubeconfigText(file);
     const last = known.get(file);
     if (last?.text === text) return last;
     const present = { text, credentials: parseKubeconfigAdmin(text) };
@@ -47,7 +48,7 @@ export function createKubeconfigRenewal({
     }
     if (node.isOutdated(credentials)) {
       credentials = await node.issueAdmin();
-      await write(own, withKubeconfigCredentials(mine.text, credentials));
+      await writeNodeKubeconfig(own, withKubeconfigCredentials(mine.text, credentials));
       if (existsSync(admin)) await write(admin, `${JSON.stringify(credentials)}\n`);
     }
     // A local cluster also has one shared kubeconfig, next to the directories of its nodes.

@@ -83,6 +83,13 @@ export function withEncryptedKeyFiles(
   };
 }
 
+/** Returns the content of a locked file with this text. */
+export const lockedFileContent = (text: string, crypto: Pick<Crypto, 'sealNow'>, key: Uint8Array): Uint8Array =>
+  Buffer.concat([MAGIC, crypto.sealNow(key, new TextEncoder().encode(text), CONTEXT)]);
+
+/** Whether the file is locked with an operator's key. @throws File system errors. */
+export const isFileLocked = (path: string): boolean => isLocked(readFileSync(path));
+
 const isLocked = (bytes: Uint8Array): boolean => MAGIC.every((byte, at) => bytes[at] === byte);
 
 /** Reads and decrypts a key file, for commands that are given its path. Faults: KEY_FILE, and those of reading. */

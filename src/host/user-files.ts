@@ -11,8 +11,8 @@ import { parseSingleYamlDocument, type YamlDocument } from '#src/base/yaml-docum
 export const readTextFile = (path: string): string => decodeText(readFileSync(path));
 
 /** Reads a YAML file. @throws Error with the line of the first syntax error, and those of `readTextFile`. */
-export function readYamlFile(path: string): YamlDocument {
-  const parsed = parseSingleYamlDocument(readTextFile(path));
+export function readYamlFile(path: string, read = readTextFile): YamlDocument {
+  const parsed = parseSingleYamlDocument(read(path));
   const [first] = parsed.errors;
   if (first !== undefined) throw new Error(`line ${parsed.lines.linePos(first.offset).line}: ${first.message}`);
   return parsed;

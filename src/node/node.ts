@@ -33,7 +33,8 @@ import { kubeletSettings } from './settings/kubelet-settings.ts';
 import type { NodeAddresses } from './network/network-address.ts';
 import { createNodeComponents, type NodeComponents } from './parts.ts';
 import { buildNodeStatus, type KontikiNodeStatus } from './health/status.ts';
-import { memberNameOf } from '#src/cluster/identity.ts';
+import { JOIN_TOKEN_FILE, memberNameOf, readDiskTextFile } from '#src/cluster/identity.ts';
+import { sha256HexOfText } from '#src/cluster/join.ts';
 import { createReplicaLatencyMeter, type ReplicaLatencyMeter } from '#src/cluster/pace-meter.ts';
 import { NodeFederation, type WithFederation } from './federation/federation.ts';
 import type { NodeBootContext } from './shared-parts.ts';
@@ -65,6 +66,10 @@ export interface KontikiNode {
   isOutdated(credentials: KubeconfigCertificates): boolean;
   /** Registers the kubeconfig in this node's data directory, if an earlier release created it. */
   noteKubeconfig(certificatePem: string): Promise<void>;
+  /** Records that this node has the join token in its data directory, if it has one. */
+  noteJoinToken(): Promise<void>;
+  /** Registers a callback for the events that may outdate a kubeconfig: new trust roots and revocations. */
+  onCredentialsChange(changed: () => void): void;
   /** Issues the credentials for a kubeconfig. Faults: those of a quorum-confirmed read. */
   issueAdmin(): Promise<ClusterAccessCredentials['admin']>;
   /** Returns the replica, for the simulator's checkers; undefined before the node has started. */
@@ -142,6 +147,11 @@ export function createKontikiNode(options: NodeOptions): KontikiNode {
 
   const notStarted = () => new Fault('NODE_NOT_STARTED', `node ${config.name} has not started`, 'later');
 
+  function started(): NodeComponents {
+    if (!parts) throw notStarted();
+    return parts;
+  }
+
   async function handOver(): Promise<void> {
     // Federation leadership is transferred first, because that is only possible while this node still leads its
     // cluster.
@@ -161,8 +171,7 @@ export function createKontikiNode(options: NodeOptions): KontikiNode {
   }
 
   async function issueAdmin(): Promise<ClusterAccessCredentials['admin']> {
-    if (!parts) throw notStarted();
-    const { own, records } = parts;
+    const { own, records } = started();
     const nowMs = ports.clock.wallMs();
     return await issueKubeconfigCredentials(
       { crypto: ports.crypto, keys: own.keys, records, nowMs },
@@ -171,8 +180,7 @@ export function createKontikiNode(options: NodeOptions): KontikiNode {
   }
 
   function isOutdated(credentials: KubeconfigCertificates): boolean {
-    if (!parts) throw notStarted();
-    const { own, records } = parts;
+    const { own, records } = started();
     const { crypto, clock } = ports;
     return isKubeconfigOutdated({ crypto, keys: own.keys, access: records.access, nowMs: clock.wallMs() }, credentials);
   }
@@ -196,11 +204,21 @@ export function createKontikiNode(options: NodeOptions): KontikiNode {
     status,
     isOutdated,
     noteKubeconfig,
+    noteJoinToken: () => noteJoinToken(options, started().records),
+    onCredentialsChange(changed) {
+      started().certificates.onRenewal(changed);
+      started().access.onRevocation(changed);
+    },
     issueAdmin,
     inspect: () => parts?.replica,
     api: () => parts?.apiServer,
     federation: () => parts?.federation.current,
   };
+}
+
+async function noteJoinToken({ ports, config }: NodeOptions, { tokens }: NodeComponents['records']): Promise<void> {
+  const secret = (await readDiskTextFile(ports.disk, JOIN_TOKEN_FILE))?.trim().split('.').at(-1);
+  if (secret !== undefined) await tokens.noteHolder(sha256HexOfText(ports.crypto, secret), config.name);
 }
 
 /** A component of a node, or one stage of a component that starts or stops in several stages. */

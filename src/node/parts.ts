@@ -102,6 +102,7 @@ export interface NodeComponents {
   federation: NodeFederation;
   sealing: EncryptionAtRestWorker;
   certificates: NodeCertificates;
+  access: ServerContext['access'];
   rotator: TrustRotator;
   agents: AgentReportServer;
   volumes: ServerVolumes;
@@ -252,6 +253,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
     }),
     federation: context.federation,
     certificates: context.certificates,
+    access: context.access,
     rotator,
     agents: createAgentReportServer({
       crypto: ports.crypto,

@@ -54,6 +54,7 @@ import { sharedApiAddressOf } from './network/moving-addresses.ts';
 import type { NodeOptions } from './options.ts';
 import { createClusterKeySync } from './credentials/own-key.ts';
 import type { KontikiNodeStatus } from './health/status.ts';
+import { watchCompromises } from '#src/cluster/compromise.ts';
 
 /** The context that exists before a node's components are created. */
 export interface NodeBootContext extends PreparedNetwork {
@@ -133,9 +134,13 @@ export function createServerContext<B extends NodeBootContext>(beginning: B): B 
     followOwnKey: createClusterKeySync({ keys, reader: replica.reads, membership: replica.members, wire, log }),
     onLook: () => access.enforce(),
   });
+  const isCompromised = watchCompromises(keys);
   certificates.onRenewal(({ peer, serving, trust }) => {
     wire.renew({ ...peer, authorityPem: trust.peer });
     access.renew({ ...serving, clientAuthorityPem: trust.client });
+    if (!isCompromised()) return;
+    wire.reconnect();
+    access.cutAll();
   });
   const registryLinks: RegistryServerDependencies = {
     measureNode: createNodeMeasure({ peers, clock, log: log.scope('node') }),

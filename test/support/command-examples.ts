@@ -94,7 +94,7 @@ Keys and tokens are removed. It names your machines, addresses and objects: read
   },
   member: {
     about:
-      'The cluster [chooses its voters](../operations.md#members) by itself, so you mostly need this for a machine that will not return. `promote` waits up to 10 s until the member has caught up. A refusal says why, and changes nothing.',
+      "The cluster [chooses its voters](../operations.md#members) by itself, so you mostly need this for a machine that will not return. `promote` waits up to 10 s until the member has caught up. A refusal says why, and changes nothing. `remove` withdraws the kubeconfig and the join token in the member's data directory; for `--stolen`, see [a stolen server](../keys.md#a-stolen-server).",
     text: `
 $ kontiki member list
 NAME   ROLE     STATE   ZONE   ADDRESS          LAG   LAST CONTACT
@@ -106,7 +106,8 @@ n3 is a standby until 'kontiki member promote n3'
 $ kontiki member promote n3
 n3 votes now
 $ kontiki member remove n3 --force
-n3 was removed; its node can rejoin as n3, and keep its volumes ('kontiki join --anew')`,
+n3 was removed; its node can rejoin as n3, and keep its volumes ('kontiki join --anew')
+its credentials are withdrawn, and so are all copies of them: kubeconfig 5d1c09be`,
   },
   role: {
     about: 'See [the role of a machine](../operations.md#change-the-role-of-a-machine).',
@@ -187,7 +188,7 @@ witness is a witness of the federation world; press Ctrl-C to stop it`,
   },
   'join-token': {
     about:
-      "Any number of nodes may use it. It is made from the cluster's own key, so it stays the same until [that is replaced](../keys.md#certificates-and-kubeconfigs). The command also allows it again after `token withdraw`.",
+      "Any number of nodes may use it. It is made from the cluster's own key, so it stays the same until [that is replaced](../keys.md#rotate-a-root). The command also allows it again after `token withdraw`.",
     text: `
 $ kontiki join-token
 kontiki1.f43b2bc5d4c4….ef333ce0f2fc…`,
@@ -241,7 +242,7 @@ $ kontiki access withdraw jane
   },
   certs: {
     about:
-      'ROOT is a trust root, such as `client`, or `clusterKey`, which `--all` leaves out ([what replacing them means](../keys.md#certificates-and-kubeconfigs)).',
+      'ROOT is a trust root, such as `client`, or `clusterKey`, which `--all` leaves out ([what replacing them means](../keys.md#rotate-a-root)).',
     text: `
 $ kontiki certs status
 ROOT             FOR                         NAME                     EXPIRES      RENEWS       STATE

@@ -1,5 +1,4 @@
 /** `kontiki access`: creates, lists and revokes kubeconfigs for administrators and for users with a role. */
-import { readFileSync } from 'node:fs';
 import type { ClientCertificateView } from '#src/cluster/access.ts';
 import { formatKubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { type KubeconfigAdminCredentials, listKubeconfigServers } from '#src/host/kubeconfig-file.ts';
@@ -20,6 +19,7 @@ import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 import { usesProcessRuntime } from '#src/api/isolation.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
+import { readKubeconfigText } from '#src/host/locked-kubeconfig.ts';
 
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/access';
@@ -60,7 +60,7 @@ export async function accessCommand(args: string[]): Promise<number> {
     const made = (await ask('POST', PATH, { name, lifeSeconds, ...scope })) as KubeconfigAdminCredentials & {
       id: string;
     };
-    const servers = listKubeconfigServers(readFileSync(layout.kubeconfig, 'utf8'));
+    const servers = listKubeconfigServers(readKubeconfigText(layout.kubeconfig));
     gitExcludeStdoutFile();
     // Only the kubeconfig goes to standard output, for `> FILE`.
     process.stdout.write(

@@ -2,7 +2,6 @@
  * `kontiki kubeconfig`: probes all servers in a kubeconfig and prints it with the current context set to a server that
  * responds. kubectl itself tries only one server, and waits minutes for a machine that is switched off.
  */
-import { readFileSync } from 'node:fs';
 import { requestFailureReason } from '#src/base/http-faults.ts';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -11,6 +10,7 @@ import { type KubeconfigContextRef, listKubeconfigContexts, withCurrentContext }
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { DATA_FLAG, readFlags, readTextFlag } from '../usage.ts';
 import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
+import { readKubeconfigText } from '#src/host/locked-kubeconfig.ts';
 
 /** The probe timeout. It is short because a healthy node responds within milliseconds and a user is waiting. */
 const ANSWER_MS = 2000;
@@ -26,7 +26,7 @@ export async function kubeconfigCommand(args: string[]): Promise<number> {
   const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', ''));
   const file = readTextFlag(flags, 'kubeconfig', layout.kubeconfig);
   const credentials = readAdminCredentials({ ...layout, kubeconfig: file });
-  const text = readFileSync(file, 'utf8');
+  const text = readKubeconfigText(file);
   const contexts = listKubeconfigContexts(text);
   const troubles = await Promise.all(contexts.map((context) => probeServer(context, credentials)));
   const silent = contexts.flatMap(({ name }, i) => (troubles[i] === undefined ? [] : [`${name}: ${troubles[i]}`]));

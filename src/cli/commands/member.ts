@@ -21,13 +21,29 @@ import {
 } from '../local/layout.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
 import { withUserInvocation } from '../self.ts';
-import { DATA_FLAG, JSON_FLAG, type ParsedFlags, readFlags, requireSubcommand, readTextFlag } from '../usage.ts';
+import { withAccessOutlasting } from '../members/removal-access.ts';
+import {
+  DATA_FLAG,
+  JSON_FLAG,
+  type ParsedFlags,
+  readFlags,
+  requireSubcommand,
+  readTextFlag,
+  UsageError,
+} from '../usage.ts';
 
 const CHANGE_TIMEOUT_MS = 20_000;
 export const MEMBER_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 const force = { type: 'boolean', meaning: 'remove the member even if it is running' } as const;
 const leave = { type: 'boolean', meaning: 'remove it even if it has the last copy of a replicated volume' } as const;
-export const MEMBER_REMOVE_FLAGS = { ...MEMBER_FLAGS, force, 'leave-volumes': leave };
+export const MEMBER_REMOVE_FLAGS = {
+  ...MEMBER_FLAGS,
+  force,
+  'leave-volumes': leave,
+  stolen: { type: 'boolean', meaning: 'also replace all keys, which ends every kubeconfig and token' },
+  'dry-run': { type: 'boolean', meaning: 'with --stolen: only show what would end' },
+  yes: { type: 'boolean', meaning: 'with --stolen: do not ask for confirmation' },
+} as const;
 
 const GOING_BACK =
   "Before a downgrade, set the highest version that the older release supports: see its 'kontiki version', " +
@@ -49,7 +65,40 @@ export async function memberCommand(args: string[]): Promise<number> {
   const action = requireSubcommand(given, ['list', 'promote', 'demote', 'remove']);
   if (action === 'list') return await list(rest);
   const flags = readFlags(rest, action === 'remove' ? MEMBER_REMOVE_FLAGS : MEMBER_FLAGS, 1);
-  return await change(flags, action, flags.positionals[0] ?? '');
+  const [name = ''] = flags.positionals;
+  return action === 'remove' ? await remove(flags, name) : await change(flags, action, name);
+}
+
+async function remove(flags: ParsedFlags, name: string): Promise<number> {
+  const isSet = (flag: keyof typeof MEMBER_REMOVE_FLAGS): boolean => flags.values[flag] === true;
+  const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
+  const node = nodeNameOfMember(name);
+  const body = {
+    action: 'remove',
+    name,
+    ...((isSet('force') || isSet('stolen')) && { force: true }),
+    ...(isSet('leave-volumes') && { leaveVolumes: true }),
+  };
+  const removeMember = (access: ClusterFileLayout): Promise<void> => requestChange(access, body, isSet('json'));
+  if (isSet('stolen')) {
+    if (isSet('json')) throw new UsageError('--stolen reports its steps as text; leave out --json');
+    const { removeStolenNode } = await import('../members/stolen-node.ts');
+    return await removeStolenNode({
+      layout,
+      node,
+      removeMember,
+      isDryRun: isSet('dry-run'),
+      isConfirmed: isSet('yes'),
+    });
+  }
+  const stray = (['dry-run', 'yes'] as const).find(isSet);
+  if (stray !== undefined) throw new UsageError(`--${stray} needs --stolen`);
+  await withAccessOutlasting(layout, node, async (access) => {
+    await removeMember(access);
+    const left = await podsOn(access, readClusterTopology(layout), node);
+    if (left !== 0) console.error(leftBehind(node, left));
+  });
+  return 0;
 }
 
 export async function transferLeaderCommand(args: string[]): Promise<number> {
@@ -87,25 +136,22 @@ const whyOf = (troubles: Map<string, string>): string[] => [...troubles].map(([n
 
 async function change(flags: ParsedFlags, action: MembershipAction, name: string): Promise<number> {
   const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
-  const shape = readClusterTopology(layout);
-  const answer = await requestWithFailover(layout, shape, {
-    method: 'POST',
-    path: '/cluster/v1/members',
-    body: {
-      action,
-      name,
-      ...(flags.values['force'] === true ? { force: true } : {}),
-      ...(flags.values['leave-volumes'] === true && { leaveVolumes: true }),
-    },
-    timeoutMs: CHANGE_TIMEOUT_MS,
-  });
-  const { message, volumesLeft = [] } = answer as { message: string; volumesLeft?: string[] };
-  console.log(flags.values['json'] === true ? JSON.stringify({ message }) : withUserInvocation(message));
-  if (volumesLeft.length > 0)
-    console.error(`keep the disk of ${nodeNameOfMember(name)}: it has ${volumesLeft.join(', ')}`);
-  const left = action === 'remove' ? await podsOn(layout, shape, nodeNameOfMember(name)) : 0;
-  if (left !== 0) console.error(leftBehind(nodeNameOfMember(name), left));
+  await requestChange(layout, { action, name }, flags.values['json'] === true);
   return 0;
+}
+
+/** Sends a membership request, and prints the cluster's answer. */
+async function requestChange(
+  layout: ClusterFileLayout,
+  body: { action: string; name: string },
+  isJson: boolean,
+): Promise<void> {
+  const request = { method: 'POST', path: '/cluster/v1/members', body, timeoutMs: CHANGE_TIMEOUT_MS };
+  const answer = await requestWithFailover(layout, readClusterTopology(layout), request);
+  const { message, volumesLeft = [] } = answer as { message: string; volumesLeft?: string[] };
+  console.log(isJson ? JSON.stringify({ message }) : withUserInvocation(message));
+  if (volumesLeft.length > 0)
+    console.error(`keep the disk of ${nodeNameOfMember(body.name)}: it has ${volumesLeft.join(', ')}`);
 }
 
 /** Counts the Pods on a lost node that have not terminated; undefined if no node answers. */

@@ -26,6 +26,7 @@ import { checkJoinToken } from '#src/cluster/join.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
+import { withAccessOutlasting } from '../members/removal-access.ts';
 
 const TIMEOUT_MS = 20_000;
 const TOKEN_SECONDS = 3600;
@@ -112,10 +113,8 @@ async function ownToken(layout: ClusterFileLayout, role: Role): Promise<JoinTarg
  */
 async function endMembership(layout: ClusterFileLayout, name: string): Promise<void> {
   const body = { action: 'remove', name, force: true };
-  await requestWithFailover(layout, readClusterTopology(layout), {
-    method: 'POST',
-    path: '/cluster/v1/members',
-    body,
-    timeoutMs: TIMEOUT_MS,
-  });
+  const request = { method: 'POST', path: '/cluster/v1/members', body, timeoutMs: TIMEOUT_MS };
+  await withAccessOutlasting(layout, name, (access) =>
+    requestWithFailover(access, readClusterTopology(layout), request),
+  );
 }

@@ -18,6 +18,7 @@ import { assessUninstallRisks, type UninstallMembership } from '../uninstall/ris
 import { NODE_DATA_FLAG, readFlags, readTextFlag, UsageError } from '../usage.ts';
 import { stopNode } from './down.ts';
 import { promptForConfirmation } from './restore-source.ts';
+import { withAccessOutlasting } from '../members/removal-access.ts';
 
 const TIMEOUT_MS = 20_000;
 
@@ -64,16 +65,17 @@ export async function uninstallCommand(args: string[]): Promise<number> {
     return 1;
   }
 
-  // The cluster rechecks quorum and volumes against its current state when the node leaves.
-  if (membership?.canLeave && membership.isMember) await leave(layout, membership, isSet('force'));
-  if (isNode && !(await stopNode(directory, false)).isClean)
-    throw new Fault(
-      'CLI_NOT_CLEAN',
-      'the node is stopped, and its files stay; fix that, and repeat the command',
-      'later',
-    );
-  // Delete the Node only after the node has stopped, because a running node would recreate it.
-  if (membership?.canLeave) await deleteNode(layout, membership.name);
+  if (membership?.canLeave)
+    await withAccessOutlasting(layout, membership.name, async (access) => {
+      // The cluster rechecks quorum and volumes against its current state when the node leaves.
+      if (membership.isMember) await leave(access, membership, isSet('force'));
+      // Delete the Node only after the node has stopped, because a running node would recreate it. Delete it even if
+      // something is left behind, because a repeated command has no credentials any more.
+      const { isClean } = await stopNode(directory, false);
+      await deleteNode(access, membership.name);
+      if (!isClean) throw notClean();
+    });
+  else if (isNode && !(await stopNode(directory, false)).isClean) throw notClean();
   for (const part of parts) await part.remove();
   console.log('  Kontiki is uninstalled');
   if (membership?.canLeave === false && membership.hasOthers) {
@@ -82,6 +84,9 @@ export async function uninstallCommand(args: string[]): Promise<number> {
   }
   return 0;
 }
+
+const notClean = (): Fault =>
+  new Fault('CLI_NOT_CLEAN', 'the node is stopped, and its files stay; fix that, and repeat the command', 'later');
 
 async function leave(layout: ClusterFileLayout, { name }: UninstallMembership, isForced: boolean): Promise<void> {
   const body = { action: 'remove', name, force: true, leaveVolumes: isForced };

@@ -1,5 +1,5 @@
 /** Sends requests to the nodes of a local cluster with the administrator's certificate from its kubeconfig. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { parse } from 'yaml';
 import { causeCodeOf, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
@@ -17,6 +17,7 @@ import {
   requireServerDataDirectory,
   type TopologyNode,
 } from './layout.ts';
+import { readKubeconfigText } from '#src/host/locked-kubeconfig.ts';
 
 /** The options of a request that say who sends it. They replace the usual ones. */
 type Credentials = Pick<
@@ -39,6 +40,7 @@ export const readRequestCredentials = (layout: ClusterFileLayout): Credentials =
 export function readAdminCredentials(
   layout: ClusterFileLayout,
 ): Record<'authorityPem' | 'certificatePem' | 'privateKeyPem', string> {
+  if (layout.credentials !== undefined) return layout.credentials;
   if (!existsSync(layout.kubeconfig)) {
     requireServerDataDirectory(layout);
     throw new Fault(
@@ -106,7 +108,7 @@ function parseKubeconfigFast(text: string): KubeconfigData | undefined {
 /** Reads the certificate, key and CA fields of a kubeconfig file. Faults: CLI_NO_KUBECONFIG. */
 function dataOf(path: string): KubeconfigData {
   try {
-    const text = readFileSync(path, 'utf8');
+    const text = readKubeconfigText(path);
     if (lastRead?.text !== text) lastRead = { text, data: parseKubeconfigFast(text) ?? parsedData(text) };
     return lastRead.data;
   } catch (error) {

@@ -26,6 +26,7 @@ import { AGENT_STATUS_FILE, API_ADDRESS_FILE } from '#src/host/last-addresses.ts
 import { hasSystemd } from '#src/host/supervisor.ts';
 import { isSystemdOff, systemdUnitsOfDirectory } from '../machine/installed-units.ts';
 import { CLUSTER_START_INVOCATION } from '../self.ts';
+import { readKubeconfigText } from '#src/host/locked-kubeconfig.ts';
 
 /** The file that exists in a node's data directory once the node belongs to a cluster. */
 const IDENTITY = 'identity.json';
@@ -79,6 +80,8 @@ export interface ClusterFileLayout {
   pid: (node: string) => string;
   /** Set if the cluster is not on this machine, and is reached as the user of a kubeconfig. No file above exists then. */
   remote?: RemoteClusterAccess;
+  /** If set, requests use these credentials instead of those in `kubeconfig`. */
+  credentials?: Record<'authorityPem' | 'certificatePem' | 'privateKeyPem', string>;
 }
 
 export interface RemoteClusterAccess {
@@ -216,7 +219,7 @@ export function requireServerDataDirectory({ directory }: ClusterFileLayout): vo
 /** Reads the servers listed in a kubeconfig file. Faults: CLI_NO_KUBECONFIG. */
 function serversOf(kubeconfig: string): KubeconfigServer[] {
   try {
-    return listKubeconfigServers(readFileSync(kubeconfig, 'utf8'));
+    return listKubeconfigServers(readKubeconfigText(kubeconfig));
   } catch (error) {
     throw new Fault('CLI_NO_KUBECONFIG', `${kubeconfig} cannot be read: ${errorMessageOf(error)}`, 'never', error);
   }

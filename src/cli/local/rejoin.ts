@@ -11,6 +11,9 @@ import { readSettingsFile } from '#src/host/user-files.ts';
 import { type NodeTimingSettings, parseNodeTimingSettings } from '#src/node/settings/config.ts';
 import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
 import { runningNodePid } from './processes.ts';
+import { readAdminCredentials, sendRequestToNode } from './admin.ts';
+
+const TOKEN_TIMEOUT_MS = 10_000;
 
 interface Settings {
   join?: { server: string; token: string };
@@ -66,6 +69,11 @@ export async function configureEmptyNodeToJoin(
       'later',
     );
   }
-  const join = { server: `https://127.0.0.1:${through.apiPort}`, token: known };
+  // The token in the settings is withdrawn if the first node was removed.
+  const request = { method: 'POST', path: '/cluster/v1/join-token', timeoutMs: TOKEN_TIMEOUT_MS };
+  const current = (await sendRequestToNode(readAdminCredentials(layout), through, request)) as
+    | { token: string }
+    | undefined;
+  const join = { server: `https://127.0.0.1:${through.apiPort}`, token: current?.token ?? known };
   await writeOutputFile(layout.settings(node.name), stringify({ ...own, join }), { isSecret: true });
 }

@@ -8,6 +8,7 @@ import type { HttpOpenOptions, HttpStreamingResponse } from '#src/base/ports/htt
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { DATA_FLAG, readTextFlag, type ParsedFlags } from '../usage.ts';
 import { clusterFileLayoutOf } from './layout.ts';
+import { readKubeconfigText } from '#src/host/locked-kubeconfig.ts';
 
 const TIMEOUT_MS = 10_000;
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
@@ -156,7 +157,10 @@ function readContext(paths: readonly string[]): { cluster: Found; user: Found; n
   const there = paths.length > 1 ? paths.filter((path) => existsSync(path)) : paths;
   const files = there.map((path) => {
     try {
-      return { folder: dirname(path), file: (readYamlFile(path).document.toJS() ?? {}) as Record<string, unknown> };
+      return {
+        folder: dirname(path),
+        file: (readYamlFile(path, readKubeconfigText).document.toJS() ?? {}) as Record<string, unknown>,
+      };
     } catch (error) {
       throw broken(path, errorMessageOf(error));
     }

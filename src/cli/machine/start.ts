@@ -21,6 +21,7 @@ import { hasNodeIdentity } from './machine.ts';
 import type { NodeSettingsFile } from './preflight.ts';
 import { readNodeSettingsFile } from './settings-file.ts';
 import type { Supervisor } from './supervisor.ts';
+import { isFileLocked } from '#src/host/locked-keys.ts';
 
 type Line = (mark: string, name: string, text: string) => void;
 
@@ -101,7 +102,12 @@ export async function startNodeAndWait(
     await printHealth(async () => [await untilReady(supervisor)], line);
   }
   if (isAgent) return undefined;
-  line(' ', 'kubeconfig', `export KUBECONFIG=${quoteShellWord(clusterFileLayoutOf(directory).kubeconfig)}`);
+  const { kubeconfig } = clusterFileLayoutOf(directory);
+  const usage =
+    pathExistsOrThrow(kubeconfig) && isFileLocked(kubeconfig)
+      ? `locked with this machine's key; '${KONTIKI_INVOCATION} kubeconfig${dataFlagSuffix(directory)}' prints it for kubectl`
+      : `export KUBECONFIG=${quoteShellWord(kubeconfig)}`;
+  line(' ', 'kubeconfig', usage);
   line(' ', 'try', `${KONTIKI_INVOCATION} status${dataFlagSuffix(directory)}`);
   return address;
 }

@@ -51,7 +51,7 @@ function admitClient(link: TransportLink, own: PeerHello, other: PeerHello): voi
 export interface ClientLinks {
   on(method: string, handle: WireClientRequestHandler): void;
   adopt(link: TransportLink): void;
-  close(): void;
+  close(reason?: string): void;
 }
 
 export function createClientLinks(options: {
@@ -125,9 +125,10 @@ export function createClientLinks(options: {
       if (early.size > 0) clock.endOfTurn(() => [...early.keys()].forEach(serveEarly));
     },
     adopt,
-    close() {
+    close(reason = 'stopping') {
       for (const timer of early.values()) timer.cancel();
-      for (const link of [...links, ...early.keys()]) link.close('stopping');
+      for (const link of [...links, ...early.keys()]) link.close(reason);
+      early.clear();
     },
   };
 }

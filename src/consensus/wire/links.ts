@@ -282,8 +282,13 @@ export class PeerLinkSet {
   close(): void {
     this.#closed = true;
     this.dialer.stop();
-    for (const peer of this.peers.values()) closeLinks(peer, 'stopping');
-    for (const bulk of this.#accepted.keys()) bulk.close('stopping');
+    this.closeLinks('stopping');
+  }
+
+  /** Closes the open links. Unless this set is closed, they are dialed again. */
+  closeLinks(reason: string): void {
+    for (const peer of [...this.peers.values()]) closeLinks(peer, reason);
+    for (const bulk of this.#accepted.keys()) bulk.close(reason);
   }
 }
 

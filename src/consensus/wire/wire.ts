@@ -58,6 +58,8 @@ export interface Wire extends Peers {
   judgeAgain(): void;
   /** Replaces the certificates that new links present and verify. Open links stay open. */
   renew(identity: LinkTlsCredentials): void;
+  /** Closes all links of nodes and clients, so that each has to show its certificate again. */
+  reconnect(): void;
   close(): Promise<void>;
 }
 
@@ -133,6 +135,11 @@ export async function createWire(given: WireOptions): Promise<Wire> {
     renew(next) {
       identity = next;
       listener.renew(next);
+    },
+    reconnect() {
+      const reason = 'the trust roots were replaced';
+      links.closeLinks(reason);
+      clients.close(reason);
     },
     setAddress(name, address) {
       if (name !== self) links.setAddress(name, address);

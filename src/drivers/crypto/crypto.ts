@@ -4,16 +4,11 @@
  * Read next: certificates.ts (issuing certificates).
  */
 import {
-  type CipherGCM,
-  type DecipherGCM,
-  createCipheriv,
-  createDecipheriv,
   createHash,
   createPrivateKey,
   createPublicKey,
   diffieHellman,
   generateKeyPair,
-  randomBytes,
   sign,
   timingSafeEqual,
   verify as verifyBytes,
@@ -24,12 +19,8 @@ import { promisify } from 'node:util';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { splitPemBlocks } from '#src/base/pem.ts';
 import type { CertificateInfo, Crypto, KeyPair, PublicKeyInfo } from '#src/base/ports/crypto.ts';
-import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
-import { freeBuffer } from '#src/base/free-buffer.ts';
-
-const nonceBytes = 12;
-const tagBytes = 16;
-const keyBytes = 32;
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { openSealedBytes, sealBytes } from './sealing.ts';
 
 /** Creates the real implementation of the Crypto port. */
 export function createCrypto(): Crypto {
@@ -44,10 +35,10 @@ export function createCrypto(): Crypto {
     describeCertificate,
     holdsKey,
     verifyCertificate: async (pem, authorityPem, atMs) => verify(pem, authorityPem, atMs),
-    seal: async (key, plain, context) => seal(key, plain, context),
-    open: async (key, sealed, context) => unseal(key, sealed, context),
-    sealNow: seal,
-    openNow: unseal,
+    seal: async (key, plain, context) => sealBytes(key, plain, context),
+    open: async (key, sealed, context) => openSealedBytes(key, sealed, context),
+    sealNow: sealBytes,
+    openNow: openSealedBytes,
     sign: async (privateKeyPem, bytes) => signBytes(privateKeyPem, bytes),
     verifySignature: async (publicKeyPem, bytes, signature) => isSignature(publicKeyPem, bytes, signature),
     agree,
@@ -150,50 +141,6 @@ function verify(pem: string, authorityPem: string, atMs: number): boolean {
   } catch {
     return false;
   }
-}
-
-function seal(key: Uint8Array, plain: Uint8Array, context: string): Uint8Array {
-  assert(key.length === keyBytes, `a sealing key has ${key.length} bytes instead of ${keyBytes}`);
-  const nonce = randomBytes(nonceBytes);
-  const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(new TextEncoder().encode(context));
-  const sealed = new Uint8Array(nonceBytes + plain.length + tagBytes);
-  sealed.set(nonce);
-  runCipher(cipher, { from: plain, to: sealed.subarray(nonceBytes) });
-  sealed.set(cipher.getAuthTag(), nonceBytes + plain.length);
-  return sealed;
-}
-
-function unseal(key: Uint8Array, sealed: Uint8Array, context: string, into?: Uint8Array): Uint8Array {
-  assert(key.length === keyBytes, `a sealing key has ${key.length} bytes instead of ${keyBytes}`);
-  try {
-    const end = sealed.length - tagBytes;
-    const decipher = createDecipheriv('aes-256-gcm', key, sealed.subarray(0, nonceBytes))
-      .setAAD(new TextEncoder().encode(context))
-      .setAuthTag(sealed.subarray(Math.max(end, 0)));
-    const text = sealed.subarray(nonceBytes, end);
-    const plain = into?.subarray(0, text.length) ?? new Uint8Array(text.length);
-    runCipher(decipher, { from: text, to: plain });
-    return plain;
-  } catch (error) {
-    const message = `the sealed bytes of ${context} do not open: another key, another context, or damage`;
-    throw new Fault('SEAL_BROKEN', message, 'never', error);
-  }
-}
-
-/**
- * Node allocates two buffers of the input's size for each `update`. Pieces of this size reuse the same memory, whereas
- * larger buffers get new pages from the kernel, which costs three times as much as the encryption.
- */
-const cipherPieceBytes = 48 * 1024;
-
-function runCipher(cipher: CipherGCM | DecipherGCM, { from, to }: { from: Uint8Array; to: Uint8Array }): void {
-  for (let at = 0; at < from.length; at += cipherPieceBytes) {
-    const piece = cipher.update(from.subarray(at, at + cipherPieceBytes));
-    to.set(piece, at);
-    if (piece.buffer.byteLength === piece.length) freeBuffer(piece);
-  }
-  // GCM buffers no bytes, so `final` only computes or checks the tag.
-  cipher.final();
 }
 
 function sha256(bytes: Uint8Array): Uint8Array {

@@ -4,15 +4,14 @@
  * Read next: request.ts, response.ts.
  * A client certificate is requested but optional: one that does not verify counts as none.
  */
-import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createServer as createPlainServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createSecureServer, type Http2SecureServer } from 'node:http2';
 import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { WebSocketServer } from 'ws';
-import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Http, HttpServeOptions, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
+import { isPeerSignedBy } from '../crypto/peer-certificate.ts';
 import { preloadMachineAuthorities } from '../machine-authorities.ts';
 import { fetchHttpBuffered, fetchHttpStreamed } from './client.ts';
 import { serveHttp2Streams } from './http2-streams.ts';
@@ -236,6 +235,9 @@ async function serve(options: HttpServeOptions, times: HttpIdleTimeouts): Promis
       clients.cutUntrusted(identity.clientAuthorityPem);
     },
     cut: (fingerprint) => clients.cut(fingerprint),
+    cutAll() {
+      for (const socket of open) socket.destroy();
+    },
     async close(graceMs) {
       for (const listener of listeners) listener.close();
       const end = performance.now() + graceMs;
@@ -270,14 +272,7 @@ function createClientConnections(server: Http2SecureServer): ClientConnections {
         if (peerCertificateFingerprint(socket.getPeerCertificate()) === fingerprint) socket.destroy();
     },
     cutUntrusted(authorityPem) {
-      const authorities = splitPemBlocks(authorityPem).map((pem) => new X509Certificate(pem));
-      for (const socket of [...open]) {
-        const certificate = socket.getPeerX509Certificate();
-        const isTrusted = authorities.some(
-          (authority) => certificate?.checkIssued(authority) === true && certificate.verify(authority.publicKey),
-        );
-        if (!isTrusted) socket.destroy();
-      }
+      for (const socket of [...open]) if (!isPeerSignedBy(socket, authorityPem)) socket.destroy();
     },
   };
 }

@@ -137,6 +137,9 @@ class HttpAt implements SimHttpClient {
         cutIf(({ certificatePem }) => !verifySimCertificate(certificatePem, next.clientAuthorityPem, nowMs));
       },
       cut: (fingerprint) => cutIf((one) => one.fingerprint === fingerprint),
+      cutAll() {
+        for (const end of new Set([...active, ...known.keys()])) end.close('the connection broke');
+      },
       close,
     });
   }

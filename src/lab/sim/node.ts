@@ -92,6 +92,8 @@ export function createAgentAsKontikiNode(options: NodeOptions): KontikiNode {
     status: () => agent.status() as unknown as ReturnType<KontikiNode['status']>,
     isOutdated: () => false,
     noteKubeconfig: () => Promise.resolve(),
+    noteJoinToken: () => Promise.resolve(),
+    onCredentialsChange: () => undefined,
     issueAdmin: () => Promise.reject(new Fault('SIM_AGENT', 'an agent has no keys to sign with', 'never')),
     inspect: () => undefined,
     api: () => undefined,

@@ -57,6 +57,7 @@ import { EXPLAIN_OBJECT_RPC } from '../routes/why.ts';
 import { type AgentIngressForwarder, createAgentIngressForwarder } from './ingress-forward.ts';
 import { type AgentServerSelector, createAgentServerSelector } from './servers.ts';
 import { createAgentTelemetry } from './telemetry.ts';
+import { watchCompromises } from '#src/cluster/compromise.ts';
 
 const REMOVED: ExpiringProblemKind = {
   part: 'membership',
@@ -203,6 +204,7 @@ export function createAgent(options: NodeOptions): AgentNode {
           ),
         );
     };
+    const isCompromised = watchCompromises(keys);
     return createAgentServerSelector({
       wire,
       clock: ports.clock,
@@ -218,6 +220,7 @@ export function createAgent(options: NodeOptions): AgentNode {
       onKeys(next) {
         Object.assign(keys, next);
         wire.renew({ ...keys.peer, authorityPem: keys.trust.peer });
+        if (isCompromised()) wire.reconnect();
         write();
         log.info('this agent has new certificates');
       },

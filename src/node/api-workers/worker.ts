@@ -30,6 +30,7 @@ import { type StateFeedFromWorker, type StateFeedToWorker, WorkerStoreReader } f
 import { createLogSender, type RelayedLogMessage } from '#src/base/log-relay.ts';
 import type { RelayedProblemMessage } from '#src/base/problem-relay.ts';
 import { isTokenRevoked } from '#src/server/registry/tokens/spent-tokens.ts';
+import { watchCompromises } from '#src/cluster/compromise.ts';
 
 export interface ApiWorkerSettings extends RegistrySettings {
   config: RegistrySettings['config'] & Pick<NodeConfig, 'audit'>;
@@ -165,6 +166,7 @@ async function serve(
     }),
   });
   const certificates = () => ({ ...keys.serving, clientAuthorityPem: keys.trust.client });
+  const isCompromised = watchCompromises(keys);
   const server = await apiServer.start({ listen: [], ...certificates() });
   const loop = createLoop({
     clock,
@@ -177,7 +179,10 @@ async function serve(
   loop.start();
   return {
     server,
-    renew: () => access.renew(certificates()),
+    renew() {
+      access.renew(certificates());
+      if (isCompromised()) access.cutAll();
+    },
     async stop() {
       loop.stop();
       await apiServer.stop();

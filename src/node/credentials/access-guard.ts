@@ -35,6 +35,10 @@ export interface RevokedCertificateGuard {
   http: Http;
   /** Replaces the TLS certificates of all servers. */
   renew(identity: HttpServerIdentity): void;
+  /** Closes every connection of all servers. */
+  cutAll(): void;
+  /** Registers a callback that `enforce` calls for each newly revoked certificate. */
+  onRevocation(revoked: () => void): void;
   /**
    * Closes the connections of certificates revoked since the last call, and stops whatever still runs for ended
    * sessions.
@@ -62,6 +66,7 @@ export function createRevokedCertificateGuard(options: {
   });
   let identity: HttpServerIdentity | undefined;
   const cut = new Set<string>();
+  const listeners: (() => void)[] = [];
   /** When each certificate was last seen, keyed by fingerprint. There is about one entry per administrator. */
   const seen = new Map<string, number>();
 
@@ -116,11 +121,16 @@ export function createRevokedCertificateGuard(options: {
       identity = next;
       for (const server of servers) server.renew(next);
     },
+    cutAll() {
+      for (const server of servers) server.cutAll();
+    },
+    onRevocation: (revoked) => void listeners.push(revoked),
     enforce() {
       for (const fingerprint of access.withdrawn()) {
         if (cut.has(fingerprint)) continue;
         cut.add(fingerprint);
         for (const server of servers) server.cut(fingerprint);
+        for (const revoked of listeners) revoked();
       }
       sessions.closeEnded();
     },

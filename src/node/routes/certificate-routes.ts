@@ -1,7 +1,8 @@
 /**
  * Certificates and kubeconfigs at /cluster/v1, for administrators:
  *   GET    certificates   the trust roots and the certificates of all nodes
- *   POST   certificates   {action: rotate|finish, roots: [NAME, ...]}; clusterKey counts as one
+ *   POST   certificates   {action: rotate|finish, roots: [NAME, ...]}; clusterKey counts as one. A finish with
+ *                         {stolen: true} also closes all connections
  *   GET    access         the kubeconfigs and tools that were given access
  *   POST   access         {name, lifeSeconds, role, namespace}: makes a kubeconfig's certificate; without a role it may do everything
  *   DELETE access/ID      withdraws it, by its id or name
@@ -32,7 +33,8 @@ export function createCertificateRoutes(options: {
   async function act(body: unknown): Promise<unknown> {
     const { action, roots } = parseRotation(body);
     const names = roots.filter((name) => name !== CLUSTER_KEY_NAME);
-    await rotator[action](names, names.length < roots.length);
+    if (action === 'rotate') await rotator.rotate(names, names.length < roots.length);
+    else await rotator.finish(names, (body as { stolen?: unknown }).stolen === true);
     return await rotator.view();
   }
 

@@ -70,7 +70,7 @@ export class VolumeProcessConnection {
   #portTimer: Timer | undefined;
   #unansweredPings = 0;
   #problems: VolumeProblemReport = {};
-  #sentCertificate: string | undefined;
+  #sentCertificates: VolumeTlsCredentials | undefined;
   #sentRecords: { changeToken: string; ids: ReadonlySet<string> } | undefined;
   /** When the process's volumes were last compared with the records that it was sent, and whether some were missing. */
   #lastComparison = { atMs: -Infinity, hadUnlisted: false };
@@ -119,7 +119,9 @@ export class VolumeProcessConnection {
   }
 
   sendRenewedCertificate(): void {
-    if (this.#sentCertificate !== this.#options.certificates().cert) this.#sendHello(this.#options.port);
+    const { cert, ca } = this.#options.certificates();
+    // The roots also change without the certificate, when the former root is distrusted.
+    if (this.#sentCertificates?.cert !== cert || this.#sentCertificates.ca !== ca) this.#sendHello(this.#options.port);
   }
 
   sendRecords(changeToken: string, { peers, records, cluster }: NodeVolumeUpdate): void {
@@ -151,7 +153,7 @@ export class VolumeProcessConnection {
   #sendHello(port: number): void {
     const { nodeName, incarnation, certificates } = this.#options;
     const tls = certificates();
-    this.#sentCertificate = tls.cert;
+    this.#sentCertificates = tls;
     this.#link?.send({ hello: { node: nodeName, incarnation, tls, listen: port } });
   }
 
