@@ -14,7 +14,7 @@ import { expiryCutoffMs, hasExpiredOnTrustedClock, isPeriodicWorkDue, watchClock
 import type { NodeKeys } from './identity.ts';
 import { sha256HexOfText } from './join.ts';
 import { INITIAL_CA_NAMES } from './pki.ts';
-import { CLUSTER_RECORD_DEADLINE_MS, getClusterRecord, putClusterRecord } from './record-data.ts';
+import { CLUSTER_RECORD_DEADLINE_MS, getClusterRecord, keyUnchangedCondition, putClusterRecord } from './record-data.ts';
 
 const ACCESS = '/kontiki/access/';
 const WITHDRAWN = '/kontiki/withdrawn/';
@@ -195,14 +195,18 @@ export function createCertificateRegistry(options: {
   return {
     register,
     async used(fingerprint, { name, expiresMs }, nowMs) {
-      const known = getClusterRecord<ClientCertificateRecord & { revision?: number }>(
-        reader.local(),
-        ACCESS + fingerprint,
-      );
+      const key = ACCESS + fingerprint;
+      // A node that is catching up may lack the record, or know an older one. Writing from that state would lose whose
+      // kubeconfig it is, or that it was revoked.
+      const view = reader.local().get(key) === undefined ? await confirm() : reader.local();
+      const known = getClusterRecord<ClientCertificateRecord & { revision?: number }>(view, key);
       if (known === undefined)
         await register(fingerprint, { name, ...(expiresMs === undefined ? {} : { expiresMs }), usedMs: nowMs }, nowMs);
-      else if (isPeriodicWorkDue(known.usedMs ?? 0, CERTIFICATE_USE_RESOLUTION_MS, nowMs))
-        await write([putClientCertificateRecord(fingerprint, { ...plain(known), usedMs: nowMs })]);
+      else if (isPeriodicWorkDue(known.usedMs ?? 0, CERTIFICATE_USE_RESOLUTION_MS, nowMs)) {
+        const operations = [putClientCertificateRecord(fingerprint, { ...plain(known), usedMs: nowMs })];
+        const conditions = [keyUnchangedCondition(view, key)];
+        await proposer.propose([{ conditions, operations }], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
+      }
     },
     list: async () => [...readClientCertificateRecords(await confirm())].map(viewOf),
     async withdraw(asked, nowMs) {
