@@ -14,7 +14,12 @@ import { expiryCutoffMs, hasExpiredOnTrustedClock, isPeriodicWorkDue, watchClock
 import type { NodeKeys } from './identity.ts';
 import { sha256HexOfText } from './join.ts';
 import { INITIAL_CA_NAMES } from './pki.ts';
-import { CLUSTER_RECORD_DEADLINE_MS, getClusterRecord, keyUnchangedCondition, putClusterRecord } from './record-data.ts';
+import {
+  CLUSTER_RECORD_DEADLINE_MS,
+  getClusterRecord,
+  keyUnchangedCondition,
+  putClusterRecord,
+} from './record-data.ts';
 
 const ACCESS = '/kontiki/access/';
 const WITHDRAWN = '/kontiki/withdrawn/';

@@ -149,7 +149,11 @@ export async function prepareOutputFile(name: string, options: OutputFileOptions
   }
 }
 
-export async function writeOutputFile(name: string, content: string | Uint8Array, options?: OutputFileOptions): Promise<void> {
+export async function writeOutputFile(
+  name: string,
+  content: string | Uint8Array,
+  options?: OutputFileOptions,
+): Promise<void> {
   await (await prepareOutputFile(name, options)).write(content);
 }
 

@@ -22,3 +22,18 @@ test('removing a trust root revokes its certificates, whose records are dropped 
   await access.forget('new', DAY_MS + 3);
   t.deepEqual(access.withdrawn(), ['f2']);
 });
+
+test("a node's kubeconfigs are revoked with it, also after a server that was catching up has noted their use", async (t) => {
+  const { proposer, reader } = memoryReplica();
+  const confirm = () => reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
+  const { clock } = byHand();
+  const access = createCertificateRegistry({ confirm, reader, proposer, clock });
+  await access.register('earlier', { name: 'admin', node: 'n1' }, 0);
+  await access.register('current', { name: 'admin', node: 'n1' }, 0);
+  await access.register('derived', { name: 'tool', by: 'current' }, 0);
+  await access.register('other', { name: 'admin', node: 'n2' }, 0);
+  const behind = createCertificateRegistry({ confirm, reader: memoryReplica().reader, proposer, clock });
+  await behind.used('current', { name: 'admin' }, 2 * DAY_MS);
+  await access.withdrawOfNode('n1', 2 * DAY_MS);
+  t.deepEqual(access.withdrawn(), ['current', 'derived', 'earlier']);
+});

@@ -150,10 +150,14 @@ test('the leader can be removed from the cluster, but the last voter cannot', as
   await cluster.up();
   const leader = stage.leader?.name ?? '';
   const [other = ''] = stage.followers;
+  // The first kubeconfig is the leader's, and ends with it.
+  const own = (await stage.call(other, 'POST', '/cluster/v1/access', { name: 'operator' })).body;
   t.regex((await stage.ask(other, 'remove', leader)).message, new RegExp(`^${leader} runs and answers`));
   const removed = await stage.ask(other, 'remove', leader, { force: true });
   t.is(removed.status, 200, removed.message);
   await stage.until('one left', () => stage.members === other);
+  t.is((await stage.call(other, 'GET', '/cluster/v1/secrets/key')).status, 401);
+  stage.credentials = own as Stage['credentials'];
   const refused = await stage.ask(other, 'remove', other);
   t.is(refused.status, 400);
   t.regex(refused.message, /is the last voter; without it the cluster could decide nothing/);

@@ -4,7 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -107,9 +107,9 @@ function findRoles(machines: DiskMachines): Promise<Pick<Scene, 'leader' | 'foll
 }
 
 /** Starts the recorded clients. `progress` waits until they have got some more answers. */
-function startClients(t: ExecutionContext, machines: DiskMachines, file: string) {
+function startClients(t: ExecutionContext, machines: DiskMachines, { file, kubeconfig }: { file: string; kubeconfig: string }) {
   const folder = machines.createSharedFolder('clients');
-  copyFileSync(machines.any.pathOf('kubeconfig'), join(folder, 'kubeconfig'));
+  writeFileSync(join(folder, 'kubeconfig'), kubeconfig);
   const nodes = machines.all.map(({ name, address }) => `${name}=https://${address}:6443`);
   const [program = '', ...args] = machines.outside;
   const script = join(import.meta.dirname, 'history-clients.ts');
@@ -146,7 +146,7 @@ async function upgrade(machine: DiskMachine): Promise<void> {
 async function record(t: ExecutionContext, machines: DiskMachines, file: string): Promise<void> {
   const prng = createPrng(suiteSeed, 'faults');
   await findRoles(machines);
-  const clients = startClients(t, machines, file);
+  const clients = startClients(t, machines, { file, kubeconfig: await machines.useOwnKubeconfig() });
   const strike = async (name: string): Promise<void> => {
     await clients.progress();
     const roles = await findRoles(machines);

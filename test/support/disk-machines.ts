@@ -294,6 +294,13 @@ export class DiskMachines {
     return folder;
   }
 
+  /** Makes `kubectl` use a kubeconfig that outlasts the removal of any machine, and returns its text. */
+  async useOwnKubeconfig(): Promise<string> {
+    const text = await this.any.kontiki('access', 'create', 'test');
+    writeFileSync(join(this.#site.directory, 'kubeconfig'), text);
+    return text;
+  }
+
   kubectl(args: string[], input = ''): Promise<string> {
     const kubeconfig = join(this.#site.directory, 'kubeconfig');
     const server = `https://${this.any.address}:6443`;

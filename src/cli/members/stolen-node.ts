@@ -191,7 +191,9 @@ async function describeRest(layout: ClusterFileLayout): Promise<string> {
     "  - recreate the Pods that use the API ('kubectl rollout restart'), and hand out new kubeconfigs",
     '  - change every password and key that was in a Secret or a volume',
     ...(isFederated
-      ? ["  - in a federation, the cluster's key there is still the old one: 'kontiki federation leave', then join again"]
+      ? [
+          "  - in a federation, the cluster's key there is still the old one: 'kontiki federation leave', then join again",
+        ]
       : []),
     "  - if the disk was used meanwhile, look for unknown members, workloads and bindings; see 'A stolen server' in docs/keys.md",
   ].join('\n');

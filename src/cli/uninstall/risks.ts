@@ -63,7 +63,7 @@ export async function assessUninstallRisks(
   // Compare the cluster id: a restored cluster accepts the same certificates, and may have another machine with this
   // name.
   if (leader?.clusterId !== identity.clusterId) {
-    const quorum = `no leader of this node's cluster answers, so it may need the vote and the log of ${name}; start its nodes first`;
+    const quorum = `no leader of this node's cluster answers, so it may need the vote and the log of ${name}; start its nodes first, unless ${name} was removed already`;
     return { membership: unknown, risks: [quorum, ...local, ...unchecked] };
   }
   const members = [...leader.replica.voters, ...leader.replica.learners];

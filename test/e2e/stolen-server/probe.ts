@@ -164,7 +164,11 @@ async function hold(): Promise<void> {
   const watch = (await open(attempt, { host: '127.0.0.1', port: Number(apiPort) }))!;
   const leaf = await pki.issuePeerClientCertificate(crypto, trust, 'client:x');
   const store = await connectWireClient({
-    transport: createTransport(), clock: createClock(), log: memoryLog(), clusterId, node,
+    transport: createTransport(),
+    clock: createClock(),
+    log: memoryLog(),
+    clusterId,
+    node,
     identity: { ...leaf, authorityPem: keys.trust.peer },
     name: 'client:x',
     incarnation: 'x',

@@ -93,7 +93,10 @@ needs(missingHere() ?? FULL_LAB, missingHere() === undefined && canMakeFullLab()
       // An ordinary removal ends what is stored. The local cluster's kubeconfig was n1's too, and works on.
       loseMachine(lab, 'n1');
       await eventually('another leader', 20_000, async () => (await lab.kubectlAt('n2', 'get', 'secrets')).code === 0);
-      t.regex(await must(lab.kontiki('member', 'remove', 'n1', '--force')), /withdrawn.*: kubeconfig \w{8}, join token \w{8}\n/);
+      t.regex(
+        await must(lab.kontiki('member', 'remove', 'n1', '--force')),
+        /withdrawn.*: kubeconfig \w{8}, join token \w{8}\n/,
+      );
       await must(lab.kubectl('get', 'secret', 'db'));
       await untilAccepted(lab, copy, (name) => !name.startsWith('stored'));
 
