@@ -65,11 +65,7 @@ class ApplicationPlayer {
     ];
     try {
       await this.#playWithoutFaults();
-      for (const fault of scheduleApplicationFaults(this.#experiment.faults, this.#options.seed)) {
-        await this.#playFault(fault);
-        this.#options.onFault?.(this.#soFar());
-        if (missedExpectations(this.#experiment, this.#soFar()).length > 0) break;
-      }
+      await this.#playSchedule();
     } catch (error) {
       const hasFailed = isFault(error, APPLICATION_FAILED) && run.faults.length > 0;
       run.end = { outcome: hasFailed ? 'failed' : 'not-judged', reason: errorMessageOf(error) };
@@ -116,6 +112,17 @@ class ApplicationPlayer {
     await this.#check();
   }
 
+  async #playSchedule(): Promise<void> {
+    for (const fault of scheduleApplicationFaults(this.#experiment.faults, this.#options.seed)) {
+      await this.#playFault(fault);
+      this.#options.onFault?.(this.#soFar());
+      if (missedExpectations(this.#experiment, this.#soFar()).length > 0) return;
+    }
+    // An application may drop writes a moment after it works again, as when an old primary learns of its successor.
+    await this.#testbed.sleep(SETTLE_MS);
+    await this.#noteLost();
+  }
+
   async #playFault({ entry, calmMs, draw }: ScheduledFault): Promise<void> {
     const { faults } = this.#run;
     const { kind, target, namespace } = entry.request;
@@ -134,11 +141,16 @@ class ApplicationPlayer {
     fault.effects = await ended;
     fault.toMs = this.#testbed.nowMs();
     await this.#until('the application did not recover', this.#recoveryMs, () => this.#whyNotWorking(fault.toMs));
-    const lost = new Set(await this.#findLost());
-    // A number that has returned was not lost.
-    for (const earlier of faults) earlier.lost = earlier.lost.filter((n) => lost.delete(n));
-    fault.lost = [...lost];
+    await this.#noteLost();
     await this.#check();
+  }
+
+  /** Adds newly lost numbers to the latest fault. A number that has returned was not lost. */
+  async #noteLost(): Promise<void> {
+    const { faults } = this.#run;
+    const lost = new Set(await this.#findLost());
+    for (const earlier of faults.slice(0, -1)) earlier.lost = earlier.lost.filter((n) => lost.delete(n));
+    faults.at(-1)!.lost = [...lost];
   }
 
   get #recoveryMs(): number {

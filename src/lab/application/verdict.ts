@@ -12,16 +12,19 @@ export interface ApplicationVerdict {
   reasons: string[];
 }
 
-/** A finding is always decisive. A run without one passes only if every entry of its faults has acted. */
+/** A finding is decisive once any fault has acted. A run without one passes only if every entry of its faults has. */
 export function judgeApplicationRun(experiment: ApplicationExperiment, run: ApplicationRun): ApplicationVerdict {
   const missed = missedExpectations(experiment, run).map(({ reason }) => reason);
+  const acted = run.faults.filter(hasActed);
+  const findings = [...(run.end?.outcome === 'failed' ? [run.end.reason] : []), ...missed];
+  if (acted.length === 0 && findings.length > 0)
+    return { outcome: 'not-judged', reasons: ['no fault acted, so none explains what went wrong', ...findings] };
   if (run.end?.outcome === 'failed') {
     const reason = `after ${describePlayedFault(run, run.faults.length - 1)}, ${run.end.reason}`;
     return { outcome: 'failed', reasons: [reason, ...missed] };
   }
   if (missed.length > 0) return { outcome: 'failed', reasons: missed };
   if (run.end !== undefined) return { outcome: 'not-judged', reasons: [run.end.reason] };
-  const acted = run.faults.filter(hasActed);
   const idle = experiment.faults.filter((entry) => !acted.some((fault) => fault.entry === entry));
   if (idle.length > 0) {
     const reasons = idle.map(

@@ -101,6 +101,13 @@ const CASES: [title: string, store: Store, outcome: string, reason: RegExp][] = 
   ["fails the user's check", { checkFailsFrom: 3 }, 'failed', /^after fault 3 .* 'check' did not succeed/],
   ['takes no write', { takesWrites: false }, 'not-judged', /^the application did not start/],
   ['is read wrongly without any fault', { print: () => '' }, 'not-judged', /^without any fault, 'read' lacks/],
+  ['loses writes although no fault reaches it', { acts: false, hit: loseThree }, 'not-judged', /^no fault acted/],
+  [
+    'drops a write a moment after its last fault',
+    { print: (all, ms) => all.slice(ms > 5000 && ms < 1e9 ? 1 : 0).join(' ') },
+    'failed',
+    /^1 of .* after fault 3/,
+  ],
   ['no fault reaches', { acts: false }, 'not-judged', /^power of app=db never met/],
   ['refuses the fault', { refusal: 'no netem' }, 'not-judged', /^no netem$/],
 ];
