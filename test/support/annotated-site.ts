@@ -49,7 +49,7 @@ export interface SiteRequest {
   body?: Buffer | string;
   from?: string;
   /** Asks over TLS, with this client certificate. */
-  tls?: 'anonymous' | keyof typeof CLIENTS;
+  tls?: 'anonymous' | keyof typeof SITE_CLIENTS;
 }
 
 export interface SiteAnswer {
@@ -94,7 +94,7 @@ async function clientOf(authority: typeof ROOT, chain = ''): Promise<{ cert: str
   return { cert: `${cert.trimEnd()}\n${chain}`, key };
 }
 
-const CLIENTS = {
+export const SITE_CLIENTS = {
   trusted: await clientOf(ROOT),
   revoked: await clientOf(ROOT),
   foreign: await clientOf(FOREIGN),
@@ -107,8 +107,8 @@ const [OF_SITE, OF_POD, FALLBACK] = await Promise.all([
 ]);
 const PASSWORD = `{SHA}${hash('sha1', 'secret', 'base64')}`;
 /** The list that matters is the second. */
-const REVOCATIONS = (await revocationListOf(FOREIGN, [])) + (await revocationListOf(ROOT, [CLIENTS.revoked.cert]));
-const SECRETS: Readonly<Record<string, Record<string, string>>> = {
+const REVOCATIONS = (await revocationListOf(FOREIGN, [])) + (await revocationListOf(ROOT, [SITE_CLIENTS.revoked.cert]));
+export const SITE_SECRETS: Readonly<Record<string, Record<string, string>>> = {
   tls: { 'tls.crt': OF_SITE.certificatePem, 'tls.key': OF_SITE.keyPem },
   ca: { 'ca.crt': ROOT.certificatePem },
   'ca-and-list': { 'ca.crt': ROOT.certificatePem, 'ca.crl': REVOCATIONS },
@@ -192,7 +192,7 @@ function siteAt(front: Front, { seen }: Pods): Site {
   function begin({ path = '/', method, host = 'x.example', headers, body, from = VISITOR, tls }: SiteRequest) {
     const usual = { host: HOST, path, localAddress: from, agent: false, headers: { host, ...headers } };
     const options = { ...usual, method: method ?? (body === undefined ? 'GET' : 'POST') };
-    const client = tls === undefined || tls === 'anonymous' ? {} : CLIENTS[tls];
+    const client = tls === undefined || tls === 'anonymous' ? {} : SITE_CLIENTS[tls];
     const sent =
       tls === undefined
         ? request({ ...options, port: front.http })
@@ -286,9 +286,9 @@ export async function annotatedSite(t: ExecutionContext) {
             ports: [{ port }],
           })),
         secret: (_, secret) =>
-          SECRETS[secret] && {
+          SITE_SECRETS[secret] && {
             metadata: {},
-            data: Object.fromEntries(Object.entries(SECRETS[secret]).map(([key, value]) => [key, btoa(value)])),
+            data: Object.fromEntries(Object.entries(SITE_SECRETS[secret]).map(([key, value]) => [key, btoa(value)])),
           },
         configMap: () => ({ metadata: {}, data: { 'X-From-Map': 'yes' } }),
       });

@@ -17,7 +17,7 @@ import { freePort } from './free-port.ts';
 import { HOST, type ProxyLab } from './ingress-proxy.ts';
 import { memoryLog } from './memory-log.ts';
 
-/** The address of the agent's Node. Its ports are at `HOST`, so that clients reach them as they reach a proxy. */
+/** The address of the agent's Node. Its ports are by default at `HOST`, so that clients reach them as they reach a proxy. */
 export const AGENT = '127.0.0.77';
 
 const nodeOf = (name: string, address: string, metadata: Node['metadata']): Node => ({
@@ -26,7 +26,7 @@ const nodeOf = (name: string, address: string, metadata: Node['metadata']): Node
 });
 
 /** `earlier` names the side that behaves as in release 0.4.0: it neither announces nor sends a PROXY header. */
-export async function agentBefore(t: ExecutionContext, proxy: ProxyLab, earlier?: 'agent' | 'server') {
+export async function agentBefore(t: ExecutionContext, proxy: ProxyLab, earlier?: 'agent' | 'server', host = HOST) {
   const directory = mkdtempSync(join(tmpdir(), 'kt-agent-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const ports = { http: await freePort(), https: await freePort() };
@@ -69,7 +69,7 @@ export async function agentBefore(t: ExecutionContext, proxy: ProxyLab, earlier?
       relay,
       nodes: nodes as Informer<Node>,
       nodeName: 'agent',
-      host: HOST,
+      host,
       log: memoryLog(),
     });
     await forwarder.start();

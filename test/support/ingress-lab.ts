@@ -150,10 +150,12 @@ export async function ingressLab(pool: string[] = []) {
    */
   async function addNode(name: string, address: string, term?: number) {
     let lead: (term: number | undefined) => void = () => undefined;
+    let say: (message: object) => void = () => undefined;
     const companions: HelperProcesses = {
       logFile: (file) => file,
       folder: (name) => name,
       start(_, on) {
+        say = on.message;
         const table = playedTable(on.message);
         return {
           send(message) {
@@ -212,7 +214,7 @@ export async function ingressLab(pool: string[] = []) {
     });
     ingress.start();
     await plane.pass(500);
-    return { ingress, lead: (term: number | undefined) => lead(term) };
+    return { ingress, lead: (term: number | undefined) => lead(term), sayAsProxy: (message: object) => say(message) };
   }
 
   /** Installs the Gateway API CRDs that every cluster starts with. */

@@ -14,6 +14,8 @@ import { isFault } from '#src/base/fault.ts';
 import { secretKeysOfIngress } from '#src/network/ingress/annotations.ts';
 import { INGRESS_CONTROLLER_NAME, ingressClassNameOf, isOwnIngress } from '#src/network/ingress/classes.ts';
 import { GATEWAY_API_GROUP } from '#src/network/ingress/gateway/objects.ts';
+import { namesTraefikObjects } from '#src/network/ingress/migration/foreign-annotations.ts';
+import { TRAEFIK_RESOURCES } from '#src/network/ingress/migration/traefik.ts';
 import { mergeRoutingTables } from '#src/network/ingress/route.ts';
 import { buildRoutingTable } from '#src/network/ingress/table.ts';
 import {
@@ -23,6 +25,7 @@ import {
   gatewayRouteProblems,
   type IngressEntryPoint,
   type IngressEntryPointInputs,
+  listClassEntryPoints,
   listIngressEntryPoints,
   servedGateways,
 } from '#src/network/ingress/entry-points.ts';
@@ -71,7 +74,10 @@ export async function fetchAndExplainUrl(given: ApiGetter, text: string, namespa
   ]);
   const classes = narrowed.has('ingressclasses') ? classesInUse(ingresses) : listedClasses;
   const ours = ingresses.filter((one) => isOwnIngress(one, classes));
-  const secrets = await secretsFor(url.hostname, ours, get);
+  const secrets = await secretsFor(url.hostname, { ingresses: ours, classes }, get);
+  const traefikObjects = ours.some(({ metadata }) => namesTraefikObjects(metadata))
+    ? await listTraefikObjects(given)
+    : [];
   const around: IngressEntryPointInputs = {
     services,
     nodes,
@@ -86,6 +92,7 @@ export async function fetchAndExplainUrl(given: ApiGetter, text: string, namespa
     ...around,
     ingresses,
     classes,
+    traefikObjects: () => traefikObjects,
     secret: (namespace, name) => secrets.get(`${namespace}/${name}`),
   });
   const made = buildEntryPointTable(objects, around);
@@ -107,7 +114,9 @@ export async function fetchAndExplainUrl(given: ApiGetter, text: string, namespa
     describe,
     nowMs: Date.now(),
     table: mergeRoutingTables(table, made.part),
-    ways: narrowed.has('nodes') ? entryPointsInStatuses(ours) : listIngressEntryPoints(made, around),
+    ways: narrowed.has('nodes')
+      ? entryPointsInStatuses(ours)
+      : [...listIngressEntryPoints(made, around), ...listClassEntryPoints(table, nodes)],
     leftOut: [...elsewhere, ...explainUnservedRoutes(url.hostname, made, objects)],
     problems: { ...(Object.fromEntries(problems) as Record<string, string[]>), ...gatewayRouteProblems(made) },
   });
@@ -166,7 +175,11 @@ const entryPointsInStatuses = (ingresses: readonly Ingress[]): IngressEntryPoint
  * Reads the Secrets of the Ingresses that may apply to the host, because a missing login or certificate changes the
  * outcome.
  */
-async function secretsFor(host: string, ingresses: readonly Ingress[], get: ApiGetter): Promise<Map<string, Secret>> {
+async function secretsFor(
+  host: string,
+  { ingresses, classes }: { ingresses: readonly Ingress[]; classes: readonly IngressClass[] },
+  get: ApiGetter,
+): Promise<Map<string, Secret>> {
   const concerns = ({ spec }: Ingress): boolean => {
     const hosts = [
       ...(spec?.rules ?? []).map((rule) => rule.host ?? ''),
@@ -177,7 +190,7 @@ async function secretsFor(host: string, ingresses: readonly Ingress[], get: ApiG
   return await readObjectsByName<Secret>(
     get,
     'secrets',
-    new Set(ingresses.filter(concerns).flatMap(secretKeysOfIngress)),
+    new Set(ingresses.filter(concerns).flatMap((one) => secretKeysOfIngress(one, classes))),
     HIDDEN,
   );
 }
@@ -248,6 +261,13 @@ export async function readGateways(get: ApiGetter): Promise<GatewayObjects> {
     secret: (namespace, name) => secrets.get(`${namespace}/${name}`),
     configMap: (namespace, name) => configMaps.get(`${namespace}/${name}`),
   };
+}
+
+async function listTraefikObjects(get: ApiGetter): Promise<KubeObject[]> {
+  const lists = TRAEFIK_RESOURCES.map(({ group, version, resource }) =>
+    listOrNone(get, `/apis/${group}/${version}/${resource}`),
+  );
+  return (await Promise.all(lists)).flat();
 }
 
 const listOrNone = async <T extends KubeObject>(get: ApiGetter, path: string): Promise<T[]> =>

@@ -15,9 +15,9 @@ export function dropRequestHeaders(handling: RouteProxySettings, names: readonly
 /** `secretOption` is the annotation that names the Secret, to which its problems belong. */
 export const requireBasicLogin =
   (secretOption: string): Effect<unknown> =>
-  ({ handling, options: { basic } }, _, { secret, close, ignore }) => {
+  ({ handling, options: { basic } }, _, { secret, close, ignore, place }) => {
     const found = secret(basic.secret);
-    if (found === undefined) return close('a Secret that exists in the namespace of the Ingress', secretOption);
+    if (found === undefined) return close(`a Secret that exists ${place}`, secretOption);
     const users = parseBasicAuthUsers(found, basic.isMap);
     if (users === undefined) return close("a Secret with lines of htpasswd in its key 'auth'", secretOption);
     // One unsupported hash must not lock out the other users.
@@ -35,10 +35,16 @@ export const requireExternalLogin: Effect<string> = ({ handling, options }, url)
   if (signInUrl === undefined) return;
   const parameter = `${encodeURIComponent(returnParameter)}=`;
   const back = `${signInUrl.includes('?') ? '&' : '?'}${parameter}$scheme://$http_host$escaped_request_uri`;
-  handling.external.signInUrl = signInUrl.includes(parameter) ? signInUrl : signInUrl + back;
+  handling.external.signInUrl = [`?${parameter}`, `&${parameter}`].some((one) => signInUrl.includes(one))
+    ? signInUrl
+    : signInUrl + back;
 };
 
-export const requireClientCertificates: Effect<string> = (settings, name, { secret, namespace, close }) => {
+export const requireClientCertificates: Effect<string> = (
+  settings,
+  name,
+  { secret, namespace, place, close, report },
+) => {
   const { mode, depth, ...more } = settings.options.clients;
   // Under nginx, the Pod gets these headers from the proxy even then.
   if (mode === 'off') return dropRequestHeaders(settings.handling, ['ssl-client-*']);
@@ -46,11 +52,18 @@ export const requireClientCertificates: Effect<string> = (settings, name, { secr
   const authoritiesPem = textOf('ca.crt');
   const lists = textOf('ca.crl');
   if (!authoritiesPem.includes('-----BEGIN CERTIFICATE-----'))
-    return close("a Secret in the namespace of the Ingress with certificates in its key 'ca.crt'");
+    return close(`a Secret ${place} with certificates in its key 'ca.crt'`);
   const revocationsPem = parseRevocationLists(lists);
   if (lists !== '' && revocationsPem === undefined)
     return close("a Secret whose key 'ca.crl' has revocation lists in PEM");
-  const id = `${namespace}/${name.split('/').at(-1)}`;
+  for (const key of Object.keys(secret(name)?.data ?? {}))
+    if (key !== 'ca.crl' && (/crl/i.test(key) || textOf(key).includes('-----BEGIN X509 CRL')))
+      report(
+        'UnsupportedAnnotation',
+        `: the revocation list in the key '${key}' has no effect`,
+        "put it in the key 'ca.crl'",
+      );
+  const id = name.includes('/') ? name : `${namespace}/${name}`;
   settings.handling.clients = { trust: id, mode, ...more };
   settings.clientTrust = { id, authoritiesPem, depth, ...(revocationsPem && { revocationsPem }) };
 };
@@ -76,10 +89,10 @@ export const retryOn: Effect<string[]> = ({ handling, options }, conditions) => 
   });
 };
 
-export const setHeadersOfConfigMap: Effect<string> = ({ handling }, name, { configMap, ignore, report }) => {
+export const setHeadersOfConfigMap: Effect<string> = ({ handling }, name, { configMap, ignore, report, place }) => {
   if (configMap === undefined) return;
   const found = configMap(name);
-  if (found === undefined) return ignore('a ConfigMap that exists in the namespace of the Ingress');
+  if (found === undefined) return ignore(`a ConfigMap that exists ${place}`);
   // Every key of a ConfigMap is a valid name of a header.
   const set = Object.entries(found.data ?? {}).map(([key, value]) => ({ name: key, value }));
   const framing = set.flatMap((header) => (isFramingField(header.name.toLowerCase()) ? header.name : []));
@@ -91,13 +104,20 @@ export const setHeadersOfConfigMap: Effect<string> = ({ handling }, name, { conf
   if (set.length > 0) handling.responseHeaders = { set };
 };
 
+export const setUpstreamHost: Effect<string> = ({ handling }, host) => {
+  if (host.includes('$'))
+    handling.headerEdits = [...(handling.headerEdits ?? []), { of: 'request', name: 'Host', value: host }];
+  else handling.upstreamHost = host;
+};
+
 export const applySnippet =
   (annotation: 'configuration-snippet' | 'server-snippet'): Effect<string> =>
   (settings, snippet, context) => {
     const { handling } = settings;
     const isOfServer = annotation === 'server-snippet';
     const protection = protectionOfSnippet(annotation, snippet);
-    if (isOfServer && Object.keys(protection).length > 0) settings.hostProtection = protection;
+    if (isOfServer && Object.keys(protection).length > 0)
+      settings.hostProtection = { ...settings.hostProtection, ...protection };
     dropRequestHeaders(handling, protection.droppedHeaders);
     if (protection.closed !== undefined) handling.closed ??= protection.closed;
     if (protection.closedPaths !== undefined)
@@ -118,6 +138,9 @@ export const applyLoginSnippet =
     } else if (edits.length > 0) options.external.headerEdits = edits;
   };
 
+const SNIPPET_REPLACEMENT =
+  'what it refuses is refused by allowlist-source-range, auth-type or auth-url instead, for single paths in an Ingress of their own';
+
 function reportUnapplied(protection: SnippetProtection, cause: string, { report }: AnnotationContext): void {
   const { closed, closedPaths, droppedHeaders } = protection;
   const whose = closed === undefined ? 'the paths that it protects' : 'its paths';
@@ -126,5 +149,5 @@ function reportUnapplied(protection: SnippetProtection, cause: string, { report 
       ? 'it has no effect'
       : `its only effect is that requests lose ${droppedHeaders.join(', ')}`;
   if ((closed ?? closedPaths) === undefined) report('UnsupportedAnnotation', ` is not supported: ${effect} (${cause})`);
-  else report('NoProtection', ` is not supported: ${whose} answer 503 until it is removed (${cause})`);
+  else report('NoProtection', ` is not supported: ${whose} answer 503 until ${SNIPPET_REPLACEMENT} (${cause})`);
 }

@@ -29,7 +29,7 @@ export interface AnnotatedSettings {
   passesTlsThrough?: boolean;
   canary?: CanarySettings;
   clientTrust?: Omit<MutualTlsSettings, 'names'>;
-  /** What the `server-snippet` protects, for the whole host. */
+  /** What holds for the whole host: what the `server-snippet` protects, and a demand for certificates that cannot be met. */
   hostProtection?: SnippetProtection;
   /** The options of features. They have no effect until the main annotation of their feature takes them. */
   options: AnnotationOptions;
@@ -56,11 +56,15 @@ interface AnnotationOptions {
 
 /** What a row may ask for and report while it applies its annotation. */
 export interface AnnotationContext {
-  /** Return only objects in the namespace of the Ingress. `name` is `NAME` or `NAMESPACE/NAME`. */
+  /** The annotation's value. */
+  text: string;
+  /** `name` is `NAME` or `NAMESPACE/NAME`. Only an IngressClass may name objects outside the namespace of the Ingress. */
   secret: (name: string) => Secret | undefined;
   /** Absent for a caller that does not care about ConfigMaps. */
   configMap: ((name: string) => ConfigMap | undefined) | undefined;
   namespace: string;
+  /** Where those objects must be, as a message says it. */
+  place: string;
   /** Reports that the value, or that of the option `name`, is not what is wanted. The path is served without it. */
   ignore: (want: string, name?: string) => void;
   /** The same, but the path rejects all requests. */
@@ -94,3 +98,13 @@ export const defaultAnnotatedSettings = (): AnnotatedSettings => ({
     canary: { weight: 0, weightTotal: 100 },
   },
 });
+
+/** Closes the paths because of an annotation. A demand for client certificates holds for a host, and so does its failure. */
+export function closeByAnnotation(
+  settings: AnnotatedSettings,
+  name: string,
+  isForHost = name.startsWith('auth-tls-'),
+): void {
+  settings.handling.closed ??= name;
+  if (isForHost) settings.hostProtection = { closed: name, ...settings.hostProtection };
+}

@@ -14,6 +14,7 @@ import {
   requireExternalLogin,
   retryOn,
   setHeadersOfConfigMap,
+  setUpstreamHost,
 } from './annotation-effects.ts';
 import type { AnnotatedSettings, AnnotationContext } from './annotation-settings.ts';
 import { ANNOTATION_TYPES as T, type AnnotationType, choiceOf, listOf, textLike } from './annotation-values.ts';
@@ -48,7 +49,8 @@ function row<V>(
     ...facts,
     read(text, settings, context) {
       const parsed = type.parse(text);
-      if (parsed === undefined) context[facts.protects === true ? 'close' : 'ignore'](type.want);
+      if (parsed === undefined)
+        context[facts.protects === true ? 'close' : 'ignore'](type.wantFor?.(text) ?? type.want);
       const value = parsed ?? type.salvage?.(text);
       if (value !== undefined) apply(settings, value, context);
     },
@@ -66,21 +68,28 @@ const LIMITS = ['limit-rps', 'limit-rpm', 'limit-connections'];
 /** The rows by the headings of the reference. Within options and within the others, they are applied in this order. */
 export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<string, AnnotationRow>>>> = {
   'Hosts and paths': {
-    'server-alias': row(listOf('a list of host names', /^(?:\*\.)?[\w.-]+$/), {
-      doc: 'further hosts for all rules',
-      apply: (s, hosts) => (s.aliases = hosts),
+    'server-alias': row(listOf('a list of host names', /^(?:\*\.)?[\w.-]+$/, /[\s,]/), {
+      doc: "further names for its hosts, also for their paths in the namespace's other Ingresses",
+      apply: (s, hosts) => (s.aliases = hosts.map((host) => host.toLowerCase())),
     }),
-    'use-regex': row(T.flag, {
+    'use-regex': row(T.cautiousFlag, {
       doc: "the Ingress's paths are regular expressions",
       apply: (s, isOn) => (s.usesRegex = isOn),
     }),
-    'rewrite-target': row(T.rewriteTarget, {
-      doc: 'the path that the Pod gets, with groups such as `$1`; a full URL redirects',
-      protects: true,
-      apply: (s, target) => target !== '' && (s.rewriteTarget = target),
-    }),
-    'x-forwarded-prefix': row(T.headerValue, {
-      doc: '`X-Forwarded-Prefix` of rewritten requests',
+    'rewrite-target': row(
+      { ...T.rewriteTarget, salvage: () => '' },
+      {
+        doc: 'the path that the Pod gets, with groups such as `$1`; a full URL redirects',
+        protects: true,
+        apply(s, target) {
+          if (target !== '') s.rewriteTarget = target.replaceAll(/\$\{(\d)\}/g, '$$$1');
+          // An invalid target closes the paths, which must still match what they were meant to.
+          if (target !== '' || s.handling.closed !== undefined) s.usesRegex = true;
+        },
+      },
+    ),
+    'x-forwarded-prefix': row(T.prefixWithGroups, {
+      doc: '`X-Forwarded-Prefix` of rewritten requests, with groups such as `$1`',
       needs: ['rewrite-target'],
       apply: (s, prefix) => (s.handling.forwardedPrefix = prefix),
     }),
@@ -100,7 +109,7 @@ export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<strin
       apply: (s, isOn) => (s.redirectsWww = isOn),
     }),
     'permanent-redirect': row(T.redirectUrl, {
-      doc: 'redirects every request to this URL',
+      doc: 'redirects every request to this URL, which may have [variables](#snippets)',
       protects: true,
       apply: (s, location) => (s.handling.redirect = { location, status: s.options.permanentStatus }),
     }),
@@ -191,7 +200,7 @@ export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<strin
       apply: (s, ranges) => ranges.length > 0 && (s.handling.deny = ranges),
     }),
     satisfy: row(choiceOf({ all: false, any: true }), {
-      doc: 'with `any`, an allowed address needs no login, and a login no allowed address',
+      doc: 'with `any`, one of an allowed address, a password and the external login is enough',
       apply: (s, isAny) => (s.handling.isAnyEnough = isAny),
     }),
   },
@@ -285,7 +294,7 @@ export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<strin
       protects: true,
       apply: (s, depth) => (s.options.clients.depth = depth),
     }),
-    'auth-tls-error-page': row(T.headerValue, {
+    'auth-tls-error-page': row(T.signInUrl, {
       doc: 'where refused clients are redirected, in place of 400',
       needs: ['auth-tls-secret'],
       apply: (s, url) => (s.options.clients.errorPage = url),
@@ -303,20 +312,20 @@ export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<strin
       {
         doc: 'origins such as `https://*.shop.example`; any, but then without credentials',
         needs: ['enable-cors'],
-        apply: (s, origins) => (s.options.cors.origins = origins),
+        apply: (s, origins, { text }) => text !== '' && (s.options.cors.origins = origins),
       },
     ),
-    'cors-allow-methods': row(T.headerValue, {
+    'cors-allow-methods': row(T.plainHeaderValue, {
       doc: 'the allowed methods',
       needs: ['enable-cors'],
       apply: (s, methods) => (s.options.cors.methods = methods),
     }),
-    'cors-allow-headers': row(T.headerValue, {
+    'cors-allow-headers': row(T.plainHeaderValue, {
       doc: 'the allowed request headers',
       needs: ['enable-cors'],
       apply: (s, names) => (s.options.cors.headers = names),
     }),
-    'cors-expose-headers': row(T.headerValue, {
+    'cors-expose-headers': row(T.plainHeaderValue, {
       doc: 'the response headers that pages may read',
       needs: ['enable-cors'],
       apply: (s, names) => (s.options.cors.exposed = names),
@@ -360,9 +369,9 @@ export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<strin
       apply: (s, seconds) => (s.options.affinity.maxAgeSeconds = seconds),
     }),
     'session-cookie-expires': row(T.number, {
-      doc: 'the same, unless `session-cookie-max-age` is set',
+      doc: 'the same as a date in `Expires`',
       needs: ['affinity'],
-      apply: (s, seconds) => (s.options.affinity.maxAgeSeconds ??= seconds),
+      apply: (s, seconds) => (s.options.affinity.expiresSeconds = seconds),
     }),
     'session-cookie-samesite': row(choiceOf({ None: 'None', Lax: 'Lax', Strict: 'Strict' }), {
       doc: '`None`, `Lax` or `Strict`',
@@ -376,7 +385,7 @@ export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<strin
     }),
   },
   Canaries: {
-    canary: row(T.flag, {
+    canary: row(T.cautiousFlag, {
       doc: "takes a share of the requests of the namespace's Ingress with the same host and path",
       apply: (s, isOn) => isOn && (s.canary = s.options.canary),
     }),
@@ -413,7 +422,7 @@ export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<strin
   },
   'Retries and errors': {
     'proxy-next-upstream-tries': row(T.number, {
-      doc: 'the most Pods that are asked; 3',
+      doc: 'the most Pods that are asked; 4, or 3 with another of these annotations',
       apply(s, tries) {
         const retriesMax = Math.min(tries === 0 ? Infinity : tries - 1, ROUTE_RETRIES_MAX);
         s.handling.retry = Object.assign(s.options.retry, { retriesMax });
@@ -442,9 +451,9 @@ export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<strin
       doc: "`HTTP`, `HTTPS`, `GRPC` or `GRPCS`; the port's `appProtocol`",
       apply: (s, protocol) => (s.backendProtocol = protocol),
     }),
-    'upstream-vhost': row(textLike('a name of a host', /^[\w.:-]+$/), {
-      doc: 'the `Host` that the Pod gets',
-      apply: (s, host) => (s.handling.upstreamHost = host),
+    'upstream-vhost': row(T.host, {
+      doc: 'the `Host` that the Pod gets, which may have [variables](#snippets)',
+      apply: setUpstreamHost,
     }),
     'enable-underscores-in-headers': row(T.flag, {
       doc: 'passes on headers with `_` in their names; a global setting in ingress-nginx',
@@ -505,3 +514,17 @@ export const HARMLESS_LOGIN_ANNOTATIONS = /^auth-(?:cache-key|cache-duration|req
 /** Unsupported annotations that protect a path, beside those whose name speaks of a login or an address list. */
 export const UNSUPPORTED_PROTECTIONS =
   /^(?:enable-(?:modsecurity|owasp.*)|modsecurity-.*|proxy-ssl-(?:verify.*|secret))$/;
+/** What takes the place of an unsupported protection. The first pattern that matches its name decides. */
+export const PROTECTION_REPLACEMENTS: readonly (readonly [name: RegExp, replacement: string])[] = [
+  [
+    /^auth-tls-match-cn$/,
+    'a CA in auth-tls-secret that signs only these clients, or a check of ssl-client-subject-dn in the Pod',
+  ],
+  [/^auth-proxy-set-headers$/, 'proxy_set_header in auth-snippet'],
+  [/^enable-global-auth$/, 'auth-url on the IngressClass'],
+  [/modsecurity|owasp/, 'a web application firewall in front of the proxy or in the Pod'],
+  [/^proxy-ssl-/, 'an HTTPRoute with a BackendTLSPolicy'],
+  [/^auth-tls-/, 'auth-tls-secret'],
+  [/list|range|cidr/, 'allowlist-source-range or denylist-source-range'],
+  [/^/, 'auth-url, or auth-type and auth-secret'],
+];

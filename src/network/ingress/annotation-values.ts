@@ -7,10 +7,13 @@ import { isIpv4 } from '#src/base/ip-numbers.ts';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 import { tryCompileRegexp } from '#src/base/re2.ts';
 import { excessOfVariablesIn, unknownNginxVariablesIn } from './nginx-variables.ts';
+import { isAbsoluteRewriteUrl } from './route.ts';
 
 export interface AnnotationType<T> {
   /** Describes a valid value, after the words "is not". */
   want: string;
+  /** Replaces `want` if the description depends on what is wrong with the text. */
+  wantFor?: (text: string) => string;
   /** Returns undefined if the text is not valid. */
   parse: (text: string) => T | undefined;
   /** Returns what is used of an invalid text, where the default would allow more than its author wanted, or serve less. */
@@ -21,9 +24,9 @@ const UNITS: Readonly<Record<string, number>> = { '': 1, k: 1024, m: 1024 ** 2, 
 
 const numberOf = (text: string): number | undefined => (/^\d{1,9}$/.test(text) ? Number(text) : undefined);
 
-const itemsOf = (text: string): string[] =>
+const itemsOf = (text: string, separator = /,/): string[] =>
   text
-    .split(',')
+    .split(separator)
     .map((item) => item.trim())
     .filter((item) => item !== '');
 
@@ -36,10 +39,10 @@ export const textLike = (want: string, pattern: RegExp): AnnotationType<string> 
   textWhere(want, (text) => pattern.test(text));
 
 /** A list with commas. Of an invalid list, the valid items are used. */
-export const listOf = (want: string, item: RegExp): AnnotationType<string[]> => ({
+export const listOf = (want: string, item: RegExp, separator = /,/): AnnotationType<string[]> => ({
   want,
-  parse: (text) => (itemsOf(text).every((one) => item.test(one)) ? itemsOf(text) : undefined),
-  salvage: (text) => itemsOf(text).filter((one) => item.test(one)),
+  parse: (text) => (itemsOf(text, separator).every((one) => item.test(one)) ? itemsOf(text, separator) : undefined),
+  salvage: (text) => itemsOf(text, separator).filter((one) => item.test(one)),
 });
 
 /** One of several words, each of which stands for a value. */
@@ -51,8 +54,25 @@ export function choiceOf<const T>(values: Readonly<Record<string, T>>): Annotati
   };
 }
 
-const expandable = (want: string, fits: (text: string) => boolean): AnnotationType<string> =>
-  textWhere(want, (text) => excessOfVariablesIn(text) === undefined && fits(text));
+/** A text with variables. One that is unknown makes it invalid, since its name would be passed on in place of its value. */
+const expandable = (want: string, fits: (text: string) => boolean): AnnotationType<string> => ({
+  want,
+  wantFor(text) {
+    const [unknown] = unknownNginxVariablesIn(text);
+    return unknown === undefined ? want : `a text with supported variables: ${unknown.slice(0, 64)} is unknown`;
+  },
+  parse: (text) =>
+    excessOfVariablesIn(text) === undefined && unknownNginxVariablesIn(text).length === 0 && fits(text)
+      ? text
+      : undefined,
+});
+
+/** In a path for the Pod, other variables could yield a space, a query or `..`. */
+function isRewriteTarget(text: string): boolean {
+  // A space or a line break in a target would let one Ingress send further requests on a connection that others share.
+  if (!/^[!-~]*$/.test(text)) return false;
+  return isAbsoluteRewriteUrl(text) || !/\$(?!\{?(?:\d|(?:uri|host)\b))/.test(text);
+}
 
 function isRemoteUrl(url: string): boolean {
   const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
@@ -115,19 +135,24 @@ export const ANNOTATION_TYPES = {
   count: { want: 'a number above 0', parse: (text: string) => numberOf(text) || undefined },
   text: textWhere('text', () => true),
   headerValue: textLike('text that may stand in a header', /^[!-~][ -~]*$/),
-  path: textLike('a path', /^\/[ -~]*$/),
-  redirectUrl: textLike('a URL', /^(?:https?:\/\/|\/)[!-~]*$/),
+  /** Counts as true if it is invalid, for an annotation without which a protected path would lose its requests. */
+  cautiousFlag: { ...flag, salvage: () => true },
+  // nginx would read a `$` as the start of a variable.
+  plainHeaderValue: textLike('text that may stand in a header, without variables', /^[!-#%-~][ -#%-~]*$/),
+  prefixWithGroups: textLike('a path, with no other variables than groups such as $1', /^(?:[!-#%-~]|\$\d)+$/),
+  path: textLike('a path without variables', /^\/[ -#%-~]*$/),
+  host: expandable('a name of a host', (text) => /^[\w.:${}-]+$/.test(text)),
+  redirectUrl: expandable('a URL', (text) => /^(?:(?:https?|\$scheme):\/\/|\/)[!-~]*$/.test(text)),
   redirectStatus: choiceOf({ 301: 301, 302: 302, 303: 303, 307: 307, 308: 308 }),
   pattern: textWhere('a regular expression', (text) => tryCompileRegexp(text) !== undefined),
   backendProtocol: { want: protocols.want, parse: (text: string) => protocols.parse(text.toUpperCase()) },
-  // A space or a line break in a target would let one Ingress send further requests on a connection that others share.
-  rewriteTarget: expandable('a path or URL in ASCII, without spaces', (text) => /^[!-~]*$/.test(text)),
+  rewriteTarget: expandable(
+    'a URL, or a path with no other variables than groups, $uri and $host, in ASCII and without spaces',
+    isRewriteTarget,
+  ),
   loginUrl: expandable('a URL of a Service or of another machine', isRemoteUrl),
   signInUrl: expandable('a URL', (text) => /^[!-~][ -~]*$/.test(text)),
-  hashKey: expandable(
-    'a text with supported variables, such as $request_uri',
-    (text) => text !== '' && unknownNginxVariablesIn(text).length === 0,
-  ),
+  hashKey: expandable('a text with supported variables, such as $request_uri', (text) => text !== ''),
 };
 
 /**

@@ -2,6 +2,7 @@
  * Publishes where the cluster accepts outside traffic: each node writes its ports to its Node object, and Ingresses
  * show them in `status`. Pure.
  */
+import { isCidrWithin, parseCidr } from '#src/api/cidr.ts';
 import { isIpv6 } from '#src/api/names.ts';
 import { nodesForExternalTraffic } from '#src/api/node-problems.ts';
 import { isConditionTrue } from '#src/api/object.ts';
@@ -16,6 +17,7 @@ import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { createDebouncedApplier } from '#src/network/applier.ts';
 import { nodeInternalIpOf } from '#src/network/node-facts.ts';
+import type { IngressEntrance } from './route.ts';
 
 export const INGRESS_PORTS_ANNOTATION = 'kontiki/ingress-ports';
 /** The addresses of `ingress.addresses` at which a node serves Ingresses, separated by commas. */
@@ -35,21 +37,28 @@ export const listedIngressAddressesOf = ({ metadata }: Node): string[] =>
 
 /**
  * Returns the load balancer addresses for an Ingress's status. Nodes on one machine may share an address and differ in
- * their ports.
+ * their ports. With the `entrance` of a class, these are the addresses at which that class answers.
  */
-export function ingressStatusAddresses(nodes: readonly Node[]): IngressLoadBalancerIngress[] {
+export function ingressStatusAddresses(
+  nodes: readonly Node[],
+  entrance: IngressEntrance = {},
+): IngressLoadBalancerIngress[] {
   const found = new Map<string, IngressLoadBalancerIngress>();
   for (const node of nodesForExternalTraffic(
     nodes.filter(({ status }) => isConditionTrue(status?.conditions, 'Ready')),
   )) {
-    const ports = node.metadata.annotations?.[INGRESS_PORTS_ANNOTATION];
-    if (ports === undefined || !/^\d+,\d+$/.test(ports)) continue;
+    const usual = node.metadata.annotations?.[INGRESS_PORTS_ANNOTATION];
+    if (usual === undefined || !/^\d+,\d+$/.test(usual)) continue;
+    const ports = entrance.ports === undefined ? usual : `${entrance.ports.http},${entrance.ports.https}`;
+    if (ports !== usual && !runsIngressProxy(node)) continue;
     const own = nodeInternalIpOf(node);
     const listed = listedIngressAddressesOf(node);
     // The default ports are omitted from the status, because clients try them anyway.
     const announced =
       ports === USUAL ? {} : { ports: ports.split(',').map((port) => ({ port: Number(port), protocol: 'TCP' })) };
-    for (const ip of listed.length > 0 || own === undefined ? listed : [own]) {
+    const all = own === undefined ? listed : [...listed, own];
+    const tied = entrance.addresses && all.filter((ip) => entrance.addresses?.some((range) => isInRange(ip, range)));
+    for (const ip of tied ?? (listed.length > 0 ? listed : all)) {
       const before = found.get(ip);
       // If several nodes share an address, list only the default ports, or else the lowest ones.
       if (before === undefined || (before.ports?.[0]?.port ?? 0) > (announced.ports?.[0]?.port ?? 0))
@@ -57,6 +66,12 @@ export function ingressStatusAddresses(nodes: readonly Node[]): IngressLoadBalan
     }
   }
   return [...found.values()].toSorted((a, b) => ((a.ip ?? '') < (b.ip ?? '') ? -1 : 1));
+}
+
+function isInRange(ip: string, range: string): boolean {
+  const inner = parseCidr(`${ip}/${isIpv6(ip) ? 128 : 32}`);
+  const outer = parseCidr(range);
+  return inner !== undefined && outer !== undefined && isCidrWithin(inner, outer);
 }
 
 /** Whether a node runs a proxy when there are Ingresses. Agents only forward connections to those of the servers. */

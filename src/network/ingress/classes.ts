@@ -6,7 +6,7 @@ export const INGRESS_CLASS_NAME = 'kontiki';
 export const INGRESS_CONTROLLER_NAME = 'kontiki/ingress';
 /** The annotation that named the class before IngressClasses existed. */
 const OLD_ANNOTATION = 'kubernetes.io/ingress.class';
-const DEFAULT_ANNOTATION = 'ingressclass.kubernetes.io/is-default-class';
+export const DEFAULT_CLASS_ANNOTATION = 'ingressclass.kubernetes.io/is-default-class';
 
 export function ingressClassNameOf({ metadata, spec }: Ingress): string | undefined {
   return spec?.ingressClassName ?? metadata.annotations?.[OLD_ANNOTATION];
@@ -19,8 +19,20 @@ export function isOwnIngress(ingress: Ingress, classes: readonly IngressClass[])
     const named = classes.find(({ metadata }) => metadata.name === name);
     return named === undefined ? name === INGRESS_CLASS_NAME : named.spec?.controller === INGRESS_CONTROLLER_NAME;
   }
-  const marked = classes.filter(({ metadata }) => metadata.annotations?.[DEFAULT_ANNOTATION] === 'true');
+  const marked = classes.filter(({ metadata }) => metadata.annotations?.[DEFAULT_CLASS_ANNOTATION] === 'true');
   return marked.length === 0 || marked.some(({ spec }) => spec?.controller === INGRESS_CONTROLLER_NAME);
+}
+
+/** Returns the class whose defaults and protections hold for an Ingress of this controller. */
+export function ingressClassOf(ingress: Ingress, classes: readonly IngressClass[]): IngressClass | undefined {
+  const own = classes.filter(({ spec }) => spec?.controller === INGRESS_CONTROLLER_NAME);
+  const name = ingressClassNameOf(ingress);
+  const ageOf = ({ metadata }: IngressClass): string => `${metadata.creationTimestamp} ${metadata.name}`;
+  // The API gives a new Ingress the newest default class, too.
+  const [newestDefault] = own
+    .filter(({ metadata }) => name === undefined && metadata.annotations?.[DEFAULT_CLASS_ANNOTATION] === 'true')
+    .toSorted((a, b) => (ageOf(a) < ageOf(b) ? 1 : -1));
+  return newestDefault ?? own.find(({ metadata }) => metadata.name === (name ?? INGRESS_CLASS_NAME));
 }
 
 /** The message for an Ingress whose class does not exist, so that no controller serves it; undefined if the class exists. */

@@ -6,7 +6,7 @@
 import type { ConfigMap, Namespace, Secret } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { INGRESS_PORTS_ANNOTATION, listedIngressAddressesOf } from './announce.ts';
+import { INGRESS_PORTS_ANNOTATION, ingressStatusAddresses, listedIngressAddressesOf } from './announce.ts';
 import { GATEWAY_PORTS_ANNOTATION, gatewayProxyPortOf, serviceOfGateway } from './gateway/addresses.ts';
 import type { GatewayInputs } from './gateway/facts.ts';
 import { intersectHostPatterns } from './gateway/hosts.ts';
@@ -19,6 +19,7 @@ import {
 } from './gateway/objects.ts';
 import { isListenerServed, listenerClosedReason } from './gateway/listeners.ts';
 import { buildGatewayRoutingTable, type GatewayRoutingTable, type GatewayRouteState } from './gateway/table.ts';
+import { listenersOfEntrance } from './class/entrance.ts';
 import type { ServiceLookup } from './pools.ts';
 import type { RoutingTable } from './route.ts';
 
@@ -116,6 +117,23 @@ export function listIngressEntryPoints(
     ];
   });
   return [...shared, ...own];
+}
+
+/** Returns where the proxies listen for the IngressClasses that have ports of their own. */
+export function listClassEntryPoints({ routes }: RoutingTable, nodes: readonly Node[]): IngressEntryPoint[] {
+  const entrances = new Map(
+    routes.flatMap(({ handling: { entrance } }) =>
+      entrance?.ports ? [[JSON.stringify(entrance), entrance] as const] : [],
+    ),
+  );
+  return [...entrances.values()].flatMap((entrance) =>
+    ingressStatusAddresses(nodes, entrance).flatMap(({ ip = '' }) =>
+      listenersOfEntrance(entrance).map((listener) => ({
+        ...wayTo(ip, listener.port, listener),
+        isForIngresses: true,
+      })),
+    ),
+  );
 }
 
 function wayTo(

@@ -53,6 +53,8 @@ export interface HttpHeadParseError {
 
 export const HEAD_FIELDS_MAX = 1000;
 export const REQUEST_HEAD_BYTES_MAX = 32_768;
+/** The largest head of a Pod or a login service. */
+export const RESPONSE_HEAD_BYTES_MAX = 65_536;
 export const HEAD_TOO_LARGE: HttpHeadParseError = {
   status: 431,
   why: `the head has more than ${REQUEST_HEAD_BYTES_MAX} bytes`,

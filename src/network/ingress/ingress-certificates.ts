@@ -1,8 +1,9 @@
 /** The certificates of one Ingress, and the hosts that it keeps other namespaces' certificates off. Pure. */
 import type { Ingress } from '#src/api/objects/networking.ts';
 import { requestsAcmeCertificate } from './acme/wanted.ts';
-import type { AnnotationReferences, IngressAnnotationProblem } from './annotations.ts';
+import type { AnnotationReferences } from './annotations.ts';
 import { wildcardOverHost } from './listeners.ts';
+import type { IngressAnnotationProblem } from './problem.ts';
 import type { IngressCertificate } from './route.ts';
 
 export interface CertificateReferences extends Pick<AnnotationReferences, 'secret'> {
@@ -23,7 +24,8 @@ export const coversHost = (names: ReadonlySet<string>, host: string): boolean =>
 
 const textOf = (value: string | undefined): string => Buffer.from(value ?? '', 'base64').toString();
 
-const namesOf = ({ spec }: Ingress, hosts: readonly string[] = []): string[] =>
+/** Returns the hosts of an entry of `spec.tls`. */
+export const certificateHostsOf = ({ spec }: Ingress, hosts: readonly string[] = []): string[] =>
   (hosts.length > 0 ? hosts : (spec?.rules ?? []).map(({ host = '' }) => host)).map((one) => one.toLowerCase());
 
 /** Returns the certificates of an Ingress, and the hosts that have one. */
@@ -37,7 +39,7 @@ export function certificatesOfIngress(
   const secured = new Set<string>();
   let bytes = 0;
   for (const [at, { hosts, secretName = '' }] of (ingress.spec?.tls ?? []).entries()) {
-    const names = namesOf(ingress, hosts);
+    const names = certificateHostsOf(ingress, hosts);
     const { data } = (secretName === '' ? undefined : facts.secret(namespace, secretName)) ?? {};
     bytes += names.join().length + (data?.['tls.crt']?.length ?? 0) + (data?.['tls.key']?.length ?? 0);
     if (bytes > CERTIFICATE_BYTES_MAX) {

@@ -10,7 +10,8 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import { ingressStatusAddresses } from './announce.ts';
-import { secretKeysOfIngress, type IngressAnnotationProblem } from './annotations.ts';
+import { certificateHostsOf } from './ingress-certificates.ts';
+import type { IngressAnnotationProblem } from './problem.ts';
 import { ingressKeyOf, type IngressProblemReport } from './sites.ts';
 import { createWriteRound } from './write-round.ts';
 
@@ -31,7 +32,7 @@ export interface IngressStatusWriter {
   keep(reports: ReadonlyMap<string, IngressProblemReport | null>): void;
   /** Stores the newest version of an Ingress. Call this when only its status has changed. */
   saw(ingress: Ingress): void;
-  /** Records the certificate problems that this node's proxy found, keyed by Secret. */
+  /** Records the certificate problems that this node's proxy found, keyed by Secret, or by Secret and host. */
   noteCertificates(problems: Readonly<Record<string, string>>): void;
   /** Schedules a check of the addresses in the Ingresses' status. Call this when Nodes may have changed. */
   reconcile(): void;
@@ -60,11 +61,14 @@ export function createIngressStatusWriter(options: {
 
   const problemsOf = ({ ingress, problems }: IngressProblemReport): IngressAnnotationProblem[] => [
     ...problems,
-    ...secretKeysOfIngress(ingress).flatMap((secret): IngressAnnotationProblem[] => {
-      const problem = certificates[secret];
-      return problem === undefined
-        ? []
-        : [{ reason: 'BadCertificate', message: `Secret ${secret.split('/')[1]}: ${problem}` }];
+    ...(ingress.spec?.tls ?? []).flatMap(({ secretName, hosts }) => {
+      const secret = `${ingress.metadata.namespace}/${secretName}`;
+      const keys = [secret, ...certificateHostsOf(ingress, hosts).map((host) => `${secret} ${host}`)];
+      return keys.flatMap((key): IngressAnnotationProblem[] =>
+        certificates[key] === undefined
+          ? []
+          : [{ reason: 'BadCertificate', message: `Secret ${secretName}: ${certificates[key]}` }],
+      );
     }),
   ];
 
@@ -91,11 +95,13 @@ export function createIngressStatusWriter(options: {
     else said.set(key, next);
   }
 
-  async function writeStatus(ingress: Ingress): Promise<void> {
+  async function writeStatus({ ingress, entrance }: IngressProblemReport): Promise<void> {
     // A proxy that is just starting has no ports yet.
-    if (addresses.length === 0 || isSame(ingress.status?.loadBalancer?.ingress ?? [], addresses)) return;
+    if (addresses.length === 0) return;
+    const own = entrance === undefined ? addresses : ingressStatusAddresses(options.nodes(), entrance);
+    if (isSame(ingress.status?.loadBalancer?.ingress ?? [], own)) return;
     try {
-      const status = { loadBalancer: { ingress: addresses } };
+      const status = { loadBalancer: { ingress: own } };
       await client.update<Ingress>(INGRESSES, { ...ingress, status }, { subresource: 'status', term });
     } catch (error) {
       // The Ingress was changed or deleted meanwhile; the watch will report that.
@@ -129,7 +135,7 @@ export function createIngressStatusWriter(options: {
         speak(key, one);
         let isDone = false;
         try {
-          isDone = one.isStray === true || (await round.attempt(() => writeStatus(one.ingress)));
+          isDone = one.isStray === true || (await round.attempt(() => writeStatus(one)));
         } finally {
           if (!isDone) due.add(key);
         }

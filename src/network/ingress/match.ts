@@ -6,7 +6,14 @@
 import { createGatewayListenerIndex, hostPatternSpecificity } from './listeners.ts';
 import { SortedRoutingEntries, zeroPaddedSortKey } from './parts.ts';
 import { urlPathInterpretations } from './path.ts';
-import type { IngressCertificate, IngressRoute, RouteMatchCondition, RoutingListener, RoutingTable } from './route.ts';
+import type {
+  IngressCertificate,
+  IngressEntrance,
+  IngressRoute,
+  RouteMatchCondition,
+  RoutingListener,
+  RoutingTable,
+} from './route.ts';
 
 /** Matches a text from its start, ignoring case. Returns the captured groups, or undefined if the text does not match. */
 export type CompiledRoutePattern = (text: string) => readonly string[] | undefined;
@@ -21,6 +28,8 @@ export interface RouteMatchRequest {
   cookie: (name: string) => string | undefined;
   /** Returns the first value of a query parameter, decoded. */
   query?: (name: string) => string | undefined;
+  /** Whether the request came in at this entrance. Without the function, it counts as having done so. */
+  isAt?: (entrance: IngressEntrance) => boolean;
 }
 
 export type RouteMatchResult = { route: IngressRoute } | { refused: string } | undefined;
@@ -80,16 +89,21 @@ export function createRouteMatcher(
     if (host === undefined) return undefined;
     const own = host.bySegment.size === 0 ? NONE : (host.bySegment.get(segmentOf(path))?.list ?? NONE);
     const others = host.others.list;
+    /** A closed route that has matched, and may yield to the next one. */
+    let closed: IngressRoute | undefined;
     for (let i = 0, j = 0; ;) {
       const one = own[i];
       const other = others[j];
       const isOwn = one !== undefined && (other === undefined || one.key < other.key);
       const route = (isOwn ? one : other)?.part;
-      if (route === undefined) return undefined;
-      if (isPath(route, path) && route.conditions?.every((condition) => holds(condition, asked)) !== false)
-        return route;
+      if (route === undefined) return closed;
       if (isOwn) i += 1;
       else j += 1;
+      if (!isPath(route, path) || route.conditions?.every((condition) => holds(condition, asked)) === false) continue;
+      const { yields } = route;
+      if (yields?.atOtherEntrances === true && asked.isAt?.(route.handling.entrance ?? {}) === false) continue;
+      if (yields?.toOthersFrom === undefined) return closed === undefined || yieldsTo(closed, route) ? route : closed;
+      closed ??= route;
     }
   }
 
@@ -159,6 +173,9 @@ export function createRouteMatcher(
     },
   };
 }
+
+const yieldsTo = (closed: IngressRoute, { from, path }: IngressRoute): boolean =>
+  from.namespace !== closed.from.namespace && path.value.length >= (closed.yields?.toOthersFrom ?? 0);
 
 function valueFor(of: RouteMatchCondition['of'], name: string, asked: RouteMatchRequest): string | undefined {
   if (of === 'header') return asked.header(name);

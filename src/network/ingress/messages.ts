@@ -116,7 +116,7 @@ export type MessageFromIngressProxy =
   | { type: 'log'; level: 'info' | 'warn' | 'error'; message: string }
   /** Uploads are streamed to their Pods, because the buffer is full or its disk fails. Repeated while that lasts. */
   | { type: 'unbuffered'; why: string }
-  /** The problems of the last table's certificates, keyed by Secret. */
+  /** The problems of the last table's certificates, keyed by `SECRET` or `SECRET HOST`. */
   | { type: 'certificates'; problems: Record<string, string> }
   | { type: 'reply'; id: number; reply: unknown }
   /** Metrics in Prometheus' text format, sent every few seconds while there is traffic. */

@@ -41,6 +41,7 @@ const VARIABLES = new Map<string, ReadVariable>([
   ['request_uri', ({ request }) => request.target],
   ['escaped_request_uri', ({ request }) => encodeURIComponent(request.target)],
   ['uri', ({ request }) => request.target.split('?')[0] ?? '/'],
+  ['is_args', (source) => (queryOf(source) === '' ? '' : '?')],
   ['args', queryOf],
   ['query_string', queryOf],
   ['remote_addr', ({ origin }) => origin.address],
@@ -71,6 +72,10 @@ function readerOf(variable: string): ReadVariable | undefined {
   if (kind === 'cookie') return (source) => valueIn(fieldOf(source, 'cookie').split(/; */), rest);
   return kind === 'arg' ? (source) => valueIn(queryOf(source).split('&'), rest) : undefined;
 }
+
+/** Replaces the variables whose values are the same for all requests, such as `$namespace`. */
+export const expandConstantVariables = (text: string, values: ReadonlyMap<string, string>): string =>
+  text.replaceAll(VARIABLE, (whole, braced?: string, bare?: string) => values.get(braced ?? bare ?? '') ?? whole);
 
 export const unknownNginxVariablesIn = (text: string): string[] =>
   [...text.matchAll(VARIABLE)].flatMap(([whole, braced, bare]) => (readerOf(braced ?? bare ?? '') ? [] : whole));

@@ -25,6 +25,8 @@ import { isOwnIngress, missingIngressClassMessage } from './classes.ts';
 import { createCustomHeaderMaps } from './custom-headers.ts';
 import { readTlsSecretData } from './gateway/listeners.ts';
 import { createReferencedObjectReader, type RetainedObjectVersion } from './gateway/reader.ts';
+import { namesTraefikObjects } from './migration/foreign-annotations.ts';
+import { createTraefikObjectCache } from './migration/traefik-cache.ts';
 import { zeroPaddedSortKey } from './parts.ts';
 import type { IngressCertificate } from './route.ts';
 import { type PutRoutingEntry, IngressRouteIndex, type IngressProblemReport } from './sites.ts';
@@ -91,14 +93,19 @@ export function createIngressObjectCache(options: {
   const secrets = cache.metadata(SECRETS);
   const all = [ingresses, classes, services, slices, nodes, secrets];
   const readSecrets = createReferencedObjectReader<Secret>(client, SECRETS, keepLastUsableCertificate(options.crypto));
-  let onConfigMaps: ((ingresses: readonly string[]) => void) | undefined;
-  const headerMaps = createCustomHeaderMaps(options, (users) => onConfigMaps?.(users));
+  let onReferred: ((ingresses: readonly string[]) => void) | undefined;
+  const headerMaps = createCustomHeaderMaps(options, (users) => onReferred?.(users));
+  const traefik = createTraefikObjectCache(options, () =>
+    onReferred?.(ingresses.list().flatMap((one) => (namesTraefikObjects(one.metadata) ? keyOf(one) : []))),
+  );
   const sites = new IngressRouteIndex(
     {
       service: (namespace, name) => services.get(namespace, name),
       slices: (namespace, name) => slices.byIndex('service', `${namespace}/${name}`),
       secret: (namespace, name) => readSecrets.get(namespace, name),
       configMap: (namespace, name) => headerMaps.get(namespace, name),
+      classes: () => classes.list(),
+      traefikObjects: () => traefik.list(),
       spoiled: (namespace, name) => readSecrets.spoiled(namespace, name),
       strictTransport,
       hasDefaultCertificate: defaultCertificate !== undefined,
@@ -122,17 +129,18 @@ export function createIngressObjectCache(options: {
     for (const key of unread) due.ingresses.add(key);
     unread.clear();
     const pauses = new TimeSlicer(clock, INGRESSES_PER_SLICE);
-    const known = classes.list();
     for (const key of due.ingresses) {
+      const known = classes.list();
       // The key is removed first, so that any later change queues the Ingress again.
       due.ingresses.delete(key);
       const [namespace, name = ''] = key.split('/');
       const one = ingresses.get(namespace, name);
       const found = one !== undefined && isOwnIngress(one, known) ? one : undefined;
-      const wanted = found === undefined ? [] : secretKeysOfIngress(found);
+      const wanted = found === undefined ? [] : secretKeysOfIngress(found, known);
       try {
         await readSecrets.load(wanted);
-        await headerMaps.use(key, found && customHeadersKeyOf(found));
+        await headerMaps.use(key, found && customHeadersKeyOf(found, known));
+        if (found !== undefined && namesTraefikObjects(found.metadata)) await traefik.load();
       } catch (error) {
         due.ingresses.add(key);
         throw error;
@@ -205,6 +213,7 @@ export function createIngressObjectCache(options: {
       for (const remove of removals) remove();
       for (const one of all) one.stop();
       headerMaps.stop();
+      traefik.stop();
     },
     async advance() {
       await advanceIngresses();
@@ -222,7 +231,7 @@ export function createIngressObjectCache(options: {
         for (const key of keys) isAny = due[kind].add(key).size > 0;
         if (isAny) tableChanged();
       };
-      onConfigMaps = (users) => changed('ingresses', users);
+      onReferred = (users) => changed('ingresses', users);
       removals = [
         ingresses.onChange((type, now, before) => {
           // Only the status has changed, which this controller writes itself.

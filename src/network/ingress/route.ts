@@ -12,12 +12,16 @@ export const ACME_CHALLENGE_PATH = '/.well-known/acme-challenge/';
 /** The proxy answers requests for this host itself, and does not log them. */
 export const SELF_TEST_HOST = 'self-test.kontiki.invalid';
 
-/** The value of `closed` for an Ingress that is too large; any other is the name of an annotation. */
+/** The values of `closed` that are not the name of an annotation. */
 export const INGRESS_TOO_LARGE = 'the Ingress is too large';
+export const UNREADABLE_PATH = 'the path is no regular expression of RE2';
+
+export const isClosedByAnnotation = (closed: string): boolean =>
+  closed !== INGRESS_TOO_LARGE && closed !== UNREADABLE_PATH;
 
 /** Says why a route with this value of `closed` rejects all requests. */
 export const closedRouteReason = (closed: string): string =>
-  closed === INGRESS_TOO_LARGE ? closed : `the protection that annotation ${closed} requires is unavailable`;
+  isClosedByAnnotation(closed) ? `the protection that annotation ${closed} requires is unavailable` : closed;
 
 export interface RoutingTable {
   /** The routes, sorted by precedence: the first route that matches handles the request. */
@@ -55,6 +59,8 @@ export interface RoutingListener {
   isOpened?: boolean;
   /** The listener's host: `shop.example`, `*.example` (any number of labels), or '' for all hosts. */
   host: string;
+  /** Set for a port of an IngressClass. It has no routes of its own, and serves the Ingresses that are tied to it. */
+  isOfIngressClass?: true;
 }
 
 /**
@@ -86,6 +92,31 @@ export interface IngressRoute {
    */
   backends: RouteBackend[];
   handling: RouteProxySettings;
+  /** When the route leaves a request that it matches to the routes after it. */
+  yields?: {
+    /** The request came in at another place than `handling.entrance`, and another class has the same host and path. */
+    atOtherEntrances?: true;
+    /** The next route that matches is another namespace's, with a path of at least this length. */
+    toOthersFrom?: number;
+  };
+}
+
+/** Where the Ingresses of a class answer. Elsewhere their requests get 404. */
+export interface IngressEntrance {
+  /** The ranges of the nodes' addresses to which a client must have connected. */
+  addresses?: string[];
+  ports?: { http: number; https: number };
+}
+
+/** Who may use a route. */
+export interface RouteAccessRules {
+  allow?: string[];
+  deny?: string[];
+  basic?: { realm: string; users: Record<string, string> };
+  external?: ExternalAuth;
+  /** If true, a client needs only one of an allowed address, a password and the external login. */
+  isAnyEnough?: boolean;
+  limits?: ClientRateLimits;
 }
 
 export interface RouteBackend {
@@ -192,7 +223,10 @@ export interface MutualTlsSettings {
 }
 
 /** What the proxy does with a request before and while it forwards it. An empty object changes nothing. */
-export interface RouteProxySettings {
+export interface RouteProxySettings extends RouteAccessRules {
+  /** The rules of the route's IngressClass, which a client must pass before the route's own. */
+  ofClass?: RouteAccessRules;
+  entrance?: IngressEntrance;
   /** Names an access restriction that the proxy cannot enforce. While it is set, the route rejects all requests. */
   closed?: string;
   /** Patterns of paths whose requests are rejected because their access restriction cannot be enforced. */
@@ -217,6 +251,7 @@ export interface RouteProxySettings {
   };
   /** The value of `Strict-Transport-Security` for TLS clients, unless the Pod sends its own. */
   strictTransport?: string;
+  /** `location` may have variables of nginx. */
   redirect?: { location: string; status: number };
   /** Redirects the client to its own URL with these parts replaced. */
   redirectTo?: { scheme?: string; host?: string; port?: number; path?: UrlPathRewrite; status: number };
@@ -256,21 +291,15 @@ export interface RouteProxySettings {
   /** The longest pause between two reads from the Pod. */
   readTimeoutMs?: number;
   sendTimeoutMs?: number;
-  allow?: string[];
-  deny?: string[];
-  basic?: { realm: string; users: Record<string, string> };
-  /** If true, a client needs either an allowed address or a valid login, not both. */
-  isAnyEnough?: boolean;
-  external?: ExternalAuth;
   cors?: CorsSettings;
   affinity?: CookieAffinity;
-  limits?: ClientRateLimits;
   /** The policy for retrying a request on another Pod; the default is RETRY_DEFAULT. */
   retry?: RouteRetryPolicy;
   /** Custom error pages: responses with one of these statuses are replaced by responses from another Service. */
   errorPages?: ErrorPages;
   /** The host name that is sent to the Pod. */
   upstreamHost?: string;
+  /** It may refer to the groups of `rewrite`. */
   forwardedPrefix?: string;
   isUnlogged?: boolean;
   /** Whether header fields with an underscore in their names are also passed to Pods. */
@@ -278,6 +307,23 @@ export interface RouteProxySettings {
   /** Whether a request body goes to the Pod as it arrives, instead of being buffered first. By default, only for HTTP/2 Pods. */
   isBodyStreamed?: boolean;
 }
+
+/** Whether a route keeps some clients out, or tries to. */
+export const restrictsAccess = (handling: RouteProxySettings): boolean =>
+  RESTRICTIONS.some((field) => handling[field] !== undefined);
+
+const RESTRICTIONS = [
+  'closed',
+  'closedPaths',
+  'clients',
+  'basic',
+  'external',
+  'allow',
+  'deny',
+  'limits',
+  'ofClass',
+  'entrance',
+] as const;
 
 /** Whether a rewrite target is an absolute URL. Such a rewrite redirects the client, as in nginx. */
 export const isAbsoluteRewriteUrl = (target: string): boolean => /^(?:https?|\$scheme):\/\//i.test(target);
@@ -300,6 +346,11 @@ export interface ExternalAuth {
   responseHeaders: string[];
   /** The headers that `auth-snippet` sets in the request to the service. */
   headerEdits?: HeaderEdit[];
+  /**
+   * Set for the filter ExternalAuth of Gateway API. The service then gets the client's method, host and path, and a
+   * refused client gets the service's response. `url` and `method` only describe it. If `responseHeaders` is empty, all are copied.
+   */
+  filter?: { pathPrefix: string; requestHeaders: string[] };
 }
 
 export interface CorsSettings {
@@ -320,6 +371,8 @@ export interface CookieAffinity {
    */
   path?: string;
   maxAgeSeconds?: number;
+  /** The seconds from which the attribute `Expires` is computed. */
+  expiresSeconds?: number;
   sameSite?: string;
   isSecure?: boolean;
 }

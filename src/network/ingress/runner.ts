@@ -25,7 +25,7 @@ import {
 
 const PORT_CLOSED: ProblemKind = {
   part: 'ingress-proxy',
-  effect: 'That listener of a Gateway does not answer on this node.',
+  effect: 'The Gateway listener or IngressClass with that port does not answer on this node.',
   remedy: 'Free the port.',
   afterMs: 0,
 };
@@ -139,7 +139,7 @@ export function createIngressProxySupervisor(options: {
     } else if (message.type === 'listeners') {
       log.problems.ended(PORT_CLOSED);
       for (const [port, why] of Object.entries(message.problems)) {
-        log.warn('failed to listen on a Gateway port; retrying', { host, port, error: why });
+        log.warn('failed to listen on a port of a Gateway or an IngressClass; retrying', { host, port, error: why });
         log.problems.failed(PORT_CLOSED, why, `port ${port}`);
       }
       options.onListeners?.(message.problems);

@@ -5,9 +5,9 @@
  * Read next: ingress-routes.ts (what one Ingress becomes), parts.ts (the form of the result).
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
-import type { IngressAnnotationProblem } from './annotations.ts';
 import { secretKeysOfIngress } from './annotations.ts';
 import { splitCanaryRoutes } from './canary.ts';
+import { listenersOfEntrance } from './class/entrance.ts';
 import { HostOwners } from './host-owners.ts';
 import {
   translateIngress,
@@ -19,11 +19,14 @@ import {
 import { wildcardOverHost } from './listeners.ts';
 import { zeroPaddedSortKey, type RoutingEntryKind, type RoutingEntryTypes } from './parts.ts';
 import { refreshPoolEndpoints, type ServiceBackendPool } from './pools.ts';
-import { ACME_CHALLENGE_PATH, type IngressRoute } from './route.ts';
+import type { IngressAnnotationProblem } from './problem.ts';
+import { ACME_CHALLENGE_PATH, type IngressEntrance, type IngressRoute } from './route.ts';
 
 export interface IngressProblemReport {
   ingress: Ingress;
   problems: IngressAnnotationProblem[];
+  advice?: readonly string[];
+  entrance?: IngressEntrance;
   /** Set if no controller serves the Ingress, because the IngressClass that it names does not exist. */
   isStray?: true;
 }
@@ -77,6 +80,10 @@ export class IngressRouteIndex {
   /** The host-wide access restrictions, keyed by namespace and host, then by Ingress. */
   readonly #guards = new Map<string, Map<string, HostWideAccessRestriction>>();
   readonly #usersOf = { services: new Index(), secrets: new Index() };
+  /** The Ingresses with a rule for each host, and those of them with `server-alias`, keyed by namespace and host. */
+  readonly #namers = { all: new Index(), aliasing: new Index() };
+  /** The Ingresses that need each listener of a class. */
+  readonly #listenerUsers = new Index();
   readonly #owners = new HostOwners<Entry>();
   /** For each host that an Ingress wants client certificates for: the number of such rules, and the key in the table. */
   readonly #trusts = new Map<string, { rules: number; key?: string | undefined }>();
@@ -115,15 +122,28 @@ export class IngressRouteIndex {
 
   /** Adds or updates an Ingress. */
   put(ingress: Ingress): void {
+    const before = this.#entries.get(ingressKeyOf(ingress));
+    this.#shareAliases(before, this.#translate(ingress));
+  }
+
+  #translate(ingress: Ingress): Entry {
     const key = ingressKeyOf(ingress);
     const services = new Set<string>();
-    const made = translateIngress(ingress, {
-      ...this.#referred,
-      service: (namespace, name) => {
-        services.add(`${namespace}/${name}`);
-        return this.#referred.service(namespace, name);
+    const aliasesOf = (host: string): string[] =>
+      [...this.#namers.aliasing.get(`${ingress.metadata.namespace} ${host}`)]
+        .toSorted()
+        .flatMap((other) => (other === key ? [] : (this.#entries.get(other)?.aliases ?? [])));
+    const made = translateIngress(
+      ingress,
+      {
+        ...this.#referred,
+        service: (namespace, name) => {
+          services.add(`${namespace}/${name}`);
+          return this.#referred.service(namespace, name);
+        },
       },
-    });
+      aliasesOf,
+    );
     const age = `${ingress.metadata.creationTimestamp ?? ''} ${key}`;
     const entry: Entry = {
       ...made,
@@ -132,7 +152,7 @@ export class IngressRouteIndex {
       ingress,
       age,
       services,
-      secrets: secretKeysOfIngress(ingress),
+      secrets: secretKeysOfIngress(ingress, this.#referred.classes?.()),
     };
     const before = this.#entries.get(key);
     // The new entry is added before the old entry is removed, so that unchanged parts are not removed and added again.
@@ -140,6 +160,33 @@ export class IngressRouteIndex {
     this.#enter(entry);
     if (before !== undefined) this.#leave(before, entry);
     this.#news.add(key);
+    return entry;
+  }
+
+  /**
+   * An alias is another name for a host, so it leads to the paths of all Ingresses of the namespace. Otherwise an open `/`
+   * would take, under that name, the requests of another Ingress's protected path.
+   */
+  #shareAliases(before: Entry | undefined, now: Entry | undefined): void {
+    const due = new Set<string>();
+    const sharedBy = (entry: Entry | undefined): string =>
+      entry === undefined || entry.aliases.length === 0 ? '' : JSON.stringify([entry.aliases, namedHostsOf(entry)]);
+    const isChanged = sharedBy(before) !== sharedBy(now);
+    for (const [entry, action] of [
+      [before, 'delete'],
+      [now, 'add'],
+    ] as const) {
+      if (entry === undefined) continue;
+      for (const host of namedHostsOf(entry)) {
+        this.#namers.all[action](host, entry.key);
+        if (entry.aliases.length > 0) this.#namers.aliasing[action](host, entry.key);
+        if (isChanged) for (const other of this.#namers.all.get(host)) if (other !== entry.key) due.add(other);
+      }
+    }
+    for (const key of due) {
+      const other = this.#entries.get(key);
+      if (other !== undefined) this.#translate(other.ingress);
+    }
   }
 
   /** Removes an Ingress that was deleted or now belongs to another controller. */
@@ -148,6 +195,7 @@ export class IngressRouteIndex {
     if (before === undefined) return;
     this.#entries.delete(key);
     this.#leave(before, undefined);
+    this.#shareAliases(before, undefined);
     this.#news.add(key);
   }
 
@@ -171,16 +219,26 @@ export class IngressRouteIndex {
     const reports = new Map<string, IngressProblemReport | null>();
     for (const key of this.#news) {
       const entry = this.#entries.get(key);
-      reports.set(key, entry === undefined ? null : { ingress: entry.ingress, problems: this.#problemsOf(entry) });
+      reports.set(key, entry === undefined ? null : this.#reportOf(entry));
     }
     this.#news.clear();
     return reports;
   }
 
+  #reportOf(entry: Entry): IngressProblemReport {
+    const { ingress, advice, entrance } = entry;
+    return {
+      ingress,
+      problems: this.#problemsOf(entry),
+      ...(advice.length > 0 && { advice }),
+      ...(entrance && { entrance }),
+    };
+  }
+
   #problemsOf(entry: Entry): IngressAnnotationProblem[] {
     const overlaps = new Set(entry.drafts.map((draft) => this.#places.get(placeOf(draft))?.overlaps.get(entry.key)));
     for (const { route } of entry.drafts) {
-      const root = this.#places.get(placeAt(route.host, '', 'prefix', false));
+      const root = this.#places.get(rootPlaceOf(route.host));
       if (root?.isPassedThrough === true && root.winner?.namespace !== entry.namespace && !isChallenge(route))
         overlaps.add(`TLS connections for ${route.host} go unread to the older Ingress ${root.winner?.key}`);
     }
@@ -220,6 +278,10 @@ export class IngressRouteIndex {
       this.#put('pools', found.id, found.pool);
     }
     for (const [i, certificate] of certificates.entries()) this.#put('certificates', keyAt(entry, i), certificate);
+    for (const listener of listenersOfEntrance(entry.entrance)) {
+      this.#listenerUsers.add(listener.id, key);
+      this.#put('listeners', listener.id, listener);
+    }
     for (const service of services) this.#usersOf.services.add(service, key);
     for (const secret of secrets) this.#usersOf.secrets.add(secret, key);
   }
@@ -248,6 +310,10 @@ export class IngressRouteIndex {
     }
     for (const i of entry.certificates.keys())
       if (now?.age !== entry.age || i >= now.certificates.length) this.#put('certificates', keyAt(entry, i), undefined);
+    for (const { id } of listenersOfEntrance(entry.entrance)) {
+      if (!listenersOfEntrance(now?.entrance).some((kept) => kept.id === id)) this.#listenerUsers.delete(id, key);
+      if (!this.#listenerUsers.has(id)) this.#put('listeners', id, undefined);
+    }
     for (const service of services)
       if (now?.services.has(service) !== true) this.#usersOf.services.delete(service, key);
     for (const secret of secrets) if (now?.secrets.includes(secret) !== true) this.#usersOf.secrets.delete(secret, key);
@@ -333,7 +399,7 @@ export class IngressRouteIndex {
     else this.#rules.set(host, count);
     // The host's first rule disables the redirect between `www.shop.example` and `shop.example`, and removing its last
     // rule enables it again.
-    const root = placeAt(host, '', 'prefix', false);
+    const root = rootPlaceOf(host);
     const isPassedThrough = this.#places.get(root)?.claims.some(({ draft }) => draft.route.handling.isTlsPassedThrough);
     if (count === (more === 1 ? 1 : 0) || isPassedThrough === true) this.#touched.add(root);
   }
@@ -345,8 +411,8 @@ export class IngressRouteIndex {
   #rivalOf(owner: Entry, host: string): Entry | undefined {
     const claims = [...this.#placesOf.get(host)].flatMap((id) => {
       const usable = this.#usableClaims(host, this.#places.get(id)?.claims ?? []);
-      const main = usable.find(({ draft }) => draft.canary === undefined);
-      return usable.filter((one) => one === main || one.draft.canary !== undefined);
+      const mains = servingClaimsOf(usable);
+      return usable.filter((one) => mains.includes(one) || one.draft.canary !== undefined);
     });
     return claims.find(
       ({ entry, draft }) =>
@@ -379,22 +445,7 @@ export class IngressRouteIndex {
       if (entry.namespace !== reserver?.namespace)
         overlaps.set(entry.key, `${host} is reserved by Ingress ${reserver?.key}`);
     const main = usable.find(({ draft }) => draft.canary === undefined);
-    let routes: IngressRoute[] = main === undefined ? [] : [main.draft.route];
-    for (const { entry, draft } of usable) {
-      const { path } = draft.route;
-      if (draft.canary !== undefined) {
-        const isMine = main?.draft.route.from.namespace === draft.route.from.namespace;
-        if (main !== undefined && isMine && routes.length === 1)
-          routes = splitCanaryRoutes(main.draft.route, draft.route, draft.canary);
-        else {
-          const why = main === undefined ? 'no other Ingress has its host and path' : TAKEN;
-          overlaps.set(entry.key, `this canary does nothing: ${why}`);
-        }
-      } else if (main !== undefined && entry !== main.entry && draft.route.handling.answer === undefined) {
-        const where = `${host || 'any host'}${path.value || '/'}`;
-        overlaps.set(entry.key, `${where} is served by the older Ingress ${main.entry.key}`);
-      }
-    }
+    let routes = routesOfPlace(usable, overlaps);
     // Passing a host through would take its paths from the other Ingresses, and bypass their protections.
     const rival =
       main?.draft.route.handling.isTlsPassedThrough === true && this.#rivalOf(main.entry, main.draft.route.host);
@@ -405,17 +456,17 @@ export class IngressRouteIndex {
         `ssl-passthrough has no effect: Ingress ${rival.key} also has rules for ${main.draft.route.host}`,
       );
     }
-    const isPassedThrough = routes[0]?.handling.isTlsPassedThrough === true;
+    const isPassedThrough = routes.some(({ handling }) => handling.isTlsPassedThrough === true);
     // The other Ingresses of a host are told which one takes its TLS connections.
     if (isPassedThrough || place.isPassedThrough === true)
       for (const { key } of this.#owners.usersOf(host)) this.#news.add(key);
     Object.assign(place, { winner: main?.entry, isPassedThrough });
     const rank = main === undefined ? '' : `${rankOf(main.draft)} ${main.entry.age} ${id}`;
-    const keys = routes.map((_, i) => `${rank} ${zeroPaddedSortKey(i, 1)}`);
+    const keys = routes.map((_, i) => `${rank} ${zeroPaddedSortKey(i, 3)}`);
     for (const key of place.keys) if (!keys.includes(key)) this.#put('routes', key, undefined);
     for (const [i, key] of keys.entries()) {
       const route = routes[i];
-      this.#put('routes', key, route && main && this.#protected(route, main.entry.key));
+      this.#put('routes', key, route && this.#protected(route, `${route.from.namespace}/${route.from.name}`));
     }
     place.keys = keys;
     for (const key of new Set([...before.keys(), ...overlaps.keys()]))
@@ -426,15 +477,64 @@ export class IngressRouteIndex {
   }
 }
 
-const TAKEN = 'the path has a canary, or an owner elsewhere';
+type Claim = HostPathClaims['claims'][number];
+
+const entranceKeyOf = ({ draft }: Claim): string => JSON.stringify(draft.route.handling.entrance) ?? '';
+
+/**
+ * Returns the claims that serve a host and path: the oldest, and for each other entrance the oldest of the same namespace.
+ * So a site can be in a private and in a public class. The one that answers everywhere comes last.
+ */
+function servingClaimsOf(usable: readonly Claim[]): Claim[] {
+  const mains = usable.filter(({ draft }) => draft.canary === undefined);
+  if (mains.length < 2) return mains;
+  const own = mains.filter(({ entry }) => entry.namespace === mains[0]?.entry.namespace);
+  const firsts = [...Map.groupBy(own, entranceKeyOf).values()].flatMap((alike) => alike.slice(0, 1));
+  return firsts.toSorted((a, b) => Number(entranceKeyOf(a) === '') - Number(entranceKeyOf(b) === ''));
+}
+
+/** Returns the routes of one host and path in the order in which they are tried, and notes the losers in `overlaps`. */
+function routesOfPlace(usable: readonly Claim[], overlaps: Map<string, string>): IngressRoute[] {
+  const mains = servingClaimsOf(usable);
+  const routes = new Map(mains.map((main) => [main, [main.draft.route]]));
+  const split = new Set<Claim>();
+  for (const claim of usable) {
+    const { entry, draft } = claim;
+    const main = mains.find((one) => entranceKeyOf(one) === entranceKeyOf(claim)) ?? mains[0];
+    if (draft.canary === undefined) {
+      if (main === undefined || entry === main.entry || draft.route.handling.answer !== undefined) continue;
+      const where = `${draft.route.host || 'any host'}${(draft.writtenPath ?? draft.route.path.value) || '/'}`;
+      overlaps.set(entry.key, `${where} is served by the older Ingress ${main.entry.key}`);
+    } else if (
+      main?.entry.namespace !== entry.namespace ||
+      split.has(main) ||
+      entranceKeyOf(main) !== entranceKeyOf(claim)
+    ) {
+      const why =
+        main === undefined ? 'no other Ingress has its host and path' : 'the path has a canary, or an owner elsewhere';
+      overlaps.set(entry.key, `this canary does nothing: ${why}`);
+    } else {
+      split.add(main);
+      routes.set(main, splitCanaryRoutes(main.draft.route, draft.route, draft.canary));
+    }
+  }
+  return [...routes].flatMap(([main, those]) =>
+    main === mains.at(-1)
+      ? those
+      : those.map((route): IngressRoute => ({ ...route, yields: { ...route.yields, atOtherEntrances: true } })),
+  );
+}
+
+/** The hosts of an Ingress's rules, each after its namespace. */
+const namedHostsOf = ({ namespace, ingress }: Entry): string[] =>
+  (ingress.spec?.rules ?? []).flatMap(({ host }) => (host ? `${namespace} ${host.toLowerCase()}` : []));
 
 const keyAt = ({ age }: Entry, i: number): string => `${age} ${zeroPaddedSortKey(i)}`;
 
-const placeAt = (host: string, path: string, type: string, isDefault: boolean): string =>
-  `${host} ${type}${isDefault ? ' default' : ''} ${path}`;
+const rootPlaceOf = (host: string): string => `${host} prefix rule `;
 const hostOfPlace = (id: string): string => id.slice(0, id.indexOf(' '));
-const placeOf = ({ route: { host, path }, isDefault }: IngressRouteDraft): string =>
-  placeAt(host, path.value, path.type, isDefault);
+const placeOf = ({ route: { host, path }, tier, writtenPath = path.value }: IngressRouteDraft): string =>
+  `${host} ${path.type} ${tier} ${writtenPath}`;
 
 /**
  * Whether a route serves an ACME challenge. cert-manager creates an Ingress for each challenge, and a long regular
@@ -444,15 +544,16 @@ const isChallenge = ({ path: { type, value } }: IngressRoute): boolean =>
   type !== 'regex' && value.startsWith(ACME_CHALLENGE_PATH);
 
 const LENGTH_MAX = 99_999;
+const TIERS = { rule: 2, default: 3, last: 4 };
 
 /**
  * Returns a route's sort key: the longest path first, then exact before prefix, as the Ingress API requires. Hosts are
  * distinguished by the matcher.
  */
-function rankOf({ route, isDefault }: IngressRouteDraft): string {
+function rankOf({ route, tier, writtenPath = route.path.value }: IngressRouteDraft): string {
   const { path } = route;
-  const shortness = zeroPaddedSortKey(LENGTH_MAX - Math.min(path.value.length, LENGTH_MAX));
-  return `${isDefault ? 3 : isChallenge(route) ? 1 : 2} ${shortness} ${path.type === 'exact' ? 0 : 1}`;
+  const shortness = zeroPaddedSortKey(LENGTH_MAX - Math.min(writtenPath.length, LENGTH_MAX));
+  return `${tier === 'rule' && isChallenge(route) ? 1 : TIERS[tier]} ${shortness} ${path.type === 'exact' ? 0 : 1}`;
 }
 
 /** A map from a key to a set of values. */

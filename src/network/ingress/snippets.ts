@@ -9,6 +9,7 @@ import {
   SNIPPET_ITEMS_MAX,
   withoutHeaderDirectives,
 } from './header-snippets.ts';
+import { escapeRegex } from './refusals/unreadable-path.ts';
 import type { RouteProxySettings } from './route.ts';
 
 /**
@@ -16,7 +17,7 @@ import type { RouteProxySettings } from './route.ts';
  * rejects nobody, and `auth_request_set` only copies a header.
  */
 const REFUSING =
-  /(?:^|[\s;{}])(?:deny|return\s+[45]\d\d|internal|auth_(?!request_set\b|\w+\s+off\b)\w+|ssl_verify_client|(?:access|(?:server_)?rewrite)_by_lua\w*|proxy_pass_request_headers\s+off|modsecurity\w*)(?=[\s;{]|$)/;
+  /(?:^|[\s;{}])(?:deny|return\s+[45]\d\d|internal|auth_(?!request_set\b|\w+\s+off\b)\w+|ssl_verify_client(?!\s+off\b)|(?:access|(?:server_)?rewrite)_by_lua\w*|proxy_pass_request_headers\s+off|modsecurity\w*)(?=[\s;{]|$)/;
 /** Matches a comment, or captures a quoted string on one line, in which `#` starts no comment. */
 const STRING_OR_COMMENT = /("(?:\\.|[^"\\\n])*"?|'(?:\\.|[^'\\\n])*'?)|(?<!\S)#.*/g;
 /** Matches a `location` block without nested blocks. */
@@ -65,6 +66,6 @@ function patternOf(sign: string | undefined, place: string): string {
   if (sign === '~') return `(?-i:.*(?:${place}))`;
   if (sign === '~*') return `.*(?:${place})`;
   // In nginx the location `/admin` covers `/administrator`, too.
-  const plain = place.replaceAll(/[\\^$.*+?()[\]{}|]/g, String.raw`\$&`);
+  const plain = escapeRegex(place);
   return sign === '=' ? `${plain}$` : plain;
 }

@@ -13,7 +13,7 @@ import { emptyKeyedRoutingTable, flattenRoutingTable } from './parts.ts';
 import type { RoutingTable } from './route.ts';
 import { IngressRouteIndex, type IngressProblemReport } from './sites.ts';
 
-export interface RoutingTableInputs extends IngressReferences {
+export interface RoutingTableInputs extends Omit<IngressReferences, 'classes'> {
   ingresses: readonly Ingress[];
   classes: readonly IngressClass[];
 }
@@ -26,7 +26,7 @@ export interface RoutingTableResult {
 
 export function buildRoutingTable({ ingresses, classes, ...referred }: RoutingTableInputs): RoutingTableResult {
   const held = emptyKeyedRoutingTable();
-  const sites = new IngressRouteIndex(referred, (kind, key, part) => {
+  const sites = new IngressRouteIndex({ ...referred, classes: () => classes }, (kind, key, part) => {
     const parts: Map<string, typeof part> = held[kind];
     if (part === undefined) parts.delete(key);
     else parts.set(key, part);

@@ -559,7 +559,15 @@ export const ANNOTATION_CASES: Readonly<Record<string, AnnotationCase | Annotati
   'session-cookie-name': { ...expiring, value: 'route', sees: 'route; Path=/; HttpOnly' },
   'session-cookie-path': { ...expiring, value: '/app', sees: 'INGRESSCOOKIE; Path=/app; HttpOnly' },
   'session-cookie-max-age': expiring,
-  'session-cookie-expires': expiring,
+  'session-cookie-expires': {
+    ...expiring,
+    probe: seeing(({ headers }) => {
+      const date = /; Expires=([^;]+)/.exec(headers['set-cookie']?.[0] ?? '')?.[1];
+      return date && Date.parse(date) > Date.now() && Date.parse(date) <= Date.now() + 600_000;
+    }),
+    sees: true,
+    without: undefined,
+  },
   'session-cookie-samesite': { ...expiring, value: 'Strict', sees: 'INGRESSCOOKIE; Path=/; SameSite=Strict; HttpOnly' },
   'session-cookie-secure': { ...expiring, value: 'true', sees: 'INGRESSCOOKIE; Path=/; Secure; HttpOnly' },
   canary: {

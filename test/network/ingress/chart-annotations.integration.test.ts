@@ -341,3 +341,14 @@ test('ssl-passthrough pauses while another Ingress has a rule for the host, exce
   sites.drop('default/admin');
   t.deepEqual(state(), [true, undefined]);
 });
+
+test('a login service that is asked by its URL may answer with as large a head as a Pod', async (t) => {
+  const { http, use } = await proxyLab(t);
+  const port = await pod(t, ({ url }, response) =>
+    response.setHeader('X-Token', url === '/auth' ? 'a'.repeat(40_000) : '').end(),
+  );
+  await use(
+    built([port], ingress({ 'auth-url': 'http://$host/auth' }), ingress({}, { name: 'login', path: '/auth' })).table,
+  );
+  t.regex(await say(http, get('/')), /^HTTP\/1\.1 200 /);
+});

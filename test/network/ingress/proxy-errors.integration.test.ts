@@ -100,7 +100,7 @@ test('custom-http-errors serves the error page from another Service, which recei
   t.regex(answer, /^HTTP\/1\.1 404 /);
   t.notRegex(answer, /x-from|from the Pod/i);
   t.like(seen(answer), {
-    url: '/',
+    url: '/?a=1',
     headers: {
       'x-code': '404',
       'x-format': 'text/html',

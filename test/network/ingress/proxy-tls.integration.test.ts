@@ -8,6 +8,8 @@ import test, { type ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { MutualTlsSettings, RouteProxySettings } from '#src/network/ingress/route.ts';
 import { freePort } from '#test/support/free-port.ts';
+import { INGRESSES, ingressLab } from '#test/support/ingress-lab.ts';
+import { ingressAt } from '#test/support/ingress-objects.ts';
 import {
   certificate,
   echo,
@@ -201,4 +203,20 @@ test('the default certificate is presented when no other matches, and Strict-Tra
   t.is(found(await ask(https, 'x.example', 'x.example')), strictTransport);
   const plain = await fetch(`http://${HOST}:${http}/`);
   t.is(plain.headers.get('strict-transport-security'), null);
+});
+
+test("a certificate that lacks one Ingress's host gives no Event to the other Ingresses that share its Secret", async (t) => {
+  const proxy = await proxyLab(t);
+  const shared = await certificate('a.example', 'default/tls');
+  await proxy.use({ certificates: [shared, { ...shared, names: ['b.example'] }] });
+  const c = await ingressLab();
+  const node = await c.addNode('n1', '192.0.2.1', 1);
+  for (const name of ['a', 'b']) {
+    const one = ingressAt(`default/${name}`, `${name}.example/`);
+    await c.create(INGRESSES, { ...one, spec: { ...one.spec, tls: [{ secretName: 'tls' }] } });
+  }
+  await c.pass(3000);
+  for (const message of proxy.told) if (message.type === 'certificates') node.sayAsProxy(message);
+  await c.pass(3000);
+  t.deepEqual(await c.events('BadCertificate'), ['Secret tls: its certificate is not for b.example']);
 });

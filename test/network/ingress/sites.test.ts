@@ -37,13 +37,29 @@ const ingresses = fc.record({
   path: fc.constantFrom('/', '/a', '/a/b'),
   pathType: fc.constantFrom('Prefix', 'Exact'),
   backend: fc.constantFrom('one', 'two', 'gone'),
-  annotation: fc.constantFrom('', 'canary', 'from-to-www-redirect', 'auth-tls-secret', 'ssl-passthrough'),
+  annotation: fc.constantFrom(
+    '',
+    'canary',
+    'from-to-www-redirect',
+    'auth-tls-secret',
+    'ssl-passthrough',
+    'server-alias',
+  ),
+  className: fc.constantFrom('kontiki', 'kontiki', 'internal'),
   isExclusive: fc.constantFrom(false, false, true),
   hasTls: fc.boolean(),
   hasDefault: fc.boolean(),
   isGone: fc.boolean(),
 });
 type Step = typeof ingresses extends fc.Arbitrary<infer T> ? T : never;
+
+const VALUES: Record<string, string> = { 'auth-tls-secret': 'ca', 'server-alias': 'www.x.example' };
+const classes = [
+  {
+    metadata: { name: 'internal', annotations: { 'kontiki/listen-ports': '81,444' } },
+    spec: { controller: 'kontiki/ingress' },
+  },
+];
 
 const backendOf = (name: string) => ({ service: { name, port: { number: 80 } } });
 const ingressOf = ({
@@ -56,6 +72,7 @@ const ingressOf = ({
   hasTls,
   hasDefault,
   isExclusive,
+  className,
 }: Step): Ingress => ({
   metadata: {
     name,
@@ -63,10 +80,11 @@ const ingressOf = ({
     creationTimestamp: `2026-01-01T00:00:0${'dbca'.indexOf(name)}Z`,
     annotations: {
       'kontiki/exclusive-hosts': String(isExclusive),
-      ...(annotation === '' ? {} : { [NGINX + annotation]: annotation === 'auth-tls-secret' ? 'ca' : 'true' }),
+      ...(annotation === '' ? {} : { [NGINX + annotation]: VALUES[annotation] ?? 'true' }),
     },
   },
   spec: {
+    ingressClassName: className,
     ...(hasTls ? { tls: [{ hosts: [host], secretName: 'tls' }] } : {}),
     ...(hasDefault ? { defaultBackend: backendOf('two') } : {}),
     rules: [{ host, http: { paths: [{ path, pathType, backend: backendOf(backend) }] } }],
@@ -88,7 +106,9 @@ test('adding, changing and deleting Ingresses one by one gives the same table an
     fc.property(fc.array(ingresses, { maxLength: 12 }), (steps) => {
       const ledger = new RoutingTableChangeTracker();
       const referred = { service: services, slices, secret };
-      const sites = new IngressRouteIndex(referred, (kind, key, part) => ledger.put('ingresses', kind, key, part));
+      const sites = new IngressRouteIndex({ ...referred, classes: () => classes }, (kind, key, part) =>
+        ledger.put('ingresses', kind, key, part),
+      );
       const held = emptyKeyedRoutingTable();
       const now = new Map<string, Ingress>();
       const told = new Map<string, IngressProblemReport>();
@@ -102,8 +122,9 @@ test('adding, changing and deleting Ingresses one by one gives the same table an
           if (what === null) told.delete(key);
           else told.set(key, what);
         follow(ledger, held);
-        const whole = buildRoutingTable({ ...referred, ingresses: [...now.values()], classes: [] });
-        const { listeners: _none, ...table } = flattenRoutingTable(held);
+        const whole = buildRoutingTable({ ...referred, ingresses: [...now.values()], classes });
+        const { listeners, ...table } = flattenRoutingTable(held);
+        t.is(listeners.length, [...now.values()].some(({ spec }) => spec?.ingressClassName === 'internal') ? 2 : 0);
         equal(t, table, whole.table);
         const sayings = (all: Iterable<IngressProblemReport>): string[] =>
           [...all]

@@ -162,14 +162,19 @@ for (const [title, given, classes, isOurs] of CLASSES)
     t.is(ask(tabled, 'x.example/'), isOurs ? 'a' : 'nothing');
   });
 
-test('the default backend gets the requests that no rule of any Ingress matches', (t) => {
-  const tabled = made([
+test('a default backend serves the hosts of its Ingress, and all others only if the Ingress has no rules', (t) => {
+  const sites = [
     ingress({ defaultBackend: 'a', rules: ['x.example /x Prefix b'] }),
+    ingress({ name: 'y', defaultBackend: 'b', rules: ['y.example /y Prefix a'] }),
     ingress({ name: 'z', rules: ['* /z Prefix c'] }),
-  ]);
+  ];
+  const urls = ['x.example/x', 'x.example/y', 'y.example/', 'other.example/z', 'other.example/'];
+  const answers = (all: Ingress[]): string[] => urls.map((url) => ask(made(all), url));
+  t.deepEqual(answers(sites), ['b', 'a', 'b', 'c', 'nothing']);
+  t.deepEqual(answers([...sites, ingress({ name: 'rest', defaultBackend: 'd' })]), ['b', 'a', 'b', 'c', 'd']);
   t.deepEqual(
-    ['x.example/x', 'x.example/y', 'other.example/', 'other.example/z'].map((url) => ask(tabled, url)),
-    ['b', 'a', 'a', 'c'],
+    made(sites).reports.flatMap(({ problems }) => problems),
+    [],
   );
 });
 
@@ -215,15 +220,15 @@ const WRONG: [given: Given, message: RegExp][] = [
   ],
   [
     { annotations: { 'use-regex': 'true' }, rules: ['x.example /a(b ImplementationSpecific a'] },
-    /path \/a\(b is no regular expression/,
+    /^path \/a\(b: the path is no regular expression/,
   ],
   [
     { annotations: { 'auth-secret': 'logins' }, rules: ['x.example / Prefix a'] },
-    /auth-secret has no effect without auth-type: its paths answer 503 until it is removed$/,
+    /auth-secret has no effect without auth-type: its paths answer 503 until auth-type is added$/,
   ],
   [
     { annotations: { 'auth-signin': 'https://login.example' } },
-    /auth-signin has no effect without auth-url: its paths answer 503 until it is removed$/,
+    /auth-signin has no effect without auth-url: its paths answer 503 until auth-url is added$/,
   ],
   [{ annotations: { 'session-cookie-name': 'a' } }, /session-cookie-name has no effect without affinity$/],
   [
@@ -237,7 +242,7 @@ const WRONG: [given: Given, message: RegExp][] = [
     /whitelist-source-range: "0\.0\.0\.0\/0" is not used beside allowlist-source-range$/,
   ],
   [
-    { annotations: { 'traefik.ingress.kubernetes.io/router.middlewares': 'default-redirect-https@crd' } },
+    { annotations: { 'traefik.ingress.kubernetes.io/router.middlewares': 'default-compress@crd' } },
     /^annotations of other controllers have no effect here: traefik\.ingress\.kubernetes\.io\/router\.middlewares$/,
   ],
   [

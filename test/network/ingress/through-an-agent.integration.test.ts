@@ -126,6 +126,7 @@ test("the proxy reads the addresses that an agent's header names, of both famili
     )!;
     t.deepEqual(parseProxyProtocolHeader(bytes), {
       client: { address, port: 443 },
+      destination: address,
       key: Buffer.from('k'),
       end: bytes.length,
     });

@@ -7,14 +7,15 @@ import {
   type RouteProxySettings,
   type UrlPathRewrite,
 } from '../route.ts';
+import { percentEncodePathKeepingEscapes } from '../path.ts';
 import type { BackendReference, HeaderModifier, PathModifier, RouteFilter, RouteRule } from './objects.ts';
 import { sumDurationMs } from '#src/base/durations.ts';
 
 interface Filtering {
   /** The path of a prefix match, without its trailing slash. */
   prefix: string;
-  /** Returns the pool for mirrored requests; '' if the reference cannot be used. */
-  mirrorTo: (reference: BackendReference) => string;
+  /** Returns the pool of a Service that a filter names; '' if the reference cannot be used. */
+  poolOf: (reference: BackendReference) => string;
 }
 
 /** The field that holds the settings of each type of filter. Any other type is unknown, and may be a login. */
@@ -26,6 +27,7 @@ const FILTER_FIELDS: ReadonlyMap<string, keyof RouteFilter> = new Map([
   ['RequestMirror', 'requestMirror'],
   ['CORS', 'cors'],
   ['ExtensionRef', 'extensionRef'],
+  ['ExternalAuth', 'externalAuth'],
 ]);
 
 /** Describes the first filter of a rule that cannot be read. Gateway API demands `Accepted=False` for its whole route. */
@@ -48,6 +50,12 @@ export function unsupportedRouteRuleFeature({
 }: RouteRule<unknown>): string | undefined {
   const extension = filters.find(({ type }) => type === 'ExtensionRef')?.extensionRef;
   if (extension !== undefined) return `there are no filters of kind ${extension.kind} here (${extension.name})`;
+  const [login, second] = filters.flatMap(({ externalAuth }) => externalAuth ?? []);
+  if (second !== undefined) return 'a rule can have only one ExternalAuth filter';
+  if (login !== undefined && login.protocol !== 'HTTP')
+    return `ExternalAuth has the protocol ${login.protocol}; only HTTP is supported`;
+  if (login !== undefined && typeof login.backendRef?.name !== 'string') return 'ExternalAuth has no backendRef';
+  if ((login?.forwardBody?.maxSize ?? 0) > 0) return 'ExternalAuth sends no bodies: forwardBody.maxSize must be 0';
   const inner = backendRefs
     .flatMap((backend) => backend.filters ?? [])
     .find(({ type }) => type !== 'RequestHeaderModifier' && type !== 'ResponseHeaderModifier');
@@ -79,7 +87,7 @@ export function backendHeaderChanges({
 function effectOf(
   filter: RouteFilter,
   handling: RouteProxySettings,
-  { prefix, mirrorTo }: Filtering,
+  { prefix, poolOf }: Filtering,
 ): RouteProxySettings {
   const { requestHeaderModifier, responseHeaderModifier, requestRedirect, urlRewrite, requestMirror, cors } = filter;
   if (requestHeaderModifier) return { requestHeaders: changeOf(requestHeaderModifier) };
@@ -102,12 +110,30 @@ function effectOf(
     };
   }
   if (requestMirror) {
-    const pool = mirrorTo(requestMirror.backendRef);
+    const pool = poolOf(requestMirror.backendRef);
     const { percent = 100, fraction } = requestMirror;
     const share = fraction === undefined ? percent : (100 * fraction.numerator) / (fraction.denominator ?? 100);
     return pool === '' ? {} : { mirrors: [...(handling.mirrors ?? []), { pool, percent: share }] };
   }
+  if (filter.externalAuth) return loginOf(filter.externalAuth, poolOf);
   return cors ? { cors: corsOf(cors) } : {};
+}
+
+function loginOf(
+  { backendRef, http }: NonNullable<RouteFilter['externalAuth']>,
+  poolOf: Filtering['poolOf'],
+): RouteProxySettings {
+  const { path = '', allowedHeaders = [], allowedResponseHeaders = [] } = http ?? {};
+  const pathPrefix = percentEncodePathKeepingEscapes(path.replace(/^\/*/, '/')).replace(/\/+$/, '');
+  const inLowerCase = (names: readonly string[]): string[] => names.map((name) => name.toLowerCase());
+  const external = {
+    url: `http://${backendRef.name}:${backendRef.port}${pathPrefix}`,
+    pool: poolOf(backendRef),
+    method: 'GET',
+    responseHeaders: inLowerCase(allowedResponseHeaders),
+    filter: { pathPrefix, requestHeaders: ['authorization', ...inLowerCase(allowedHeaders)] },
+  };
+  return { external };
 }
 
 function changeOf({ set, add, remove }: HeaderModifier): HeaderChange {

@@ -63,6 +63,9 @@ export function rankGrpcMatch({ method: wanted, headers = [] }: GrpcMatch): Rank
  */
 const whole = (pattern: string): string => `(?-i:${pattern})$`;
 
+/** Returns the pattern as it was written. */
+export const unanchoredPattern = (anchored: string): string => anchored.slice('(?-i:'.length, -')$'.length);
+
 /**
  * Converts header or query matches. If several have the same name, only the first is used. Header names are
  * case-insensitive.

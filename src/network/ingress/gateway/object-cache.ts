@@ -9,7 +9,7 @@ import { CONFIG_MAPS, NAMESPACES, type ResourceRef } from '#src/api/resources.ts
 import type { MetadataOnlyObject, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
-import type { ChangeType } from '#src/client/object-copy.ts';
+import { createOptionalWatch, DEFINITIONS, servedWatchCheck, type WatchHandler } from '../optional-watch.ts';
 import {
   type AnyGatewayRoute,
   type BackendTlsPolicy,
@@ -26,11 +26,6 @@ import {
   type UdpRoute,
 } from './objects.ts';
 
-const DEFINITIONS: ResourceRef = {
-  group: 'apiextensions.k8s.io',
-  version: 'v1',
-  resource: 'customresourcedefinitions',
-};
 const of = (resource: string, version = 'v1'): ResourceRef => ({ group: GATEWAY_API_GROUP, version, resource });
 export const GATEWAY_CLASS_RESOURCE = of('gatewayclasses');
 export const GATEWAY_RESOURCE = of('gateways');
@@ -82,9 +77,9 @@ export function createGatewayObjectCache(options: {
 }): GatewayObjectCache {
   const { cache, client, changed } = options;
   const definitions = cache.metadata(DEFINITIONS);
-  const classes = follower<GatewayClass>(cache, GATEWAY_CLASS_RESOURCE, reconcileWatches);
-  const gateways = follower<Gateway>(cache, GATEWAY_RESOURCE, unlessStatus(reconcileWatches));
-  const listenerSets = follower<ListenerSet>(
+  const classes = createOptionalWatch<GatewayClass>(cache, GATEWAY_CLASS_RESOURCE, reconcileWatches);
+  const gateways = createOptionalWatch<Gateway>(cache, GATEWAY_RESOURCE, unlessStatus(reconcileWatches));
+  const listenerSets = createOptionalWatch<ListenerSet>(
     cache,
     LISTENER_SET_RESOURCE,
     unlessStatus(() => changed()),
@@ -93,11 +88,11 @@ export function createGatewayObjectCache(options: {
     if (one === undefined) changed();
     else options.onRoute(one.now, one.type === 'DELETED');
   });
-  const httpRoutes = follower<HttpRoute>(cache, GATEWAY_ROUTE_RESOURCES.HTTPRoute, onRoute);
-  const grpcRoutes = follower<GrpcRoute>(cache, GATEWAY_ROUTE_RESOURCES.GRPCRoute, onRoute);
-  const tlsRoutes = follower<TlsRoute>(cache, GATEWAY_ROUTE_RESOURCES.TLSRoute, onRoute);
-  const tcpRoutes = follower<TcpRoute>(cache, GATEWAY_ROUTE_RESOURCES.TCPRoute, onRoute);
-  const udpRoutes = follower<UdpRoute>(cache, GATEWAY_ROUTE_RESOURCES.UDPRoute, onRoute);
+  const httpRoutes = createOptionalWatch<HttpRoute>(cache, GATEWAY_ROUTE_RESOURCES.HTTPRoute, onRoute);
+  const grpcRoutes = createOptionalWatch<GrpcRoute>(cache, GATEWAY_ROUTE_RESOURCES.GRPCRoute, onRoute);
+  const tlsRoutes = createOptionalWatch<TlsRoute>(cache, GATEWAY_ROUTE_RESOURCES.TLSRoute, onRoute);
+  const tcpRoutes = createOptionalWatch<TcpRoute>(cache, GATEWAY_ROUTE_RESOURCES.TCPRoute, onRoute);
+  const udpRoutes = createOptionalWatch<UdpRoute>(cache, GATEWAY_ROUTE_RESOURCES.UDPRoute, onRoute);
   const byKind = {
     HTTPRoute: httpRoutes,
     GRPCRoute: grpcRoutes,
@@ -106,12 +101,16 @@ export function createGatewayObjectCache(options: {
     UDPRoute: udpRoutes,
   };
   const routes = Object.values(byKind);
-  const policies = follower<BackendTlsPolicy>(cache, BACKEND_TLS_POLICY_RESOURCE, unlessStatus(reconcileWatches));
+  const policies = createOptionalWatch<BackendTlsPolicy>(
+    cache,
+    BACKEND_TLS_POLICY_RESOURCE,
+    unlessStatus(reconcileWatches),
+  );
   // Older releases of Gateway API have only v1beta1.
   const grants = ['v1beta1', 'v1'].map((version) =>
-    follower<ReferenceGrant>(cache, of('referencegrants', version), changed),
+    createOptionalWatch<ReferenceGrant>(cache, of('referencegrants', version), changed),
   );
-  const namespaces = follower<Namespace>(cache, NAMESPACES, (one) => {
+  const namespaces = createOptionalWatch<Namespace>(cache, NAMESPACES, (one) => {
     if (one === undefined) changed();
     else if (!deepEqual(one.now.metadata.labels, one.before?.metadata.labels))
       options.onNamespace(one.now.metadata.name ?? '');
@@ -128,8 +127,8 @@ export function createGatewayObjectCache(options: {
     classes.list().filter(({ spec }) => spec.controllerName === GATEWAY_CONTROLLER_NAME);
 
   function unlessStatus<T extends Gateway | ListenerSet | AnyGatewayRoute | BackendTlsPolicy>(
-    handle: Handler<T>,
-  ): Handler<T> {
+    handle: WatchHandler<T>,
+  ): WatchHandler<T> {
     return (one) => {
       if (one?.type === 'MODIFIED' && one.before !== undefined && isSameBut(one.now, one.before))
         options.onStatus(one.now);
@@ -139,9 +138,7 @@ export function createGatewayObjectCache(options: {
 
   function reconcileWatches(): void {
     if (isStopped) return;
-    const served = new Set(client.kinds().map(({ group, version, resource }) => `${group}/${version}/${resource}`));
-    const isServed = ({ resource: { group, version, resource } }: { resource: ResourceRef }): boolean =>
-      served.has(`${group}/${version}/${resource}`);
+    const isServed = servedWatchCheck(client);
     for (const one of [classes, gateways]) one.follow(isServed(one));
     const isNeeded = ours().length > 0;
     const [oldGrants, newGrants] = grants;
@@ -200,53 +197,9 @@ export function createGatewayObjectCache(options: {
   };
 }
 
-/** Called with a single change, or without an argument when all objects may have changed. */
-type Handler<T> = (one?: { type: ChangeType; now: T; before: T | undefined }) => void;
-
 /** Returns true if two versions of an object differ only in their status. */
 const isSameBut = ({ metadata: a }: KubeObject, { metadata: b }: KubeObject): boolean =>
   a?.generation !== undefined &&
   a.generation === b?.generation &&
   a.deletionTimestamp === b.deletionTimestamp &&
   deepEqual(a.annotations, b.annotations);
-
-interface Follower<T> {
-  readonly resource: ResourceRef;
-  follow(isWanted: boolean): void;
-  /** Returns true if the watch has synced, or if nothing is being watched. */
-  isReady(): boolean;
-  list(): T[];
-  get(namespace: string | undefined, name: string): T | undefined;
-}
-
-function follower<T extends KubeObject>(cache: ServerCache, resource: ResourceRef, changed: Handler<T>): Follower<T> {
-  // The full objects are requested before anything starts. If the garbage collector requested this kind first, the
-  // cache would keep only its metadata.
-  let next = cache.whole<T>(resource);
-  let running: Informer<T> | undefined;
-  return {
-    resource,
-    follow(isWanted) {
-      if (isWanted === (running !== undefined)) return;
-      if (running !== undefined) {
-        const last = running;
-        running = undefined;
-        next = cache.whole<T>(resource);
-        last.stop();
-        return;
-      }
-      running = next;
-      const mine = running;
-      mine.onChange((type, now, before) => {
-        if (mine === running) changed({ type, now, before });
-      });
-      mine.start();
-      void mine.synced().then(() => {
-        if (mine === running) changed();
-      });
-    },
-    isReady: () => running?.isSynced() !== false,
-    list: () => running?.list() ?? [],
-    get: (namespace, name) => running?.get(namespace, name),
-  };
-}

@@ -141,6 +141,13 @@ export interface RouteFilter {
     maxAge?: number;
   };
   extensionRef?: GatewayObjectReference;
+  /** It exists only in the experimental definitions. */
+  externalAuth?: {
+    protocol: string;
+    backendRef: BackendReference;
+    http?: { path?: string; allowedHeaders?: string[]; allowedResponseHeaders?: string[] };
+    forwardBody?: { maxSize?: number };
+  };
 }
 
 export interface ValueMatch {

@@ -10,6 +10,7 @@ import {
   type KeyedRoutingTable,
   type RoutingEntryKind,
 } from '../parts.ts';
+import { hostPatternsFor } from '../listeners.ts';
 import type { RoutingListener, RoutingTable } from '../route.ts';
 import { attachRouteToListeners, type RouteAttachment } from './attach.ts';
 import { type BackendTlsPolicyState, indexBackendTlsPolicies } from './backend-tls-policies.ts';
@@ -181,8 +182,10 @@ export function buildGatewayRoutingTable(facts: GatewayInputs): GatewayRoutingTa
     };
   });
   for (const { refused, listeners, sets: more } of gateways)
-    if (refused === undefined)
-      for (const one of [...listeners, ...more.flatMap((set) => set.listeners)]) open(one, held);
+    if (refused === undefined) {
+      const own = [...listeners, ...more.flatMap((set) => set.listeners)];
+      for (const one of own) if (isListenerServed(one) || keepsItsHosts(one, own)) open(one, held);
+    }
   return {
     held,
     gateways,
@@ -248,10 +251,27 @@ const PROTOCOLS: Readonly<Record<string, RoutingListener['protocol']>> = {
   UDP: 'udp',
 };
 
+/**
+ * Whether a listener without a usable certificate stays in the table, without routes. Otherwise a listener for a wildcard on
+ * its port would take its requests, with other filters.
+ */
+function keepsItsHosts(
+  { refused, listener, host }: GatewayListenerState,
+  all: readonly GatewayListenerState[],
+): boolean {
+  const wider = hostPatternsFor(host).filter((pattern) => pattern !== host);
+  const isAlike = (other: GatewayListenerState): boolean =>
+    other.listener.port === listener.port && other.listener.protocol === listener.protocol;
+  return (
+    refused === undefined &&
+    all.some((other) => isAlike(other) && isListenerServed(other) && wider.includes(other.host))
+  );
+}
+
 function open(state: GatewayListenerState, held: KeyedRoutingTable): void {
   const { id, gateway, listener, host, certificates } = state;
   const port = proxyPortOfListener(state);
-  if (port === undefined || !isListenerServed(state)) return;
+  if (port === undefined) return;
   const protocol = PROTOCOLS[listener.protocol] ?? 'http';
   const isOpened = protocol === 'tls' && terminatesTls(listener);
   const key = `${gateway.metadata.creationTimestamp ?? ''} ${id}`;

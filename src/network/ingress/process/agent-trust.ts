@@ -22,7 +22,7 @@ export class AgentTrust {
   /** Returns the origin of a connection from an agent's address. `header` is the one with a key, if it had one. */
   originOf(connection: ConnectionOrigin, header: ProxyProtocolHeader | undefined): ConnectionOrigin {
     if (header?.key !== undefined && this.#keyHashes.has(hash('sha256', header.key)))
-      return { ...connection, ...header.client };
+      return { ...connection, ...header.client, agentAddress: header.destination ?? connection.address };
     // An unknown key may be that of an agent that has just started, so its client is served, but as a stranger.
     const isHidden = header !== undefined || this.#hiding.has(connection.address);
     return isHidden ? { ...connection, isClientHidden: true } : connection;

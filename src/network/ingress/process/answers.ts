@@ -7,6 +7,8 @@ import { type DownstreamClient, headerField, type ProxyRequest, requestFieldValu
 export interface LocalProxyReply {
   status: number;
   text?: string | undefined;
+  /** Replaces the text. Its type is among the fields. */
+  body?: Buffer;
   fields?: readonly HttpHeaderField[];
   /** The reason, for the log. */
   why?: string;
@@ -46,6 +48,12 @@ const GRPC_STATUSES: Readonly<Record<number, number>> = {
   504: DEADLINE_EXCEEDED,
 };
 
+export const redirectTo = (location: string, status: number): LocalProxyReply => ({
+  status,
+  text: location,
+  fields: [headerField('Location', location)],
+});
+
 /** The response to a request whose handling threw. One site's rules or responses must never end the proxy of all. */
 export const replyToException = (error: unknown) =>
   ({
@@ -57,7 +65,7 @@ export const replyToException = (error: unknown) =>
 export function sendLocalReply(
   asker: DownstreamClient,
   request: Pick<ProxyRequest, 'method'> & Partial<ProxyRequest>,
-  { status, text, fields = [] }: LocalProxyReply,
+  { status, text, body: given, fields = [] }: LocalProxyReply,
   isGrpc = false,
 ): void {
   const said = text ?? TEXTS[status] ?? String(status);
@@ -69,12 +77,18 @@ export function sendLocalReply(
       headerField('grpc-message', encodeURI(said)),
     ];
     // This is what gRPC calls a "Trailers-Only" response: a status without a body.
-    asker.begin({ status: 200, fields: new OutgoingHeaderFields([...extraHeaders, ...fields]), length: 0 });
+    asker.begin({
+      status: 200,
+      fields: new OutgoingHeaderFields([...extraHeaders, ...fields.filter(({ key }) => key !== 'content-type')]),
+      length: 0,
+    });
     asker.end();
     return;
   }
-  const body = Buffer.from(status === 204 ? '' : `${said}\n`);
-  const all = new OutgoingHeaderFields([headerField('Content-Type', 'text/plain; charset=utf-8'), ...fields]);
+  const body = given ?? Buffer.from(status === 204 ? '' : `${said}\n`);
+  const all = new OutgoingHeaderFields(
+    given === undefined ? [headerField('Content-Type', 'text/plain; charset=utf-8'), ...fields] : fields,
+  );
   asker.begin({ status, fields: all, length: body.length });
   if (request.method !== 'HEAD' && body.length > 0) asker.write(body);
   asker.end();

@@ -234,15 +234,17 @@ function preparedPools(
 
 /** Builds the affinity cookie that brings a client back to its Pod. */
 export function buildAffinityCookie(
-  { cookie, maxAgeSeconds, sameSite, isSecure }: CookieAffinity,
+  { cookie, maxAgeSeconds, expiresSeconds, sameSite, isSecure }: CookieAffinity,
   { mark, path }: NonNullable<PodBalancerChoice['cookie']>,
   isOverTls: boolean,
 ): HttpHeaderField {
   const age = maxAgeSeconds === undefined ? '' : `; Max-Age=${maxAgeSeconds}`;
+  const expiry =
+    expiresSeconds === undefined ? '' : `; Expires=${new Date(Date.now() + 1000 * expiresSeconds).toUTCString()}`;
   const secure = isSecure === true || isOverTls ? '; Secure' : '';
   return headerField(
     'Set-Cookie',
-    `${cookie}=${mark}; Path=${path}${age}${sameSite ? `; SameSite=${sameSite}` : ''}${secure}; HttpOnly`,
+    `${cookie}=${mark}; Path=${path}${expiry}${age}${sameSite ? `; SameSite=${sameSite}` : ''}${secure}; HttpOnly`,
   );
 }
 

@@ -37,7 +37,7 @@ export interface ProxyCertificates {
   put(key: string, now: IngressCertificate | undefined): void;
   /** Sets the current listeners. */
   serve(listeners: readonly RoutingListener[]): void;
-  /** Returns why certificates are unusable or will not be trusted by clients, keyed by Secret. */
+  /** Returns why certificates are unusable or will not be trusted by clients, keyed by `SECRET` or `SECRET HOST`. */
   problems(nowMs: number): Record<string, string>;
 }
 
@@ -152,8 +152,12 @@ export function createProxyCertificates(hasLegacyCiphers: () => boolean): ProxyC
     problems(nowMs) {
       const found: Record<string, string> = {};
       for (const one of all.values()) {
-        const why = 'why' in one ? one.why : certificateDoubtOf(one, nowMs);
-        if (why !== undefined && one.secret !== '') found[one.secret] = why;
+        if (one.secret === '') continue;
+        // Such a certificate is presented anyway, because a browser warning tells the user more than a refused connection.
+        if ('why' in one) found[one.secret] = one.why;
+        else if (one.loaded.facts.validToDate.getTime() < nowMs)
+          found[one.secret] = `its certificate was valid until ${one.loaded.facts.validTo}`;
+        else for (const host of one.others) found[`${one.secret} ${host}`] = `its certificate is not for ${host}`;
       }
       return found;
     },
@@ -169,13 +173,4 @@ function load(certificatePem: string, keyPem: string, mark: string): Loaded {
   const facts = new X509Certificate(certificatePem);
   const held = [...(facts.subjectAltName ?? '').matchAll(/DNS:([^,\s]+)/g)].map(([, name = '']) => name);
   return { mark, uses: 0, context, certificatePem, keyPem, facts, held };
-}
-
-/**
- * Returns the reason why clients will not trust a certificate, if any. The certificate is presented anyway, because a
- * browser warning tells the user more than a refused connection.
- */
-function certificateDoubtOf({ loaded: { facts }, others }: Usable, nowMs: number): string | undefined {
-  if (facts.validToDate.getTime() < nowMs) return `its certificate was valid until ${facts.validTo}`;
-  return others.length === 0 ? undefined : `its certificate is not for ${others.join(', ')}`;
 }

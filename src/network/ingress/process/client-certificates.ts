@@ -5,10 +5,11 @@
  */
 import type { X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
+import type { HttpHeaderField } from '#src/network/ingress/head.ts';
+import { expandNginxVariables } from '#src/network/ingress/nginx-variables.ts';
 import type { MutualTlsSettings, RouteProxySettings } from '#src/network/ingress/route.ts';
-import type { LocalProxyReply } from './answers.ts';
+import { type LocalProxyReply, redirectTo } from './answers.ts';
 import { type ClientCertificateInfo, type ConnectionOrigin, headerField, type ProxyRequest } from './downstream.ts';
-import { redirectTo } from './redirects.ts';
 
 /** Formats a distinguished name with its parts in reverse order, as nginx does (RFC 2253). */
 const nameOf = (lines: string): string => lines.split('\n').toReversed().join(',');
@@ -56,40 +57,36 @@ function isDeeper(leaf: X509Certificate, depth: number): boolean {
 /** Returns the response for a client that the route rejects; undefined if the client may pass. */
 export function checkClientCertificate(
   { clients }: RouteProxySettings,
-  { client }: ConnectionOrigin,
+  request: ProxyRequest,
+  origin: ConnectionOrigin,
 ): LocalProxyReply | undefined {
   if (clients === undefined) return undefined;
-  if (client?.trust !== clients.trust) return client === undefined ? refuse(clients, 'without TLS') : { status: 421 };
+  const { client } = origin;
+  const refuse = (cause: string): LocalProxyReply => {
+    const why = `the client's certificate: ${cause}`;
+    if (clients.errorPage === undefined)
+      return { status: 400, text: '400: this site needs a certificate of yours', why };
+    return { ...redirectTo(expandNginxVariables(clients.errorPage, { request, origin }), 302), why };
+  };
+  if (client?.trust !== clients.trust) return client === undefined ? refuse('without TLS') : { status: 421 };
   const { verdict } = client;
   if (verdict === 'SUCCESS' || clients.mode === 'ask') return undefined;
-  if (verdict === 'NONE') return clients.mode === 'optional' ? undefined : refuse(clients, 'it has sent none');
-  return refuse(clients, verdict);
+  if (verdict === 'NONE') return clients.mode === 'optional' ? undefined : refuse('it has sent none');
+  return refuse(verdict);
 }
 
-function refuse({ errorPage }: NonNullable<RouteProxySettings['clients']>, why: string): LocalProxyReply {
-  if (errorPage !== undefined) return { ...redirectTo(errorPage, 302), why: `the client's certificate: ${why}` };
-  return { status: 400, text: '400: this site needs a certificate of yours', why: `the client's certificate: ${why}` };
-}
-
-const OURS = /^ssl-client-(?:verify|subject-dn|issuer-dn|cert)$/;
-
-/** Returns the request without the fields that only the proxy may set, and the client information for the Pod. */
-export function withClientCertHeaders(
-  request: ProxyRequest,
+/** Returns what a Pod and a login service are told of the client's certificate. */
+export function clientCertificateFields(
   { clients }: RouteProxySettings,
   { client }: ConnectionOrigin,
-) {
-  if (clients === undefined) return { request, headers: [] };
-  const certificateHeaders = [
+): HttpHeaderField[] {
+  if (clients === undefined) return [];
+  return [
     headerField('ssl-client-verify', client?.verdict ?? 'NONE'),
     headerField('ssl-client-subject-dn', latin1Of(client?.subject)),
     headerField('ssl-client-issuer-dn', latin1Of(client?.issuer)),
     ...(clients.isPassedOn === true ? [headerField('ssl-client-cert', encodeURIComponent(client?.pem ?? ''))] : []),
-  ];
-  return {
-    request: { ...request, fields: request.fields.filter(({ key }) => !OURS.test(key)) },
-    headers: certificateHeaders,
-  };
+  ].filter(({ value }) => value !== '');
 }
 
 const latin1Of = (text = ''): string =>

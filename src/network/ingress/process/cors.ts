@@ -4,16 +4,16 @@ import type { CorsSettings, IngressRoute } from '#src/network/ingress/route.ts';
 import { headerField, type ProxyRequest, requestFieldValue } from './downstream.ts';
 
 /**
- * Whether a request is a CORS preflight. For Ingresses every OPTIONS request is treated as a preflight, as in
- * ingress-nginx.
+ * Whether a request is a CORS preflight. For Ingresses, every OPTIONS request from an allowed origin is treated as one, as
+ * in ingress-nginx.
  */
 export function isCorsPreflight(route: IngressRoute, request: ProxyRequest): boolean {
-  if (route.handling.cors === undefined || request.method !== 'OPTIONS') return false;
-  return (
-    route.listener === undefined ||
-    (requestFieldValue(request, 'origin') !== undefined &&
-      requestFieldValue(request, 'access-control-request-method') !== undefined)
-  );
+  const { cors } = route.handling;
+  if (cors === undefined || request.method !== 'OPTIONS') return false;
+  const origin = requestFieldValue(request, 'origin');
+  if (route.listener === undefined)
+    return cors.origins.some((one) => one === '*' || isOrigin(one, origin ?? '', false));
+  return origin !== undefined && requestFieldValue(request, 'access-control-request-method') !== undefined;
 }
 
 export function corsResponseFields(cors: CorsSettings, request: ProxyRequest, isGateway: boolean): HttpHeaderField[] {

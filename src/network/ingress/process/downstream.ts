@@ -59,6 +59,8 @@ export interface ConnectionOrigin {
   door: number;
   /** The proxy's local address on this connection. */
   localAddress: string;
+  /** The address of the agent to which the client has connected, if it came through one. */
+  agentAddress?: string;
   isSecure: boolean;
   /** The server name that the client sent in the TLS handshake, in lower case. */
   serverName?: string;

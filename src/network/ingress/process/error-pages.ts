@@ -74,7 +74,7 @@ export class CustomErrorPageExchange implements DownstreamClient, ProxyExchange 
       sent: {
         ...sent,
         method: request.method === 'HEAD' ? 'HEAD' : 'GET',
-        target: '/',
+        target: request.target.replace(/^[^?]*/, '/'),
         length: 0,
         upgrade: undefined,
         fields: new OutgoingHeaderFields([...kept, ...more]),

@@ -1,57 +1,67 @@
 /**
- * External authentication: each request is checked by a user's service at the URL in `auth-url`.
- * Read next: gate.ts.
+ * External authentication: a user's service decides about each request. It is named by `auth-url`, or by the filter
+ * ExternalAuth of a Gateway's route.
+ * Read next: gate.ts, access/login-transport.ts.
  */
-import type { ClientRequest, IncomingMessage } from 'node:http';
-import { errorMessageOf } from '#src/base/fault.ts';
-import type { createEgressAgents, EgressRequestOptions, EgressRoute } from '#src/drivers/egress/egress.ts';
-import { tlsTrustOptions } from '#src/drivers/trust.ts';
-import type { HttpHeaderField } from '#src/network/ingress/head.ts';
-import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
+import { type HttpHeaderField, isHopByHopField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import { requestHeaderChangeOf } from '#src/network/ingress/header-snippets.ts';
 import { expandNginxVariables } from '#src/network/ingress/nginx-variables.ts';
-import type { ExternalAuth } from '#src/network/ingress/route.ts';
-import type { LocalProxyReply } from './answers.ts';
-import { type DownstreamClient, headerField, type ProxyRequest } from './downstream.ts';
+import type { ExternalAuth, RouteProxySettings } from '#src/network/ingress/route.ts';
+import type { ProxyAccessDecision } from './access-decision.ts';
+import {
+  askLoginPod,
+  createLoginHostRequester,
+  type LoginAnswer,
+  type LoginOutcome,
+  type LoginPlace,
+} from './access/login-transport.ts';
+import { type LocalProxyReply, redirectTo } from './answers.ts';
 import type { PodBalancer } from './balance.ts';
+import { type ConnectionOrigin, headerField, type ProxyRequest } from './downstream.ts';
+import { buildForwardedFields } from './forwarded-fields.ts';
 import type { IngressPorts } from './listen.ts';
-import type { ProxyAccessDecision, ProxyAccessGranted } from './access-decision.ts';
+import type { UpstreamPodRequest } from './pod-link.ts';
+import { applyRequestHeaderChange } from './pod-request.ts';
+import type { PodConnectionPool } from './pods.ts';
 
-const ASK_MS_MAX = 10_000;
-const CONNECT_MS_MAX = 5000;
-/** The maximum number of a Service's Pods that are tried, one after another, if some do not accept the connection. */
-const TRIES_MAX = 3;
-const SOCKETS_MAX = 64;
 /**
- * Matches an `auth-url` whose host is the variable `$host` or `$http_host`, that is, the request's own host. The
- * configured text is tested instead of the expanded URL, because a client could send a fixed authentication host name
- * as its own host.
+ * Matches an `auth-url` whose host is a variable for the request's own host. The configured text is tested instead of the
+ * expanded URL, because a client could send a fixed authentication host name as its own host.
  */
-const HERE = /^https?:\/\/\$(?:http_)?host(?:\/|$)/;
+const HERE = /^https?:\/\/\$\{?(?:(?:best_)?http_)?host\}?(?:[/?]|$)/i;
+/** Matches the fields by which a login service would answer 206 or 304, and so fail the request. */
+const CONDITIONAL = /^(?:range|if-.*)$/;
 
-export type ExternalAuthCheck = (
-  external: ExternalAuth,
-  request: ProxyRequest,
-  asker: DownstreamClient,
-) => Promise<ProxyAccessDecision>;
+/** The request that a login service decides about. */
+export interface LoginQuestion {
+  request: ProxyRequest;
+  origin: ConnectionOrigin;
+  /** The port that the client used. */
+  port: number;
+  id: string;
+  handling: RouteProxySettings;
+}
+
+export type ExternalAuthCheck = (external: ExternalAuth, question: LoginQuestion) => Promise<ProxyAccessDecision>;
 
 export function createExternalAuthCheck({
+  pods,
   balancer,
   ports,
 }: {
+  pods: PodConnectionPool;
   balancer: () => PodBalancer;
   /** Returns the ports at which this proxy serves Ingresses. */
   ports: () => IngressPorts;
 }): ExternalAuthCheck {
-  const ask = createAuthRequester();
+  const askHost = createLoginHostRequester();
 
   /** Returns the connection options that differ from what the URL names, or the reason why the URL cannot be used. */
   function placeOf(
     url: URL,
     external: ExternalAuth,
-    request: ProxyRequest,
-    asker: DownstreamClient,
-  ): AskOptions | string {
+    { request, origin, handling }: LoginQuestion,
+  ): LoginPlace | string {
     if (!HERE.test(external.url)) {
       const refusal = (): Error => new Error(`${url.hostname} is a local address of the node, which is not asked`);
       return { route: { guard: { refusal } } };
@@ -61,9 +71,9 @@ export function createExternalAuthCheck({
     if (request.target.split('?')[0] === url.pathname) return 'its own path needs a login, too';
     // The client chooses this host name, so the request goes to this proxy's own ports instead of wherever DNS points.
     // The node might not be able to resolve the name either.
-    const { http, https } = ports();
+    const { http, https } = handling.entrance?.ports ?? ports();
     return {
-      hostname: asker.origin.localAddress,
+      hostname: origin.localAddress,
       port: url.protocol === 'https:' ? https : http,
       servername: url.hostname,
       rejectUnauthorized: false,
@@ -71,139 +81,90 @@ export function createExternalAuthCheck({
     };
   }
 
-  async function askPod(url: URL, pool: string, options: AskOptions): Promise<Answer | string> {
-    for (let tries = 1; ; tries += 1) {
-      const endpoint = balancer().any(pool)?.endpoint;
-      if (endpoint === undefined) return 'it has no ready Pod';
-      const { host: hostname, port } = endpoint;
-      // As for all Pods that are reached over TLS, the certificate is not verified.
-      const place = { hostname, port, servername: url.hostname, rejectUnauthorized: false };
-      const answer = await ask(url, { ...options, ...place, route: { isInCluster: true } });
-      if (!('why' in answer)) return answer;
-      if (answer.isUnseen) balancer().missed(endpoint);
-      if (!answer.isUnseen || tries === TRIES_MAX) return answer.why;
+  async function ask(external: ExternalAuth, question: LoginQuestion): Promise<LoginOutcome> {
+    const { pool, filter } = external;
+    if (filter !== undefined) {
+      const { method, target, authority: host } = question.request;
+      const isWanted = (key: string): boolean => filter.requestHeaders.includes(key);
+      const sent = loginRequestOf({ method, host, target: filter.pathPrefix + target }, question, isWanted);
+      return await askLoginPod(sent, { pool: pool ?? '', pods, balancer, wantsBody: true });
     }
+    const url = new URL(expandNginxVariables(external.url, question));
+    const line = { method: external.method, host: url.host, target: url.pathname + url.search };
+    const usual = loginRequestOf(line, question, (key) => !CONDITIONAL.test(key));
+    const { headerEdits } = external;
+    const sent = headerEdits ? applyRequestHeaderChange(usual, requestHeaderChangeOf(headerEdits, question)) : usual;
+    if (pool !== undefined) return await askLoginPod(sent, { pool, pods, balancer, wantsBody: false });
+    const place = placeOf(url, external, question);
+    return typeof place === 'string' ? place : await askHost(url, sent, place);
   }
 
-  async function answerFor(
-    url: URL,
-    external: ExternalAuth,
-    request: ProxyRequest,
-    asker: DownstreamClient,
-  ): Promise<Answer | string> {
-    const usual = Object.entries(headersFor(url, request, asker)).map(([name, value]) => headerField(name, value));
-    const change =
-      external.headerEdits && requestHeaderChangeOf(external.headerEdits, { request, origin: asker.origin });
-    const headers = Object.fromEntries(applyHeaderChange(usual, change).map(({ key, value }) => [key, value]));
-    const options = { method: external.method, headers };
-    if (external.pool !== undefined) return await askPod(url, external.pool, options);
-    const place = placeOf(url, external, request, asker);
-    const answer = typeof place === 'string' ? place : await ask(url, { ...options, ...place });
-    return typeof answer !== 'string' && 'why' in answer ? answer.why : answer;
-  }
-
-  return async (external, request, asker) => {
-    const fill = (text: string): string => expandNginxVariables(text, { request, origin: asker.origin });
-    const url = new URL(fill(external.url));
-    const answer = await answerFor(url, external, request, asker);
-    if (typeof answer === 'string')
-      return { status: 500, text: '500: who decides about logins does not answer', why: `auth-url: ${answer}` };
-    const cookies = answer['set-cookie'].map((value) => headerField('Set-Cookie', value));
-    if (answer.status >= 200 && answer.status < 300) {
-      const toPod = external.responseHeaders.flatMap((name) => {
-        const value = answer.headers[name];
-        return typeof value === 'string' ? [headerField(name, value)] : [];
-      });
-      return { toPod, toClient: cookies } satisfies ProxyAccessGranted;
-    }
-    return refusalOf(answer, external.signInUrl && fill(external.signInUrl), cookies);
+  return async (external, question) => {
+    const answer = await ask(external, question);
+    if (typeof answer !== 'string')
+      return external.filter === undefined
+        ? decideAsNginx(answer, external, question)
+        : decideAsGateway(answer, external);
+    const why = `${external.filter === undefined ? 'auth-url' : 'ExternalAuth'}: ${answer}`;
+    return { status: 500, text: '500: the login service does not answer', why };
   };
 }
 
-function headersFor(url: URL, request: ProxyRequest, { origin }: DownstreamClient): Record<string, string> {
-  const headers: Record<string, string> = {};
-  for (const { key, value } of request.fields)
-    if (!/^(?:content-.*|range|if-.*|accept-encoding)$/.test(key)) headers[key] = value;
-  const scheme = origin.isSecure ? 'https' : 'http';
-  return {
-    ...headers,
-    host: url.host,
-    'x-original-url': `${scheme}://${request.authority}${request.target}`,
-    'x-original-method': request.method,
-    'x-auth-request-redirect': request.target,
-    'x-real-ip': origin.address,
-    'x-forwarded-for': origin.address,
-    'x-forwarded-proto': scheme,
-    'x-forwarded-host': request.authority,
-    'x-forwarded-uri': request.target,
-    'x-forwarded-method': request.method,
-  };
+function loginRequestOf(
+  line: Pick<UpstreamPodRequest, 'method' | 'host' | 'target'>,
+  question: LoginQuestion,
+  isWanted: (key: string) => boolean,
+): UpstreamPodRequest {
+  const { request, origin, id } = question;
+  // Login services are written for nginx, Traefik or Envoy, and each of those has its own names for the original request.
+  const more = [
+    headerField('X-Original-URL', `${origin.isSecure ? 'https' : 'http'}://${request.authority}${request.target}`),
+    headerField('X-Original-URI', request.target),
+    headerField('X-Original-Method', request.method),
+    headerField('X-Auth-Request-Redirect', request.target),
+    headerField('X-Forwarded-Uri', request.target),
+    headerField('X-Forwarded-Method', request.method),
+    headerField('X-Sent-From', 'nginx-ingress-controller'),
+  ];
+  const fields = new OutgoingHeaderFields(buildForwardedFields(request, { ...question, more }, isWanted));
+  return { ...line, fields, id, length: 0, upgrade: undefined, takesTrailers: false };
 }
 
-interface Answer {
-  status: number;
-  headers: IncomingMessage['headers'];
-  'set-cookie': string[];
+/** Returns the named fields of an answer. A name that occurs several times gets one field, as in nginx. */
+function fieldsNamed(names: readonly string[], { fields }: LoginAnswer): HttpHeaderField[] {
+  return names.flatMap((name) => {
+    const value = fields.flatMap((one) => (one.key === name ? one.value : [])).join(', ');
+    return value === '' || isHopByHopField(name) ? [] : headerField(name, value);
+  });
 }
 
-function refusalOf(
-  { status, headers }: Answer,
-  signInUrl: string | undefined,
-  cookies: readonly HttpHeaderField[],
-): LocalProxyReply {
-  if (status === 401 && signInUrl)
-    return { status: 302, text: signInUrl, fields: [headerField('Location', signInUrl), ...cookies] };
-  if (status !== 401 && status !== 403) return { status: 500, text: '500: who decides about logins has a problem' };
-  const challenge = headers['www-authenticate'];
-  return {
-    status,
-    fields: [...(challenge === undefined ? [] : [headerField('WWW-Authenticate', challenge)]), ...cookies],
-  };
+const cookiesOf = ({ fields }: LoginAnswer): HttpHeaderField[] => fields.filter(({ key }) => key === 'set-cookie');
+
+function decideAsNginx(
+  answer: LoginAnswer,
+  { responseHeaders, signInUrl }: ExternalAuth,
+  question: LoginQuestion,
+): ProxyAccessDecision {
+  const { status } = answer;
+  if (status >= 200 && status < 300)
+    return { toPod: fieldsNamed(responseHeaders, answer), toClient: cookiesOf(answer) };
+  if (status !== 401 && status !== 403)
+    return { status: 500, text: '500: the login service has a problem', why: `auth-url: it answered ${status}` };
+  const reply: LocalProxyReply =
+    status === 401 && signInUrl
+      ? redirectTo(expandNginxVariables(signInUrl, question), 302)
+      : { status, fields: fieldsNamed(['www-authenticate'], answer) };
+  return { ...reply, fields: [...(reply.fields ?? []), ...cookiesOf(answer)] };
 }
 
-interface Silence {
-  why: string;
-  /** True if no connection was established. */
-  isUnseen: boolean;
-}
-
-type AskOptions = EgressRequestOptions & { route?: EgressRoute };
-
-type Ask = (url: URL, options: AskOptions) => Promise<Answer | Silence>;
-
-/** Creates the function that requests the external URL. Node's HTTP module is loaded at the first call. */
-function createAuthRequester(): Ask {
-  let agents: ReturnType<typeof createEgressAgents> | undefined;
-  return async (url, { route, ...given }) => {
-    const isSecure = url.protocol === 'https:';
-    const options = isSecure ? { ...given, ...tlsTrustOptions({ serverName: given.servername }) } : given;
-    const egress = await import('#src/drivers/egress/egress.ts');
-    agents ??= egress.createEgressAgents({ keepAlive: true, maxSockets: SOCKETS_MAX });
-    const agent = isSecure ? agents.secure : agents.plain;
-    let sent: ClientRequest;
-    try {
-      sent = egress.sendEgressRequest(url, { ...options, agent, timeout: ASK_MS_MAX }, route);
-    } catch (error) {
-      return { why: errorMessageOf(error), isUnseen: true };
-    }
-    return await new Promise((resolve) => {
-      let isUnseen = true;
-      sent.on('socket', (socket) => {
-        isUnseen = socket.connecting;
-        if (!isUnseen) return;
-        const late = setTimeout(() => sent.destroy(new Error('it took no connection in time')), CONNECT_MS_MAX);
-        socket.once('connect', () => (isUnseen = false));
-        for (const event of ['connect', 'close']) socket.once(event, () => clearTimeout(late));
-      });
-      sent.on('response', (response: IncomingMessage) => {
-        response.resume();
-        const { statusCode = 0, headers } = response;
-        resolve({ status: statusCode, headers, 'set-cookie': headers['set-cookie'] ?? [] });
-      });
-      sent.on('timeout', () => sent.destroy(new Error('it was silent for too long')));
-      sent.on('error', (error) => resolve({ why: errorMessageOf(error), isUnseen }));
-      sent.on('close', () => resolve({ why: 'it closed the connection', isUnseen }));
-      sent.end();
-    });
-  };
+function decideAsGateway(answer: LoginAnswer, { responseHeaders }: ExternalAuth): ProxyAccessDecision {
+  const { status, fields, body } = answer;
+  // These describe the body of the login service, and not that of the client.
+  const others = fields.filter(({ key }) => !key.startsWith('content-') && !isHopByHopField(key));
+  if (status === 200)
+    return { toPod: responseHeaders.length === 0 ? others : fieldsNamed(responseHeaders, answer), toClient: [] };
+  const why = `ExternalAuth: it answered ${status}`;
+  // Only 200 admits, and another success must not look like the Pod's.
+  if (status < 300) return { status: 403, why };
+  return body === undefined ? { status, fields: others, why } : { status, fields, body, why };
 }

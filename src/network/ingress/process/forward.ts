@@ -8,8 +8,14 @@ import { type HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress
 import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
 import type { IngressRoute, RouteRetryPolicy } from '#src/network/ingress/route.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { replyToException, sendLocalReply } from './answers.ts';
-import type { DownstreamClient, ProxyExchange, ProxyRequest, ProxyResponseHead } from './downstream.ts';
+import { type LocalProxyReply, replyToException, sendLocalReply } from './answers.ts';
+import type {
+  ConnectionOrigin,
+  DownstreamClient,
+  ProxyExchange,
+  ProxyRequest,
+  ProxyResponseHead,
+} from './downstream.ts';
 import { buildAffinityCookie, type PodBalancer, type PodBalancerChoice } from './balance.ts';
 import { BufferedBody } from './buffered-body.ts';
 import { CLIENT_LEFT, CLIENT_STALLED } from './client-deadlines.ts';
@@ -59,6 +65,8 @@ export interface ProxyForwardContext {
   copies: RequestMirror;
   spool: SpoolSpace;
   under: ArraySet<ForwardedExchange>;
+  /** Returns the route that a request would get from the newest table. */
+  routeNow: (request: ProxyRequest, origin: ConnectionOrigin) => IngressRoute | undefined;
 }
 
 export interface ProxyForwardOutcome {
@@ -93,7 +101,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   position = 0;
   readonly method: string;
   readonly #ground: ProxyForwardContext;
-  readonly #order: ForwardRequestOptions;
+  #order: ForwardRequestOptions;
   readonly #bodyBytesMax: number;
   /** The names of the Pods that did not accept the connection. */
   #tried: readonly string[] = NONE;
@@ -106,6 +114,8 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   #state: 'holding' | 'sending' | 'answering' | 'tunnel' | 'over' = 'sending';
   /** The body, from the first slice that is buffered until the last of those has gone to the Pod. */
   #buffered: BufferedBody | undefined;
+  /** The balancer when buffering began. Each change of the table makes a new one. */
+  #balancerAtHold: PodBalancer | undefined;
   /** The request body so far, kept for the Pod that accepts the connection, and for a retry on another Pod. */
   #held: Buffer[] = [];
   /** True if `#held` has the whole body so far and no response has begun. */
@@ -153,6 +163,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   #hold(): void {
     const { asker, request, route } = this.#order;
     this.#state = 'holding';
+    this.#balancerAtHold = this.#ground.balancer;
     const client = { address: asker.origin.address, mayUseDisk: route.listener === undefined };
     this.#buffered = new BufferedBody(this.#ground.spool, client, {
       drained: () => asker.resume(),
@@ -181,6 +192,11 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   #letGo(length: number | 'chunked'): void {
     this.#state = 'sending';
     this.#sent = { ...this.#sent, length };
+    // While the body was buffered, its rule may have moved to another Service, and the old pool may be gone.
+    const { request, asker, route } = this.#order;
+    const now = this.#ground.balancer === this.#balancerAtHold ? route : this.#ground.routeNow(request, asker.origin);
+    if (now !== route && now !== undefined && isSameRule(now, route))
+      this.#order = { ...this.#order, route: { ...route, backends: now.backends } };
     this.#begin();
     this.#buffered?.resume();
   }
@@ -496,7 +512,8 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     const mark = this.#choice?.cookie;
     if (more.length === 0 && mark === undefined && changes === undefined && responseHeaders === undefined) return given;
     const fields = applyHeaderChange(applyHeaderChange(given.list, changes), responseHeaders);
-    const names = new Set(more.map(({ key }) => key));
+    // The Pod's cookies hold beside those of a login service, and its reasons to vary beside that of CORS.
+    const names = new Set(more.flatMap(({ key }) => (key === 'set-cookie' || key === 'vary' ? [] : key)));
     const cookies =
       affinity === undefined || mark === undefined
         ? []
@@ -517,7 +534,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   /** Sends an error response if the Pod has not begun to respond; otherwise aborts the response. */
   #refuse(status: number, why: string, text?: string): void {
     if (this.#state === 'over') return;
-    const { asker, request, route, edit } = this.#order;
+    const { asker, request, route, edit, fields } = this.#order;
     const hasBegun = this.#state === 'answering' || this.#state === 'tunnel';
     this.#outcome.why = hasBegun ? `cut: ${why}` : why;
     if (!hasBegun) this.#outcome.status = status;
@@ -525,7 +542,12 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     this.#order.done(this.#outcome);
     if (hasBegun) return asker.break();
     try {
-      sendLocalReply(asker, request, { status, text, fields: edit?.(status, []) ?? [] }, route.handling.isGrpc);
+      sendLocalReply(
+        asker,
+        request,
+        { status, text, fields: localReplyFields({ status, fields }, route, { origin: asker.origin, edit }) },
+        route.handling.isGrpc,
+      );
     } catch {
       // The route's own headers are at fault, and the response does without them.
       sendLocalReply(asker, request, { status, text }, route.handling.isGrpc);
@@ -544,6 +566,25 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     link?.release(mayServe);
   }
 }
+
+/** Returns the fields of a response that the proxy sends itself, with those that its route gives to all responses. */
+export function localReplyFields(
+  { status, fields = [] }: LocalProxyReply,
+  route: IngressRoute | undefined,
+  { origin, edit }: { origin: ConnectionOrigin; edit: ForwardRequestOptions['edit'] },
+): readonly HttpHeaderField[] {
+  // The header filters of a Gateway's route concern only the responses of its Pods.
+  const change = route?.listener === undefined ? route?.handling.responseHeaders : undefined;
+  const { list } = withHstsHeader(
+    new OutgoingHeaderFields(applyHeaderChange(fields, change)),
+    route?.handling ?? {},
+    origin,
+  );
+  return edit?.(status, list) ?? list;
+}
+
+const isSameRule = (a: IngressRoute, b: IngressRoute): boolean =>
+  JSON.stringify([a.from, a.host, a.path]) === JSON.stringify([b.from, b.host, b.path]);
 
 function isBuffered({ request, route }: ForwardRequestOptions, balancer: PodBalancer): boolean {
   // A Gateway route cannot turn buffering off, so it buffers only what a Pod could not read otherwise.

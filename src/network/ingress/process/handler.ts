@@ -6,14 +6,13 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
-import { type HttpHeaderField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
+import type { HttpHeaderField } from '#src/network/ingress/head.ts';
 import { applyResponseHeaderEdits, requestHeaderChangeOf } from '#src/network/ingress/header-snippets.ts';
 import { expandNginxVariables, type NginxVariableSource } from '#src/network/ingress/nginx-variables.ts';
-import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
 import type { CompiledRoutePattern, RouteMatchRequest } from '#src/network/ingress/match.ts';
 import { createPortRouter, type PortRouteMatch, type PortRouter } from '#src/network/ingress/port-routing.ts';
 import { emptyKeyedRoutingTable, type KeyedRoutingTable } from '#src/network/ingress/parts.ts';
-import type { IngressRoute, RoutingListener } from '#src/network/ingress/route.ts';
+import type { IngressEntrance, IngressRoute, RoutingListener } from '#src/network/ingress/route.ts';
 import { type LocalProxyReply, replyToException, sendLocalReply } from './answers.ts';
 import {
   type ConnectionOrigin,
@@ -28,12 +27,13 @@ import {
 } from './downstream.ts';
 import { createPodBalancer, type SkippedEndpoints, type BalancedEndpoint } from './balance.ts';
 import type { ClientQuotas } from './client-quotas.ts';
-import { withClientCertHeaders } from './client-certificates.ts';
+import { isAtEntrance } from './access/address-ranges.ts';
 import { CustomErrorPageExchange } from './error-pages.ts';
 import { createExternalAuthCheck } from './external-login.ts';
 import {
   ForwardedExchange,
   type ForwardRequestOptions,
+  localReplyFields,
   type ProxyForwardContext,
   type ProxyForwardOutcome,
 } from './forward.ts';
@@ -47,7 +47,6 @@ import type { PodConnectionPool } from './pods.ts';
 import type { ClientRateLimiter } from './rate-limits.ts';
 import { ArraySet } from './array-set.ts';
 import type { SpoolSpace } from './spool-space.ts';
-import { withHstsHeader } from './strict-transport.ts';
 import type { ProxyAccessDecision, ProxyAccessGranted } from './access-decision.ts';
 import { SELF_TEST_HOST } from '#src/network/ingress/route.ts';
 
@@ -111,10 +110,11 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     spool: options.spool,
     balancer: createPodBalancer(emptyKeyedRoutingTable(), Math.random),
     under: new ArraySet(),
+    routeNow: (request, origin) => placeOf(request, origin).route,
   };
   const gate = createIngressRequestGate({
     logins: createBasicAuthChecker(),
-    askElsewhere: createExternalAuthCheck({ balancer: () => ground.balancer, ports }),
+    askElsewhere: createExternalAuthCheck({ pods, balancer: () => ground.balancer, ports }),
     rates,
     securePort: () => ports().https,
     compile: (pattern) => compile(pattern),
@@ -129,13 +129,17 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
   const idOf = createIds();
 
   function placeOf(request: ProxyRequest, origin: ConnectionOrigin): PortRouteMatch {
-    const question = new Question(request);
+    const question = new Question(request, origin);
     const place = places.find(
       question,
       origin.forwarded?.connection ?? origin,
       isForIngresses(origin.door),
       request.isHttp2,
     );
+    const { door } = origin;
+    // The port of a class serves only that class, and the answers to challenges.
+    const isUsualPort = door === ports().http || door === ports().https;
+    if (!isUsualPort && place.listener === undefined && isOfUsualPorts(place.route)) return { refused: 404 };
     // The handshake may have been for another host, which asks for no certificate or for that of another authority.
     const required = place.listener && requiredTrusts.get(place.listener.id);
     if (required !== undefined && origin.client?.trust !== required) return { refused: 421 };
@@ -169,16 +173,8 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     const reply = (answer: LocalProxyReply): ProxyExchange => {
       let sent = answer;
       try {
-        // The header filters of a Gateway's route concern only the responses of its Pods.
-        const change = listener === undefined ? route?.handling.responseHeaders : undefined;
-        const own = new OutgoingHeaderFields(applyHeaderChange(answer.fields ?? [], change));
-        const usual = withHstsHeader(own, route?.handling ?? {}, origin).list;
-        sendLocalReply(
-          asker,
-          request,
-          { ...answer, fields: edit?.(answer.status, usual) ?? usual },
-          route?.handling.isGrpc,
-        );
+        const fields = localReplyFields(answer, route, { origin, edit });
+        sendLocalReply(asker, request, { ...answer, fields }, route?.handling.isGrpc);
       } catch (error) {
         sendLocalReply(asker, request, (sent = replyToException(error)), route?.handling.isGrpc);
       }
@@ -191,9 +187,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
 
     const orderFor = (verdict: ProxyAccessGranted): ForwardRequestOptions => {
       const { affinity, hashBy } = handling;
-      const known = withClientCertHeaders(request, handling, origin);
-      const facts = { origin, memo, port, handling, id, more: [...verdict.toPod, ...known.headers], compile };
-      const sent = buildUpstreamPodRequest(known.request, facts);
+      const sent = buildUpstreamPodRequest(request, { origin, memo, port, handling, id, more: verdict.toPod, compile });
       return {
         request,
         asker,
@@ -219,7 +213,8 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
         verdict.leave?.();
         return reply(replyToException(error));
       }
-      if (request.length !== 0) asker.goOn();
+      // A client that expects `100 Continue` for an empty body misreads a response without it.
+      asker.goOn();
       const { errorPages } = handling;
       return errorPages === undefined
         ? new ForwardedExchange(ground, order)
@@ -227,7 +222,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     };
     let verdict: ReturnType<typeof gate.judge>;
     try {
-      verdict = gate.judge(route, request, asker, port);
+      verdict = gate.judge(route, { request, origin, port, id, handling });
     } catch (error) {
       verdict = replyToException(error);
     }
@@ -289,6 +284,9 @@ const NOTHING: ProxyExchange = {
   gone: () => undefined,
 };
 
+const isOfUsualPorts = (route: IngressRoute | undefined): boolean =>
+  route !== undefined && route.handling.entrance?.ports === undefined && route.handling.answer === undefined;
+
 const refusalOf = ({ refused = 404, why }: PortRouteMatch): LocalProxyReply =>
   why === undefined ? { status: refused } : { status: refused, text: `${refused}: ${why}` };
 
@@ -309,14 +307,20 @@ class Question implements RouteMatchRequest {
   readonly method: string;
   readonly path: string;
   readonly #request: ProxyRequest;
+  readonly #origin: ConnectionOrigin;
 
-  constructor(request: ProxyRequest) {
+  constructor(request: ProxyRequest, origin: ConnectionOrigin) {
     const { host, method, target } = request;
     const mark = target.indexOf('?');
     this.host = host;
     this.method = method;
     this.path = mark < 0 ? target : target.slice(0, mark);
     this.#request = request;
+    this.#origin = origin;
+  }
+
+  isAt(entrance: IngressEntrance): boolean {
+    return isAtEntrance(entrance, this.#origin);
   }
 
   header(name: string): string | undefined {

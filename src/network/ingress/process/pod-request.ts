@@ -1,39 +1,29 @@
 /**
  * Builds the request that is sent to the Pod: path, host and header fields, with all changes that the route specifies.
  */
-import { type HttpHeaderField, isHopByHopField, OutgoingHeaderFields } from '#src/network/ingress/head.ts';
+import { OutgoingHeaderFields } from '#src/network/ingress/head.ts';
 import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
 import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
-import { checkExpandedBytes } from '#src/network/ingress/nginx-variables.ts';
+import {
+  checkExpandedBytes,
+  expandNginxVariables,
+  type NginxVariableSource,
+} from '#src/network/ingress/nginx-variables.ts';
 import { applyUrlPathRewrite, percentEncodePath, urlPathInterpretations } from '#src/network/ingress/path.ts';
 import { isAbsoluteRewriteUrl, type RouteProxySettings, type HeaderChange } from '#src/network/ingress/route.ts';
-import { type ConnectionOrigin, headerField, type ProxyRequest, type RequestFieldMemo } from './downstream.ts';
+import { headerField, type ProxyRequest, type RequestFieldMemo } from './downstream.ts';
+import { buildForwardedFields, type ForwardedFieldFacts } from './forwarded-fields.ts';
 import type { UpstreamPodRequest } from './pod-link.ts';
 
-/**
- * Headers that only the proxy may set. Some of them name an alternative path, which a client could use to bypass the
- * rules.
- */
-const OURS = new Set([
-  ...['x-forwarded-for', 'x-forwarded-host', 'x-forwarded-port', 'x-forwarded-proto', 'x-forwarded-scheme'],
-  ...['x-forwarded-prefix', 'x-scheme', 'x-real-ip', 'x-original-forwarded-for', 'forwarded', 'proxy'],
-  ...['x-original-url', 'x-original-uri', 'x-rewrite-url', 'x-forwarded-uri', 'x-request-id'],
-]);
-
-interface Facts {
-  origin: ConnectionOrigin;
+interface Facts extends ForwardedFieldFacts {
   memo: RequestFieldMemo;
-  /** The port that the client used. */
-  port: number;
-  handling: RouteProxySettings;
   id: string;
-  /** Header fields returned by the external authentication service. */
-  more: readonly HttpHeaderField[];
   compile: (pattern: string) => CompiledRoutePattern;
 }
 
-export function buildUpstreamPodRequest(request: ProxyRequest, facts: Facts): UpstreamPodRequest {
-  const { memo, port, handling, id, more, compile } = facts;
+export function buildUpstreamPodRequest(request: ProxyRequest, given: Facts): UpstreamPodRequest {
+  const facts = withPrefix(request, given);
+  const { memo, port, handling, id, more } = facts;
   const { method, authority, host, length, upgrade, takesTrailers = false } = request;
   let { sent } = memo;
   const decides = changesFields(handling) || request.underscored !== undefined ? handling : UNCHANGED;
@@ -49,7 +39,7 @@ export function buildUpstreamPodRequest(request: ProxyRequest, facts: Facts): Up
   }
   const made: UpstreamPodRequest = {
     method,
-    target: upstreamTargetFor(request.target, handling, compile),
+    target: upstreamTargetFor(request, facts),
     host: sent.host,
     fields: sent.fields,
     id,
@@ -76,10 +66,11 @@ const changesFields = ({
   upstreamHost,
   external,
   basic,
-  forwardedPrefix,
+  ofClass,
+  clients,
   droppedHeaders,
 }: RouteProxySettings): boolean =>
-  (upstreamHost ?? external ?? basic ?? forwardedPrefix ?? droppedHeaders) !== undefined;
+  (upstreamHost ?? external ?? basic ?? ofClass ?? clients ?? droppedHeaders) !== undefined;
 
 const nameSets = new WeakMap<readonly string[], { whole: Set<string>; prefixes: string[] }>();
 
@@ -95,35 +86,24 @@ function isAmong(names: readonly string[] | undefined, key: string): boolean {
   return known.whole.has(key) || known.prefixes.some((prefix) => key.startsWith(prefix));
 }
 
-function fieldsFor(request: ProxyRequest, { origin, port, handling, more }: Facts): OutgoingHeaderFields {
-  const scheme = origin.isSecure ? 'https' : 'http';
-  const hidden = handling.external?.responseHeaders;
-  const fields: HttpHeaderField[] = [];
-  const isKept = (key: string): boolean =>
-    !OURS.has(key) &&
-    (key !== 'authorization' || handling.basic === undefined) &&
-    !isAmong(hidden, key) &&
-    !isAmong(handling.droppedHeaders, key);
-  for (const one of request.fields) if (isKept(one.key)) fields.push(one);
-  // Headers with underscores are safe for gRPC backends, because no gRPC server treats an underscore as a hyphen.
-  if (request.underscored !== undefined && (handling.keepsUnderscores === true || handling.isGrpc === true))
-    for (const one of request.underscored) {
-      const alike = one.key.replaceAll('_', '-');
-      if (isKept(one.key) && isKept(alike) && !isHopByHopField(alike)) fields.push(one);
-    }
-  fields.push(...more);
-  if (handling.forwardedPrefix !== undefined && handling.rewrite !== undefined)
-    fields.push(headerField('X-Forwarded-Prefix', handling.forwardedPrefix));
-  fields.push(
-    headerField('X-Real-IP', origin.address),
-    headerField('X-Forwarded-For', origin.address),
-    headerField('X-Forwarded-Host', origin.forwarded?.authority ?? request.authority),
-    headerField('X-Forwarded-Port', String(port)),
-    headerField('X-Forwarded-Proto', scheme),
-    headerField('X-Forwarded-Scheme', scheme),
-    headerField('X-Scheme', scheme),
+function fieldsFor(request: ProxyRequest, facts: ForwardedFieldFacts): OutgoingHeaderFields {
+  const { basic, ofClass, external, droppedHeaders } = facts.handling;
+  const isWanted = (key: string): boolean =>
+    (key !== 'authorization' || (basic ?? ofClass?.basic) === undefined) &&
+    !isAmong(external?.responseHeaders, key) &&
+    !isAmong(droppedHeaders, key);
+  return new OutgoingHeaderFields(buildForwardedFields(request, facts, isWanted));
+}
+
+/** Adds `X-Forwarded-Prefix`, which may differ from path to path. */
+function withPrefix({ target }: ProxyRequest, facts: Facts): Facts {
+  const { rewrite, forwardedPrefix } = facts.handling;
+  if (rewrite === undefined || forwardedPrefix === undefined) return facts;
+  const prefix = withGroups(
+    forwardedPrefix,
+    groupsOf(target.split('?')[0] ?? '', facts.compile(rewrite.pattern)) ?? [],
   );
-  return new OutgoingHeaderFields(fields);
+  return prefix === '' ? facts : { ...facts, more: [...facts.more, headerField('X-Forwarded-Prefix', prefix)] };
 }
 
 /**
@@ -131,34 +111,36 @@ function fieldsFor(request: ProxyRequest, { origin, port, handling, more }: Fact
  * redirected.
  */
 export function upstreamTargetFor(
-  target: string,
-  handling: RouteProxySettings,
-  compile: (pattern: string) => CompiledRoutePattern,
+  request: ProxyRequest,
+  { origin, handling, compile }: Pick<Facts, 'origin' | 'handling' | 'compile'>,
 ): string {
+  const { target } = request;
   const { rewrite, pathChange } = handling;
   if (rewrite === undefined && pathChange === undefined) return target;
   const at = target.indexOf('?');
   const [path, query] = at < 0 ? [target, ''] : [target.slice(0, at), target.slice(at + 1)];
-  const made = rewrite === undefined ? path : rewritten(path, rewrite, compile);
-  const changed = pathChange === undefined ? made : applyUrlPathRewrite(made, pathChange);
+  let changed = pathChange === undefined ? path : applyUrlPathRewrite(path, pathChange);
+  const groups = rewrite && groupsOf(path, compile(rewrite.pattern));
+  if (rewrite !== undefined && groups !== undefined) {
+    // As in nginx, the whole path is replaced, and a final `?` drops the client's query.
+    const { replacement } = rewrite;
+    changed = withGroups(replacement.replace(/\?$/, ''), groups, { request, origin });
+    if (!changed.startsWith('/') && !isAbsoluteRewriteUrl(replacement)) changed = `/${changed}`;
+    if (replacement.endsWith('?')) return changed;
+  }
   return query === '' ? changed : `${changed}${changed.includes('?') ? '&' : '?'}${query}`;
 }
 
-/** Replaces the whole path, as nginx does. */
-function rewritten(
-  path: string,
-  { pattern, replacement }: NonNullable<RouteProxySettings['rewrite']>,
-  compile: (pattern: string) => CompiledRoutePattern,
-): string {
-  const fits = compile(pattern);
-  // The path is first matched as it was written, since some names contain an encoded slash.
-  const groups = fits(path) ?? fits(urlPathInterpretations(path)?.[0] ?? path)?.map(percentEncodePath);
-  if (groups === undefined) return path;
+/** The path is first matched as it was written, since some names contain an encoded slash. */
+const groupsOf = (path: string, fits: CompiledRoutePattern): readonly string[] | undefined =>
+  fits(path) ?? fits(urlPathInterpretations(path)?.[0] ?? path)?.map(percentEncodePath);
+
+/** Replaces groups and variables in one pass, so that neither is looked for in what a client sent. */
+function withGroups(text: string, groups: readonly string[], source?: NginxVariableSource): string {
   let bytes = 0;
-  const replaced = replacement.replaceAll(/\$(\d)/g, (_, digit: string) => {
-    const group = groups[Number(digit)] ?? '';
-    checkExpandedBytes((bytes += group.length));
-    return group;
+  return text.replaceAll(/\$(?:(\d)|\{\w+\}|\w+)/g, (variable, digit: string | undefined) => {
+    const value = digit === undefined ? source && expandNginxVariables(variable, source) : groups[Number(digit)];
+    checkExpandedBytes((bytes += value?.length ?? 0));
+    return value ?? '';
   });
-  return replaced.startsWith('/') || isAbsoluteRewriteUrl(replaced) ? replaced : `/${replaced}`;
 }

@@ -6,6 +6,7 @@ import {
   isHttpHeadParseError,
   OutgoingHeaderFields,
   parseResponseHead,
+  RESPONSE_HEAD_BYTES_MAX,
 } from '#src/network/ingress/head.ts';
 import type { BackendPool } from '#src/network/ingress/route.ts';
 import type { ProxyResponseHead } from './downstream.ts';
@@ -22,7 +23,6 @@ import { sharedBufferOnRead } from './read-buffer.ts';
  */
 const IDLE_MS_MAX = 4000;
 const IDLE_PER_POD_MAX = 64;
-const HEAD_BYTES_MAX = 65_536;
 const EMPTY = Buffer.alloc(0);
 const CR = 13;
 const LF = 10;
@@ -48,7 +48,7 @@ const hasBareFeeds = (bytes: Buffer): boolean => bytes[bytes.indexOf(LF) - 1] !=
 function endOfHead(bytes: Buffer): number {
   const end = bytes.indexOf('\r\n\r\n', 0, 'latin1');
   if (end >= 0 && !hasBareFeeds(bytes)) return end + 4;
-  const found = /\n\r?\n/.exec(bytes.toString('latin1', 0, HEAD_BYTES_MAX));
+  const found = /\n\r?\n/.exec(bytes.toString('latin1', 0, RESPONSE_HEAD_BYTES_MAX));
   return found === null ? -1 : found.index + found[0].length;
 }
 
@@ -177,7 +177,8 @@ export class PodHttp1Link implements UpstreamLink {
       const end = endOfHead(rest);
       if (end < 0) {
         this.#rest = Buffer.from(rest);
-        if (rest.length > HEAD_BYTES_MAX) this.fail(`the head of its answer has more than ${HEAD_BYTES_MAX} bytes`);
+        if (rest.length > RESPONSE_HEAD_BYTES_MAX)
+          this.fail(`the head of its answer has more than ${RESPONSE_HEAD_BYTES_MAX} bytes`);
         return;
       }
       const head = this.#read(rest.subarray(0, end), this.caller.method);

@@ -10,6 +10,8 @@ export interface ProxyProtocolHeader {
   client: { address: string; port: number } | undefined;
   /** The key by which an agent is known, if the header has one. */
   key?: Buffer;
+  /** The address to which the client has connected. It is read only from a header with a key. */
+  destination?: string;
   /** The index of the first byte after the header. */
   end: number;
 }
@@ -61,11 +63,11 @@ function readBinary(bytes: Buffer): ProxyProtocolHeader | 'more' | 'broken' {
   if (isLocal || (family !== IPV4_TCP && family !== IPV6_TCP)) return { client: undefined, end };
   const size = family === IPV4_TCP ? 4 : 16;
   if (length < 2 * size + 4) return 'broken';
-  const from = bytes.subarray(V2_HEAD_BYTES, V2_HEAD_BYTES + size);
-  const address = size === 4 ? from.join('.') : ipv6Of(from);
-  const client = { address, port: bytes.readUInt16BE(V2_HEAD_BYTES + 2 * size + 2) };
+  const addressAt = (at: number): string =>
+    size === 4 ? bytes.subarray(at, at + 4).join('.') : ipv6Of(bytes.subarray(at, at + 16));
+  const client = { address: addressAt(V2_HEAD_BYTES), port: bytes.readUInt16BE(V2_HEAD_BYTES + 2 * size + 2) };
   const key = keyIn(bytes.subarray(V2_HEAD_BYTES + 2 * size + 4, end));
-  return key === undefined ? { client, end } : { client, key, end };
+  return key === undefined ? { client, end } : { client, key, destination: addressAt(V2_HEAD_BYTES + size), end };
 }
 
 /** An agent sends exactly one field after the addresses: its type, its length in two bytes, and the key. */

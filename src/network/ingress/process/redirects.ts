@@ -1,19 +1,12 @@
 /** Builds redirect responses. */
 import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
-import { expandNginxVariables } from '#src/network/ingress/nginx-variables.ts';
 import { applyUrlPathRewrite } from '#src/network/ingress/path.ts';
 import { isAbsoluteRewriteUrl, type RouteProxySettings } from '#src/network/ingress/route.ts';
-import type { LocalProxyReply } from './answers.ts';
-import { type ConnectionOrigin, type DownstreamClient, headerField, type ProxyRequest } from './downstream.ts';
+import { type LocalProxyReply, redirectTo } from './answers.ts';
+import { type ConnectionOrigin, type ProxyRequest } from './downstream.ts';
 import { upstreamTargetFor } from './pod-request.ts';
 
 const USUAL_PORTS: Readonly<Record<string, number>> = { http: 80, https: 443 };
-
-export const redirectTo = (location: string, status: number): LocalProxyReply => ({
-  status,
-  text: location,
-  fields: [headerField('Location', location)],
-});
 
 /**
  * Redirects to the same URL over HTTPS. `port` is the proxy's own HTTPS port; it is not used for clients that come
@@ -28,12 +21,11 @@ export function redirectToHttps(request: ProxyRequest, { forwarded }: Connection
 export function redirectToRewriteTarget(
   { rewrite }: RouteProxySettings,
   request: ProxyRequest,
-  asker: DownstreamClient,
+  origin: ConnectionOrigin,
   compile: (pattern: string) => CompiledRoutePattern,
 ): LocalProxyReply | undefined {
   if (rewrite === undefined || !isAbsoluteRewriteUrl(rewrite.replacement)) return undefined;
-  const replacement = expandNginxVariables(rewrite.replacement, { request, origin: asker.origin });
-  return redirectTo(upstreamTargetFor(request.target, { rewrite: { ...rewrite, replacement } }, compile), 302);
+  return redirectTo(upstreamTargetFor(request, { origin, handling: { rewrite }, compile }), 302);
 }
 
 /**

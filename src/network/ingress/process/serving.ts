@@ -18,6 +18,7 @@ import {
   routingEntriesSortedByKey,
   type RoutingTableChange,
 } from '#src/network/ingress/parts.ts';
+import type { RoutingListener } from '#src/network/ingress/route.ts';
 import { AgentTrust } from './agent-trust.ts';
 import { createProxyCertificates } from './certificates.ts';
 import { ClientQuotas } from './client-quotas.ts';
@@ -83,6 +84,11 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
   let ticks = 0;
   /** The certificate problems that were last reported. */
   let doubts = '';
+  /** The ports that IngressClasses are tied to. */
+  let classPorts: ReadonlySet<number> = new Set();
+  const isForIngresses = (port: number): boolean => doors.isForIngresses(port) || classPorts.has(port);
+  const gatewayListeners = (): RoutingListener[] =>
+    routingEntriesSortedByKey(held.listeners).filter(({ isOfIngressClass }) => isOfIngressClass !== true);
   const pods = new PodConnectionPool();
   const spool = new SpoolSpace((why) => send({ type: 'unbuffered', why }));
   const handler = createProxyRequestHandler({
@@ -93,7 +99,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     spool,
     contextToOpen: (door, name) => certificates.contextToOpen(door, name),
     ports: () => doors.ports,
-    isForIngresses: (door) => doors.isForIngresses(door),
+    isForIngresses,
     note: (note) => notes.note(note),
     notePassed: (passed) => notes.notePassed(passed),
   });
@@ -107,11 +113,11 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
       quotas,
       noteRefusal,
       hasLegacyCiphers: () => hasLegacyCiphers,
-      certificateFor: (door, name) => certificates.certificateFor(door, doors.isForIngresses(door), name),
+      certificateFor: (door, name) => certificates.certificateFor(door, isForIngresses(door), name),
       asksAnybody: () => certificates.asksAnybody(),
       trustFor(door, name) {
-        const trust = certificates.trustFor(door, doors.isForIngresses(door), name);
-        const host = trust && doors.isForIngresses(door) ? handler.ingressHostFor(name) : undefined;
+        const trust = certificates.trustFor(door, isForIngresses(door), name);
+        const host = trust && isForIngresses(door) ? handler.ingressHostFor(name) : undefined;
         if (trust === undefined || host === undefined) return trust;
         // As in nginx, a wildcard does not ask the clients of a host with rules of its own. Nor does a Gateway ask those of an Ingress.
         const isOwn =
@@ -131,7 +137,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
   const names = createExternalNameCache({
     changed() {
       for (const [id, pool] of held.pools) if (pool.external !== undefined) held.pools.set(id, names.fill(pool));
-      handler.use(routingEntriesSortedByKey(held.listeners), held);
+      handler.use(gatewayListeners(), held);
     },
     warn: (message) => send({ type: 'log', level: 'warn', message }),
   });
@@ -178,8 +184,10 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     applyRoutingEntryChanges(held.listeners, change.listeners);
     notes.use(held);
     const listeners = routingEntriesSortedByKey(held.listeners);
-    handler.use(listeners, held);
-    certificates.serve(listeners);
+    classPorts = new Set(listeners.flatMap(({ port, isOfIngressClass }) => (isOfIngressClass === true ? port : [])));
+    const ofGateways = gatewayListeners();
+    handler.use(ofGateways, held);
+    certificates.serve(ofGateways);
     reportDoubts();
     await doors.follow(listeners);
   }

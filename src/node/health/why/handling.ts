@@ -4,6 +4,7 @@ import {
   type ClientRateLimits,
   closedRouteReason,
   isAbsoluteRewriteUrl,
+  type RouteAccessRules,
   type RouteProxySettings,
 } from '#src/network/ingress/route.ts';
 
@@ -22,6 +23,12 @@ export function explainRouteHandling(url: URL, handling: RouteProxySettings): Ha
   const isSentToTls =
     handling.httpsOnly === true && url.protocol === 'http:' && !url.pathname.startsWith(ACME_CHALLENGE_PATH);
   const ends = (answer: string, passes = true): Handled => ({ steps, answer, passes, isSentToTls });
+  const { addresses, ports } = handling.entrance ?? {};
+  if (addresses !== undefined)
+    steps.push(`its class answers only at addresses in ${addresses.join(', ')}; elsewhere 404`);
+  if (ports !== undefined)
+    steps.push(`its class answers only at the ports ${ports.http} and ${ports.https}; elsewhere 404`);
+  if (handling.answer?.status === 404) return ends('404: no rule of the host has this path', false);
   if (handling.answer !== undefined)
     return ends(`${handling.answer.status} from the proxy itself: the challenge of a certificate authority`);
   if (handling.closed !== undefined) return ends(`503: ${closedRouteReason(handling.closed)}`, false);
@@ -37,16 +44,24 @@ export function explainRouteHandling(url: URL, handling: RouteProxySettings): Ha
   if (handling.appRoot !== undefined && url.pathname === '/') return ends(`302: sent to ${handling.appRoot}`);
   if (handling.rewrite !== undefined && isAbsoluteRewriteUrl(handling.rewrite.replacement))
     return ends(`302: sent to ${handling.rewrite.replacement}`);
-  if (handling.deny !== undefined) steps.push(`refused (403) for addresses in ${handling.deny.join(', ')}`);
-  if (handling.allow !== undefined && handling.allow.length > 0)
-    steps.push(`only for addresses in ${handling.allow.join(', ')}; others get 403`);
-  if (handling.basic !== undefined) steps.push(`asks for a login with a password (401): ${handling.basic.realm}`);
-  if (handling.external !== undefined) steps.push(`asks ${handling.external.url} whether the client may pass`);
-  if (handling.isAnyEnough === true) steps.push('the address or the login is enough');
+  const { limits: ofClass } = handling.ofClass ?? {};
+  if (ofClass !== undefined) steps.push(`its class: limits per client: ${limitsOf(ofClass)}`);
+  steps.push(...accessStepsOf(handling.ofClass ?? {}).map((step) => `its class: ${step}`), ...accessStepsOf(handling));
   if (handling.rewrite !== undefined) steps.push(`the Pod sees another path: ${handling.rewrite.replacement}`);
   if (handling.pathChange !== undefined) steps.push(`the Pod sees another path: ${handling.pathChange.value}`);
   if (handling.upstreamHost !== undefined) steps.push(`the Pod sees the host ${handling.upstreamHost}`);
   return { steps, passes: true, isSentToTls };
+}
+
+function accessStepsOf(rules: RouteAccessRules): string[] {
+  const steps: string[] = [];
+  if (rules.deny !== undefined) steps.push(`refused (403) for addresses in ${rules.deny.join(', ')}`);
+  if (rules.allow !== undefined && rules.allow.length > 0)
+    steps.push(`only for addresses in ${rules.allow.join(', ')}; others get 403`);
+  if (rules.basic !== undefined) steps.push(`asks for a login with a password (401): ${rules.basic.realm}`);
+  if (rules.external !== undefined) steps.push(`asks ${rules.external.url} whether the client may pass`);
+  if (rules.isAnyEnough === true) steps.push('the address or the login is enough');
+  return steps;
 }
 
 function limitsOf({ perSecond, perMinute, connections, burstMultiplier, free }: ClientRateLimits): string {

@@ -1,6 +1,6 @@
 /** Explains a flaw that the proxies find in an Ingress when they build their routing table. Pure. */
-import type { IngressAnnotationProblem } from '#src/network/ingress/annotations.ts';
-import type { IngressRoute } from '#src/network/ingress/route.ts';
+import type { IngressAnnotationProblem } from '#src/network/ingress/problem.ts';
+import { type IngressRoute, isClosedByAnnotation } from '#src/network/ingress/route.ts';
 import type { ObjectDiagnosis } from './finding.ts';
 import { failure, warning } from './problem.ts';
 
@@ -24,19 +24,24 @@ export function explainIngressFlaw(
       remedy: remedy ?? 'correct the name of the annotation, or remove it',
       problem: warning(reason, message),
     };
+  if (reason === 'PublicClass') return { state: 'public', remedy: remedy ?? '', problem: warning(reason, message) };
   const mayClose = reason === 'NoProtection' || reason === 'BadAnnotation';
   const closed = routes.filter(({ handling }) => mayClose && handling.closed && message.includes(handling.closed));
   const paths = [...new Set(closed.map(({ host, path }) => `${host}${path.value || '/'}`))];
   const more = paths.length > PATHS_SHOWN ? ` and ${paths.length - PATHS_SHOWN} more` : '';
   const shown = `${paths.slice(0, PATHS_SHOWN).join(', ')}${more}`;
   // The message about a wrong value does not say what follows from it.
-  const cause = paths.length > 0 && reason === 'BadAnnotation' ? `${message}, so ${shown} answers 503` : message;
+  const closer = closed[0]?.handling.closed ?? '';
+  const by = isClosedByAnnotation(closer) ? `closed by annotation ${closer}` : `because ${closer}`;
+  const cause =
+    paths.length > 0 && reason === 'BadAnnotation' && isClosedByAnnotation(closer)
+      ? `${message}, so ${shown} answers 503`
+      : message;
   const otherwise = reason === 'NoProtection' ? 'answers 503 for the paths that it cannot protect' : 'not fully served';
   return {
-    state:
-      paths.length > 0 ? `answers 503 for ${shown}, closed by annotation ${closed[0]?.handling.closed}` : otherwise,
+    state: paths.length > 0 ? `answers 503 for ${shown}, ${by}` : otherwise,
     waitsFor: `a correction: ${message}`,
-    remedy: REMEDIES[paths.length > 0 ? 'NoProtection' : reason] ?? 'correct it with `kubectl edit`',
+    remedy: remedy ?? REMEDIES[paths.length > 0 ? 'NoProtection' : reason] ?? 'correct it with `kubectl edit`',
     problem: failure(reason, cause),
   };
 }

@@ -1,10 +1,12 @@
 /** Builds the proxies' routing table for one Ingress, with their own code, from the objects that it refers to. */
+import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import type { IngressAnnotationProblem } from '#src/network/ingress/annotations.ts';
+import type { IngressAnnotationProblem } from '#src/network/ingress/problem.ts';
+import { TRAEFIK_RESOURCES, type TraefikObject } from '#src/network/ingress/migration/traefik.ts';
 import type { RoutingTable } from '#src/network/ingress/route.ts';
 import { buildRoutingTable, certificateProblemIn } from '#src/network/ingress/table.ts';
 import { type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
@@ -15,6 +17,17 @@ const PASSES_MAX = 5;
 const RIVALS_MAX = 50;
 
 const hostsOf = ({ spec }: Ingress): string[] => (spec?.rules ?? []).map(({ host = '' }) => host);
+
+async function listTraefikObjects(system: ExplainerObjectReader): Promise<TraefikObject[]> {
+  const lists = TRAEFIK_RESOURCES.map(({ resource, group }) =>
+    system.list<TraefikObject>(`${resource}.${group}`, '').catch((error: unknown) => {
+      // Most clusters do not have these kinds.
+      if (isApiError(error, 'BadRequest') || isApiError(error, 'Forbidden')) return [];
+      throw error;
+    }),
+  );
+  return (await Promise.all(lists)).flat();
+}
 
 /**
  * `system` may read more than the user. The problems are those that the Events of the Ingress have too, except that they
@@ -54,6 +67,7 @@ export async function buildTableForIngress(
         ),
       secret: (home, name) => object<Secret>('secrets', home, name),
       configMap: (home, name) => object<ConfigMap>('configmaps', home, name),
+      traefikObjects: () => lazily('traefik', () => listTraefikObjects(system)) ?? [],
       spoiled: (home, name) => certificateProblemIn(object<Secret>('secrets', home, name)),
     });
   let built = build();

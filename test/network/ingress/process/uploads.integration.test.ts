@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import type { RouteProxySettings } from '#src/network/ingress/route.ts';
 import { freePort } from '#test/support/free-port.ts';
-import { HOST, pod, podHttp2, poolOf, proxyLab, routeOf, until } from '#test/support/ingress-proxy.ts';
+import { get, HOST, pod, podHttp2, poolOf, proxyLab, routeOf, say, until } from '#test/support/ingress-proxy.ts';
 
 const MIB = 1024 ** 2;
 /** More than the kernel's buffers on loopback take, so that the proxy has read most of it when it is sent. */
@@ -157,3 +157,33 @@ test.serial(
     t.deepEqual(new Set(await Promise.all(statuses)), new Set([200]));
   },
 );
+
+test('an upload goes to the new Service if its rule changes while it is buffered', async (t) => {
+  const { http, use } = await proxyLab(t);
+  const serve = async (name: string): Promise<void> => {
+    const port = await pod(t, (request, response) => request.resume().on('end', () => response.end(name)));
+    await use({ pools: { [name]: poolOf([port]) }, routes: [routeOf('/', name)] });
+  };
+  await serve('old');
+  const request = sendRequest({
+    host: HOST,
+    port: http,
+    method: 'POST',
+    agent: false,
+    headers: { 'content-length': 2, expect: '100-continue' },
+  });
+  await once(request, 'continue');
+  await serve('new');
+  const [response] = (await once(request.end('ab'), 'response')) as [IncomingMessage];
+  t.is(await text(response), 'new');
+});
+
+test('a client that expects 100 Continue gets it also for an empty body', async (t) => {
+  const { http, use } = await proxyLab(t);
+  await use({
+    pools: { pods: poolOf([await pod(t, (_, response) => response.end())]) },
+    routes: [routeOf('/', 'pods')],
+  });
+  const answer = await say(http, get('/', 'Content-Length: 0', 'Expect: 100-continue').replace('GET', 'PUT'));
+  t.regex(answer, /^HTTP\/1\.1 100 Continue\r\n\r\nHTTP\/1\.1 200 /);
+});
