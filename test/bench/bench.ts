@@ -18,7 +18,7 @@
  *   npm run bench -- api [--quick] [--only work,verbs,lists,watchers,large,deletes,workers]      6 minutes, quick 2 (api.ts)
  *   npm run bench -- api --against CHECKOUT [--quick]      GET and create compared with another checkout (api-against.ts)
  *   npm run bench -- proxy [--quick]      pages through pods/NAME/proxy; needs Docker
- *   npm run bench -- ingress [--quick] [--only tls|changes]      compared with nginx, Traefik and HAProxy, where they are installed
+ *   npm run bench -- ingress [--quick] [--only tls|changes|release]      compared with nginx, Traefik and HAProxy, where they are installed, or with 0.5.0
  *   npm run bench -- scale [--quick] [--nodes 1000 --pods 30000]      thousands of nodes in virtual time
  *   npm run bench -- scheduler [--quick] [--only placement,basic,preemption,cluster]      the workloads of scheduler_perf
  *   npm run bench -- lab [--quick]      simulated leader failures per minute

@@ -1,7 +1,7 @@
 /** The proxies that `npm run bench -- ingress` compares, each with one thread, an access log, and the same routes. */
 import { execFileSync, spawn, type ChildProcess, type StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -18,6 +18,7 @@ import type {
 } from '#src/network/ingress/messages.ts';
 import { diffToRoutingTable, emptyKeyedRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
 import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
+import { unpackRelease } from '#test/support/earlier-release.ts';
 import { freePort } from '#test/support/free-port.ts';
 import { NGINX, startNginx } from '#test/support/nginx.ts';
 
@@ -55,18 +56,36 @@ export async function startAll(world: World): Promise<Contender[]> {
   return found;
 }
 
-async function kontiki(world: World): Promise<Contender> {
-  // Starts the proxy once in advance, because the first process of an installation compiles the program and saves the
-  // result for later processes.
-  const { child, channel } = await startKontiki(world);
-  channel?.disconnect();
-  await once(child, 'exit');
-  return await startWithPage(world);
+/** The part of this module that starts the proxy, in this release or in another. */
+interface Starter {
+  startKontiki: typeof startKontiki;
+  change: typeof change;
 }
 
-async function startWithPage(world: World): Promise<Contender> {
+/** Starts today's proxy and that of 0.5.0, which is unpacked from the history and started by its own code. */
+export async function startBesideLastRelease(world: World): Promise<Contender[]> {
+  const folder = join(world.directory, 'release');
+  chmodSync(world.directory, 0o755);
+  unpackRelease('51ee9c0b', folder);
+  const starter = (await import(join(folder, 'test/bench/ingress-contenders.ts'))) as Starter;
+  const own = await kontiki(world);
+  delete process.env['KONTIKI_JOINED'];
+  const directory = join(world.directory, 'of-release');
+  return [own, { ...(await kontiki({ ...world, directory }, starter)), name: '0.5.0' }];
+}
+
+async function kontiki(world: World, starter: Starter = { startKontiki, change }): Promise<Contender> {
+  // Starts the proxy once in advance, because the first process of an installation compiles the program and saves the
+  // result for later processes.
+  const { child, channel } = await starter.startKontiki(world);
+  channel?.disconnect();
+  await once(child, 'exit');
+  return await startWithPage(world, starter);
+}
+
+async function startWithPage(world: World, starter: Starter): Promise<Contender> {
   const { page, paths, certificatePem, keyPem } = world;
-  const started = await startKontiki(world);
+  const started = await starter.startKontiki(world);
   const route = (path: string): IngressRoute => ({
     from: { kind: 'Ingress', namespace: 'default', name: 'page' },
     host: NAME,
@@ -79,7 +98,7 @@ async function startWithPage(world: World): Promise<Contender> {
     pools: { page: { name: 'page:80', protocol: 'http', endpoints: [{ host: HOST, port: page }] } },
     routes: [...paths, ''].map(route),
   };
-  await change(started, diffToRoutingTable(table, emptyKeyedRoutingTable()));
+  await starter.change(started, diffToRoutingTable(table, emptyKeyedRoutingTable()));
   return started;
 }
 

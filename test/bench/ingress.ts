@@ -12,7 +12,15 @@ import { connect as connectSecurely } from 'node:tls';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { FLOOR, HOST, NAME, startAll, type Contender, type World } from './ingress-contenders.ts';
+import {
+  FLOOR,
+  HOST,
+  NAME,
+  startAll,
+  startBesideLastRelease,
+  type Contender,
+  type World,
+} from './ingress-contenders.ts';
 import { ingressChanges } from './ingress-changes.ts';
 import { exactCpuSeconds, median, memoryMb, row, titles } from './load.ts';
 
@@ -66,6 +74,16 @@ export async function ingressBench({ quick, only }: { quick: boolean; only?: str
   await once(page, 'listening');
   const { port } = page.address() as AddressInfo;
   const loads = LOADS.filter(({ size, protocol }) => only !== 'tls' || (size === '1 KB' && protocol !== 'HTTP'));
+  if (only === 'release') {
+    await comparePages(
+      port,
+      LOADS.filter(({ size, routes }) => size === '1 KB' && routes === 1),
+      quick,
+      startBesideLastRelease,
+    );
+    page.close();
+    return;
+  }
   if (only !== 'changes') await comparePages(port, loads, quick);
   const directory = mkdtempSync(join(tmpdir(), 'kt-bench-ingress-'));
   if (only !== 'tls') await ingressChanges(port, directory, quick);
@@ -73,7 +91,7 @@ export async function ingressBench({ quick, only }: { quick: boolean; only?: str
   page.close();
 }
 
-async function comparePages(port: number, loads: readonly Load[], quick: boolean): Promise<void> {
+async function comparePages(port: number, loads: readonly Load[], quick: boolean, start = startAll): Promise<void> {
   const signed = await certificate();
   titles([
     'Page',
@@ -91,7 +109,7 @@ async function comparePages(port: number, loads: readonly Load[], quick: boolean
     const paths = routes === 1 ? [] : Array.from({ length: routes }, (_, i) => `/shop-${i}`);
     let contenders: Contender[] = [];
     try {
-      contenders = await startAll({ ...signed, directory, paths, page: port });
+      contenders = await start({ ...signed, directory, paths, page: port });
       for (const load of loads.filter((one) => one.routes === routes))
         costs.set(
           `${load.size}, ${load.protocol}${routes === 1 ? '' : `, ${routes.toLocaleString('en-US')} routes`}`,
