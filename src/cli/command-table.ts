@@ -485,6 +485,15 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     ],
     run: async (args) => (await import('./commands/check-settings.ts')).checkSettingsCommand(args),
   },
+  migrate: {
+    group: 'cluster',
+    bundle: 'shared',
+    runsIn: 'host',
+    summary: "say what would change for another cluster's Ingresses, from a file; exit 1 if a site would close or open",
+    forms: async () => [{ names: 'check FILE…', flags: (await import('./commands/migrate.ts')).MIGRATE_CHECK_FLAGS }],
+    run: async (args) => (await import('./commands/migrate.ts')).migrateCommand(args),
+    isReadOnly: true,
+  },
   sim: {
     group: 'testing',
     bundle: 'none',

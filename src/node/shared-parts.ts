@@ -48,6 +48,7 @@ import { createRevokedCertificateGuard, type RevokedCertificateGuard } from './c
 import type { NodeIdentity } from './membership/bootstrap.ts';
 import { createNodeCertificates, type NodeCertificates } from './credentials/certificates.ts';
 import type { NodeConfig } from './settings/config.ts';
+import { routingWriteWarnings } from '#src/network/ingress/migration/write-warnings.ts';
 import { cordonWarnings } from './storage/cordon-warnings.ts';
 import type { PreparedNetwork } from './membership/links.ts';
 import { sharedApiAddressOf } from './network/moving-addresses.ts';
@@ -206,6 +207,7 @@ export function createServerRegistry({
     },
     storeLimit: clusterStoreQuotaOf,
     settingsChecks: CLUSTER_SETTINGS_VALIDATORS,
+    routingWarnings: routingWriteWarnings,
     cordonWarnings: (view, node, objects) => cordonWarnings(node, { ...objects, records: listVolumeRecords(view) }),
     config: {
       serviceCidr: identity.ranges.services,

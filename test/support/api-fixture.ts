@@ -33,7 +33,15 @@ export interface ApiFixture {
 
 type Options = Pick<
   RegistryPorts,
-  'http' | 'tokens' | 'measureNode' | 'webKeys' | 'isFederated' | 'settingsChecks' | 'podCidrOf' | 'storeLimit'
+  | 'http'
+  | 'tokens'
+  | 'measureNode'
+  | 'webKeys'
+  | 'isFederated'
+  | 'settingsChecks'
+  | 'podCidrOf'
+  | 'routingWarnings'
+  | 'storeLimit'
 >;
 
 export async function apiFixture(options: Options = {}, config: Partial<RegistryConfig> = {}): Promise<ApiFixture> {

@@ -490,6 +490,18 @@ $ kontiki logs --search timeout -l app=web --since 2h
 $ kontiki config check .kontiki/n1.yaml
 .kontiki/n1.yaml is valid`,
   },
+  migrate: {
+    about:
+      "It needs no cluster. See [moving an ingress controller's sites](../migrating.md#from-ingress-nginx-or-traefik).",
+    text: `
+$ kontiki migrate check old.yaml
+closed   Ingress shop/admin at shop.example/admin
+           annotation traefik.ingress.kubernetes.io/router.middlewares: shop-login@kubernetescrd is not supported: …
+same     Ingress shop/web
+
+1 closed, 0 open, 0 changed, 1 same
+…`,
+  },
   sim: {
     about: 'See [the simulator](../developers/simulator.md).',
     text: `

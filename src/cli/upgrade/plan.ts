@@ -16,6 +16,7 @@ import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts
 import { formatDiagnosticLines, groupDiagnosticsByHosts } from '../machine/findings.ts';
 import { assessRestartSafety } from './health.ts';
 import type { ReleaseFile } from './release-file.ts';
+import { fetchSiteObjects, findSitesAtRisk } from './sites.ts';
 
 const EXAMINE_MS = 60_000;
 const READ_MS = 20_000;
@@ -59,15 +60,23 @@ export async function showUpgradePlan(
     );
   const request = { method: 'GET', path: '/cluster/v1/examination', body: undefined, timeoutMs: EXAMINE_MS };
   const { nodes: findings } = (await requestWithFailover(layout, shape, request)) as DoctorReport;
+  const own = formatKontikiVersion(findProgramCommit());
   const target = release ?? {
-    version: formatKontikiVersion(findProgramCommit()),
+    version: own,
     commandVersionMax: STORE_COMMAND_VERSIONS.max,
   };
   // Without a leader nothing can be read, and the plan begins with that problem.
   const isLed = view.voice.replica.leader !== undefined;
   const machines = isLed ? await machinesOf(layout, shape) : [];
   const images = isLed && WITHOUT_NAMESPACE_IMAGES.test(target.version) ? await loadedImagesOf(layout, shape) : [];
-  const plan = buildUpgradePlan(view, { target, findings, machines, images });
+  const get = (path: string): Promise<unknown> => getIfExists(layout, shape, { path, timeoutMs: READ_MS });
+  const isRunning = [...view.answers.values()].every(({ version }) => version === own);
+  const sites = await findSitesAtRisk(isLed ? await fetchSiteObjects(get) : [], {
+    version: target.version,
+    release,
+    isRunning,
+  });
+  const plan = buildUpgradePlan(view, { target, findings, machines, images, sites });
   console.log(isJson ? JSON.stringify(plan, null, 2) : textOf(plan));
   return plan.before.length === 0 ? 0 : 1;
 }
@@ -108,9 +117,11 @@ export function buildUpgradePlan(
     findings: DoctorReport['nodes'];
     machines: readonly { name: string; release: string }[];
     images?: readonly LoadedImage[];
+    /** The sites that the target would close or open. */
+    sites?: readonly string[];
   },
 ): UpgradePlan {
-  const { target, findings, machines, images = [] } = of;
+  const { target, findings, machines, images = [], sites = [] } = of;
   const { voters = [], learners = [], leader, commandVersion = 0 } = view.voice?.replica ?? {};
   const releaseOf = (name: string): string | null => view.answers.get(name)?.version ?? null;
   const members = [...voters, ...learners].map((id): UpgradePlanNode => {
@@ -142,7 +153,7 @@ export function buildUpgradePlan(
     nodes,
     formats: formatsOf(target, { commandVersion, isNew }),
     unavailable: unavailableIn(voters.length, nodes),
-    before: [...(trouble === undefined ? [] : [trouble]), ...lost, ...errors],
+    before: [...(trouble === undefined ? [] : [trouble]), ...lost, ...sites, ...errors],
     findings: Object.fromEntries(
       Object.entries(findings).flatMap(([name, found]) => {
         const shown = found.filter(({ level }) => level !== 'ok');

@@ -16,6 +16,7 @@ const MACHINES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarc
 const DEBIAN: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64' };
 /** The timeout for running a release file, which unpacks itself on its first start. */
 const RUN_MS = 180_000;
+const OUTPUT_BYTES_MAX = 64 * 1024 ** 2;
 
 export interface ReleaseFile {
   path: string;
@@ -80,14 +81,39 @@ async function ofPackage(path: string): Promise<string> {
       path,
       `it is for ${field('Architecture')}, and this machine is ${DEBIAN[process.arch] ?? process.arch}`,
     );
+  return await withUnpackedPackage(path, (program, args) => output(path, program, [...args, 'version']));
+}
+
+/** Calls `use` with the program of a Debian package, and the arguments that come before a command. */
+async function withUnpackedPackage<T>(path: string, use: (program: string, args: string[]) => Promise<T>): Promise<T> {
   const folder = mkdtempSync(join(tmpdir(), 'kontiki-release-'));
   try {
     await output(path, 'dpkg-deb', ['--extract', path, folder]);
     const home = join(folder, 'usr/lib/kontiki');
-    return await output(path, join(home, 'bin/node'), [join(home, 'app/src/main.js'), 'version']);
+    return await use(join(home, 'bin/node'), [join(home, 'app/src/main.js')]);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+/** Runs a command of the release with `input`, and returns what it prints, whatever its exit code. */
+export async function runReleaseCommand(
+  { path, form }: Pick<ReleaseFile, 'path' | 'form'>,
+  command: string[],
+  input: string,
+): Promise<{ stdout: string; stderr: string }> {
+  const run = (program: string, args: string[]): Promise<{ stdout: string; stderr: string }> =>
+    new Promise((resolve) => {
+      const child = execFile(
+        program,
+        [...args, ...command],
+        { timeout: RUN_MS, maxBuffer: OUTPUT_BYTES_MAX },
+        (error, stdout, stderr) => resolve({ stdout, stderr: stderr || (error?.message ?? '') }),
+      );
+      // A release that lacks the command exits without reading, and says so in its output.
+      child.stdin?.on('error', () => undefined).end(input);
+    });
+  return await (form === 'package' ? withUnpackedPackage(path, run) : run(path, []));
 }
 
 async function output(path: string, program: string, args: string[]): Promise<string> {

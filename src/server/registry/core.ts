@@ -5,6 +5,8 @@
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { ApiError } from '#src/api/api-error.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
 import type { FetchNodeUsage } from '#src/api/usage.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -57,6 +59,15 @@ export interface RegistryPorts {
     node: string,
     objects: { nodes: readonly Node[]; volumes: readonly PersistentVolume[] },
   ) => string[];
+  /** Returns what the built-in proxy will close or ignore of an Ingress, an IngressClass or a route. */
+  routingWarnings?: (
+    resource: ResourceRef,
+    object: KubeObject,
+    stored: {
+      list(resource: ResourceRef, namespace?: string): readonly KubeObject[];
+      get(resource: ResourceRef, namespace: string | undefined, name: string): KubeObject | undefined;
+    },
+  ) => string[];
   /** Validates the user-written settings of Kontiki. */
   settingsChecks?: SettingsValidators;
   /** Returns the certificate that this server presents to aggregated API servers. */
@@ -102,7 +113,7 @@ export type AdmissionContext = WebhookContext &
   RegistryCoreSubset<
     'clock' | 'config' | 'decoded' | 'kinds' | 'log' | 'lookups' | 'programs' | 'rbac' | 'tokens' | 'webhookFailures'
   > &
-  RegistryCoreSubset<'cordonWarnings' | 'isFederated' | 'podCidrOf' | 'settingsChecks'>;
+  RegistryCoreSubset<'cordonWarnings' | 'isFederated' | 'podCidrOf' | 'routingWarnings' | 'settingsChecks'>;
 
 /** The dependencies of all stages of a write together. None of the stages can propose. */
 export type ApiWriteContext = AdmissionContext & RegistryCoreSubset<'validationCache'>;

@@ -35,6 +35,7 @@ import { podTopologyPlugin } from './pod-topology.ts';
 import { priorityPlugin } from './priority.ts';
 import { rbacEscalationPlugin } from './rbac-escalation.ts';
 import { resourceQuotaPlugin } from './resource-quota.ts';
+import { routingWarningsPlugin } from './routing-warnings.ts';
 import { runtimeClassPlugin } from './runtime-class.ts';
 import { serviceAccountPlugin } from './service-account.ts';
 import { signingRequestsPlugin } from './signing-requests.ts';
@@ -66,6 +67,7 @@ const PLUGINS: readonly AdmissionPlugin[] = [
   crdNamesPlugin,
   clusterSettingsPlugin,
   cordonWarningsPlugin,
+  routingWarningsPlugin,
   federationAdmissionPlugin,
   validatingPoliciesPlugin,
 ];
