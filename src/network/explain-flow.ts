@@ -9,6 +9,7 @@ import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointHints, EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { isDnsServedByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { DataplanePolicyRule } from '#src/base/ports/dataplane.ts';
 import { runsIngressProxy } from './ingress/announce.ts';
@@ -94,7 +95,8 @@ export function explainBlockedIngressProxies(
   const proxies = facts.nodes.filter(runsIngressProxy);
   for (const { host, port } of endpoints) {
     const pod = facts.pods.find(
-      ({ status }) => status?.podIP === host || status?.podIPs?.some(({ ip }) => ip === host),
+      ({ status = {} }) =>
+        !isPodTerminal({ status }) && (status.podIP === host || status.podIPs?.some(({ ip }) => ip === host)),
     );
     if (pod === undefined) continue;
     const machine = hostAddressOfNode(facts.nodes.find(({ metadata }) => metadata.name === pod.spec?.nodeName));

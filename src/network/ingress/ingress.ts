@@ -12,6 +12,7 @@ import type { Acme, AcmeAccount } from '#src/base/ports/acme.ts';
 import type { MetadataOnlyObject, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
+import { createCertificateMetricsWriter } from './certificate-expiry.ts';
 import { createDebouncedApplier } from '#src/network/applier.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -102,6 +103,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
   const { client, clock, crypto, nodeName, pool = [] } = options;
   const log = options.log.scope('ingress');
   const ledger = new RoutingTableChangeTracker();
+  const certificateMetrics = createCertificateMetricsWriter(crypto);
   const { defaultCertificate, strictTransport = HSTS_HEADER_DEFAULT, ...settings } = options.settings ?? {};
   const stock = createIngressObjectCache({
     ...options,
@@ -246,7 +248,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
       runner.stop(isRestart);
       stock.stop();
     },
-    metricsText: () => runner.metricsText(),
+    metricsText: () => runner.metricsText() + certificateMetrics(ledger.certificates()),
     query: (query, timeoutMs) => runner.query(query, timeoutMs),
     probeTarget() {
       if (ports === undefined) return undefined;

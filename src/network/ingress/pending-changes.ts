@@ -66,6 +66,10 @@ export class RoutingTableChangeTracker {
     return isWhole || Object.keys(change).length > 0 ? change : undefined;
   }
 
+  certificates(): RoutingEntryTypes['certificates'][] {
+    return Object.values(this.#layers).flatMap((layer) => [...layer.certificates.values()]);
+  }
+
   #partAt(kind: RoutingEntryKind, key: string): RoutingEntryTypes[RoutingEntryKind] | null {
     const { ingresses, gateways } = this.#layers;
     return ingresses[kind].get(key) ?? gateways[kind].get(key) ?? null;

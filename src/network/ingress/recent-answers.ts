@@ -36,7 +36,12 @@ export interface RouteAnswers {
   path: string;
   recent: { status: number; agoMs: number }[];
   errors: LastRouteError[];
+  /** The age of the last answer that was a page. Absent if there was none, and from proxies of earlier releases. */
+  servedAgoMs?: number;
 }
+
+/** Whether a visitor with a browser gets what they came for, or is asked to log in. A redirect only leads to the next request. */
+export const isPageStatus = (status: number): boolean => status < 300 || status === 304 || status === 401;
 
 const text = boundedStringCheck(ANSWER_TEXT_CHARS_MAX);
 const answer = { status: isNonNegativeInteger, agoMs: isNonNegativeInteger };
@@ -47,6 +52,7 @@ const check = boundedListCheck(
     host: text,
     path: text,
     recent: boundedListCheck(objectShapeCheck(answer), RECENT_ANSWERS_MAX),
+    servedAgoMs: optionalCheck(isNonNegativeInteger),
     errors: boundedListCheck(
       objectShapeCheck({ ...answer, path: text, why: optionalCheck(text), endpoint: text }),
       ERROR_STATUSES_MAX,

@@ -41,7 +41,7 @@ export const BUILTIN_METRIC_RULES: PrometheusRuleGroupSpec[] = [
         expr: 'kube_node_status_condition{condition="KontikiProblem",status="true"} == 1',
         for: '2m',
         summary: 'A part of node {{ $labels.node }} keeps failing',
-        help: 'kontiki why node {{ $labels.node }} names the part, the cause and what helps.',
+        help: 'kontiki status names the part, the cause and what helps.',
       }),
       alert('DiskIsNearlyFull', 'warning', {
         expr: `${FREE} < 0.10 and node_filesystem_readonly${DISKS} == 0`,
@@ -140,6 +140,12 @@ export const BUILTIN_METRIC_RULES: PrometheusRuleGroupSpec[] = [
         for: '10m',
         summary: 'Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} keeps exiting',
         help: 'kubectl logs --previous shows what it said last.',
+      }),
+      alert('SiteCertificateExpires', 'critical', {
+        expr: 'time() > max by (namespace, secret) (kontiki_site_certificate_deadline_timestamp_seconds)',
+        for: '2m',
+        summary: 'The certificate in Secret {{ $labels.namespace }}/{{ $labels.secret }} expires soon, or has expired',
+        help: 'Put a new one into the Secret. If it should be renewed automatically, kontiki status shows why that fails.',
       }),
       alert('VolumeIsNearlyFull', 'warning', {
         expr: `${CLAIM_FREE} < 0.10 ${UNLESS_EXCLUDED}`,

@@ -129,6 +129,13 @@ const CASES: Case[] = [
     summary: '3 backups need files that are missing or damaged',
   },
   {
+    alert: 'SiteCertificateExpires',
+    when: "six of the 90 days of a site's certificate are left",
+    fault: { siteCertificateEndMs: START_MS + 6 * DAY_MS },
+    firesAt: 2,
+    summary: 'The certificate in Secret shop/tls expires soon, or has expired',
+  },
+  {
     alert: 'MetricsAreMissing',
     when: 'no target of a job answers',
     fault: { answeringTargets: 0 },

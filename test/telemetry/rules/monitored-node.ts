@@ -12,6 +12,7 @@ import type { ContainerStatus } from '#src/api/objects/pod.ts';
 import { createMetrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { collectKubeletGauges } from '#src/kubelet/metrics/node-text.ts';
+import { createCertificateMetricsWriter } from '#src/network/ingress/certificate-expiry.ts';
 import { exportCertificateMetrics } from '#src/node/credentials/certificate-metrics.ts';
 import { exportNodeMetrics } from '#src/node/health/metrics.ts';
 import { createVolumeBackupGauges } from '#src/backups/gauges.ts';
@@ -62,6 +63,8 @@ const HEALTHY = {
   nextBackupMs: 0,
   volumeBackupDeadlineMs: Date.UTC(2100, 0, 1),
   damagedBackups: 0,
+  /** When the site's certificate of 90 days expires. */
+  siteCertificateEndMs: Date.UTC(2100, 0, 1),
   answeringTargets: 1,
   container: { running: {} } as ContainerStatus['state'],
   initContainer: { running: {} } as ContainerStatus['state'],
@@ -254,7 +257,7 @@ function nodeReporter(now: Condition, clock: Clock): (known: KnownMetricNameCoun
         probes: createMetrics().figures(0),
         node: partial({ machine: { cpuMillis: 1000, memoryBytes: BYTES }, pods: [] }),
       },
-      pages: {},
+      pages: { ingress: siteCertificateMetrics(now.siteCertificateEndMs) },
       hostIp: '192.0.2.1',
       apiAddress: '192.0.2.1:6443',
     };
@@ -301,4 +304,11 @@ function serverMetrics(now: Condition) {
     createVolumeBackupGauges(metrics)([volume], now.damagedBackups);
   });
   return metrics;
+}
+
+function siteCertificateMetrics(notAfterMs: number): string {
+  const write = createCertificateMetricsWriter({
+    describeCertificate: () => partial({ notBeforeMs: notAfterMs - 90 * 86_400_000, notAfterMs }),
+  });
+  return write([{ secret: 'shop/tls', names: [], certificatePem: '', keyPem: '' }]);
 }

@@ -5,6 +5,7 @@
 import {
   ANSWER_TEXT_CHARS_MAX,
   ERROR_STATUSES_MAX,
+  isPageStatus,
   type LastRouteError,
   RECENT_ANSWERS_MAX,
   type RouteAnswers,
@@ -20,6 +21,8 @@ interface RouteRecord {
   /** Two rings, whose next slot is `count % RECENT_ANSWERS_MAX`. */
   statuses: Uint16Array;
   timesMs: Float64Array;
+  /** When the last page was served; 0 if none was. */
+  servedAtMs: number;
   errors: Map<number, Omit<LastRouteError, 'agoMs'> & { atMs: number }>;
 }
 
@@ -30,6 +33,9 @@ export class RouteObservations {
   note({ route, status, why, endpoint, request }: AccessLogEntry, nowMs: number): void {
     if (route === undefined || status === CLIENT_LEFT) return;
     const record = this.#records.get(route) ?? this.#begin(route);
+    // Redirects to HTTPS would push the answers that matter out of the ring.
+    if (status === 308 && endpoint === '' && record.count > 0) return;
+    if (isPageStatus(status)) record.servedAtMs = nowMs;
     const slot = record.count % RECENT_ANSWERS_MAX;
     record.count += 1;
     record.statuses[slot] = status;
@@ -49,7 +55,7 @@ export class RouteObservations {
     for (const route of routes) {
       const record = route.from.namespace === namespace ? this.#records.get(route) : undefined;
       if (record === undefined) continue;
-      const { count, statuses, timesMs, errors } = record;
+      const { count, statuses, timesMs, errors, servedAtMs } = record;
       found.push({
         kind: route.from.kind,
         name: route.from.name,
@@ -60,6 +66,7 @@ export class RouteObservations {
           return { status: statuses[slot] ?? 0, agoMs: ageOf(timesMs[slot] ?? 0) };
         }),
         errors: Array.from(errors.values(), ({ atMs, ...error }) => ({ ...error, agoMs: ageOf(atMs) })),
+        ...(servedAtMs > 0 && { servedAgoMs: ageOf(servedAtMs) }),
       });
     }
     return found;
@@ -68,6 +75,7 @@ export class RouteObservations {
   #begin(route: IngressRoute): RouteRecord {
     const record: RouteRecord = {
       count: 0,
+      servedAtMs: 0,
       statuses: new Uint16Array(RECENT_ANSWERS_MAX),
       timesMs: new Float64Array(RECENT_ANSWERS_MAX),
       errors: new Map(),

@@ -17,14 +17,15 @@ const OBJECT_LABELS: readonly (readonly [label: string, kind: string])[] = [
 ];
 /** Alerts of these severities are no problems. The Watchdog of kube-prometheus, for one, always fires. */
 const QUIET = ['none', 'info'];
+const EXPIRY = ['Expiring', 'Expired'];
 
 /** Returns a diagnosis for each alert, except for those about an object whose trouble `known` already explains. */
 export function diagnoseAlerts(alerts: readonly FiringAlert[], known: readonly ObjectIssue[]): ObjectIssue[] {
-  const explained = new Set(known.flatMap(({ affects }) => affects.map(issueObjectKeyOf)));
+  const isExplained = createExplainedAlertCheck(known);
   return alerts.flatMap(({ labels, summary, description, sinceMs }): ObjectIssue[] => {
     const { alertname = '', severity = '', namespace } = labels;
     const object = objectOf(labels);
-    if (QUIET.includes(severity) || (object !== undefined && explained.has(issueObjectKeyOf(object)))) return [];
+    if (QUIET.includes(severity) || isExplained(labels)) return [];
     return [
       {
         severity: severity === 'critical' ? 'bad' : 'wait',
@@ -38,6 +39,17 @@ export function diagnoseAlerts(alerts: readonly FiringAlert[], known: readonly O
       },
     ];
   });
+}
+
+/** Creates a check of whether an alert only repeats one of these diagnoses. */
+export function createExplainedAlertCheck(known: readonly ObjectIssue[]): (labels: FiringAlert['labels']) => boolean {
+  const explained = new Set(known.flatMap(({ affects }) => affects.map(issueObjectKeyOf)));
+  const expiring = new Set(known.filter(({ state }) => EXPIRY.includes(state)).map(({ namespace }) => namespace));
+  return (labels) => {
+    if (labels['alertname'] === 'SiteCertificateExpires') return expiring.has(labels['namespace']);
+    const object = objectOf(labels);
+    return object !== undefined && explained.has(issueObjectKeyOf(object));
+  };
 }
 
 function objectOf(labels: FiringAlert['labels']): IssueObjectName | undefined {

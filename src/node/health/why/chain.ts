@@ -3,6 +3,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { VOLUME_SNAPSHOT_API_GROUP } from '#src/api/snapshots.ts';
 import { GATEWAY_API_GROUP } from '#src/network/ingress/gateway/objects.ts';
+import { isProblemAccepted } from './accepted.ts';
 import type { ActorReport, ExplanationSources, ObjectDiagnosis, ObjectExplainer } from './finding.ts';
 import { GATEWAY_API_EXPLAINERS } from './gateways.ts';
 import { explainAnyKind, OTHER_KIND_EXPLAINERS } from './other-kinds.ts';
@@ -50,16 +51,22 @@ export function createChainFollower(sources: ExplanationSources, look: Explainer
     let warned: ChainStep[] | undefined;
     for (const { named: suspect, ...texts } of finding.suspects ?? []) {
       const rest = await follow(suspect, depth + 1, visited);
+      if (!needsAttention(rest)) continue;
       const chain = [{ ...step, finding: { ...finding, ...texts } }, ...rest];
       if (rest.some((one) => one.finding.problem?.severity === 'bad')) return chain;
       // A warning explains no failure, so the object keeps its own state.
-      if (rest.some((one) => one.finding.problem !== undefined)) warned ??= [step, ...rest];
+      warned ??= [step, ...rest];
     }
     const chain = finding.next === undefined ? [step] : [step, ...(await follow(finding.next, depth + 1, visited))];
-    return chain.some((one) => one.finding.problem !== undefined) ? chain : (warned ?? chain);
+    return needsAttention(chain) ? chain : (warned ?? chain);
   }
 
   return (named) => follow(named, 0, new Set());
+}
+
+function needsAttention(chain: readonly ChainStep[]): boolean {
+  const cause = chain.findLast(({ finding }) => finding.problem !== undefined)?.finding.problem;
+  return cause !== undefined && cause.isAccepted !== true;
 }
 
 const keyOf = ({ kind, object: { metadata } }: ExplainedObject): string =>
@@ -74,7 +81,16 @@ async function explain(
   const said = await reportOn(named, sources);
   try {
     const explainer = EXPLAINERS[kind.custom === undefined ? '' : kind.group]?.[kind.kind] ?? explainAnyKind;
-    return { named, said, finding: await explainer(object as never, look, said, { ...sources, focus }) };
+    const finding = await explainer(object as never, look, said, { ...sources, focus });
+    const { problem } = finding;
+    if (problem === undefined || !(await isProblemAccepted(named, problem, { look, sources })))
+      return { named, said, finding };
+    const state = `${finding.state} (accepted: ${problem.reason})`;
+    return {
+      named,
+      said,
+      finding: { ...finding, state, remedy: undefined, problem: { ...problem, isAccepted: true } },
+    };
   } catch (error) {
     if (!isApiError(error) || error.status !== 403) throw error;
     // The chain ends here, because the next objects in it are hidden from this user.

@@ -17,6 +17,12 @@ const UNDER_WAY = new Set(['ContainerCreating', 'PodInitializing']);
 const CRASHES = 'CrashLoopBackOff';
 /** A container that is not ready after this many recent restarts is in a crash loop, even at a moment when it runs. */
 const LOOP_RESTARTS = 2;
+/** By exit code, which is 128 and the number of the signal. */
+const FATAL_SIGNALS: Readonly<Record<number, string>> = {
+  132: 'an illegal instruction (SIGILL)',
+  135: 'a bus error (SIGBUS)',
+  139: 'a segmentation fault (SIGSEGV)',
+};
 
 export type ContainerFinding = Omit<ObjectDiagnosis, 'state'>;
 type Reading = { look: ExplainerObjectReader; sources: ExplanationSources };
@@ -143,6 +149,13 @@ export async function explainContainerEnd(
     };
   const isRestarted = pod.status?.phase !== 'Failed';
   const last = log.lines?.at(-1);
+  const signal = FATAL_SIGNALS[end.exitCode];
+  if (signal !== undefined && log.remedy === undefined)
+    return {
+      remedy:
+        "the program itself has crashed: try another version of its `image`, and check that it is built for this node's processor",
+      problem: problemOf(`${exited}, which is ${signal}${last === undefined ? '' : `; its log ends with: ${last}`}`),
+    };
   return {
     suspects: log.suspects,
     remedy: log.remedy ?? `\`kubectl logs ${place}${isRestarted ? ' --previous' : ''}\` shows its logs`,
@@ -170,12 +183,13 @@ export async function explainRecentRestart(pod: Pod, reading: Reading): Promise<
 
 async function explainLongInit(
   pod: Pod,
-  { name, state }: ContainerStatus,
+  { name, state, restartCount }: ContainerStatus,
   reading: Reading,
 ): Promise<ContainerFinding> {
   const waitsFor = `init container ${name} to finish`;
   const sinceMs = timeOrCreationMs(state?.running?.startedAt, pod);
-  if (reading.sources.nowMs - sinceMs < START_MS) return { waitsFor };
+  const waitedMs = reading.sources.nowMs - sinceMs;
+  if (waitedMs < START_MS) return { waitsFor, isStarting: restartCount === 0 };
   const { lines, quote, remedy, suspects } = await explainContainerLog(
     pod,
     { container: name, isEnded: false },
@@ -186,12 +200,13 @@ async function explainLongInit(
     waitsFor,
     suspects,
     remedy: remedy ?? `\`kubectl logs ${placeOf(pod, name)}\` shows what it does; a server belongs in \`containers\``,
+    isStarting: quote === '' && waitedMs < RECENT_MS,
     problem: (quote === '' ? warning : failure)('Initializing', cause, { sinceMs, lines }),
   };
 }
 
 async function explainUnready(pod: Pod, status: ContainerStatus, reading: Reading): Promise<ContainerFinding> {
-  const { name, started, state } = status;
+  const { name, started, state, lastState, restartCount } = status;
   const kind = started === false ? 'startup' : 'readiness';
   const waitsFor = `container ${name} to pass its ${kind} probe`;
   const usual = `check its \`${kind}Probe\` and the logs of the container`;
@@ -200,13 +215,23 @@ async function explainUnready(pod: Pod, status: ContainerStatus, reading: Readin
     timeOrCreationMs(findCondition(pod.status?.conditions, 'Ready')?.lastTransitionTime, pod),
   );
   const waitedMs = reading.sources.nowMs - sinceMs;
-  if (waitedMs < START_MS) return { waitsFor, remedy: usual };
+  const end = kind === 'startup' ? lastState?.terminated : undefined;
+  // A start that has used up its time once is not given the benefit of the doubt again.
+  if (end !== undefined && (await failedProbeOf(pod, name, { kinds: [kind], run: end }, reading)) !== undefined)
+    return { waitsFor, ...(await explainContainerEnd(pod, { container: status, end, reason: CRASHES }, reading)) };
+  if (waitedMs < START_MS) return { waitsFor, remedy: usual, isStarting: restartCount < LOOP_RESTARTS };
   const probe = specOf(pod, name)?.[`${kind}Probe`];
   const delayMs = (probe?.initialDelaySeconds ?? 0) * 1000;
   const failed = await failedProbeOf(pod, name, { kinds: [kind], run: state?.running ?? {} }, reading);
+  const allowedMs = delayMs + (probe?.periodSeconds ?? 10) * (probe?.failureThreshold ?? 3) * 1000;
+  // A startup probe is expected to fail for as long as its `failureThreshold` allows, unless it can never succeed.
+  const isStarting = kind === 'startup' && waitedMs < allowedMs && !hasRecentCrashes(status, reading.sources.nowMs);
+  if (isStarting && failed?.remedy === undefined)
+    return { waitsFor: `${waitsFor}, which allows ${allowedMs / 1000} s`, isStarting };
   if (failed === undefined && waitedMs < delayMs + START_MS)
     return {
       waitsFor,
+      isStarting: true,
       remedy: `wait, or lower \`${kind}Probe.initialDelaySeconds\``,
       problem: warning('Starting', `the ${kind} probe of container ${name} begins after ${delayMs / 1000} s`),
     };
@@ -217,9 +242,15 @@ async function explainUnready(pod: Pod, status: ContainerStatus, reading: Readin
     waitsFor,
     suspects: failed?.remedy === undefined ? log.suspects : undefined,
     remedy: failed?.remedy ?? log.remedy ?? usual,
-    // A startup probe is expected to fail for as long as its `failureThreshold` allows.
-    problem: (kind === 'startup' ? warning : failure)('NotReady', `${cause}${failed?.remedy ? '' : log.quote}`, more),
+    problem: (isStarting ? warning : failure)('NotReady', `${cause}${failed?.remedy ? '' : log.quote}`, more),
   };
+}
+
+/** Whether a container has ended several times, the last time by itself and not with its machine. */
+function hasRecentCrashes({ restartCount, lastState }: ContainerStatus, nowMs: number): boolean {
+  const { exitCode = 0, finishedAt = '' } = lastState?.terminated ?? {};
+  const isOwnExit = exitCode > 0 && exitCode < 128;
+  return restartCount >= LOOP_RESTARTS && isOwnExit && nowMs - Date.parse(finishedAt) < RECENT_MS;
 }
 
 type ProbeKind = 'startup' | 'liveness' | 'readiness';

@@ -1,23 +1,11 @@
 /** Turns a chain into its diagnosis, and joins the diagnoses that have one cause. */
-import { controllerOf } from '#src/api/object.ts';
 import type { IssueObjectName, ObjectIssue } from '#src/dashboard/answers.ts';
 import type { ChainStep } from './chain.ts';
+import { isWorkloadKind, withWorkloadOwners } from './owners.ts';
 import { timeOrCreationMs } from './problem.ts';
-import { type ExplainedObject, type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
+import type { ExplainedObject, ExplainerObjectReader } from './read-objects.ts';
 
 const CAUSE_CHARACTERS_MAX = 600;
-/** The controllers that stand for what they own, so that a Deployment's ten crashing Pods are one problem. */
-const WORKLOAD_TYPES: Readonly<Record<string, string>> = {
-  ReplicaSet: 'replicasets.apps',
-  Deployment: 'deployments.apps',
-  StatefulSet: 'statefulsets.apps',
-  DaemonSet: 'daemonsets.apps',
-  ReplicationController: 'replicationcontrollers',
-  Job: 'jobs.batch',
-  CronJob: 'cronjobs.batch',
-};
-/** A Pod has at most two workloads above it. */
-const OWNERS_MAX = 2;
 
 export function issueObjectNameOf({ kind, object }: ExplainedObject): IssueObjectName {
   const { namespace, name = '' } = object.metadata ?? {};
@@ -27,25 +15,29 @@ export function issueObjectNameOf({ kind, object }: ExplainedObject): IssueObjec
 export const issueObjectKeyOf = ({ kind, namespace = '', name }: IssueObjectName): string =>
   `${kind}/${namespace}/${name}`;
 
-/** Returns the diagnosis of a chain: the problem of its last object that has one. It is as severe as the worst of them. */
+/**
+ * Returns the diagnosis of a chain: the problem of its last object that has one. It is as severe as the worst of them,
+ * but only a warning while the chain ends at a Pod that is starting in good time.
+ */
 export async function diagnosisOfChain(
   steps: readonly ChainStep[],
   look: ExplainerObjectReader,
 ): Promise<ObjectIssue | undefined> {
   const at = steps.findLastIndex(({ finding }) => finding.problem !== undefined);
   const { named, finding } = steps[at] ?? {};
-  if (named === undefined || finding?.problem === undefined) return undefined;
+  if (named === undefined || finding?.problem === undefined || finding.problem.isAccepted) return undefined;
   const { reason, cause, sinceMs, lines, involves = [], culprit } = finding.problem;
   const chain = steps.slice(0, at + 1);
   const affected = await Promise.all(
-    [...chain.map((step) => step.named), ...involves, ...(culprit ? [culprit] : [])].map((one) =>
-      withOwners(one, look),
+    [...chain.map((step) => step.named), ...involves, ...(culprit ? [culprit] : [])].map(async (one) =>
+      (await withWorkloadOwners(one, look)).map(issueObjectNameOf),
     ),
   );
   const remedy = chain.findLast((step) => step.finding.remedy !== undefined)?.finding.remedy;
   const evidence = chain.flatMap((step) => step.finding.problem?.evidence ?? []);
+  const isStarting = steps.at(-1)?.finding.isStarting === true;
   return {
-    severity: chain.some((step) => step.finding.problem?.severity === 'bad') ? 'bad' : 'wait',
+    severity: !isStarting && chain.some((step) => step.finding.problem?.severity === 'bad') ? 'bad' : 'wait',
     ...(affected.at(culprit ? -1 : at)?.at(-1) ?? issueObjectNameOf(named)),
     state: reason,
     reason: cause.length > CAUSE_CHARACTERS_MAX ? `${cause.slice(0, CAUSE_CHARACTERS_MAX)}…` : cause,
@@ -55,21 +47,6 @@ export async function diagnosisOfChain(
     ...(lines === undefined || lines.length === 0 ? {} : { lines }),
     affects: uniqueNames(affected.flat()),
   };
-}
-
-/** Returns the name of an object, and those of the workloads above it that the user may read. */
-async function withOwners(named: ExplainedObject, look: ExplainerObjectReader): Promise<IssueObjectName[]> {
-  const names = [issueObjectNameOf(named)];
-  let { object } = named;
-  while (names.length <= OWNERS_MAX && (named.kind.kind === 'Pod' || Object.hasOwn(WORKLOAD_TYPES, named.kind.kind))) {
-    const { kind = '', name = '', uid } = controllerOf(object) ?? {};
-    const type = Object.hasOwn(WORKLOAD_TYPES, kind) ? WORKLOAD_TYPES[kind] : undefined;
-    const owner = type && (await unlessForbidden(look.find(type, name, object.metadata?.namespace ?? '')));
-    if (!owner || owner.object.metadata?.uid !== uid) break;
-    names.push(issueObjectNameOf(owner));
-    ({ object } = owner);
-  }
-  return names;
 }
 
 const uniqueNames = (names: readonly IssueObjectName[]): IssueObjectName[] => [
@@ -83,7 +60,7 @@ export function mergeDiagnoses(all: readonly ObjectIssue[]): ObjectIssue[] {
     const affects = uniqueNames(same.flatMap((one) => one.affects));
     const pods = affects.filter(({ kind }) => kind === 'Pod').length;
     const first = same[0] as ObjectIssue;
-    const hasPods = Object.hasOwn(WORKLOAD_TYPES, first.kind) && pods > 0;
+    const hasPods = isWorkloadKind(first.kind) && pods > 0;
     return {
       ...first,
       severity: same.some(({ severity }) => severity === 'bad') ? 'bad' : 'wait',

@@ -74,6 +74,8 @@ export interface ObjectDiagnosis {
   placement?: SchedulingExplanation | undefined;
   /** Set if the object needs attention. Waiting alone is no problem. */
   problem?: ObjectProblem | undefined;
+  /** Set for a Pod that is still within the time that its start may take. */
+  isStarting?: boolean;
   /** Objects that it depends on. The chain continues with the first that has a failure, before `next`. */
   suspects?: Suspect[] | undefined;
   /** What was observed of an object without a problem. */

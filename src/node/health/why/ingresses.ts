@@ -57,11 +57,13 @@ export async function explainIngress(
     .filter(({ reason }) => !(focus?.rule && pools.length > 0 && ['NoBackend', 'Overlap'].includes(reason)))
     .map((problem) => explainIngressFlaw(problem, own));
   const empty = backends.find((one) => one?.isEmpty);
+  // What visitors get today matters more than a certificate that still works.
+  const isExpiring = tls.finding?.problem?.reason === 'Expiring';
   const finding = worstFindingOf([
     ...flaws.filter(({ problem }) => problem?.severity === 'bad'),
     empty && explainServiceWithoutPods(empty.service),
     typeof blocked === 'object' ? blocked : undefined,
-    tls.finding,
+    ...(isExpiring ? [answers.finding, tls.finding] : [tls.finding]),
     explainUncoveredHosts(ingress),
     answers.finding,
     places.length === 0 && ageMsOf(ingress, sources.nowMs) > START_MS ? WITHOUT_PROXY : undefined,

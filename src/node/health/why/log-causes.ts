@@ -7,14 +7,19 @@ export interface LoggedCause {
   failed?: 'name' | 'localhost' | 'connection' | 'login' | 'database' | 'write' | 'version';
 }
 
-/** The first pattern that matches any line counts, so specific ones come first. */
-const CAUSES: readonly (readonly [RegExp, string, LoggedCause['failed']?])[] = [
+const CHECK_HOST_AND_PORT = 'check the host and port that it connects to, in its `env` or configuration';
+
+/**
+ * The first pattern that matches any line counts, so specific ones come first. Error codes stand between `\b`, or
+ * ENOTFOUND would match inside ModuleNotFoundError.
+ */
+export const LOG_CAUSES: readonly (readonly [RegExp, string, LoggedCause['failed']?])[] = [
   [
     /lost\+found|directory ".*" exists but is not empty|data directory has files in it/i,
     'the root of a volume is not empty: use a folder below it, with `subPath` or, for PostgreSQL, `PGDATA`',
   ],
   [
-    /POSTGRES_PASSWORD|password (?:option )?is not specified|MYSQL_ROOT_PASSWORD|MARIADB_ROOT_PASSWORD/,
+    /(?:POSTGRES|MYSQL_ROOT|MARIADB_ROOT)_PASSWORD(?![=_])|password (?:option )?is not specified/,
     "give the database its first password in the container's `env`, such as `POSTGRES_PASSWORD`",
   ],
   [
@@ -27,7 +32,7 @@ const CAUSES: readonly (readonly [RegExp, string, LoggedCause['failed']?])[] = [
     'another Pod uses the same files: run one replica, with `strategy: { type: Recreate }`',
   ],
   [
-    /password authentication failed|access denied for user|no password supplied|WRONGPASS|NOAUTH|authentication failed/i,
+    /password authentication failed|access denied for user|no password supplied|\bWRONGPASS\b|\bNOAUTH\b|authentication failed/i,
     'correct the user or password in its `env` or Secret, and restart its Pods; a database keeps the password of its first start, until you change it there (`ALTER USER`)',
     'login',
   ],
@@ -49,44 +54,50 @@ const CAUSES: readonly (readonly [RegExp, string, LoggedCause['failed']?])[] = [
     'the database has no TLS: set `sslmode=disable` in its address, or give the database a certificate',
   ],
   [/DENIED Redis is running in protected mode/, 'give Redis a password, or start it with `--protected-mode no`'],
-  [/no space left on device|ENOSPC|disk quota exceeded/i, 'delete files, or raise the `storage` request of its claim'],
   [
-    /read-only file system|EROFS/i,
+    /no space left on device|\bENOSPC\b|disk quota exceeded/i,
+    'delete files, or raise the `storage` request of its claim',
+  ],
+  [
+    /read-only file system|\bEROFS\b/i,
     'mount a claim or an `emptyDir` where it writes, or remove `readOnly` or `readOnlyRootFilesystem`; ConfigMaps and Secrets are read-only',
     'write',
   ],
   [
-    /(?:invalid|parse|int\(\)|number).*tcp:\/\/\d|ERR_SOCKET_BAD_PORT|port should be >= 0/i,
+    /(?:invalid|pars(?:e|ing)|int\(\)|number).*tcp:\/\/\d|ERR_SOCKET_BAD_PORT|port should be >= 0/i,
     'a port in its `env` is no number. Each Service sets NAME_PORT to tcp://ADDRESS:PORT: set the variable yourself, or `enableServiceLinks: false`',
   ],
   [/OOM command not allowed/, 'Redis is full: raise its `maxmemory`, or set a `maxmemory-policy` that evicts keys'],
-  [/EADDRINUSE|address already in use/i, 'the containers of a Pod share its ports: give each program another port'],
+  [/\bEADDRINUSE\b|address already in use/i, 'the containers of a Pod share its ports: give each program another port'],
   [
-    /(?:listen|bind).*(?:EADDRNOTAVAIL|cannot assign requested address)/i,
+    /(?:listen|bind).*(?:\bEADDRNOTAVAIL\b|cannot assign requested address)/i,
     "let it listen on 0.0.0.0: a Service's name or a machine's address is not the Pod's own",
   ],
-  [/(?:listen|bind).*(?:EACCES|permission denied)/i, 'use a port above 1023, or add the capability `NET_BIND_SERVICE`'],
   [
-    /permission denied|EACCES|EPERM|operation not permitted|wrong ownership|has invalid permissions|cannot be run as root|could not look up effective user/i,
+    /(?:listen|bind).*(?:\bEACCES\b|permission denied)/i,
+    'use a port above 1023, or add the capability `NET_BIND_SERVICE`',
+  ],
+  [
+    /permission denied|\bEACCES\b|\bEPERM\b|operation not permitted|wrong ownership|has invalid permissions|cannot be run as root|could not look up effective user/i,
     "check the user that it runs as: set `securityContext.fsGroup` for a volume, or `runAsUser` to the image's user",
   ],
   [
-    /(?:refused|ECONNREFUSED|cannot connect|can't connect).*(?:127\.0\.0\.1|localhost|::1)|(?:127\.0\.0\.1|localhost|::1).*(?:refused|cannot assign)|on socket "\//i,
+    /(?:refused|\bECONNREFUSED\b|cannot connect|can't connect).*(?:127\.0\.0\.1|localhost|::1)|(?:127\.0\.0\.1|localhost|::1).*(?:refused|cannot assign)|on socket "\//i,
     'localhost is the Pod itself: set the name of the Service as the host, and restart its Pods',
     'localhost',
   ],
   [
-    /ENOTFOUND|EAI_AGAIN|could not translate host name|name or service not known|no such host|failure in name resolution|bad address|host not found|could not resolve|unknown ?host|NXDOMAIN/i,
+    /\bENOTFOUND\b|\bEAI_AGAIN\b|could not translate host name|name or service not known|no such host|failure in name resolution|bad address|host not found|could not resolve (?:host|address)|unknown ?host|\bNXDOMAIN\b|nodename nor servname|dial \w+: lookup /i,
     'correct the host name in its `env` or configuration, or create a Service of that name',
     'name',
   ],
   [
-    /ECONNREFUSED|connection refused|ETIMEDOUT|EHOSTUNREACH|timeout expired|timed out|TimeoutError|deadline exceeded|operation was aborted|i\/o timeout|no route to host|could not connect|no response|waiting for/i,
-    'check the host and port that it connects to, in its `env` or configuration',
+    /\bECONNREFUSED\b|connection refused|\bETIMEDOUT\b|\bEHOSTUNREACH\b|timeout expired|timed out|TimeoutError|deadline exceeded|operation was aborted|i\/o timeout|no route to host|could not connect|:\d+ - no response/i,
+    CHECK_HOST_AND_PORT,
     'connection',
   ],
   [
-    /ModuleNotFoundError|ImportError|cannot find (?:module|package)|ClassNotFoundException|error while loading shared libraries|cannot load such file/i,
+    /ModuleNotFoundError|ImportError|NoClassDefFoundError|cannot find (?:module|package)|ClassNotFoundException|error while loading shared libraries|cannot load such file/i,
     'the image lacks a file or library: build it again, and check that no `volumeMount` hides it, and its `command` and `workingDir`',
   ],
   [
@@ -99,7 +110,7 @@ const CAUSES: readonly (readonly [RegExp, string, LoggedCause['failed']?])[] = [
     "raise the container's `resources.limits.memory`, and the program's own limit",
   ],
   [
-    /KeyError: '[A-Z_]+'|\b[A-Z]+_[A-Z_]+\b.* (?:is not set|must be set|is required|is missing|not defined|must not be empty)|[Mm]issing .*\b[A-Z]+_[A-Z_]+\b|unbound variable/,
+    /KeyError: '[A-Z_]+'|\b[A-Z]+_[A-Z_]+\b.* (?:is not set|must be set|is required|is missing|not defined|must not be empty)|[Mm]issing .*\b[A-Z]+_[A-Z_]+\b|unbound variable|Could not resolve placeholder/,
     "add that variable to the container's `env`, or to the Secret or ConfigMap in its `envFrom`",
   ],
   [
@@ -107,17 +118,23 @@ const CAUSES: readonly (readonly [RegExp, string, LoggedCause['failed']?])[] = [
     "add the site's host name, and the Pod's address for probes, to the hosts that the program allows",
   ],
   [
-    /no such file or directory|ENOENT/i,
+    /no such file or directory|\bENOENT\b|FileNotFound(?:Error|Exception)|NoSuchFileException/i,
     'check that the image has that file, and that a `volumeMount` puts it there and does not hide it; `subPath` mounts a single file',
   ],
   [
     /unknown (?:directive|option|flag)|unrecognized (?:option|arguments|configuration)|bad (?:option|directive)|invalid (?:option|value)|syntax ?error|CONFIG FILE ERROR/i,
     "correct the container's `args`, or its configuration file",
   ],
+  // Last, because healthy programs wait too. Any error that the log also has says more.
+  [
+    /waiting for (?!application|connections?\b|requests?\b|changes|jobs?\b|messages?\b|server to)/i,
+    CHECK_HOST_AND_PORT,
+    'connection',
+  ],
 ];
 
 export function findLoggedCause(lines: readonly string[]): LoggedCause | undefined {
-  for (const [pattern, remedy, failed] of CAUSES) {
+  for (const [pattern, remedy, failed] of LOG_CAUSES) {
     const matching = lines.filter((one) => pattern.test(one));
     // A dump of an error often ends with its bare code, which says less than its message.
     const line = matching.findLast((one) => one.trim().split(' ').length > 2) ?? matching.at(-1);

@@ -21,8 +21,18 @@ import {
 import type { ActorReport, ExplanationSources, ObjectDiagnosis, Suspect } from './finding.ts';
 import { explainClaimUsedByOtherPod } from './held-claims.ts';
 import { explainClosedPort } from './ports.ts';
-import { ageMsOf, failure, type ObjectProblem, SETTLE_MS, START_MS, timeOrCreationMs, warning } from './problem.ts';
+import {
+  ageMsOf,
+  failure,
+  type ObjectProblem,
+  RECENT_MS,
+  SETTLE_MS,
+  START_MS,
+  timeOrCreationMs,
+  warning,
+} from './problem.ts';
 import { type ExplainerObjectReader, type SchedulingExplanation, unlessForbidden } from './read-objects.ts';
+import { isReplacedPod } from './replaced-pods.ts';
 
 const DEFAULT_SCHEDULER = 'default-scheduler';
 
@@ -40,7 +50,14 @@ export async function explainPodState(
     return withOverdueDeletion(await explainEnd(pod, look, said), pod, nowMs);
   if (phase === 'Succeeded') return { state: phase };
   if (isEvicted(pod)) return explainEviction(pod);
-  if (phase === 'Failed') return await withHookFailure(await explainFailure(pod, look, sources), pod, look);
+  if (phase === 'Failed') {
+    const neighbours = (await unlessForbidden(look.list<Pod>('pods', metadata.namespace ?? ''))) ?? [];
+    if (isReplacedPod(pod, neighbours, nowMs))
+      return {
+        state: `Failed: ${status?.message ?? status?.reason ?? 'no reason was given'} (its controller replaces it)`,
+      };
+    return await withHookFailure(await explainFailure(pod, look, sources), pod, look);
+  }
   if (!spec?.nodeName) {
     const finding = await explainPlace(pod, look, sources);
     return { ...finding, problem: schedulingProblemOf(pod, finding, nowMs) };
@@ -93,13 +110,13 @@ async function explainAskedPort(pod: Pod, sources: ExplanationSources): Promise<
 /** Explains a Pod whose containers report nothing. What keeps it from starting is then only in an Event. */
 async function explainSlowStart(pod: Pod, look: ExplainerObjectReader, nowMs: number): Promise<ContainerFinding> {
   const sinceMs = podReadySinceMs(pod) || timeOrCreationMs(undefined, pod);
-  if (nowMs - sinceMs < SETTLE_MS) return {};
+  if (nowMs - sinceMs < SETTLE_MS) return { isStarting: true };
   const isRunning = containerStatusesOf(pod).some(({ state }) => state?.running !== undefined);
   const [event] = isRunning ? [] : (await look.events(pod)).filter(({ reason }) => reason !== 'Scheduled');
   const { type, reason = '', message = '' } = event ?? {};
   // A missing object does not come by waiting, but attaching and mounting often succeed at a later attempt.
   const isMissing = MISSING_REFERENCE.test(message);
-  if (nowMs - sinceMs < START_MS && !isMissing) return {};
+  if (nowMs - sinceMs < START_MS && !isMissing) return { isStarting: true };
   if (type === 'Warning' && reason !== 'FailedScheduling')
     return {
       remedy: isMissing
@@ -111,7 +128,8 @@ async function explainSlowStart(pod: Pod, look: ExplainerObjectReader, nowMs: nu
   if (gate !== undefined) return { problem: failure('NotReady', `it waits for ${gate}`, { sinceMs }) };
   const ready = findCondition(pod.status?.conditions, 'Ready');
   if (isRunning) return { problem: failure('NotReady', ready?.message || 'it is not ready', { sinceMs }) };
-  return { problem: warning('Starting', `it has not started yet${message ? `: ${message}` : ''}`, { sinceMs }) };
+  const problem = warning('Starting', `it has not started yet${message ? `: ${message}` : ''}`, { sinceMs });
+  return { problem, isStarting: nowMs - sinceMs < RECENT_MS };
 }
 
 const MISSING_REFERENCE = /not found|non-existent|does not exist|type check failed|couldn't find key/;

@@ -2,6 +2,7 @@
 import { formatTime } from '#src/api/object.ts';
 import { describeCauseChainLinkState, describeLifecycleTransition } from '#src/base/state-texts.ts';
 import type { ObjectIssue } from '#src/dashboard/answers.ts';
+import { acceptCommandOf } from '#src/dashboard/issue-texts.ts';
 import type {
   ActorTransitionStep,
   CauseChainExplanation,
@@ -21,6 +22,8 @@ export function formatWhyCommandOutput(explanation: CauseChainExplanation): stri
   if (diagnosis !== undefined) lines.push('', formatDiagnosisHeadline(diagnosis), ...evidenceLines(diagnosis));
   if (problems.length > 0) lines.push('', ...formatNodeProblems(problems));
   if (unobserved.length > 0) lines.push('', formatUnobserved(unobserved));
+  const accept = diagnosis && acceptCommandOf(diagnosis);
+  if (accept !== undefined) lines.push('', `If this is intended: \`${accept}\``);
   if (remedy !== undefined) lines.push('', `Suggested fix: ${remedy}`);
   return lines.join('\n');
 }

@@ -25,6 +25,8 @@ export interface ObjectProblem {
   involves?: ExplainedObject[];
   /** The object at fault, if the problem only shows at this one: the Pod that answers 500 for an Ingress. */
   culprit?: ExplainedObject | undefined;
+  /** Set if an annotation says that this state is intended. What follows from it is then no problem either. */
+  isAccepted?: true;
 }
 
 export const failure = (reason: string, cause: string, more: Partial<ObjectProblem> = {}): ObjectProblem => ({

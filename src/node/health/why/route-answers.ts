@@ -2,7 +2,12 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodActive, podReadySinceMs } from '#src/api/pod-state.ts';
 import type { IssueEvidence, SiteRule } from '#src/dashboard/answers.ts';
-import { type LastRouteError, RECENT_ANSWERS_MAX, type RouteAnswers } from '#src/network/ingress/recent-answers.ts';
+import {
+  isPageStatus,
+  type LastRouteError,
+  RECENT_ANSWERS_MAX,
+  type RouteAnswers,
+} from '#src/network/ingress/recent-answers.ts';
 import type { RouteProxySettings } from '#src/network/ingress/route.ts';
 import { explainContainerLog } from './container-log.ts';
 import type { ExplanationSources, ObjectDiagnosis } from './finding.ts';
@@ -13,6 +18,11 @@ import { type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
 const FAILURES_MIN = 3;
 /** Any visitor can cause a 404. It takes this many, and no other answer, to suspect the rule. */
 const REFUSALS_MIN = 5;
+/** Errors are over after this many answers without them. */
+const RECOVERED_ANSWERS = 5;
+/** A browser may be redirected twice on its way to an error, so one error in this many answers can be every visit. */
+const ANSWERS_PER_VISIT = 3;
+const REFUSED_HOST_STATUSES = [400, 403, 421];
 
 /** Log lines that are this much older than a failed request are about something else. */
 const LOG_LEAD_MS = 5000;
@@ -28,14 +38,14 @@ export interface ObservedSite {
 }
 
 export interface SiteAnswers {
-  /** `served` only if a request was answered. */
-  verdict: 'served' | 'no requests yet' | 'no successful request yet' | 'not observed';
+  /** `served` only if a request got a page. */
+  verdict: 'served' | 'only redirects so far' | 'no requests yet' | 'no successful request yet' | 'not observed';
   rules: Omit<SiteRule, 'isTls'>[];
   evidence: IssueEvidence[];
   finding: ObjectDiagnosis | undefined;
 }
 
-type Rule = Pick<RouteAnswers, 'host' | 'path' | 'recent' | 'errors'>;
+type Rule = Pick<RouteAnswers, 'host' | 'path' | 'recent' | 'errors'> & { servedAgoMs: number };
 type Reading = { look: ExplainerObjectReader; sources: ExplanationSources };
 
 export async function explainRouteAnswers(site: ObservedSite, reading: Reading): Promise<SiteAnswers> {
@@ -46,11 +56,12 @@ export async function explainRouteAnswers(site: ObservedSite, reading: Reading):
   );
   const findings = await Promise.all(rules.map((rule) => judgeRule(rule, site, reading)));
   const answers = rules.flatMap(({ recent }) => recent).toSorted(byAge);
-  const good = answers.find(({ status }) => status < 500);
+  const isServed = rules.some(({ servedAgoMs }) => servedAgoMs < Infinity);
+  const unserved = answers.every(({ status }) => status < 400) ? 'only redirects so far' : 'no successful request yet';
   const silence = isComplete ? 'no requests yet' : 'not observed';
   const timed = <T extends { agoMs: number }>({ agoMs, ...rest }: T) => ({ ...rest, atMs: nowMs - agoMs });
   return {
-    verdict: good !== undefined ? 'served' : answers.length > 0 ? 'no successful request yet' : silence,
+    verdict: isServed ? 'served' : answers.length > 0 ? unserved : silence,
     rules: rules.map(({ host, path, recent, errors }) => ({
       host,
       path: path || '/',
@@ -74,7 +85,11 @@ const byAge = (a: { agoMs: number }, b: { agoMs: number }): number => a.agoMs - 
 function mergeByRule(records: readonly RouteAnswers[]): Rule[] {
   return [...Map.groupBy(records, ({ host, path }) => `${host} ${path}`).values()].map((same) => {
     const errors = same.flatMap((one) => one.errors).toSorted(byAge);
+    const pages = same.flatMap(({ recent, servedAgoMs }) => [
+      servedAgoMs ?? recent.find(({ status }) => isPageStatus(status))?.agoMs ?? Infinity,
+    ]);
     return {
+      servedAgoMs: Math.min(...pages),
       host: same[0]?.host ?? '',
       path: same[0]?.path ?? '',
       recent: same
@@ -96,15 +111,20 @@ async function judgeRule(rule: Rule, site: ObservedSite, reading: Reading): Prom
   const errors = rule.errors.filter((error) => {
     const { status, endpoint, agoMs } = error;
     const pod = podOf(error);
-    if (agoMs > RECENT_MS || (pod !== undefined && podReadySinceMs(pod) > sources.nowMs - agoMs)) return false;
+    const readyForMs = pod === undefined ? Infinity : sources.nowMs - podReadySinceMs(pod);
+    if (agoMs > readyForMs) return false;
+    // Scanners ask for paths that no site has. They prove nothing against a Pod that has served a page.
+    if (status < 500 && status !== 429 && pod !== undefined && rule.servedAgoMs <= readyForMs) return false;
     if (endpoint === '') return status !== 503 || site.handling?.limits !== undefined || site.endpoints === undefined;
     return site.endpoints?.has(endpoint) !== false;
   });
-  const recent = rule.recent.filter(({ agoMs }) => agoMs <= RECENT_MS);
-  const found = pickError(recent, errors);
-  if (found === undefined) return undefined;
-  const { error, count, isOutage } = found;
+  const isRecent = ({ agoMs }: { agoMs: number }): boolean => agoMs <= RECENT_MS;
+  const outage = findOutage(rule, errors);
+  const recent = outage === undefined ? rule.recent.filter(isRecent) : rule.recent;
+  const error = outage ?? pickError(recent, errors.filter(isRecent));
+  if (error === undefined) return undefined;
   const { status, why, path, agoMs } = error;
+  const count = recent.filter((one) => one.status === status).length;
   const pod = podOf(error);
   const container = pod && containerAt(pod, error.endpoint);
   const isOwnAnswer = why === undefined || status === 500;
@@ -123,6 +143,10 @@ async function judgeRule(rule: Rule, site: ObservedSite, reading: Reading): Prom
   const reason = reasonOf(error, site.handling);
   const cause = `${text}${reason === undefined ? '' : `: ${reason}`}${quote}`;
   const known = remedyOf(error, site.handling);
+  // A program that refuses every request, and logs a known reason, is as down as one that fails.
+  const isRefusingAll = REFUSED_HOST_STATUSES.includes(status) && Boolean(log && log.remedy);
+  // An outage that no later request has confirmed or ended stays as a warning.
+  const isOutage = (outage !== undefined && isRecent(outage)) || isRefusingAll;
   return {
     state: `answers ${status}`,
     waitsFor: `a correction: ${text}`,
@@ -160,32 +184,35 @@ function reasonOf({ status, why, endpoint }: LastRouteError, handling: ObservedS
 /** A path is a stranger's text, and is printed on terminals. */
 const printable = (text: string): string => text.replaceAll(/[^!-~]|`/g, '_');
 
-/** Picks the error that matters, with the number of recent answers that had its status. */
-function pickError(
-  recent: Rule['recent'],
-  errors: readonly LastRouteError[],
-): { error: LastRouteError; count: number; isOutage: boolean } | undefined {
-  const countOf = (error: LastRouteError): number => recent.filter(({ status }) => status === error.status).length;
-  const pick = (error: LastRouteError | undefined, isOutage = false) =>
-    error && { error, count: countOf(error), isOutage };
-  const newest = errors.find(({ status }) => status === recent[0]?.status);
-  const isAll = (count: number, test: (status: number) => boolean): boolean =>
-    recent.slice(0, count).every(({ status }) => test(status));
-  if (newest !== undefined && newest.status >= 500 && isAll(FAILURES_MIN, (status) => status >= 500))
-    return pick(newest, true);
-  const isLasting = (error: LastRouteError): boolean =>
-    recent.slice(0, RECENT_ANSWERS_MAX / 2).some(({ status }) => status === error.status);
+/** Returns the newest server error if visitors have ended up at such errors since the last page was served. */
+function findOutage({ recent, servedAgoMs }: Rule, errors: readonly LastRouteError[]): LastRouteError | undefined {
+  const since = recent.filter(({ agoMs, status }) => agoMs <= servedAgoMs && !isPageStatus(status));
+  const failed = since.filter(({ status }) => status >= 500);
+  const error = errors.find(({ status }) => status === failed[0]?.status);
+  if (error === undefined) return undefined;
+  // Any stranger can cause one error. It counts only while it is recent, and all that is known of the site.
+  const isEnough = failed.length >= FAILURES_MIN || (servedAgoMs === Infinity && error.agoMs <= RECENT_MS);
+  const isEveryVisit = failed.length * ANSWERS_PER_VISIT >= since.length;
+  const isInRow = failed.length >= FAILURES_MIN && since.slice(0, FAILURES_MIN).every(({ status }) => status >= 500);
+  return isInRow || (isEnough && isEveryVisit) ? error : undefined;
+}
+
+/** Picks the error that is worth a warning. */
+function pickError(recent: Rule['recent'], errors: readonly LastRouteError[]): LastRouteError | undefined {
+  const countIn = (answers: Rule['recent'], error: LastRouteError): number =>
+    answers.filter(({ status }) => status === error.status).length;
   const frequent = errors.find(
-    (one) => (one.status >= 500 || one.status === 429) && countOf(one) >= FAILURES_MIN && isLasting(one),
+    (one) =>
+      (one.status >= 500 || one.status === 429) &&
+      countIn(recent, one) >= FAILURES_MIN &&
+      countIn(recent.slice(0, RECOVERED_ANSWERS), one) > 0,
   );
-  if (frequent !== undefined) return pick(frequent);
-  // 401 asks for a login, which is what a protected site should answer.
-  const isRefusing = recent.length >= REFUSALS_MIN && isAll(RECENT_ANSWERS_MAX, (status) => status === newest?.status);
-  if (isRefusing && newest?.status !== 401) return pick(newest);
+  if (frequent !== undefined) return frequent;
+  const final = recent.filter(({ status }) => status >= 400 || isPageStatus(status));
+  const refusal = errors.find((one) => !isPageStatus(one.status) && countIn(final, one) === final.length);
+  if (refusal !== undefined && final.length >= REFUSALS_MIN) return refusal;
   // A limit of the proxy hits few requests, such as uploads and reports, but each of those every time.
-  return pick(
-    errors.find(({ status, endpoint, why }) => (status === 413 && endpoint === '') || (status === 504 && why)),
-  );
+  return errors.find(({ status, endpoint, why }) => (status === 413 && endpoint === '') || (status === 504 && why));
 }
 
 function containerAt({ spec }: Pod, endpoint: string): string | undefined {

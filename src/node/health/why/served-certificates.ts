@@ -2,15 +2,12 @@
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { SiteCertificate } from '#src/dashboard/answers.ts';
 import { ACME_ANNOTATION } from '#src/network/ingress/acme/wanted.ts';
+import { certificateDeadlinesOf } from '#src/network/ingress/certificate-expiry.ts';
 import { type CertificateSummary, isCertificateNameFor } from './certificates.ts';
 import type { ExplanationSources, ObjectDiagnosis } from './finding.ts';
 import { failure, warning, worstFindingOf } from './problem.ts';
 import { eventTimeMs, type ExplainerObjectReader } from './read-objects.ts';
 
-/** Renewal normally happens much earlier, and two weeks leave time to find out why it failed. */
-const SOON_MS = 14 * 86_400_000;
-/** The renewal of a short-lived certificate is overdue when only this fraction of its lifetime remains. */
-const LATE_PART = 0.15;
 /** The reasons of Events with which an order fails. The failure lasts until a later Event reports a certificate. */
 const REFUSED = ['CertificateFailed', 'CertificateRefused', 'NoAuthority'];
 const RENEW = `put a new one into the Secret, or request one automatically with the annotation \`${ACME_ANNOTATION}: "true"\``;
@@ -70,9 +67,11 @@ function judgeCertificate(
   if (notBeforeMs > nowMs) return refused('NotValidYet', `is not valid before ${dayOf(notBeforeMs)}`, nowMs);
   const other = hosts.find((host) => !dnsNames.some((name) => isCertificateNameFor(name, host)));
   if (other !== undefined) return refused('WrongName', `is not for ${other}`, notBeforeMs);
-  const sinceMs = notAfterMs - Math.min(SOON_MS, (notAfterMs - notBeforeMs) * LATE_PART);
+  const { warningMs: sinceMs, problemMs } = certificateDeadlinesOf({ notBeforeMs, notAfterMs });
   if (nowMs < sinceMs) return undefined;
-  const problem = warning('Expiring', `${its} expires on ${dayOf(notAfterMs)}${why}`, { sinceMs });
+  const problem = (nowMs < problemMs ? warning : failure)('Expiring', `${its} expires on ${dayOf(notAfterMs)}${why}`, {
+    sinceMs,
+  });
   return { state: 'with a certificate that expires soon', remedy: RENEW, problem };
 }
 

@@ -9,6 +9,7 @@ import type { ActorReport, ExplanationSources, ObjectDiagnosis } from './finding
 import { describeClosedPort } from './ports.ts';
 import { ageMsOf, failure, SETTLE_MS, START_MS, warning, worstFindingOf } from './problem.ts';
 import { type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
+import { isReplacedPod } from './replaced-pods.ts';
 import { findLaggingPod } from './workloads.ts';
 
 /** The Pods of one controller run the same program, so one of each is observed, for this many controllers. */
@@ -57,7 +58,9 @@ async function explainEndpoints(
   const all = await look.list<Pod>('pods', service.metadata.namespace ?? '');
   const selected = all.filter(({ metadata }) => selects(service, metadata.labels));
   // Finished Pods are considered only if the Service has no other Pods, in which case they are the cause.
-  const pods = selected.every(isPodTerminal) ? selected : selected.filter((pod) => !isPodTerminal(pod));
+  const pods = selected.every(isPodTerminal)
+    ? selected.filter((pod) => !isReplacedPod(pod, [], sources.nowMs))
+    : selected.filter((pod) => !isPodTerminal(pod));
   if (pods.length === 0) return await explainNoPods(service, look, isNeeded);
   const ports = (service.spec?.ports ?? []).filter(({ port }) => only === undefined || port === only);
   const lost = ports.find((port) => pods.every((pod) => targetOf(pod, port) === undefined));
@@ -137,7 +140,7 @@ async function explainNoPods(
     labelSets.length === 0 ? '' : `; workloads here have ${labelSets.slice(0, LABEL_SETS_SHOWN).join(' or ')}`;
   return {
     ...waiting,
-    remedy: 'compare its `spec.selector` with the labels of the Pods: `kubectl get pods --show-labels`',
+    remedy: `compare its \`spec.selector\` with the labels of the Pods: \`kubectl get pods -n ${service.metadata.namespace} --show-labels\``,
     problem: failure('NoPods', `no Pod of its namespace has the labels ${text}${known}`),
   };
 }

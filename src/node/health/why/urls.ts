@@ -8,6 +8,7 @@
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { tryCompileRegexp } from '#src/base/re2.ts';
 import { explainBlockedIngressProxies, type NetworkPolicyFacts } from '#src/network/explain-flow.ts';
 import { type CompiledRoutePattern, createRouteMatcher, type RouteMatchRequest } from '#src/network/ingress/match.ts';
@@ -212,7 +213,8 @@ function explainPool(id: string, weight: number, facts: UrlExplanationInputs): {
   const [, namespace = '', name = ''] = /^([^/]+)\/([^:]+):/.exec(id) ?? [];
   const service = `Service ${namespace}/${name}`;
   const { endpoints = [], external } = facts.table.pools[id] ?? {};
-  const podAt = (ip: string): Pod | undefined => facts.pods.find(({ status }) => status?.podIP === ip);
+  const podAt = (ip: string): Pod | undefined =>
+    facts.pods.find((pod) => !isPodTerminal(pod) && pod.status?.podIP === ip);
   const share = weight === 1 ? '' : `, weight ${weight}`;
   if (external !== undefined)
     return { steps: [`${service}${share}: ${external.host}:${external.port}, outside of the cluster`] };
@@ -231,7 +233,7 @@ function explainPool(id: string, weight: number, facts: UrlExplanationInputs): {
       selector.length > 0 &&
       selector.every(([key, value]) => metadata.labels?.[key] === value),
   );
-  const [waiting] = selected.filter(({ status }) => !isConditionTrue(status?.conditions, 'Ready'));
+  const [waiting] = selected.filter((pod) => !isPodTerminal(pod) && !isConditionTrue(pod.status?.conditions, 'Ready'));
   const labels = selector.map((pair) => pair.join('=')).join(',') || 'none';
   const why =
     waiting === undefined

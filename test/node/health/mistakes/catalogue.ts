@@ -358,7 +358,6 @@ const SETTINGS = about('Deployment/web', true, [
   {
     title: 'the program does not allow the host name',
     set: variable('ALLOWED_HOST', 'localhost'),
-    isWarning: true,
     cause: /got 400 .*Invalid HTTP_HOST/,
     remedy: /hosts that the program allows/,
   },

@@ -218,10 +218,32 @@ for (const [title, routes, state, severity] of [
     undefined,
   ],
   [
-    'errors of an hour ago',
+    'an outage of an hour ago, and no request since',
     [answered(times(5, 500), { agoMs: 3_500_000 })],
-    'no successful request yet at 192.0.2.1',
+    'answers 500',
+    'wait',
+  ],
+  ['five answers after an outage', [answered([...times(5, 200), ...times(15, 500)])], 'served at 192.0.2.1', undefined],
+  ['a redirect before each 500', [answered([308, 500, 308, 500, 308, 500, 200])], 'answers 500', 'bad'],
+  ['one redirect and one 500', [answered([500, 308])], 'answers 500', 'bad'],
+  ['nothing but redirects', [answered(times(9, 302))], 'only redirects so far at 192.0.2.1', undefined],
+  [
+    'a scanner that got one 500, half an hour after the last visitor',
+    [answered([500]), answered([200], { agoMs: 1_800_000 })],
+    'served at 192.0.2.1',
     undefined,
+  ],
+  [
+    'a scanner that got twenty 404',
+    [{ ...answered(times(20, 404)), servedAgoMs: 1_800_000 }],
+    'served at 192.0.2.1',
+    undefined,
+  ],
+  [
+    'twenty 404 from a Pod that is newer than the last page',
+    [{ ...answered(times(20, 404)), servedAgoMs: 7_200_000 }],
+    'answers 404',
+    'wait',
   ],
   ['a few 404', [answered([404, 404, 404, 200, 404, 404])], 'served at 192.0.2.1', undefined],
   ['nothing but 404', [answered(times(5, 404))], 'answers 404', 'wait'],
@@ -261,7 +283,8 @@ for (const [key, value, state, remedy] of [
 test("expired and soon-expiring certificates are shown with the authority's response, without the right to read Secrets", async (t) => {
   const lives: Record<string, [left: number, life: number]> = {
     ended: [-1, 90],
-    soon: [3, 90],
+    late: [3, 90],
+    soon: [10, 90],
     fine: [60, 90],
     short: [2, 7],
   };
@@ -292,7 +315,8 @@ test("expired and soon-expiring certificates are shown with the authority's resp
     found.map(({ severity, state, reason }) => `${severity} ${state}: ${reason}`),
     [
       'bad Expired: its certificate for ended.example (Secret ended) expired on 2026-12-20: browsers refuse it. the authority refuses it',
-      'wait Expiring: its certificate for soon.example (Secret soon) expires on 2026-12-24',
+      'bad Expiring: its certificate for late.example (Secret late) expires on 2026-12-24',
+      'wait Expiring: its certificate for soon.example (Secret soon) expires on 2026-12-31',
     ],
   );
 });

@@ -1,0 +1,51 @@
+/** The words with which the page, the commands and notifications present a diagnosis. Pure. */
+import type { ObjectIssue } from './answers.ts';
+
+/** Lists the states of an object, separated by commas, that are intended and therefore no problem. */
+export const ACCEPT_ANNOTATION = 'kontiki/accept';
+
+const TITLES: Readonly<Record<string, string>> = {
+  AtMaximum: 'Cannot scale further',
+  BlockedByPolicy: 'Blocked by a NetworkPolicy',
+  ClaimInUse: 'Its volume is in use',
+  CrashLoopBackOff: 'Keeps crashing',
+  CreateContainerConfigError: 'A setting is missing',
+  Expired: 'Certificate has expired',
+  Expiring: 'Certificate expires soon',
+  FailedMount: 'Cannot mount a volume',
+  ImagePullBackOff: 'Cannot pull its image',
+  Initializing: 'Has not finished initializing',
+  MissingCopies: 'Lacks a copy',
+  NoAddress: 'Has no address',
+  NoCertificate: 'Has no certificate',
+  NoJobs: 'Cannot create Jobs',
+  NoPods: 'Has no Pods',
+  NoReadyPod: 'No Pod is ready',
+  NotListening: 'Refuses connections',
+  Problem: 'A part keeps failing',
+  Silent: 'Does not respond',
+  Starting: 'Still starting',
+  Terminating: 'Does not finish terminating',
+  UnprotectedData: 'Data is not protected',
+  Unschedulable: 'Fits on no node',
+  WrongName: 'Certificate is for another host',
+};
+
+/** Returns a plain title for a diagnosis, such as "Keeps crashing". An alert keeps the name that its author gave it. */
+export function issueTitleOf({ state, isAlert }: Pick<ObjectIssue, 'state' | 'isAlert'>): string {
+  if (isAlert === true) return state;
+  if (Object.hasOwn(TITLES, state)) return TITLES[state] ?? state;
+  const [, status] = /^Answers(\d+)$/.exec(state) ?? [];
+  if (status !== undefined) return `Visitors get error ${status}`;
+  return state.replaceAll(/(?<=[a-z])[A-Z](?=[a-z])/g, (letter) => ` ${letter.toLowerCase()}`);
+}
+
+/** The states that users often intend. Any other can be accepted too, but no view suggests it. */
+const OFTEN_INTENDED = ['NoPods', 'Suspended', 'Paused', 'Cordoned', 'AtMaximum', 'SchedulingGated', 'UnprotectedData'];
+
+/** Returns the command that accepts a diagnosis, if its state is one that users often intend. */
+export function acceptCommandOf({ kind, namespace, name, state, isAlert }: ObjectIssue): string | undefined {
+  if (isAlert === true || !OFTEN_INTENDED.includes(state)) return undefined;
+  const place = namespace === undefined ? '' : ` -n ${namespace}`;
+  return `kubectl annotate ${kind.toLowerCase()}/${name}${place} ${ACCEPT_ANNOTATION}=${state}`;
+}
