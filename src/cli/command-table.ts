@@ -74,6 +74,14 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     run: async (args) => (await import('./commands/status.ts')).statusCommand(args),
     isReadOnly: true,
   },
+  notify: {
+    group: 'inspect',
+    bundle: 'shared',
+    runsIn: 'host',
+    summary: 'send lasting problems to mail, Slack, Discord, Telegram, ntfy or a webhook',
+    forms: async () => Object.values((await import('./commands/notify.ts')).NOTIFY_SUBCOMMANDS),
+    run: async (args) => (await import('./commands/notify.ts')).notifyCommand(args),
+  },
   doctor: {
     group: 'inspect',
     bundle: 'shared',

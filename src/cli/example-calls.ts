@@ -53,6 +53,12 @@ snapshot $ kontiki snapshot save backup
 snapshot $ kontiki snapshot verify backup
 snapshot $ kontiki snapshot rehearse backup
 snapshot $ kontiki snapshot restore backup --to NEWDIR --name r1
+notify $ kontiki notify add https://ntfy.sh/shop-8f3a1c
+notify $ kontiki notify test
+notify $ kontiki notify list
+notify $ kontiki notify delay 5m
+notify $ kontiki notify silence 2h
+notify $ kontiki notify remove ntfy
 backup $ kontiki backup schedule /mnt/backups --key cluster.key
 backup $ kontiki backup list
 backup $ kontiki backup now

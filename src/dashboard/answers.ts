@@ -22,6 +22,10 @@ export interface ObjectIssue extends IssueObjectName {
   state: string;
   /** The reason, in one sentence. */
   reason: string;
+  /** Set if `reason` quotes what a container has printed: the same without the quote. */
+  reasonWithoutOutput?: string;
+  /** For a problem that a node reports itself: the failing part. */
+  part?: string;
   /** The number of affected Pods, if the object owns Pods. */
   pods?: number;
   sinceMs: number;

@@ -304,6 +304,7 @@ function sequenceOf(
     parts.telemetry,
     parts.volumes,
     parts.health,
+    parts.notifications,
   ].filter((one) => one !== undefined);
 }
 

@@ -48,6 +48,7 @@ import { memberHealthStateOf, nodeUnreadyReason, noLeaderReason } from './health
 import { createNodeRegistration, type NodeRegistration } from './membership/registration.ts';
 import { versionInfo } from './version.ts';
 import { createServerVolumes, type ServerVolumes } from './storage/volumes.ts';
+import type { NotificationWatch } from './health/notifications/notifications.ts';
 import { createNodeRoutes } from './routes/all-routes.ts';
 import { createServerBackups } from './recovery/backups.ts';
 import type { BackupSchedule } from '#src/backups/schedule.ts';
@@ -107,6 +108,7 @@ export interface NodeComponents {
   agents: AgentReportServer;
   volumes: ServerVolumes;
   backups: BackupSchedule;
+  notifications: NotificationWatch | undefined;
 }
 
 export function createNodeComponents(beginning: WithFederation<NodeBootContext>): NodeComponents {
@@ -147,7 +149,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
     podsBefore: createPodsBefore({ client: context.clientOf('system:apiserver', 'system:masters'), clock }),
   });
   const backups = createServerBackups(context, volumes, kubelet.images.installer);
-  const routes = createNodeRoutes(context, {
+  const { routes, notifications } = createNodeRoutes(context, {
     duties,
     kubelet,
     ingress,
@@ -215,6 +217,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
     silence,
     ingress,
     telemetry,
+    notifications,
     records,
     voters: createVoterManager({
       membership: replica.members,

@@ -280,6 +280,27 @@ NEWDIR: node r1 of a new cluster 26a959e7-7dbd-4a85-b752-c081e60c49b8, with the 
 start it with: kontiki up --data NEWDIR
 …`,
   },
+  notify: {
+    about:
+      'See [notifications](../notifications.md). `add` sends a test message from a server, and adds nothing if that fails. With `-` as the URL, it reads standard input.',
+    text: `
+$ kontiki notify add https://ntfy.sh/shop-8f3a1c
+ntfy: ntfy.sh took a test message, and gets the lasting problems of the cluster
+$ kontiki notify test
+ntfy: ntfy.sh took the test
+$ kontiki notify list
+NAME   TYPE   TO        FOR           LOG LINES
+ntfy   ntfy   ntfy.sh   the cluster   no
+a problem is sent when it has lasted 120 s
+$ kontiki notify delay 5m
+…
+a problem is sent when it has lasted 300 s
+$ kontiki notify silence 2h
+…
+the cluster is silenced until 2026-12-22T12:15:31Z
+$ kontiki notify remove ntfy
+nobody is told about problems; 'kontiki notify add URL' adds a receiver`,
+  },
   backup: {
     about:
       'See [scheduled backups](../backups.md#scheduled-backups). `schedule` and `now` wait until the backup is complete, including its volumes. `verify` reads every file to find [damage](../backups.md#damage). `export` [writes a claim to a file](../restore.md#get-files-without-a-cluster), without a cluster.',

@@ -22,7 +22,7 @@ import { createChartFetcher } from '#src/dashboard/charts.ts';
 import { createObjectSearch, listReadableNamespaces } from '#src/dashboard/find.ts';
 import { listRecentRevisions } from '#src/dashboard/recent-revisions.ts';
 import { createNetworkInspector } from '#src/dashboard/network/network.ts';
-import { createOverviewSource } from '#src/dashboard/overview.ts';
+import { createOverviewSource, type DashboardOverviewSource } from '#src/dashboard/overview.ts';
 import { createOpenIdLogin } from '#src/dashboard/openid.ts';
 import { createObjectHistory } from '#src/dashboard/past/past.ts';
 import { createDashboardSessions } from '#src/dashboard/sessions.ts';
@@ -30,6 +30,11 @@ import { createStorageSummarizer } from '#src/dashboard/storage/storage.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import { LAST_BACKUP_TIME_GAUGE } from '../recovery/backups.ts';
 import { createClusterDiagnoser, privilegedSourcesOf } from '../health/diagnoses.ts';
+import { createNotificationWatch, type NotificationWatch } from '../health/notifications/notifications.ts';
+import { NotificationStore } from '../health/notifications/store.ts';
+import { surveyForNotifications } from '../health/notifications/survey.ts';
+import { noLeaderReason } from '../health/status.ts';
+import { notificationRoutes } from './notification-routes.ts';
 import { createObserver } from '../health/observers.ts';
 import type { ExplanationSources } from '../health/why/why.ts';
 import { createClusterOverview } from '../health/overview.ts';
@@ -61,24 +66,56 @@ interface RoutedParts {
   testNow: (waitMs: number) => Promise<void>;
 }
 
+/** Also returns the watch for notifications, which asks the same judge as the routes. */
 export function createNodeRoutes(
   context: WithFederation<ServerContext>,
   { telemetry, gate, ...parts }: RoutedParts & { telemetry: Telemetry | undefined; gate: () => ApiRequestGate },
-): NodeHttpRoute[] {
+): { routes: NodeHttpRoute[]; notifications: NotificationWatch | undefined } {
   const { replica, wire, status } = context;
   const overview = createClusterOverview({ membership: replica.members, wire, status });
   const { registry, options } = context;
   const proxies = { peers: context.peers, ingress: parts.ingress, servers: () => serverNodeNames(context) };
   const logs = telemetry && withProxyLogs(telemetry, proxies);
   const { why, live } = judgeOf(context, { ...parts, telemetry });
-  return [
+  const { clock, crypto } = options.ports;
+  const objects = createOverviewSource({ cache: context.cache, clock, crypto, registry });
+  const notifications = notificationsOf(context, { telemetry, objects, live });
+  const routes = [
     ...(logs === undefined ? [] : createLogRoutes({ registry, telemetry: logs, clock: options.ports.clock })),
     ...(telemetry === undefined ? [] : createMetricsRoutes({ registry: context.registry, telemetry })),
     ...context.federation.routes,
     ...createPodFaultRoutes(context, parts.kubelet),
     ...clusterRoutesOf(context, { ...parts, overview, why }),
-    ...dashboardOf(context, { members: overview, volumes: parts.volumes, telemetry, gate, live }),
+    ...dashboardOf(context, { members: overview, volumes: parts.volumes, telemetry, gate, live, objects }),
+    ...notifications.routes,
   ];
+  return { routes, notifications: notifications.watch };
+}
+
+function notificationsOf(
+  { options: { ports, config }, registry, replica, wire, clientOf }: ServerContext,
+  { telemetry, objects, live }: { telemetry: Telemetry | undefined; objects: DashboardOverviewSource; live: LiveSources },
+): { routes: NodeHttpRoute[]; watch: NotificationWatch | undefined } {
+  const { clock, crypto, log } = ports;
+  const client = clientOf('system:apiserver', 'system:masters');
+  const store = new NotificationStore(client);
+  const ask = telemetry?.ask;
+  const watch =
+    ask &&
+    createNotificationWatch({
+      clock,
+      log,
+      nodeName: config.name,
+      store,
+      ask,
+      standing() {
+        const { role, term, self, removed } = replica.members.status();
+        if (role === 'leader') return { term };
+        return removed.includes(self) ? {} : { outage: noLeaderReason(replica.members, wire) };
+      },
+      survey: () => surveyForNotifications({ registry, clock, crypto, objects, live }),
+    });
+  return { routes: notificationRoutes({ store, client, clock, ask }), watch };
 }
 
 type LiveSources = (identity: Identity) => Pick<ExplanationSources, 'placement' | 'copies' | 'observe'>;
@@ -176,7 +213,9 @@ function dashboardOf(
     telemetry,
     gate,
     live,
+    objects,
   }: {
+    objects: DashboardOverviewSource;
     live: LiveSources;
     members: Overviewer;
     volumes: ServerVolumes;
@@ -187,11 +226,9 @@ function dashboardOf(
   const {
     options: { ports, host, config },
     registry,
-    cache,
     replica,
   } = context;
   const { clock, crypto, random } = ports;
-  const objects = createOverviewSource({ cache, clock, crypto, registry });
   const sessions = createDashboardSessions({ keys: registry.tokens, clock, random, registry });
   return createDashboard({
     registry,

@@ -116,7 +116,7 @@ const quote = (answer: string): string => answer.slice(0, QUOTED_CHARACTERS_MAX)
  * Slack also refuses with status 200: its Web API with `"ok": false`, and an incoming webhook with a text other than
  * `ok`. Servers that imitate its webhooks may answer with nothing, or with JSON of their own.
  */
-function requireAcceptedBySlack(answer: string): void {
+export function requireAcceptedBySlack(answer: string): void {
   if (['', 'ok'].includes(answer.trim())) return;
   let parsed: unknown;
   try {

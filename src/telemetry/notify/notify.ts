@@ -1,5 +1,5 @@
 /**
- * Sends alerts to the webhook, mail and Alertmanager receivers that the settings name.
+ * Sends alerts to the webhook, mail and Alertmanager receivers that the settings name, and to those of `kontiki notify`.
  * Read next: forms.ts (the payloads).
  */
 import { Backoff } from '#src/base/backoff.ts';
@@ -28,7 +28,7 @@ import {
   type NotificationLog,
 } from './due.ts';
 import { type AlertMessage, alertWebhookBody, formatAlertMail, toAlertmanagerAlert } from './forms.ts';
-import { postToAlertReceiver } from './post.ts';
+import { postToAlertReceiver, ReceiverRefusal } from './post.ts';
 
 /** How long alerts are batched, so that those that start together are sent together. */
 const GATHER_MS = 10_000;
@@ -49,8 +49,21 @@ const RESEND_MS = 60_000;
 const GOOD_FOR_INTERVALS = 4;
 const ALERTS_A_REQUEST = 256;
 
+/** A receiver that brings its own way of delivery, and the log of what it was told before. */
+export interface DirectAlertReceiver {
+  name: string;
+  /** Differs if anything about the receiver does. */
+  version: string;
+  match: SeriesLabels;
+  repeatMs: number;
+  notified: NotificationLog;
+  deliver(message: AlertMessage): Promise<void>;
+}
+
+type Receiver = AlertReceiverSettings | DirectAlertReceiver;
+
 export interface AlertNotifier {
-  use(receivers: readonly AlertReceiverSettings[], externalLabels: SeriesLabels): void;
+  use(receivers: readonly Receiver[], externalLabels: SeriesLabels): void;
   /** Accepts all firing and resolved alerts, and notifies the receivers of changes. */
   update(alerts: readonly Alert[]): void;
   /** Returns the state of each receiver. A receiver counts as failing only while there is something to send to it. */
@@ -61,7 +74,7 @@ export interface AlertNotifier {
 export type SendMail = (receiver: MailReceiverSettings, message: { subject: string; text: string }) => Promise<void>;
 
 interface Post {
-  receiver: AlertReceiverSettings;
+  receiver: Receiver;
   notified: NotificationLog;
   timer: Timer | undefined;
   /** True while a message is in flight. Only one is sent at a time. */
@@ -85,13 +98,13 @@ export function createAlertNotifier(options: {
   let external: SeriesLabels = {};
   let alerts: readonly Alert[] = [];
   const ownOf = ({ receiver }: Post): Alert[] => alerts.filter((alert) => alertMatchesLabels(receiver.match, alert));
-  const nameOf = (receiver: AlertReceiverSettings): string =>
-    'mail' in receiver ? receiver.mail.join(', ') : 'webhook' in receiver ? receiver.webhook : receiver.alertmanager;
+  const dueOf = (post: Post): AlertMessage | undefined =>
+    nextAlertMessage(ownOf(post), post.notified, clock.wallMs(), 'deliver' in post.receiver ? post.receiver.repeatMs : undefined);
 
   async function send(post: Post): Promise<void> {
     post.timer = undefined;
     const { receiver, notified } = post;
-    const message = nextAlertMessage(ownOf(post), notified, clock.wallMs());
+    const message = dueOf(post);
     if (message === undefined) return;
     post.isSending = true;
     try {
@@ -110,7 +123,8 @@ export function createAlertNotifier(options: {
     } catch (error) {
       post.isFailing = true;
       log.problems.failed(NOT_DELIVERED, errorMessageOf(error), nameOf(receiver));
-      const retryMs = post.backoff.fail();
+      const askedMs = error instanceof ReceiverRefusal ? (error.retryAfterMs ?? 0) : 0;
+      const retryMs = Math.max(post.backoff.fail(), Math.min(askedMs, RETRY_MS_MAX));
       log.warn('failed to send alerts; retrying', {
         to: nameOf(receiver),
         error: errorMessageOf(error),
@@ -122,7 +136,8 @@ export function createAlertNotifier(options: {
     }
   }
 
-  async function deliver(receiver: AlertReceiverSettings, message: AlertMessage): Promise<void> {
+  async function deliver(receiver: Receiver, message: AlertMessage): Promise<void> {
+    if ('deliver' in receiver) await receiver.deliver(message);
     if ('mail' in receiver) {
       await sendMail(receiver, formatAlertMail(message, external));
       return;
@@ -182,7 +197,7 @@ export function createAlertNotifier(options: {
       for (const receiver of receivers) {
         const fresh: Post = {
           receiver,
-          notified: new Map(),
+          notified: 'deliver' in receiver ? receiver.notified : new Map(),
           timer: undefined,
           isSending: false,
           backoff: new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX }),
@@ -193,7 +208,11 @@ export function createAlertNotifier(options: {
         };
         next.set(keyOf(receiver), posts.get(keyOf(receiver)) ?? fresh);
       }
-      for (const [key, post] of posts) if (!next.has(key)) post.timer?.cancel();
+      for (const [key, post] of posts) {
+        if (next.has(key)) continue;
+        post.timer?.cancel();
+        log.problems.ended(NOT_DELIVERED, nameOf(post.receiver));
+      }
       posts = next;
     },
     update(now) {
@@ -202,23 +221,22 @@ export function createAlertNotifier(options: {
         const { receiver, notified } = post;
         if ('alertmanager' in receiver) void notifyAlertmanager(post, receiver);
         else {
-          const own = ownOf(post);
-          recordInheritedAlerts(notified, own, clock.wallMs());
-          if (!post.isSending && nextAlertMessage(own, notified, clock.wallMs()) !== undefined)
+          recordInheritedAlerts(notified, ownOf(post), clock.wallMs());
+          if (!post.isSending && dueOf(post) !== undefined)
             post.timer ??= clock.after(GATHER_MS, () => void send(post));
         }
       }
     },
     states: () =>
       [...posts.values()].map((post) => {
-        const { receiver, notified, sent, isFailing } = post;
-        const { firing = [], resolved = [] } = nextAlertMessage(ownOf(post), notified, clock.wallMs()) ?? {};
+        const { receiver, sent, isFailing } = post;
+        const { firing = [], resolved = [] } = dueOf(post) ?? {};
         const waiting =
           'alertmanager' in receiver ? (isFailing ? ownOf(post).length : 0) : firing.length + resolved.length;
         const url = 'mail' in receiver ? receiver.server : nameOf(receiver);
         return {
           what: 'alerts',
-          receiver: telemetryReceiverName(url),
+          receiver: 'deliver' in receiver ? receiver.name : telemetryReceiverName(url),
           waiting,
           sent,
           dropped: 0,
@@ -232,7 +250,13 @@ export function createAlertNotifier(options: {
   };
 }
 
-const keyOf = (receiver: AlertReceiverSettings): string => JSON.stringify(receiver);
+const keyOf = (receiver: Receiver): string => JSON.stringify(receiver);
+
+function nameOf(receiver: Receiver): string {
+  if ('deliver' in receiver) return receiver.name;
+  if ('mail' in receiver) return receiver.mail.join(', ');
+  return 'webhook' in receiver ? receiver.webhook : receiver.alertmanager;
+}
 
 async function postJson(
   url: string,

@@ -13,20 +13,31 @@ export interface AlertReceiverResponse {
   retryAfterMs?: number;
 }
 
-/** Sends a POST request. @throws Error if there is no response. */
+export class ReceiverRefusal extends Error {
+  /** How long the receiver asks us to wait. */
+  readonly retryAfterMs: number | undefined;
+
+  constructor(message: string, retryAfterMs?: number) {
+    super(message);
+    this.retryAfterMs = retryAfterMs;
+  }
+}
+
+/** Sends a request, by default a POST. @throws Error if there is no response. */
 export function postToAlertReceiver(
   url: string,
   {
+    method = 'POST',
     headers,
     body,
     timeoutMs,
     trust: { ca, serverName } = {},
-  }: { headers: Record<string, string>; body: Uint8Array | string; timeoutMs: number; trust?: ServerTlsVerification },
+  }: { method?: 'GET' | 'POST'; headers: Record<string, string>; body: Uint8Array | string; timeoutMs: number; trust?: ServerTlsVerification },
 ): Promise<AlertReceiverResponse> {
   return new Promise((resolve, reject) => {
     const bytes = Buffer.from(body);
     const asked = sendEgressRequest(new URL(url), {
-      method: 'POST',
+      method,
       signal: AbortSignal.timeout(timeoutMs),
       ...(url.startsWith('https:') && tlsTrustOptions({ authorityPem: ca && resolvedSettingText(ca), serverName })),
       headers: { 'content-length': String(bytes.length), ...headers },

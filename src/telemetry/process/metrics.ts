@@ -15,6 +15,7 @@ import { KubeStateMetrics, type KubeStateObjectChange } from '../kube-state/kube
 import { createNotificationDelivery } from '../notify/destinations.ts';
 import { createAlertNotifier } from '../notify/notify.ts';
 import { createAlertRouter } from '../notify/router.ts';
+import { createNotificationOutboxes } from '../notify/services/outbox.ts';
 import { parsePromql } from '../promql/read.ts';
 import { BUILTIN_METRIC_RULES } from '../rules/built-in.ts';
 import { createPrometheusRuleEvaluator, type PrometheusRuleEvaluator } from '../rules/evaluator.ts';
@@ -38,6 +39,7 @@ export function createMetricsSubsystem(options: TelemetrySubsystemOptions): Tele
   let view: TelemetryClusterView = { targets: [], dropped: [] };
   let evaluator: PrometheusRuleEvaluator | undefined;
   const notifier = createAlertNotifier({ clock, log });
+  const outboxes = createNotificationOutboxes({ clock, log, nodeName: options.nodeName });
   const requester = createScrapeRequester();
   const router = createAlertRouter({
     clock,
@@ -51,7 +53,7 @@ export function createMetricsSubsystem(options: TelemetrySubsystemOptions): Tele
       if (view.rules !== undefined)
         append(atMs, [...state.samples(), { labels: { ...STATE_LABELS, __name__: 'up' }, value: 1 }]);
     },
-    receivers: () => [...notifier.states(), ...router.states()],
+    receivers: () => [...notifier.states(), ...router.states(), ...outboxes.states()],
   });
   const { store, append, targets } = collecting;
   const state = new KubeStateMetrics(STATE_LABELS, collecting.explain);
@@ -110,6 +112,7 @@ export function createMetricsSubsystem(options: TelemetrySubsystemOptions): Tele
   return {
     questions: {
       ...collecting.questions,
+      ...outboxes.questions,
       async 'metrics.api'(question) {
         const { body, ...answer } = await api(question as PrometheusRequest);
         return { ...answer, body: Buffer.from(body) };
@@ -127,6 +130,7 @@ export function createMetricsSubsystem(options: TelemetrySubsystemOptions): Tele
       evaluator?.stop();
       notifier.stop();
       router.stop();
+      outboxes.stop();
       requester.close();
       collecting.close();
     },

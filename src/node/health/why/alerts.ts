@@ -19,13 +19,16 @@ const OBJECT_LABELS: readonly (readonly [label: string, kind: string])[] = [
 const QUIET = ['none', 'info'];
 const EXPIRY = ['Expiring', 'Expired'];
 
+export const isQuietAlert = ({ labels }: FiringAlert): boolean => QUIET.includes(labels['severity'] ?? '');
+
 /** Returns a diagnosis for each alert, except for those about an object whose trouble `known` already explains. */
 export function diagnoseAlerts(alerts: readonly FiringAlert[], known: readonly ObjectIssue[]): ObjectIssue[] {
   const isExplained = createExplainedAlertCheck(known);
-  return alerts.flatMap(({ labels, summary, description, sinceMs }): ObjectIssue[] => {
+  return alerts.flatMap((alert): ObjectIssue[] => {
+    const { labels, summary, description, sinceMs } = alert;
     const { alertname = '', severity = '', namespace } = labels;
-    const object = objectOf(labels);
-    if (QUIET.includes(severity) || isExplained(labels)) return [];
+    const object = objectOfAlert(labels);
+    if (isQuietAlert(alert) || isExplained(labels)) return [];
     return [
       {
         severity: severity === 'critical' ? 'bad' : 'wait',
@@ -47,12 +50,12 @@ export function createExplainedAlertCheck(known: readonly ObjectIssue[]): (label
   const expiring = new Set(known.filter(({ state }) => EXPIRY.includes(state)).map(({ namespace }) => namespace));
   return (labels) => {
     if (labels['alertname'] === 'SiteCertificateExpires') return expiring.has(labels['namespace']);
-    const object = objectOf(labels);
+    const object = objectOfAlert(labels);
     return object !== undefined && explained.has(issueObjectKeyOf(object));
   };
 }
 
-function objectOf(labels: FiringAlert['labels']): IssueObjectName | undefined {
+export function objectOfAlert(labels: FiringAlert['labels']): IssueObjectName | undefined {
   const { namespace, node } = labels;
   if (!namespace) return node ? { kind: 'Node', name: node } : undefined;
   const [label, kind] = OBJECT_LABELS.find(([one]) => labels[one]) ?? [];

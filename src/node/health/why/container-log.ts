@@ -5,6 +5,7 @@ import type { PodObservationRequest } from '#src/kubelet/observations.ts';
 import { type ConnectionFinding, explainFailedConnection, explainUnknownHost } from './connections.ts';
 import type { ExplanationSources, Suspect } from './finding.ts';
 import { findLoggedCause, type LoggedCause } from './log-causes.ts';
+import { quoteLogLine } from './problem.ts';
 import type { ExplainedObject, ExplainerObjectReader } from './read-objects.ts';
 import {
   describeHostVariable,
@@ -48,7 +49,7 @@ export async function explainContainerLog(
     (one) => one.name === log.container,
   );
   const { flaw, ...more } = (container && (await explainLoggedCause({ pod, container }, logged, reading))) ?? {};
-  const quote = `; its log says: ${logged.line}${flaw === undefined ? '' : `; ${flaw}`}`;
+  const quote = `${quoteLogLine('says', logged.line)}${flaw === undefined ? '' : `; ${flaw}`}`;
   return { lines, quote, remedy: logged.remedy, ...more };
 }
 

@@ -7,7 +7,7 @@ import { explainContainerLog } from './container-log.ts';
 import { containerStartRemedy, imagePullRemedy, isContainerStartError } from './container-remedies.ts';
 import type { ExplanationSources, ObjectDiagnosis } from './finding.ts';
 import { explainClosedPort } from './ports.ts';
-import { failure, RECENT_MS, START_MS, timeOrCreationMs, warning } from './problem.ts';
+import { failure, quoteLogLine, RECENT_MS, START_MS, timeOrCreationMs, warning } from './problem.ts';
 import { eventTimeMs, type ExplainerObjectReader } from './read-objects.ts';
 import { describeMissingKey } from './variables.ts';
 
@@ -135,11 +135,12 @@ export async function explainContainerEnd(
   const killer = await failedProbeOf(pod, name, { kinds: ['liveness', 'startup'], run: end }, reading);
   if (killer !== undefined) {
     const { kind, message } = killer;
+    const killed = `container ${name} is killed because its ${kind} probe fails`;
     const slow = 'if it only starts slowly, give it a `startupProbe` with more time';
     return {
       suspects: log.suspects,
       remedy: `${killer.remedy ?? log.remedy ?? `check its \`${kind}Probe\``}; ${slow}`,
-      problem: problemOf(`container ${name} is killed because its ${kind} probe fails: ${message}${log.quote}`),
+      problem: { ...problemOf(`${killed}: ${message}${log.quote}`), ...(killer.isOutput && { causeWithoutOutput: killed }) },
     };
   }
   if (end.exitCode === 0)
@@ -154,12 +155,12 @@ export async function explainContainerEnd(
     return {
       remedy:
         "the program itself has crashed: try another version of its `image`, and check that it is built for this node's processor",
-      problem: problemOf(`${exited}, which is ${signal}${last === undefined ? '' : `; its log ends with: ${last}`}`),
+      problem: problemOf(`${exited}, which is ${signal}${quoteLogLine('ends with', last)}`),
     };
   return {
     suspects: log.suspects,
     remedy: log.remedy ?? `\`kubectl logs ${place}${isRestarted ? ' --previous' : ''}\` shows its logs`,
-    problem: problemOf(`${exited}${log.quote || (last === undefined ? '' : `; its log ends with: ${last}`)}`),
+    problem: problemOf(`${exited}${log.quote || quoteLogLine('ends with', last)}`),
   };
 }
 
@@ -236,8 +237,9 @@ async function explainUnready(pod: Pod, status: ContainerStatus, reading: Readin
       problem: warning('Starting', `the ${kind} probe of container ${name} begins after ${delayMs / 1000} s`),
     };
   const log = await explainContainerLog(pod, { container: name, isEnded: false }, reading);
-  const cause = `container ${name} fails its ${kind} probe${failed === undefined ? '' : `: ${failed.message}`}`;
-  const more = { sinceMs, lines: log.lines, evidence: failed === undefined ? [] : [failed.evidence] };
+  const fails = `container ${name} fails its ${kind} probe`;
+  const cause = `${fails}${failed === undefined ? '' : `: ${failed.message}`}`;
+  const more = { sinceMs, lines: log.lines, evidence: failed === undefined ? [] : [failed.evidence], ...(failed?.isOutput && { causeWithoutOutput: fails }) };
   return {
     waitsFor,
     suspects: failed?.remedy === undefined ? log.suspects : undefined,
@@ -303,6 +305,8 @@ async function failedProbeOf(
     const path = httpGet === undefined ? '' : ` (GET ${httpGet.path ?? '/'})`;
     return {
       kind,
+      // The Event of a probe that runs a command has that command's output.
+      isOutput: port === undefined,
       message: isElsewhere ? closed.cause : `${withoutOpenSslDetail(text.trim())}${path}`,
       remedy: isElsewhere
         ? closed.remedy

@@ -200,8 +200,9 @@ async function withHookFailure(
   if (!containers.some(({ lifecycle }) => lifecycle?.postStart !== undefined)) return finding;
   const message = await look.warning(pod, 'FailedPostStartHook');
   if (message === undefined) return finding;
-  const remedy = `check \`lifecycle.postStart\`, since a failed hook kills its container (${message})`;
-  return { ...finding, remedy, problem: finding.problem && { ...finding.problem, cause: message } };
+  const remedy = `check \`lifecycle.postStart\`, since a failed hook kills its container${finding.problem ? '' : ` (${message})`}`;
+  const texts = { cause: message, causeWithoutOutput: 'its postStart hook fails' };
+  return { ...finding, remedy, problem: finding.problem && { ...finding.problem, ...texts } };
 }
 
 async function explainFailure(

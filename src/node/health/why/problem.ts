@@ -16,6 +16,8 @@ export interface ObjectProblem {
   reason: string;
   /** The cause, in one sentence that needs no other object of the chain. */
   cause: string;
+  /** Set if `cause` has the output of a probe's or hook's command: the same without it. */
+  causeWithoutOutput?: string | undefined;
   /** When it began; by default when the object was created. */
   sinceMs?: number;
   /** The last lines of the container's log. */
@@ -28,6 +30,14 @@ export interface ObjectProblem {
   /** Set if an annotation says that this state is intended. What follows from it is then no problem either. */
   isAccepted?: true;
 }
+
+const LOG_QUOTE = '; its log ';
+
+/** Returns the words that append a log line to a cause. They must come last, since `withoutLogQuote` cuts there. */
+export const quoteLogLine = (verb: 'says' | 'ends with', line: string | undefined): string =>
+  line === undefined ? '' : `${LOG_QUOTE}${verb}: ${line}`;
+
+export const withoutLogQuote = (cause: string): string => cause.split(LOG_QUOTE, 1)[0] ?? '';
 
 export const failure = (reason: string, cause: string, more: Partial<ObjectProblem> = {}): ObjectProblem => ({
   severity: 'bad',

@@ -11,7 +11,7 @@ import {
 import type { RouteProxySettings } from '#src/network/ingress/route.ts';
 import { explainContainerLog } from './container-log.ts';
 import type { ExplanationSources, ObjectDiagnosis } from './finding.ts';
-import { failure, RECENT_MS, warning, worstFindingOf } from './problem.ts';
+import { failure, quoteLogLine, RECENT_MS, warning, worstFindingOf } from './problem.ts';
 import { type ExplainerObjectReader, unlessForbidden } from './read-objects.ts';
 
 /** This many server errors in a row are an outage, and this many among the last answers a warning. */
@@ -139,7 +139,7 @@ async function judgeRule(rule: Rule, site: ObservedSite, reading: Reading): Prom
   const text = `${share} for ${rule.host}${rule.path || '/'} got ${status}${isOwnAnswer ? from : ''}`;
   const isProgramAtFault = pod !== undefined && isOwnAnswer && (status >= 500 || Boolean(log && log.remedy));
   const last = log && isProgramAtFault ? log.lines?.findLast((line) => ERROR_LINE.test(line)) : undefined;
-  const quote = (log && log.quote) || (last === undefined ? '' : `; its log says: ${last.trim()}`);
+  const quote = (log && log.quote) || quoteLogLine('says', last?.trim());
   const reason = reasonOf(error, site.handling);
   const cause = `${text}${reason === undefined ? '' : `: ${reason}`}${quote}`;
   const known = remedyOf(error, site.handling);

@@ -135,6 +135,7 @@ function diagnoseNodeProblems(node: Node): ObjectIssue[] {
       severity: 'bad',
       ...named,
       state: 'Problem',
+      part: problem.part,
       reason: formatNodeProblem(problem),
       sinceMs: problem.sinceMs,
       affects: [named],

@@ -164,6 +164,7 @@ test("a crashed container's log is quoted without terminal codes, and only to a 
   const objects = { pods: [pod('a', { status: { phase: 'Running', containerStatuses } })] };
   const more = { pods: { a: { logs: { 'web ended': ['\u001b[31mtoken c4nary\u0007'] } } } };
   t.deepEqual((await survey(objects, more))[0]?.lines, ['token c4nary']);
+  t.is((await survey(objects, more))[0]?.reasonWithoutOutput, 'container web exited with code 1 (Error)');
   t.notRegex(JSON.stringify(await survey(objects, more, ['pods/log'])), /c4nary/);
 });
 

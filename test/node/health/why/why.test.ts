@@ -663,5 +663,5 @@ test('kontiki why names a failed postStart hook as the cause of a failed Pod', a
     message: 'PostStartHook failed: exited with code 3',
   };
   await run(admin.create(EVENTS, event as KubeObject));
-  t.regex(formatWhyCommandOutput(await why('pod/h')), /check `lifecycle.postStart`.*exited with code 3/s);
+  t.regex(formatWhyCommandOutput(await why('pod/h')), /exited with code 3.*check `lifecycle.postStart`/s);
 });

@@ -1,0 +1,127 @@
+/**
+ * The telemetry process's side of `kontiki notify`. Its node says which alerts each receiver should know, and keeps the
+ * logs of what was delivered, so that neither a restart of this process nor a new leader repeats a message.
+ */
+import { errorMessageOf } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { TelemetryReceiverState } from '#src/telemetry/receiver-state.ts';
+import type { TelemetryRpcHandlers } from '#src/telemetry/rpc-channel.ts';
+import { type Alert, alertKey } from '#src/telemetry/rules/alerts.ts';
+import type { NotificationLog } from '../due.ts';
+import type { AlertMessage } from '../forms.ts';
+import { type AlertNotifier, createAlertNotifier, type DirectAlertReceiver } from '../notify.ts';
+import { deliverToReceiver } from './deliver.ts';
+import type { NotificationReceiver } from './receivers.ts';
+
+const REMINDER_MS = 24 * 3_600_000;
+
+/** The entries of a `NotificationLog`. */
+export type DeliveryLog = [string, NonNullable<ReturnType<NotificationLog['get']>>][];
+
+export interface OutboxUpdate {
+  /** `cluster` is the leader's. `server` has what a server says about itself. */
+  outbox: 'cluster' | 'server';
+  /** The logs replace those of this process when this changes, as it does with each term. */
+  generation: number;
+  receivers: { receiver: NotificationReceiver; log: DeliveryLog }[];
+  /** The label `receiver` says whom each is for. */
+  alerts: Alert[];
+}
+
+export interface OutboxReport {
+  logs: Record<string, DeliveryLog>;
+  /** The receivers whose last delivery has failed. */
+  failing: string[];
+}
+
+export interface NotificationOutboxes {
+  questions: TelemetryRpcHandlers;
+  states(): TelemetryReceiverState[];
+  stop(): void;
+}
+
+export function createNotificationOutboxes(options: {
+  clock: Clock;
+  log: Log;
+  nodeName: string;
+  deliver?: typeof deliverToReceiver;
+}): NotificationOutboxes {
+  const { clock, nodeName: sender, deliver = deliverToReceiver } = options;
+  const outboxes = new Map<string, { notifier: AlertNotifier; receivers: Map<string, DirectAlertReceiver> }>();
+
+  function update({ outbox: name, generation, receivers, alerts }: OutboxUpdate): OutboxReport {
+    const outbox = outboxes.getOrInsertComputed(name, () => ({
+      notifier: createAlertNotifier(options),
+      receivers: new Map(),
+    }));
+    const direct = receivers.map(({ receiver, log }): DirectAlertReceiver => {
+      const version = JSON.stringify([generation, receiver]);
+      const known = outbox.receivers.get(receiver.name);
+      if (known?.version === version) return known;
+      const notified: NotificationLog = new Map(log);
+      return {
+        name: receiver.name,
+        version,
+        match: { receiver: receiver.name },
+        repeatMs: REMINDER_MS,
+        notified,
+        deliver: (message) => deliver({ message: newsOf(message, notified), sender, receiver }),
+      };
+    });
+    outbox.receivers = new Map(direct.map((one) => [one.name, one]));
+    outbox.notifier.use(direct, {});
+    outbox.notifier.update(alerts);
+    const present = new Set(alerts.map(({ labels }) => alertKey(labels)));
+    // An alert that a silence hides is absent for a while, and must then not count as new.
+    for (const { notified } of direct)
+      for (const [key, { reportedMs }] of notified)
+        if (!present.has(key) && clock.wallMs() - reportedMs > 32 * REMINDER_MS) notified.delete(key);
+    return {
+      logs: Object.fromEntries(direct.map((one) => [one.name, [...one.notified]])),
+      failing: outbox.notifier.states().flatMap(({ receiver, isFailing }) => (isFailing ? receiver : [])),
+    };
+  }
+
+  return {
+    questions: {
+      'notify.update': (body) => update(body as OutboxUpdate),
+      /** Sends a test message or a heartbeat at once. Answers with the reason of a failure, or with null. */
+      'notify.test': (receiver) =>
+        deliver({ message: testMessage(clock.wallMs()), sender, receiver: receiver as NotificationReceiver }).then(
+          () => null,
+          (error: unknown) => errorMessageOf(error),
+        ),
+    },
+    states: () => [...outboxes.values()].flatMap(({ notifier }) => notifier.states()),
+    stop() {
+      for (const { notifier } of outboxes.values()) notifier.stop();
+    },
+  };
+}
+
+/** Leaves out what the receiver knows already. A message without news is the daily reminder, and stays whole. */
+function newsOf(message: AlertMessage, notified: NotificationLog): AlertMessage {
+  const firing = message.firing.filter(({ labels, activeAtMs }) => {
+    const last = notified.get(alertKey(labels));
+    return last === undefined || last.isOver === true || last.activeAtMs !== activeAtMs;
+  });
+  return firing.length + message.resolved.length === 0 ? message : { firing, resolved: message.resolved };
+}
+
+const testMessage = (nowMs: number): AlertMessage => ({
+  firing: [
+    {
+      labels: { alertname: 'Test', severity: 'none' },
+      annotations: {
+        level: 'TEST',
+        summary: 'Notifications work',
+        description: 'Lasting problems of this cluster are sent here, and so is their end.',
+      },
+      value: 1,
+      state: 'firing',
+      activeAtMs: nowMs,
+    },
+  ],
+  resolved: [],
+});
