@@ -10,7 +10,8 @@ import { needs } from '#test/support/needs.ts';
 
 const MAIL_SERVER = '10.99.0.254:2525';
 const PYTHON = '/usr/bin/python3';
-const missing = whyNoMachines() ?? (spawnSync(PYTHON, ['-c', 'import aiosmtpd']).status === 0 ? undefined : 'python3-aiosmtpd');
+const missing =
+  whyNoMachines() ?? (spawnSync(PYTHON, ['-c', 'import aiosmtpd']).status === 0 ? undefined : 'python3-aiosmtpd');
 const test = needs(missing ?? '', missing === undefined, { serial: true });
 
 function succeeded({ code, stdout, stderr }: Output): string {
@@ -29,7 +30,9 @@ async function clusterWithMail(t: ExecutionContext, delay: string) {
   server.stdout.on('data', (chunk: Buffer) => (printed += chunk.toString()));
   const [first] = machines.all as [Machine];
   const notify = (...args: string[]): Promise<Output> => first.kontiki('notify', ...args, '--data', first.data);
-  await eventually('the test message', 30_000, async () => succeeded(await notify('add', `smtp://${MAIL_SERVER}?to=ops@example.test`)));
+  await eventually('the test message', 30_000, async () =>
+    succeeded(await notify('add', `smtp://${MAIL_SERVER}?to=ops@example.test`)),
+  );
   succeeded(await notify('delay', delay));
   const subjects = (): string[] =>
     [...printed.replaceAll(/\n[ \t]+/g, ' ').matchAll(/^Subject: (?!TEST)(.*)/gm)].map(([, subject = '']) => subject);

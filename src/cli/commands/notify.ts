@@ -23,7 +23,12 @@ export const NOTIFY_SUBCOMMANDS = {
     names: 'add URL',
     count: 1,
     flags: {
-      type: { type: 'string', value: 'TYPE', choices: RECEIVER_TYPES, meaning: 'the service, if the URL does not tell' },
+      type: {
+        type: 'string',
+        value: 'TYPE',
+        choices: RECEIVER_TYPES,
+        meaning: 'the service, if the URL does not tell',
+      },
       name: { type: 'string', value: 'NAME', meaning: "the receiver's name; by default its type" },
       namespace,
       logs: { type: 'boolean', meaning: 'also send log lines, which can hold passwords' },
@@ -41,10 +46,19 @@ export const NOTIFY_SUBCOMMANDS = {
 export async function notifyCommand([given, ...rest]: string[]): Promise<number> {
   const task = requireSubcommand(given, ['add', 'list', 'test', 'remove', 'silence', 'delay']);
   const flags = readFlags(rest, NOTIFY_SUBCOMMANDS[task].flags, NOTIFY_SUBCOMMANDS[task].count);
-  const body = task === 'add' ? receiverOf(flags) : task === 'silence' || task === 'delay' ? durationOf(flags) : { name: flags.positionals[0] };
+  const body =
+    task === 'add'
+      ? receiverOf(flags)
+      : task === 'silence' || task === 'delay'
+        ? durationOf(flags)
+        : { name: flags.positionals[0] };
   const layout = chooseCluster(flags);
   const place = task === 'list' ? { method: 'GET', path: PATH } : { method: 'POST', path: `${PATH}/${task}` };
-  const answer = await requestIfSupported(layout, readClusterTopology(layout), { ...place, body, timeoutMs: ANSWER_MS });
+  const answer = await requestIfSupported(layout, readClusterTopology(layout), {
+    ...place,
+    body,
+    timeoutMs: ANSWER_MS,
+  });
   const { receivers = [] } = answer as Partial<NotificationsView>;
   if (flags.values['json'] === true) console.log(JSON.stringify(answer, null, 2));
   else if (task === 'add') console.log(describeAdded(answer as ReceiverView));

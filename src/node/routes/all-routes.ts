@@ -94,7 +94,11 @@ export function createNodeRoutes(
 
 function notificationsOf(
   { options: { ports, config }, registry, replica, wire, clientOf }: ServerContext,
-  { telemetry, objects, live }: { telemetry: Telemetry | undefined; objects: DashboardOverviewSource; live: LiveSources },
+  {
+    telemetry,
+    objects,
+    live,
+  }: { telemetry: Telemetry | undefined; objects: DashboardOverviewSource; live: LiveSources },
 ): { routes: NodeHttpRoute[]; watch: NotificationWatch | undefined } {
   const { clock, crypto, log } = ports;
   const client = clientOf('system:apiserver', 'system:masters');

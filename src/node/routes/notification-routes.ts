@@ -21,7 +21,8 @@ import type { NotificationStore } from '../health/notifications/store.ts';
 import { defineClusterRoute, readJsonRequestBody } from './cluster-route.ts';
 
 const SILENCE_SECONDS_MAX = 30 * 86_400;
-const NO_TELEMETRY = "messages are sent by the telemetry process: remove 'telemetry: false' from each server's settings";
+const NO_TELEMETRY =
+  "messages are sent by the telemetry process: remove 'telemetry: false' from each server's settings";
 
 /** A receiver without its URL. */
 export interface ReceiverView extends Pick<NotificationReceiver, 'name' | 'type' | 'namespace' | 'logs'> {
@@ -44,7 +45,8 @@ export function notificationRoutes(options: {
   ask: TelemetryRequester | undefined;
 }): NodeHttpRoute[] {
   const { store, client, clock, ask } = options;
-  const current = (silences: NotificationSilence[]) => silences.filter(({ until }) => Date.parse(until) > clock.wallMs());
+  const current = (silences: NotificationSilence[]) =>
+    silences.filter(({ until }) => Date.parse(until) > clock.wallMs());
   const read = (): Promise<NotificationSettings> => store.settings({ isLocal: false });
 
   async function view(): Promise<NotificationsView> {
@@ -128,7 +130,9 @@ function requireReceiver({ receivers }: NotificationSettings, given: unknown): N
 
 /** Fills in the type and the name. Adding the same URL for the same namespace again replaces its receiver. */
 function withReceiver(settings: NotificationSettings, given: Record<string, unknown>): NotificationSettings {
-  const same = settings.receivers.find(({ url, namespace }) => url === given['url'] && namespace === given['namespace']);
+  const same = settings.receivers.find(
+    ({ url, namespace }) => url === given['url'] && namespace === given['namespace'],
+  );
   const others = settings.receivers.filter((one) => one !== same);
   const type = optionalValidator(stringValidator)(given['type'], 'type') ?? guessReceiverType(String(given['url']));
   const names = others.map((_, at) => `${type}-${at + 2}`);

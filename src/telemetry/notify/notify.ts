@@ -99,7 +99,12 @@ export function createAlertNotifier(options: {
   let alerts: readonly Alert[] = [];
   const ownOf = ({ receiver }: Post): Alert[] => alerts.filter((alert) => alertMatchesLabels(receiver.match, alert));
   const dueOf = (post: Post): AlertMessage | undefined =>
-    nextAlertMessage(ownOf(post), post.notified, clock.wallMs(), 'deliver' in post.receiver ? post.receiver.repeatMs : undefined);
+    nextAlertMessage(
+      ownOf(post),
+      post.notified,
+      clock.wallMs(),
+      'deliver' in post.receiver ? post.receiver.repeatMs : undefined,
+    );
 
   async function send(post: Post): Promise<void> {
     post.timer = undefined;

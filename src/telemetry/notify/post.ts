@@ -32,7 +32,13 @@ export function postToAlertReceiver(
     body,
     timeoutMs,
     trust: { ca, serverName } = {},
-  }: { method?: 'GET' | 'POST'; headers: Record<string, string>; body: Uint8Array | string; timeoutMs: number; trust?: ServerTlsVerification },
+  }: {
+    method?: 'GET' | 'POST';
+    headers: Record<string, string>;
+    body: Uint8Array | string;
+    timeoutMs: number;
+    trust?: ServerTlsVerification;
+  },
 ): Promise<AlertReceiverResponse> {
   return new Promise((resolve, reject) => {
     const bytes = Buffer.from(body);

@@ -69,7 +69,11 @@ test('Telegram gets one preformatted block, measured in UTF-16 units', async (t)
   const send = await service(t, 'telegram', '/bot1:X/sendMessage?chat_id=-100', [200, '{"ok":true}']);
   const message = (await send(FLOOD)).json();
   const text = message['text']!;
-  t.like(message, { chat_id: '-100', parse_mode: undefined, entities: [{ type: 'pre', offset: 0, length: text.length }] });
+  t.like(message, {
+    chat_id: '-100',
+    parse_mode: undefined,
+    entities: [{ type: 'pre', offset: 0, length: text.length }],
+  });
   t.true(text.length <= 4096 && text.isWellFormed());
 });
 

@@ -14,11 +14,13 @@ export function alertsForReceiver(
   const active = silences.filter(({ until }) => Date.parse(until) > nowMs);
   const isSilenced = ({ text }: Incident): boolean =>
     active.some(({ namespace }) => namespace === undefined || namespace === text.labels['namespace']);
-  return incidents
-    .filter((incident) => concerns(incident, receiver.namespace))
-    // An end is sent only to a receiver that got the beginning, so a silence lets it pass.
-    .filter((incident) => incident.endedMs !== undefined || !isSilenced(incident))
-    .map((incident) => alertOf(incident, receiver));
+  return (
+    incidents
+      .filter((incident) => concerns(incident, receiver.namespace))
+      // An end is sent only to a receiver that got the beginning, so a silence lets it pass.
+      .filter((incident) => incident.endedMs !== undefined || !isSilenced(incident))
+      .map((incident) => alertOf(incident, receiver))
+  );
 }
 
 function concerns({ text: { labels }, affects }: Incident, namespace: string | undefined): boolean {

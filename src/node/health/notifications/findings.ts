@@ -63,7 +63,14 @@ function findingOfDiagnosis(issue: ObjectIssue, hostOf: (object: AffectedObject)
   return {
     key: `${issueObjectKeyOf(issue)} ${isNodeDown ? 'down' : (part ?? state)}`,
     text: {
-      labels: { alertname: state, severity: 'critical', kind, name, ...(namespace && { namespace }), ...(part && { part }) },
+      labels: {
+        alertname: state,
+        severity: 'critical',
+        kind,
+        name,
+        ...(namespace && { namespace }),
+        ...(part && { part }),
+      },
       summary: `${describeObject(issue)}: ${issueTitleOf(issue)}`,
       cause: cut(reasonWithoutOutput ?? reason),
       ...(remedy && { remedy: cut(remedy) }),
@@ -85,7 +92,12 @@ function findingOfAlert({ labels, summary, description, sinceMs }: FiringAlert, 
   const sorted = Object.entries(labels).toSorted(([a], [b]) => (a < b ? -1 : 1));
   return {
     key: JSON.stringify(sorted),
-    text: { labels: { ...labels }, summary: alertname, cause: cut(summary), ...(description && { remedy: cut(description) }) },
+    text: {
+      labels: { ...labels },
+      summary: alertname,
+      cause: cut(summary),
+      ...(description && { remedy: cut(description) }),
+    },
     affects: object === undefined || UNNAMED_KINDS.includes(object.kind) ? [] : [object],
     sinceMs,
     // The rule's own `for` has passed.
@@ -118,7 +130,8 @@ export const lostMajorityFinding = (node: string, why: string): Finding =>
     {
       summary: `Node ${node}: Has lost the majority of the servers`,
       cause: `${cut(why)}. Running Pods go on, but nothing can be changed or moved, and no other problem is seen`,
-      remedy: 'start the other servers, or repair the network between them; if they are gone for good, see `kontiki recover`',
+      remedy:
+        'start the other servers, or repair the network between them; if they are gone for good, see `kontiki recover`',
     },
     { node },
   );

@@ -108,7 +108,8 @@ export class IncidentTracker {
     for (const finding of findings.toSorted((a, b) => Number(b.type === 'node') - Number(a.type === 'node'))) {
       const known = byKey.get(finding.key);
       if (finding.isQuiet === true && finding.type !== 'alert' && known?.firedMs === undefined) continue;
-      const incident = known ?? open.find((one) => !own.has(one) && isSameTrouble(one, finding)) ?? this.#begin(finding, nowMs);
+      const incident =
+        known ?? open.find((one) => !own.has(one) && isSameTrouble(one, finding)) ?? this.#begin(finding, nowMs);
       if (present.has(incident)) continue;
       const node = finding.mayFollowNode === true ? findNodeBehind(finding, present) : undefined;
       present.add(incident);
@@ -118,7 +119,8 @@ export class IncidentTracker {
       if (node !== undefined) node.affects = joined(node.affects, finding.affects);
       if (incident.firedMs !== undefined) continue;
       incident.text = finding.text;
-      if (node !== undefined || finding.isQuiet === true) incident.seenMs = finding.type === 'alert' ? -ALERT_LAG_MS : 0;
+      if (node !== undefined || finding.isQuiet === true)
+        incident.seenMs = finding.type === 'alert' ? -ALERT_LAG_MS : 0;
       else if (incident.beganMs !== nowMs) incident.seenMs += elapsedMs;
       if (incident.seenMs >= finding.delays * delayMs && node === undefined) this.#fire(incident, nowMs);
     }
@@ -130,7 +132,14 @@ export class IncidentTracker {
 
   #begin({ key, text, affects, type, needsReports }: Finding, nowMs: number): Tracked {
     const times = { beganMs: nowMs, seenMs: 0, absentMs: 0 };
-    const incident = { keys: [key], text, affects: joined([], affects), type, ...(needsReports && { needsReports }), ...times };
+    const incident = {
+      keys: [key],
+      text,
+      affects: joined([], affects),
+      type,
+      ...(needsReports && { needsReports }),
+      ...times,
+    };
     this.#all.push(incident);
     return incident;
   }
@@ -165,7 +174,8 @@ export class IncidentTracker {
       incident.type !== 'alert' &&
       findings.some((one) => one.isQuiet !== true && one.type !== 'alert' && hides(one, incident));
     incident.absentMs = isUnknown || isHidden ? 0 : incident.absentMs + elapsedMs;
-    if (incident.absentMs >= (incident.isFlapping === true ? FLAPPING_DELAYS * delayMs : delayMs)) incident.endedMs = nowMs;
+    if (incident.absentMs >= (incident.isFlapping === true ? FLAPPING_DELAYS * delayMs : delayMs))
+      incident.endedMs = nowMs;
   }
 }
 
@@ -179,7 +189,8 @@ function isSameTrouble(incident: Incident, finding: Finding): boolean {
 /** A certificate that still works hides nothing, and neither does anything else that is `distinct`. */
 function hides(finding: Finding, { text: { labels } }: Incident): boolean {
   const { kind, namespace, name } = labels;
-  const isSubject = (one: AffectedObject): boolean => one.kind === kind && one.namespace === namespace && one.name === name;
+  const isSubject = (one: AffectedObject): boolean =>
+    one.kind === kind && one.namespace === namespace && one.name === name;
   return finding.type !== 'distinct' && finding.affects.some(isSubject);
 }
 

@@ -65,7 +65,10 @@ export interface NotificationWatchOptions {
 }
 
 /** Sends a test message, or a heartbeat. Returns the reason of a failure. Faults: those of the telemetry process. */
-export async function testReceiver(ask: TelemetryRequester, receiver: NotificationReceiver): Promise<string | undefined> {
+export async function testReceiver(
+  ask: TelemetryRequester,
+  receiver: NotificationReceiver,
+): Promise<string | undefined> {
   const refusal = await ask('notify.test', receiver, { timeoutMs: TEST_MS_MAX });
   return typeof refusal === 'string' ? refusal.replaceAll(/\p{Cc}+/gu, ' ').slice(0, 500) : undefined;
 }

@@ -115,7 +115,9 @@ export class NotificationStore {
       const data = { [place.key]: new TextEncoder().encode(JSON.stringify(next(secret))).toBase64() };
       const fresh = { apiVersion: 'v1', kind: 'Secret', metadata: { namespace, name: place.name }, data };
       try {
-        await (secret ? this.#client.update<Secret>(SECRETS, { ...secret, data }) : this.#client.create(SECRETS, fresh));
+        await (secret
+          ? this.#client.update<Secret>(SECRETS, { ...secret, data })
+          : this.#client.create(SECRETS, fresh));
         return;
       } catch (error) {
         if (!isApiError(error) || error.status !== 409 || attempt === WRITE_ATTEMPTS_MAX) throw error;

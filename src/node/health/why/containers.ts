@@ -140,7 +140,10 @@ export async function explainContainerEnd(
     return {
       suspects: log.suspects,
       remedy: `${killer.remedy ?? log.remedy ?? `check its \`${kind}Probe\``}; ${slow}`,
-      problem: { ...problemOf(`${killed}: ${message}${log.quote}`), ...(killer.isOutput && { causeWithoutOutput: killed }) },
+      problem: {
+        ...problemOf(`${killed}: ${message}${log.quote}`),
+        ...(killer.isOutput && { causeWithoutOutput: killed }),
+      },
     };
   }
   if (end.exitCode === 0)
@@ -239,7 +242,12 @@ async function explainUnready(pod: Pod, status: ContainerStatus, reading: Readin
   const log = await explainContainerLog(pod, { container: name, isEnded: false }, reading);
   const fails = `container ${name} fails its ${kind} probe`;
   const cause = `${fails}${failed === undefined ? '' : `: ${failed.message}`}`;
-  const more = { sinceMs, lines: log.lines, evidence: failed === undefined ? [] : [failed.evidence], ...(failed?.isOutput && { causeWithoutOutput: fails }) };
+  const more = {
+    sinceMs,
+    lines: log.lines,
+    evidence: failed === undefined ? [] : [failed.evidence],
+    ...(failed?.isOutput && { causeWithoutOutput: fails }),
+  };
   return {
     waitsFor,
     suspects: failed?.remedy === undefined ? log.suspects : undefined,

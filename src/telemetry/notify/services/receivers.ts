@@ -102,7 +102,10 @@ export function loginOf({ username, password }: URL): { user: string; pass: stri
   }
 }
 
-const NAME = textValidator(/^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/, 'at most 63 lower-case letters, digits and hyphens');
+const NAME = textValidator(
+  /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/,
+  'at most 63 lower-case letters, digits and hyphens',
+);
 const RECEIVER_FIELDS = objectValidator({
   name: NAME,
   type: enumValidator(RECEIVER_TYPES),

@@ -81,7 +81,9 @@ function cluster(receivers: object[] = [receiver('ops')]) {
       return sent.splice(0);
     },
     async headlines(minutes: number): Promise<string[]> {
-      return (await this.pass(minutes)).map(({ text }) => text.match(/^(?:PROBLEM|ALERT|RESOLVED) .*/gm)?.join(' | ') ?? '');
+      return (await this.pass(minutes)).map(
+        ({ text }) => text.match(/^(?:PROBLEM|ALERT|RESOLVED) .*/gm)?.join(' | ') ?? '',
+      );
     },
   });
 }
@@ -103,7 +105,14 @@ const web = (state: string, more: Partial<ObjectIssue> = {}, namespace = 'shop')
 });
 const CRASH = web('CrashLoopBackOff');
 const NODE = { kind: 'Node', name: 'n2' };
-const SILENT: ObjectIssue = { ...NODE, severity: 'bad', state: 'Silent', reason: 'no heartbeat', sinceMs: 0, affects: [NODE] };
+const SILENT: ObjectIssue = {
+  ...NODE,
+  severity: 'bad',
+  state: 'Silent',
+  reason: 'no heartbeat',
+  sinceMs: 0,
+  affects: [NODE],
+};
 const alert = (alertname: string, labels = {}): FiringAlert => ({
   labels: { alertname, severity: 'warning', ...labels },
   summary: 'it fires',
@@ -158,7 +167,11 @@ test('a node that takes 50 workloads with it is one message, and its return anot
   lab.alerts = [alert('NodeIsNotReady', { node: 'n2' }), alert('NoFurtherLossSurvived'), alert('VolumeLacksCopy')];
   t.deepEqual(await lab.headlines(30), []);
   lab.diagnoses.push(web('Unschedulable', { sinceMs: lab.nowMs() }));
-  t.deepEqual(await lab.headlines(3), ['PROBLEM Deployment shop/web: Fits on no node'], 'what begins much later is news');
+  t.deepEqual(
+    await lab.headlines(3),
+    ['PROBLEM Deployment shop/web: Fits on no node'],
+    'what begins much later is news',
+  );
   lab.diagnoses = lab.diagnoses.slice(-1);
   t.deepEqual(await lab.headlines(4), ['RESOLVED Node n2: Does not respond']);
 });
