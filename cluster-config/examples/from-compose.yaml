@@ -24,6 +24,7 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: { name: uploads }
 spec:
+  storageClassName: replicated
   accessModes: [ReadWriteOnce]
   resources: { requests: { storage: 1Gi } }
 ---
@@ -32,6 +33,8 @@ kind: Deployment
 metadata: { name: web }
 spec:
   replicas: 1
+  # Only one node at a time mounts the uploads. Without that claim, remove this line for rollouts without a pause.
+  strategy: { type: Recreate }
   selector: { matchLabels: { app: web } }
   template:
     metadata: { labels: { app: web, part-of: site } }
@@ -84,6 +87,8 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: { name: db }
 spec:
+  # It has copies on two machines, and is in the scheduled backups. The default class, local-path, has neither.
+  storageClassName: replicated
   accessModes: [ReadWriteOnce]
   resources: { requests: { storage: 1Gi } }
 ---

@@ -98,7 +98,32 @@ export interface NodeCapacityUsage {
   taken: ResourceTotals;
 }
 
+/** One namespace. `sites` and `data` may be shorter than their counts. */
+export interface ApplicationSummary {
+  namespace: string;
+  sites: { kind: string; name: string; host?: string }[];
+  siteCount: number;
+  pods: { ready: number; all: number };
+  /** `copies` counts those that are in sync, if that is known. A number in `backup` is the time of the last good one. */
+  data: { name: string; copies?: number; backup: number | 'none' | 'not needed' | 'unknown' }[];
+  claimCount: number;
+  /** Whether a receiver of `kontiki notify` gets its problems. */
+  notified: 'yes' | 'silenced' | 'nobody' | 'unknown';
+}
+
+/** What would become of a node's Pods if it failed now. Those of DaemonSets are not counted. */
+export interface NodeLossEffect {
+  node: string;
+  pods: number;
+  stuckPods: number;
+  /** The first workloads with a Pod that would not start elsewhere. `hasOthers`: it has a ready Pod on another node. */
+  stuck: (IssueObjectName & { why: string; hasOthers: boolean })[];
+}
+
 export interface OverviewResponse {
+  /** Earlier releases send neither. */
+  applications?: ApplicationSummary[];
+  moreApplications?: number;
   atMs: number;
   /** Current issues, the most severe first. A workload with many failing Pods is listed once. */
   troubles: ObjectIssue[];

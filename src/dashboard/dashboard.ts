@@ -21,6 +21,7 @@
  *   GET  /ui/api/charts   the versions of a chart in the configured Helm repositories (charts.ts)
  *   GET  /ui/api/chart    the archive of one chart version
  *   GET  /ui/api/members  the state of consensus, and the effect of losing a node; the user needs a role for this path
+ *   GET  /ui/api/losses   which workloads would stay down if a voter failed now
  * Owns: the routes below /ui. The page itself is in page/, a separate program for browsers.
  * Imports: base, ports, api, client, registry, the apiserver's authentication.
  * Read next: sessions.ts, overview.ts.
@@ -47,6 +48,7 @@ import { countDependents, countNamespaceObjects } from './delete-preview.ts';
 import type {
   DiagnosesResponse,
   MembersResponse,
+  NodeLossEffect,
   ObjectSearchResult,
   OverviewResponse,
   ReadableRevisionsResponse,
@@ -83,6 +85,9 @@ export interface DashboardOptions {
   objects: DashboardOverviewSource;
   /** Diagnoses the objects of a namespace that the user may list; '' is the whole cluster. */
   diagnose: (identity: Identity, namespace: string, isRecorded?: boolean) => Promise<DiagnosesResponse>;
+  applications?: (identity: Identity) => Promise<Pick<OverviewResponse, 'applications' | 'moreApplications'>>;
+  /** @throws ApiError 403 unless the user may list all Pods, Nodes and volumes. */
+  losses?: (identity: Identity) => Promise<NodeLossEffect[]>;
   find: (identity: Identity, query: string) => Promise<ObjectSearchResult[]>;
   namespaces: (identity: Identity, listed?: { group: string; resource: string }) => Promise<string[]>;
   members: () => Promise<MembersResponse>;
@@ -140,14 +145,15 @@ export function createDashboard(options: DashboardOptions): NodeHttpRoute[] {
   }
 
   async function overview(identity: Identity): Promise<OverviewResponse> {
-    const [rest, { diagnoses, unobserved }] = await Promise.all([
+    const [rest, { diagnoses, unobserved }, applications] = await Promise.all([
       options.objects.overview(identity),
       options.diagnose(identity, ''),
+      options.applications?.(identity),
     ]);
     const troubles = diagnoses
       .slice(0, TROUBLES_MAX)
       .map((one) => ({ ...one, affects: one.affects.filter(({ kind }) => kind !== 'Pod') }));
-    return { ...rest, troubles, moreTroubles: diagnoses.length - troubles.length, unobserved };
+    return { ...rest, ...applications, troubles, moreTroubles: diagnoses.length - troubles.length, unobserved };
   }
 
   /** With `kind`, only the causes that affect objects of that kind are returned, and only those objects. */
@@ -227,6 +233,7 @@ export function createDashboard(options: DashboardOptions): NodeHttpRoute[] {
     pageRoute('POST /api/open', ['signed-in', toForward], openPortForward),
     data('members', ['signed-in', requirePathPermission], () => options.members()),
     data('overview', 'signed-in', ({ identity }) => overview(identity)),
+    data('losses', 'signed-in', ({ identity }) => options.losses?.(identity) ?? []),
     data('diagnoses', 'signed-in', diagnoses),
     data('namespaces', 'signed-in', ({ identity, query }) => {
       const resource = query.get('resource');

@@ -23,7 +23,7 @@ const TITLES: Readonly<Record<string, string>> = {
   NoReadyPod: 'No Pod is ready',
   NotListening: 'Refuses connections',
   Problem: 'A part keeps failing',
-  Silent: 'Does not respond',
+  Silent: 'Unreachable',
   Starting: 'Still starting',
   Terminating: 'Does not finish terminating',
   UnprotectedData: 'Data is not protected',

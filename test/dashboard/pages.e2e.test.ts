@@ -44,7 +44,7 @@ const token = async (lab: Lab): Promise<string> => (await lab.kubectl('create', 
 async function seeEachPage(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   const pod = (await lab.kubectl('get', 'pods', '-l', 'app=web', '-o', 'name')).stdout.trim().replace('pod/', '');
   const views: [hash: string, sees: string | RegExp][] = [
-    ['#/overview', 'Unschedulable'],
+    ['#/overview', 'Fits on no node'],
     ['#/list/core/pods', pod],
     ['#/list/core/events', 'Scheduled'],
     // This resource can be listed but not watched.

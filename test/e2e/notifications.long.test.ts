@@ -72,7 +72,7 @@ test('a crashed leader sends one mail and one all-clear', async (t) => {
   await mails(1);
   await first.powerOn();
   await mails(2);
-  t.deepEqual(subjects(), ['PROBLEM Node m1: Does not respond', 'RESOLVED Node m1: Does not respond']);
+  t.deepEqual(subjects(), ['PROBLEM Node m1: Unreachable', 'RESOLVED Node m1: Unreachable']);
 });
 
 test('a lost majority sends one mail and one all-clear', async (t) => {

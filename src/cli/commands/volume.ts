@@ -46,7 +46,9 @@ const STILL_MS = 5 * 60_000;
 
 export async function volumeCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FORCE_FLAGS, 'any');
-  const [task, claim = '', ...nodes] = flags.positionals;
+  const [given, claim = '', ...nodes] = flags.positionals;
+  // `volume list` is the same as `volume`, by analogy with `backup list`.
+  const task = given === 'list' && claim === '' ? undefined : given;
   const layout = chooseCluster(flags);
   const shape = readClusterTopology(layout);
   const ask = async (body?: object): Promise<VolumesView> =>

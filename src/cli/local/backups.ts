@@ -32,7 +32,7 @@ const ANSWER_MS_MAX = 3000;
 const NAMED_MAX = 5;
 const UNCHECKED = 'backup: it is unknown whether it is still there';
 const COVERAGE_ADVICE =
-  'backup: annotate a local-path claim with kontiki/backup=files to copy its files, or any claim with kontiki/backup=none if it needs no backup';
+  'backup: move a database to a claim of the class replicated; annotate another local-path claim with kontiki/backup=files to copy its files, or any claim with kontiki/backup=none if it needs no backup';
 
 export type ScheduledBackupStatus = Omit<BackupStatusRecord, 'settings' | 'bytes'> & { bytes?: number };
 

@@ -37,13 +37,15 @@ export function privilegedSourcesOf(
   };
 }
 
+export type LiveSources = (identity: Identity) => Pick<ExplanationSources, 'placement' | 'copies' | 'observe' | 'protection'>;
+
 export function createClusterDiagnoser(options: {
   registry: Registry;
   clock: Clock;
   crypto: Crypto;
   objects: Pick<DashboardOverviewSource, 'cached'>;
   /** Returns what running nodes know. Without it, only objects are judged. */
-  live?: (identity: Identity) => Pick<ExplanationSources, 'placement' | 'copies' | 'observe'>;
+  live?: LiveSources;
 }): (identity: Identity, namespace: string, isRecorded?: boolean) => Promise<DiagnosesResponse> {
   const { registry, clock, crypto } = options;
   const unasked = (): Promise<undefined> => Promise.resolve(undefined);

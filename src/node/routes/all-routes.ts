@@ -29,14 +29,17 @@ import { createDashboardSessions } from '#src/dashboard/sessions.ts';
 import { createStorageSummarizer } from '#src/dashboard/storage/storage.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import { LAST_BACKUP_TIME_GAUGE } from '../recovery/backups.ts';
-import { createClusterDiagnoser, privilegedSourcesOf } from '../health/diagnoses.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
+import { isLoopbackHost } from '../network/network-address.ts';
+import { createClusterOutlook } from '../health/outlook.ts';
+import { readDataProtectionFacts } from '../health/protection-facts.ts';
+import { createClusterDiagnoser, type LiveSources, privilegedSourcesOf } from '../health/diagnoses.ts';
 import { createNotificationWatch, type NotificationWatch } from '../health/notifications/notifications.ts';
 import { NotificationStore } from '../health/notifications/store.ts';
 import { surveyForNotifications } from '../health/notifications/survey.ts';
 import { noLeaderReason } from '../health/status.ts';
 import { notificationRoutes } from './notification-routes.ts';
 import { createObserver } from '../health/observers.ts';
-import type { ExplanationSources } from '../health/why/why.ts';
 import { createClusterOverview } from '../health/overview.ts';
 import { createPodFaultRoutes } from '../faults/faults.ts';
 import { imageRoutes } from './image-routes.ts';
@@ -122,8 +125,6 @@ function notificationsOf(
   return { routes: notificationRoutes({ store, client, clock, ask }), watch };
 }
 
-type LiveSources = (identity: Identity) => Pick<ExplanationSources, 'placement' | 'copies' | 'observe'>;
-
 /** Connects the judge of health to what running nodes know. */
 function judgeOf(
   context: WithFederation<ServerContext>,
@@ -132,11 +133,20 @@ function judgeOf(
   const { wire, peers, replica, records, registry, federation } = context;
   const { clock, crypto } = context.options.ports;
   const observe = createObserver({ registry, peers, ingress, telemetry, servers: () => serverNodeNames(context) });
-  const live: LiveSources = (identity) => ({
-    placement: (pod) => why.placement(pod),
-    copies: (volume) => volumes.copiesOf(volume),
-    observe: observe(identity),
-  });
+  const readProtection = () =>
+    readDataProtectionFacts(context.clientOf('system:apiserver', 'system:masters'), {
+      isLoopback: isLoopbackHost(context.options.config.api.host),
+      nodeCount: serverNodeNames(context).length + records.localAgents().length,
+    });
+  const live: LiveSources = (identity) => {
+    let protection: ReturnType<typeof readProtection> | undefined;
+    return {
+      placement: (pod) => why.placement(pod),
+      copies: (volume) => volumes.copiesOf(volume),
+      observe: observe(identity),
+      protection: () => (protection ??= readProtection()),
+    };
+  };
   const why: WhyCommandService = createWhyCommandService({
     registry,
     wire,
@@ -251,6 +261,14 @@ function dashboardOf(
     }),
     objects,
     diagnose: createClusterDiagnoser({ registry, clock, crypto, objects, live }),
+    ...createClusterOutlook({
+      registry,
+      clock,
+      objects,
+      live,
+      notifications: new NotificationStore(context.clientOf('system:apiserver', 'system:masters')),
+      voters: () => replica.members.status().voters.map((member) => nodeNameOfMember(member)),
+    }),
     find: createObjectSearch({ registry, clock, view: () => replica.store }),
     namespaces: (identity, listed) =>
       listReadableNamespaces({ registry, clock, view: () => replica.store }, identity, listed),

@@ -199,6 +199,7 @@ function KeptBackups({ choose }: { choose: (backup: KeptBackup) => void }): JSX.
       title: 'Taken',
       isName: true,
       value: ({ takenAt }) => takenAt,
+      isText: true,
       cell: ({ takenAt }) => new Date(takenAt).toLocaleString(),
     },
     { title: 'Objects', value: ({ bytes }) => bytes, cell: ({ bytes }) => formatByteSize(bytes) },

@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import { fetchClusterJson, requestErrorMessage, withRequestRetries } from '../cluster/request.ts';
 import { CopyableCommand } from '../parts/command.tsx';
 import { Dialog } from '../parts/dialog.tsx';
+import { useNamespaces } from '../parts/namespace-select.tsx';
 import { NoticeBox } from '../parts/notice.tsx';
 import type { KeptBackup, PlannedRestore, RestoreRun } from './responses.ts';
 
@@ -27,6 +28,11 @@ export function RestoreDialog({ backup, close }: { backup: KeptBackup; close: ()
   }
   const plan = (request: object): void =>
     attempt(async () => setPlanned(await post<PlannedRestore>('', { ...request, backup: backup.name })));
+  const planUndo = ({ to, savesAs }: PlannedRestore['plan']): void =>
+    attempt(async () => {
+      setPlanned(await post<PlannedRestore>('', { namespace: to, undo: savesAs }));
+      setRun(undefined);
+    });
   const start = ({ id }: PlannedRestore): void =>
     attempt(async () => {
       // A plan runs once, however often it is started.
@@ -39,7 +45,7 @@ export function RestoreDialog({ backup, close }: { backup: KeptBackup; close: ()
 
   return (
     <Dialog
-      title={`Restore from the backup of ${new Date(backup.takenAt).toLocaleString()}`}
+      title={`Restore from the backup of ${new Date(planned?.plan.takenAt ?? backup.takenAt).toLocaleString()}`}
       size="large"
       close={close}
     >
@@ -62,7 +68,7 @@ export function RestoreDialog({ backup, close }: { backup: KeptBackup; close: ()
           </div>
         </>
       )}
-      {planned !== undefined && run !== undefined && <Progress plan={planned.plan} run={run} />}
+      {planned !== undefined && run !== undefined && <Progress plan={planned.plan} run={run} undo={() => planUndo(planned.plan)} />}
       {problem !== '' && (
         <NoticeBox>{run === undefined ? problem : `The state of the restore is unknown: ${problem}`}</NoticeBox>
       )}
@@ -71,6 +77,8 @@ export function RestoreDialog({ backup, close }: { backup: KeptBackup; close: ()
 }
 
 function Request({ isBusy, submit }: { isBusy: boolean; submit: (request: object) => void }): JSX.Element {
+  // They are only suggested, because a deleted namespace can be restored too.
+  const { names } = useNamespaces();
   function read(event: Event): void {
     event.preventDefault();
     const { namespace, to, keepsNew, keepsVolumes } = Object.fromEntries(
@@ -87,8 +95,13 @@ function Request({ isBusy, submit }: { isBusy: boolean; submit: (request: object
     <form onSubmit={read}>
       <label>
         Namespace
-        <input name="namespace" required spellcheck={false} autocomplete="off" />
+        <input name="namespace" list="restored-namespaces" required spellcheck={false} autocomplete="off" />
       </label>
+      <datalist id="restored-namespaces">
+        {names.map((name) => (
+          <option key={name} value={name} />
+        ))}
+      </datalist>
       <label>
         Restore as
         <input name="to" placeholder="the same name" spellcheck={false} autocomplete="off" />
@@ -155,7 +168,7 @@ function Plan({ plan }: { plan: PlannedRestore['plan'] }): JSX.Element {
   );
 }
 
-function Progress({ plan, run }: { plan: PlannedRestore['plan']; run: RestoreRun }): JSX.Element {
+function Progress({ plan, run, undo }: { plan: PlannedRestore['plan']; run: RestoreRun; undo: () => void }): JSX.Element {
   const { steps, waiting = [], end, error } = run;
   const lacks = [
     ...(end?.troubles ?? []).map((trouble) => `Not restored: ${trouble}`),
@@ -177,7 +190,10 @@ function Progress({ plan, run }: { plan: PlannedRestore['plan']; run: RestoreRun
       )}
       {end !== undefined && plan.savesAs !== undefined && (
         <p>
-          To go back: <CopyableCommand text={`kontiki restore ${plan.to} --undo`} />
+          <button type="button" onClick={undo}>
+            Undo …
+          </button>{' '}
+          or later: <CopyableCommand text={`kontiki restore ${plan.to} --undo`} />
         </p>
       )}
     </>

@@ -1,6 +1,6 @@
 /** The state of consensus: the leader, the voters, the progress of each member, and what would happen if one of them died. */
 import type { ComponentChildren, JSX } from 'preact';
-import type { MembersResponse, MemberStatus, NodeCapacityUsage, OverviewResponse } from '#src/dashboard/answers.ts';
+import type { MembersResponse, MemberStatus, NodeLossEffect } from '#src/dashboard/answers.ts';
 import { formatCountWithNoun } from '../parts/amounts.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { usePolledApiPath } from '../parts/polled.ts';
@@ -10,13 +10,13 @@ import { ObjectLink } from '../parts/dialog.tsx';
 import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 
 const EVERY_MS = 1_500;
-const ROOM_EVERY_MS = 5_000;
+const LOSSES_EVERY_MS = 5_000;
 const SECOND_MS = 1_000;
 const DECISIONS_MAX = 12;
 
 export function MembersView(): JSX.Element {
   const { value, problem, isRefused } = usePolledApiPath<MembersResponse>('/ui/api/members', EVERY_MS);
-  const objects = usePolledApiPath<OverviewResponse>('/ui/api/overview', ROOM_EVERY_MS);
+  const losses = usePolledApiPath<NodeLossEffect[]>('/ui/api/losses', LOSSES_EVERY_MS);
   if (isRefused)
     return (
       <NoticeBox tone="wait">
@@ -55,7 +55,7 @@ export function MembersView(): JSX.Element {
                   {name === leader && nodes.length > 1 && (
                     <>Another voter would lead after about {electionText(nodes, name)}; writes wait until then. </>
                   )}
-                  {name in silent ? 'Currently unreachable.' : sentence(then)} {moveText(objects.value?.room, name)}
+                  {name in silent ? 'Currently unreachable.' : sentence(then)} <LossEffect effect={losses.value?.find(({ node }) => node === name)} />
                 </dd>
               </div>
             ))}
@@ -158,22 +158,28 @@ function Role({ node }: { node: MemberStatus | Silent }): JSX.Element {
   );
 }
 
-/**
- * Describes whether the other nodes have capacity for a node's Pods. The Pods are recreated there once the node has
- * been unreachable for its grace period.
- */
-function moveText(room: readonly NodeCapacityUsage[] | undefined, name: string): string {
-  const lost = room?.find((node) => node.name === name);
-  if (room === undefined || lost === undefined) return '';
-  const { taken } = lost;
-  if (taken.pods === 0) return 'It has no Pods.';
-  const others = room.filter((node) => node.name !== name && node.isReady && !node.isCordoned);
-  const free = (of: 'cpu' | 'memory' | 'pods'): number =>
-    others.reduce((sum, { has, taken: its }) => sum + Math.max(0, has[of] - its[of]), 0);
-  const pods = formatCountWithNoun(taken.pods, 'Pod');
-  const lacks = (['cpu', 'memory', 'pods'] as const).filter((of) => free(of) < taken[of]);
-  if (lacks.length === 0) return `Its ${pods} would fit on the other nodes.`;
-  return `Not all of its ${pods} would fit on the other nodes, which lack ${lacks.join(' and ')}.`;
+/** Says which of a node's Pods would start elsewhere, and names the workloads of the others. */
+function LossEffect({ effect }: { effect: NodeLossEffect | undefined }): JSX.Element | null {
+  if (effect === undefined) return null;
+  const { pods, stuckPods, stuck } = effect;
+  if (pods === 0) return <>It has no Pods.</>;
+  if (stuckPods === 0) return <>Its {formatCountWithNoun(pods, 'Pod')} would start on the other nodes.</>;
+  return (
+    <>
+      Of its {formatCountWithNoun(pods, 'Pod')}, {stuckPods} would not start elsewhere:
+      <ul>
+        {stuck.map(({ kind, namespace, name, why, hasOthers }) => (
+          <li key={`${kind}/${namespace}/${name}`}>
+            <StatusBadge state={hasOthers ? 'Has fewer Pods' : 'Stays down'} tone={hasOthers ? 'wait' : 'bad'} />{' '}
+            <ObjectLink kind={kind} namespace={namespace} name={name} withKind />{' '}
+            <span class="soft">
+              in {namespace}: {why}
+            </span>
+          </li>
+        ))}
+      </ul>
+    </>
+  );
 }
 
 const msText = (ms: number | undefined): string =>

@@ -1,7 +1,8 @@
-/** The first page: problems, recent changes, used capacity, and which failures the cluster survives. */
+/** The first page: the user's applications, problems, recent changes, used capacity, and which failures the cluster survives. */
 import type { JSX } from 'preact';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { MembersResponse, ObjectIssue, OverviewResponse, RecentClusterChange } from '#src/dashboard/answers.ts';
+import { acceptCommandOf, issueTitleOf } from '#src/dashboard/issue-texts.ts';
 import { formatCountWithNoun } from '../parts/amounts.ts';
 import { shortenStatusMessage } from '../parts/words.ts';
 import { NoticeBox } from '../parts/notice.tsx';
@@ -11,6 +12,7 @@ import { StatusBadge, StatusIcon, type StatusTone } from '../parts/state.tsx';
 import { LiveAge } from '../parts/time.tsx';
 import { SuggestedFix } from '../object/why.tsx';
 import { viewHref } from '../route.ts';
+import { Applications } from './applications.tsx';
 import { CapacityCard } from './capacity.tsx';
 
 const EVERY_MS = 4_000;
@@ -39,8 +41,7 @@ export function OverviewView(): JSX.Element {
           {formatCountWithNoun(counts.pods, 'Pod')} running
         </p>
       </header>
-      <div class="columns">
-        <div>
+      <div class="findings">
           <section class="card" aria-label="Problems">
             <ul class="troubles">
               {silent.map(([name, why]) => (
@@ -65,6 +66,7 @@ export function OverviewView(): JSX.Element {
             {moreTroubles > 0 && <p class="soft">{moreTroubles} more are not shown.</p>}
             {unobserved.length > 0 && <p class="soft">There is no report from {unobserved.join(', ')}.</p>}
           </section>
+          <Applications overview={value} />
           {waiting.length > 0 && (
             <section class="card">
               <h2>Warnings</h2>
@@ -75,6 +77,9 @@ export function OverviewView(): JSX.Element {
               </ul>
             </section>
           )}
+      </div>
+      <div class="columns">
+        <div>
           <Changes changes={changes} />
         </div>
         <div>
@@ -137,13 +142,14 @@ const SITE_KINDS = ['Ingress', 'HTTPRoute', 'GRPCRoute'];
 const SITES_SHOWN = 5;
 
 function TroubleLine({ trouble }: { trouble: ObjectIssue }): JSX.Element {
-  const { severity, kind, namespace, name, state, reason, pods, sinceMs } = trouble;
+  const { severity, kind, namespace, name, reason, pods, sinceMs } = trouble;
+  const accept = acceptCommandOf(trouble);
   // Another cluster may run an earlier release, which does not say what is affected.
   const { affects = [] } = trouble as Partial<ObjectIssue>;
   const sites = affects.filter((one) => SITE_KINDS.includes(one.kind) && !(one.kind === kind && one.name === name));
   return (
     <li>
-      <StatusBadge state={state === 'Silent' ? 'Unreachable' : state} tone={severity} />
+      <StatusBadge state={issueTitleOf(trouble)} tone={severity} />
       <div>
         {kind === 'Alert' ? 'Alert' : <ObjectLink kind={kind} namespace={namespace} name={name} withKind />}
         {namespace && <span class="soft"> in {namespace}</span>}
@@ -162,6 +168,11 @@ function TroubleLine({ trouble }: { trouble: ObjectIssue }): JSX.Element {
           </p>
         )}
         <SuggestedFix remedy={trouble.remedy} />
+        {accept !== undefined && (
+          <p class="soft">
+            If this is intended: <code>{accept}</code>
+          </p>
+        )}
       </div>
       <LiveAge since={sinceMs} />
     </li>
@@ -175,10 +186,11 @@ function Changes({ changes }: { changes: readonly RecentClusterChange[] }): JSX.
       {changes.length === 0 && <p class="soft">No changes.</p>}
       <ol class="changes">
         {changes.map(({ atMs, kind, namespace, name, what }) => (
-          <li key={`${atMs}/${kind}/${name}/${what}`}>
+          <li key={`${atMs}/${kind}/${namespace}/${name}/${what}`}>
             <LiveAge since={atMs} />
             <span>
-              <ObjectLink kind={kind} namespace={namespace} name={name} withKind /> <span class="soft">{what}</span>
+              <ObjectLink kind={kind} namespace={namespace} name={name} withKind />{' '}
+<span class="soft">{namespace && `in ${namespace} `}{what}</span>
             </span>
           </li>
         ))}

@@ -10,6 +10,10 @@ const PHONE = { width: 390, height: 844 };
 const DESK = { width: 1280, height: 800 };
 
 export async function seeBrokenSite(t: ExecutionContext, page: Page): Promise<void> {
+  await goTo(page, '#/overview');
+  const application = page.getByRole('article').filter({ has: page.getByRole('heading', { name: 'default' }) });
+  await application.getByText('Has no Pods').waitFor();
+  t.regex(await application.innerText(), /shop\.example.*of \d+ ready.*nobody is told/s);
   await goTo(page, '#/list/networking.k8s.io/ingresses');
   await page
     .getByRole('row', { name: 'shop' })
@@ -74,5 +78,9 @@ export async function backUpAndRestore(t: ExecutionContext, lab: Lab, page: Page
   await page.getByRole('button', { name: 'Restore diary' }).click();
   await page.getByText('diary is restored').waitFor();
   t.is((await lab.kubectl('get', 'configmap', 'page', '-n', 'diary', '-o', 'jsonpath={.data.text}')).stdout, 'first');
+  await page.getByRole('button', { name: 'Undo …' }).click();
+  await page.getByRole('button', { name: 'Restore diary' }).click();
+  await page.getByText('diary is restored').waitFor();
+  t.is((await lab.kubectl('get', 'configmap', 'page', '-n', 'diary', '-o', 'jsonpath={.data.text}')).stdout, 'ruined');
   await page.keyboard.press('Escape');
 }

@@ -46,7 +46,8 @@ export function diagnoseAlerts(alerts: readonly FiringAlert[], known: readonly O
 
 /** Creates a check of whether an alert only repeats one of these diagnoses. */
 export function createExplainedAlertCheck(known: readonly ObjectIssue[]): (labels: FiringAlert['labels']) => boolean {
-  const explained = new Set(known.flatMap(({ affects }) => affects.map(issueObjectKeyOf)));
+  const failures = known.filter(({ state }) => state !== 'UnprotectedData');
+  const explained = new Set(failures.flatMap(({ affects }) => affects.map(issueObjectKeyOf)));
   const expiring = new Set(known.filter(({ state }) => EXPIRY.includes(state)).map(({ namespace }) => namespace));
   return (labels) => {
     if (labels['alertname'] === 'SiteCertificateExpires') return expiring.has(labels['namespace']);

@@ -29,6 +29,16 @@ export interface ActorReport {
   silentMs?: number;
 }
 
+export interface DataProtectionFacts {
+  /** The cluster is reachable only on its own machine, and has no backup schedule. */
+  isThrowAway: boolean;
+  hasSeveralNodes: boolean;
+  /** Whether there is a schedule, and whether it has the content of replicated volumes. */
+  backups: 'none' | 'without volumes' | 'all';
+  /** The time of each claim's last good backup, by NAMESPACE/NAME. */
+  backedUpMs: ReadonlyMap<string, number>;
+}
+
 /**
  * Sources of information that only the running nodes have. Each returns undefined if no node has it, or if the node
  * runs an older release.
@@ -49,6 +59,8 @@ export interface ExplanationSources {
   placement(pod: { namespace: string; name: string }): Promise<SchedulingExplanation | undefined>;
   /** Returns the state of a replicated volume's copies; undefined if the volume is not replicated. */
   copies?(volume: PersistentVolume): VolumeCopiesSummary | undefined;
+  /** Returns how the cluster's data is backed up; undefined if that is unknown. */
+  protection?(): Promise<DataProtectionFacts | undefined>;
   /** Returns what any TLS client sees of the certificate in a Secret; undefined if there is none. */
   certificate?: (namespace: string, secret: string) => Promise<CertificateSummary | undefined>;
   /**

@@ -18,6 +18,7 @@ import {
 } from '#src/api/volume-binding.ts';
 import { UNSCHEDULABLE_TAINT } from '#src/api/well-known.ts';
 import { explainAutoscaler } from './autoscalers.ts';
+import { explainDataProtection } from './data-protection.ts';
 import type { ActorReport, ExplanationSources, ObjectDiagnosis, ObjectExplainer } from './finding.ts';
 import { explainIngress } from './ingresses.ts';
 import { ageMsOf, failure, SETTLE_MS, START_MS, timeOrCreationMs, warning } from './problem.ts';
@@ -89,7 +90,9 @@ async function explainClaim(
     const pods = (await unlessForbidden(users())) ?? [];
     const space = await explainVolumeSpace(claim, pods, sources);
     if (space?.problem?.severity === 'bad') return { ...found, ...space };
-    return found.waitsFor === undefined ? { ...found, ...space, ...explainGrowth(claim, pods, look) } : found;
+    if (found.waitsFor !== undefined) return found;
+    const risk = space?.problem === undefined ? await explainRisk(claim, look, sources) : undefined;
+    return { ...found, ...risk, ...space, ...explainGrowth(claim, pods, look) };
   }
   const finding = await explainUnboundClaim(claim, { look, system: sources.system ?? look, said, users });
   if (finding.waitsFor === FIRST_CONSUMER || ageMsOf(claim, sources.nowMs) < SETTLE_MS) return finding;
@@ -103,6 +106,13 @@ async function explainClaim(
   const isDue = storageClassNameOf(claim) === '' || metadata.annotations?.[SELECTED_NODE_ANNOTATION] !== undefined;
   const isLate = isDue && ageMsOf(claim, sources.nowMs) > START_MS;
   return { ...finding, problem: isLate ? failure('Pending', `it waits for ${finding.waitsFor}`) : undefined };
+}
+
+/** Unprotected data breaks no Pod, so it is said only of the claim itself. Its user may not be allowed to read volumes. */
+async function explainRisk(claim: PersistentVolumeClaim, look: ExplainerObjectReader, sources: ExplanationSources) {
+  if (sources.focus?.isMounted || sources.protection === undefined) return undefined;
+  const bound = await unlessForbidden((sources.system ?? look).find('persistentvolumes', claim.spec?.volumeName ?? '', ''));
+  return bound && (await explainDataProtection(claim, bound.object as PersistentVolume, sources));
 }
 
 const FIRST_CONSUMER = 'the first Pod that uses it';

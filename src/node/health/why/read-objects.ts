@@ -40,6 +40,8 @@ export interface ExplanationFocus {
   port?: number;
   /** Set for a Service to which a program has failed to connect. */
   isNeeded?: true;
+  /** Set for a claim that is asked about only as a possible cause of its Pod's trouble. */
+  isMounted?: true;
   rule?: { host: string; path: string };
 }
 

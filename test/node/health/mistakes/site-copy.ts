@@ -14,9 +14,12 @@ import { eventually, type Lab, type Output, PROJECT } from '#test/support/lab.ts
 import { type Change, EXPIRED_CERTIFICATE, type Mistake, OTHER_HOSTS_CERTIFICATE, REGISTRY } from './catalogue.ts';
 import type { Recording } from './verdicts.ts';
 
-const EXAMPLE = parseAllDocuments(readFileSync(join(PROJECT, 'cluster-config/examples/from-compose.yaml'), 'utf8')).map(
-  (document) => document.toJS() as KubeObject,
-);
+/** The example as migrating.md changes it for a local cluster. Many mistakes need a rollout beside a Pod that still serves. */
+const EXAMPLE = parseAllDocuments(
+  readFileSync(join(PROJECT, 'cluster-config/examples/from-compose.yaml'), 'utf8')
+    .replaceAll('  storageClassName: replicated\n', '')
+    .replace(/ {2}strategy: .*\n(?=.*app: web)/, ''),
+).map((document) => document.toJS() as KubeObject);
 const RECORDED = {
   'api/v1': ['pods', 'services', 'persistentvolumeclaims', 'configmaps', 'secrets', 'events'],
   'apis/apps/v1': ['deployments', 'replicasets'],

@@ -161,7 +161,7 @@ test('a warning, a short failure and a reboot with its effects send nothing', as
 test('a node that takes 50 workloads with it is one message, and its return another', async (t) => {
   const lab = cluster();
   lab.diagnoses = [SILENT];
-  t.deepEqual(await lab.headlines(4), ['PROBLEM Node n2: Does not respond']);
+  t.deepEqual(await lab.headlines(4), ['PROBLEM Node n2: Unreachable']);
   const sinceMs = lab.nowMs();
   lab.diagnoses.push(...Array.from({ length: 50 }, (_, at) => web('Unschedulable', { sinceMs }, `team-${at}`)));
   lab.alerts = [alert('NodeIsNotReady', { node: 'n2' }), alert('NoFurtherLossSurvived'), alert('VolumeLacksCopy')];
@@ -173,7 +173,7 @@ test('a node that takes 50 workloads with it is one message, and its return anot
     'what begins much later is news',
   );
   lab.diagnoses = lab.diagnoses.slice(-1);
-  t.deepEqual(await lab.headlines(4), ['RESOLVED Node n2: Does not respond']);
+  t.deepEqual(await lab.headlines(4), ['RESOLVED Node n2: Unreachable']);
 });
 
 test('a problem that flaps and changes its symptom is one message', async (t) => {
