@@ -28,6 +28,7 @@ async function clusterWithMail(t: ExecutionContext, delay: string) {
   t.teardown(() => server.kill());
   let printed = '';
   server.stdout.on('data', (chunk: Buffer) => (printed += chunk.toString()));
+  t.teardown(() => void (t.passed || console.log(printed)));
   const [first] = machines.all as [Machine];
   const notify = (...args: string[]): Promise<Output> => first.kontiki('notify', ...args, '--data', first.data);
   await eventually('the test message', 30_000, async () =>

@@ -22,6 +22,8 @@ const FREE = `node_filesystem_avail_bytes${DISKS} / node_filesystem_size_bytes${
 const CLAIM_FREE = 'kubelet_volume_stats_available_bytes / kubelet_volume_stats_capacity_bytes';
 const UNLESS_EXCLUDED =
   'unless on (namespace, persistentvolumeclaim) kube_persistentvolumeclaim_labels{label_excluded_from_alerts="true"}';
+const HAS_PROBLEM = 'kube_node_status_condition{condition="KontikiProblem",status="true"}';
+const IS_READY = 'kube_node_status_condition{condition="Ready",status="true"}';
 const CRASHING = '{reason="CrashLoopBackOff"}[5m]';
 const BACKUP = 'cluster:kontiki_backup_timestamp_seconds:max';
 
@@ -30,7 +32,7 @@ export const BUILTIN_METRIC_RULES: PrometheusRuleGroupSpec[] = [
     name: 'nodes',
     rules: [
       alert('NodeIsNotReady', 'critical', {
-        expr: 'kube_node_status_condition{condition="Ready",status="true"} == 0',
+        expr: `${IS_READY} == 0`,
         for: '5m',
         summary: 'Node {{ $labels.node }} is not ready',
         help: 'No Pods are placed there, and those that are there are replaced elsewhere. kontiki why node {{ $labels.node }} has details.',
@@ -38,7 +40,9 @@ export const BUILTIN_METRIC_RULES: PrometheusRuleGroupSpec[] = [
       alert('NodeHasProblem', 'warning', {
         // This rule does not use kontiki_problem, because the problem may be that the node's own metrics are not
         // stored.
-        expr: 'kube_node_status_condition{condition="KontikiProblem",status="true"} == 1',
+        // The condition is absent without a problem. If it ends around a change of the leader, nobody marks its series as
+        // stale, so it counts only while it is as fresh as the node's other conditions.
+        expr: `${HAS_PROBLEM} == 1 and on (node) timestamp(${HAS_PROBLEM}) >= on (node) group_left max by (node) (timestamp(${IS_READY}))`,
         for: '2m',
         summary: 'A part of node {{ $labels.node }} keeps failing',
         help: 'kontiki status names the part, the cause and what helps.',

@@ -40,6 +40,14 @@ const CASES: Case[] = [
     summary: 'A part of node n1 keeps failing',
   },
   {
+    alert: 'NodeHasProblem',
+    when: 'a problem ends while the leader changes',
+    fault: { problem: 'True' },
+    firesAt: 2,
+    summary: 'A part of node n1 keeps failing',
+    repair: { hasNewLeader: true },
+  },
+  {
     alert: 'DiskIsNearlyFull',
     when: '9 % of a disk is free',
     fault: { diskFree: 0.09 },

@@ -71,6 +71,7 @@ const HEALTHY = {
   claimFree: 0.11,
   claimLabels: {} as Record<string, string>,
   lostCopy: '',
+  hasNewLeader: false,
 };
 export type Condition = typeof HEALTHY;
 
@@ -211,8 +212,9 @@ function objectSamples(now: Condition): () => MetricSample[] {
   return () => {
     const conditions = [
       { type: 'Ready', status: now.ready },
-      { type: NODE_PROBLEM_CONDITION, status: now.problem },
+      ...(now.problem === 'True' ? [{ type: NODE_PROBLEM_CONDITION, status: 'True' }] : []),
     ];
+    if (now.hasNewLeader) series.clear();
     const objects = {
       nodes: { metadata: { name: 'n1' }, status: { conditions } },
       persistentvolumeclaims: { metadata: { namespace: 'shop', name: 'data', labels: now.claimLabels } },

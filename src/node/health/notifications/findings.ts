@@ -14,8 +14,10 @@ const TEXT_CHARACTERS_MAX = 600;
 const NODE_EFFECTS = new Set([
   ...['Unschedulable', 'NotScheduled', 'Terminating', 'ClaimInUse', 'NoReadyPod', 'NotScaling', 'FailedAttachVolume'],
   ...['pod-routes', 'volumes'],
-  ...['NodeIsNotReady', 'NoFurtherLossSurvived', 'VolumeLacksCopy', 'MetricsAreMissing'],
+  ...['NoFurtherLossSurvived', 'VolumeLacksCopy', 'MetricsAreMissing'],
 ]);
+/** These alerts only repeat the diagnosis of a node, without its cause and without regard to the delay. */
+const NODE_ALERTS = ['NodeIsNotReady', 'NodeHasProblem'];
 const FROM_REPORTS = /^(?:Answers\d+|NotListening|VolumeFull)$/;
 /** Their names mean nothing to a reader, and change with each rollout. */
 const UNNAMED_KINDS = ['Pod', 'ReplicaSet', 'Job'];
@@ -38,6 +40,7 @@ export function findingsOfSurvey(survey: {
   // A failing receiver is already a problem of its node.
   const isUndelivered = diagnoses.some(({ part }) => part === 'alert-delivery');
   const isRepetition = ({ labels }: FiringAlert): boolean =>
+    NODE_ALERTS.includes(labels['alertname'] ?? '') ||
     isExplained(labels) || (isUndelivered && labels['alertname'] === 'ReceiverFails' && labels['what'] === 'alerts');
   const all = [
     ...diagnoses.map((one) => findingOfDiagnosis(one, survey.hostOf)),
