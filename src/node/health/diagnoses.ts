@@ -37,7 +37,9 @@ export function privilegedSourcesOf(
   };
 }
 
-export type LiveSources = (identity: Identity) => Pick<ExplanationSources, 'placement' | 'copies' | 'observe' | 'protection'>;
+export type LiveSources = (
+  identity: Identity,
+) => Pick<ExplanationSources, 'placement' | 'copies' | 'observe' | 'protection'>;
 
 export function createClusterDiagnoser(options: {
   registry: Registry;

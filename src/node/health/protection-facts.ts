@@ -27,7 +27,9 @@ export async function readDataProtectionFacts(
       isThrowAway: isLoopback && !isRecord(settings),
       hasSeveralNodes: nodeCount > 1 && !isLoopback,
       backups: !isRecord(settings) ? 'none' : settings['volumes'] === false ? 'without volumes' : 'all',
-      backedUpMs: new Map(states.flatMap(({ claim, goodAt }) => (goodAt ? [[claim, Date.parse(goodAt)] as const] : []))),
+      backedUpMs: new Map(
+        states.flatMap(({ claim, goodAt }) => (goodAt ? [[claim, Date.parse(goodAt)] as const] : [])),
+      ),
     };
   } catch (error) {
     if (isApiError(error)) return undefined;

@@ -68,7 +68,9 @@ export function RestoreDialog({ backup, close }: { backup: KeptBackup; close: ()
           </div>
         </>
       )}
-      {planned !== undefined && run !== undefined && <Progress plan={planned.plan} run={run} undo={() => planUndo(planned.plan)} />}
+      {planned !== undefined && run !== undefined && (
+        <Progress plan={planned.plan} run={run} undo={() => planUndo(planned.plan)} />
+      )}
       {problem !== '' && (
         <NoticeBox>{run === undefined ? problem : `The state of the restore is unknown: ${problem}`}</NoticeBox>
       )}
@@ -168,7 +170,15 @@ function Plan({ plan }: { plan: PlannedRestore['plan'] }): JSX.Element {
   );
 }
 
-function Progress({ plan, run, undo }: { plan: PlannedRestore['plan']; run: RestoreRun; undo: () => void }): JSX.Element {
+function Progress({
+  plan,
+  run,
+  undo,
+}: {
+  plan: PlannedRestore['plan'];
+  run: RestoreRun;
+  undo: () => void;
+}): JSX.Element {
   const { steps, waiting = [], end, error } = run;
   const lacks = [
     ...(end?.troubles ?? []).map((trouble) => `Not restored: ${trouble}`),

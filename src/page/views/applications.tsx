@@ -30,7 +30,9 @@ function Application({
   const { namespace, sites, siteCount, pods, data, claimCount, notified } = application;
   // Another cluster may run an earlier release, but that sends no applications either.
   const troubleOf = (kind: string, name: string): ObjectIssue | undefined =>
-    troubles.find(({ affects }) => affects.some((one) => one.kind === kind && one.namespace === namespace && one.name === name));
+    troubles.find(({ affects }) =>
+      affects.some((one) => one.kind === kind && one.namespace === namespace && one.name === name),
+    );
   return (
     <article class="card">
       <h2>{namespace}</h2>

@@ -55,7 +55,8 @@ export function MembersView(): JSX.Element {
                   {name === leader && nodes.length > 1 && (
                     <>Another voter would lead after about {electionText(nodes, name)}; writes wait until then. </>
                   )}
-                  {name in silent ? 'Currently unreachable.' : sentence(then)} <LossEffect effect={losses.value?.find(({ node }) => node === name)} />
+                  {name in silent ? 'Currently unreachable.' : sentence(then)}{' '}
+                  <LossEffect effect={losses.value?.find(({ node }) => node === name)} />
                 </dd>
               </div>
             ))}

@@ -42,41 +42,41 @@ export function OverviewView(): JSX.Element {
         </p>
       </header>
       <div class="findings">
-          <section class="card" aria-label="Problems">
+        <section class="card" aria-label="Problems">
+          <ul class="troubles">
+            {silent.map(([name, why]) => (
+              <li key={name}>
+                <StatusBadge state="Unreachable" tone="bad" />
+                <div>
+                  <a href={viewHref('members')}>{name}</a>
+                  <p>{why}</p>
+                </div>
+              </li>
+            ))}
+            {bad.map((trouble) => (
+              <TroubleLine key={keyOf(trouble)} trouble={trouble} />
+            ))}
+            {count === 0 && (
+              <li>
+                <StatusBadge state={calm.state} tone={calm.tone} />
+                <div>{calm.says}</div>
+              </li>
+            )}
+          </ul>
+          {moreTroubles > 0 && <p class="soft">{moreTroubles} more are not shown.</p>}
+          {unobserved.length > 0 && <p class="soft">There is no report from {unobserved.join(', ')}.</p>}
+        </section>
+        <Applications overview={value} />
+        {waiting.length > 0 && (
+          <section class="card">
+            <h2>Warnings</h2>
             <ul class="troubles">
-              {silent.map(([name, why]) => (
-                <li key={name}>
-                  <StatusBadge state="Unreachable" tone="bad" />
-                  <div>
-                    <a href={viewHref('members')}>{name}</a>
-                    <p>{why}</p>
-                  </div>
-                </li>
-              ))}
-              {bad.map((trouble) => (
+              {waiting.map((trouble) => (
                 <TroubleLine key={keyOf(trouble)} trouble={trouble} />
               ))}
-              {count === 0 && (
-                <li>
-                  <StatusBadge state={calm.state} tone={calm.tone} />
-                  <div>{calm.says}</div>
-                </li>
-              )}
             </ul>
-            {moreTroubles > 0 && <p class="soft">{moreTroubles} more are not shown.</p>}
-            {unobserved.length > 0 && <p class="soft">There is no report from {unobserved.join(', ')}.</p>}
           </section>
-          <Applications overview={value} />
-          {waiting.length > 0 && (
-            <section class="card">
-              <h2>Warnings</h2>
-              <ul class="troubles">
-                {waiting.map((trouble) => (
-                  <TroubleLine key={keyOf(trouble)} trouble={trouble} />
-                ))}
-              </ul>
-            </section>
-          )}
+        )}
       </div>
       <div class="columns">
         <div>
@@ -190,7 +190,10 @@ function Changes({ changes }: { changes: readonly RecentClusterChange[] }): JSX.
             <LiveAge since={atMs} />
             <span>
               <ObjectLink kind={kind} namespace={namespace} name={name} withKind />{' '}
-<span class="soft">{namespace && `in ${namespace} `}{what}</span>
+              <span class="soft">
+                {namespace && `in ${namespace} `}
+                {what}
+              </span>
             </span>
           </li>
         ))}

@@ -41,7 +41,8 @@ export function findingsOfSurvey(survey: {
   const isUndelivered = diagnoses.some(({ part }) => part === 'alert-delivery');
   const isRepetition = ({ labels }: FiringAlert): boolean =>
     NODE_ALERTS.includes(labels['alertname'] ?? '') ||
-    isExplained(labels) || (isUndelivered && labels['alertname'] === 'ReceiverFails' && labels['what'] === 'alerts');
+    isExplained(labels) ||
+    (isUndelivered && labels['alertname'] === 'ReceiverFails' && labels['what'] === 'alerts');
   const all = [
     ...diagnoses.map((one) => findingOfDiagnosis(one, survey.hostOf)),
     ...survey.alerts.filter((one) => !isQuietAlert(one)).map((one) => findingOfAlert(one, isRepetition(one))),

@@ -72,7 +72,8 @@ async function dataOf(claim: PersistentVolumeClaim, sources: Sources): Promise<A
   const { volumeName } = claim.spec ?? {};
   const named = volumeName ? await sources.system?.find('persistentvolumes', volumeName, '') : undefined;
   const volume = named?.object as PersistentVolume | undefined;
-  const inSync = volume && sources.copies?.(volume)?.copies.filter(({ state, isThere }) => state === 'whole' && isThere);
+  const inSync =
+    volume && sources.copies?.(volume)?.copies.filter(({ state, isThere }) => state === 'whole' && isThere);
   const copies = inSync?.length ?? (volume && soleNodeOf(volume, sources) !== undefined ? 1 : undefined);
   const facts = await sources.protection?.();
   const backedUpMs = facts?.backedUpMs.get(`${namespace}/${name}`);
@@ -80,7 +81,11 @@ async function dataOf(claim: PersistentVolumeClaim, sources: Sources): Promise<A
   return { name, ...(copies !== undefined && { copies }), backup: backedUpMs ?? without };
 }
 
-function notifiedOf(name: string, { receivers, silences }: NotificationSettings, nowMs: number): ApplicationSummary['notified'] {
+function notifiedOf(
+  name: string,
+  { receivers, silences }: NotificationSettings,
+  nowMs: number,
+): ApplicationSummary['notified'] {
   const covers = ({ namespace = name }: { namespace?: string | undefined }): boolean => namespace === name;
   if (!receivers.some((one) => one.type !== 'heartbeat' && covers(one))) return 'nobody';
   return silences.some((one) => covers(one) && Date.parse(one.until) > nowMs) ? 'silenced' : 'yes';

@@ -9,7 +9,8 @@ import { ageMsOf, warning } from './problem.ts';
 
 /** A new claim is left alone while its owner sets things up, unless scheduled backups leave it out. */
 const SETUP_MS = 3_600_000;
-const REPLICATE = 'move it to a claim of the class `replicated`, which has copies and is backed up in a state that a database can open (docs/volumes.md#move-a-claim)';
+const REPLICATE =
+  'move it to a claim of the class `replicated`, which has copies and is backed up in a state that a database can open (docs/volumes.md#move-a-claim)';
 
 /** Returns the node that alone has a volume's data; undefined if there are copies, or if only its CSI driver knows. */
 export function soleNodeOf(volume: PersistentVolume, sources: Pick<ExplanationSources, 'copies'>): string | undefined {

@@ -29,7 +29,9 @@ type Sources = Pick<ExplanationSources, 'client' | 'copies'>;
 export async function explainNodeLosses(sources: Sources, voters: readonly string[]): Promise<NodeLossEffect[]> {
   const look = createExplainerObjectReader(sources.client);
   const index = async <T extends KubeObject>(type: string): Promise<Map<string, T>> =>
-    new Map((await look.list<T>(type, '')).map((one) => [`${one.metadata?.namespace ?? ''}/${one.metadata?.name}`, one]));
+    new Map(
+      (await look.list<T>(type, '')).map((one) => [`${one.metadata?.namespace ?? ''}/${one.metadata?.name}`, one]),
+    );
   const claims = await index<PersistentVolumeClaim>('persistentvolumeclaims');
   const volumes = await index<PersistentVolume>('persistentvolumes');
   const classes = await index<StorageClass>('storageclasses');
@@ -39,7 +41,9 @@ export async function explainNodeLosses(sources: Sources, voters: readonly strin
     volumes: () => [...volumes.values()],
     storageClass: (name) => classes.get(`/${name}`),
   };
-  const ready = (await look.list<Node>('nodes', '')).filter(({ status }) => isConditionTrue(status?.conditions, 'Ready'));
+  const ready = (await look.list<Node>('nodes', '')).filter(({ status }) =>
+    isConditionTrue(status?.conditions, 'Ready'),
+  );
   const pods = (await look.list<Pod>('pods', '')).filter(isPodActive);
   const namespaces = await look.list('namespaces', '');
   const effects: NodeLossEffect[] = [];
@@ -49,7 +53,9 @@ export async function explainNodeLosses(sources: Sources, voters: readonly strin
     const snapshot = new SchedulerSnapshot({ storage });
     for (const { metadata } of namespaces) snapshot.setNamespace(metadata?.name ?? '', metadata?.labels ?? {});
     for (const node of left) snapshot.setNode(node);
-    const { there = [], elsewhere = [] } = Object.groupBy(pods, ({ spec }) => (spec?.nodeName === lost ? 'there' : 'elsewhere'));
+    const { there = [], elsewhere = [] } = Object.groupBy(pods, ({ spec }) =>
+      spec?.nodeName === lost ? 'there' : 'elsewhere',
+    );
     for (const pod of elsewhere) if (pod.spec?.nodeName) snapshot.setPod(pod, pod.spec.nodeName);
     const own = there.filter((pod) => !NODE_OWNERS.includes(controllerOf(pod)?.kind ?? ''));
     const stuck: NodeLossEffect['stuck'] = [];
@@ -59,7 +65,8 @@ export async function explainNodeLosses(sources: Sources, voters: readonly strin
         : 'without a majority of the servers, nothing is moved';
       if (why === undefined) continue;
       const owner = controllerOf(pod)?.uid;
-      const hasOthers = owner !== undefined && elsewhere.some((one) => controllerOf(one)?.uid === owner && isPodReady(one));
+      const hasOthers =
+        owner !== undefined && elsewhere.some((one) => controllerOf(one)?.uid === owner && isPodReady(one));
       const workload = (await withWorkloadOwners(look.named('pods', pod), look)).map(issueObjectNameOf).at(-1);
       if (workload !== undefined) stuck.push({ ...workload, why, hasOthers });
     }
@@ -70,14 +77,18 @@ export async function explainNodeLosses(sources: Sources, voters: readonly strin
 }
 
 /** Returns why no replacement of a Pod would be created, or get its data. */
-function obstacleOf(pod: Pod, { storage, sources }: { storage: SchedulerStorageView; sources: Sources }): string | undefined {
+function obstacleOf(
+  pod: Pod,
+  { storage, sources }: { storage: SchedulerStorageView; sources: Sources },
+): string | undefined {
   const lost = pod.spec?.nodeName;
   let isFenced = false;
   let isPinned = pod.spec?.volumes?.some(({ hostPath }) => hostPath !== undefined) === true;
   for (const name of volumeClaimNamesOf(pod)) {
     const claim = storage.claim(pod.metadata.namespace ?? '', name);
     // The replacement gets a new ephemeral volume.
-    const volume = claim && controllerOf(claim)?.kind !== 'Pod' ? storage.volume(claim.spec?.volumeName ?? '') : undefined;
+    const volume =
+      claim && controllerOf(claim)?.kind !== 'Pod' ? storage.volume(claim.spec?.volumeName ?? '') : undefined;
     if (volume === undefined) continue;
     const { copies } = sources.copies?.(volume) ?? {};
     isFenced ||= copies !== undefined && claim?.spec?.accessModes?.includes('ReadWriteMany') !== true;
@@ -103,7 +114,11 @@ function reschedule(pod: Pod, snapshot: SchedulerSnapshot): string | undefined {
   const profile = profileOf(pod.spec?.schedulerName);
   if (profile === undefined) return `only the scheduler ${pod.spec?.schedulerName} knows whether it would move`;
   const { nodeName: _, volumes = [], ...spec } = pod.spec ?? { containers: [] };
-  const info = buildPodInfo({ ...pod, status: {}, spec: { ...spec, volumes: volumes.filter((one) => !one.ephemeral) } });
+  const info = buildPodInfo({
+    ...pod,
+    status: {},
+    spec: { ...spec, volumes: volumes.filter((one) => !one.ephemeral) },
+  });
   const { node, unfit } = findBestNode(info, snapshot, profile);
   if (node === undefined) return formatFitError(unfit).replace(/\.$/, '');
   snapshot.place(info, node.name);

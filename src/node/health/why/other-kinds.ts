@@ -111,7 +111,9 @@ async function explainClaim(
 /** Unprotected data breaks no Pod, so it is said only of the claim itself. Its user may not be allowed to read volumes. */
 async function explainRisk(claim: PersistentVolumeClaim, look: ExplainerObjectReader, sources: ExplanationSources) {
   if (sources.focus?.isMounted || sources.protection === undefined) return undefined;
-  const bound = await unlessForbidden((sources.system ?? look).find('persistentvolumes', claim.spec?.volumeName ?? '', ''));
+  const bound = await unlessForbidden(
+    (sources.system ?? look).find('persistentvolumes', claim.spec?.volumeName ?? '', ''),
+  );
   return bound && (await explainDataProtection(claim, bound.object as PersistentVolume, sources));
 }
 

@@ -95,7 +95,9 @@ async function claimSuspectsOf(pod: Pod, look: ExplainerObjectReader): Promise<S
   const found = await Promise.all(
     volumeClaimNamesOf(pod).map((name) => unlessForbidden(look.find('persistentvolumeclaims', name, namespace))),
   );
-  return found.flatMap((named) => (named ? { named: { ...named, focus: { isMounted: true } }, waitsFor: `claim ${named.object.metadata?.name}` } : []));
+  return found.flatMap((named) =>
+    named ? { named: { ...named, focus: { isMounted: true } }, waitsFor: `claim ${named.object.metadata?.name}` } : [],
+  );
 }
 
 /** Checks the port that `kontiki net why POD POD:PORT` asks about. */

@@ -27,9 +27,14 @@ interface Setup {
 }
 
 /** Three nodes of two CPUs, and Pods of `db` on n1. */
-function cluster({ storage, claim, owner = 'ReplicaSet', spec, pods = 1, facts, down }: Setup, forbidden: string[] = []) {
+function cluster(
+  { storage, claim, owner = 'ReplicaSet', spec, pods = 1, facts, down }: Setup,
+  forbidden: string[] = [],
+) {
   const metadata = { namespace, name: 'db', uid: 'db', creationTimestamp: '2026-12-20T10:00:00Z' };
-  const onN1 = { required: { nodeSelectorTerms: [{ matchExpressions: [{ key: HOST, operator: 'In', values: ['n1'] }] }] } };
+  const onN1 = {
+    required: { nodeSelectorTerms: [{ matchExpressions: [{ key: HOST, operator: 'In', values: ['n1'] }] }] },
+  };
   const source =
     storage === 'local'
       ? { csi: { driver: 'local-path.kontiki', volumeAttributes: { node: 'n1' } }, nodeAffinity: onN1 }
@@ -63,16 +68,25 @@ function cluster({ storage, claim, owner = 'ReplicaSet', spec, pods = 1, facts, 
       },
     ],
   };
-  const copy = (node: string) => ({ node, state: node === 'n2' && storage === 'behind' ? 'behind' : 'whole', isThere: true }) as const;
+  const copy = (node: string) =>
+    ({ node, state: node === 'n2' && storage === 'behind' ? 'behind' : 'whole', isThere: true }) as const;
   return {
     ...sourcesOfRecording({ nowMs: NOW, objects }, forbidden),
     copies: (_: PersistentVolume) =>
       storage === 'local' ? undefined : { copies: [copy('n1'), copy('n2')], wanted: 2, loss: '', snapshots: 0 },
-    protection: async () => ({ isThrowAway: false, hasSeveralNodes: true, backups: 'all', backedUpMs: new Map(), ...facts }),
+    protection: async () => ({
+      isThrowAway: false,
+      hasSeveralNodes: true,
+      backups: 'all',
+      backedUpMs: new Map(),
+      ...facts,
+    }),
   } satisfies ExplanationSources;
 }
 
-const annotated = (annotations: object) => ({ annotations: { 'pv.kubernetes.io/bind-completed': 'yes', ...annotations } });
+const annotated = (annotations: object) => ({
+  annotations: { 'pv.kubernetes.io/bind-completed': 'yes', ...annotations },
+});
 const FILES = annotated({ 'kontiki/backup': 'files' });
 const NEW = { creationTimestamp: '2026-12-21T09:59:00Z' };
 const BOTH = 'its data is only on node n1, and in no backup';
@@ -87,8 +101,18 @@ const RISKS: [string, Setup, string?, RegExp?][] = [
   ['one whose files are backed up', { storage: 'local', claim: FILES }, 'its data is only on node n1'],
   ['the same on the only machine', { storage: 'local', claim: FILES, facts: { hasSeveralNodes: false } }],
   ['a replicated claim', { storage: 'replicated' }],
-  ['one without a schedule', { storage: 'replicated', facts: { backups: 'none' } }, 'its data is in no backup', /^schedule backups/],
-  ['one that the schedule omits', { storage: 'replicated', facts: { backups: 'without volumes' } }, 'its data is in no backup', /backups\.volumes/],
+  [
+    'one without a schedule',
+    { storage: 'replicated', facts: { backups: 'none' } },
+    'its data is in no backup',
+    /^schedule backups/,
+  ],
+  [
+    'one that the schedule omits',
+    { storage: 'replicated', facts: { backups: 'without volumes' } },
+    'its data is in no backup',
+    /backups\.volumes/,
+  ],
 ];
 
 for (const [title, setup, reason, remedy = /./] of RISKS)
@@ -137,6 +161,11 @@ test("an application shows its Pods, its data's copies and last backup, and whet
     { namespace, pods: { ready: 1, all: 1 }, data: [{ name: 'db', copies: 1, backup: NOW - 5 }], notified: 'yes' },
   ]);
   t.like(await summaryWith({ receivers: [{ ...receiver, namespace: 'blog' }] }), [{ notified: 'nobody' }]);
-  t.like(await summaryWith({ receivers: [receiver], silences: [{ until: '2027-01-01T00:00:00Z' }] }), [{ notified: 'silenced' }]);
-  t.deepEqual((await summarizeApplications(cluster({}, ['pods', 'persistentvolumeclaims']), undefined)).applications, []);
+  t.like(await summaryWith({ receivers: [receiver], silences: [{ until: '2027-01-01T00:00:00Z' }] }), [
+    { notified: 'silenced' },
+  ]);
+  t.deepEqual(
+    (await summarizeApplications(cluster({}, ['pods', 'persistentvolumeclaims']), undefined)).applications,
+    [],
+  );
 });
