@@ -24,6 +24,7 @@
  *   npm run bench -- lab [--quick]      simulated leader failures per minute
  *   npm run bench -- start [--quick]      a throw-away cluster until its first custom resource, compared with etcd with kube-apiserver; 1 minute
  *   npm run bench -- dashboard      10,000 Pods in Chromium
+ *   npm run bench -- notify         the survey for notifications, of 100 and 1,000 Pods
  *   npm run bench -- dns [--quick]      names of Services, compared with dnsmasq; needs root and dnsperf
  *   npm run bench -- services [--quick]      Services in the kernel, compared with nft alone; needs root
  *   npm run bench -- telemetry [--quick]      series and PromQL compared with Prometheus, 4 minutes
@@ -59,6 +60,7 @@ import { backupsBench } from './backups.ts';
 import { consensusBench } from './consensus.ts';
 import { countsBench } from './counts/counts.ts';
 import { dashboardBench } from './dashboard.ts';
+import { notifyBench } from './notify.ts';
 import { databaseBench } from './database.ts';
 import { dnsBench } from './dns.ts';
 import { firstCreatesBench } from './first-creates.ts';
@@ -219,6 +221,10 @@ if (positionals[0] === 'proxy') {
 }
 if (positionals[0] === 'scheduler') {
   await schedulerBench({ quick: values.quick, only: values.only.split(',').filter((part) => part !== '') });
+  process.exit();
+}
+if (positionals[0] === 'notify') {
+  await notifyBench();
   process.exit();
 }
 if (positionals[0] === 'dashboard') {
