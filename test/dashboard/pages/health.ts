@@ -12,7 +12,7 @@ const DESK = { width: 1280, height: 800 };
 export async function seeBrokenSite(t: ExecutionContext, page: Page): Promise<void> {
   await goTo(page, '#/overview');
   const application = page.getByRole('article').filter({ has: page.getByRole('heading', { name: 'default' }) });
-  await application.getByText('Has no Pods').waitFor();
+  await application.getByText('Has no Pods').first().waitFor();
   t.regex(await application.innerText(), /shop\.example.*of \d+ ready.*nobody is told/s);
   await goTo(page, '#/list/networking.k8s.io/ingresses');
   await page
