@@ -1,5 +1,6 @@
 /** A problem of one object, and the times after which waiting becomes a problem. Pure. */
 import type { KubeObject } from '#src/api/object.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { IssueEvidence, ObjectIssue } from '#src/dashboard/answers.ts';
 import type { ExplainedObject } from './read-objects.ts';
 
@@ -31,13 +32,11 @@ export interface ObjectProblem {
   isAccepted?: true;
 }
 
-const LOG_QUOTE = '; its log ';
-
 /** Returns the words that append a log line to a cause. They must come last, since `withoutLogQuote` cuts there. */
 export const quoteLogLine = (verb: 'says' | 'ends with', line: string | undefined): string =>
-  line === undefined ? '' : `${LOG_QUOTE}${verb}: ${line}`;
+  line === undefined ? '' : `${FIXED_TEXTS.logQuote}${verb}: ${line}`;
 
-export const withoutLogQuote = (cause: string): string => cause.split(LOG_QUOTE, 1)[0] ?? '';
+export const withoutLogQuote = (cause: string): string => cause.split(FIXED_TEXTS.logQuote, 1)[0] ?? '';
 
 export const failure = (reason: string, cause: string, more: Partial<ObjectProblem> = {}): ObjectProblem => ({
   severity: 'bad',
