@@ -118,7 +118,10 @@ export function createNotificationWatch(options: NotificationWatchOptions): Noti
   async function watchCluster(elapsedMs: number): Promise<void> {
     const { term } = options.standing();
     if (term === undefined || settings.receivers.length === 0) {
-      if (leading !== undefined) await post('cluster', leading, []);
+      if (leading === undefined) return;
+      await post('cluster', leading, []);
+      // Nobody watches the incidents from now on, so a later receiver must not be told that they still last.
+      if (term !== undefined) await store.saveHistory({ incidents: [], logs: {} });
       leading = undefined;
       return;
     }

@@ -142,6 +142,17 @@ test('without a receiver, nothing is surveyed or written', async (t) => {
   t.like(lab, { surveys: 0, writes: 0 });
 });
 
+test('a receiver is not told of a problem that ended while there was none', async (t) => {
+  const lab = cluster();
+  lab.diagnoses = [CRASH];
+  await lab.pass(3);
+  const receivers = lab.settings.receivers.splice(0);
+  lab.diagnoses = [];
+  await lab.pass(10);
+  lab.settings.receivers = receivers.map((one) => ({ ...one, name: 'new' }));
+  t.deepEqual(await lab.headlines(10), []);
+});
+
 test('a warning, a short failure and a reboot with its effects send nothing', async (t) => {
   const lab = cluster();
   for (const [diagnoses, minutes] of [
