@@ -273,7 +273,7 @@ function columnsOf(
     width,
     widthMin,
     value,
-    dropOrder: isNarrow ? DROP_ORDER.asked : DROP_ORDER.namespace,
+    dropOrder: DROP_ORDER.namespace,
   };
   // On a phone the name and the state come first.
   return isNarrow ? [...columns, place] : [place, ...columns];
