@@ -95,7 +95,7 @@ export interface WriteOptions {
   term?: number;
   /** The size of the request body. A large write yields to other work between its stages. */
   bodyBytes?: number;
-  /** Skips validation, for objects that ship with a release and were validated by its tests. */
+  /** For objects that ship with a release and were validated by its tests: skips validation, and keeps their managedFields. */
   isChecked?: boolean;
   /** The object comes from a backup. It is stored even if a rule or its schema has become stricter since; policies still apply. */
   isRestored?: boolean;

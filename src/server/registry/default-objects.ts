@@ -2,7 +2,7 @@
  * The default objects that a release provides to every cluster (cluster-config/manifests). New clusters get them at
  * once, and older ones from the first leader that runs the release. Roles and bindings that lack some of the release's
  * permissions are completed, as in Kubernetes (first-objects.ts). Optional objects, such as a StorageClass, are created
- * only once; a record in the cluster tracks that.
+ * only once; a record in the cluster tracks that. Shipped definitions are upgraded (shipped-definitions.ts).
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
@@ -19,6 +19,9 @@ import { type Client, found, type WriteOptions } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_RESOURCE, readSettingsObject } from '#src/client/cluster-settings.ts';
 import { createMissingObjects } from './first-objects.ts';
 import { rbacRulesCoverRule } from './rbac.ts';
+import { GIVEN_ANNOTATION, isBuiltInCrd, upgradeShippedDefinitions } from './shipped-definitions.ts';
+
+export { isBuiltInCrd };
 
 const RECORD = { namespace: 'kube-system', name: 'kontiki-first-objects' };
 /**
@@ -47,10 +50,6 @@ const DEFINITIONS: ResourceRef = {
   version: 'v1',
   resource: 'customresourcedefinitions',
 };
-/** The annotation that marks the CRDs provided by a release. */
-const GIVEN_ANNOTATION = 'kontiki/given';
-/** The annotation that marks a CRD which a Helm chart has taken over. */
-const HELM_RELEASE = 'meta.helm.sh/release-name';
 
 export interface DefaultManifests {
   /** Returns the default objects. Those that already exist, as `defaultObjectExists` reports by type and name, may be left out. */
@@ -85,6 +84,8 @@ const isGivenOnce = (object: KubeObject): boolean => GIVEN_ONCE.has(object.kind 
 const isOwnDefinition = (object: KubeObject): object is CustomResourceDefinition =>
   object.kind === 'CustomResourceDefinition' &&
   (object as CustomResourceDefinition).spec.group === CLUSTER_SETTINGS_RESOURCE.group;
+const isShippedDefinition = (object: KubeObject): object is CustomResourceDefinition =>
+  object.kind === 'CustomResourceDefinition' && !isOwnDefinition(object);
 const isCustom = ({ apiVersion = '', kind = '' }: KubeObject): boolean =>
   findKindByName(apiVersion, kind) === undefined;
 const kindServed = (client: Client, { apiVersion = '', kind = '' }: KubeObject): ApiKind | undefined =>
@@ -127,6 +128,7 @@ export async function applyDefaultManifests(
   if (!isNewCluster) {
     await completeRoles(client, objects, options);
     for (const one of objects) if (isOwnDefinition(one)) await completeDefinition(client, one, options);
+    await upgradeShippedDefinitions(client, objects.filter(isShippedDefinition), options);
   }
   const data: Record<string, string> = { ...record?.data, [RELEASE]: manifests.version };
   for (const key of [...given, ...once.map(keyOf)]) data[key] = 'given';
@@ -146,12 +148,6 @@ const omittedGroups = async (client: Client): Promise<string[]> =>
 
 const isDefinitionIn = (groups: readonly string[], object: KubeObject): boolean =>
   object.kind === 'CustomResourceDefinition' && groups.includes((object as CustomResourceDefinition).spec.group);
-
-/** Whether a release provided the CRD, no chart has taken it over, and it is not being deleted. */
-export const isBuiltInCrd = ({
-  metadata: { annotations = {}, deletionTimestamp },
-}: CustomResourceDefinition): boolean =>
-  GIVEN_ANNOTATION in annotations && !(HELM_RELEASE in annotations) && deletionTimestamp === undefined;
 
 /**
  * Removes the built-in CRDs of a group, and removes them and their classes from the record of created objects.

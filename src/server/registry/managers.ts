@@ -84,7 +84,7 @@ function managersOfNew(draft: ApiWriteDraft<RegistryCoreSubset<'validationCache'
 
 function managersOfChanged(draft: ApiWriteDraft<RegistryCoreSubset<'clock'>>, old: NamedObject): () => Entries {
   const { core, kind, result, sentManagers } = draft;
-  if (draft.isApply) return () => sentManagers;
+  if (draft.isApply || draft.isChecked === true) return () => sentManagers;
   const before = old.metadata.managedFields;
   // A client may edit the managedFields entries directly, or clear them.
   const isEdited = draft.subresource === '' && !deepEqual(sentManagers, before);

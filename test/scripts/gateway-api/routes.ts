@@ -178,6 +178,8 @@ const HTTP_RULE = record(
         '|| duration(self.backendRequest) <= duration(self.request)',
       ),
     ),
+    // Standard since Gateway API 1.7.
+    retry: record({ codes: set(int(400, 599), 200), attempts: int(0), backoff: DURATION }),
   },
   rule(
     'a rule that redirects has no backendRefs',
