@@ -18,7 +18,7 @@ import type { LifecycleStateTable } from '#actors/life.ts';
 import type { ReconcilePlan } from '#actors/plan.ts';
 import { isLocalClusterView, localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
-import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts';
+import type { HorizontalPodAutoscaler, HorizontalPodAutoscalerStatus } from '#src/api/objects/autoscaling-v2.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { AUTOSCALERS, type ResourceRef } from '#src/api/resources.ts';
 import { parseLabelSelector } from '#src/api/selectors.ts';
@@ -141,7 +141,18 @@ async function reconcile(
   const refusal = 'error' in target ? undefined : await rescale(act, target.resource, decision);
   const done = completeScalingDecision(decision, clock.wallMs(), refusal);
   for (const note of done.notes) act.note(note);
-  return { atMs: clock.monotonicMs(), uid, generation, decision: done, selector };
+  const status = observedAt(done.status, autoscaler);
+  return { atMs: clock.monotonicMs(), uid, generation, decision: { ...done, status }, selector };
+}
+
+/** Marks a status with the generation that it follows from. An autoscaler of an earlier release may have none. */
+function observedAt(
+  status: HorizontalPodAutoscalerStatus,
+  { metadata: { generation } }: HorizontalPodAutoscaler,
+): HorizontalPodAutoscalerStatus {
+  if (generation === undefined) return status;
+  const conditions = (status.conditions ?? []).map((one) => ({ ...one, observedGeneration: generation }));
+  return { ...status, observedGeneration: generation, conditions };
 }
 
 /** Changes the scale of the target. Returns the reason if the write was refused. */

@@ -5,7 +5,7 @@
  * Read next: metrics.ts (one metric), replicas.ts (the arithmetic).
  */
 import type { PlannedEvent } from '#actors/plan.ts';
-import { formatTime, withCondition } from '#src/api/object.ts';
+import { formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
 import type {
   HorizontalPodAutoscaler,
   HorizontalPodAutoscalerCondition,
@@ -64,6 +64,20 @@ function set(
   return withCondition(conditions, { type, status, reason, message }, formatTime(nowMs));
 }
 
+/** Records whether the autoscaler has scaled its target to zero. Only one that has ever done so has the condition. */
+function withScaledToZero(conditions: Conditions, isZero: boolean, nowMs: number): Conditions {
+  if (isZero)
+    return set(conditions, nowMs, [
+      'ScaledToZero',
+      'True',
+      'ScaledToZero',
+      'the HPA controller scaled the workload to zero',
+    ]);
+  if (!isConditionTrue(conditions, 'ScaledToZero')) return conditions;
+  const message = 'the HPA controller did not scale the workload to zero';
+  return set(conditions, nowMs, ['ScaledToZero', 'False', 'NotScaledToZero', message]);
+}
+
 export function decideScaling(facts: AutoscalerInput): ScalingDecision {
   const { autoscaler, scale, nowMs } = facts;
   const { spec, status } = autoscaler;
@@ -76,8 +90,10 @@ export function decideScaling(facts: AutoscalerInput): ScalingDecision {
     return { rescale: undefined, status: { ...before, conditions: [...updated] }, notes, memory: facts.memory };
   }
   const message = "the HPA controller was able to get the target's current scale";
-  const able = set(conditions, nowMs, ['AbleToScale', 'True', 'SucceededGetScale', message]);
   const { replicas: current } = scale;
+  // If someone else has scaled the target up from zero, the next zero may be theirs too.
+  const known = current > 0 ? withScaledToZero(conditions, false, nowMs) : conditions;
+  const able = set(known, nowMs, ['AbleToScale', 'True', 'SucceededGetScale', message]);
   const memory: ScalingHistory =
     facts.memory.recommendations.length > 0
       ? facts.memory
@@ -89,7 +105,8 @@ export function decideScaling(facts: AutoscalerInput): ScalingDecision {
     notes: [],
     memory,
   });
-  if (current === 0 && min !== 0) {
+  // A target that someone else has scaled to zero is paused (KEP-2021).
+  if (current === 0 && !isConditionTrue(conditions, 'ScaledToZero')) {
     const why = 'scaling is disabled since the replica count of the target is zero';
     const disabled = set(able, nowMs, ['ScalingActive', 'False', 'ScalingDisabled', why]);
     const disabledStatus = statusOf(before, { current, desired: 0, metrics: undefined, conditions: disabled });
@@ -222,7 +239,8 @@ export function completeScalingDecision(
     return { status: { ...status, desiredReplicas: from, conditions: [...updated] }, notes: [...notes, note], memory };
   }
   const message = `the HPA controller was able to update the target scale to ${to}`;
-  const updated = set(conditions, nowMs, ['AbleToScale', 'True', 'SucceededRescale', message]);
+  const rescaled = set(conditions, nowMs, ['AbleToScale', 'True', 'SucceededRescale', message]);
+  const updated = withScaledToZero(rescaled, to === 0, nowMs);
   const note: PlannedEvent = {
     type: 'Normal',
     reason: 'SuccessfulRescale',

@@ -14,10 +14,10 @@ import { BY_SERVICE_INDEX } from './informers.ts';
 
 const AUTOMANAGED = 'kube-aggregator.kubernetes.io/automanaged';
 /**
- * The name of the one APIService that is not created for a locally served group. The metrics-server chart creates an
- * APIService of this name, and Helm does not adopt existing objects.
+ * The APIServices that are not created although their group is served locally. The metrics-server chart creates
+ * APIServices of these names, and Helm does not adopt existing objects.
  */
-const METRICS_SERVER = 'v1beta1.metrics.k8s.io';
+const METRICS_SERVER = ['v1.metrics.k8s.io', 'v1beta1.metrics.k8s.io'];
 /** The priorities that Kubernetes gives to the core group, the other built-in groups, and custom resource groups. */
 const PRIORITIES = { core: 18_000, own: 17_000, custom: 1_000 };
 const VERSION_PRIORITY = { own: 15, custom: 100 };
@@ -63,7 +63,7 @@ export function createApiServiceController(context: ControllerContext): ControlL
           return [`${version}.${group}`, { group, version, isCustom: custom !== undefined }];
         }),
       );
-      served.delete(METRICS_SERVER);
+      for (const name of METRICS_SERVER) served.delete(name);
     }
     return served;
   };

@@ -10,6 +10,8 @@ import { createJobPodFinalizerRemover } from '#actors/job/job-pods.ts';
 import type { KindLifecycle } from '#actors/life.ts';
 import { createAttributesClassProtector } from '#actors/volume-claim/attributes-classes.ts';
 import { createEphemeralVolumeController } from '#actors/volume-claim/ephemeral-claims.ts';
+import { reportUnusedClaims } from '#actors/volume-claim/unused-claims.ts';
+import { evictPodsOfTaintedDevices } from '#actors/resource-claim/taint-eviction.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -57,6 +59,7 @@ import { statefulSetController } from '#actors/statefulset/stateful-sets.ts';
 import { publishRootCa } from './root-ca.ts';
 import { ensureDefaultServiceAccounts } from './service-accounts.ts';
 import { resetStaleDisruptions } from './stale-disruptions.ts';
+import { migrateStorageVersions } from './storage-migrations.ts';
 import { withIdempotentCreates } from './idempotent-creates.ts';
 import { fillTokenSecrets } from './token-secrets.ts';
 import { volumeClaimController } from '#actors/volume-claim/volume-claims.ts';
@@ -122,6 +125,9 @@ const LOOPS: Readonly<Record<string, (context: ControllerContext) => ControlLoop
   snapshot: createSnapshotController,
   'ephemeral-claim': createEphemeralVolumeController,
   'attributes-class': createAttributesClassProtector,
+  'unused-claim': reportUnusedClaims,
+  'device-taint': evictPodsOfTaintedDevices,
+  'storage-migration': migrateStorageVersions,
 };
 
 export const CONTROLLER_NAMES: readonly string[] = Object.keys({ ...DEFINED, ...LOOPS });

@@ -99,6 +99,9 @@ const READ_WHOLE = [
   resources.STATEFUL_SETS,
   resources.RESOURCE_CLAIM_TEMPLATES,
   resources.CSI_DRIVERS,
+  resources.RESOURCE_SLICES,
+  resources.DEVICE_TAINT_RULES,
+  resources.STORAGE_VERSION_MIGRATIONS,
 ];
 export const ROOT_CA_CONFIG_MAP = 'kube-root-ca.crt';
 const EVERY_INDEX = {

@@ -8,6 +8,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import type {
+  CSIDriver,
   CSINode,
   PersistentVolume,
   PersistentVolumeClaim,
@@ -66,6 +67,7 @@ export function createEngine(exported: unknown): UserPolicyEvaluator {
     volumes: new Map<string, PersistentVolume>(),
     classes: new Map<string, StorageClass>(),
     csiNodes: new Map<string, CSINode>(),
+    csiDrivers: new Map<string, CSIDriver>(),
     attachments: new Map<string, VolumeAttachment[]>(),
   };
   const devices = new DeviceTracker();
@@ -78,6 +80,7 @@ export function createEngine(exported: unknown): UserPolicyEvaluator {
       storageClass: (name) => lists.classes.get(`/${name}`),
       csiNode: (name) => lists.csiNodes.get(`/${name}`),
       hasDriver: (name) =>
+        lists.csiDrivers.get(`/${name}`)?.spec.preventPodSchedulingIfMissing === true ||
         [...lists.csiNodes.values()].some(({ spec }) => spec.drivers.some((driver) => driver.name === name)),
       attachments: (node) => lists.attachments.get(node) ?? [],
     },
@@ -100,6 +103,7 @@ export function createEngine(exported: unknown): UserPolicyEvaluator {
     refill(lists.classes, storage.classes);
     devices.refill(storage.devices);
     refill(lists.csiNodes, storage.csiNodes);
+    refill(lists.csiDrivers, storage.csiDrivers ?? []);
     lists.attachments = Map.groupBy(storage.attachments, ({ spec }) => spec.nodeName);
   };
 

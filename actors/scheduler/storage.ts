@@ -4,6 +4,7 @@
  */
 import { deepEqual } from '#src/api/object.ts';
 import type {
+  CSIDriver,
   CSINode,
   PersistentVolume,
   PersistentVolumeClaim,
@@ -11,6 +12,7 @@ import type {
   VolumeAttachment,
 } from '#src/api/objects/storage.ts';
 import {
+  CSI_DRIVERS,
   CSI_NODES,
   PERSISTENT_VOLUMES,
   STORAGE_CLASSES,
@@ -30,6 +32,7 @@ export interface SchedulerStorageLists {
   volumes: readonly PersistentVolume[];
   classes: readonly StorageClass[];
   csiNodes: readonly CSINode[];
+  csiDrivers?: readonly CSIDriver[];
   attachments: readonly VolumeAttachment[];
 }
 
@@ -63,7 +66,8 @@ export function createStorageInformers(
   const attachments = cache.whole<VolumeAttachment>(VOLUME_ATTACHMENTS, {
     indices: { [NODE]: ({ spec }) => [spec.nodeName] },
   });
-  const all = [claims, volumes, classes, csiNodes, attachments];
+  const csiDrivers = cache.whole<CSIDriver>(CSI_DRIVERS);
+  const all = [claims, volumes, classes, csiNodes, csiDrivers, attachments];
   /** The nodes on which provisioning has failed, keyed by claim. */
   const full = new Map<string, Set<string>>();
   return {
@@ -76,6 +80,7 @@ export function createStorageInformers(
       volumes: volumes.list(),
       classes: classes.list(),
       csiNodes: csiNodes.list(),
+      csiDrivers: csiDrivers.list(),
       attachments: attachments.list(),
     }),
     storageClass: (name) => classes.get(undefined, name),
@@ -84,6 +89,7 @@ export function createStorageInformers(
     // nodes that can store such volumes.
     hasDriver: (name) =>
       name === REPLICATED_VOLUME_DRIVER ||
+      csiDrivers.get(undefined, name)?.spec.preventPodSchedulingIfMissing === true ||
       csiNodes.list().some(({ spec }) => spec.drivers.some((driver) => driver.name === name)),
     attachments: (node) => attachments.byIndex(NODE, node),
     hadNoRoom: (claim, node) => full.get(objectCacheKey(claim))?.has(node) === true,
@@ -120,6 +126,9 @@ export function createStorageInformers(
       });
       csiNodes.onChange((_type, { spec }, previous) => {
         if (!deepEqual(spec, previous?.spec)) handler(undefined);
+      });
+      csiDrivers.onChange((_type, driver, previous) => {
+        if ((previous ?? driver).spec.preventPodSchedulingIfMissing === true) handler(undefined);
       });
       attachments.onChange((type) => {
         // A deleted attachment frees an attachment slot on its node.

@@ -60,6 +60,19 @@ subjects:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
+metadata: { name: 'system:cluster-trust-bundle-discovery', labels: { kubernetes.io/bootstrapping: rbac-defaults } }
+rules:
+  - { apiGroups: [certificates.k8s.io], resources: [clustertrustbundles], verbs: [get, list, watch] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: 'system:cluster-trust-bundle-discovery', labels: { kubernetes.io/bootstrapping: rbac-defaults } }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'system:cluster-trust-bundle-discovery' }
+subjects:
+  - { kind: Group, apiGroup: rbac.authorization.k8s.io, name: 'system:serviceaccounts' }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
 metadata: { name: 'system:monitoring', labels: { kubernetes.io/bootstrapping: rbac-defaults } }
 rules:
   - nonResourceURLs:

@@ -232,6 +232,7 @@ rules:
   - { apiGroups: [resource.k8s.io], resources: [resourceclaims/status], verbs: [get, list, patch, update, watch] }
   - { apiGroups: [''], resources: [pods/finalizers], verbs: [update] }
   - { apiGroups: [resource.k8s.io], resources: [resourceslices], verbs: [get, list, watch] }
+  - { apiGroups: [resource.k8s.io], resources: [devicetaintrules], verbs: [get, list, watch] }
   - { apiGroups: [resource.k8s.io], resources: [resourceclaims], verbs: [create, delete] }
   - { apiGroups: [resource.k8s.io], resources: [resourceclaims/binding], verbs: [patch, update] }
 ---

@@ -15,7 +15,6 @@ import * as events from './tables/events.ts';
 import * as extensions from './tables/extensions.ts';
 import * as nodes from './tables/nodes.ts';
 import * as pods from './tables/pods.ts';
-import { defaultTablePrinter } from './tables/printer.ts';
 import * as services from './tables/services.ts';
 import * as workloads from './tables/workloads.ts';
 
@@ -202,7 +201,7 @@ const FIRST_ROWS: readonly ApiKindDefinition[] = [
     categories: ['api-extensions'],
     subresources: [STATUS_SUBRESOURCE],
     generationFields: ['spec'],
-    ...defaultTablePrinter,
+    ...extensions.customResourceDefinition,
   },
   {
     group: 'apiregistration.k8s.io',
@@ -299,6 +298,7 @@ const GROUP_ORDER: readonly string[] = [
   'node.k8s.io',
   'discovery.k8s.io',
   'resource.k8s.io',
+  'storagemigration.k8s.io',
   'flowcontrol.apiserver.k8s.io',
   'metrics.k8s.io',
 ];

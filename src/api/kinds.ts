@@ -39,6 +39,7 @@ const PACKAGES: Record<string, string> = {
   'authorization.k8s.io': 'io.k8s.api.authorization',
   'certificates.k8s.io': 'io.k8s.api.certificates',
   'storage.k8s.io': 'io.k8s.api.storage',
+  'storagemigration.k8s.io': 'io.k8s.api.storagemigration',
   'scheduling.k8s.io': 'io.k8s.api.scheduling',
   'node.k8s.io': 'io.k8s.api.node',
   'flowcontrol.apiserver.k8s.io': 'io.k8s.api.flowcontrol',
@@ -137,6 +138,7 @@ export function findKindByName(apiVersion: string, kind: string): ApiKind | unde
  */
 export const KINDS_WITHOUT_CONTROLLER: Readonly<Record<string, string>> = {
   'servicecidrs.networking.k8s.io': 'Services get no addresses of it',
+  'podcertificaterequests.certificates.k8s.io': 'no Pod gets its certificate, and its signature is not verified',
 };
 
 /**

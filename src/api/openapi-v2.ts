@@ -2,6 +2,7 @@
  * Builds the OpenAPI v2 document (Swagger 2.0) of all groups from the v3 documents. kubectl before 1.29 and client
  * generators read it.
  */
+import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 
 export type SwaggerJson = Record<string, unknown>;
 
@@ -19,7 +20,7 @@ const METHODS = ['get', 'put', 'post', 'delete', 'options', 'head', 'patch'];
 export function emptySwagger(): SwaggerDocument {
   return {
     swagger: '2.0',
-    info: { title: 'Kubernetes', version: 'v1.36.3' },
+    info: { title: 'Kubernetes', version: `v${KUBERNETES_VERSION}.0` },
     paths: {},
     definitions: {},
     securityDefinitions: {

@@ -3,6 +3,7 @@
  * them, and they tell kubectl that the server validates fields (the parameter fieldValidation of every write).
  * Read next: openapi-schemas.ts (the types), openapi-paths.ts (the operations).
  */
+import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import { type ApiKind, BUILT_IN_KINDS } from './kinds.ts';
 import { buildOpenApiPaths, openApiPathItems } from './openapi-paths.ts';
 import { buildOpenApiRootDocument, openApiRootPaths } from './openapi-roots.ts';
@@ -24,7 +25,7 @@ export function groupVersionPath(group: string, version: string): string {
   return group === '' ? `api/${version}` : `apis/${group}/${version}`;
 }
 
-const INFO = { title: 'Kubernetes', version: 'v1.36.3' };
+const INFO = { title: 'Kubernetes', version: `v${KUBERNETES_VERSION}.0` };
 const SECURITY_SCHEMES = {
   BearerToken: { type: 'apiKey', description: 'Bearer token', name: 'authorization', in: 'header' },
 };

@@ -7,11 +7,13 @@ const COUNTED = ['cpu', 'memory'];
 
 export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
 
-/** Returns a Pod's QoS class. Pod-level resources (KEP-2837) take precedence over those of its containers. */
+/** Returns a Pod's QoS class. Pod-level requests or limits (KEP-2837) take precedence over those of its containers. */
 export function qosClassOf({ spec }: Pod): QosClass {
-  const parts: (ResourceRequirements | undefined)[] = spec?.resources
-    ? [spec.resources]
-    : [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])].map(({ resources }) => resources);
+  const own = spec?.resources;
+  const parts: (ResourceRequirements | undefined)[] =
+    own !== undefined && Object.keys({ ...own.requests, ...own.limits }).length > 0
+      ? [own]
+      : [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])].map(({ resources }) => resources);
   const isSet = (part: ResourceRequirements | undefined): boolean =>
     COUNTED.some((name) => amount(part, 'limits', name) ?? amount(part, 'requests', name));
   if (!parts.some(isSet)) return 'BestEffort';

@@ -72,9 +72,17 @@ export const SIGNING_REQUESTS: ResourceRef = {
   version: 'v1',
   resource: 'certificatesigningrequests',
 };
+export const CLUSTER_TRUST_BUNDLES: ResourceRef = { ...SIGNING_REQUESTS, resource: 'clustertrustbundles' };
+export const STORAGE_VERSION_MIGRATIONS: ResourceRef = {
+  group: 'storagemigration.k8s.io',
+  version: 'v1',
+  resource: 'storageversionmigrations',
+};
 const devices = (resource: string): ResourceRef => ({ group: 'resource.k8s.io', version: 'v1', resource });
 export const RESOURCE_CLAIMS = devices('resourceclaims');
 export const RESOURCE_CLAIM_TEMPLATES = devices('resourceclaimtemplates');
+export const RESOURCE_SLICES = devices('resourceslices');
+export const DEVICE_TAINT_RULES = devices('devicetaintrules');
 export const LEASES: ResourceRef = { group: 'coordination.k8s.io', version: 'v1', resource: 'leases' };
 
 export function groupQualifiedResourceName(resource: ResourceRef): string {

@@ -126,4 +126,6 @@ export const SAFE_SYSCTLS: readonly (readonly [sinceMinor: number, name: string]
   [29, 'net.ipv4.tcp_keepalive_probes'],
   [32, 'net.ipv4.tcp_rmem'],
   [32, 'net.ipv4.tcp_wmem'],
+  [37, 'net.ipv4.tcp_slow_start_after_idle'],
+  [37, 'net.ipv4.tcp_notsent_lowat'],
 ];

@@ -6,6 +6,7 @@ import type { ApiKind } from './kind.ts';
 import { dns1123LabelErrors } from './names.ts';
 import type { KubeObject } from './object.ts';
 import type { Container } from './objects/container.ts';
+import type { DeviceClass, ResourceSlice } from './objects/devices.ts';
 import type { PodSpec, PodTemplateSpec } from './objects/pod.ts';
 import type { Service } from './objects/service.ts';
 import { parseQuantity } from './quantity.ts';
@@ -80,6 +81,21 @@ const WARNING_CHECKS: Record<string, WarningCheck> = {
     aboutName(object, POD_NAMES, warn);
     aboutPodSpec('spec.jobTemplate.spec.template.spec', object.spec?.jobTemplate?.spec?.template?.spec, warn);
   },
+  'resource.k8s.io/v1 DeviceClass': ({ spec }: DeviceClass, warn) => {
+    if (spec?.extendedResourceName !== undefined)
+      warn('spec.extendedResourceName: has no effect in this cluster; Pods get these devices only through claims');
+  },
+  'resource.k8s.io/v1 ResourceSlice': ({ spec }: ResourceSlice, warn) => {
+    for (const [index, { allowMultipleAllocations, bindingConditions = [] }] of (spec?.devices ?? []).entries()) {
+      const field = `spec.devices[${index}]`;
+      if (allowMultipleAllocations === true)
+        warn(
+          `${field}.allowMultipleAllocations: has no effect in this cluster; the device goes to one claim at a time`,
+        );
+      if (bindingConditions.length > 0)
+        warn(`${field}.bindingConditions: this cluster does not allocate such a device`);
+    }
+  },
   'networking.k8s.io/v1 Ingress': (object: Ingress, warn) => {
     if (object.metadata?.annotations?.[INGRESS_CLASS_ANNOTATION] === undefined) return;
     warn(`annotation "kubernetes.io/ingress.class" is deprecated, please use 'spec.ingressClassName' instead`);
@@ -122,6 +138,10 @@ function aboutPodSpec(field: string, spec: PodSpec | undefined, warn: Warn): voi
   }
   for (const [index, volume] of (spec?.volumes ?? []).entries()) {
     if (volume.gitRepo !== undefined) warn(`${field}.volumes[${index}].gitRepo: deprecated in v1.11`);
+    if (volume.projected?.sources?.some(({ podCertificate }) => podCertificate !== undefined))
+      warn(
+        `${field}.volumes[${index}].projected: podCertificate is not supported in this cluster; the Pod will not start`,
+      );
   }
   for (const group of ['initContainers', 'containers'] as const) {
     for (const [index, container] of (spec?.[group] ?? []).entries()) {

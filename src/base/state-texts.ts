@@ -248,3 +248,6 @@ export function describeLifecycleTransition(
   const reason = cause ?? (own === 'FAILED' && change.includes('failed') ? '' : describeStateMachineEvent(own));
   return `${container === undefined ? '' : `container ${container}: `}${change}${reason === '' ? '' : `  (${reason})`}`;
 }
+
+/** The conditions of Kubernetes that tell a fact: neither True nor False is trouble. */
+export const NEUTRAL_CONDITIONS: ReadonlySet<string> = new Set(['Unused', 'ScaledToZero', 'EvictionInProgress']);

@@ -106,6 +106,8 @@ export interface Deletion {
   gracePeriodSeconds?: number;
   propagationPolicy?: 'Foreground' | 'Background' | 'Orphan';
   preconditions?: { uid?: string; resourceVersion?: string };
+  /** The client has asked to remove an unreadable object unconditionally (KEP-3926). It gets only a warning. */
+  ignoresReadErrors?: boolean;
 }
 
 export type DeleteOptions = Deletion & WriteOptions;

@@ -1,9 +1,9 @@
 /** The version of this program, and the Kubernetes version whose API it serves. */
+import { KUBERNETES_MINOR_VERSION, KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import type { VersionInfo } from '#src/server/apiserver/apiserver.ts';
 
 /** The version of the release, as in package.json. */
 export const KONTIKI_VERSION = '0.5.0';
-const KUBERNETES = { major: '1', minor: '36', patch: '0' };
 /** The number of digits that git shows of a commit. */
 const SHORT_DIGITS = 7;
 
@@ -19,9 +19,9 @@ export const formatKontikiVersion = (commit?: string): string => [KONTIKI_VERSIO
 export function versionInfo(commit?: string): VersionInfo {
   const build = ['kontiki', KONTIKI_VERSION, ...shortOf(commit)].join('.');
   return {
-    major: KUBERNETES.major,
-    minor: KUBERNETES.minor,
-    gitVersion: `v${KUBERNETES.major}.${KUBERNETES.minor}.${KUBERNETES.patch}+${build}`,
+    major: '1',
+    minor: String(KUBERNETES_MINOR_VERSION),
+    gitVersion: `v${KUBERNETES_VERSION}.0+${build}`,
     gitCommit: commit ?? '',
     gitTreeState: 'clean',
     buildDate: '1970-01-01T00:00:00Z',

@@ -132,12 +132,13 @@ test('discovery serves the aggregated documents in v2 and v2beta1, and the legac
       'node.k8s.io',
       'discovery.k8s.io',
       'resource.k8s.io',
+      'storagemigration.k8s.io',
       'flowcontrol.apiserver.k8s.io',
       'metrics.k8s.io',
     ],
   );
   t.like(buildApiVersions('10.0.0.1:6443'), { kind: 'APIVersions', versions: ['v1'] });
-  t.is((buildApiGroupList()['groups'] as unknown[]).length, 21);
+  t.is((buildApiGroupList()['groups'] as unknown[]).length, 22);
   t.like(buildApiGroup('apps'), { name: 'apps', preferredVersion: { groupVersion: 'apps/v1', version: 'v1' } });
   t.is(buildApiGroup('nope'), undefined);
   const resources = (buildApiResourceList('apps', 'v1') as { resources: Json[] }).resources;

@@ -25,9 +25,8 @@ const BY_THE_OLDEST_ALONE = 'newcomer.txt';
 const OLD = 'old.txt';
 
 /** Runs all transcripts with each kubectl concurrently, because the commands mostly wait for the cluster. */
-export async function transcripts(t: ExecutionContext, lab: Lab): Promise<void> {
+export async function transcripts(t: ExecutionContext, lab: Lab, found = kubectls(OLDEST)): Promise<void> {
   const begun = Date.now();
-  const found = kubectls(OLDEST);
   const isPlayed = (file: string, minor: number): boolean =>
     minor === OLDEST ? FOR_THE_OLDEST.includes(file) : file !== BY_THE_OLDEST_ALONE || found.length === 1;
   const newest = Math.max(...found.map(({ minor }) => minor));

@@ -11,11 +11,11 @@ import { connect } from './connection.ts';
 
 const PACKAGES = { 'kube-apiserver': 'kubernetes-server=1.34.3', etcd: 'etcd=3.4.16' };
 const START_MS_MAX = 180_000;
-/** Feature gates that are off in 1.34 but on by default in 1.36, the version that Kontiki follows. */
+/** Feature gates that are off in 1.34 but on by default in the version that Kontiki follows. */
 const GATES = `ClearingNominatedNodeNameAfterBinding ContainerRestartRules DeploymentReplicaSetTerminatingReplicas
   DRAConsumableCapacity DRADeviceBindingConditions DRADeviceTaints DRAExtendedResource DRAPartitionableDevices EnvFiles
-  HostnameOverride HPAConfigurableTolerance ImageVolume MutableCSINodeAllocatableCount PodTopologyLabelsAdmission
-  RelaxedServiceNameValidation ResourceHealthStatus StrictIPCIDRValidation`.split(/\s+/);
+  HostnameOverride HPAConfigurableTolerance HPAScaleToZero ImageVolume MutableCSINodeAllocatableCount
+  PodTopologyLabelsAdmission RelaxedServiceNameValidation ResourceHealthStatus StrictIPCIDRValidation`.split(/\s+/);
 
 export interface Programs {
   /** The directory of kube-apiserver, kube-controller-manager and kube-scheduler. */

@@ -45,6 +45,7 @@ const FILES: Record<string, readonly string[]> = {
     'storage.v1.CSIStorageCapacity',
     'storage.v1.VolumeAttachment',
     'storage.v1.VolumeAttributesClass',
+    'storagemigration.v1.StorageVersionMigration',
   ],
   'workloads.ts': [
     'apps.v1.Deployment',
@@ -71,6 +72,7 @@ const FILES: Record<string, readonly string[]> = {
     'resource.v1.ResourceClaimTemplate',
     'resource.v1.DeviceClass',
     'resource.v1.ResourceSlice',
+    'resource.v1.DeviceTaintRule',
   ],
   'flowcontrol.ts': ['flowcontrol.v1.FlowSchema', 'flowcontrol.v1.PriorityLevelConfiguration'],
   'networking.ts': [
@@ -86,6 +88,8 @@ const FILES: Record<string, readonly string[]> = {
     'rbac.v1.ClusterRole',
     'rbac.v1.ClusterRoleBinding',
     'certificates.v1.CertificateSigningRequest',
+    'certificates.v1.ClusterTrustBundle',
+    'certificates.v1.PodCertificateRequest',
     'authentication.v1.TokenReview',
     'authentication.v1.SelfSubjectReview',
     'authorization.v1.SubjectAccessReview',
@@ -187,7 +191,7 @@ export function objectsSources(): Map<string, string> {
     for (const root of roots) visit(root.startsWith(META) ? root : `io.k8s.api.${root}`, homes, file);
     const types = [...homes].filter(([, home]) => home === file).map(([name]) => name);
     const header = `/**
- * TypeScript shapes of the served kinds and what they are made of, after Kubernetes 1.36.
+ * TypeScript shapes of the served kinds and what they are made of.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
  * Made by test/scripts/objects.ts from the table of type facts.
  */

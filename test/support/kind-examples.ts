@@ -1,4 +1,6 @@
 /** One valid example object of every stored kind. */
+import { FIRST_CA } from './trust-anchors.ts';
+
 type Json = Record<string, unknown>;
 
 const podSpec = { containers: [{ name: 'c', image: 'i' }] };
@@ -74,6 +76,21 @@ export const KIND_EXAMPLES: Record<string, Json> = {
   'certificates.k8s.io/v1 CertificateSigningRequest': {
     spec: { request: btoa(PEM), signerName: 'a.b/c', usages: ['any'] },
   },
+  'certificates.k8s.io/v1 ClusterTrustBundle': { spec: { trustBundle: FIRST_CA } },
+  'certificates.k8s.io/v1 PodCertificateRequest': {
+    spec: {
+      signerName: 'a.b/c',
+      podName: 'p',
+      podUID: '1',
+      serviceAccountName: 'default',
+      serviceAccountUID: '2',
+      nodeName: 'n',
+      nodeUID: '3',
+      stubPKCS10Request: 'MAA=',
+    },
+  },
+  'resource.k8s.io/v1 DeviceTaintRule': { spec: { taint: { key: 'a.b/broken', effect: 'NoSchedule' } } },
+  'storagemigration.k8s.io/v1 StorageVersionMigration': { spec: { resource: { group: '', resource: 'limitranges' } } },
   'scheduling.k8s.io/v1alpha2 PodGroup': { spec: { schedulingPolicy: { gang: { minCount: 1 } } } },
   'networking.k8s.io/v1 IngressClass': { spec: { controller: 'example.com/x' } },
   'networking.k8s.io/v1 Ingress': {

@@ -162,8 +162,8 @@ class Search {
       ...(this.#stock.deviceClass(wish.deviceClassName)?.spec.selectors ?? []),
       ...(wish.selectors ?? []),
     ];
-    const suitable = this.#devices.filter(({ device, driver }) => {
-      if (!isTolerated(wish, device.taints) || !hasCapacity(wish, device.capacity)) return false;
+    const suitable = this.#devices.filter(({ device, driver, taints }) => {
+      if (!isTolerated(wish, taints) || !hasCapacity(wish, device.capacity)) return false;
       return selectors.every(({ cel }) => {
         const compiled = compileDeviceSelector(cel?.expression ?? '');
         const selected = compiled.ok
@@ -234,7 +234,7 @@ function optionsOf({ name, exactly, firstAvailable = [] }: DeviceRequest, all: r
   return firstAvailable.map((wish) => optionOf(`${name}/${wish.name}`, wish));
 }
 
-function isTolerated({ tolerations = [] }: Wish, taints: PooledDevice['device']['taints'] = []): boolean {
+function isTolerated({ tolerations = [] }: Wish, taints: PooledDevice['taints']): boolean {
   return taints.every(
     (taint) =>
       !['NoSchedule', 'NoExecute'].includes(taint.effect) ||

@@ -1,6 +1,6 @@
 /** Feeds the device tracker from the node's cache, and reports changes that may let a pending Pod get its devices. */
 import type { KubeObject } from '#src/api/object.ts';
-import type { DeviceClass, ResourceClaim, ResourceSlice } from '#src/api/objects/devices.ts';
+import type { DeviceClass, DeviceTaintRule, ResourceClaim, ResourceSlice } from '#src/api/objects/devices.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { ServerCache } from '#src/client/cache.ts';
 import type { Informer } from '#src/client/informer.ts';
@@ -21,7 +21,8 @@ export function createDeviceInformers(cache: ServerCache, onChange: () => void):
   const claims = cache.whole<ResourceClaim>(RESOURCE_CLAIMS_API_REF);
   const classes = cache.whole<DeviceClass>(refOf('deviceclasses'));
   const slices = cache.whole<ResourceSlice>(refOf('resourceslices'));
-  const all = [claims, classes, slices];
+  const taintRules = cache.whole<DeviceTaintRule>(refOf('devicetaintrules'));
+  const all = [claims, classes, slices, taintRules];
   claims.onChange((type, claim, previous) => {
     if (type === 'DELETED') devices.removeClaim(claim);
     else devices.setClaim(claim);
@@ -37,6 +38,10 @@ export function createDeviceInformers(cache: ServerCache, onChange: () => void):
   });
   slices.onChange((type, slice) => {
     devices.setSlice(slice.metadata.name ?? '', type === 'DELETED' ? undefined : slice);
+    onChange();
+  });
+  taintRules.onChange(() => {
+    devices.setTaintRules(taintRules.list());
     onChange();
   });
   return {

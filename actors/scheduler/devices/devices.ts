@@ -4,7 +4,13 @@
  * Owns: the device accounting. Pure; device-informers.ts feeds it.
  * Read next: allocate.ts (the devices that exist, the choice of devices), claim-writes.ts (the writes).
  */
-import type { AllocationResult, DeviceClass, ResourceClaim, ResourceSlice } from '#src/api/objects/devices.ts';
+import type {
+  AllocationResult,
+  DeviceClass,
+  DeviceTaintRule,
+  ResourceClaim,
+  ResourceSlice,
+} from '#src/api/objects/devices.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodInfo } from '../pod-info.ts';
 import { allocateDevices, type DeviceInventory } from './allocate.ts';
@@ -17,6 +23,7 @@ export interface SchedulerDeviceLists {
   claims: readonly ResourceClaim[];
   classes: readonly DeviceClass[];
   slices: readonly ResourceSlice[];
+  taintRules?: readonly DeviceTaintRule[];
 }
 
 /** An allocation that is decided for Pods that are not bound yet. */
@@ -36,6 +43,7 @@ export class DeviceTracker implements DeviceInventory {
   readonly #planned = new Map<string, Planned>();
   /** The Pods whose claims are being written. Their devices stay reserved until the outcome is known. */
   readonly #sent = new Set<string>();
+  #taintRules: readonly DeviceTaintRule[] = [];
   #pools: DevicePools | undefined;
   #inUse: ReadonlySet<string> | undefined;
   /** The ids of the devices in `#planned`; undefined if they must be recomputed. */
@@ -72,7 +80,12 @@ export class DeviceTracker implements DeviceInventory {
     this.#pools = undefined;
   }
 
-  refill({ claims, classes, slices }: SchedulerDeviceLists): void {
+  setTaintRules(rules: readonly DeviceTaintRule[]): void {
+    this.#taintRules = rules;
+    this.#pools = undefined;
+  }
+
+  refill({ claims, classes, slices, taintRules = [] }: SchedulerDeviceLists): void {
     this.#claims.clear();
     this.#classes.clear();
     this.#slices.clear();
@@ -80,7 +93,7 @@ export class DeviceTracker implements DeviceInventory {
     for (const claim of claims) this.setClaim(claim);
     for (const one of classes) this.setClass(one.metadata.name ?? '', one);
     for (const slice of slices) this.setSlice(slice.metadata.name ?? '', slice);
-    this.#pools = undefined;
+    this.setTaintRules(taintRules);
   }
 
   lists(): SchedulerDeviceLists {
@@ -88,6 +101,7 @@ export class DeviceTracker implements DeviceInventory {
       claims: [...this.#claims.values()],
       classes: [...this.#classes.values()],
       slices: [...this.#slices.values()],
+      taintRules: this.#taintRules,
     };
   }
 
@@ -105,7 +119,7 @@ export class DeviceTracker implements DeviceInventory {
   }
 
   get pools(): DevicePools {
-    this.#pools ??= new DevicePools(this.#slices.values());
+    this.#pools ??= new DevicePools(this.#slices.values(), this.#taintRules);
     return this.#pools;
   }
 

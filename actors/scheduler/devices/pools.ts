@@ -1,6 +1,7 @@
 /** Indexes the devices that drivers publish in ResourceSlices by the nodes that can use them. Pure. */
+import { ruleTaintsOf } from '#src/api/device-taints.ts';
 import { matchesNodeSelectorTerm } from '#src/api/node-fit.ts';
-import type { Device, ResourceSlice } from '#src/api/objects/devices.ts';
+import type { Device, DeviceTaint, DeviceTaintRule, ResourceSlice } from '#src/api/objects/devices.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { NodeSelector } from '#src/api/objects/placement.ts';
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
@@ -11,6 +12,8 @@ export interface PooledDevice {
   readonly driver: string;
   readonly pool: string;
   readonly device: Device;
+  /** The device's own taints, and those of DeviceTaintRules. */
+  readonly taints: readonly DeviceTaint[];
   readonly place: Place;
   /** The amounts of the pool's shared counters that the device uses, by `set/counter`. */
   readonly consumes: readonly (readonly [string, number])[];
@@ -40,13 +43,13 @@ export class DevicePools {
   /** Devices that several nodes can use. */
   readonly #shared: PooledDevice[] = [];
 
-  constructor(slices: Iterable<ResourceSlice>) {
+  constructor(slices: Iterable<ResourceSlice>, rules: readonly DeviceTaintRule[] = []) {
     const byPool = Map.groupBy(slices, ({ spec }) => poolKey(spec.driver, spec.pool.name));
     for (const [key, all] of byPool) {
       // A driver that changes a pool republishes it with a higher generation, and deletes the older slices later.
       const generation = Math.max(...all.map(({ spec }) => spec.pool.generation));
       const current = all.filter(({ spec }) => spec.pool.generation === generation);
-      const devices = current.flatMap(devicesOf);
+      const devices = current.flatMap((slice) => devicesOf(slice, rules));
       const isComplete = current.length === current[0]?.spec.pool.resourceSliceCount;
       this.#pools.set(key, { devices, isComplete, counters: countersOf(current) });
       for (const device of devices) {
@@ -71,7 +74,7 @@ export class DevicePools {
   }
 }
 
-function devicesOf({ spec }: ResourceSlice): PooledDevice[] {
+function devicesOf({ spec }: ResourceSlice, rules: readonly DeviceTaintRule[]): PooledDevice[] {
   const { driver, pool, devices = [], perDeviceNodeSelection } = spec;
   return devices
     .filter(({ bindingConditions = [] }) => bindingConditions.length === 0)
@@ -80,6 +83,7 @@ function devicesOf({ spec }: ResourceSlice): PooledDevice[] {
       driver,
       pool: pool.name,
       device,
+      taints: [...(device.taints ?? []), ...ruleTaintsOf(rules, { driver, pool: pool.name, device: device.name })],
       place: perDeviceNodeSelection === true ? device : spec,
       consumes: consumptionOf(device),
     }));

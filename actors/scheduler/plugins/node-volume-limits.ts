@@ -12,7 +12,7 @@ import type { SchedulerStorageView } from '../volume-needs.ts';
 const FULL = { reasons: ['node(s) exceed max volume count'], unresolvable: false };
 /**
  * The rejection for a node that lacks the volume's CSI driver. kube-scheduler rejects such nodes only for drivers with
- * `preventPodSchedulingIfMissing`. Kontiki does so for every driver that at least one node has, because no autoscaler
+ * `preventPodSchedulingIfMissing`. Kontiki also does so for every driver that at least one node has, because no autoscaler
  * simulates future nodes, and on a node without the driver the Pod would only wait for its volume.
  */
 const NO_DRIVER = { reasons: ['node(s) did not have the CSI driver of a volume'], unresolvable: true };

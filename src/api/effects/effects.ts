@@ -5,6 +5,8 @@
  * if a field of the type schemas has no row. Other kinds get their own file next to pod.ts, and a line in `FIELD_SUPPORT_TABLES`.
  */
 import {
+  DROPPED_ALPHA_FIELD,
+  REJECTED_ALPHA_FIELD,
   placementFieldSupport,
   podFieldSupport,
   securityFieldSupport,
@@ -100,15 +102,19 @@ const containerEffects: FieldSupportByType = {
       rejectedField('programs of the host write where their user may', 'Disabled', 'IfPossible'),
     ),
     mountPropagation: fieldSupportByRuntime(supportedField(), inapplicableField('nothing is mounted')),
+    bindMountOptions: REJECTED_ALPHA_FIELD,
   },
   Probe: {
     ...fieldsWithSameSupport('exec httpGet tcpSocket initialDelaySeconds timeoutSeconds', supportedField()),
     ...fieldsWithSameSupport('periodSeconds successThreshold failureThreshold', supportedField()),
     ...fieldsWithSameSupport('grpc terminationGracePeriodSeconds', supportedField()),
   },
-  GRPCAction: fieldsWithSameSupport('port service', supportedField()),
+  GRPCAction: { ...fieldsWithSameSupport('port service', supportedField()), mode: DROPPED_ALPHA_FIELD },
   ExecAction: fieldsWithSameSupport('command', supportedField()),
-  HTTPGetAction: fieldsWithSameSupport('path port host scheme httpHeaders', supportedField()),
+  HTTPGetAction: {
+    ...fieldsWithSameSupport('path port host scheme httpHeaders', supportedField()),
+    protocol: DROPPED_ALPHA_FIELD,
+  },
   HTTPHeader: fieldsWithSameSupport('name value', supportedField()),
   TCPSocketAction: fieldsWithSameSupport('port host', supportedField()),
   Lifecycle: { ...fieldsWithSameSupport('postStart preStop stopSignal', supportedField()) },

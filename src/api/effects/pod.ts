@@ -31,6 +31,10 @@ export const fieldsWithSameSupport = (
   effect: RuntimeFieldSupport,
 ): Record<string, RuntimeFieldSupport> => Object.fromEntries(names.split(' ').map((name) => [name, effect]));
 
+/** For the fields in ../versions/disabled-fields.ts, which no stored Pod has. */
+export const DROPPED_ALPHA_FIELD = ignoredField('alpha; dropped with a warning');
+export const REJECTED_ALPHA_FIELD = rejectedField('alpha; the API server rejects it');
+
 const SEEN = supportedField('processes of the host see each other in any case');
 const NAMED = supportedField('the name is in `$HOSTNAME`');
 
@@ -89,6 +93,7 @@ export const podFieldSupport: FieldSupportByType = {
     schedulingGroup: supportedField(
       'with the policy `gang` in its PodGroup, no Pod is placed until `minCount` Pods can be',
     ),
+    evictionResponders: DROPPED_ALPHA_FIELD,
   },
   HostAlias: fieldsWithSameSupport('ip hostnames', supportedField()),
   LocalObjectReference: fieldsWithSameSupport('name', supportedField()),
@@ -255,7 +260,7 @@ export const volumeFieldSupport: FieldSupportByType = {
     'driver readOnly fsType volumeAttributes nodePublishSecretRef',
     supportedField(),
   ),
-  EmptyDirVolumeSource: { medium: supportedField(), sizeLimit: supportedField() },
+  EmptyDirVolumeSource: { medium: supportedField(), sizeLimit: supportedField(), mode: REJECTED_ALPHA_FIELD },
   ImageVolumeSource: fieldsWithSameSupport('reference pullPolicy', supportedField()),
   HostPathVolumeSource: {
     path: supportedField(
@@ -264,22 +269,44 @@ export const volumeFieldSupport: FieldSupportByType = {
     type: supportedField(),
   },
   PersistentVolumeClaimVolumeSource: fieldsWithSameSupport('claimName readOnly', supportedField()),
-  ConfigMapVolumeSource: fieldsWithSameSupport('name items defaultMode optional', supportedField()),
-  SecretVolumeSource: fieldsWithSameSupport('secretName items defaultMode optional', supportedField()),
-  KeyToPath: fieldsWithSameSupport('key path mode', supportedField()),
-  DownwardAPIVolumeSource: fieldsWithSameSupport('items defaultMode', supportedField()),
-  DownwardAPIVolumeFile: fieldsWithSameSupport('path fieldRef resourceFieldRef mode', supportedField()),
+  ConfigMapVolumeSource: {
+    ...fieldsWithSameSupport('name items defaultMode optional', supportedField()),
+    defaultUser: DROPPED_ALPHA_FIELD,
+  },
+  SecretVolumeSource: {
+    ...fieldsWithSameSupport('secretName items defaultMode optional', supportedField()),
+    defaultUser: DROPPED_ALPHA_FIELD,
+  },
+  KeyToPath: { ...fieldsWithSameSupport('key path mode', supportedField()), user: DROPPED_ALPHA_FIELD },
+  DownwardAPIVolumeSource: {
+    ...fieldsWithSameSupport('items defaultMode', supportedField()),
+    defaultUser: DROPPED_ALPHA_FIELD,
+  },
+  DownwardAPIVolumeFile: {
+    ...fieldsWithSameSupport('path fieldRef resourceFieldRef mode', supportedField()),
+    user: DROPPED_ALPHA_FIELD,
+  },
   ObjectFieldSelector: fieldsWithSameSupport('apiVersion fieldPath', supportedField()),
   ResourceFieldSelector: fieldsWithSameSupport('containerName resource divisor', supportedField()),
-  ProjectedVolumeSource: fieldsWithSameSupport('sources defaultMode', supportedField()),
+  ProjectedVolumeSource: {
+    ...fieldsWithSameSupport('sources defaultMode', supportedField()),
+    defaultUser: DROPPED_ALPHA_FIELD,
+  },
   VolumeProjection: {
-    ...fieldsWithSameSupport('configMap secret downwardAPI serviceAccountToken', supportedField()),
-    ...fieldsWithSameSupport('clusterTrustBundle podCertificate', rejectedField('this source is not supported here')),
+    ...fieldsWithSameSupport('configMap secret downwardAPI serviceAccountToken clusterTrustBundle', supportedField()),
+    podCertificate: rejectedField('this source is not supported here'),
+  },
+  ClusterTrustBundleProjection: {
+    ...fieldsWithSameSupport('name signerName labelSelector optional path', supportedField()),
+    user: DROPPED_ALPHA_FIELD,
   },
   ConfigMapProjection: fieldsWithSameSupport('name items optional', supportedField()),
   SecretProjection: fieldsWithSameSupport('name items optional', supportedField()),
   DownwardAPIProjection: fieldsWithSameSupport('items', supportedField()),
-  ServiceAccountTokenProjection: fieldsWithSameSupport('audience expirationSeconds path', supportedField()),
+  ServiceAccountTokenProjection: {
+    ...fieldsWithSameSupport('audience expirationSeconds path', supportedField()),
+    user: DROPPED_ALPHA_FIELD,
+  },
 };
 
 /**

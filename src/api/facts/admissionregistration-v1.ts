@@ -23,7 +23,7 @@ ValidatingAdmissionPolicyBindingList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMe
 ValidatingAdmissionPolicyBindingSpec policyName:string#1?! paramRef:ParamRef#2? matchResources:MatchResources#3?
   validationActions:[]string#4?!@set|Deny|Warn|Audit
 ParamRef name:string#1? namespace:string#2? selector:meta-v1.LabelSelector#3?
-  parameterNotFoundAction:string#4?|Allow|Deny
+  parameterNotFoundAction:string#4?*|Allow|Deny
 MatchResources namespaceSelector:meta-v1.LabelSelector#1? objectSelector:meta-v1.LabelSelector#2?
   resourceRules:[]NamedRuleWithOperations#3?@atomic excludeResourceRules:[]NamedRuleWithOperations#4?@atomic
   matchPolicy:string#7?*|Exact|Equivalent
@@ -51,7 +51,7 @@ MutatingAdmissionPolicy +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec
 MutatingAdmissionPolicyList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]MutatingAdmissionPolicy#2
 MutatingAdmissionPolicySpec paramKind:ParamKind#1? matchConstraints:MatchResources#2? variables:[]Variable#3?@atomic
   mutations:[]Mutation#4?@atomic failurePolicy:string#5?*|Ignore|Fail
-  matchConditions:[]MatchCondition#6?@map(name)^merge:name reinvocationPolicy:string#7?*|Never|IfNeeded
+  matchConditions:[]MatchCondition#6?@map(name)^merge:name reinvocationPolicy:string#7?|Never|IfNeeded
 Mutation patchType:string#2|ApplyConfiguration|JSONPatch applyConfiguration:ApplyConfiguration#3?
   jsonPatch:JSONPatch#4?
 ApplyConfiguration expression:string#1?

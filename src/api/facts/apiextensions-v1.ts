@@ -12,7 +12,7 @@ CustomResourceDefinitionVersion name:string#1 served:boolean#2 storage:boolean#3
   deprecationWarning:string#8?* schema:CustomResourceValidation#4? subresources:CustomResourceSubresources#5?
   additionalPrinterColumns:[]CustomResourceColumnDefinition#6?@atomic selectableFields:[]SelectableField#9?@atomic
 SelectableField jsonPath:string#1
-CustomResourceColumnDefinition name:string#1 type:string#2 format:string#3? description:string#4? priority:int32#5?*
+CustomResourceColumnDefinition name:string#1 type:string#2 format:string#3? description:string#4? priority:int32#5?
   jsonPath:string#6
 CustomResourceDefinitionNames plural:string#1 singular:string#2? shortNames:[]string#3?@atomic kind:string#4
   listKind:string#5? categories:[]string#6?@atomic

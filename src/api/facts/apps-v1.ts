@@ -48,6 +48,6 @@ ReplicaSetStatus replicas:int32#1 fullyLabeledReplicas:int32#2? readyReplicas:in
   terminatingReplicas:int32#7?* observedGeneration:int64#3? conditions:[]ReplicaSetCondition#6?@map(type)^merge:type
 ReplicaSetCondition type:string#1 status:string#2|True|False|Unknown lastTransitionTime:Time#3?& reason:string#4?
   message:string#5?
-ControllerRevision +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& data:RawExtension#2?& revision:int64#3
+ControllerRevision +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& data:RawExtension#2~& revision:int64#3
 ControllerRevisionList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]ControllerRevision#2
 `;

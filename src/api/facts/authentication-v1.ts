@@ -6,6 +6,7 @@ TokenReviewStatus authenticated:boolean#1? user:UserInfo#2?& audiences:[]string#
 UserInfo username:string#1? uid:string#2? groups:[]string#3?@atomic extra:{}[]string#4?
 TokenRequest +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:TokenRequestSpec#2~& status:TokenRequestStatus#3?&
 TokenRequestSpec audiences:[]string#1~@atomic expirationSeconds:int64#4~ boundObjectRef:BoundObjectReference#3~
+  attestations:{}[]string#5?
 TokenRequestStatus token:string#1~ expirationTimestamp:Time#2~&
 BoundObjectReference kind:string#1? apiVersion:string#2? name:string#3? uid:string#4?
 SelfSubjectReview +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& status:SelfSubjectReviewStatus#2?&

@@ -24,7 +24,7 @@ HorizontalPodAutoscalerStatus observedGeneration:int64#1?* lastScaleTime:Time#2?
   desiredReplicas:int32#4 currentMetrics:[]MetricStatus#5~@atomic
   conditions:[]HorizontalPodAutoscalerCondition#6?@map(type)^merge:type
 HorizontalPodAutoscalerCondition type:string#1 status:string#2|True|False|Unknown lastTransitionTime:Time#3?&
-  reason:string#4? message:string#5?
+  reason:string#4? message:string#5? observedGeneration:int64#6?*
 MetricStatus type:string#1|Object|Pods|Resource|ContainerResource|External object:ObjectMetricStatus#2?
   pods:PodsMetricStatus#3? resource:ResourceMetricStatus#4? containerResource:ContainerResourceMetricStatus#7?
   external:ExternalMetricStatus#5?

@@ -18,6 +18,7 @@ JobSpec parallelism:int32#1?* completions:int32#2?* activeDeadlineSeconds:int64#
   manualSelector:boolean#5?* template:core-v1.PodTemplateSpec#6& ttlSecondsAfterFinished:int32#8?*
   completionMode:string#9?*|NonIndexed|Indexed suspend:boolean#10?*
   podReplacementPolicy:string#14?*|TerminatingOrFailed|Failed managedBy:string#15?*
+  scheduling:JobSchedulingConfiguration#17?
 JobStatus conditions:[]JobCondition#1?@atomic^merge:type startTime:Time#2?* completionTime:Time#3?* active:int32#4?
   succeeded:int32#5? failed:int32#6? terminating:int32#11?* completedIndexes:string#7? failedIndexes:string#10?*
   uncountedTerminatedPods:UncountedTerminatedPods#8? ready:int32#9?*
@@ -31,4 +32,8 @@ CronJobSpec schedule:string#1 timeZone:string#8?* startingDeadlineSeconds:int64#
   concurrencyPolicy:string#3?|Allow|Forbid|Replace suspend:boolean#4?* jobTemplate:JobTemplateSpec#5&
   successfulJobsHistoryLimit:int32#6?* failedJobsHistoryLimit:int32#7?*
 CronJobStatus active:[]core-v1.ObjectReference#1?@atomic lastScheduleTime:Time#4?* lastSuccessfulTime:Time#5?*
+JobSchedulingConfiguration schedulingPolicy:scheduling-v1alpha3.WorkloadPodGroupSchedulingPolicy#1?
+  schedulingConstraints:scheduling-v1alpha3.WorkloadPodGroupSchedulingConstraints#2?
+  disruptionMode:scheduling-v1alpha3.WorkloadPodGroupDisruptionMode#3?
+  resourceClaims:[]scheduling-v1alpha3.WorkloadPodGroupResourceClaim#4?@map(name)^merge:name
 `;

@@ -9,4 +9,15 @@ CertificateSigningRequestStatus conditions:[]CertificateSigningRequestCondition#
 CertificateSigningRequestCondition type:string#1 status:string#6|True|False|Unknown reason:string#2? message:string#3?
   lastUpdateTime:Time#4?& lastTransitionTime:Time#5?&
 CertificateSigningRequestList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]CertificateSigningRequest#2
+ClusterTrustBundle +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:ClusterTrustBundleSpec#2&
+ClusterTrustBundleList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]ClusterTrustBundle#2
+PodCertificateRequest +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:PodCertificateRequestSpec#2&
+  status:PodCertificateRequestStatus#3?&
+PodCertificateRequestList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]PodCertificateRequest#2
+ClusterTrustBundleSpec signerName:string#1? trustBundle:string#2
+PodCertificateRequestSpec signerName:string#1 podName:string#2 podUID:string#3 serviceAccountName:string#4
+  serviceAccountUID:string#5 nodeName:string#6 nodeUID:string#7 maxExpirationSeconds:int32#8?*=86400
+  stubPKCS10Request:bytes#12 unverifiedUserAnnotations:{}string#11?
+PodCertificateRequestStatus conditions:[]meta-v1.Condition#1?@map(type)^merge:type certificateChain:string#2?
+  notBefore:Time#4?* beginRefreshAt:Time#5?* notAfter:Time#6?*
 `;

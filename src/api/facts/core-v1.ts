@@ -49,10 +49,10 @@ PersistentVolumeClaimStatus phase:string#1?|Pending|Bound|Lost
   accessModes:[]string#2?@atomic|ReadWriteOnce|ReadOnlyMany|ReadWriteMany|ReadWriteOncePod capacity:{}Quantity#3?
   conditions:[]PersistentVolumeClaimCondition#4?@map(type)^merge:type allocatedResources:{}Quantity#5?
   allocatedResourceStatuses:{}string#7?@granular currentVolumeAttributesClassName:string#8?*
-  modifyVolumeStatus:ModifyVolumeStatus#9?
+  modifyVolumeStatus:ModifyVolumeStatus#9? healthStatus:VolumeHealthStatus#10?
 HostPathVolumeSource path:string#1
   type:string#2?*|""|DirectoryOrCreate|Directory|FileOrCreate|File|Socket|CharDevice|BlockDevice
-EmptyDirVolumeSource medium:string#1?|""|Memory|HugePages|HugePages- sizeLimit:Quantity#2?*
+EmptyDirVolumeSource medium:string#1?|""|Memory|HugePages|HugePages- sizeLimit:Quantity#2?* mode:int32#3?*
 GlusterfsVolumeSource endpoints:string#1 path:string#2 readOnly:boolean#3?
 GlusterfsPersistentVolumeSource endpoints:string#1 path:string#2 readOnly:boolean#3? endpointsNamespace:string#4?*
 RBDVolumeSource monitors:[]string#1@atomic image:string#2 fsType:string#3? pool:string#4?=rbd user:string#5?=admin
@@ -77,6 +77,7 @@ FlexVolumeSource driver:string#1 fsType:string#2? secretRef:LocalObjectReference
 AWSElasticBlockStoreVolumeSource volumeID:string#1 fsType:string#2? partition:int32#3? readOnly:boolean#4?
 GitRepoVolumeSource repository:string#1 revision:string#2? directory:string#3?
 SecretVolumeSource secretName:string#1? items:[]KeyToPath#2?@atomic defaultMode:int32#3?* optional:boolean#4?*
+  defaultUser:int64#5?*
 SecretProjection +LocalObjectReference#1 items:[]KeyToPath#2?@atomic optional:boolean#4?*
 NFSVolumeSource server:string#1 path:string#2 readOnly:boolean#3?
 ISCSIVolumeSource targetPortal:string#1 iqn:string#2 lun:int32#3 iscsiInterface:string#4?=default fsType:string#5?
@@ -106,17 +107,19 @@ StorageOSVolumeSource volumeName:string#1? volumeNamespace:string#2? fsType:stri
 StorageOSPersistentVolumeSource volumeName:string#1? volumeNamespace:string#2? fsType:string#3? readOnly:boolean#4?
   secretRef:ObjectReference#5?
 ConfigMapVolumeSource +LocalObjectReference#1 items:[]KeyToPath#2?@atomic defaultMode:int32#3?* optional:boolean#4?*
+  defaultUser:int64#5?*
 ConfigMapProjection +LocalObjectReference#1 items:[]KeyToPath#2?@atomic optional:boolean#4?*
-ServiceAccountTokenProjection audience:string#1? expirationSeconds:int64#2?* path:string#3
+ServiceAccountTokenProjection audience:string#1? expirationSeconds:int64#2?* path:string#3 user:int64#4?*
 ClusterTrustBundleProjection name:string#1?* signerName:string#2?* labelSelector:meta-v1.LabelSelector#3?
-  optional:boolean#5?* path:string#4
+  optional:boolean#5?* path:string#4 user:int64#6?*
 PodCertificateProjection signerName:string#1?! keyType:string#2?! maxExpirationSeconds:int32#3?*
   credentialBundlePath:string#4? keyPath:string#5? certificateChainPath:string#6? userAnnotations:{}string#7?
-ProjectedVolumeSource sources:[]VolumeProjection#1~@atomic defaultMode:int32#2?*
+  user:int64#8?*
+ProjectedVolumeSource sources:[]VolumeProjection#1~@atomic defaultMode:int32#2?* defaultUser:int64#3?*
 VolumeProjection secret:SecretProjection#1? downwardAPI:DownwardAPIProjection#2? configMap:ConfigMapProjection#3?
   serviceAccountToken:ServiceAccountTokenProjection#4? clusterTrustBundle:ClusterTrustBundleProjection#5?
   podCertificate:PodCertificateProjection#6?
-KeyToPath key:string#1 path:string#2 mode:int32#3?*
+KeyToPath key:string#1 path:string#2 mode:int32#3?* user:int64#4?*
 LocalVolumeSource path:string#1 fsType:string#2?*
 CSIPersistentVolumeSource driver:string#1 volumeHandle:string#2 readOnly:boolean#3? fsType:string#4?
   volumeAttributes:{}string#5? controllerPublishSecretRef:SecretReference#6? nodeStageSecretRef:SecretReference#7?
@@ -130,7 +133,7 @@ ContainerPort name:string#1? hostPort:int32#2? containerPort:int32#3 protocol:st
   hostIP:string#5?
 VolumeMount name:string#1 readOnly:boolean#2? recursiveReadOnly:string#7?*|Disabled|IfPossible|Enabled
   mountPath:string#3 subPath:string#4? mountPropagation:string#5?*|None|HostToContainer|Bidirectional
-  subPathExpr:string#6?
+  subPathExpr:string#6? bindMountOptions:[]string#8?@atomic
 VolumeDevice name:string#1 devicePath:string#2
 EnvVar name:string#1 value:string#2? valueFrom:EnvVarSource#3?
 EnvVarSource fieldRef:ObjectFieldSelector#1? resourceFieldRef:ResourceFieldSelector#2?
@@ -145,9 +148,9 @@ ConfigMapEnvSource +LocalObjectReference#1 optional:boolean#2?*
 SecretEnvSource +LocalObjectReference#1 optional:boolean#2?*
 HTTPHeader name:string#1 value:string#2
 HTTPGetAction path:string#1? port:IntOrString#2& host:string#3? scheme:string#4?|HTTP|HTTPS
-  httpHeaders:[]HTTPHeader#5?@atomic
+  httpHeaders:[]HTTPHeader#5?@atomic protocol:string#6?*
 TCPSocketAction port:IntOrString#1& host:string#2?
-GRPCAction port:int32#1 service:string#2~=""
+GRPCAction port:int32#1 service:string#2~="" mode:string#3?*
 ExecAction command:[]string#1?@atomic
 SleepAction seconds:int64#1
 Probe +ProbeHandler#1 initialDelaySeconds:int32#2? timeoutSeconds:int32#3? periodSeconds:int32#4?
@@ -184,7 +187,7 @@ ContainerStatus name:string#1 state:ContainerState#2?& lastState:ContainerState#
   user:ContainerUser#13? allocatedResourcesStatus:[]ResourceStatus#14?@map(name)^merge:name
   stopSignal:string#15?*|SIGABRT|SIGALRM|SIGBUS|SIGCHLD|SIGCLD|SIGCONT|SIGFPE|SIGHUP|SIGILL|SIGINT|SIGIO|SIGIOT|SIGKILL|SIGPIPE|SIGPOLL|SIGPROF|SIGPWR|SIGQUIT|SIGSEGV|SIGSTKFLT|SIGSTOP|SIGSYS|SIGTERM|SIGTRAP|SIGTSTP|SIGTTIN|SIGTTOU|SIGURG|SIGUSR1|SIGUSR2|SIGVTALRM|SIGWINCH|SIGXCPU|SIGXFSZ|SIGRTMIN|SIGRTMIN+1|SIGRTMIN+2|SIGRTMIN+3|SIGRTMIN+4|SIGRTMIN+5|SIGRTMIN+6|SIGRTMIN+7|SIGRTMIN+8|SIGRTMIN+9|SIGRTMIN+10|SIGRTMIN+11|SIGRTMIN+12|SIGRTMIN+13|SIGRTMIN+14|SIGRTMIN+15|SIGRTMAX-14|SIGRTMAX-13|SIGRTMAX-12|SIGRTMAX-11|SIGRTMAX-10|SIGRTMAX-9|SIGRTMAX-8|SIGRTMAX-7|SIGRTMAX-6|SIGRTMAX-5|SIGRTMAX-4|SIGRTMAX-3|SIGRTMAX-2|SIGRTMAX-1|SIGRTMAX
 ResourceStatus name:string#1 resources:[]ResourceHealth#2?@map(resourceID)
-ResourceHealth resourceID:string#1 health:string#2?|Healthy|Unhealthy|Unknown message:string#6?
+ResourceHealth resourceID:string#1 health:string#2?|Healthy|Unhealthy|Unknown message:string#6?*
 ContainerUser linux:LinuxContainerUser#1?
 LinuxContainerUser uid:int64#1 gid:int64#2 supplementalGroups:[]int64#3?@atomic
 PodCondition type:string#1 observedGeneration:int64#7? status:string#2|True|False|Unknown lastProbeTime:Time#3?&
@@ -218,21 +221,22 @@ PodReadinessGate
   conditionType:string#1|ContainersReady|Initialized|Ready|PodScheduled|DisruptionTarget|PodReadyToStartContainers|PodResizePending|PodResizeInProgress|AllContainersRestarting
 PodSpec volumes:[]Volume#1?@map(name)^merge,retainKeys:name initContainers:[]Container#20?@map(name)^merge:name
   containers:[]Container#2@map(name)^merge:name ephemeralContainers:[]EphemeralContainer#34?@map(name)^merge:name
-  restartPolicy:string#3?|Always|OnFailure|Never terminationGracePeriodSeconds:int64#4?*
-  activeDeadlineSeconds:int64#5?* dnsPolicy:string#6?|ClusterFirstWithHostNet|ClusterFirst|Default|None
-  nodeSelector:{}string#7?@atomic serviceAccountName:string#8? serviceAccount:string#9?
-  automountServiceAccountToken:boolean#21?* nodeName:string#10? hostNetwork:boolean#11? hostPID:boolean#12?
-  hostIPC:boolean#13? shareProcessNamespace:boolean#27?* securityContext:PodSecurityContext#14?
-  imagePullSecrets:[]LocalObjectReference#15?@map(name)^merge:name hostname:string#16? subdomain:string#17?
-  affinity:Affinity#18? schedulerName:string#19? tolerations:[]Toleration#22?@atomic
-  hostAliases:[]HostAlias#23?@map(ip)^merge:ip priorityClassName:string#24? priority:int32#25?*
-  dnsConfig:PodDNSConfig#26? readinessGates:[]PodReadinessGate#28?@atomic runtimeClassName:string#29?*
-  enableServiceLinks:boolean#30?* preemptionPolicy:string#31?*|PreemptLowerPriority|Never overhead:{}Quantity#32?
+  restartPolicy:string#3?|Always|OnFailure|Never terminationGracePeriodSeconds:int64#4?* activeDeadlineSeconds:int64#5?*
+  dnsPolicy:string#6?|ClusterFirstWithHostNet|ClusterFirst|Default|None nodeSelector:{}string#7?@atomic
+  serviceAccountName:string#8? serviceAccount:string#9? automountServiceAccountToken:boolean#21?* nodeName:string#10?
+  hostNetwork:boolean#11? hostPID:boolean#12? hostIPC:boolean#13? shareProcessNamespace:boolean#27?*
+  securityContext:PodSecurityContext#14? imagePullSecrets:[]LocalObjectReference#15?@map(name)^merge:name
+  hostname:string#16? subdomain:string#17? affinity:Affinity#18? schedulerName:string#19?
+  tolerations:[]Toleration#22?@atomic hostAliases:[]HostAlias#23?@map(ip)^merge:ip priorityClassName:string#24?
+  priority:int32#25?* dnsConfig:PodDNSConfig#26? readinessGates:[]PodReadinessGate#28?@atomic
+  runtimeClassName:string#29?* enableServiceLinks:boolean#30?* preemptionPolicy:string#31?*|PreemptLowerPriority|Never
+  overhead:{}Quantity#32?
   topologySpreadConstraints:[]TopologySpreadConstraint#33?@map(topologyKey,whenUnsatisfiable)^merge:topologyKey
   setHostnameAsFQDN:boolean#35?* os:PodOS#36? hostUsers:boolean#37?*
   schedulingGates:[]PodSchedulingGate#38?@map(name)^merge:name
   resourceClaims:[]PodResourceClaim#39?@map(name)^merge,retainKeys:name resources:ResourceRequirements#40?
   hostnameOverride:string#41?* schedulingGroup:PodSchedulingGroup#43?
+  evictionResponders:[]EvictionResponder#44?@map(name)^merge:name
 PodResourceClaim name:string#1 resourceClaimName:string#3?* resourceClaimTemplateName:string#4?*
 PodResourceClaimStatus name:string#1 resourceClaimName:string#2?*
 PodExtendedResourceClaimStatus requestMappings:[]ContainerExtendedResourceRequest#1@atomic resourceClaimName:string#2
@@ -274,7 +278,8 @@ PodStatus observedGeneration:int64#17? phase:string#1?|Pending|Running|Succeeded
   resourceClaimStatuses:[]PodResourceClaimStatus#15?@map(name)^merge,retainKeys:name
   extendedResourceClaimStatus:PodExtendedResourceClaimStatus#18? allocatedResources:{}Quantity#19?
   resources:ResourceRequirements#20?
-  nodeAllocatableResourceClaimStatuses:[]NodeAllocatableResourceClaimStatus#21?@atomic
+  nodeAllocatableResourceClaimStatuses:[]NodeAllocatableResourceClaimStatus#21?@map(resourceClaimName)^merge:resourceClaimName
+  volumeHealth:[]PodVolumeHealth#22?@atomic
 PodStatusResult +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& status:PodStatus#2?&
 Pod +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:PodSpec#2?& status:PodStatus#3?&
 PodList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]Pod#2
@@ -319,6 +324,7 @@ EndpointPort name:string#1? port:int32#2 protocol:string#3?|TCP|UDP|SCTP appProt
 EndpointsList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]Endpoints#2
 NodeSpec podCIDR:string#1? podCIDRs:[]string#7?@set^merge providerID:string#3? unschedulable:boolean#4?
   taints:[]Taint#5?@atomic configSource:NodeConfigSource#6? externalID:string#2?
+  podPreemptionPolicy:NodePodPreemptionPolicy#8?
 NodeConfigSource configMap:ConfigMapNodeConfigSource#2?
 ConfigMapNodeConfigSource namespace:string#1 name:string#2 uid:string#3? resourceVersion:string#4?
   kubeletConfigKey:string#5
@@ -329,7 +335,7 @@ NodeRuntimeHandler name:string#1~ features:NodeRuntimeHandlerFeatures#2?
 NodeFeatures supplementalGroupsPolicy:boolean#1?*
 NodeSystemInfo machineID:string#1 systemUUID:string#2 bootID:string#3 kernelVersion:string#4 osImage:string#5
   containerRuntimeVersion:string#6 kubeletVersion:string#7 kubeProxyVersion:string#8 operatingSystem:string#9
-  architecture:string#10 swap:NodeSwapStatus#11?
+  architecture:string#10 swap:NodeSwapStatus#11? runningInUserNamespace:boolean#12?*
 NodeSwapStatus capacity:int64#1?*
 NodeConfigStatus assigned:NodeConfigSource#1? active:NodeConfigSource#2? lastKnownGood:NodeConfigSource#3?
   error:string#4?
@@ -354,7 +360,7 @@ NamespaceList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]Namespac
 Binding +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& target:ObjectReference#2&
 PodLogOptions +meta-v1.TypeMeta#0 container:string#1? follow:boolean#2? previous:boolean#3? sinceSeconds:int64#4?*
   sinceTime:Time#5?* timestamps:boolean#6? tailLines:int64#7?* limitBytes:int64#8?*
-  insecureSkipTLSVerifyBackend:boolean#9? stream:string#10?
+  insecureSkipTLSVerifyBackend:boolean#9? stream:string#10?*
 PodAttachOptions +meta-v1.TypeMeta#0 stdin:boolean#1? stdout:boolean#2? stderr:boolean#3? tty:boolean#4?
   container:string#5?
 PodExecOptions +meta-v1.TypeMeta#0 stdin:boolean#1? stdout:boolean#2? stderr:boolean#3? tty:boolean#4?
@@ -401,9 +407,9 @@ ComponentCondition type:string#1 status:string#2|True|False|Unknown message:stri
 ComponentStatus +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?&
   conditions:[]ComponentCondition#2?@map(type)^merge:type
 ComponentStatusList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]ComponentStatus#2
-DownwardAPIVolumeSource items:[]DownwardAPIVolumeFile#1?@atomic defaultMode:int32#2?*
+DownwardAPIVolumeSource items:[]DownwardAPIVolumeFile#1?@atomic defaultMode:int32#2?* defaultUser:int64#3?*
 DownwardAPIVolumeFile path:string#1 fieldRef:ObjectFieldSelector#2? resourceFieldRef:ResourceFieldSelector#3?
-  mode:int32#4?*
+  mode:int32#4?* user:int64#5?*
 DownwardAPIProjection items:[]DownwardAPIVolumeFile#1?@atomic
 SecurityContext capabilities:Capabilities#1? privileged:boolean#2?* seLinuxOptions:SELinuxOptions#3?
   windowsOptions:WindowsSecurityContextOptions#10? runAsUser:int64#4?* runAsGroup:int64#8?* runAsNonRoot:boolean#5?*
@@ -416,5 +422,15 @@ RangeAllocation +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& range:string
 Sysctl name:string#1 value:string#2
 PortStatus port:int32#1 protocol:string#2|TCP|UDP|SCTP error:string#3?*
 ImageVolumeSource reference:string#1? pullPolicy:string#2?|Always|Never|IfNotPresent
-NodeAllocatableResourceClaimStatus resourceClaimName:string#1 containers:[]string#2?@set resources:{}Quantity#3
+NodeAllocatableResourceClaimStatus resourceClaimName:string#1 containers:[]string#2?@set
+  mapping:[]NodeAllocatableMappedResources#4?@map(name)^merge:name
+  overhead:[]NodeAllocatableOverheadResources#5?@map(name)^merge:name resources:{}Quantity#3?
+NodeAllocatableMappedResources name:string#1 quantity:Quantity#2~*
+NodeAllocatableOverheadResources name:string#1 perPod:Quantity#2?* perContainer:Quantity#3?*
+NodePodPreemptionPolicy disableResizePreemption:[]string#1?@atomic
+VolumeHealthStatus healthConditions:[]VolumeHealthCondition#1?@map(status)^merge:status lastTransitionTime:Time#2?&
+EvictionResponder name:string#1 priority:int32#2~*
+PodVolumeHealth name:string#1 healthConditions:[]VolumeHealthCondition#2?@map(status)^merge:status
+  lastTransitionTime:Time#3?&
+VolumeHealthCondition status:string#1 reason:string#2 message:string#3?
 `;

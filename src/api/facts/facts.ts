@@ -1,5 +1,6 @@
 /**
- * The table of type facts: what every API type looks like in JSON and in protobuf, after Kubernetes 1.36.
+ * The table of type facts: what every API type looks like in JSON and in protobuf. A test compares it with the Go
+ * types of Kubernetes (test/api/go-types.test.ts).
  *
  * One file per group/version, one line per type (continued lines are indented): the type's short name, then its fields:
  *
@@ -28,6 +29,7 @@ import { discoveryV1TypeTable } from './discovery-v1.ts';
 import { eventsV1TypeTable } from './events-v1.ts';
 import { flowcontrolV1TypeTable } from './flowcontrol-v1.ts';
 import { metaV1TypeTable } from './meta-v1.ts';
+import { metricsV1TypeTable } from './metrics-v1.ts';
 import { metricsV1beta1TypeTable } from './metrics-v1beta1.ts';
 import { networkingV1TypeTable } from './networking-v1.ts';
 import { nodeV1TypeTable } from './node-v1.ts';
@@ -36,7 +38,9 @@ import { rbacV1TypeTable } from './rbac-v1.ts';
 import { resourceV1TypeTable } from './resource-v1.ts';
 import { schedulingV1TypeTable } from './scheduling-v1.ts';
 import { schedulingV1alpha2TypeTable } from './scheduling-v1alpha2.ts';
+import { schedulingV1alpha3TypeTable } from './scheduling-v1alpha3.ts';
 import { storageV1TypeTable } from './storage-v1.ts';
+import { storagemigrationV1TypeTable } from './storagemigration-v1.ts';
 
 /** Leaf types; every other type name is the full `io.k8s.…` name of a struct. */
 export type ScalarType =
@@ -115,6 +119,7 @@ const GROUPS: Record<string, readonly [group: string, rows: string]> = {
   'events-v1': ['io.k8s.api.events.v1', eventsV1TypeTable],
   'flowcontrol-v1': ['io.k8s.api.flowcontrol.v1', flowcontrolV1TypeTable],
   'meta-v1': ['io.k8s.apimachinery.pkg.apis.meta.v1', metaV1TypeTable],
+  'metrics-v1': ['io.k8s.metrics.pkg.apis.metrics.v1', metricsV1TypeTable],
   'metrics-v1beta1': ['io.k8s.metrics.pkg.apis.metrics.v1beta1', metricsV1beta1TypeTable],
   'networking-v1': ['io.k8s.api.networking.v1', networkingV1TypeTable],
   'node-v1': ['io.k8s.api.node.v1', nodeV1TypeTable],
@@ -123,7 +128,9 @@ const GROUPS: Record<string, readonly [group: string, rows: string]> = {
   'resource-v1': ['io.k8s.api.resource.v1', resourceV1TypeTable],
   'scheduling-v1': ['io.k8s.api.scheduling.v1', schedulingV1TypeTable],
   'scheduling-v1alpha2': ['io.k8s.api.scheduling.v1alpha2', schedulingV1alpha2TypeTable],
+  'scheduling-v1alpha3': ['io.k8s.api.scheduling.v1alpha3', schedulingV1alpha3TypeTable],
   'storage-v1': ['io.k8s.api.storage.v1', storageV1TypeTable],
+  'storagemigration-v1': ['io.k8s.api.storagemigration.v1', storagemigrationV1TypeTable],
 };
 
 const SCALARS: ReadonlySet<string> = new Set<ScalarType>([

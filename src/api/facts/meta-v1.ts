@@ -48,4 +48,5 @@ ManagedFieldsEntry manager:string#1? operation:string#2?|Apply|Update apiVersion
   fieldsType:string#6? fieldsV1:FieldsV1#7? subresource:string#8?
 Condition type:string#1 status:string#2|True|False|Unknown observedGeneration:int64#3? lastTransitionTime:Time#4&
   reason:string#5 message:string#6
+GroupResource group:string#1 resource:string#2
 `;

@@ -19,9 +19,9 @@ CSIDriverSpec attachRequired:boolean#1?* podInfoOnMount:boolean#2?*
   volumeLifecycleModes:[]string#3?@set|Persistent|Ephemeral storageCapacity:boolean#4?*
   fsGroupPolicy:string#5?*|ReadWriteOnceWithFSType|File|None tokenRequests:[]TokenRequest#6?@atomic
   requiresRepublish:boolean#7?* seLinuxMount:boolean#8?* nodeAllocatableUpdatePeriodSeconds:int64#9?*
-  serviceAccountTokenInSecrets:boolean#10? preventPodSchedulingIfMissing:boolean#11?
+  serviceAccountTokenInSecrets:boolean#10?* preventPodSchedulingIfMissing:boolean#11?*
 TokenRequest audience:string#1 expirationSeconds:int64#2?*
-CSINode +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:CSINodeSpec#2&
+CSINode +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:CSINodeSpec#2& status:CSINodeStatus#3?
 CSINodeSpec drivers:[]CSINodeDriver#1@map(name)^merge:name
 CSINodeDriver name:string#1 nodeID:string#2 topologyKeys:[]string#3~@atomic allocatable:VolumeNodeResources#4?
 VolumeNodeResources count:int32#1?*
@@ -31,4 +31,8 @@ CSIStorageCapacity +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& nodeTopol
 CSIStorageCapacityList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]CSIStorageCapacity#2
 VolumeAttributesClass +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& driverName:string#2 parameters:{}string#3?
 VolumeAttributesClassList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]VolumeAttributesClass#2
+CSINodeStatus storageHealth:[]StorageHealth#1?@map(name)^merge:name
+StorageHealth name:string#1 healthConditions:[]StorageHealthCondition#2?@atomic
+StorageHealthCondition status:string#1 reason:string#2 message:string#3? accessMode:string#4?* volumeMode:string#5?*
+  lastTransitionTime:Time#6?&
 `;

@@ -1,10 +1,10 @@
 /**
- * TypeScript shapes of the served kinds and what they are made of, after Kubernetes 1.36.
+ * TypeScript shapes of the served kinds and what they are made of.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
  * Made by test/scripts/objects.ts from the table of type facts.
  */
 import type { ObjectMeta } from '../object.ts';
-import type { LabelSelector, LabelSelectorRequirement } from './reference.ts';
+import type { Condition, LabelSelector, LabelSelectorRequirement } from './reference.ts';
 
 export interface Role {
   apiVersion?: string;
@@ -93,6 +93,47 @@ export interface CertificateSigningRequestCondition {
   message?: string;
   lastUpdateTime?: string;
   lastTransitionTime?: string;
+}
+
+export interface ClusterTrustBundle {
+  apiVersion?: string;
+  kind?: string;
+  metadata: ObjectMeta;
+  spec: ClusterTrustBundleSpec;
+}
+
+export interface ClusterTrustBundleSpec {
+  signerName?: string;
+  trustBundle: string;
+}
+
+export interface PodCertificateRequest {
+  apiVersion?: string;
+  kind?: string;
+  metadata: ObjectMeta;
+  spec: PodCertificateRequestSpec;
+  status?: PodCertificateRequestStatus;
+}
+
+export interface PodCertificateRequestSpec {
+  signerName: string;
+  podName: string;
+  podUID: string;
+  serviceAccountName: string;
+  serviceAccountUID: string;
+  nodeName: string;
+  nodeUID: string;
+  maxExpirationSeconds?: number;
+  stubPKCS10Request: string;
+  unverifiedUserAnnotations?: Record<string, string>;
+}
+
+export interface PodCertificateRequestStatus {
+  conditions?: Condition[];
+  certificateChain?: string;
+  notBefore?: string;
+  beginRefreshAt?: string;
+  notAfter?: string;
 }
 
 export interface TokenReview {

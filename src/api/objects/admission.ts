@@ -1,5 +1,5 @@
 /**
- * TypeScript shapes of the served kinds and what they are made of, after Kubernetes 1.36.
+ * TypeScript shapes of the served kinds and what they are made of.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
  * Made by test/scripts/objects.ts from the table of type facts.
  */

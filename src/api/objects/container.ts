@@ -1,5 +1,5 @@
 /**
- * TypeScript shapes of the served kinds and what they are made of, after Kubernetes 1.36.
+ * TypeScript shapes of the served kinds and what they are made of.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
  * Made by test/scripts/objects.ts from the table of type facts.
  */
@@ -124,6 +124,7 @@ export interface VolumeMount {
   subPath?: string;
   mountPropagation?: string;
   subPathExpr?: string;
+  bindMountOptions?: string[];
 }
 
 export interface VolumeDevice {
@@ -154,6 +155,7 @@ export interface HTTPGetAction {
   host?: string;
   scheme?: string;
   httpHeaders?: HTTPHeader[];
+  protocol?: string;
 }
 
 export interface HTTPHeader {
@@ -169,6 +171,7 @@ export interface TCPSocketAction {
 export interface GRPCAction {
   port: number;
   service?: string;
+  mode?: string;
 }
 
 export interface Lifecycle {

@@ -1,5 +1,5 @@
 /**
- * TypeScript shapes of the served kinds and what they are made of, after Kubernetes 1.36.
+ * TypeScript shapes of the served kinds and what they are made of.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
  * Made by test/scripts/objects.ts from the table of type facts.
  */
@@ -39,6 +39,7 @@ export interface ExactDeviceRequest {
   adminAccess?: boolean;
   tolerations?: DeviceToleration[];
   capacity?: CapacityRequirements;
+  derivedAttributes?: DeviceDerivedAttribute[];
 }
 
 export interface DeviceSelector {
@@ -61,6 +62,11 @@ export interface CapacityRequirements {
   requests?: Record<string, string>;
 }
 
+export interface DeviceDerivedAttribute {
+  name: string;
+  expression: string;
+}
+
 export interface DeviceSubRequest {
   name: string;
   deviceClassName: string;
@@ -69,6 +75,7 @@ export interface DeviceSubRequest {
   count?: number;
   tolerations?: DeviceToleration[];
   capacity?: CapacityRequirements;
+  derivedAttributes?: DeviceDerivedAttribute[];
 }
 
 export interface DeviceConstraint {
@@ -115,6 +122,7 @@ export interface DeviceRequestAllocationResult {
   bindingFailureConditions?: string[];
   shareID?: string;
   consumedCapacity?: Record<string, string>;
+  skipNodeOperations?: string[];
 }
 
 export interface DeviceAllocationConfiguration {
@@ -191,6 +199,8 @@ export interface ResourceSliceSpec {
   devices?: Device[];
   perDeviceNodeSelection?: boolean;
   sharedCounters?: CounterSet[];
+  partitionTypeAttribute?: string;
+  skipNodeOperations?: string[];
 }
 
 export interface ResourcePool {
@@ -212,6 +222,7 @@ export interface Device {
   bindingConditions?: string[];
   bindingFailureConditions?: string[];
   allowMultipleAllocations?: boolean;
+  nodeAllocatableResources?: Record<string, NodeAllocatableResource>;
   nodeAllocatableResourceMappings?: Record<string, NodeAllocatableResourceMapping>;
 }
 
@@ -246,6 +257,7 @@ export interface CapacityRequestPolicyRange {
 export interface DeviceCounterConsumption {
   counterSet: string;
   counters?: Record<string, Counter>;
+  compatibilityGroups?: string[];
 }
 
 export interface Counter {
@@ -259,6 +271,22 @@ export interface DeviceTaint {
   timeAdded?: string;
 }
 
+export interface NodeAllocatableResource {
+  mapping?: NodeAllocatableMapping;
+  overhead?: NodeAllocatableOverhead;
+}
+
+export interface NodeAllocatableMapping {
+  capacityKey?: string;
+  capacityMultiplier?: string;
+  deviceMultiplier?: string;
+}
+
+export interface NodeAllocatableOverhead {
+  perPod?: string;
+  perContainer?: string;
+}
+
 export interface NodeAllocatableResourceMapping {
   capacityKey?: string;
   allocationMultiplier?: string;
@@ -267,4 +295,27 @@ export interface NodeAllocatableResourceMapping {
 export interface CounterSet {
   name: string;
   counters?: Record<string, Counter>;
+}
+
+export interface DeviceTaintRule {
+  apiVersion?: string;
+  kind?: string;
+  metadata: ObjectMeta;
+  spec: DeviceTaintRuleSpec;
+  status?: DeviceTaintRuleStatus;
+}
+
+export interface DeviceTaintRuleSpec {
+  deviceSelector?: DeviceTaintSelector;
+  taint?: DeviceTaint;
+}
+
+export interface DeviceTaintSelector {
+  driver?: string;
+  pool?: string;
+  device?: string;
+}
+
+export interface DeviceTaintRuleStatus {
+  conditions?: Condition[];
 }

@@ -1,5 +1,5 @@
 /**
- * TypeScript shapes of the served kinds and what they are made of, after Kubernetes 1.36.
+ * TypeScript shapes of the served kinds and what they are made of.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
  * Made by test/scripts/objects.ts from the table of type facts.
  */
@@ -32,6 +32,7 @@ export interface JobSpec {
   suspend?: boolean;
   podReplacementPolicy?: string;
   managedBy?: string;
+  scheduling?: JobSchedulingConfiguration;
 }
 
 export interface PodFailurePolicy {
@@ -62,6 +63,47 @@ export interface SuccessPolicy {
 export interface SuccessPolicyRule {
   succeededIndexes?: string;
   succeededCount?: number;
+}
+
+export interface JobSchedulingConfiguration {
+  schedulingPolicy?: WorkloadPodGroupSchedulingPolicy;
+  schedulingConstraints?: WorkloadPodGroupSchedulingConstraints;
+  disruptionMode?: WorkloadPodGroupDisruptionMode;
+  resourceClaims?: WorkloadPodGroupResourceClaim[];
+}
+
+export interface WorkloadPodGroupSchedulingPolicy {
+  basic?: WorkloadPodGroupBasicSchedulingPolicy;
+  gang?: WorkloadPodGroupGangSchedulingPolicy;
+}
+
+export interface WorkloadPodGroupBasicSchedulingPolicy {}
+
+export interface WorkloadPodGroupGangSchedulingPolicy {
+  minCount?: number;
+}
+
+export interface WorkloadPodGroupSchedulingConstraints {
+  topology?: TopologyConstraint[];
+}
+
+export interface TopologyConstraint {
+  key: string;
+}
+
+export interface WorkloadPodGroupDisruptionMode {
+  single?: WorkloadPodGroupSingleDisruptionMode;
+  all?: WorkloadPodGroupAllDisruptionMode;
+}
+
+export interface WorkloadPodGroupSingleDisruptionMode {}
+
+export interface WorkloadPodGroupAllDisruptionMode {}
+
+export interface WorkloadPodGroupResourceClaim {
+  name: string;
+  resourceClaimName?: string;
+  resourceClaimTemplateName?: string;
 }
 
 export interface JobStatus {

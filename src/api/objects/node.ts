@@ -1,5 +1,5 @@
 /**
- * TypeScript shapes of the served kinds and what they are made of, after Kubernetes 1.36.
+ * TypeScript shapes of the served kinds and what they are made of.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
  * Made by test/scripts/objects.ts from the table of type facts.
  */
@@ -21,6 +21,7 @@ export interface NodeSpec {
   taints?: Taint[];
   configSource?: NodeConfigSource;
   externalID?: string;
+  podPreemptionPolicy?: NodePodPreemptionPolicy;
 }
 
 export interface Taint {
@@ -40,6 +41,10 @@ export interface ConfigMapNodeConfigSource {
   uid?: string;
   resourceVersion?: string;
   kubeletConfigKey: string;
+}
+
+export interface NodePodPreemptionPolicy {
+  disableResizePreemption?: string[];
 }
 
 export interface NodeStatus {
@@ -93,6 +98,7 @@ export interface NodeSystemInfo {
   operatingSystem: string;
   architecture: string;
   swap?: NodeSwapStatus;
+  runningInUserNamespace?: boolean;
 }
 
 export interface NodeSwapStatus {

@@ -1,5 +1,5 @@
 /**
- * TypeScript shapes of the served kinds and what they are made of, after Kubernetes 1.36.
+ * TypeScript shapes of the served kinds and what they are made of.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
  * Made by test/scripts/objects.ts from the table of type facts.
  */
@@ -68,6 +68,7 @@ export interface PodSpec {
   resources?: ResourceRequirements;
   hostnameOverride?: string;
   schedulingGroup?: PodSchedulingGroup;
+  evictionResponders?: EvictionResponder[];
 }
 
 export interface PodSecurityContext {
@@ -129,6 +130,11 @@ export interface PodSchedulingGroup {
   podGroupName?: string;
 }
 
+export interface EvictionResponder {
+  name: string;
+  priority?: number;
+}
+
 export interface PodStatus {
   observedGeneration?: number;
   phase?: string;
@@ -151,6 +157,7 @@ export interface PodStatus {
   allocatedResources?: Record<string, string>;
   resources?: ResourceRequirements;
   nodeAllocatableResourceClaimStatuses?: NodeAllocatableResourceClaimStatus[];
+  volumeHealth?: PodVolumeHealth[];
 }
 
 export interface PodCondition {
@@ -270,7 +277,32 @@ export interface ContainerExtendedResourceRequest {
 export interface NodeAllocatableResourceClaimStatus {
   resourceClaimName: string;
   containers?: string[];
-  resources: Record<string, string>;
+  mapping?: NodeAllocatableMappedResources[];
+  overhead?: NodeAllocatableOverheadResources[];
+  resources?: Record<string, string>;
+}
+
+export interface NodeAllocatableMappedResources {
+  name: string;
+  quantity?: string;
+}
+
+export interface NodeAllocatableOverheadResources {
+  name: string;
+  perPod?: string;
+  perContainer?: string;
+}
+
+export interface PodVolumeHealth {
+  name: string;
+  healthConditions?: VolumeHealthCondition[];
+  lastTransitionTime?: string;
+}
+
+export interface VolumeHealthCondition {
+  status: string;
+  reason: string;
+  message?: string;
 }
 
 export interface Binding {

@@ -1,11 +1,12 @@
 /**
- * TypeScript shapes of the served kinds and what they are made of, after Kubernetes 1.36.
+ * TypeScript shapes of the served kinds and what they are made of.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
  * Made by test/scripts/objects.ts from the table of type facts.
  */
 import type { ObjectMeta } from '../object.ts';
 import type { NodeSelector } from './placement.ts';
-import type { LabelSelector, ObjectReference } from './reference.ts';
+import type { VolumeHealthCondition } from './pod.ts';
+import type { Condition, LabelSelector, ObjectReference } from './reference.ts';
 import type {
   AWSElasticBlockStoreVolumeSource,
   AzureDiskVolumeSource,
@@ -198,6 +199,7 @@ export interface PersistentVolumeClaimStatus {
   allocatedResourceStatuses?: Record<string, string>;
   currentVolumeAttributesClassName?: string;
   modifyVolumeStatus?: ModifyVolumeStatus;
+  healthStatus?: VolumeHealthStatus;
 }
 
 export interface PersistentVolumeClaimCondition {
@@ -212,6 +214,11 @@ export interface PersistentVolumeClaimCondition {
 export interface ModifyVolumeStatus {
   targetVolumeAttributesClassName?: string;
   status: string;
+}
+
+export interface VolumeHealthStatus {
+  healthConditions?: VolumeHealthCondition[];
+  lastTransitionTime?: string;
 }
 
 export interface StorageClass {
@@ -267,6 +274,7 @@ export interface CSINode {
   kind?: string;
   metadata: ObjectMeta;
   spec: CSINodeSpec;
+  status?: CSINodeStatus;
 }
 
 export interface CSINodeSpec {
@@ -282,6 +290,24 @@ export interface CSINodeDriver {
 
 export interface VolumeNodeResources {
   count?: number;
+}
+
+export interface CSINodeStatus {
+  storageHealth?: StorageHealth[];
+}
+
+export interface StorageHealth {
+  name: string;
+  healthConditions?: StorageHealthCondition[];
+}
+
+export interface StorageHealthCondition {
+  status: string;
+  reason: string;
+  message?: string;
+  accessMode?: string;
+  volumeMode?: string;
+  lastTransitionTime?: string;
 }
 
 export interface CSIStorageCapacity {
@@ -332,4 +358,26 @@ export interface VolumeAttributesClass {
   metadata: ObjectMeta;
   driverName: string;
   parameters?: Record<string, string>;
+}
+
+export interface StorageVersionMigration {
+  apiVersion?: string;
+  kind?: string;
+  metadata: ObjectMeta;
+  spec?: StorageVersionMigrationSpec;
+  status?: StorageVersionMigrationStatus;
+}
+
+export interface StorageVersionMigrationSpec {
+  resource: GroupResource;
+}
+
+export interface GroupResource {
+  group: string;
+  resource: string;
+}
+
+export interface StorageVersionMigrationStatus {
+  conditions?: Condition[];
+  resourceVersion?: string;
 }

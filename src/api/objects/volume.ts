@@ -1,5 +1,5 @@
 /**
- * TypeScript shapes of the served kinds and what they are made of, after Kubernetes 1.36.
+ * TypeScript shapes of the served kinds and what they are made of.
  * Times are RFC 3339 text, quantities are canonical text, bytes are base64 text.
  * Made by test/scripts/objects.ts from the table of type facts.
  */
@@ -53,6 +53,7 @@ export interface HostPathVolumeSource {
 export interface EmptyDirVolumeSource {
   medium?: string;
   sizeLimit?: string;
+  mode?: number;
 }
 
 export interface GCEPersistentDiskVolumeSource {
@@ -80,12 +81,14 @@ export interface SecretVolumeSource {
   items?: KeyToPath[];
   defaultMode?: number;
   optional?: boolean;
+  defaultUser?: number;
 }
 
 export interface KeyToPath {
   key: string;
   path: string;
   mode?: number;
+  user?: number;
 }
 
 export interface NFSVolumeSource {
@@ -162,6 +165,7 @@ export interface FlockerVolumeSource {
 export interface DownwardAPIVolumeSource {
   items?: DownwardAPIVolumeFile[];
   defaultMode?: number;
+  defaultUser?: number;
 }
 
 export interface DownwardAPIVolumeFile {
@@ -169,6 +173,7 @@ export interface DownwardAPIVolumeFile {
   fieldRef?: ObjectFieldSelector;
   resourceFieldRef?: ResourceFieldSelector;
   mode?: number;
+  user?: number;
 }
 
 export interface ObjectFieldSelector {
@@ -201,6 +206,7 @@ export interface ConfigMapVolumeSource {
   items?: KeyToPath[];
   defaultMode?: number;
   optional?: boolean;
+  defaultUser?: number;
 }
 
 export interface VsphereVirtualDiskVolumeSource {
@@ -236,6 +242,7 @@ export interface PhotonPersistentDiskVolumeSource {
 export interface ProjectedVolumeSource {
   sources?: VolumeProjection[];
   defaultMode?: number;
+  defaultUser?: number;
 }
 
 export interface VolumeProjection {
@@ -267,6 +274,7 @@ export interface ServiceAccountTokenProjection {
   audience?: string;
   expirationSeconds?: number;
   path: string;
+  user?: number;
 }
 
 export interface ClusterTrustBundleProjection {
@@ -275,6 +283,7 @@ export interface ClusterTrustBundleProjection {
   labelSelector?: LabelSelector;
   optional?: boolean;
   path: string;
+  user?: number;
 }
 
 export interface PodCertificateProjection {
@@ -285,6 +294,7 @@ export interface PodCertificateProjection {
   keyPath?: string;
   certificateChainPath?: string;
   userAnnotations?: Record<string, string>;
+  user?: number;
 }
 
 export interface PortworxVolumeSource {

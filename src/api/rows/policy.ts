@@ -1,10 +1,11 @@
 /**
  * The kind table rows for the core group's limits, and for scheduling, node, flow control, certificates, RBAC,
- * admission and devices.
+ * admission, devices and storage migrations.
  */
 import type { ApiKindDefinition } from '../kind.ts';
 import * as access from '../tables/access.ts';
 import * as admission from '../tables/admission.ts';
+import { storageVersionMigrationPrinter } from '../tables/extensions.ts';
 import * as policy from '../tables/policy.ts';
 import { defaultTablePrinter, nameAndAgePrinter } from '../tables/printer.ts';
 import { STATUS_SUBRESOURCE } from './subresources.ts';
@@ -24,6 +25,7 @@ const FLOW = {
   generationFields: ['spec'],
   allowUnconditionalUpdate: false,
 };
+const CERTIFICATES = { group: 'certificates.k8s.io', version: 'v1', allowUnconditionalUpdate: false };
 const DEVICES = { group: 'resource.k8s.io', version: 'v1' };
 
 export const POLICY_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
@@ -95,6 +97,23 @@ export const POLICY_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
     ...access.signingRequestPrinter,
   },
   {
+    ...CERTIFICATES,
+    kind: 'ClusterTrustBundle',
+    resource: 'clustertrustbundles',
+    namespaced: false,
+    selectableFields: ['spec.signerName'],
+    ...access.trustBundlePrinter,
+  },
+  {
+    ...CERTIFICATES,
+    kind: 'PodCertificateRequest',
+    resource: 'podcertificaterequests',
+    namespaced: true,
+    subresources: [STATUS_SUBRESOURCE],
+    selectableFields: ['spec.signerName', 'spec.podName', 'spec.nodeName'],
+    ...access.podCertificateRequestPrinter,
+  },
+  {
     ...RBAC,
     kind: 'ClusterRoleBinding',
     resource: 'clusterrolebindings',
@@ -157,6 +176,15 @@ export const POLICY_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
   },
   {
     ...DEVICES,
+    kind: 'DeviceTaintRule',
+    resource: 'devicetaintrules',
+    namespaced: false,
+    subresources: [STATUS_SUBRESOURCE],
+    generationFields: ['spec'],
+    ...policy.deviceTaintRulePrinter,
+  },
+  {
+    ...DEVICES,
     kind: 'ResourceClaim',
     resource: 'resourceclaims',
     namespaced: true,
@@ -175,8 +203,18 @@ export const POLICY_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
     kind: 'ResourceSlice',
     resource: 'resourceslices',
     namespaced: false,
-    selectableFields: ['spec.nodeName', 'spec.driver'],
+    selectableFields: ['spec.nodeName', 'spec.driver', 'spec.pool.name'],
     generationFields: ['spec'],
     ...policy.resourceSlicePrinter,
+  },
+  {
+    group: 'storagemigration.k8s.io',
+    version: 'v1',
+    kind: 'StorageVersionMigration',
+    resource: 'storageversionmigrations',
+    namespaced: false,
+    subresources: [STATUS_SUBRESOURCE],
+    allowUnconditionalUpdate: false,
+    ...storageVersionMigrationPrinter,
   },
 ];

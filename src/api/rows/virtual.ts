@@ -58,13 +58,13 @@ const printed = defineTablePrinter<Metrics>(
   (object) => [nameCell(object), sumOf(object, 'cpu'), sumOf(object, 'memory'), object.window ?? ''],
 );
 
-const GROUP = { group: 'metrics.k8s.io', version: 'v1beta1', verbs: ['get', 'list'], ...printed } as const;
+const GROUP = { group: 'metrics.k8s.io', verbs: ['get', 'list'], ...printed } as const;
 
 /** The kind table rows of metrics.k8s.io. Nodes serve these requests, and nothing is stored (registry/verbs.ts). */
-export const METRICS_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
-  { ...GROUP, kind: 'NodeMetrics', resource: 'nodes', namespaced: false },
-  { ...GROUP, kind: 'PodMetrics', resource: 'pods', namespaced: true },
-];
+export const METRICS_KIND_DEFINITIONS: readonly ApiKindDefinition[] = ['v1', 'v1beta1'].flatMap((version) => [
+  { ...GROUP, version, kind: 'NodeMetrics', resource: 'nodes', namespaced: false },
+  { ...GROUP, version, kind: 'PodMetrics', resource: 'pods', namespaced: true },
+]);
 
 interface ComponentStatus extends KubeObject {
   conditions?: { type: string; status: string; message?: string; error?: string }[];

@@ -13,6 +13,7 @@ const AUTOSCALER: Omit<ApiKindDefinition, 'version' | 'columns' | 'cells'> = {
   shortNames: ['hpa'],
   categories: ['all'],
   subresources: [STATUS_SUBRESOURCE],
+  generationFields: ['spec'],
   storedAs: { apiVersion: 'autoscaling/v2', kind: 'HorizontalPodAutoscaler' },
 };
 

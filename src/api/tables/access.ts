@@ -3,7 +3,12 @@
  * pkg/printers/internalversion/printers.go.
  */
 import { formatHumanDuration } from '../human-duration.ts';
-import type { CertificateSigningRequest, RoleBinding } from '../objects/access.ts';
+import type {
+  CertificateSigningRequest,
+  ClusterTrustBundle,
+  PodCertificateRequest,
+  RoleBinding,
+} from '../objects/access.ts';
 import {
   AGE_COLUMN,
   ageCell,
@@ -71,3 +76,24 @@ function conditionText(object: CertificateSigningRequest): string {
   if ((object.status?.certificate ?? '') !== '') words.push('Issued');
   return words.join(',');
 }
+
+export const trustBundlePrinter = defineTablePrinter<ClusterTrustBundle>(
+  [NAME_COLUMN, defineColumn('SignerName', 'The signer whose certificates it verifies.')],
+  (object) => [nameCell(object), object.spec?.signerName || '<none>'],
+);
+
+export const podCertificateRequestPrinter = defineTablePrinter<PodCertificateRequest>(
+  [
+    NAME_COLUMN,
+    defineColumn('PodName', 'The Pod that the certificate is for.'),
+    defineColumn('ServiceAccountName', 'The ServiceAccount of that Pod.'),
+    defineColumn('NodeName', 'The node of that Pod.'),
+    defineColumn('SignerName', 'The signer that is asked.'),
+    defineColumn('State', 'Pending, Issued, Denied or Failed.'),
+  ],
+  (object) => {
+    const names = ['podName', 'serviceAccountName', 'nodeName', 'signerName'] as const;
+    const outcome = object.status?.conditions?.find(({ type }) => ['Issued', 'Denied', 'Failed'].includes(type));
+    return [nameCell(object), ...names.map((name) => object.spec?.[name] ?? ''), outcome?.type ?? 'Pending'];
+  },
+);

@@ -1,14 +1,7 @@
 /** Tables of the kinds that extend the API. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
 import type { KubeObject } from '../object.ts';
-import {
-  ageCell,
-  AGE_COLUMN,
-  defineColumn,
-  NAME_COLUMN,
-  nameCell,
-  defineTablePrinter,
-  defaultTablePrinter,
-} from './printer.ts';
+import type { StorageVersionMigration } from '../objects/storage.ts';
+import { ageCell, AGE_COLUMN, defineColumn, NAME_COLUMN, nameCell, defineTablePrinter } from './printer.ts';
 
 interface ApiService extends KubeObject {
   spec?: { service?: { namespace?: string; name?: string } };
@@ -36,4 +29,29 @@ export const apiServicePrinter = defineTablePrinter<ApiService>(
   },
 );
 
-export { defaultTablePrinter as customResourceDefinition };
+interface Definition extends KubeObject {
+  spec?: { scope?: string; versions?: { name: string; served: boolean; storage: boolean }[] };
+}
+
+export const customResourceDefinition = defineTablePrinter<Definition>(
+  [
+    NAME_COLUMN,
+    defineColumn('Scope', 'Namespaced or Cluster.'),
+    defineColumn('Versions', 'The served versions.'),
+    defineColumn('Created At', 'When the object was created.', 'date'),
+  ],
+  (object) => {
+    const served = (object.spec?.versions ?? []).filter((version) => version.served);
+    const versions = served.map(({ name, storage }) => (storage ? `${name}(storage)` : name)).toSorted();
+    const createdAt = object.metadata?.creationTimestamp ?? '<unknown>';
+    return [nameCell(object), object.spec?.scope ?? '', versions.join(','), createdAt];
+  },
+);
+
+export const storageVersionMigrationPrinter = defineTablePrinter<StorageVersionMigration>(
+  [NAME_COLUMN, defineColumn('Resource', 'The resource whose objects are written again.')],
+  (object) => {
+    const { group = '', resource = '' } = object.spec?.resource ?? {};
+    return [nameCell(object), group === '' ? resource : `${resource}.${group}`];
+  },
+);

@@ -1,5 +1,6 @@
 /** Tables of limits, budgets, classes and flow control. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
-import type { ResourceClaim, ResourceSlice } from '../objects/devices.ts';
+import { formatObjectAge } from '../human-duration.ts';
+import type { DeviceTaintRule, ResourceClaim, ResourceSlice } from '../objects/devices.ts';
 import type { FlowSchema, PriorityLevelConfiguration } from '../objects/flowcontrol.ts';
 import type { PodDisruptionBudget, PodGroup, PriorityClass, ResourceQuota, RuntimeClass } from '../objects/policy.ts';
 import { AGE_COLUMN, ageCell, defineColumn, defineTablePrinter, NAME_COLUMN, nameCell } from './printer.ts';
@@ -145,4 +146,19 @@ export const resourceSlicePrinter = defineTablePrinter<ResourceSlice>(
     object.spec?.pool?.name ?? '',
     ageCell(object, nowMs),
   ],
+);
+
+export const deviceTaintRulePrinter = defineTablePrinter<DeviceTaintRule>(
+  [
+    NAME_COLUMN,
+    defineColumn('Key', 'Key of the taint.'),
+    defineColumn('Value', 'Value of the taint.'),
+    defineColumn('Effect', 'None, NoSchedule or NoExecute.'),
+    defineColumn('TimeAdded', 'Time since the taint was added.'),
+    AGE_COLUMN,
+  ],
+  (object, nowMs) => {
+    const { key = '', value = '', effect = '', timeAdded } = object.spec?.taint ?? {};
+    return [nameCell(object), key, value, effect, formatObjectAge(timeAdded, nowMs), ageCell(object, nowMs)];
+  },
 );

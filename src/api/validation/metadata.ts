@@ -26,6 +26,8 @@ const NAME_RULES: Record<string, NameRule> = {
   'rbac.authorization.k8s.io/v1 RoleBinding': pathSegmentNameErrors,
   'rbac.authorization.k8s.io/v1 ClusterRole': pathSegmentNameErrors,
   'rbac.authorization.k8s.io/v1 ClusterRoleBinding': pathSegmentNameErrors,
+  // The name may begin with that of a signer, which a separate rule validates.
+  'certificates.k8s.io/v1 ClusterTrustBundle': pathSegmentNameErrors,
   // The name is an IP address, which a separate rule validates.
   'networking.k8s.io/v1 IPAddress': () => [],
 };

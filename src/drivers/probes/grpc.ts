@@ -1,4 +1,5 @@
 /** A gRPC health check (grpc.health.v1): one call over HTTP/2. Its two small messages are encoded without a library. */
+import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import { connect as connectHttp2 } from 'node:http2';
 import { Fault } from '#src/base/fault.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
@@ -44,7 +45,7 @@ export function probeGrpc(target: ProbeTarget & { type: 'grpc' }, timeoutMs: num
       ':path': '/grpc.health.v1.Health/Check',
       'content-type': 'application/grpc',
       te: 'trailers',
-      'user-agent': 'kube-probe/1.36',
+      'user-agent': `kube-probe/${KUBERNETES_VERSION}`,
     });
     let answer = Buffer.alloc(0);
     let grpcStatus = '';

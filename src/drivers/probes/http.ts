@@ -1,4 +1,5 @@
 /** HTTP probes and hooks, with the limits and headers of Kubernetes' client instead of Node's. */
+import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { isIPv6 } from 'node:net';
@@ -67,7 +68,7 @@ function pathOf({ path }: HttpTarget): string {
 
 function headersOf({ headers, isHook }: HttpTarget): Request['headers'] {
   const all = new Map<string, string | string[]>([
-    ['user-agent', `${isHook ? 'kube-lifecycle' : 'kube-probe'}/1.36`],
+    ['user-agent', `${isHook ? 'kube-lifecycle' : 'kube-probe'}/${KUBERNETES_VERSION}`],
     ['accept', '*/*'],
     ['connection', 'close'],
   ]);

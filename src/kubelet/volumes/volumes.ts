@@ -27,6 +27,7 @@ import { openClaimVolume, reconcileMountedClaim } from './claims.ts';
 import { findLeftoverVolume } from './leftover-volumes.ts';
 import type { PerNodeHostPaths } from './node-host-folders.ts';
 import type { PodTokens } from './tokens.ts';
+import { readTrustBundleFile } from './trust-bundles.ts';
 
 export type VolumeFilesByPath = Record<string, VolumeFile>;
 
@@ -126,6 +127,10 @@ async function filesOf(volume: Volume, pod: Pod, from: VolumeSources): Promise<V
     if (source.configMap) Object.assign(files, await configMapFiles(source.configMap, mode, references));
     if (source.secret) Object.assign(files, await secretFiles(source.secret, mode, references));
     if (source.downwardAPI) Object.assign(files, downwardFiles(source.downwardAPI.items ?? [], mode, pod, facts));
+    if (source.clusterTrustBundle) {
+      const content = bytes(await readTrustBundleFile(from.client, source.clusterTrustBundle));
+      files[source.clusterTrustBundle.path] = { content, mode };
+    }
     if (source.serviceAccountToken) {
       const content = bytes(await from.tokens.tokenFor(pod, source.serviceAccountToken));
       files[source.serviceAccountToken.path] = { content, mode, ...ownerOf(pod) };

@@ -1,5 +1,6 @@
 /** The current state of an object: what it waits for, its main fields, its Pods, conditions and Events. */
 import type { JSX } from 'preact';
+import { NEUTRAL_CONDITIONS } from '#src/base/state-texts.ts';
 import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
 import type { DashboardKubeObject } from '../cluster/live-object.ts';
 import { LazyComponent } from '../parts/lazy.tsx';
@@ -107,7 +108,7 @@ function Conditions({ of }: { of: DashboardKubeObject }): JSX.Element | null {
       <h2>Conditions</h2>
       <ul class="conditions">
         {(conditions as Condition[]).map(({ type, status, reason, message, lastTransitionTime }) => {
-          const isGood = INVERSE.test(type) ? status === 'False' : status === 'True';
+          const isGood = NEUTRAL_CONDITIONS.has(type) || status === (INVERSE.test(type) ? 'False' : 'True');
           return (
             <li key={type}>
               <StatusIcon tone={isGood ? 'good' : status === 'Unknown' ? 'bad' : 'wait'} />

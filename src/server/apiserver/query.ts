@@ -131,6 +131,7 @@ interface DeleteBody {
   gracePeriodSeconds?: number;
   propagationPolicy?: DeleteOptions['propagationPolicy'];
   orphanDependents?: boolean;
+  ignoreStoreReadErrorWithClusterBreakingPotential?: boolean;
   dryRun?: string[];
   preconditions?: { uid?: string; resourceVersion?: string };
 }
@@ -157,6 +158,7 @@ export function parseDeleteOptions(query: URLSearchParams, body: DeleteBody | un
     gracePeriodSeconds: body?.gracePeriodSeconds ?? integerOf(query, 'gracePeriodSeconds'),
     propagationPolicy: policy,
     preconditions: body?.preconditions,
+    ignoresReadErrors: body?.ignoreStoreReadErrorWithClusterBreakingPotential === true || undefined,
   });
 }
 

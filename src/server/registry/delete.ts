@@ -41,6 +41,9 @@ export interface DeleteRequest extends RegistryWriteRequest {
   readonly eviction?: Omit<PodCondition, 'lastTransitionTime'>;
 }
 
+const ORDINARY_DELETE =
+  'ignoreStoreReadErrorWithClusterBreakingPotential: has no effect in this cluster; finalizers and preconditions apply';
+
 export function planObjectDelete(core: RegistryCore, request: DeleteRequest): ApiWritePlanner {
   const { kind, namespace, name, options } = request;
   checkOptions(options);
@@ -52,6 +55,7 @@ export function planObjectDelete(core: RegistryCore, request: DeleteRequest): Ap
     requirePodBoundToCallingNode(kind, request.identity, current);
     checkPreconditions(request, current);
     const warnings = options.propagationPolicy === undefined && kind.resource === 'jobs' ? [PRESERVED] : [];
+    if (options.ignoresReadErrors === true) warnings.push(ORDINARY_DELETE);
     const marked = mark(core, request, current);
     if (marked === undefined) return planNoOpWrite(kind, current, warnings);
     const draft = begin(core, view, request, { key, value, current, marked, warnings });

@@ -72,9 +72,16 @@ function asRead(kind: ApiKind, object: NamedObject): NamedObject {
 }
 
 /** Whether the update has to be written; false if it leaves the object unchanged. */
-function isWritten({ allocation, isSame, result, old }: ApiWriteDraft<unknown>): boolean {
+function isWritten(draft: ApiWriteDraft<unknown>): boolean {
+  const { allocation, isSame, result, old } = draft;
   if (isSame !== true || (allocation?.operations.length ?? 0) > 0) return true;
-  return !deepEqual(result.metadata.managedFields, old?.metadata.managedFields);
+  return !deepEqual(result.metadata.managedFields, old?.metadata.managedFields) || isInFormerStorageVersion(draft);
+}
+
+/** As in Kubernetes, an update without a change moves a custom resource to its storage version. Migrations rely on it. */
+function isInFormerStorageVersion({ kind, view, key }: ApiWriteDraft<unknown>): boolean {
+  const value = kind.custom === undefined ? undefined : view.get(key);
+  return value !== undefined && decodeStoredObject(value, true).apiVersion !== kind.storedAs.apiVersion;
 }
 
 function planChanged(draft: ApiWriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>, old: NamedObject): ApiWritePlan {

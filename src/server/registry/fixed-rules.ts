@@ -58,8 +58,16 @@ export const COMPONENT_ACCESS_RULES: Readonly<Record<string, readonly BuiltInAcc
     builtInAccessRule('', ['pods/binding', 'bindings'], ['create']),
     builtInAccessRule('', ['pods/status', 'persistentvolumeclaims'], ['update', 'patch']),
     builtInAccessRule('apps', ['replicasets', 'statefulsets'], BUILT_IN_READ_VERBS),
-    builtInAccessRule('storage.k8s.io', ['storageclasses', 'csinodes', 'volumeattachments'], BUILT_IN_READ_VERBS),
-    builtInAccessRule('resource.k8s.io', ['resourceclaims', 'resourceslices', 'deviceclasses'], BUILT_IN_READ_VERBS),
+    builtInAccessRule(
+      'storage.k8s.io',
+      ['storageclasses', 'csinodes', 'csidrivers', 'volumeattachments'],
+      BUILT_IN_READ_VERBS,
+    ),
+    builtInAccessRule(
+      'resource.k8s.io',
+      ['resourceclaims', 'resourceslices', 'deviceclasses', 'devicetaintrules'],
+      BUILT_IN_READ_VERBS,
+    ),
     builtInAccessRule('resource.k8s.io', ['resourceclaims', 'resourceclaims/status'], ['update', 'patch']),
     builtInAccessRule('scheduling.k8s.io', ['priorityclasses', 'podgroups'], BUILT_IN_READ_VERBS),
     builtInAccessRule('policy', ['poddisruptionbudgets'], BUILT_IN_READ_VERBS),

@@ -79,6 +79,7 @@ const RULES: readonly (readonly [BuiltInAccessRule, Condition?])[] = [
   [builtInAccessRule('authentication.k8s.io', ['tokenreviews'], ['create'])],
   [builtInAccessRule('authorization.k8s.io', ['subjectaccessreviews', 'localsubjectaccessreviews'], ['create'])],
   [builtInAccessRule('certificates.k8s.io', ['certificatesigningrequests'], ['create', ...BUILT_IN_READ_VERBS])],
+  [builtInAccessRule('certificates.k8s.io', ['clustertrustbundles'], BUILT_IN_READ_VERBS)],
   ...EVENT_WRITER_RULES.map((one) => [one] as const),
 
   // The remaining rules go beyond Kubernetes (docs/access.md lists them).

@@ -45,7 +45,8 @@ export async function upgradeShippedDefinitions(
     const checked = { ...options, isChecked: true };
     const next = upgraded(stored, wanted);
     // Only the server knows whether the generation rises: it compares the specs after it has added their defaults.
-    const { generation } = (await client.update(CUSTOM_RESOURCE_DEFINITIONS, next, { ...checked, dryRun: true })).metadata;
+    const { generation } = (await client.update(CUSTOM_RESOURCE_DEFINITIONS, next, { ...checked, dryRun: true }))
+      .metadata;
     const annotations = { ...next.metadata.annotations, [GENERATION_ANNOTATION]: String(generation) };
     await client.update(CUSTOM_RESOURCE_DEFINITIONS, { ...next, metadata: { ...next.metadata, annotations } }, checked);
   }

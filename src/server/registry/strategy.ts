@@ -12,6 +12,7 @@ import type { CertificateSigningRequest, CertificateSigningRequestCondition } fr
 import type {
   AllocatedDeviceStatus,
   AllocationResult,
+  DeviceTaintRule,
   ResourceClaim,
   ResourceSlice,
 } from '#src/api/objects/devices.ts';
@@ -51,6 +52,10 @@ const STRATEGIES: Record<string, Strategy> = {
   'resource.k8s.io/v1 ResourceSlice': {
     create: (slice: ResourceSlice, { nowMs }) => stampTaints(slice, undefined, nowMs),
     update: (slice: ResourceSlice, current: ResourceSlice, { nowMs }) => stampTaints(slice, current, nowMs),
+  },
+  'resource.k8s.io/v1 DeviceTaintRule': {
+    create: (rule: DeviceTaintRule, { nowMs }) => stampRuleTaint(rule, undefined, nowMs),
+    update: (rule: DeviceTaintRule, current: DeviceTaintRule, { nowMs }) => stampRuleTaint(rule, current, nowMs),
   },
   'batch/v1 Job': { create: generateSelector },
   'apps/v1 DaemonSet': { create: startTemplateGeneration, update: countTemplateGeneration },
@@ -202,6 +207,16 @@ function stampTaints(slice: ResourceSlice, current: ResourceSlice | undefined, n
       taint.timeAdded ??=
         before?.find(({ key, effect }) => key === taint.key && effect === taint.effect)?.timeAdded ?? formatTime(nowMs);
     }
+}
+
+/** Sets `timeAdded`. A new effect starts the toleration periods again, unless the client has set a new time itself. */
+function stampRuleTaint({ spec }: DeviceTaintRule, current: DeviceTaintRule | undefined, nowMs: number): void {
+  const taint = spec?.taint;
+  const before = current?.spec.taint;
+  if (taint === undefined) return;
+  const time = taint.timeAdded ?? before?.timeAdded;
+  const isRestarted = taint.effect !== before?.effect && time === before?.timeAdded;
+  taint.timeAdded = time === undefined || isRestarted ? formatTime(nowMs) : time;
 }
 
 /** Generates a selector from the Job's unique uid, unless the user sets `manualSelector`. */

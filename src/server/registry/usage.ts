@@ -67,6 +67,7 @@ async function measure(core: RegistryCore, kind: ApiKind, objects: NamedObject[]
   const reports = new Map(nodes.map((name, i) => [name, answers[i]]));
   return objects.flatMap((object) => {
     const report = reports.get(nodeOf(object));
-    return (kind.namespaced ? buildPodMetrics(object as Pod, report) : buildNodeMetrics(object, report)) ?? [];
+    const metrics = kind.namespaced ? buildPodMetrics(object as Pod, report) : buildNodeMetrics(object, report);
+    return metrics === undefined ? [] : { ...metrics, apiVersion: kind.apiVersion };
   });
 }

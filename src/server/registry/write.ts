@@ -29,6 +29,7 @@ import { causesAfterRatcheting } from './ratchet.ts';
 import type { NamedObject } from './raw.ts';
 import { allocateServiceAddresses, isServiceKind } from './services.ts';
 import { prepareForCreate, prepareForUpdate } from './strategy.ts';
+import { applyVersionGates } from './version-gates.ts';
 
 /** A stage returns a promise only when it must wait, so that most writes are planned synchronously. @throws ApiError. */
 type Stage = (draft: ApiWriteDraft) => void | Promise<void>;
@@ -39,6 +40,7 @@ const STAGES: readonly Stage[] = [
   // owner.
   computeFieldOwnership,
   mutateAsSent,
+  applyVersionGates,
   applyStrategy,
   validateKind,
   recordManagedFields,

@@ -306,3 +306,22 @@ test('an HPA that is deleted while it waits for slow metrics does not cause Ambi
   await pass(MINUTE_MS);
   t.is((await status('second'))?.conditions?.find(({ type }) => type === 'ScalingActive')?.reason, 'ValidMetricFound');
 });
+
+test('an HPA with minReplicas 0 scales to zero and back, but leaves a target alone that a user has scaled to zero', async (t) => {
+  let value = '0';
+  const { admin, pass, replicas, status } = await stage(() => Promise.resolve({ items: [{ value }] }));
+  const external = { metric: { name: 'queue' }, target: { type: 'AverageValue', averageValue: '20' } };
+  await admin.create(DEPLOYMENTS, web(2), AT);
+  await admin.create(AUTOSCALERS, autoscaler('web', [{ type: 'External', external }]), AT);
+  await admin.patch(AUTOSCALERS, 'web', { type: 'merge', body: { spec: { minReplicas: 0 } } }, AT);
+  await pass(6 * MINUTE_MS);
+  t.is(await replicas(), 0);
+  const condition = (await status())?.conditions?.find(({ type }) => type === 'ScaledToZero');
+  t.like(condition, { status: 'True', observedGeneration: 2 });
+  value = '40';
+  await pass(MINUTE_MS);
+  t.is(await replicas(), 2);
+  await admin.patch(DEPLOYMENTS, 'web', { type: 'merge', body: { spec: { replicas: 0 } } }, AT);
+  await pass(MINUTE_MS);
+  t.is(await replicas(), 0);
+});

@@ -4,10 +4,18 @@
  */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import type { ResourceClaim } from '#src/api/objects/devices.ts';
+import type { DeviceTaintRule, ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { EVENTS, NODES, PODS, RESOURCE_CLAIM_TEMPLATES, RESOURCE_CLAIMS } from '#src/api/resources.ts';
+import {
+  DEVICE_TAINT_RULES,
+  EVENTS,
+  NODES,
+  PODS,
+  RESOURCE_CLAIM_TEMPLATES,
+  RESOURCE_CLAIMS,
+  RESOURCE_SLICES,
+} from '#src/api/resources.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
@@ -37,7 +45,7 @@ async function lab() {
     ...plane,
     claims: async () => (await run(admin.list<ResourceClaim>(RESOURCE_CLAIMS, place))).items,
     pod: (name: string) => run(admin.get<Pod>(PODS, name, place)),
-    addTemplate: () =>
+    addTemplate: (tolerations: object[] = []) =>
       run(
         admin.create(RESOURCE_CLAIM_TEMPLATES, {
           apiVersion,
@@ -45,7 +53,7 @@ async function lab() {
           metadata: { name: 'one-gpu', ...place },
           spec: {
             metadata: { labels: { team: 'a' } },
-            spec: { devices: { requests: [{ name: 'r', exactly: { deviceClassName: 'gpu' } }] } },
+            spec: { devices: { requests: [{ name: 'r', exactly: { deviceClassName: 'gpu', tolerations } }] } },
           },
         } as KubeObject),
       ),
@@ -112,4 +120,57 @@ test('a deleted ResourceClaim remains until the last Pod that uses it has finish
   await l.run(l.admin.delete(PODS, 'p', place));
   await l.pass(5_000);
   t.deepEqual(await l.claims(), []);
+});
+
+const taintRule = (effect: string, device = 'g0'): DeviceTaintRule => ({
+  metadata: { name: device },
+  spec: { deviceSelector: { driver: 'd.io', device }, taint: { key: 'broken', effect } },
+});
+
+async function isEvicted(l: Awaited<ReturnType<typeof lab>>, name: string): Promise<boolean> {
+  const { items } = await l.run(l.admin.list<Pod>(PODS, place));
+  return !items.some(({ metadata }) => metadata.name === name && metadata.deletionTimestamp === undefined);
+}
+
+test('a DeviceTaintRule keeps Pods from the device that it selects until it is deleted', async (t) => {
+  const l = await lab();
+  for (const device of ['g0', 'other'])
+    await l.run(l.admin.create(DEVICE_TAINT_RULES, taintRule('NoSchedule', device)));
+  await l.addTemplate();
+  await l.addPod('a');
+  t.is((await l.pod('a')).spec?.nodeName, undefined);
+  await l.run(l.admin.delete(DEVICE_TAINT_RULES, 'g0'));
+  await l.pass(15_000);
+  t.is((await l.pod('a')).spec?.nodeName, 'n1');
+});
+
+test('a DeviceTaintRule with the effect None counts Pods, and with NoExecute evicts them after their toleration', async (t) => {
+  const l = await lab();
+  await l.addTemplate([{ key: 'broken', operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 90 }]);
+  await l.addPod('a');
+  await l.run(l.admin.create(DEVICE_TAINT_RULES, taintRule('None')));
+  const condition = async () =>
+    (await l.run(l.admin.get<DeviceTaintRule>(DEVICE_TAINT_RULES, 'g0'))).status?.conditions?.[0];
+  await l.pass(100_000);
+  t.like(await condition(), { status: 'False', message: '1 Pod would be evicted with the effect NoExecute' });
+  await l.run(
+    l.admin.patch(DEVICE_TAINT_RULES, 'g0', { type: 'merge', body: { spec: { taint: { effect: 'NoExecute' } } } }),
+  );
+  await l.pass(80_000);
+  t.false(await isEvicted(l, 'a'));
+  t.like(await condition(), { type: 'EvictionInProgress', status: 'True', observedGeneration: 2 });
+  await l.pass(15_000);
+  t.true(await isEvicted(l, 'a'));
+  t.like(await condition(), { status: 'False', reason: 'Completed' });
+});
+
+test('a NoExecute taint that the driver publishes evicts the Pod of that device', async (t) => {
+  const l = await lab();
+  await l.addTemplate();
+  await l.addPod('a');
+  t.false(await isEvicted(l, 'a'));
+  const devices = [{ name: 'g0', taints: [{ key: 'hot', effect: 'NoExecute' }] }];
+  await l.run(l.admin.patch(RESOURCE_SLICES, 's', { type: 'merge', body: { spec: { devices } } }));
+  await l.pass(1000);
+  t.true(await isEvicted(l, 'a'));
 });

@@ -85,7 +85,8 @@ test('a PersistentVolumeClaim binds to the smallest matching PersistentVolume, a
   await l.addClaim('data', '3Gi');
   const claim = await l.claim('data');
   t.is(claim.spec?.volumeName, 'right');
-  t.deepEqual(claim.status, { phase: 'Bound', accessModes: ['ReadWriteOnce'], capacity: { storage: '5Gi' } });
+  const { conditions: _unused, ...status } = claim.status ?? {};
+  t.deepEqual(status, { phase: 'Bound', accessModes: ['ReadWriteOnce'], capacity: { storage: '5Gi' } });
   t.deepEqual(claim.metadata.annotations, {
     'pv.kubernetes.io/bind-completed': 'yes',
     'pv.kubernetes.io/bound-by-controller': 'yes',

@@ -15,7 +15,15 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { CSINode, PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import type { CallCsiDriver } from '#actors/controllers/context.ts';
-import { CSI_NODES, NODES, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import {
+  CSI_DRIVERS,
+  CSI_NODES,
+  NODES,
+  PERSISTENT_VOLUMES,
+  PODS,
+  STORAGE_CLASSES,
+  VOLUME_CLAIMS,
+} from '#src/api/resources.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createMetrics } from '#src/base/metrics.ts';
@@ -364,4 +372,19 @@ test('a Pod gets no warning while its claim names the new volume and is not yet 
   await l.addClaim('by-hand', { volumeName: 'missing' });
   await l.addPod('other', ['by-hand']);
   t.is(reason(await l.pod('other')), 'pod has unbound immediate PersistentVolumeClaims');
+});
+
+test('a Pod waits while no node has a driver whose CSIDriver has preventPodSchedulingIfMissing', async (t) => {
+  const l = await lab();
+  const driver = { metadata: { name: 'disks.example.com' }, spec: { preventPodSchedulingIfMissing: true } };
+  await l.run(l.admin.create(CSI_DRIVERS, driver));
+  const csi = { driver: driver.metadata.name, volumeHandle: 'v' };
+  const spec = { capacity: { storage: '1Gi' }, accessModes: ['ReadWriteOnce'], csi };
+  await l.run(l.admin.create<PersistentVolume>(PERSISTENT_VOLUMES, { metadata: { name: 'v' }, spec }));
+  await l.addClaim('data', { storageClassName: '', volumeName: 'v' });
+  await l.addPod('db', ['data']);
+  t.is(reason(await l.pod('db')), '3 node(s) did not have the CSI driver of a volume');
+  await l.run(l.admin.delete(CSI_DRIVERS, driver.metadata.name));
+  await l.pass(20_000);
+  t.truthy((await l.pod('db')).spec?.nodeName);
 });

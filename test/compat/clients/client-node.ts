@@ -1,4 +1,5 @@
 /** Runs the unmodified @kubernetes/client-node in a lab: typed calls, patches, watches, exec and logs. */
+import { KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import assert from 'node:assert/strict';
 import { PassThrough, Writable } from 'node:stream';
 import {
@@ -68,7 +69,7 @@ await runChecks([
     async () => {
       const version = await config.makeApiClient(VersionApi).getCode();
       assert.equal(version.major, '1');
-      assert.match(version.gitVersion, /^v1\.36\./);
+      assert.ok(version.gitVersion.startsWith(`v${KUBERNETES_VERSION}.`), version.gitVersion);
     },
   ],
   ['create a namespace', async () => void (await core.createNamespace({ body: { metadata: { name: namespace } } }))],

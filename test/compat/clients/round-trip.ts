@@ -9,6 +9,8 @@ import { startKubectlServer } from '#test/support/kubectl-server.ts';
 
 const examples = BUILT_IN_KINDS.flatMap(({ apiVersion, kind, resource, namespaced, verbs }) => {
   const example = KIND_EXAMPLES[`${apiVersion} ${kind}`];
+  // Kubernetes has removed the alpha versions that we still serve.
+  if (apiVersion.includes('alpha')) return [];
   if (example === undefined || !verbs.includes('create') || !verbs.includes('get')) return [];
   const metadata = { name: 'round-trip', ...(example['metadata'] as object) };
   return [{ resource, namespaced, object: { apiVersion, kind, ...example, metadata } }];

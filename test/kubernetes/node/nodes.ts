@@ -151,7 +151,7 @@ async function prepareReal(places: Places): Promise<Prepared> {
     // Both intervals default to one minute. Shortening them only reduces the waiting time.
     syncFrequency: '10s',
     volumeStatsAggPeriod: '10s',
-    // These gates are on by default in 1.36, the version that Kontiki follows.
+    // These gates are on by default in the version that Kontiki follows.
     featureGates: { ContainerRestartRules: true, EnvFiles: true, HostnameOverride: true },
   });
   const flags = ['--config', config, '--kubeconfig', join(control, 'kubelet.kubeconfig'), '--node-ip', NODE_IP];

@@ -102,7 +102,7 @@ spec: {cronSpec: "* * * * */5"}
     ],
     ['wait crd crontabs.stable.example.com --for=condition=Established --timeout=5s', /condition met/],
     ['apply -f -', /unchanged/, definition],
-    ['get crd', /NAME +CREATED AT\s+crontabs\.stable\.example\.com +20/],
+    ['get crd', /NAME +SCOPE +VERSIONS +CREATED AT\s+crontabs\.stable\.example\.com +Namespaced +v1\(storage\) +20/],
     ['api-resources', /crontabs +ct +stable\.example\.com\/v1 +true +CronTab/],
     ['apply -f -', /crontab\.stable\.example\.com\/mine created/, object],
     ['apply -f -', /crontab\.stable\.example\.com\/mine unchanged/, object],

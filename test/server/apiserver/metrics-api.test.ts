@@ -1,4 +1,4 @@
-/** Tests of metrics.k8s.io/v1beta1 as `kubectl top` and other clients read it. */
+/** Tests of metrics.k8s.io as `kubectl top` and other clients read it. */
 import test, { type ExecutionContext } from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { NodeUsageReport } from '#src/api/usage.ts';
@@ -122,4 +122,12 @@ test('the PodMetrics table sums the containers, and metrics cannot be watched or
   t.deepEqual(rows[0]?.cells, ['web', '1623456n', '21457Ki', '15.021s']);
   t.is((await f.ask({ url: `${GROUP}/pods?watch=true` })).status, 405);
   t.is((await f.ask({ method: 'DELETE', url: `${GROUP}/nodes/a` })).status, 405);
+});
+
+test('metrics.k8s.io/v1 is the preferred version, and its objects name it', async (t) => {
+  const f = await cluster();
+  t.like((await f.ask({ url: '/apis/metrics.k8s.io' })).json, { preferredVersion: { version: 'v1' } });
+  const apiVersion = 'metrics.k8s.io/v1';
+  const { json } = await f.ask({ url: `/apis/${apiVersion}/nodes` });
+  t.like(json, { apiVersion, items: [{ apiVersion, usage: { cpu: '2' } }] });
 });

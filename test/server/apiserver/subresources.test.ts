@@ -57,7 +57,7 @@ function someStatus(kind: ApiKind): Json {
 
 /** Matches the kinds whose status writes may also change labels, as in Kubernetes 1.36. */
 const LABELS_TOO =
-  /^(?:v1|batch\/v1|autoscaling\/v\d|networking\.k8s\.io\/v1|policy\/v1|certificates\.k8s\.io\/v1|apps\/v1 (?!Deployment)\w+)/;
+  /^(?:v1|batch\/v1|autoscaling\/v\d|networking\.k8s\.io\/v1|policy\/v1|certificates\.k8s\.io\/v1 Certificate|apps\/v1 (?!Deployment)\w+)/;
 
 for (const kind of served.filter((one) => has(one, 'status'))) {
   test.serial(`${keyOf(kind)}: a write to /status changes only the status`, async (t) => {

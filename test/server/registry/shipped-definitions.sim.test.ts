@@ -14,7 +14,9 @@ import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 const NAME = 'httproutes.gateway.networking.k8s.io';
 const ROUTES = { group: 'gateway.networking.k8s.io', version: 'v1', resource: 'httproutes' };
-const OF_0_5_0 = brotliDecompressSync(readFileSync(new URL('../../fixtures/gateway-api-0.5.0.jsonl.br', import.meta.url)))
+const OF_0_5_0 = brotliDecompressSync(
+  readFileSync(new URL('../../fixtures/gateway-api-0.5.0.jsonl.br', import.meta.url)),
+)
   .toString()
   .trim()
   .split('\n')

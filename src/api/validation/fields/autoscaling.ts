@@ -48,7 +48,7 @@ export const AUTOSCALING_FIELD_RULES: FieldRuleTable = {
   'autoscaling.v1.HorizontalPodAutoscalerSpec': { external: { scaleTargetRef: [targetGroup] } },
   'autoscaling.v2.HorizontalPodAutoscalerSpec': {
     always: {
-      minReplicas: [mustBeAtLeast(1)],
+      minReplicas: [mustBeAtLeast(0)],
       maxReplicas: [CHECK_EVEN_IF_EMPTY, mustBePositive('must be greater than 0')],
       whole: [replicaRange],
       scaleTargetRef: [],

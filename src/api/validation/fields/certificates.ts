@@ -79,7 +79,7 @@ function isPemRequest(base64: string): boolean {
   }
 }
 
-function validateSignerName(causes: ValidationCauses, field: string, name: string): void {
+export function validateSignerName(causes: ValidationCauses, field: string, name: string): void {
   const slash = name.indexOf('/');
   if (slash < 0) {
     causes.invalid(field, name, 'must be a fully qualified domain and path of the form "example.com/signer-name"');

@@ -161,6 +161,11 @@ export const DEVICE_FIELD_RULES: FieldRuleTable = {
     always: { key: NOT_EMPTY, effect: [FIELD_REQUIRED] },
     external: { key: [checkQualifiedName], value: [checkLabelValue], effect: [checkEnumValue] },
   },
+  'resource.v1.DeviceTaintRule': { always: { spec: [CHECK_EVEN_IF_EMPTY] } },
+  'resource.v1.DeviceTaintRuleSpec': { always: { taint: [CHECK_EVEN_IF_EMPTY] } },
+  'resource.v1.DeviceTaintSelector': {
+    always: { driver: [CHECK_EMPTY_STRING, checkDriverName], device: [CHECK_EMPTY_STRING, checkDnsLabel] },
+  },
   'resource.v1.CounterSet': { external: { name: [FIELD_REQUIRED, checkDnsLabel], counters: [FIELD_REQUIRED] } },
   'resource.v1.DeviceCounterConsumption': {
     external: { counterSet: [CHECK_EVEN_IF_EMPTY, checkNotEmpty, checkDnsLabel], counters: [FIELD_REQUIRED] },

@@ -129,7 +129,7 @@ export const STATUS_FIELD_RULES: FieldRuleTable = {
     },
   },
   'policy.v1.PodDisruptionBudgetStatus': {
-    external: { 'disruptionsAllowed currentHealthy desiredHealthy expectedPods': count, conditions: [conditions] },
+    external: { 'disruptionsAllowed currentHealthy desiredHealthy expectedPods': count, conditions: [checkConditions] },
   },
   'autoscaling.v1.HorizontalPodAutoscalerStatus': AUTOSCALER,
   'autoscaling.v2.HorizontalPodAutoscalerStatus': AUTOSCALER,
@@ -137,7 +137,7 @@ export const STATUS_FIELD_RULES: FieldRuleTable = {
   'flowcontrol.v1.FlowSchemaCondition': { external: { type: [FIELD_REQUIRED] } },
   'flowcontrol.v1.PriorityLevelConfigurationCondition': { external: { type: [FIELD_REQUIRED] } },
   'apiregistration.v1.APIServiceCondition': { external: { status: [CHECK_EVEN_IF_EMPTY, checkEnumValue] } },
-  'admissionregistration.v1.ValidatingAdmissionPolicyStatus': { external: { conditions: [conditions] } },
+  'admissionregistration.v1.ValidatingAdmissionPolicyStatus': { external: { conditions: [checkConditions] } },
   'admissionregistration.v1.ExpressionWarning': { external: { 'fieldRef warning': [FIELD_REQUIRED] } },
   'apiextensions.v1.CustomResourceDefinitionStatus': { external: { acceptedNames: [acceptedNames] } },
   'resource.v1.AllocatedDeviceStatus': {
@@ -151,7 +151,7 @@ export const STATUS_FIELD_RULES: FieldRuleTable = {
           'must be a UUID in lower case',
         ),
       ],
-      conditions: [conditions],
+      conditions: [checkConditions],
     },
   },
 };
@@ -240,7 +240,11 @@ function wholeDevices(causes: ValidationCauses, field: string, amounts: Record<s
       causes.invalid(`${field}[${name}]`, amount, 'must be an integer');
 }
 
-function conditions(causes: ValidationCauses, field: string, all: Record<string, string | undefined>[]): void {
+export function checkConditions(
+  causes: ValidationCauses,
+  field: string,
+  all: Record<string, string | undefined>[],
+): void {
   for (const [
     index,
     { type = '', status = '', reason = '', lastTransitionTime, observedGeneration },

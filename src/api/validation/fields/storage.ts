@@ -41,6 +41,7 @@ import {
   requiredIf,
   requiredWithDetail,
   type TypeRules,
+  checkDnsLabel,
 } from './checks.ts';
 import { checkDriverName, checkTokenLifetime, mustHaveOneVolumeSource } from './volumes.ts';
 
@@ -77,6 +78,12 @@ const TYPED_REFERENCE: TypeRules = {
 };
 
 export const STORAGE_FIELD_RULES: FieldRuleTable = {
+  'storagemigration.v1.StorageVersionMigration': {
+    always: { spec: [CHECK_EVEN_IF_EMPTY] },
+    update: [mustNotChange('spec')],
+  },
+  'storagemigration.v1.StorageVersionMigrationSpec': { always: { resource: [CHECK_EVEN_IF_EMPTY] } },
+  'meta.v1.GroupResource': { always: { resource: [FIELD_REQUIRED, checkDnsLabel], group: [checkDnsSubdomain] } },
   'core.v1.PersistentVolumeClaim': { update: [validateClaimUpdate] },
   'core.v1.PersistentVolumeClaimSpec': {
     always: { ...VOLUME_AND_CLAIM, 'dataSource dataSourceRef': [coreSourceIsClaim], whole: [requestedStorage] },

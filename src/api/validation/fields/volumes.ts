@@ -1,10 +1,11 @@
 /** Validation rules for the volumes of Pods, and for the volume sources that PersistentVolumes share with them. */
 import { dns1123LabelErrors, dns1123SubdomainErrors } from '../../names.ts';
 import type { ObjectMeta } from '../../object.ts';
-import type { ProjectedVolumeSource } from '../../objects/volume.ts';
+import type { ClusterTrustBundleProjection, ProjectedVolumeSource } from '../../objects/volume.ts';
 import { isQuantity, parseQuantity } from '../../quantity.ts';
 import type { ValidationCauses } from '../causes.ts';
 import { validateAnnotations, validateLabels } from '../metadata.ts';
+import { validateSignerName } from './certificates.ts';
 import {
   CHECK_EVEN_IF_EMPTY,
   type CheckContext,
@@ -74,7 +75,10 @@ export const VOLUME_FIELD_RULES: FieldRuleTable = {
   'core.v1.ConfigMapVolumeSource': { always: { name: [FIELD_REQUIRED], defaultMode: [fileMode] } },
   'core.v1.DownwardAPIVolumeSource': { always: { items: DOWNWARD_ITEMS, defaultMode: [fileMode] } },
   'core.v1.ProjectedVolumeSource': { always: { defaultMode: [fileMode] }, external: { whole: [distinctPaths] } },
-  'core.v1.VolumeProjection': { always: { whole: [oneProjection], clusterTrustBundle: [SKIP_TYPE_RULES] } },
+  'core.v1.VolumeProjection': { always: { whole: [oneProjection] } },
+  'core.v1.ClusterTrustBundleProjection': {
+    always: { signerName: [validateSignerName], path: [FIELD_REQUIRED, filePath], whole: [nameOrSigner] },
+  },
   'core.v1.SecretProjection': { always: { name: [FIELD_REQUIRED] } },
   'core.v1.ConfigMapProjection': { always: { name: [FIELD_REQUIRED] } },
   'core.v1.DownwardAPIProjection': { always: { items: DOWNWARD_ITEMS } },
@@ -156,6 +160,12 @@ export function checkClaimTemplateMetadata(
 function oneProjection(causes: ValidationCauses, field: string, source: object): void {
   if (Object.values(source).filter((value) => value !== undefined).length > 1)
     causes.forbidden(field, 'may not specify more than 1 volume type per source');
+}
+
+function nameOrSigner(causes: ValidationCauses, field: string, source: ClusterTrustBundleProjection): void {
+  if (!source.name === !source.signerName) causes.invalidTogether(field, 'must have either name or signerName');
+  else if (source.name && source.labelSelector !== undefined)
+    causes.forbidden(`${field}.labelSelector`, 'may be set only with signerName');
 }
 
 /** Validates downward API items. As in Kubernetes, the causes do not give the item's index. */

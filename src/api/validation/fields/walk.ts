@@ -38,6 +38,7 @@ import { SCHEDULING_FIELD_RULES } from './scheduling.ts';
 import { SECURITY_FIELD_RULES } from './security.ts';
 import { SELECTOR_FIELD_RULES } from './selectors.ts';
 import { SERVICE_FIELD_RULES } from './services.ts';
+import { SIGNER_FIELD_RULES } from './signers.ts';
 import { STATUS_FIELD_RULES } from './status.ts';
 import { STORAGE_FIELD_RULES } from './storage.ts';
 import { VENDOR_VOLUME_FIELD_RULES } from './vendor-volumes.ts';
@@ -65,6 +66,7 @@ export const FIELD_RULE_TABLES: readonly FieldRuleTable[] = [
   SECURITY_FIELD_RULES,
   SELECTOR_FIELD_RULES,
   SERVICE_FIELD_RULES,
+  SIGNER_FIELD_RULES,
   STATUS_FIELD_RULES,
   STORAGE_FIELD_RULES,
   VENDOR_VOLUME_FIELD_RULES,

@@ -1,4 +1,5 @@
 /** The real store and API server in virtual time, without consensus, disks or nodes: a run costs milliseconds. */
+import { KUBERNETES_MINOR_VERSION, KUBERNETES_VERSION } from '#src/base/kubernetes-version.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { pause } from '#src/base/loop.ts';
@@ -25,8 +26,8 @@ const OBJECTS = { from: '/registry/', to: '/registry0' };
 const WATCH_BYTES_MAX = 64 * 1024 * 1024;
 const VERSION = {
   major: '1',
-  minor: '36',
-  gitVersion: 'v1.36.0+kontiki.simulated',
+  minor: String(KUBERNETES_MINOR_VERSION),
+  gitVersion: `v${KUBERNETES_VERSION}.0+kontiki.simulated`,
   gitCommit: '',
   gitTreeState: 'clean',
   buildDate: '',

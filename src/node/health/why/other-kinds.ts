@@ -1,4 +1,5 @@
 /** Explains claims, volumes, Nodes and Namespaces, and any other kind from its conditions and finalizers. */
+import { NEUTRAL_CONDITIONS } from '#src/base/state-texts.ts';
 import { deviceClaimsOf } from '#src/api/device-claims.ts';
 import { nodePressuresOf } from '#src/api/evictions.ts';
 import { NETWORK_UNAVAILABLE_REASONS } from '#src/api/node-problems.ts';
@@ -323,7 +324,9 @@ export async function explainAnyKind(
     };
   const { status: stored } = object as { status?: { conditions?: ConditionLike[] } };
   const conditions = Array.isArray(stored?.conditions) ? stored.conditions : [];
-  const trouble = conditions.find(({ status, message }) => status === 'False' && message);
+  const trouble = conditions.find(
+    ({ type, status, message }) => status === 'False' && message && !NEUTRAL_CONDITIONS.has(type),
+  );
   if (trouble !== undefined)
     return { state: said?.state ?? `not ${trouble.type}`, waitsFor: `${trouble.type}: ${trouble.message}` };
   const waitsFor = said && inWords(said);

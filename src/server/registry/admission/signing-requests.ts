@@ -1,6 +1,6 @@
-/** The admission of CertificateSigningRequests. */
+/** The admission of the kinds that belong to a signer: signing requests, Pod certificate requests and trust bundles. */
 import { deepEqual } from '#src/api/object.ts';
-import type { CertificateSigningRequest } from '#src/api/objects/access.ts';
+import type { CertificateSigningRequest, ClusterTrustBundle } from '#src/api/objects/access.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
 import { isRequestAuthorized, SUPERUSER_NAMES } from '../authorize.ts';
 import { forbiddenError } from '../refusals.ts';
@@ -17,30 +17,47 @@ export const signingRequestsPlugin: AdmissionPlugin = {
   name: 'CertificateSigningRequests',
   validate(attributes) {
     const { kind, object, old, subresource } = attributes;
-    if (kind.group !== SIGNERS.group || kind.resource !== 'certificatesigningrequests') return undefined;
+    if (kind.group !== SIGNERS.group || kind.custom !== undefined) return undefined;
+    if (kind.resource === 'clustertrustbundles') {
+      requireAttestation(attributes);
+      return undefined;
+    }
     const request = object as CertificateSigningRequest | undefined;
     const before = old as CertificateSigningRequest | undefined;
     if (request === undefined) return undefined;
-    if (before === undefined) restrictSubject(attributes, request);
-    if (subresource === 'approval') requireLeave(attributes, before, 'approve');
+    if (before === undefined && kind.resource === 'certificatesigningrequests') restrictSubject(attributes, request);
+    if (subresource === 'approval') requireSignerPermission(attributes, before, 'approve');
     if (subresource === 'status' && !deepEqual(before?.status, request.status))
-      requireLeave(attributes, before, 'sign');
+      requireSignerPermission(attributes, before, 'sign');
     return undefined;
   },
 };
 
-function requireLeave(
-  { core, identity, kind, name }: AdmissionAttributes,
+function requireSignerPermission(
+  attributes: AdmissionAttributes,
   request: CertificateSigningRequest | undefined,
   verb: 'approve' | 'sign',
 ): void {
   const signerName = request?.spec.signerName ?? '';
+  if (isPermittedForSigner(attributes, verb, signerName)) return;
+  const why = `user not permitted to ${verb} requests with signerName "${signerName}"`;
+  throw forbiddenError(attributes.kind, attributes.name, why);
+}
+
+/** Pods select a signer's bundles by their labels, so a change of labels needs the permission too. */
+function requireAttestation(attributes: AdmissionAttributes): void {
+  const [bundle, before] = [attributes.object, attributes.old] as (ClusterTrustBundle | undefined)[];
+  const signerName = bundle?.spec.signerName ?? '';
+  const isSame = deepEqual(bundle?.spec, before?.spec) && deepEqual(bundle?.metadata.labels, before?.metadata.labels);
+  if (signerName === '' || isSame || isPermittedForSigner(attributes, 'attest', signerName)) return;
+  throw forbiddenError(attributes.kind, attributes.name, `user not permitted to attest for signerName "${signerName}"`);
+}
+
+function isPermittedForSigner({ core, identity }: AdmissionAttributes, verb: string, signerName: string): boolean {
   const domain = signerName.slice(0, signerName.indexOf('/'));
-  const isLeft = [signerName, `${domain}/*`].some((signer) =>
+  return [signerName, `${domain}/*`].some((signer) =>
     isRequestAuthorized({ identity, verb, resource: SIGNERS, name: signer, rbac: core.rbac }),
   );
-  if (!isLeft)
-    throw forbiddenError(kind, name, `user not permitted to ${verb} requests with signerName "${signerName}"`);
 }
 
 /**

@@ -28,6 +28,7 @@ import (
 	resource "k8s.io/api/resource/v1"
 	scheduling "k8s.io/api/scheduling/v1"
 	storage "k8s.io/api/storage/v1"
+	storagemigration "k8s.io/api/storagemigration/v1"
 	apiextensions "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -66,6 +67,7 @@ var groups = []func(*runtime.Scheme) error{
 	resource.AddToScheme,
 	scheduling.AddToScheme,
 	storage.AddToScheme,
+	storagemigration.AddToScheme,
 	apiextensions.AddToScheme,
 	aggregator.AddToScheme,
 }
