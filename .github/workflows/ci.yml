@@ -25,11 +25,11 @@ jobs:
           ${{ fromJSON(github.event_name == 'schedule' && '["test:long --jobs 3"]' ||
           '["check test", "test:sim", "kubernetes-sample", "test:integration", "test:e2e"]') }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           # The tests of upgrades build earlier releases from the history.
           fetch-depth: 0
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - name: Test
         env:
           STAGES: ${{ matrix.stages }}
@@ -50,7 +50,7 @@ jobs:
         world:
           [core, replicas, store, log, wire, volume/replication, volume/process, volume/shared, backups, federation]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - run: npm ci --no-audit --no-fund
       - name: Search with the date as the seed
         env:
@@ -61,7 +61,7 @@ jobs:
           npm run -s kontiki -- sim --search --world "$WORLD" --seed "$seed" --minutes 20 --json case.json
       - name: Keep the case, for kontiki sim --replay
         if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: case-${{ strategy.job-index }}
           path: case.json
