@@ -376,12 +376,28 @@ function onAppend(core: RaftCoreState, from: NodeId, message: RaftMessage & { ty
   const lastNew = Math.max(core.commitIndex, prevIndex + message.entries.length);
   if (!isNews && message.entries.length > 0 && lastNew < core.log.lastIndex) core.mark('raft: late append cut nothing');
   commitTo(core, Math.min(message.commitIndex, lastNew));
-  if (message.commitOnly !== true) sendAppendReply(core, from, { rejected: false, index: lastNew, ...generation });
+  if (message.commitOnly === true) return;
+  const index = Math.max(prevIndex + message.entries.length, commitKnownToLeader(core, message.commitIndex));
+  sendAppendReply(core, from, { rejected: false, index, ...generation });
+}
+
+/**
+ * Returns how much of the committed log this member may acknowledge without having compared it. By Raft's guarantees
+ * that is all of it. But if the cluster has given up a write of which this member has the only copy (doubt.ts), the
+ * leader's log is shorter, and an acknowledgement beyond its end would stop the leader. So entries of earlier terms
+ * count only as far as the leader has committed.
+ */
+function commitKnownToLeader({ log, commitIndex, currentTerm }: RaftCoreState, leaderCommitIndex: number): number {
+  return log.termAt(commitIndex) === currentTerm ? commitIndex : Math.min(commitIndex, leaderCommitIndex);
 }
 
 /** Returns true, and records it, if this entry of the leader differs from a committed entry of this log. */
 function isCommitOverwritten(core: RaftCoreState, { index, term }: { index: number; term: number }): boolean {
-  if (index > core.commitIndex || (core.log.termAt(index) ?? term) === term) return false;
+  if (index > core.commitIndex) return false;
+  const { log } = core;
+  const own = log.termAt(index);
+  // The term of a compacted entry is not known, but it is at most that of the snapshot's last entry.
+  if (own === undefined ? term <= (log.termAt(log.firstIndex - 1) ?? term) : term === own) return false;
   core.overwrittenIndex = index;
   return true;
 }
@@ -404,6 +420,8 @@ function refuseFrom(core: RaftCoreState, from: NodeId, hintIndex: number): void 
 
 function onHeartbeat(core: RaftCoreState, from: NodeId, message: RaftMessage & { type: 'heartbeat' }): void {
   core.followLeader(from, message.restTicks);
+  const { commitIndex: index, commitTerm: term } = message;
+  if (term !== undefined && isCommitOverwritten(core, { index, term })) return;
   // A heartbeat's commit index never exceeds what this member has acknowledged. So if that entry is missing here, the
   // disk has lost data that it had reported as durable. The member then marks itself as impaired and stops trusting the
   // commit index of heartbeats: older entries may be in the place of the lost entries, and applying them would make its
@@ -436,7 +454,7 @@ function onSnapshotOffer(core: RaftCoreState, from: NodeId, meta: SnapshotMeta):
   if (core.log.matches(meta.index, meta.term)) commitTo(core, meta.index);
   if (core.safeguards.isNewer(core, meta)) return true;
   core.mark('raft: snapshot offered but superseded');
-  sendAppendReply(core, from, { rejected: false, index: core.commitIndex });
+  sendAppendReply(core, from, { rejected: false, index: commitKnownToLeader(core, meta.index) });
   return false;
 }
 
@@ -455,7 +473,7 @@ function onSnapshotInstalled(core: RaftCoreState, from: NodeId, meta: SnapshotMe
     core.handedIndex = meta.index;
     core.appliedIndex = meta.index;
   }
-  sendAppendReply(core, from, { rejected: false, index: core.commitIndex });
+  sendAppendReply(core, from, { rejected: false, index: commitKnownToLeader(core, meta.index) });
 }
 
 /** @deprecated Earlier releases exported these names, and users' modules may import them. */

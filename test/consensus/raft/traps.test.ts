@@ -1456,6 +1456,23 @@ test('A3.18: a member acknowledges nothing to a leader that has replaced one of 
   t.deepEqual(one.deliver('n2', heartbeat({ term: 2 })), []);
 });
 
+test('A3.18: a member whose replaced entries are in its snapshot acknowledges nothing beyond what it was sent', (t) => {
+  const snapshot = { index: 10, term: 1, configuration: configurationOf(['n1', 'n2', 'n3']), configurationIndex: 0 };
+  const holder = (): Core => core({ snapshot, term: 1, commitIndex: 10 });
+  const probed = holder().deliver('n2', append({ term: 2, prevIndex: 6, prevTerm: 1, commitIndex: 5 }));
+  t.like(only(probed, 'appendReply'), [{ rejected: false, index: 6 }]);
+  const offered = holder().do((raft) => void raft.offersSnapshot('n2', 2, { ...snapshot, index: 6 }));
+  t.like(only(offered, 'appendReply'), [{ rejected: false, index: 6 }]);
+  for (const message of [
+    append({ term: 2, prevIndex: 6, prevTerm: 1, entries: [entry(7, 2)] }),
+    heartbeat({ term: 2, commitIndex: 7, commitTerm: 2 }),
+  ]) {
+    const one = holder();
+    t.deepEqual(one.deliver('n2', message), []);
+    t.is(one.raft.overwrittenIndex, 7);
+  }
+});
+
 test("A3.18: entries from a leader resolve a member's uncertainty about a lost write, even without a commit index", (t) => {
   const refilled = (entries: RaftEntry[]): Core => {
     const one = core({ logTerms: [1, 1], doubt: { index: 4, term: 1 } });

@@ -153,6 +153,34 @@ test('a member that returns with a committed write which the cluster has given u
   t.deepEqual([holds(cluster.member(leader), 'acknowledged'), holds(cluster.member(leader), 'after')], [false, true]);
 });
 
+test('a member that returns with a given-up write in its snapshot stops, and the leader with the shorter log goes on', async (t) => {
+  const cluster = await new Cluster({ settings: { doubtMs: 2000, trailingEntries: 1 } }).up();
+  const holder = await cluster.leader();
+  const [loser, third] = (await cluster.followers()) as [Member, Member];
+  await cluster.settle(holder.replica.writes.propose([put('before', 3000)], WAIT));
+  const { raft } = holder.replica;
+  const { data } = raft.log.entryAt(raft.log.lastIndex)!;
+  await cluster.run(500);
+  cluster.isolate(third.id);
+  // Four entries in one batch, which the loser's disk then loses. Each repeats the last write.
+  raft.propose([data, data, data, data]);
+  await cluster.until(() => raft.commitIndex === raft.log.lastIndex);
+  await loseLastWrite(cluster, loser, 10_500);
+  cluster.crash(loser.id, 'process');
+  await cluster.settle(holder.replica.state.purge());
+  for (const { id } of [holder, third]) cluster.crash(id, 'process');
+  cluster.isolate(third.id, false);
+  for (const { id } of [loser, third]) await cluster.start(id);
+  await cluster.run(5000);
+  const leader = await cluster.leader();
+  const returned = await cluster.start(holder.id);
+  t.true(returned.replica.raft.log.firstIndex > leader.replica.raft.log.lastIndex + 1);
+  await cluster.run(1000);
+  t.is(leader.replica.members.status().role, 'leader');
+  t.is(returned.replica.members.status().role, 'stopped');
+  t.regex(JSON.stringify(returned.log.lines), /the cluster continued without committed entry \d+.*join --anew/);
+});
+
 /** The leader demotes itself, one voter loses that change, another never got it, and the third stays down. */
 async function loseDemotion(mutations: ReplicaPlantedBug[]): Promise<{ cluster: Cluster; demoted: Member }> {
   const cluster = await new Cluster({ voters: [...ALL, 'n4'], mutations }).up();
