@@ -24,7 +24,11 @@ import type { SimVolumeMachine } from '#src/lab/sim/volumes/process/node.ts';
 import { bytesPerMsOf } from '#src/lab/sim/volumes/process/network.ts';
 import { PAGES_PER_REGION } from '#src/lab/sim/volumes/process/pod.ts';
 import type { VolumeProcessSimSetup } from '#src/lab/sim/volumes/process/setup.ts';
-import { runUnreadableCopyScenario, discardQuarantinedVolumeCopies } from '#src/lab/sim/volumes/process/stories.ts';
+import {
+  runUnreadableCopyScenario,
+  runVolumeScenario,
+  discardQuarantinedVolumeCopies,
+} from '#src/lab/sim/volumes/process/stories.ts';
 import { moveSimPodTo } from '#src/lab/sim/volumes/process/story-steps.ts';
 import { crashWhileBusy } from '#src/lab/sim/volumes/process/timed-stories.ts';
 
@@ -369,6 +373,33 @@ story('a volume whose copies do not respond does not delay the mount of another'
   sim.expect(n1.kernel.mounts.get(`/pods/${other.id}`)?.device.isAborted === false, `${other.id} is not mounted`);
   sim.cutOff.links.clear();
   claim.isKubeletAway = other.isKubeletAway = false;
+});
+
+test.serial('a deleted data file excuses damage on its own disk, and planted damage on another is found', async (t) => {
+  const host = createSimHost();
+  t.teardown(() => host.close());
+  const sim = new VolumeProcessCluster<SimVolumeClaim>(host, SETUP);
+  const run = async (): Promise<void> => {
+    const claim = await createSimClaim(sim);
+    await settleAndCheckVolumes(sim);
+    for (let tries = 0; sim.lostDataFiles.size === 0 && tries < 20; tries += 1) {
+      sim.isCalm = false;
+      await runVolumeScenario(sim, 'lost-files', claim);
+    }
+    t.is(sim.lostDataFiles.size, 1);
+    const good = sim.nodes.find(({ name }) => !sim.lostDataFiles.has(`${name}/${claim.id}`))!;
+    await moveSimPodTo(sim, claim, good);
+    await claim.pod!.write(200, 1, sim.next());
+    await claim.pod!.device.writeBack!();
+    t.deepEqual(sim.violations, []);
+    // The planted bug: a block changes on a disk that the run has not harmed.
+    good.disk.fileAt(`${simCopyFolderPath(claim.id)}/data`)!.rot(200 * SIM_DISK_PAGE_BYTES);
+    await claim.pod!.readAll();
+    await sim.sleep(15_000);
+    await settleAndCheckVolumes(sim);
+  };
+  await sim.play(() => sim.settled('the story', sim.sleep(0).then(run), 7_200_000));
+  t.regex(sim.violations[0]?.message ?? '', /has damage on a good disk/);
 });
 
 story('a disk that keeps damaging blocks becomes a problem, also after a restart', async ({ sim, claim, n1 }) => {

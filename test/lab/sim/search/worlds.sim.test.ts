@@ -255,6 +255,27 @@ for (const file of readdirSync(fixed)) {
   });
 }
 
+test.serial(
+  'a holder that never campaigns is found, also if the wait for it is half over when the faults end',
+  async (t) => {
+    const saved = JSON.parse(
+      readFileSync(new URL('wait-used-up-before-faults-end.json', fixed), 'utf8'),
+    ) as SimCounterexample;
+    const steps = saved.steps as RaftSimStep[];
+    const timeOuts = steps.flatMap((step, at) => (step.do === 'time-out' && step.on === 'n1' ? at : []));
+    const halfOver = { ...saved, steps: [...steps.slice(0, timeOuts[14]), { do: 'heal', dropsMail: true }] };
+    t.is(
+      (await replaySimCase(createRaftCoreSimWorld(), halfOver as SimCounterexample<RaftSimSetup, RaftSimStep>)).broken,
+      undefined,
+    );
+    const planted = createRaftCoreSimWorld({
+      rules: { stands: ({ id, currentTerm }) => id !== 'n3' || currentTerm < 2 },
+    });
+    const { broken } = await replaySimCase(planted, halfOver as SimCounterexample<RaftSimSetup, RaftSimStep>);
+    t.is(broken?.message, 'n1 gives up its torn write although all voters answer');
+  },
+);
+
 if (isLong) {
   const seed = String(suiteSeed);
   for (const flags of [

@@ -45,7 +45,7 @@ export function healAndCheckRaftLiveness(group: RaftCoreSimGroup, wanted: RaftSi
   const hasClock = group.passTicks(0);
   const doubtRounds = doubtTicks / heartbeatTicks;
   // The wait is bounded (docs/repair.md), and the steps before may have used it up by never letting the holder campaign.
-  const late = group.views.filter(({ doubt }) => doubt?.isHalfOver).map(({ id }) => id);
+  const late = group.views.filter(({ doubt }) => doubt?.isNearlyOver).map(({ id }) => id);
   // The wait also runs while a member is alone, if it is the only voter.
   const sole = group.views.filter(
     ({ id, configuration }) => id === wanted.early && hasQuorum(configuration, (one) => one === id),

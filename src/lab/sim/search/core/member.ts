@@ -51,7 +51,7 @@ export interface RaftSimMemberView {
    * `answered` lists those that have replied to the current inquiry.
    */
   readonly doubt:
-    | { index: number; term: number; answers: number; answered: readonly NodeId[]; isHalfOver: boolean }
+    | { index: number; term: number; answers: number; answered: readonly NodeId[]; isNearlyOver: boolean }
     | undefined;
   /**
    * Set once the member has stopped waiting for a silent voter after a torn write: the members from which it had
@@ -89,6 +89,9 @@ const encoder = new TextEncoder();
 function answersOf({ answeredRounds = 0, lacking }: Partial<TornWriteDoubt>): number {
   return 8 * Math.min(2, answeredRounds) + (lacking?.size ?? 0);
 }
+
+/** The part of the wait after a torn write that its holder may need to be elected: four timeouts in most setups. */
+const ELECTION_SHARE_OF_WAIT = 1 / 5;
 
 const ticksLeftOf = ({ ticksLeft = Infinity }: Partial<TornWriteDoubt>): number => ticksLeft;
 
@@ -402,7 +405,7 @@ export class RaftSimMember {
         term: doubt.term,
         answers: answersOf(doubt),
         answered: answeredOf(doubt),
-        isHalfOver: ticksLeftOf(doubt) < (raft.config.doubtTicks ?? 0) / 2,
+        isNearlyOver: ticksLeftOf(doubt) <= (raft.config.doubtTicks ?? 0) * ELECTION_SHARE_OF_WAIT,
       },
       waitedWith: raft.doubtGivenUp ? (before?.waitedWith ?? this.#heardForWholeWait()) : undefined,
       isOverwritten: raft.overwrittenIndex !== undefined,

@@ -79,7 +79,8 @@ function lackingOf(sim: VolumeProcessSim, claim: SimVolumeClaim): string | undef
   if (record.copies.length < Math.min(record.wanted, sim.nodes.length)) return shown('lacks a copy');
   for (const copy of view.copies) {
     const { node, state, isThere, lastSnapshots: _last, damage, ...troubles } = copy;
-    if (damage !== undefined && !mayHaveDamage(sim)) sim.fail('answer', shown(`has damage on a good disk of ${node}`));
+    if (damage !== undefined && !mayHaveDamage(sim) && !sim.lostDataFiles.has(`${node}/${id}`))
+      sim.fail('answer', shown(`has damage on a good disk of ${node}`));
     if ((damage?.damagedBlocks ?? 0) > 0) return shown(`is not repaired on ${node}`);
     if (state !== 'whole' || !isThere || Object.keys(troubles).length > 0) return shown(`is not in order on ${node}`);
   }
@@ -113,9 +114,10 @@ function lackingOn(
   if (!connected.has(running.life)) return `${name} is not connected to its volume process`;
   if (running.client.storageReport().reportsCopies !== true)
     return `the process of ${name} is not of release ${release}`;
+  const mayBeBlamed = mayHaveDamage(sim) || [...sim.lostDataFiles].some((copy) => copy.startsWith(`${name}/`));
   const isPast = (cause: string): boolean =>
     // oxlint-disable-next-line kontiki/no-message-matching -- an expectation of a test, which fails if the words change
-    cause.includes('process exited') || (mayHaveDamage(sim) && cause.includes('keeps damaging'));
+    cause.includes('process exited') || (mayBeBlamed && cause.includes('keeps damaging'));
   const [problem] = running.log.problems.list().filter(({ cause }) => !isPast(cause));
   if (problem !== undefined) return `${name} has the problem '${problem.cause}'`;
   const written = [...sim.claims.values()].filter(({ wantedOn }) => wantedOn === name);

@@ -72,6 +72,8 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
   hasHadDiskFault = false;
   /** True if a block has rotted in this run. Otherwise only a disk that returns errors may be reported as damaged. */
   hasRotted = false;
+  /** The copies, as `NODE/VOLUME`, whose data file was deleted. Each may be reported as damaged. */
+  readonly lostDataFiles = new Set<string>();
   clusterId = 'cluster-1';
   records!: VolumeRecords;
   controller!: VolumesController;

@@ -56,7 +56,7 @@ async function loseFiles(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<
   harm(sim);
   const boot = sim.prng.chance(0.5) ? cutSimNodePower(sim, victim) : undefined;
   // A data file that vanishes alone is reported as damage.
-  sim.hasRotted ||= part !== '';
+  if (part !== '') sim.lostDataFiles.add(`${victim.name}/${claim.id}`);
   victim.disk.putBack(simCopyFolderPath(claim.id) + part, undefined);
   const shown = sim.view(claim.id)!.copies.find(({ node }) => node === victim.name)!;
   sim.expect(!shown.isThere || shown.isUnconfirmed === true, `${victim.name} confirms a copy whose files are gone`);
