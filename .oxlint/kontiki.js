@@ -111,7 +111,18 @@ const MAY_IMPORT = {
   'lab/sim/controllers': ['base', 'api', 'consensus', 'client', 'actors', 'server', 'lab'],
   // The schedule and the writer of backups, around a model of volumes and places.
   'lab/sim/backups': ['base', 'api', 'consensus', 'client', 'cluster', 'volumes', 'backups', 'lab'],
-  'lab/sim': ['base', 'api', 'consensus', 'client', 'federation', 'volumes', 'node', 'lab', 'actors/lifecycles.ts'],
+  'lab/sim': [
+    'base',
+    'api',
+    'consensus',
+    'client',
+    'federation',
+    'volumes',
+    'node',
+    'lab',
+    'actors/lifecycles.ts',
+    'cluster/slow-leader.ts',
+  ],
 };
 
 const WHY = {

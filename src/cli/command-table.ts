@@ -518,7 +518,6 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     summary: 'run experiments that measure the effect of a setting or rule over many seeds',
     forms: async () => (await import('./lab/lab.ts')).LAB_USAGE_FORMS,
     run: async (args) => (await import('./lab/lab.ts')).labCommand(args),
-    isReadOnly: true,
   },
   upgrade: {
     group: 'cluster',

@@ -1,7 +1,7 @@
 /**
  * Moves leadership away from a node with a full or slow disk, or with slow links. Every write waits for the leader's
- * disk and for its round trip to a majority, whereas a slow follower delays nobody. A leader that is merely busy stays
- * and reports it, since its work would move with the leadership. The decision is pure; the loop runs on the leader.
+ * disk and for its round trip to a majority, whereas a slow follower delays only its own clients. A leader that is merely
+ * busy stays and reports it, since its work would move with the leadership. The decision is pure; the loop runs on the leader.
  */
 import { fanOut } from '#src/base/fan-out.ts';
 import { createLoop } from '#src/base/loop.ts';

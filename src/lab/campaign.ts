@@ -19,6 +19,7 @@ import {
   reportedMeasures,
   summarizeMeasure,
 } from './results.ts';
+import { withTimelineOfFirstSeed } from './run-timeline.ts';
 
 /**
  * The minimum number of paired runs before an experiment may stop early. With fewer, a narrow confidence interval can
@@ -84,7 +85,8 @@ export class ExperimentCampaign {
   }
 
   /** Records the outcome of a run. Outcomes may arrive in any order. */
-  done(outcome: ExperimentRunOutcome): void {
+  done(played: ExperimentRunOutcome): void {
+    const outcome = withTimelineOfFirstSeed(played, this.experiment);
     this.outcomes.push(outcome);
     this.#verdicts.add(outcome);
     const found = this.#open.filter(

@@ -109,8 +109,26 @@ export function* generateLoadRequests(
     atMs += (-Math.log(1 - prng.uint32() / 2 ** 32) * 1000) / perSecond;
     if (atMs >= durationMs) return;
     const kind = prng.uint32() / 2 ** 32 < load.writesPerSecond / perSecond ? 'write' : 'read';
-    yield { atMs, kind, key: prng.below(Math.max(1, load.keys)), member: prng.below(members) };
+    const key = prng.below(Math.max(1, load.keys));
+    const member = prng.below(members);
+    yield { atMs, kind, key, member: load.via === undefined ? member : memberIndexOf(load.via) };
   }
+}
+
+/**
+ * Returns the clients that wait for their answers, each as a function that gives its next request. A client stays with
+ * one member, and its keys do not depend on how fast it is answered.
+ */
+export function createWaitingClients(
+  { load, members }: ExperimentWorld,
+  seed: number,
+): (() => Omit<LoadRequest, 'atMs'>)[] {
+  const { writers = 0, readers = 0 } = load.clients ?? {};
+  return Array.from({ length: writers + readers }, (_, at) => {
+    const prng = createPrng(seed, `lab/client/${at}`);
+    const member = load.via === undefined ? at % members : memberIndexOf(load.via);
+    return () => ({ kind: at < writers ? 'write' : 'read', key: prng.below(Math.max(1, load.keys)), member });
+  });
 }
 
 /** Delay and loss of a message, by link and time. */

@@ -7,6 +7,7 @@
  * report.ts.
  */
 import type { InjectedFaultKind } from './faults.ts';
+import type { RunTimeline } from './timeline-data.ts';
 
 /** The conditions that are the same for every variant of a seed. Times are virtual milliseconds since the load began. */
 export interface ExperimentWorld {
@@ -92,7 +93,17 @@ export interface ClientLoadSpec {
   reads: 'linearizable' | 'local';
   valueBytes: number;
   keys: number;
+  /** Clients that send their next request `thinkMs` after the answer to their last. Absent if there are none. */
+  clients?: { writers: number; readers: number; thinkMs: number };
+  /** The member that gets every request first. If absent, requests are spread over all members. */
+  via?: string;
 }
+
+/** Whether a load has any writes, or any requests. */
+export const hasWrites = ({ writesPerSecond, clients }: ClientLoadSpec): boolean =>
+  writesPerSecond + (clients?.writers ?? 0) > 0;
+export const hasRequests = (load: ClientLoadSpec): boolean =>
+  hasWrites(load) || load.readsPerSecond + (load.clients?.readers ?? 0) > 0;
 
 /** One entry of the fault timeline: a fault at a given time, or one fault per period at a time drawn from the seed. */
 export interface FaultTimelineEntry {
@@ -172,6 +183,16 @@ export interface LabVariant {
 /** Returns a variant's settings for a replica. A timeout that the variant sets is not lengthened, unless it allows that. */
 export function withFixedTimeouts(settings: LabVariant['settings']): LabVariant['settings'] {
   return 'electionMs' in settings || 'diskHangMs' in settings ? { timeoutStretchMax: 1, ...settings } : settings;
+}
+
+/**
+ * Returns the settings in which a variant's replicas differ from a release's, in the simulator and on real nodes. If it
+ * sets the election timeout, heartbeats and ticks follow that, unless it sets them too.
+ */
+export function replicaSettingsOfVariant(settings: LabVariant['settings']): LabVariant['settings'] {
+  const { electionMs, heartbeatMs = electionMs === undefined ? undefined : Number(electionMs) / 5 } = settings;
+  if (heartbeatMs === undefined) return withFixedTimeouts(settings);
+  return { heartbeatMs, tickMs: Math.min(10, Number(heartbeatMs) / 5), ...withFixedTimeouts(settings) };
 }
 
 /** Returns the simulated conditions (the world) under which a variant runs. */
@@ -274,6 +295,8 @@ export interface ExperimentRunOutcome {
   gaps?: [number, number][];
   /** The leaders, and when each began, in ms since the load began. */
   leaders?: [member: string, fromMs: number][];
+  /** Requests and faults over time, reduced for drawing. Only a variant's first seed keeps it. */
+  timeline?: RunTimeline;
   /** What made the run differ from its settings. */
   adaptations?: ExperimentRunAdaptations;
   virtualMs: number;

@@ -165,12 +165,12 @@ export class YamlField {
     );
   }
 
-  /** The items of a list. A single value counts as a list of one item. */
+  /** The items of a list. A single value counts as a list of one item. A field set by `with` applies to each item. */
   items(): YamlField[] {
     if (!this.isGiven) return [];
     if (!isSeq(this.node)) return [this];
     return this.node.items.map(
-      (item, i) => new YamlField(this.source, `${this.name}[${i}]`, item as Node, this.#offset),
+      (item, i) => new YamlField(this.source, `${this.name}[${i}]`, item as Node, this.#offset, this.#replaced),
     );
   }
 

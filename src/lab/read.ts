@@ -32,6 +32,8 @@ const LASTS_MS = 1000;
 const SEEDS_MAX = 1_000_000;
 const VARIANTS_MAX = 400;
 const TODAY = 'today';
+export const DEFAULT_SYNC_MS = 0.5;
+export const DEFAULT_NETWORK = { delayMs: 0.3, jitterMs: 0.2, loss: 0 };
 
 /**
  * The fields that describe an experiment's simulated conditions. Each can be varied, and so can their subfields, such
@@ -52,7 +54,7 @@ const WORLD_FIELDS = [
 ] as const;
 type WorldFields = Record<(typeof WORLD_FIELDS)[number], YamlField>;
 /** The fields of an experiment's conditions that have subfields. */
-const PARTED = ['pods', 'workload', 'network', 'disk', 'load'];
+const PARTED = ['pods', 'workload', 'network', 'disk', 'load', 'faults'];
 
 /** Parses an experiment's file. Faults: LAB_FILE, listing every error with its line. */
 export function readExperiment(path: string, text: string, subject: LabCapabilities): Experiment {
@@ -119,8 +121,8 @@ function worldFrom(
     ...(tier === 'scheduler' ? { workload: workloadOf(top.workload, subject) } : {}),
     ...sites,
     network: networkOf(top.network, { names, tier, subject }),
-    disk: { syncMs: top.disk.fields(['sync']).sync.duration(0.5, { maxMs: 60_000 }) },
-    load: loadOf(top.load),
+    disk: { syncMs: top.disk.fields(['sync']).sync.duration(DEFAULT_SYNC_MS, { maxMs: 60_000 }) },
+    load: loadOf(top.load, names),
     faults: top.faults.items().map((field) => faultOf(field, names, tier)),
     warmupMs: top.warmup.duration(warmupFor(variants), { maxMs: DURATION_MS_MAX }),
     durationMs: top.duration.duration(10_000, { minMs: 1, maxMs: DURATION_MS_MAX }),
@@ -130,12 +132,20 @@ function worldFrom(
     top.load.fail(
       `makes ${Math.round(requests)} requests in ${world.durationMs} ms; a run has at most ${EXPERIMENT_RUN_REQUESTS_MAX}`,
     );
+  const { writers = 0, readers = 0, thinkMs = 1 } = world.load.clients ?? {};
+  const waiting = Math.round(((writers + readers) * world.durationMs) / thinkMs);
+  if (waiting > EXPERIMENT_RUN_REQUESTS_MAX)
+    top.load.fail(
+      `lets its clients make up to ${waiting} requests; a run has at most ${EXPERIMENT_RUN_REQUESTS_MAX}: raise 'think', or shorten 'duration'`,
+    );
   return world;
 }
 
 /** Returns the fields with a new value for one field, or for a subfield such as `network.delay`. */
 function replaced(fields: WorldFields, path: string, value: YamlField): WorldFields {
   const [name, part] = path.split('.') as [keyof WorldFields, string | undefined];
+  if (name === 'faults' && part !== undefined && !fields.faults.isGiven)
+    value.fail("varies every entry of 'faults', and there is none");
   return { ...fields, [name]: part === undefined ? value : fields[name].with(part, value) };
 }
 
@@ -190,7 +200,7 @@ function networkOf(
   { names, tier, subject }: { names: readonly string[]; tier: ExperimentWorld['tier']; subject: LabCapabilities },
 ): ExperimentNetworkSpec {
   const { links, ...fields } = network.fields(['delay', 'jitter', 'loss', 'links']);
-  const common = conditionsOf(fields, { delayMs: 0.3, jitterMs: 0.2, loss: 0 }, subject);
+  const common = conditionsOf(fields, DEFAULT_NETWORK, subject);
   if (tier === 'federation') {
     if (links.isGiven) links.refuse("belongs to 'tier: consensus': sites have equal links");
     if (common.delay !== undefined) fields.delay.fail('must be a time: sites know no other delays');
@@ -275,8 +285,26 @@ function measuredIn(field: YamlField, subject: LabCapabilities): number[] {
   return Array.from({ length: MEASURED_MAX }, (_, i) => quantileOfSorted(sorted, (i + 0.5) / MEASURED_MAX));
 }
 
-function loadOf(field: YamlField): ClientLoadSpec {
-  const load = field.fields(['writesPerSecond', 'readsPerSecond', 'reads', 'valueBytes', 'keys']);
+const WAITING_CLIENTS_MAX = 1000;
+
+function loadOf(field: YamlField, names: readonly string[]): ClientLoadSpec {
+  const load = field.fields([
+    'writesPerSecond',
+    'readsPerSecond',
+    'reads',
+    'valueBytes',
+    'keys',
+    'writers',
+    'readers',
+    'think',
+    'via',
+  ]);
+  const count = { min: 0, max: WAITING_CLIENTS_MAX, whole: true };
+  const writers = load.writers.number(0, count);
+  const readers = load.readers.number(0, count);
+  const thinkMs = load.think.duration(1, { minMs: 0.1, maxMs: DELAY_MS_MAX });
+  if (load.think.isGiven && !load.writers.isGiven && !load.readers.isGiven)
+    load.think.refuse("is the pause of 'writers' and 'readers', and there are none");
   const rate = { min: 0, max: 100_000 };
   return {
     writesPerSecond: load.writesPerSecond.number(0, rate),
@@ -284,6 +312,8 @@ function loadOf(field: YamlField): ClientLoadSpec {
     reads: load.reads.choice(['linearizable', 'local'], 'linearizable'),
     valueBytes: load.valueBytes.number(100, { min: 0, max: 1_000_000, whole: true }),
     keys: load.keys.number(10, { min: 1, max: 10_000, whole: true }),
+    ...(writers + readers > 0 && { clients: { writers, readers, thinkMs } }),
+    ...(load.via.isGiven && { via: load.via.choice(names, 'n1') }),
   };
 }
 

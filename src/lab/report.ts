@@ -22,6 +22,7 @@ import {
   type ExperimentResults,
 } from './results.ts';
 import type { LabVariant } from './experiment.ts';
+import { drawTimeline } from './timeline.ts';
 
 /** Renders the HTML report. `again` is the command that repeats the experiment; `source` is the text of its file. */
 export function renderExperimentReport(
@@ -140,7 +141,7 @@ export function buildReportFigures(results: ExperimentResults): Figure[] {
       },
     ];
   });
-  return [...figures, timeLine(results, names)].flatMap(({ drawing, ...figure }) =>
+  return [...figures, timeLine(results, names), ...runTimelines(results)].flatMap(({ drawing, ...figure }) =>
     drawing === undefined ? [] : [{ ...figure, drawing }],
   );
 }
@@ -226,6 +227,24 @@ function gridOf(results: ExperimentResults, measure: string): Drawing | undefine
     cells,
     unit: measureAxisLabel(measure),
   });
+}
+
+/** The number of variants whose timeline is drawn. */
+const TIMELINES_MAX = 12;
+
+/** Draws the first run of each variant that has both requests and faults. */
+function runTimelines({ outcomes }: ExperimentResults): Figure[] {
+  const drawn = outcomes.flatMap(({ variant, seed, timeline }) =>
+    timeline !== undefined && timeline.requests.length > 0 && timeline.faults.length > 0
+      ? { variant, seed, timeline }
+      : [],
+  );
+  return drawn.slice(0, TIMELINES_MAX).map(({ variant, seed, timeline }, at) => ({
+    name: `timeline-${at + 1}`,
+    title: `Timeline of ${variant}, seed ${seed}`,
+    text: 'Bars reach from the fastest to the slowest request that began at that time. Dashed lines are faults.',
+    drawing: drawTimeline(timeline),
+  }));
 }
 
 /** Plots, over time, the fraction of runs that had no leader or were missing Pods. */

@@ -66,9 +66,10 @@ const SIMPLER: ((world: ExperimentWorld) => ExperimentWorld)[] = [
 ];
 
 function storyOf({ world }: ExperimentRun, outcome: ExperimentRunOutcome): string[] {
-  const { writesPerSecond, readsPerSecond } = world.load;
+  const { writesPerSecond, readsPerSecond, clients } = world.load;
   return [
     `${world.members} members, ${writesPerSecond} writes and ${readsPerSecond} reads a second`,
+    ...(clients === undefined ? [] : [`${clients.writers} writers and ${clients.readers} readers that wait`]),
     ...world.faults.map(
       ({ atMs = 0, kinds, victims, lastsMs }) =>
         `${atMs.toFixed(0)} ms: ${kinds.join()} ${victims.join(', ')} for ${lastsMs} ms`,

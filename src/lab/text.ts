@@ -1,7 +1,8 @@
 /** Writes results as tables for a terminal, and as CSV for other programs. */
 import { EXPERIMENT_MEASURES } from './measures.ts';
 import type { ConfidenceInterval } from './statistics.ts';
-import { worldOfVariant, type ExperimentRunOutcome, type ExperimentWorld } from './experiment.ts';
+import { describeTargetLimits } from './target-limits.ts';
+import { hasWrites, worldOfVariant, type ExperimentRunOutcome, type ExperimentWorld } from './experiment.ts';
 import {
   meanIntervalOfMeasure,
   isIntervalMeaningful,
@@ -79,6 +80,7 @@ export function experimentVerdictLines(results: ExperimentResults): string[] {
   return [
     ...early,
     ...lateFaults(results),
+    ...describeTargetLimits(results).map((note) => `! ${note}`),
     ...lines,
     ...checkExpectations(results).map(({ text, holds }) => `${holds ? '✔' : '✘'} ${text}`),
   ];
@@ -138,7 +140,7 @@ function notesOn(results: ExperimentResults, name: string): string[] {
   const { measures, world } = results.experiment;
   const silent = shown.includes('writeMs') ? sum('refusedWrites', 'unknownWrites') : 0;
   const empty = outcomes.length === 0 ? [] : measures.filter((one) => allMeasureValues(outcomes, one).length === 0);
-  const isUnanswered = world.load.writesPerSecond > 0 && outcomes.length > 0 && sum('writes') === 0;
+  const isUnanswered = hasWrites(world.load) && outcomes.length > 0 && sum('writes') === 0;
   return [
     ...(missed > 0 ? [`! ${name}: faults that found no victim, since nobody led: ${missed}`] : []),
     ...(idle > 0

@@ -17,7 +17,7 @@ import {
 } from '#src/drivers/experiment/leases.ts';
 import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, type ExperimentVariant } from '#src/host/experiment.ts';
 import type { TimedFault } from '#src/lab/chance.ts';
-import { type LabVariant, withFixedTimeouts } from '#src/lab/experiment.ts';
+import { type LabVariant, replicaSettingsOfVariant } from '#src/lab/experiment.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createGitIgnoredDirectory, writePrivateFileAtomically } from '#src/host/cluster-files.ts';
@@ -83,7 +83,7 @@ export class LocalLabCluster {
 
   constructor(data: string, { settings, rules }: Pick<LabVariant, 'settings' | 'rules'>) {
     this.layout = clusterFileLayoutOf(data);
-    const tried: ExperimentVariant = { settings: withFixedTimeouts(settings), rules };
+    const tried: ExperimentVariant = { settings: replicaSettingsOfVariant(settings), rules };
     this.#tried = JSON.stringify(tried);
     this.#environment = { ...process.env, [EXPERIMENT_ENV_VARIABLE]: this.#tried };
   }

@@ -33,6 +33,12 @@ import { readSettingsFile } from '#src/host/user-files.ts';
 import type { KontikiNodeStatus } from '#src/node/health/status.ts';
 import { parseNodeTimingSettings } from '#src/node/settings/times.ts';
 import { recordHistory } from './history.ts';
+import {
+  buildRunTimeline,
+  type TimelineFault,
+  timelineFaultOf,
+  withTimelineOfFirstSeed,
+} from '#src/lab/run-timeline.ts';
 
 const DAY_MS = 24 * 3_600_000;
 /** A node rounds its timeouts to ticks of this length. */
@@ -128,7 +134,7 @@ export async function runExperimentLocally(
       }
       if (cluster === undefined) continue;
       note(`${variant.name}: seed ${seed}`);
-      const outcome = await playOnce(cluster, run, history);
+      const outcome = withTimelineOfFirstSeed(await playOnce(cluster, run, history), experiment);
       const broken = brokenRuleIn(cluster);
       outcomes.push(broken === undefined ? outcome : failedRunOutcome(variant.name, seed, 'broken-rule', broken));
       if (broken !== undefined || outcome.ending !== 'measured') given.add(variant.name);
@@ -194,6 +200,7 @@ async function playOnce(
   const startedMs = Date.now();
   const usedBefore = processorTimes();
   const struck: { atMs: number; members: string[] }[] = [];
+  const acted: TimelineFault[] = [];
   let missedFaults = 0;
   const happened: number[] = [];
   const faults = (async () => {
@@ -203,6 +210,7 @@ async function playOnce(
       if (nodes.length === 0) missedFaults += 1;
       else {
         struck.push({ atMs: Date.now(), members: nodes });
+        acted.push(timelineFaultOf({ ...fault, atMs: Date.now() - startedMs }, nodes));
         happened.push(await cluster.happen(fault, nodes));
       }
     }
@@ -228,6 +236,7 @@ async function playOnce(
     fromMs: startedMs,
     toMs: endMs,
   });
+  const led = leaders.map(([member, atMs]): [string, number] => [member, atMs - startedMs]);
   const since = ([fromMs, toMs]: [number, number]): [number, number] => [fromMs - startedMs, toMs - startedMs];
   const lengthOf = ([fromMs, toMs]: [number, number]): number => toMs - fromMs;
   return {
@@ -253,7 +262,8 @@ async function playOnce(
       readMs: load.readsMs,
     },
     gaps: gaps.map(since),
-    leaders: leaders.map(([member, atMs]) => [member, atMs - startedMs]),
+    leaders: led,
+    timeline: buildRunTimeline({ world, requests: load.requests, faults: acted, leaders: led }),
     virtualMs: endMs - startedMs,
     worldHash: '',
     traceHash: '',

@@ -9,7 +9,8 @@ import type { InjectedFaultLeases } from './leases.ts';
 
 /** The time after which TCP repeats a lost packet (RFC 6298: at least a second; Linux: 200 ms). */
 const RETRANSMIT_MS = 200;
-const LINKS_POLL_MS = 10;
+/** The interval at which a cut link checks whether it has healed. */
+const CUT_POLL_MS = 10;
 /** A link that makes no progress for this long is closed, as by TCP's user timeout. */
 const CUT_MS_MAX = 5000;
 const HELD_BYTES_MAX = 64 * 1024 * 1024;
@@ -49,6 +50,7 @@ function faulty(link: TransportLink, leases: InjectedFaultLeases): TransportLink
     while (loss > 0 && lateMs < CUT_MS_MAX && Math.random() < loss) lateMs += RETRANSMIT_MS;
     return slowMs + lateMs;
   };
+  const untilDueMs = (): number => Math.max(0, Math.ceil(held[0]!.dueMs - performance.now()));
   const release = (): void => {
     timer = undefined;
     const nowMs = performance.now();
@@ -60,7 +62,7 @@ function faulty(link: TransportLink, leases: InjectedFaultLeases): TransportLink
       heldBytes -= frame.length;
       link.send(frame);
     }
-    if (held.length > 0) timer = setTimeout(release, LINKS_POLL_MS);
+    if (held.length > 0) timer = setTimeout(release, isCut ? CUT_POLL_MS : untilDueMs());
   };
   return {
     peer: link.peer,
@@ -70,8 +72,8 @@ function faulty(link: TransportLink, leases: InjectedFaultLeases): TransportLink
       lastDueMs = Math.max(lastDueMs, performance.now() + lateMs);
       held.push({ frame: new Uint8Array(frame), dueMs: lastDueMs });
       heldBytes += frame.length;
+      timer ??= setTimeout(release, untilDueMs());
       if (heldBytes > HELD_BYTES_MAX) link.close('too much waits for the network');
-      timer ??= setTimeout(release, LINKS_POLL_MS);
     },
     bufferedBytes: () => link.bufferedBytes() + heldBytes,
     onFrame: (handle) => link.onFrame(handle),

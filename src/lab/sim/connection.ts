@@ -314,6 +314,7 @@ export class SimTcpNetwork {
   readonly #cut = new Set<string>();
   readonly #unread = new Set<string>();
   readonly #refusing = new Set<string>();
+  readonly #delaysMs = new Map<string, number>();
   readonly #qualities = new Map<string, LinkLatency>();
   readonly #places = new Map<string, SimNetworkHost>();
   readonly #listeners = new Map<string, SimTcpListener[]>();
@@ -432,12 +433,19 @@ export class SimTcpNetwork {
     }
   }
 
+  /** Adds to the latency in both directions between two hosts. A negative delay takes an earlier one away. */
+  addDelay(a: string, b: string, delayMs: number): void {
+    for (const way of [`${a}>${b}`, `${b}>${a}`])
+      this.#delaysMs.set(way, Math.max(0, (this.#delaysMs.get(way) ?? 0) + delayMs));
+  }
+
   latencyMs(from: string, to: string): number {
     const own = this.#qualities.size === 0 ? undefined : this.#qualities.get(`${from}>${to}`);
     const { minMs, jitterMs, slowChance, slowMs } = own ?? this.quality;
     const draw = this.#prng.uint32() / 2 ** 32;
     const slow = slowChance > 0 && this.#prng.chance(slowChance) ? (this.#prng.uint32() / 2 ** 32) * slowMs : 0;
-    return minMs + draw * jitterMs + slow;
+    const added = this.#delaysMs.size === 0 ? 0 : (this.#delaysMs.get(`${from}>${to}`) ?? 0);
+    return minMs + draw * jitterMs + slow + added;
   }
 
   /** Starts listening, or returns undefined if the address is in use. Each host has its own loopback addresses. */

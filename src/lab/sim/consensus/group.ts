@@ -66,6 +66,8 @@ export interface SimRaftGroupOptions {
   core?: CoreMaker | undefined;
   /** If false, the power-cut checks are skipped. They take most of a run's time. */
   powerCuts?: boolean;
+  /** Called when a member's replica has started, to add parts of a node to it. */
+  onStarted?: (process: RaftGroupProcess & { replica: Replica }) => void;
   /** The world that several groups share; by default a group has one of its own. */
   world?: SimWorld;
 }
@@ -205,6 +207,7 @@ export class SimRaftGroup extends SynchronousSimRunner implements RaftGroupState
           this.promises.watch(replica, process.clock);
         }
         replica.start();
+        this.#options.onStarted?.({ ...process, replica });
       },
       (error: unknown) => this.#ended(node, process, error),
     );

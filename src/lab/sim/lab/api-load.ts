@@ -1,9 +1,9 @@
 /**
  * Sends the requests of an experiment through the API of complete nodes, simulated or real. Each request is sent at its
- * planned time, to one node after another until one responds. The responses are checked like any other history in the
+ * planned time, or by a client that waits for its answers, to one node after another until one responds. The responses are checked like any other history in the
  * simulator.
  */
-import { generateLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
+import { createWaitingClients, generateLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
 import type { ExperimentWorld } from '#src/lab/experiment.ts';
 import {
   checkClientHistory,
@@ -12,6 +12,7 @@ import {
   type SimViolation,
   type WriteOperation,
 } from '../history.ts';
+import type { TimelineRequest } from '#src/lab/timeline-data.ts';
 
 const path = '/api/v1/namespaces/default/configmaps';
 const retryMs = 50;
@@ -29,6 +30,8 @@ export interface ApiLoadHost {
   call(turn: number, method: string, path: string, body?: unknown): Promise<{ status: number; body: unknown }>;
 }
 
+type Request = Omit<LoadRequest, 'atMs'>;
+
 interface Stored {
   metadata: { name: string; resourceVersion: string };
   data?: { token?: string };
@@ -37,6 +40,7 @@ interface Stored {
 export class ApiLoadGenerator {
   readonly writesMs: number[] = [];
   readonly readsMs: number[] = [];
+  readonly requests: TimelineRequest[] = [];
   readonly #writes: WriteOperation[] = [];
   readonly #reads: ReadOperation[] = [];
   #refusedReads = 0;
@@ -58,13 +62,25 @@ export class ApiLoadGenerator {
     const host = this.#host;
     const startedMs = host.nowMs();
     let count = 0;
-    const begin = async (request: LoadRequest): Promise<void> => {
+    const begin = async (request: Request): Promise<void> => {
       this.#open += 1;
       count += 1;
-      if (request.kind === 'write') await this.#write(request, `${this.#prefix}-${count}`, world.load.valueBytes);
-      else await this.#read(request, world.load.reads === 'local');
+      const beganMs = host.nowMs();
+      const outcome =
+        request.kind === 'write'
+          ? await this.#write(request, `${this.#prefix}-${count}`, world.load.valueBytes)
+          : await this.#read(request, world.load.reads === 'local');
+      if (outcome !== undefined)
+        this.requests.push({ atMs: beganMs - startedMs, latencyMs: host.nowMs() - beganMs, outcome });
       this.#open -= 1;
     };
+    const runClient = async (nextRequest: () => Request): Promise<void> => {
+      while (host.nowMs() < startedMs + world.durationMs) {
+        await begin(nextRequest());
+        await host.wait(world.load.clients!.thinkMs);
+      }
+    };
+    for (const client of createWaitingClients(world, seed)) void runClient(client);
     for (const request of generateLoadRequests(world, seed)) {
       await host.wait(Math.max(0, startedMs + request.atMs - host.nowMs()));
       void begin(request);
@@ -93,7 +109,7 @@ export class ApiLoadGenerator {
     };
   }
 
-  async #write({ member }: LoadRequest, key: string, valueBytes: number): Promise<void> {
+  async #write({ member }: Request, key: string, valueBytes: number): Promise<TimelineRequest['outcome']> {
     const host = this.#host;
     const invokedMs = host.nowMs();
     const write: WriteOperation = {
@@ -113,24 +129,25 @@ export class ApiLoadGenerator {
     for (let turn = member; host.nowMs() - invokedMs < giveUpMs; turn += 1) {
       const answer = await host.call(turn, 'POST', path, body);
       // An earlier, unanswered attempt has already created the object, at an unknown time.
-      if (answer.status === 409) return;
+      if (answer.status === 409) return 'failed';
       if (answer.status === 201) {
         write.completedMs = host.nowMs();
         write.outcome = 'ok';
         write.revision = Number((answer.body as Stored).metadata.resourceVersion);
         this.writesMs.push(write.completedMs - invokedMs);
         this.#known.push({ key, revision: write.revision });
-        return;
+        return 'ok';
       }
       await host.wait(retryMs);
     }
+    return 'failed';
   }
 
-  /** With `isLocal`, reads the queried node's own state (resourceVersion=0), which may be stale. */
-  async #read({ member, key: place }: LoadRequest, isLocal: boolean): Promise<void> {
+  /** With `isLocal`, reads the queried node's own state (resourceVersion=0), which may be stale. Sends nothing before the first acknowledged write. */
+  async #read({ member, key: place }: Request, isLocal: boolean): Promise<TimelineRequest['outcome'] | undefined> {
     const host = this.#host;
     const wanted = this.#known.at(-1 - (place % Math.max(1, this.#known.length)));
-    if (wanted === undefined) return;
+    if (wanted === undefined) return undefined;
     const { key } = wanted;
     const invokedMs = host.nowMs();
     for (let turn = member; host.nowMs() - invokedMs < giveUpMs; turn += 1) {
@@ -141,11 +158,12 @@ export class ApiLoadGenerator {
         this.readsMs.push(completedMs - invokedMs);
         if (found.revision < wanted.revision) this.#staleReads += 1;
         if (!isLocal) this.#reads.push({ type: 'read', client: 'lab', key, invokedMs, completedMs, ...found });
-        return;
+        return 'ok';
       }
       await host.wait(retryMs);
     }
     this.#refusedReads += 1;
+    return 'failed';
   }
 }
 

@@ -10,6 +10,7 @@ import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import { RaftGroupFaultInjector } from '../consensus/faults.ts';
 import type { SimRaftGroup } from '../consensus/group.ts';
 import type { PeerMessageDelivery } from '../consensus/network.ts';
+import { type TimelineFault, timelineFaultOf } from '#src/lab/run-timeline.ts';
 
 /**
  * The faults that act on a process and so have no effect on a node that is down. Link faults, in contrast, also apply
@@ -39,6 +40,8 @@ export class LabFaultInjector {
   readonly #links = new Set<LinkTrouble>();
   /** The faults that have happened, with their victims. */
   readonly told: { atMs: number; text: string }[] = [];
+  /** The same for the timeline, in ms since the load began. */
+  readonly acted: TimelineFault[] = [];
   onFault: ((text: string) => void) | undefined;
   /** The number of faults without a victim, because there was no leader. */
   missed = 0;
@@ -51,6 +54,8 @@ export class LabFaultInjector {
   constructor(group: SimRaftGroup, world: ExperimentWorld, seed: number) {
     this.#group = group;
     this.#durationMs = world.durationMs;
+    // The network numbers members as it first meets them, and link conditions number them by name.
+    for (const id of group.nodes.keys()) group.network.place(id);
     this.#faults = new RaftGroupFaultInjector(group, []);
     group.network.conditions = this.#troubled(createLinkConditions(world, seed), seed);
   }
@@ -79,6 +84,7 @@ export class LabFaultInjector {
       this.idle += 1;
     const text = `${kind} ${nodes.join(', ')}`;
     this.told.push({ atMs: group.world.nowMs(), text });
+    this.acted.push(timelineFaultOf(fault, nodes));
     this.onFault?.(text);
     if (kind === 'slow-link' || kind === 'lossy-link') return this.#troubleLinks(kind, nodes, { lastsMs, amount });
     if (kind === 'last-heartbeat') return this.#lastHeartbeat(fault);

@@ -1,16 +1,17 @@
 /**
- * Sends the requests of an experiment. Each is sent at its planned time, independently of earlier ones, to one member
+ * Sends the requests of an experiment. Each is sent at its planned time, or by a client that waits for its answers, to one member
  * after another until one responds. Responses are checked immediately against the store's revisions: a linearizable
  * read must return at least the newest revision that any client knew before the read began, and each revision must have
  * the text that was written with it.
  */
 import type { ClientLoadSpec, ExperimentRunEnding, ExperimentWorld } from '#src/lab/experiment.ts';
-import { generateLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
+import { createWaitingClients, generateLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { isFault } from '#src/base/fault.ts';
 import { decodeTextValue, encodeTextValue } from '../consensus/clients.ts';
 import type { RaftGroupProcess } from '../consensus/group-state.ts';
 import type { SimRaftGroup } from '../consensus/group.ts';
+import type { TimelineRequest } from '#src/lab/timeline-data.ts';
 
 /**
  * A period without responses is recorded only if it is longer than this time plus `LONG_TRIPS` one-way network delays
@@ -23,11 +24,13 @@ const giveUpMs = 10_000;
 const retryMs = 20;
 const noticeMs = 25;
 
+type Request = Omit<LoadRequest, 'atMs'>;
 type Asked = RaftGroupProcess & { replica: Replica };
 
 export class RaftGroupLoadGenerator {
   readonly writesMs: number[] = [];
   readonly readsMs: number[] = [];
+  readonly requests: TimelineRequest[] = [];
   readonly counts = { writes: 0, reads: 0, staleReads: 0, refusedReads: 0, refusedWrites: 0, unknownWrites: 0 };
   /**
    * The durations for which writes went unanswered, under any leader. They allow different protocols to be compared.
@@ -36,6 +39,7 @@ export class RaftGroupLoadGenerator {
   /** The start time of the first write since the last acknowledgement. */
   #waitingSinceMs: number | undefined;
   readonly #longMs: number;
+  #startedMs = 0;
   #endMs = Infinity;
   readonly #group: SimRaftGroup;
   readonly #load: ClientLoadSpec;
@@ -63,6 +67,7 @@ export class RaftGroupLoadGenerator {
 
   start(world: ExperimentWorld, seed: number): void {
     const startedMs = this.#group.world.nowMs();
+    this.#startedMs = startedMs;
     this.#endMs = startedMs + world.durationMs;
     this.#group.world.after(world.durationMs, () => this.#answered());
     const requests = generateLoadRequests(world, seed);
@@ -75,6 +80,13 @@ export class RaftGroupLoadGenerator {
       });
     };
     next();
+    for (const nextRequest of createWaitingClients(world, seed)) {
+      const send = (): void => {
+        if (this.#group.world.nowMs() >= this.#endMs) return;
+        this.#begin(nextRequest(), () => void this.#group.world.after(world.load.clients!.thinkMs, send));
+      };
+      send();
+    }
     this.#noticeDeaths();
   }
 
@@ -88,14 +100,14 @@ export class RaftGroupLoadGenerator {
     return this.#open.size === 0;
   }
 
-  #begin(request: LoadRequest): void {
+  #begin(request: Request, ended?: () => void): void {
     this.#asked += 1;
     const key = `d/k${request.key}`;
-    if (request.kind === 'write') this.#write(request, key);
-    else this.#read(request, key);
+    if (request.kind === 'write') this.#write(request, key, ended);
+    else this.#read(request, key, ended);
   }
 
-  #write({ member }: LoadRequest, key: string): void {
+  #write({ member }: Request, key: string, ended: (() => void) | undefined): void {
     const token = String(this.#asked);
     this.#waitingSinceMs ??= this.#group.world.nowMs();
     const put = { type: 'put', key, ...encodeTextValue(token, this.#load.valueBytes) } as const;
@@ -110,10 +122,11 @@ export class RaftGroupLoadGenerator {
       },
       failed: (isKnown) => void (this.counts[isKnown ? 'refusedWrites' : 'unknownWrites'] += 1),
       mayRepeat: false,
+      ended,
     });
   }
 
-  #read({ member }: LoadRequest, key: string): void {
+  #read({ member }: Request, key: string, ended: (() => void) | undefined): void {
     const isLocal = this.#load.reads === 'local';
     const newest = this.#newest.get(key) ?? 0;
     this.#ask(member, {
@@ -135,6 +148,7 @@ export class RaftGroupLoadGenerator {
       },
       failed: () => void (this.counts.refusedReads += 1),
       mayRepeat: true,
+      ended,
     });
   }
 
@@ -157,23 +171,28 @@ export class RaftGroupLoadGenerator {
       done,
       failed,
       mayRepeat,
+      ended,
     }: {
       ask: (replica: Replica, deadlineMs: number) => Promise<T>;
       done: (value: T, tookMs: number) => void;
       failed: (isKnown: boolean) => void;
       mayRepeat: boolean;
+      ended: (() => void) | undefined;
     },
   ): void {
     const group = this.#group;
     const { world } = group;
     const id = this.#asked;
     const beganMs = world.nowMs();
-    const end = (act: () => void): void => {
-      if (this.#open.delete(id)) act();
+    const end = (outcome: TimelineRequest['outcome'], act: () => void): void => {
+      if (!this.#open.delete(id)) return;
+      act();
+      this.requests.push({ atMs: beganMs - this.#startedMs, latencyMs: world.nowMs() - beganMs, outcome });
+      ended?.();
     };
     const attempt = (turn: number): void => {
       const leftMs = beganMs + giveUpMs - world.nowMs();
-      if (leftMs <= 0) return end(() => failed(true));
+      if (leftMs <= 0) return end('failed', () => failed(true));
       const again = (): void => void world.after(retryMs, () => attempt(turn + 1));
       const asked = this.#process(first + turn);
       let isOver = false;
@@ -181,13 +200,13 @@ export class RaftGroupLoadGenerator {
         if (isOver) return;
         isOver = true;
         if (mayRepeat || isKnown) again();
-        else end(() => failed(false));
+        else end('failed', () => failed(false));
       };
       this.#open.set(id, { asked, lost: () => refused(false) });
       if (asked === undefined) return again();
       asked.clock.run(() => {
         ask(asked.replica, leftMs).then(
-          (value) => end(() => done(value, world.nowMs() - beganMs)),
+          (value) => end('ok', () => done(value, world.nowMs() - beganMs)),
           (error: unknown) => refused(isFault(error) && REFUSALS.includes(error.code)),
         );
       });

@@ -7,7 +7,12 @@ import { loadStateMachineOverrides } from '#actors/lifecycles.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { generateTimedFaults, type TimedFault } from '#src/lab/chance.ts';
-import type { ExperimentRun, ExperimentRunEnding, ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import {
+  type ExperimentRun,
+  type ExperimentRunEnding,
+  type ExperimentRunOutcome,
+  hasRequests,
+} from '#src/lab/experiment.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeTimingSettings } from '#src/node/settings/config.ts';
 import { SimApiClient } from '../api-client.ts';
@@ -24,6 +29,7 @@ import { createDeterministicRunner } from './deterministic-code.ts';
 import { createSimPolicyRunner } from './policies.ts';
 import { RolloutMeter } from './rollouts.ts';
 import { podHostsOfCluster, RunningPodMeter } from './running-pods.ts';
+import { buildRunTimeline, type TimelineFault, timelineFaultOf } from '#src/lab/run-timeline.ts';
 
 const deploymentsPath = '/apis/apps/v1/namespaces/default/deployments';
 const quotasPath = '/api/v1/namespaces/default/resourcequotas';
@@ -42,6 +48,7 @@ export const FULL_NODE_SIM_FAULTS: readonly InjectedFaultKind[] = [
   'deaf',
   'mute',
   'cut',
+  'slow-link',
   'slow-disk',
 ];
 
@@ -76,10 +83,10 @@ export async function runFullNodeExperiment(
   const rollouts = world.pods.rollouts ? new RolloutMeter(cluster, `${deploymentsPath}/web`) : undefined;
   const planned = generateTimedFaults(world, seed);
   const pods = new RunningPodMeter(podHostsOfCluster(cluster), world.pods.replicas);
-  const told = { missed: 0, idle: 0 };
+  const told: FaultCounts = { missed: 0, idle: 0, acted: [] };
   const faults = new FaultScheduler<TimedFault>(cluster.world, { begin: (fault) => begin(cluster, fault, told) });
   const load = new ApiLoadGenerator(hostOf(cluster), 'lab');
-  const isAsked = world.load.writesPerSecond + world.load.readsPerSecond > 0;
+  const isAsked = hasRequests(world.load);
   let beganMs = 0;
   await cluster.play(async () => {
     await cluster.up();
@@ -128,6 +135,7 @@ export async function runFullNodeExperiment(
       ...(isAsked ? { writeMs: load.writesMs, readMs: load.readsMs } : {}),
     },
     gaps: pods.gaps.map(([fromMs, toMs]) => [fromMs - beganMs, toMs - beganMs]),
+    timeline: buildRunTimeline({ world, requests: load.requests, faults: told.acted }),
     virtualMs: Math.round(cluster.world.nowMs()),
     worldHash: trace.digest(),
     traceHash: cluster.trace.digest(),
@@ -146,6 +154,7 @@ function clusterFor(
     seed,
     nodes: world.members,
     policies,
+    hasShippedSegments: true,
     mutations: variant.mutations as ReplicaPlantedBug[],
     ...options,
   });
@@ -255,15 +264,16 @@ async function create(cluster: SimCluster, client: SimApiClient, path: string, b
   await cluster.until(() => isThere, readyMs);
 }
 
-/**
- * Begins a fault and returns a function that ends it. `missed` counts faults without a victim, and `idle` those with no
- * running victim.
- */
-function begin(
-  cluster: SimCluster,
-  { kind, victims, amount }: TimedFault,
-  told: { missed: number; idle: number },
-): (() => void) | undefined {
+/** `missed` counts faults without a victim, and `idle` those with no running victim. */
+interface FaultCounts {
+  missed: number;
+  idle: number;
+  acted: TimelineFault[];
+}
+
+/** Begins a fault and returns a function that ends it. */
+function begin(cluster: SimCluster, fault: TimedFault, told: FaultCounts): (() => void) | undefined {
+  const { kind, victims, amount } = fault;
   const up = cluster.nodes.filter(({ process }) => process?.stage === 'running');
   const leads = ({ process }: SimNode): boolean => process?.node.inspect()?.raft.role === 'leader';
   const named = (victim: string): SimNode[] => {
@@ -279,13 +289,24 @@ function begin(
     return undefined;
   }
   if (PROCESS_FAULT_KINDS.has(kind) && nodes.every(({ process }) => process === undefined)) told.idle += 1;
+  told.acted.push(timelineFaultOf(fault, [first, ...others]));
   if (kind === 'cut') return cutNodeLinks(cluster, first, others);
-  const ends = nodes.map((node) =>
-    kind === 'slow-disk' ? slowDisk(node, amount) : beginNodeFault(cluster, kind, node),
-  );
+  const ends = nodes.map((node) => {
+    if (kind === 'slow-link') return slowLinks(cluster, node, amount);
+    return kind === 'slow-disk' ? slowDisk(node, amount) : beginNodeFault(cluster, kind, node);
+  });
   return () => {
     for (const end of ends) end?.();
   };
+}
+
+/** Delays the links between a node and the other nodes. Those of clients stay as they are. */
+function slowLinks({ nodes, network }: SimCluster, node: SimNode, delayMs: number): () => void {
+  const add = (ms: number): void => {
+    for (const other of nodes) if (other !== node) network.addDelay(node.name, other.name, ms);
+  };
+  add(delayMs);
+  return () => add(-delayMs);
 }
 
 function slowDisk({ process }: SimNode, amount: number): () => void {

@@ -15,7 +15,7 @@ import {
   type ExperimentRunEnding,
   type ExperimentRunOutcome,
   type ExperimentWorld,
-  withFixedTimeouts,
+  replicaSettingsOfVariant,
 } from '#src/lab/experiment.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { RaftMessage } from '#src/consensus/raft/types.ts';
@@ -32,6 +32,10 @@ import { LabFaultInjector } from './faults.ts';
 import { RaftGroupLoadGenerator, runEndingForViolations, formatViolationReasons } from './load.ts';
 import { createDeterministicRunner, wrapDeterministically } from './deterministic-code.ts';
 import { type LeaderGap, LeaderGaps } from './leader-gaps.ts';
+import { watchLeaderSpeed } from './slow-leader.ts';
+import { SHIPPED_REPLICA_SETTINGS } from '../shipped.ts';
+import { walSegmentBytesDefault } from '#src/consensus/wal/wal.ts';
+import { buildRunTimeline } from '#src/lab/run-timeline.ts';
 
 /** The time that pending requests get to complete after the measured period. */
 const settleMs = 15_000;
@@ -62,6 +66,7 @@ export async function runConsensusExperiment(
         ? core
         : { ...core, within: createDeterministicRunner(seed, nowMs) },
     powerCuts: false,
+    ...(core === undefined && { onStarted: (process) => watchLeaderSpeed(group, process) }),
   });
   const planned = generateTimedFaults(world, seed);
   const faults = new LabFaultInjector(group, world, seed);
@@ -104,9 +109,11 @@ export async function runConsensusExperiment(
     messages: measured.messages - before.messages,
     bytes: measured.bytes - before.bytes,
   };
+  const led = leaders.leaders.map(([id, fromMs]): [string, number] => [id, fromMs - world.warmupMs]);
   return {
     ...resultsOf({ group, world, load, faults, counted, gaps: gapsWithin(leaders.gaps, world) }),
-    leaders: leaders.leaders.map(([id, fromMs]) => [id, fromMs - world.warmupMs]),
+    leaders: led,
+    timeline: buildRunTimeline({ world, requests: load.requests, faults: faults.acted, leaders: led }),
     adaptations: {
       ...adapted.of(variant.settings),
       ...(faults.earlyReturns > 0 && { earlyReturns: faults.earlyReturns }),
@@ -234,17 +241,14 @@ function hashOf(world: ExperimentWorld, seed: number, planned: readonly TimedFau
   return trace.digest();
 }
 
-/** The replica's settings. Heartbeats and ticks follow from the election timeout, as in a node. */
-function replicaOf(settings: ExperimentRun['variant']['settings']): Partial<ReplicaSettings> {
-  const given = withFixedTimeouts(settings) as Partial<ReplicaSettings>;
-  const electionMs = given.electionMs ?? 250;
-  const heartbeatMs = given.heartbeatMs ?? electionMs / 5;
-  return { electionMs, heartbeatMs, tickMs: Math.min(10, heartbeatMs / 5), ...given };
-}
+const replicaOf = (settings: ExperimentRun['variant']['settings']): ReplicaSettings => ({
+  ...SHIPPED_REPLICA_SETTINGS,
+  ...replicaSettingsOfVariant(settings),
+});
 
 /** Returns the timing settings for running Kontiki's Raft core on its own. */
 export function consensusCoreTimingOf(settings: ExperimentRun['variant']['settings']): ConsensusCoreTiming {
-  const { tickMs = 10, electionMs = 250, heartbeatMs = 50 } = replicaOf(settings);
+  const { tickMs, electionMs, heartbeatMs } = replicaOf(settings);
   return { tickMs, electionMs, heartbeatMs };
 }
 
@@ -253,7 +257,7 @@ function knobsOf({ world, variant }: ExperimentRun): ConsensusSimParams {
     voters: world.members,
     safetyMs: world.durationMs,
     replica: replicaOf(variant.settings),
-    walSegmentBytes: 32 * 1024,
+    walSegmentBytes: walSegmentBytesDefault,
     quality: { ...calmPeerNetworkQuality, minMs: world.network.delayMs, jitterMs: world.network.jitterMs },
     clocks: { wallOffsetMs: 0, driftPpm: 0 },
     syncMs: world.disk.syncMs,

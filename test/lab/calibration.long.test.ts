@@ -1,0 +1,135 @@
+/**
+ * Plays one file on the simulator and on real nodes, for each fault and setting that both have, and compares whose
+ * writes are delayed and by how much. Where the two differ by design, the report must say so. It needs a quiet machine.
+ */
+import { dirname, join } from 'node:path';
+import test from 'ava';
+import { LOCALLY_INJECTABLE_FAULTS } from '#src/cli/lab/local-cluster.ts';
+import { runExperimentLocally } from '#src/cli/lab/local.ts';
+import { ExperimentRunner } from '#src/cli/lab/player.ts';
+import { worldAndVariantOf } from '#src/lab/campaign.ts';
+import type { ExperimentRunOutcome } from '#src/lab/experiment.ts';
+import { readExperiment } from '#src/lab/read.ts';
+import type { ExperimentResults } from '#src/lab/results.ts';
+import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
+import { describeTargetLimits } from '#src/lab/target-limits.ts';
+import { createLab } from '#test/support/lab.ts';
+
+const FAULT = { fromMs: 2000, toMs: 4000 };
+const SIMULATED_SEEDS = 10;
+/** What a real write's time may vary by without any fault, and the share of the larger figure that is tolerated. */
+const NOISE_MS = 40;
+const TOLERANCE = 0.35;
+
+interface Case {
+  /** The fault. The leader is n1. */
+  fault: string;
+  settings?: Record<string, number>;
+  /** The members whose clients are compared: one that the fault should delay, and one that it should not, if any. */
+  via: string[];
+  /** The note of the report, if the targets differ by design. */
+  differs?: RegExp;
+}
+
+const CASES: Case[] = [
+  { fault: 'slow-link: n2, by: 50ms', via: ['n2', 'n3'] },
+  { fault: 'slow-link: n1, by: 50ms', via: ['n1', 'n3'] },
+  { fault: 'slow-disk: n2, by: 100ms', via: ['n2', 'n3'] },
+  { fault: 'slow-disk: n1, by: 100ms', via: ['n1'] },
+  { fault: 'hung-disk: n2', via: ['n2', 'n3'] },
+  { fault: 'full-disk: n2', via: ['n3'] },
+  { fault: 'pause: n2', via: ['n2', 'n3'] },
+  { fault: 'kill: n2', via: ['n3'] },
+  { fault: 'kill: n1', via: ['n3'] },
+  { fault: 'isolate: n2', via: ['n2', 'n3'] },
+  { fault: 'deaf: n2', via: ['n2', 'n3'] },
+  { fault: 'mute: n2', via: ['n2', 'n3'] },
+  { fault: 'cut: [n1, n2]', via: ['n2', 'n3'] },
+  { fault: 'split: [n1 n3, n2]', via: ['n2', 'n3'] },
+  { fault: 'bridge: n3', via: ['n2', 'n3'] },
+  { fault: 'lossy-link: n2, loss: 0.2', via: ['n2'], differs: /^lossy-link drops/ },
+  { fault: 'power: n1', via: ['n3'], differs: /^power acts as kill/ },
+  { fault: 'pause: n1', settings: { electionMs: 1200, electionSpread: 0.2, heartbeatMs: 50, tickMs: 5 }, via: ['n3'] },
+  { fault: 'pause: n1', settings: { electionMs: 600, electionSpread: 0.2, timeoutStretchMax: 1 }, via: ['n3'] },
+  { fault: 'hung-disk: n1', settings: { diskHangMs: 800 }, via: ['n3'] },
+  { fault: 'slow-link: n2, by: 50ms', settings: { appendBytesMax: 1, uncommittedBytesMax: 100_000 }, via: ['n2'] },
+  { fault: 'isolate: n2', settings: { snapshotEntries: 10, trailingEntries: 1 }, via: ['n3'] },
+];
+
+const fileOf = ({ fault, settings = {}, via }: Case): string => `
+leader: n1
+settings: ${JSON.stringify(settings)}
+load: { writesPerSecond: 20 }
+duration: 5s
+faults: [{ at: ${FAULT.fromMs}ms, ${fault}, for: ${FAULT.toMs - FAULT.fromMs}ms }]
+vary: { load.via: [${via.join()}] }
+seeds: 1`;
+
+const meanOf = (values: number[]): number => values.reduce((sum, one) => sum + one, 0) / values.length;
+
+/** How much longer a request took that began during the fault than one that ended before it. */
+function addedMs({ timeline }: ExperimentRunOutcome): number {
+  const { requests } = timeline!;
+  const before = requests.filter(({ atMs, latencyMs }) => atMs > 500 && atMs + latencyMs < FAULT.fromMs);
+  const during = requests.filter(({ atMs }) => atMs > FAULT.fromMs + 50 && atMs < FAULT.toMs - 200);
+  return meanOf(during.map(({ latencyMs }) => latencyMs)) - meanOf(before.map(({ latencyMs }) => latencyMs));
+}
+
+const changesLeader = ({ leaders = [] }: ExperimentRunOutcome): boolean => leaders.some(([, fromMs]) => fromMs > 0);
+
+test('every fault and setting that both targets have is compared', (t) => {
+  t.deepEqual(
+    LOCALLY_INJECTABLE_FAULTS.filter((kind) => !CASES.some(({ fault }) => fault.startsWith(`${kind}:`))),
+    [],
+  );
+  // Real nodes refuse the one other value of 'reads'.
+  const shared = Object.entries(LAB_SETTINGS).flatMap(([name, bounds]) =>
+    'tier' in bounds || name === 'reads' ? [] : name,
+  );
+  t.deepEqual(
+    shared.filter((name) => !CASES.some(({ settings = {} }) => name in settings)),
+    [],
+  );
+});
+
+for (const one of CASES) {
+  const title = [one.fault, ...Object.entries(one.settings ?? {}).map((setting) => setting.join(' '))].join(', ');
+  test.serial(
+    `${title}: the simulator and real nodes delay the same clients as much, or the report says why not`,
+    async (t) => {
+      t.timeout(600_000);
+      const experiment = readExperiment('calibration.yaml', fileOf(one), {
+        nodeFaults: [],
+        settings: LAB_SETTINGS,
+        mutations: [],
+        locate: () => undefined,
+      });
+      const lab = await createLab({ runtime: 'process' });
+      t.teardown(() => lab.close());
+      const data = join(dirname(lab.data), 'cluster');
+      const outcomes = await runExperimentLocally(experiment, { data, port: lab.port, note: () => undefined });
+      const origin = { target: 'local' } as NonNullable<ExperimentResults['origin']>;
+      const notes = describeTargetLimits({ experiment, outcomes, origin, version: '', tookMs: 0, cases: {} });
+      for (const note of notes) t.log(note);
+      for (const variant of experiment.variants) {
+        const real = outcomes.find((outcome) => outcome.variant === variant.name)!;
+        t.is(real.ending, 'measured', real.why.join());
+        const simulated: ExperimentRunOutcome[] = [];
+        for (let seed = 1; seed <= SIMULATED_SEEDS; seed += 1)
+          simulated.push(await new ExperimentRunner().play({ ...worldAndVariantOf(experiment, variant), seed }));
+        const least = Math.min(...simulated.map(addedMs));
+        const most = Math.max(...simulated.map(addedMs));
+        const realMs = addedMs(real);
+        const figures = `${variant.name}: ${least.toFixed(0)} to ${most.toFixed(0)} ms simulated, ${realMs.toFixed(0)} ms real`;
+        t.log(figures);
+        t.true(
+          simulated.map(changesLeader).includes(changesLeader(real)),
+          `${variant.name}: whether the leader changes`,
+        );
+        if (one.differs !== undefined) t.true(notes.some((note) => one.differs!.test(note)));
+        else
+          t.true(realMs >= least * (1 - TOLERANCE) - NOISE_MS && realMs * (1 - TOLERANCE) <= most + NOISE_MS, figures);
+      }
+    },
+  );
+}
