@@ -3,14 +3,14 @@
 # and it stays down until there is a new one. Times in ms, of about 240 crashes for each line; `--seeds 50` gives the paper's 1,000.
 #
 #   Election timeout       Published              Median   Mean   Worst
-#   150-155 ms             median 287                209    341    1935
-#   150-175 ms                                       148    174     519
-#   150-200 ms             worst 513                 150    159     368
-#   150-300 ms                                       184    187     417
-#   50-100 ms                                         72     79     212
-#   25-50 ms                                          47     52     163
-#   12-24 ms               mean 35, worst 152         41     44     134
-#   150-300 ms, our rules                            185    187     279
+#   150-155 ms             median 287                285    388    2415
+#   150-175 ms                                       147    164     465
+#   150-200 ms             worst 513                 149    159     496
+#   150-300 ms                                       178    188     575
+#   50-100 ms                                         74     77     178
+#   25-50 ms                                          47     51     152
+#   12-24 ms               mean 35, worst 152         40     43     122
+#   150-300 ms, our rules                            186    187     291
 #
 # It takes longest when votes are split: the others learn of a candidate 3 ms after its timeout, and each member that times out within
 # these 3 ms becomes a candidate, too. With the paper's rules, a member that has refused its vote may time out and unseat the new leader

@@ -15,7 +15,9 @@ import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
 import { describeTargetLimits } from '#src/lab/target-limits.ts';
 import { createLab } from '#test/support/lab.ts';
 
-const FAULT = { fromMs: 2000, toMs: 4000 };
+/** The fault comes late, because nodes that have just started answer slowly. */
+const FAULT = { fromMs: 8000, toMs: 10_000 };
+const BASELINE_MS = 3000;
 const SIMULATED_SEEDS = 10;
 /** What a real write's time may vary by without any fault, and the share of the larger figure that is tolerated. */
 const NOISE_MS = 40;
@@ -60,7 +62,7 @@ const fileOf = ({ fault, settings = {}, via }: Case): string => `
 leader: n1
 settings: ${JSON.stringify(settings)}
 load: { writesPerSecond: 20 }
-duration: 5s
+duration: 11s
 faults: [{ at: ${FAULT.fromMs}ms, ${fault}, for: ${FAULT.toMs - FAULT.fromMs}ms }]
 vary: { load.via: [${via.join()}] }
 seeds: 1`;
@@ -70,9 +72,14 @@ const meanOf = (values: number[]): number => values.reduce((sum, one) => sum + o
 /** How much longer a request took that began during the fault than one that ended before it. */
 function addedMs({ timeline }: ExperimentRunOutcome): number {
   const { requests } = timeline!;
-  const before = requests.filter(({ atMs, latencyMs }) => atMs > 500 && atMs + latencyMs < FAULT.fromMs);
+  const before = requests.filter(
+    ({ atMs, latencyMs }) => atMs > FAULT.fromMs - BASELINE_MS && atMs + latencyMs < FAULT.fromMs,
+  );
   const during = requests.filter(({ atMs }) => atMs > FAULT.fromMs + 50 && atMs < FAULT.toMs - 200);
-  return meanOf(during.map(({ latencyMs }) => latencyMs)) - meanOf(before.map(({ latencyMs }) => latencyMs));
+  return (
+    meanOf(during.map(({ latencyMs }) => latencyMs)) -
+    before.map(({ latencyMs }) => latencyMs).toSorted((a, b) => a - b)[before.length >> 1]!
+  );
 }
 
 const changesLeader = ({ leaders = [] }: ExperimentRunOutcome): boolean => leaders.some(([, fromMs]) => fromMs > 0);
