@@ -99,6 +99,7 @@ export function createNetworkPolicyEnforcer(options: {
       for (const one of all) one.start();
       void synced().then(() => {
         policies.onChange(changed);
+        dataplane.onRulesRemoved?.(() => applier.changed());
         namespaces.onChange(() => {
           if (policies.list().length > 0) changed();
         });

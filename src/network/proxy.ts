@@ -205,6 +205,7 @@ export function createServiceProxy(options: ProxyOptions): ServiceProxy {
     });
     checkNodes();
     policies.onChange(whenOther(() => String(policies.list().length > 0), rules));
+    dataplane.onRulesRemoved?.(() => rules.repair());
     rules.changed();
     routes.changed();
     balancers.start();

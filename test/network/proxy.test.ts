@@ -144,3 +144,25 @@ test("with a cloud provider, the node's health check follows the Service rules a
   t.deepEqual(await checksAfter(500), [], 'without a cloud provider the port stays closed');
   await plain.stop();
 });
+
+test('the Service rules are applied again at once when the data plane reports their removal', async (t) => {
+  const { admin, clock, log, run, world } = await apiFixture();
+  const service = { apiVersion: 'v1', kind: 'Service', metadata: { name: 'web' }, spec: { ports: [{ port: 80 }] } };
+  await run(admin.create<KubeObject>(SERVICES, service, { namespace: 'default' }));
+  const host = createSimDataplaneHost();
+  let reportRemoval: (() => void) | undefined;
+  const dataplane: Dataplane = {
+    ...createSimDataplane(host),
+    onRulesRemoved: (listener) => (reportRemoval = listener),
+  };
+  await dataplane.prepareNode(NETWORK);
+  const random = createSimRandom(createPrng(3));
+  const proxy = createServiceProxy({ client: admin, clock, log, random, dataplane, nodeName: 'n1' });
+  proxy.start();
+  await runFor(world, 1000);
+  host.services = [];
+  reportRemoval?.();
+  await runFor(world, 100);
+  t.is(host.services.length, 1);
+  await proxy.stop();
+});

@@ -279,6 +279,8 @@ export interface Dataplane {
   applyHealthChecks(checks: readonly LoadBalancerHealthCheck[]): Promise<void>;
   /** Replace all policies for the Pods of this node. Each node calls it for its own Pods. */
   applyPolicies(policies: readonly PodNetworkPolicy[]): Promise<void>;
+  /** Calls `listener` when another program may have removed the rules, so that they are applied again at once. */
+  onRulesRemoved?(listener: () => void): void;
   /**
    * Releases ownership of the data plane and closes its listeners. The rules of a routed data plane remain for the next
    * owner.

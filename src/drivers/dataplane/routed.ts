@@ -15,6 +15,7 @@ import { createDataplaneLock, type DataplaneLock } from './ownership.ts';
 import { createNetworkPathFinder } from './paths.ts';
 import { createPodNetworkLinks, type PodNetworkLinks } from './pod-links.ts';
 import { logRestoredNetworkState } from './restored.ts';
+import { watchNftTable } from './table-watch.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { clusterNetDevicePrefix } from './devices.ts';
 import { nftFamilyOfIp } from './family.ts';
@@ -155,6 +156,8 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     testNamespace.close();
     otherWayNamespace.close();
   };
+  const removalListeners: (() => void)[] = [];
+  let stopWatching: (() => void) | undefined;
   let hasPassed = false;
   let hasFailed = false;
 
@@ -200,6 +203,10 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       hostPorts.prepare(next);
       services.prepare();
       ownership ??= createDataplaneLock(next.clusterId);
+      stopWatching ??= watchNftTable(clusterNftTableName(next.clusterId), () => {
+        firewalls.pollSoon();
+        for (const listener of removalListeners) listener();
+      });
       await prepareHostNetwork(tools.ip, next);
       if (next.tunnel === 'wireguard') await wireguard.prepare(next);
     },
@@ -273,7 +280,9 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       return Promise.resolve();
     },
     applyPolicies: (wanted) => policies.apply(known(), wanted),
+    onRulesRemoved: (listener) => void removalListeners.push(listener),
     async release() {
+      stopWatching?.();
       health.close();
       closeTests();
       await ownership?.release(() => services.release(network));
@@ -281,6 +290,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     async removeAll() {
       if (!network) return;
       ended = true;
+      stopWatching?.();
       closeTests();
       policies.end();
       await hostPorts.end();
