@@ -6,10 +6,12 @@
  */
 import { controllerOf } from '#src/api/object.ts';
 import { isPodBeingDeleted, isPodReady } from '#src/api/pod-state.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { NodeObjectUpdater } from './node-object.ts';
 import type { KubeletDependencies } from './parts.ts';
 import type { PodWorker } from './pod/pod-worker.ts';
+import { suspendPod } from './pod/suspend.ts';
 import { CRITICAL_POD_PRIORITY } from './preemption.ts';
 import { isStaticPod } from './static-pods.ts';
 
@@ -44,15 +46,15 @@ const ENDING = {
 };
 
 interface ShutdownParts {
-  kubelet: Pick<KubeletDependencies, 'clock' | 'log' | 'csi' | 'statusWriter'>;
+  kubelet: KubeletDependencies;
   workers: ReadonlyMap<string, PodWorker>;
   sync: { goDown(): void; reconcile(): void };
   keeper: Pick<NodeObjectUpdater, 'update'>;
 }
 
 /**
- * Whether a Pod is terminated at shutdown. A Pod without a controller is left as it is, and runs again when the machine
- * is back.
+ * Whether a Pod is terminated at shutdown. A Pod without a controller is only suspended, and runs again when the
+ * machine is back.
  */
 const isReplaced = ({ pod }: PodWorker): boolean =>
   controllerOf(pod) !== undefined || isStaticPod(pod) || isPodBeingDeleted(pod);
@@ -92,20 +94,32 @@ class Shutdown {
   }
 
   /**
-   * Terminates the Pods that will be replaced, and waits until their volumes are unmounted. An unmount flushes all
-   * cached data, so it may use all remaining time except `keptMs`, which later steps need.
+   * Terminates the Pods that will be replaced, suspends the others, and waits until their volumes are unmounted. An
+   * unmount flushes all cached data, so it may use all remaining time except `keptMs`, which later steps need.
    */
   async end(all: readonly PodWorker[], { graceMs, keptMs }: { graceMs: number; keptMs: number }): Promise<void> {
     const { kubelet, workers, sync } = this.#parts;
     const group = all.filter(isReplaced);
     const leftMs = (): number => this.#deadlineMs - keptMs - kubelet.clock.monotonicMs();
     const graceMsMax = Math.min(graceMs, leftMs());
+    const graceSecondsOf = ({ pod }: PodWorker): number =>
+      Math.min(Number(pod.spec?.terminationGracePeriodSeconds ?? 30), graceMsMax / 1000);
+    const suspending = new Set(all.filter((worker) => !isReplaced(worker) && !worker.isOver));
+    const endMs = kubelet.clock.monotonicMs() + graceMsMax + KILLED_MS;
+    for (const worker of suspending)
+      void suspendPod(kubelet, worker, { graceMs: 1000 * graceSecondsOf(worker), endMs })
+        .catch((error: unknown) =>
+          kubelet.log.warn('failed to stop a Pod at shutdown', {
+            pod: worker.pod.metadata.name,
+            error: errorMessageOf(error),
+          }),
+        )
+        .finally(() => suspending.delete(worker));
     await this.#until(graceMsMax + KILLED_MS, () => {
       const running = group.filter(({ isOver }) => !isOver);
       // The termination is retried, because it has no effect on a Pod that is between losing one sandbox and getting
       // the next.
-      for (const { pod, ending } of running)
-        ending.endEarly(ENDING, Math.min(Number(pod.spec?.terminationGracePeriodSeconds ?? 30), graceMsMax / 1000));
+      for (const worker of running) worker.ending.endEarly(ENDING, graceSecondsOf(worker));
       return running.length === 0;
     });
     // A reconciliation unmounts the volumes of Pods that had no sandbox yet.
@@ -114,8 +128,8 @@ class Shutdown {
       kubelet.csi?.mounts().some(({ podUid }) => podUid === uid) !== true &&
       // A StatefulSet waits until this kubelet has removed its deleted Pod from the API.
       !(isPodBeingDeleted(pod) && workers.has(uid));
-    if (await this.#until(leftMs(), () => group.every(isReleased))) return;
-    const pods = group.filter((worker) => !isReleased(worker)).map(({ pod }) => pod.metadata.name);
+    if (await this.#until(leftMs(), () => suspending.size === 0 && group.every(isReleased))) return;
+    const pods = [...group.filter((worker) => !isReleased(worker)), ...suspending].map(({ pod }) => pod.metadata.name);
     kubelet.log.warn(
       'shutdown timed out waiting for volumes to unmount or Pods to be deleted; the volumes fail over once this node is marked unreachable',
       {

@@ -70,3 +70,37 @@ test('when all machines shut down at once, their Pods are stopped and run again 
   await stage.until('all Pods get traffic', () => machines.every((one) => targetsOf(one).length === REPLICAS), 60_000);
   t.deepEqual(stage.cluster.violations, []);
 });
+
+test('a Pod without a controller gets preStop and its grace period at a shutdown, and runs again after the reboot', async (t) => {
+  const stage = new Stage({ seed: 5, nodes: 1 });
+  await stage.cluster.up();
+  const machine = stage.cluster.node('n1');
+  const { engine } = machine;
+  let signalsAtPreStop: string[] | undefined;
+  engine.programs.set('stubborn', {
+    termMs: 'never',
+    exec() {
+      signalsAtPreStop = [...engine.signals];
+      return { exitCode: 0 };
+    },
+  });
+  await stage.call('n1', 'POST', '/api/v1/namespaces/default/pods', {
+    metadata: { name: 'alone' },
+    spec: {
+      terminationGracePeriodSeconds: 20,
+      initContainers: [{ name: 'sidecar', image: 'web', restartPolicy: 'Always' }],
+      containers: [{ name: 'main', image: 'stubborn', lifecycle: { preStop: { exec: { command: ['bye'] } } } }],
+    },
+  });
+  const running = (): number => [...engine.containers.values()].filter(({ state }) => state.state === 'running').length;
+  await stage.until('the Pod runs', () => running() === 2, 60_000);
+  await stage.pass(2000);
+  shutDown(stage, machine);
+  await stage.pass(19_000);
+  t.deepEqual([signalsAtPreStop, engine.signals, running()], [[], ['SIGTERM main'], 2]);
+  await stage.until('the machine is off', () => machine.process === undefined, 10_000);
+  t.deepEqual(engine.signals.toSorted(), ['SIGKILL main', 'SIGTERM main', 'SIGTERM sidecar']);
+  stage.cluster.start('n1');
+  await stage.until('the Pod runs again', () => running() === 2, 60_000);
+  t.deepEqual(stage.cluster.violations, []);
+});
