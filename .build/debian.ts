@@ -10,6 +10,7 @@ import type * as Program from '../src/cli/cli.ts';
 import { completionScriptFor } from '../src/cli/commands/completion.ts';
 import { BUNDLE_CACHE_DIRECTORY, PROGRAM_ROOT, RELEASE_BUNDLE_FOLDER } from '../src/cli/bundles.ts';
 import { DEBIAN_SYSTEMD_UNIT } from '../src/cli/machine/unit.ts';
+import { DEBIAN_MAINTAINER_SCRIPTS } from './debian-scripts.ts';
 import { appendFiles, packFolder, tarFolder } from './packing.ts';
 
 const NAMES = { x64: 'amd64', arm64: 'arm64' };
@@ -50,17 +51,6 @@ kontiki: unstripped-binary-or-object [usr/lib/kontiki/app/node_modules/*.node]
 # It runs with the Node.js in the package.
 kontiki: missing-dep-for-interpreter * [usr/lib/kontiki/app/src/kontiki.js]
 `;
-
-/**
- * The dpkg maintainer scripts, modelled on debhelper's. The node is stopped before its program is removed, and
- * restarted after an upgrade. The first installation starts nothing, since the node has no settings yet.
- */
-const HOOKS: Readonly<Record<string, string>> = {
-  prerm: `[ "$1" != remove ] || systemctl stop kontiki.service || true`,
-  postrm: 'systemctl daemon-reload',
-  postinst: `systemctl daemon-reload
-[ "$1" != configure ] || [ -z "$2" ] || systemctl try-restart kontiki.service || true`,
-};
 
 export async function buildDebianPackage(options: {
   architecture: keyof typeof NAMES;
@@ -113,8 +103,7 @@ Description: Kubernetes-compatible cluster in one program
 `,
   );
   write('control/conffiles', '/etc/kontiki/node.yaml\n');
-  for (const [name, hook] of Object.entries(HOOKS))
-    write(`control/${name}`, `#!/bin/sh\nset -e\n[ -d /run/systemd/system ] || exit 0\n${hook}\n`, 0o755);
+  for (const [name, script] of Object.entries(DEBIAN_MAINTAINER_SCRIPTS)) write(`control/${name}`, script, 0o755);
   const file = join(target, `kontiki_${version}_${NAMES[architecture]}.deb`);
   writeFileSync(file, `!<arch>\n${headOf('debian-binary', 4)}2.0\n`);
   for (const part of ['control', 'data']) {
