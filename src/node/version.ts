@@ -27,6 +27,6 @@ export function versionInfo(commit?: string): VersionInfo {
     buildDate: '1970-01-01T00:00:00Z',
     goVersion: 'none',
     compiler: 'none',
-    platform: 'linux/amd64',
+    platform: `linux/${process.arch === 'x64' ? 'amd64' : process.arch}`,
   };
 }
