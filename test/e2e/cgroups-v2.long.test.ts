@@ -59,6 +59,8 @@ for (const runtime of ['docker', 'containerd'])
 
     t.like(groupIn('limits'), { 'memory.max': `${64 * MIB}`, 'cpu.max': '10000 100000', 'pids.max': '16384' });
     t.like(groupIn('resized'), { 'memory.max': `${96 * MIB}`, 'cpu.max': '20000 100000', 'pids.max': '16384' });
+    t.like(groupIn('limits'), { 'memory.oom.group': '1' });
+    t.regex(read('sandboxes'), /^-998$/m);
     // 100 is the default weight, and a request of 50m gives less.
     t.regex(read('limits'), /^cpu\.weight:\d\d?$/m);
     const { status } = JSON.parse(read('pod.json')) as Pod;

@@ -55,14 +55,16 @@ spec:
       resources: {requests: {cpu: 50m}, limits: {cpu: 100m, memory: 64Mi}}
     - name: greedy
       image: localhost/box:1
-      command: [sh, -c, 'sleep 2; exec dd if=/dev/zero of=/dev/null bs=100M count=1']
+      # The kernel chooses dd, and the shell must end with it.
+      command: [sh, -c, 'sleep 10; dd if=/dev/zero of=/dev/null bs=100M count=1; sleep 1000']
       resources: {limits: {memory: 32Mi}}
 YAML
 eventually k wait pod/limited '--for=jsonpath={.status.containerStatuses[1].state.terminated.reason}' --timeout=10s
 k get pod limited -o json >pod.json
 
-limits() { k exec limited -c busy -- sh -c 'cd /sys/fs/cgroup; grep . memory.max cpu.max cpu.weight pids.max'; }
+limits() { k exec limited -c busy -- sh -c 'cd /sys/fs/cgroup; grep . memory.max cpu.max cpu.weight pids.max memory.oom.group'; }
 limits >limits
+for pid in $(pgrep -x pause); do cat "/proc/$pid/oom_score_adj"; done >sandboxes
 k patch pod limited --subresource resize -p '{"spec":{"containers":[{"name":"busy","resources":{"limits":{"cpu":"200m","memory":"96Mi"}}}]}}'
 eventually k wait pod/limited '--for=jsonpath={.status.containerStatuses[0].resources.limits.memory}=96Mi' --timeout=10s
 limits >resized

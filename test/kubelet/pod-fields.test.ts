@@ -93,6 +93,17 @@ test("the node's process limit applies to all containers, and its default seccom
   t.deepEqual(specs.toSorted(), ['500 RuntimeDefault', '500 Unconfined']);
 });
 
+for (const singleProcessOOMKill of [false, true])
+  test(`with singleProcessOOMKill ${singleProcessOOMKill}, the OOM killer ends ${singleProcessOOMKill ? 'one process' : 'the whole container'}`, async (t) => {
+    const b = await bench(t);
+    b.crash();
+    b.settings = { containers: { processesMax: 500, seccompDefault: 'Unconfined', singleProcessOOMKill } };
+    b.boot();
+    await b.create({ containers: [app()] });
+    await b.pass(2000);
+    t.is([...b.host.containers.values()][0]?.spec.isOomGroup, !singleProcessOOMKill);
+  });
+
 test('hostUsers: false requests a user namespace from the engine', async (t) => {
   const b = await bench(t);
   await b.create({ hostUsers: false, containers: [app()] });

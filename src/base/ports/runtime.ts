@@ -179,6 +179,8 @@ export interface ContainerSpec {
    * 1000 before -997.
    */
   oomScoreAdj?: number;
+  /** With cgroup v2, the kernel kills all of the container's processes when it kills one for lack of memory. */
+  isOomGroup?: boolean;
   /** Replaces the stop signal that the image names. */
   stopSignal?: string;
   /**

@@ -152,9 +152,12 @@ export function buildCriContainerConfig(
       resources: {
         ...toCriResources(spec.resources),
         // With cgroup v1 the process limit is set after the start (`setContainerPidsLimit`).
-        ...(from.isUnified && spec.processesMax !== undefined
-          ? { unified: { 'pids.max': String(spec.processesMax) } }
-          : {}),
+        ...(from.isUnified && {
+          unified: {
+            ...(spec.processesMax !== undefined && { 'pids.max': String(spec.processesMax) }),
+            ...(spec.isOomGroup === true && { 'memory.oom.group': '1' }),
+          },
+        }),
         oomScoreAdj: from.canSpare ? (spec.oomScoreAdj ?? 0) : Math.max(0, spec.oomScoreAdj ?? 0),
       },
       securityContext: {

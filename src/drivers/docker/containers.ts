@@ -4,7 +4,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerResources, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { rejectMemoryLimitBelowUsage } from '../engines/cgroup.ts';
+import { isCgroupV2, rejectMemoryLimitBelowUsage, setContainerOomGroup } from '../engines/cgroup.ts';
 import { createTerminationMessageFile } from '../engines/message-files.ts';
 import {
   hasCapSysResource,
@@ -105,6 +105,7 @@ export async function createContainer(
       readMountinfo('self'),
     );
     if (volumes.length > 0) host.mounted.set(id, volumes);
+    if (spec.isOomGroup === true && isCgroupV2()) host.oomGroups.add(id);
     // The sandbox was removed while this container was being created, so its removal missed the container.
     if (sandboxless?.isStopped) {
       await removeDockerContainer(host, id);
@@ -146,7 +147,10 @@ async function groupsOf(
  * Returns true if the container asks for a negative OOM score adjustment that cannot be granted, because
  * CAP_SYS_RESOURCE is missing or the engine is rootless.
  */
-function cannotBeSpared({ oomScoreAdj = 0 }: ContainerSpec, enforced: readonly string[]): boolean {
+export function cannotBeSpared(
+  { oomScoreAdj = 0 }: Pick<ContainerSpec, 'oomScoreAdj'>,
+  enforced: readonly string[],
+): boolean {
   return oomScoreAdj < 0 && (!hasCapSysResource() || enforced.includes('name=rootless'));
 }
 
@@ -182,6 +186,7 @@ export async function startDockerContainer(
   host.coming.delete(id);
   try {
     await startOnEngine(host, id);
+    if (host.oomGroups.delete(id)) setContainerOomGroup((await inspectDockerContainer(host, id)).State.Pid, id);
     await requireVolumes(host, id);
     if (coming) await connectAndUngateContainer(host, id, coming, connect);
   } finally {
@@ -254,6 +259,7 @@ export async function removeDockerContainer(host: DockerDriverState, id: string)
   coming.get(id)?.settled();
   coming.delete(id);
   host.mounted.delete(id);
+  host.oomGroups.delete(id);
   await subPaths.closeOf(id);
   try {
     await engine.calls.getContainer(id).remove({ force: true, v: true });

@@ -223,6 +223,7 @@ function createHost(
     sandboxlessPods: createSandboxlessPods(files, () => listSandboxlessContainers(host), log),
     coming: new Map(),
     mounted: new Map(),
+    oomGroups: new Set(),
     gate: keptOnce(() => installHostStartGate(host)),
     // The cache is bounded because entries are dropped on removal events, which a broken event stream may lose.
     known: new BoundedCache({ bytesMax: 128 * MIB, entriesMax: 8192 }),

@@ -47,6 +47,8 @@ export interface DockerDriverState {
   coming: Map<string, PendingContainerStart>;
   /** The node-mounted volumes of each container, keyed by container id and kept until it starts (hidden-mounts.ts). */
   mounted: Map<string, string[]>;
+  /** The ids of the containers that get `memory.oom.group` when they start. */
+  oomGroups: Set<string>;
   /**
    * Returns the path of the start gate, the program that delays a sandboxless Pod until its network is connected;
    * undefined if it cannot be used here.

@@ -11,7 +11,7 @@ import { isContainerProcess, remoteContainerEngineFault } from '../engines/conta
 import { type CgroupManager, createPodCgroup, removePodCgroup } from '../engines/pod-cgroup.ts';
 import { buildHostsFile, buildResolvConf, hostResolvConfForPod } from '../engines/pod-files.ts';
 import { RUNTIME_DRIVER_LABELS, seLinuxOptions } from '../engines/security.ts';
-import { randomNameSuffix, removeDockerContainer, signalContainer } from './containers.ts';
+import { cannotBeSpared, randomNameSuffix, removeDockerContainer, signalContainer } from './containers.ts';
 import { callDockerEngine, callDockerOrDefault, dockerErrorMessage } from './engine.ts';
 import {
   type DockerDriverState,
@@ -26,6 +26,9 @@ import { isSandboxlessPodId } from './sandboxless-pods.ts';
 import { buildDockerSandboxRequest, sandboxInfoFromLabels } from './specs.ts';
 import { sandboxStateFromDocker, uninspectedSandboxState } from './states.ts';
 import { requireRemappedRootUser } from './user-namespace.ts';
+
+/** As with the kubelet, the kernel kills a sandbox after every container (-997 at the least), and before the node (-999). */
+const SANDBOX_OOM_SCORE = { oomScoreAdj: -998 };
 
 function textOf(path: string): string {
   return existsSync(path) ? readFileSync(path, 'utf8') : '';
@@ -95,11 +98,13 @@ async function runPauseContainer(
   const remapped = await host.remapped();
   if (spec.userNamespace) requireRemappedRootUser(remapped);
   const common = { owner, image, command, networkMode: host.networkMode, remaps: remapped !== undefined };
-  const securityOptions = seLinuxOptions(spec, await host.enforced());
+  const enforced = await host.enforced();
+  const securityOptions = seLinuxOptions(spec, enforced);
   const body = buildDockerSandboxRequest(spec, {
     ...common,
     securityOptions,
     cgroupParent,
+    ...(cannotBeSpared(SANDBOX_OOM_SCORE, enforced) ? {} : SANDBOX_OOM_SCORE),
     unique: randomNameSuffix(),
   });
   const made = await callDockerEngine(engine, 'create sandbox', engine.calls.createContainer(body));

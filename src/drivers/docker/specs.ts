@@ -70,6 +70,7 @@ export function buildDockerSandboxRequest(
     remaps?: boolean;
     /** The cgroup for the Pod's containers. The sandbox stays outside, where the Pod's memory limit cannot kill it. */
     cgroupParent?: string | undefined;
+    oomScoreAdj?: number;
     unique: string;
   },
 ): ContainerCreateOptions {
@@ -108,6 +109,7 @@ export function buildDockerSandboxRequest(
       ...usersOf(spec, options.remaps),
       ...(spec.sysctls ? { Sysctls: spec.sysctls } : {}),
       ...(spec.runtimeHandler === undefined ? {} : { Runtime: spec.runtimeHandler }),
+      ...(options.oomScoreAdj === undefined ? {} : { OomScoreAdj: options.oomScoreAdj }),
       LogConfig: { Type: 'none', Config: {} },
       ReadonlyRootfs: true,
       SecurityOpt: ['no-new-privileges:true', ...(options.securityOptions ?? [])],

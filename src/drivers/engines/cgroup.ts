@@ -44,6 +44,16 @@ export function setContainerPidsLimit(pid: number | undefined, containerId: stri
   }
 }
 
+/** Makes the OOM killer end a running container whole, for which Docker has no field. Needs cgroup v2. */
+export function setContainerOomGroup(pid: number, containerId: string): void {
+  try {
+    const group = groupsOf(pid, containerId, readFile).get('');
+    if (group?.includes(containerId)) writeFileSync(`${ROOT}${group}/memory.oom.group`, '1');
+  } catch {
+    // The container has exited, or its cgroup is out of this process's reach.
+  }
+}
+
 /**
  * Reads a container's usage from its cgroup; undefined if the container has exited or its cgroup is not visible from
  * here.

@@ -75,6 +75,7 @@ export async function buildContainerSpec(
     ...resolveContainerSecurity(pod, spec, from),
     ...(from.defaults ? { processesMax: from.defaults.processesMax } : {}),
     oomScoreAdj: oomScoreOf(pod, spec, from.memoryBytes),
+    isOomGroup: from.defaults?.singleProcessOOMKill !== true,
     ...(stopSignal === undefined ? {} : { stopSignal }),
     terminationMessage: {
       path: spec.terminationMessagePath,

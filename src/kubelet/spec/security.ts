@@ -26,6 +26,8 @@ export interface ContainerDefaults {
   seccompDefault: 'RuntimeDefault' | 'Unconfined';
   /** The maximum number of processes and threads in one container. */
   processesMax: number;
+  /** True if the OOM killer ends only the process that it has chosen, and not its whole container. */
+  singleProcessOOMKill?: boolean;
 }
 
 /**

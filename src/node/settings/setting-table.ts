@@ -85,6 +85,11 @@ const CONTAINERS_SECTION = settingSection({
     default: 'RuntimeDefault',
     doc: 'the [default seccomp profile](../settings.md#containers)',
   },
+  singleProcessOOMKill: {
+    check: booleanValidator,
+    default: false,
+    doc: 'a container [outlives a process](../settings.md#containers) that is killed for lack of memory',
+  },
 });
 
 const isImagePattern = (text: string): boolean =>
