@@ -44,7 +44,7 @@ test('node shutdown stops ordinary Pods first and critical Pods after them, and 
   let over = false;
   void b.kubelet.endPods().then(() => (over = true));
   await b.pass(4000);
-  t.deepEqual(b.host.signals.toSorted(), ['SIGTERM slow', 'SIGTERM stubborn']);
+  t.deepEqual(b.host.signals.toSorted(), ['SIGTERM alone', 'SIGTERM slow', 'SIGTERM stubborn']);
   const node = await b.run(b.admin.get<Node>({ group: '', version: 'v1', resource: 'nodes' }, 'n1'));
   t.like(
     node.status?.conditions?.find(({ type }) => type === 'Ready'),
@@ -52,15 +52,16 @@ test('node shutdown stops ordinary Pods first and critical Pods after them, and 
   );
   await b.create({ containers: [app()] }, 'late');
   await b.pass(8000);
-  t.deepEqual(b.host.signals.slice(2), ['SIGKILL stubborn', 'SIGTERM critical']);
+  t.deepEqual(b.host.signals.slice(3), ['SIGKILL stubborn', 'SIGTERM critical']);
   t.true(over);
-  t.is(b.running().length, 1, 'nobody would replace it');
+  t.is(b.running().length, 0);
+  t.is((await b.pod('alone')).status?.phase, 'Running', 'nobody would replace it');
   const slow = await b.pod('slow');
   t.like(slow.status, { phase: 'Failed', reason: 'Terminated' });
   t.is(condition(slow, 'DisruptionTarget'), 'True');
 });
 
-test('node shutdown reports Pods as not ready before sending the stop signal, including Pods that keep running', async (t) => {
+test('node shutdown reports Pods as not ready before sending the stop signal, including Pods without a controller', async (t) => {
   const b = await bench(t);
   const delay = { ms: 0 };
   await slowDown(b, delay);
@@ -73,7 +74,7 @@ test('node shutdown reports Pods as not ready before sending the stop signal, in
   t.deepEqual([condition(await b.pod(), 'Ready'), condition(await b.pod('alone'), 'Ready')], ['False', 'False']);
   t.deepEqual(b.host.signals, []);
   await b.pass(1000);
-  t.deepEqual(b.host.signals, ['SIGTERM c']);
+  t.deepEqual(b.host.signals, ['SIGTERM c', 'SIGTERM c']);
 });
 
 for (const isDeleted of [false, true])
@@ -94,6 +95,23 @@ for (const isDeleted of [false, true])
     t.deepEqual((await l.run(l.admin.get<Node>(NODES, 'n1'))).status?.volumesInUse ?? [], []);
     t.true(isDeleted ? await l.gone('db') : (await l.pod('db')).status?.phase === 'Failed');
   });
+
+test('node shutdown unmounts the volume of a Pod without a controller after its exit, and the next start mounts it again', async (t) => {
+  const l = await csiLab(t);
+  l.host.programs.set('app', { termMs: 6000 });
+  await l.addVolume('data');
+  await l.addPod('db', 'data');
+  await l.pass(3000);
+  const ended = l.bench.kubelet.endPods();
+  await l.pass(5000);
+  t.is(l.driver.published.size, 1);
+  await l.run(ended);
+  t.deepEqual([l.bench.running().length, l.driver.staged.size], [0, 0]);
+  l.bench.crash();
+  l.bench.boot();
+  await l.pass(15_000);
+  t.deepEqual([l.bench.running().length, l.driver.published.size], [1, 1]);
+});
 
 test('node shutdown stops Pods and finishes in time even when the API is unreachable and a CSI driver hangs', async (t) => {
   const l = await csiLab(t);
