@@ -173,12 +173,12 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
         });
   exportNodeMetrics(metrics, {
     replica,
-    version: versionInfo(options.host.commit),
+    version: versionInfo(options.host.commit, options.host.system?.architecture),
     processFacts: options.processFacts,
     clockAheadMs: () => clockAheadMs(wire),
   });
   exportProgramMetrics(kubelet.metrics, {
-    version: versionInfo(options.host.commit),
+    version: versionInfo(options.host.commit, options.host.system?.architecture),
     processFacts: options.processFacts,
   });
   const diskRoom = createDiskSpaceMonitor(ports);
@@ -330,7 +330,7 @@ function apiServerOf(
     registry,
     streams: peers,
     config: {
-      version: versionInfo(options.host.commit),
+      version: versionInfo(options.host.commit, options.host.system?.architecture),
       serverAddress: addresses.server,
       describe: options.describe,
     },

@@ -16,7 +16,7 @@ export const formatKontikiVersion = (commit?: string): string => [KONTIKI_VERSIO
  * Returns the body of /version. Clients parse `gitVersion` as a semantic version, which allows only one `+` (semver.org
  * §10): `v1.36.0+kontiki.0.3.0.abc1234`.
  */
-export function versionInfo(commit?: string): VersionInfo {
+export function versionInfo(commit?: string, architecture = 'amd64'): VersionInfo {
   const build = ['kontiki', KONTIKI_VERSION, ...shortOf(commit)].join('.');
   return {
     major: '1',
@@ -27,6 +27,6 @@ export function versionInfo(commit?: string): VersionInfo {
     buildDate: '1970-01-01T00:00:00Z',
     goVersion: 'none',
     compiler: 'none',
-    platform: `linux/${process.arch === 'x64' ? 'amd64' : process.arch}`,
+    platform: `linux/${architecture}`,
   };
 }

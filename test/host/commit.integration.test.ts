@@ -22,6 +22,7 @@ test('the version contains the release and the commit, and the Kubernetes gitVer
   const { gitVersion, gitCommit } = versionInfo(COMMIT);
   t.is(gitVersion, `v1.37.0+kontiki.${KONTIKI_VERSION}.abc1234`);
   t.is(gitCommit, COMMIT);
+  t.is(versionInfo(COMMIT, 'arm64').platform, 'linux/arm64');
   for (const text of [gitVersion.slice(1), versionInfo().gitVersion.slice(1), formatKontikiVersion(COMMIT)])
     t.regex(text, SEMVER);
 });

@@ -249,7 +249,7 @@ function settingsOf({ options, own, addresses }: ServerContext): Extract<ToApiWo
   return {
     config: { ...config, ...(audit === undefined ? {} : { audit }) },
     identity,
-    version: versionInfo(options.host.commit),
+    version: versionInfo(options.host.commit, options.host.system?.architecture),
     serverAddress: addresses.server,
   };
 }
