@@ -152,10 +152,15 @@ test('the proxy reports a missing route as gRPC UNIMPLEMENTED and a slow Pod as 
   t.deepEqual([await statusOf('/b'), await statusOf('/a')], ['12', '4']);
 });
 
-test('the proxy retries on another Pod after REFUSED_STREAM, but not after other HTTP/2 resets', async (t) => {
+// Serial, because each proxy of this process advances the same coarse clock: with many, one pause can pass a deadline.
+test.serial('the proxy retries on another Pod after REFUSED_STREAM, but not after other HTTP/2 resets', async (t) => {
+  let refused = 0;
   let reset = 0;
   const [refusing, resetting, good] = await Promise.all([
-    podHttp2(t, (stream) => stream.resume().on('end', () => stream.close(constants.NGHTTP2_REFUSED_STREAM))),
+    podHttp2(t, (stream) => {
+      refused += 1;
+      stream.resume().on('end', () => stream.close(constants.NGHTTP2_REFUSED_STREAM));
+    }),
     podHttp2(t, (stream) => {
       reset += 1;
       stream.close(constants.NGHTTP2_INTERNAL_ERROR);
@@ -168,9 +173,14 @@ test('the proxy retries on another Pod after REFUSED_STREAM, but not after other
   const { http, use } = await proxyLab(t);
   const serve = (...ports: number[]) =>
     use({ pools: { pods: poolOf(ports, { protocol: 'h2c' }) }, routes: [routeOf('/', 'pods')] });
-  await serve(refusing.port, good.port);
   const post = 'POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 4\r\n\r\ngood';
+  // Open the good Pod's session first. If it seemed slow to connect, it would be skipped, and all retries would be refused.
+  await serve(good.port);
+  await say(http, post);
+  await serve(refusing.port, good.port);
   for (let i = 0; i < 3; i += 1) t.regex(await say(http, post), /^HTTP\/1\.1 200 [^]*good/);
+  t.true(refused > 0);
+  t.is(good.sessions.size, 1);
   await serve(resetting.port);
   t.regex(await say(http, get('/').replace('GET', 'POST')), /^HTTP\/1\.1 502 /);
   t.is(reset, 1);
