@@ -3,7 +3,7 @@
  * the IngressClasses to use. It needs no cluster.
  */
 import { readFile } from 'node:fs/promises';
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { decodeObjectOfKind } from '#src/api/decode.ts';
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -11,6 +11,7 @@ import { validateCreate } from '#src/api/validation.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { readYamlDocuments, writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
+import { decodeText } from '#src/base/text.ts';
 import { checkMigration, type MigrationReport, type SiteVerdict } from '#src/network/ingress/migration/old-cluster.ts';
 import { formatPathList } from '#src/network/ingress/migration/write-warnings.ts';
 import { type FlagTable, JSON_FLAG, readFlags, requireSubcommand, UsageError } from '../usage.ts';
@@ -51,7 +52,7 @@ const badExport = (file: string, why: string, cause?: unknown): Fault =>
 /** Faults: CLI_BAD_EXPORT. */
 async function readObjects(file: string): Promise<KubeObject[]> {
   try {
-    const content = file === '-' ? await text(process.stdin) : await readFile(file, 'utf8');
+    const content = decodeText(file === '-' ? await buffer(process.stdin) : await readFile(file));
     // JSON is YAML too, but the export of a large cluster is read much faster as what it is.
     const documents: unknown[] = /^\s*\{\s*"/.test(content)
       ? [JSON.parse(content)]
@@ -105,7 +106,8 @@ const formatClasses = ({ classes }: MigrationReport): string =>
     .trimEnd();
 
 function formatSite({ kind, namespace, name, verdict, closedPaths, reasons }: SiteVerdict): string[] {
-  const where = closedPaths.length === 0 ? '' : ` at ${formatPathList(closedPaths)}`;
+  const where =
+    closedPaths.length === 0 ? '' : `${verdict === 'open' ? ', but closed' : ''} at ${formatPathList(closedPaths)}`;
   return [
     `${verdict.padEnd(8)} ${kind} ${namespace}/${name}${where}`,
     ...reasons.map((reason) => `           ${reason}`),

@@ -73,6 +73,8 @@ export interface TranslatedIngress {
   clientTrust?: Omit<MutualTlsSettings, 'names'>;
   /** Set if the Ingress reserves its hosts for its namespace. */
   isExclusive?: true;
+  /** Set if it has `use-regex` or `rewrite-target`. */
+  usesRegex?: true;
   problems: IngressAnnotationProblem[];
   /** What differs from ingress-nginx and may be meant. Those who apply or check an Ingress are told; it gives no Event. */
   advice: string[];
@@ -116,6 +118,7 @@ export function translateIngress(
   ];
   const { handling } = settings;
   problems.push(...ofAnnotations, ...publicClassProblems(ingress, handling, facts.classes?.() ?? []));
+  if (settings.usesRegex === true) made.usesRegex = true;
   if (handling.entrance !== undefined) made.entrance = handling.entrance;
   for (const access of [handling, handling.ofClass])
     if (access?.external !== undefined)

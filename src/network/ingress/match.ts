@@ -69,10 +69,11 @@ export function createRouteMatcher(
   const scopes = new Map<string, Scope>();
   const fits = (pattern: string, text: string): boolean => compile(pattern)(text) !== undefined;
 
-  function isPath({ path: { type, value } }: IngressRoute, path: string): boolean {
-    if (type === 'exact') return path === value;
+  function isPath({ path: { type, value, ignoresCase } }: IngressRoute, path: string): boolean {
     if (type === 'regex') return fits(value, path);
-    return path.startsWith(value) && (path.length === value.length || path[value.length] === '/');
+    return ignoresCase === true
+      ? isPlainPath(type, value.toLowerCase(), path.toLowerCase())
+      : isPlainPath(type, value, path);
   }
 
   function holds({ of, name, type, value }: RouteMatchCondition, asked: RouteMatchRequest): boolean {
@@ -183,7 +184,13 @@ function valueFor(of: RouteMatchCondition['of'], name: string, asked: RouteMatch
   return of === 'query' ? asked.query?.(name) : asked.method;
 }
 
-const isGeneral = ({ path: { type, value } }: IngressRoute): boolean => type === 'regex' || value === '';
+function isPlainPath(type: 'exact' | 'prefix', value: string, path: string): boolean {
+  if (type === 'exact') return path === value;
+  return path.startsWith(value) && (path.length === value.length || path[value.length] === '/');
+}
+
+const isGeneral = ({ path: { type, value, ignoresCase } }: IngressRoute): boolean =>
+  type === 'regex' || value === '' || ignoresCase === true;
 
 /** Returns the first segment of a path: `/shop/cart` gives `shop`. */
 function segmentOf(path: string): string {

@@ -19,4 +19,6 @@ export interface IngressAnnotationProblem {
   message: string;
   /** For `kontiki why`, if the usual remedy for its reason does not fit. */
   remedy?: string;
+  /** For another controller's protection: the annotation that asks for it, and what replaces it here. */
+  foreign?: { what: string; replacement: string };
 }

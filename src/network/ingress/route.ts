@@ -156,6 +156,8 @@ export interface PathMatch {
    * covers all paths.
    */
   value: string;
+  /** Set for a protected exact path or prefix on a host with regular expressions. */
+  ignoresCase?: true;
 }
 
 export interface RouteMatchCondition {

@@ -20,7 +20,7 @@ import { wildcardOverHost } from './listeners.ts';
 import { zeroPaddedSortKey, type RoutingEntryKind, type RoutingEntryTypes } from './parts.ts';
 import { refreshPoolEndpoints, type ServiceBackendPool } from './pools.ts';
 import type { IngressAnnotationProblem } from './problem.ts';
-import { ACME_CHALLENGE_PATH, type IngressEntrance, type IngressRoute } from './route.ts';
+import { ACME_CHALLENGE_PATH, type IngressEntrance, type IngressRoute, restrictsAccess } from './route.ts';
 
 export interface IngressProblemReport {
   ingress: Ingress;
@@ -74,6 +74,8 @@ export class IngressRouteIndex {
   readonly #places = new Map<string, HostPathClaims>();
   /** The number of rules for each host, not counting fallback rules that apply only if the host has no other rule. */
   readonly #rules = new Map<string, number>();
+  /** The number of rules for each host whose Ingress uses regular expressions. */
+  readonly #regexRules = new Map<string, number>();
   readonly #pools = new Map<string, { found: ServiceBackendPool; users: Set<string> }>();
   readonly #poolsOf = new Index();
   readonly #placesOf = new Index();
@@ -362,6 +364,7 @@ export class IngressRouteIndex {
 
   #countUse(entry: Entry, { route: { host }, isSpare }: IngressRouteDraft, more: 1 | -1): void {
     if (isSpare !== true) this.#countRule(host, more);
+    if (isSpare !== true && entry.usesRegex === true) this.#countRegexRule(host, more);
     const isUse = host !== '' && (isSpare !== true || entry.isExclusive === true);
     if (isUse && this.#owners.set(host, entry, more === 1)) {
       const below = host.startsWith('*')
@@ -391,6 +394,13 @@ export class IngressRouteIndex {
       this.#put('clientTrusts', key, asker?.clientTrust && { ...asker.clientTrust, names: [host] });
     trust.key = key;
     if (trust.rules === 0) this.#trusts.delete(host);
+  }
+
+  #countRegexRule(host: string, more: 1 | -1): void {
+    const count = (this.#regexRules.get(host) ?? 0) + more;
+    if (count === 0) this.#regexRules.delete(host);
+    else this.#regexRules.set(host, count);
+    if (count === (more === 1 ? 1 : 0)) this.#touchHost(host);
   }
 
   #countRule(host: string, more: 1 | -1): void {
@@ -446,6 +456,7 @@ export class IngressRouteIndex {
         overlaps.set(entry.key, `${host} is reserved by Ingress ${reserver?.key}`);
     const main = usable.find(({ draft }) => draft.canary === undefined);
     let routes = routesOfPlace(usable, overlaps);
+    if (this.#regexRules.has(host)) routes = protectedInAnyCase(routes);
     // Passing a host through would take its paths from the other Ingresses, and bypass their protections.
     const rival =
       main?.draft.route.handling.isTlsPassedThrough === true && this.#rivalOf(main.entry, main.draft.route.host);
@@ -523,6 +534,18 @@ function routesOfPlace(usable: readonly Claim[], overlaps: Map<string, string>):
       ? those
       : those.map((route): IngressRoute => ({ ...route, yields: { ...route.yields, atOtherEntrances: true } })),
   );
+}
+
+/**
+ * Once an Ingress uses regular expressions, ingress-nginx ignores case in all paths of the host. Protected paths do so here
+ * too, or `/ADMIN` would pass by the protection of `/admin`. `routes` are those of one host and path.
+ */
+function protectedInAnyCase(routes: IngressRoute[]): IngressRoute[] {
+  const isDue = routes.some(
+    (route) =>
+      route.path.type !== 'regex' && route.path.value !== '' && !isChallenge(route) && restrictsAccess(route.handling),
+  );
+  return isDue ? routes.map((route) => ({ ...route, path: { ...route.path, ignoresCase: true } })) : routes;
 }
 
 /** The hosts of an Ingress's rules, each after its namespace. */

@@ -18,7 +18,7 @@ const CLOSED = ingressAt(
   { className: 'traefik' },
 );
 
-const check = (input: string, ...flags: string[]) =>
+const check = (input: string | Buffer, ...flags: string[]) =>
   spawnSync(process.execPath, [MAIN, 'migrate', 'check', ...flags, '-'], { input, encoding: 'utf8' });
 const listOf = (...items: object[]): string => writeYamlDocument({ apiVersion: 'v1', kind: 'List', items });
 
@@ -49,6 +49,19 @@ test.serial('it refuses a file that is no export, and names the object with a wr
     check(listOf({ ...OPEN, metadata: { name: 'shop', annotations: { a: true } } })).stderr,
     /-: Ingress shop: .*annotations/,
   );
+});
+
+test.serial('it reads an export in UTF-16, as PowerShell writes it, and exits with 1 if a site opens', (t) => {
+  t.timeout(120_000);
+  const config = {
+    kind: 'ConfigMap',
+    metadata: { name: 'ingress-nginx-controller' },
+    data: { 'block-user-agents': '~*badbot' },
+  };
+  const list = listOf(ingressAt('shop', 'shop.example/', {}, { className: 'nginx' }), config);
+  const { status, stdout } = check(Buffer.from(`\uFEFF${list.replaceAll('\n', '\r\n')}`, 'utf16le'));
+  t.regex(stdout, /^open +Ingress web\/shop\n.*block-user-agents/);
+  t.is(status, 1);
 });
 
 function releaseWith(t: ExecutionContext, script: string) {

@@ -64,16 +64,30 @@ export const listenersOfEntrance = ({ ports }: IngressEntrance = {}): RoutingLis
     };
   });
 
+const PUBLIC_PORTS = new Set([80, 443]);
+const leavesOutSome = (ranges: readonly string[] | undefined): boolean =>
+  ranges?.every((range) => !range.endsWith('/0')) === true;
+
+/** Whether an entrance keeps strangers out. An empty one could not be read, so its class is closed. */
+export function isPrivateEntrance(entrance: IngressEntrance | undefined): boolean {
+  if (entrance === undefined) return false;
+  const { addresses, ports } = entrance;
+  if (ports === undefined) return addresses === undefined || leavesOutSome(addresses);
+  return leavesOutSome(addresses) || !(PUBLIC_PORTS.has(ports.http) || PUBLIC_PORTS.has(ports.https));
+}
+
 /** Whether the class of a route keeps strangers out. */
 export const isLimitedByClass = ({ entrance, ofClass, clients }: RouteProxySettings): boolean =>
-  (entrance ?? ofClass?.allow ?? ofClass?.basic ?? ofClass?.external ?? clients) !== undefined;
+  isPrivateEntrance(entrance) ||
+  leavesOutSome(ofClass?.allow) ||
+  (ofClass?.basic ?? ofClass?.external ?? clients) !== undefined;
 
 /** Returns the warning for a class without a limit, unless it is the built-in one or is marked as public. */
 export function publicClassWarning({ metadata: { name, annotations } }: IngressClass): string | undefined {
   if (name === INGRESS_CLASS_NAME || annotations?.[PUBLIC_CLASS_ANNOTATION] === 'true') return undefined;
   return (
     `IngressClass ${name} is public: it answers at every address of the nodes. Limit it with ${CLASS_ADDRESSES_ANNOTATION}, ` +
-    `${CLASS_PORTS_ANNOTATION} or allowlist-source-range, or annotate it ${PUBLIC_CLASS_ANNOTATION}=true`
+    `${CLASS_PORTS_ANNOTATION} (other than 80 and 443) or allowlist-source-range, or annotate it ${PUBLIC_CLASS_ANNOTATION}=true`
   );
 }
 

@@ -5,7 +5,7 @@
  */
 import type { ObjectMeta } from '#src/api/object.ts';
 import { type AnnotatedSettings, closeByAnnotation } from '../annotation-settings.ts';
-import { CLASS_ADDRESSES_ANNOTATION, PRIVATE_NAME } from '../class/entrance.ts';
+import { CLASS_ADDRESSES_ANNOTATION, isPrivateEntrance, PRIVATE_NAME } from '../class/entrance.ts';
 import type { IngressAnnotationProblem } from '../problem.ts';
 import { FOREIGN_FEATURES, type ForeignFeature } from './foreign-features.ts';
 import { featureNamed, featuresOfMiddleware, featuresOfTlsOption, type TraefikObject } from './traefik.ts';
@@ -54,7 +54,7 @@ export function judgeForeignAnnotations(
         closeByAnnotation(settings, key, feature.closes === 'host');
         const whose = feature.closes === 'host' ? 'hosts' : 'paths';
         const message = `${what} is not supported: its ${whose} answer 503 until it is replaced by ${feature.replacement}`;
-        problems.push({ reason: 'NoProtection', message });
+        problems.push({ reason: 'NoProtection', message, foreign: { what, replacement: feature.replacement } });
       }
     }
     if (lost.length === 0) ignored.push(key);
@@ -92,7 +92,8 @@ function usesOfEntryPoints(names: readonly string[]): Use[] {
   }
   const isPrivate = names.every((one) => PRIVATE_NAME.test(one) || /^(?:traefik|metrics)$/.test(one));
   const feature: ForeignFeature = {
-    isReplacedIn: ({ handling }) => (handling.allow ?? handling.entrance ?? handling.ofClass?.allow) !== undefined,
+    isReplacedIn: ({ handling }) =>
+      isPrivateEntrance(handling.entrance) || (handling.allow ?? handling.ofClass?.allow) !== undefined,
     closes: isPrivate ? 'paths' : undefined,
     loss: 'it answers at every address of the nodes',
     replacement: `an IngressClass with ${CLASS_ADDRESSES_ANNOTATION}, or allowlist-source-range`,

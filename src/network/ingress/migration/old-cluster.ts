@@ -1,7 +1,7 @@
 /**
  * Says what would change for the sites of another cluster, from an export of its objects, and proposes the IngressClasses
  * that keep what its controllers decided. Pure.
- * Read next: review.ts (the verdicts), controller-config.ts.
+ * Read next: review.ts (the verdicts), controller-of-class.ts.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
@@ -18,8 +18,9 @@ import {
 } from '../classes.ts';
 import type { AnyGatewayRoute } from '../gateway/objects.ts';
 import { closedRulesOf } from '../gateway/rules.ts';
-import { translateControllerConfig } from './controller-config.ts';
-import { type IngressReview, reviewIngresses } from './review.ts';
+import type { TranslatedControllerConfig } from './controller-config.ts';
+import { readControllerSettings } from './controller-of-class.ts';
+import { type IngressReview, pathsOfRoutes, reviewIngresses } from './review.ts';
 
 export interface SiteVerdict {
   kind: string;
@@ -51,25 +52,42 @@ export function checkMigration(objects: readonly KubeObject[], { keepsClasses = 
     objects.filter(({ kind = '' }) => kinds.includes(kind)) as T[];
   const ingresses = ofKind<Ingress>('Ingress');
   const given = ofKind<IngressClass>('IngressClass');
-  const proposals = keepsClasses ? [] : proposeClasses(ingresses, given, ofKind<ConfigMap>('ConfigMap'));
-  const classes = [
-    ...proposals.map((one) => withAnyAddress(one.class)),
-    ...given.filter((one) => keepsClasses || isOurs(one)),
-  ];
+  const own = given.filter(isOurs);
+  const old = keepsClasses ? [] : oldClassesOf(ingresses, given);
+  const controllers = readControllerSettings(old, ofKind<ConfigMap>('ConfigMap'));
+  const proposals = old
+    .filter(({ metadata }) => !own.some((one) => one.metadata.name === metadata.name))
+    .map((one) => proposeClass(one, controllers.get(one)))
+    .filter((one) => !isLikeBuiltIn(one.class));
+  const moved = proposals.map((one) => one.class);
+  const classes = keepsClasses ? given : [...moved.map(withAnyAddress), ...own];
   const secrets = new Map(
     ofKind<Secret>('Secret').map((one) => [`${one.metadata.namespace}/${one.metadata.name}`, one]),
   );
   const traefikObjects = ofKind('Middleware', 'TLSOption');
-  const reviews = reviewIngresses({
-    ingresses,
-    classes,
-    traefikObjects: () => traefikObjects,
-    loginSecret: (namespace, name) => secrets.get(`${namespace}/${name}`) ?? 'unknown',
-  });
-  const moved = proposals.map((one) => one.class);
+  const reviewWith = (found: readonly KubeObject[]): IngressReview[] =>
+    reviewIngresses({
+      ingresses,
+      classes,
+      traefikObjects: () => found,
+      loginSecret: (namespace, name) => secrets.get(`${namespace}/${name}`) ?? 'unknown',
+    });
+  const informed = reviewWith(traefikObjects);
+  // A new cluster lacks Traefik's objects, and goes by their names.
+  const predicted = keepsClasses || traefikObjects.length === 0 ? informed : reviewWith([]);
+  const informedOf = new Map(informed.map((review) => [review.ingress, review]));
+  const controllerOf = new Map(Array.from(controllers, ([{ metadata }, settings]) => [metadata.name, settings]));
+  const classNameOf = (ingress: Ingress): string =>
+    ingressClassNameOf(ingress) ?? ingressClassOf(ingress, classes)?.metadata.name ?? INGRESS_CLASS_NAME;
   const policies = keepsClasses ? [] : ofKind('SecurityPolicy');
   const sites = [
-    ...reviews.map((review) => verdictOfIngress(review, ingressClassOf(review.ingress, moved))),
+    ...predicted.map((review) =>
+      verdictOfIngress(review, {
+        informed: informedOf.get(review.ingress) ?? review,
+        proposed: moved.find(({ metadata }) => metadata.name === classNameOf(review.ingress)),
+        controller: controllerOf.get(classNameOf(review.ingress)),
+      }),
+    ),
     ...ofKind<AnyGatewayRoute>('HTTPRoute', 'GRPCRoute').map((route) => verdictOfRoute(route, policies)),
     ...ofKind('IngressRoute').map((route) =>
       siteOf(route, 'closed', ['IngressRoutes are not served: write an Ingress or an HTTPRoute']),
@@ -94,7 +112,11 @@ const siteOf = (
   reasons,
 });
 
-/** The Ingresses are judged as they will be once the placeholder is filled in. */
+/** The built-in class exists already. */
+const isLikeBuiltIn = ({ metadata }: IngressClass): boolean =>
+  metadata.name === INGRESS_CLASS_NAME && metadata.annotations === undefined;
+
+/** Fills in the placeholder, so that it hides no other problem of an Ingress. */
 const withAnyAddress = (one: IngressClass): IngressClass =>
   one.metadata.annotations?.[CLASS_ADDRESSES_ANNOTATION] === undefined
     ? one
@@ -106,11 +128,46 @@ const withAnyAddress = (one: IngressClass): IngressClass =>
         },
       };
 
-function verdictOfIngress(
-  { ingress, routes, closedPaths, problems, advice }: IngressReview,
-  proposed: IngressClass | undefined,
-): SiteVerdict {
-  const reasons = [...problems.map(({ message }) => message), ...advice];
+/** Returns the protections that only Traefik's objects show, and that a cluster without those therefore does not miss. */
+function hiddenProtectionsOf(predicted: IngressReview, informed: IngressReview): string[] {
+  const known = new Set(predicted.problems.map(({ message }) => message));
+  const hidden = informed.problems.filter(({ reason, message }) => reason === 'NoProtection' && !known.has(message));
+  return hidden.map(({ foreign }) =>
+    foreign === undefined
+      ? 'the TLSOption of another Ingress protects its host, and is lost: give that Ingress auth-tls-secret'
+      : `${foreign.what} protects it, which the new cluster cannot tell from the name: add ${foreign.replacement}`,
+  );
+}
+
+interface IngressOrigin {
+  /** The review in a cluster that has Traefik's objects. */
+  informed: IngressReview;
+  proposed: IngressClass | undefined;
+  controller: TranslatedControllerConfig | undefined;
+}
+
+function verdictOfIngress(predicted: IngressReview, { informed, proposed, controller }: IngressOrigin): SiteVerdict {
+  const { ingress, routes, problems, advice } = predicted;
+  const losses = [...new Set(hiddenProtectionsOf(predicted, informed)), ...(controller?.losses ?? [])];
+  // What a middleware without a protection did is better read from its object than from its name.
+  const found = [
+    ...problems.filter(({ reason }) => reason !== 'UnsupportedAnnotation'),
+    ...informed.problems.filter(({ reason }) => reason === 'UnsupportedAnnotation'),
+  ];
+  const reasons = [...losses, ...found.map(({ message }) => message), ...advice, ...(controller?.changes ?? [])];
+  if (
+    predicted.closedPaths.length > 0 &&
+    informed.closedPaths.length === 0 &&
+    problems.some(({ foreign }) => foreign !== undefined)
+  )
+    reasons.push(
+      "Traefik's object keeps nobody out, but the new cluster goes by its name: remove it from the annotation",
+    );
+  const isWaiting = proposed?.metadata.annotations?.[CLASS_ADDRESSES_ANNOTATION] === ADDRESS_PLACEHOLDER;
+  if (isWaiting)
+    reasons.push(
+      `it answers 503 until you fill in ${CLASS_ADDRESSES_ANNOTATION} of IngressClass ${proposed.metadata.name}; then check again, with the file of classes too`,
+    );
   // Under ingress-nginx an annotation replaces the controller's setting. A class's protection holds in addition.
   const { allow, external, ofClass } = (proposed && routes[0]?.handling) ?? {};
   const optsOut = ingress.metadata.annotations?.[`${NGINX_ANNOTATION_PREFIX}enable-global-auth`] === 'false';
@@ -118,9 +175,15 @@ function verdictOfIngress(
     reasons.push("the class's allowlist holds in addition to its own; to admit others, give it another class");
   if (ofClass?.external !== undefined && (optsOut || external !== undefined))
     reasons.push("the class's login holds for it too; to do without, give it another class");
-  const isOpened = problems.some(({ reason }) => reason === 'PublicClass');
-  const verdict = closedPaths.length > 0 ? 'closed' : isOpened ? 'open' : reasons.length > 0 ? 'changed' : 'same';
-  return { ...siteOf(ingress, verdict, reasons), closedPaths };
+  const closedPaths = isWaiting ? pathsOfRoutes(routes) : predicted.closedPaths;
+  const site = (verdict: SiteVerdict['verdict']): SiteVerdict => ({
+    ...siteOf(ingress, verdict, reasons),
+    closedPaths,
+  });
+  if (losses.length > 0 && routes.some(({ handling }) => handling.closed === undefined)) return site('open');
+  if (closedPaths.length > 0) return site('closed');
+  if (problems.some(({ reason }) => reason === 'PublicClass')) return site('open');
+  return site(reasons.length > 0 ? 'changed' : 'same');
 }
 
 /** Envoy Gateway protects routes by objects of its own. */
@@ -147,58 +210,24 @@ function verdictOfRoute(route: AnyGatewayRoute, policies: readonly (KubeObject &
   return siteOf(route, opened.length > 0 ? 'open' : closed.length > 0 ? 'closed' : 'same', [...opened, ...closed]);
 }
 
-function proposeClasses(
-  ingresses: readonly Ingress[],
-  given: readonly IngressClass[],
-  configMaps: readonly ConfigMap[],
-): ClassProposal[] {
-  const byName = new Map(given.map((one) => [one.metadata.name ?? '', one]));
+/** Returns the classes of other controllers, also those that only an Ingress names. */
+function oldClassesOf(ingresses: readonly Ingress[], given: readonly IngressClass[]): IngressClass[] {
+  const byName = new Map(given.filter((one) => !isOurs(one)).map((one) => [one.metadata.name ?? '', one]));
   const hasDefault = given.some(({ metadata }) => metadata.annotations?.[DEFAULT_CLASS_ANNOTATION] === 'true');
   for (const ingress of ingresses) {
     const name = ingressClassNameOf(ingress) ?? (hasDefault ? undefined : INGRESS_CLASS_NAME);
     if (name !== undefined && !byName.has(name)) byName.set(name, { metadata: { name } });
   }
-  const configs = configMaps.filter(isControllerConfig);
-  const proposals = [...byName.values()].filter((one) => !isOurs(one)).map((old) => proposeClass(old, configs));
-  // The built-in class exists already.
-  return proposals.filter(
-    ({ class: { metadata } }) =>
-      metadata.name !== INGRESS_CLASS_NAME || Object.keys(metadata.annotations ?? {}).length > 0,
-  );
+  return [...byName.values()];
 }
 
-const isControllerConfig = ({ metadata: { name = '', labels } }: ConfigMap): boolean =>
-  !/(?:tcp|udp|headers|services|leader.*)$/.test(name) &&
-  (labels?.['app.kubernetes.io/name']?.includes('ingress-nginx') ??
-    /nginx.*controller|ingress-nginx|nginx-configuration/.test(name));
-
-/** Helm gives a class and its ConfigMap the same instance label. */
-function configOfClass(
-  { metadata: { name = '', labels } }: IngressClass,
-  configs: readonly ConfigMap[],
-): ConfigMap | undefined {
-  const instance = labels?.['app.kubernetes.io/instance'];
-  const labelled = configs.filter(
-    ({ metadata }) => instance !== undefined && metadata.labels?.['app.kubernetes.io/instance'] === instance,
-  );
-  const named = configs.filter(({ metadata }) => metadata.name?.includes(name));
-  const isOfOther =
-    instance !== undefined &&
-    configs.every(({ metadata }) => metadata.labels?.['app.kubernetes.io/instance'] !== undefined);
-  return [labelled, named, isOfOther ? [] : configs].find((found) => found.length === 1)?.[0];
-}
-
-function proposeClass(old: IngressClass, configs: readonly ConfigMap[]): ClassProposal {
+/** `settings` are those of its controller, if that is ingress-nginx. */
+function proposeClass(old: IngressClass, settings: TranslatedControllerConfig | undefined): ClassProposal {
   const { name = '', annotations: marks } = old.metadata;
   const controller = old.spec?.controller ?? name;
-  const isTraefik = controller.includes('traefik');
-  const isNginx = !isTraefik && (old.spec === undefined || controller.includes('nginx'));
-  const config = isNginx ? configOfClass(old, configs) : undefined;
-  const { annotations, notes } = translateControllerConfig(config?.data ?? {});
-  if (config !== undefined) notes.unshift(`from ConfigMap ${config.metadata.namespace}/${config.metadata.name}`);
-  else if (isNginx)
-    notes.push("the file has no ConfigMap that is clearly this controller's, so its global settings are unknown");
-  else {
+  const annotations = { ...settings?.annotations };
+  const notes = [...(settings?.notes ?? [])];
+  if (settings === undefined) {
     // Other controllers have no limit for uploads.
     annotations[`${NGINX_ANNOTATION_PREFIX}proxy-body-size`] = '0';
     notes.push(

@@ -67,12 +67,16 @@ export function reviewIngresses({ loginSecret, ...inputs }: ReviewInputs): Ingre
     return {
       ingress,
       routes,
-      closedPaths: [...new Set(closed.map(({ host, path }) => `${host}${path.value || '/'}`))],
+      closedPaths: pathsOfRoutes(closed),
       problems: [...new Map(problems.map((problem) => [problem.message, problem])).values()],
       advice: [...new Set(advice)],
     };
   });
 }
+
+export const pathsOfRoutes = (routes: readonly IngressRoute[]): string[] => [
+  ...new Set(routes.map(({ host, path }) => `${host}${path.value || '/'}`)),
+];
 
 function loginStandInsOf(ingress: Ingress, classes: readonly IngressClass[]): [key: string, standIn: Secret][] {
   const maps = [ingress, ingressClassOf(ingress, classes)].flatMap((owner) => {

@@ -81,6 +81,19 @@ test('a further class is warned that it is public, unless it has a limit or says
   );
 });
 
+test('a class whose limit keeps nobody out is warned that it is public', async (t) => {
+  const { dryRun } = await lab();
+  for (const [key, text] of [
+    ['kontiki/listen-ports', '80,443'],
+    ['kontiki/listen-ports', '8080,443'],
+    ['kontiki/listen-addresses', '0.0.0.0/0'],
+    ['allowlist-source-range', '10.0.0.0/8, ::/0'],
+  ] as const)
+    t.regex(await dryRun(ingressClass('lan', { [key]: text })), /IngressClass lan is public/, text);
+  const tied = { 'kontiki/listen-ports': '80,443', 'kontiki/listen-addresses': '10.0.0.1' };
+  t.is(await dryRun(ingressClass('lan', tied)), '');
+});
+
 test('a route is warned of a rule that will be closed', async (t) => {
   const { f, dryRun } = await lab();
   await f.run(createMissingObjects(f.admin, definitions(), { isChecked: true }));

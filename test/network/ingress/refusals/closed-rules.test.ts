@@ -242,3 +242,32 @@ test("a node follows Traefik's Middlewares from when their definition appears", 
   await c.run(c.admin.delete(resource, 'headers', { namespace: 'default' }));
   t.false(await isClosed());
 });
+
+test('on a host with regular expressions, a protected path matches in any case', (t) => {
+  const plain = [ingressAt('admin', 'a.example/admin', OFFICE), ingressAt('docs', 'a.example/docs')];
+  const urls = ['a.example/ADMIN', 'a.example/Admin/x', 'a.example/ADMINS', 'a.example/DOCS'];
+  const beside = (other: Ingress): string[] => answers(built([...plain, other]).table, urls);
+  t.deepEqual(beside(ingressAt('rest', 'a.example/.*', REGEX)), ['admin', 'admin', 'rest', 'rest']);
+  t.deepEqual(beside(ingressAt('blog/rest', 'a.example/', { 'rewrite-target': '/a' })), [
+    'admin',
+    'admin',
+    'rest',
+    'rest',
+  ]);
+  t.deepEqual(beside(ingressAt('rest', 'a.example/')), ['rest', 'rest', 'rest', 'rest']);
+});
+
+test('a protected path follows when another Ingress of its host starts and stops using regular expressions', async (t) => {
+  const c = await ingressLab();
+  await c.addNode('n1', '192.0.2.1', 1);
+  const ignoresCase = async (): Promise<boolean> => {
+    await c.pass(3000);
+    return c.routesAt('n1').some(({ path }) => path.ignoresCase === true);
+  };
+  await c.create(INGRESSES, ingressAt('default/admin', 'a.example/admin', OFFICE));
+  t.false(await ignoresCase());
+  await c.create(INGRESSES, ingressAt('default/rest', 'a.example/.*', REGEX));
+  t.true(await ignoresCase());
+  await c.run(c.admin.delete(INGRESSES, 'rest', { namespace: 'default' }));
+  t.false(await ignoresCase());
+});
