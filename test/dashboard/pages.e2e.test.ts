@@ -27,11 +27,14 @@ import {
 } from './pages/work.ts';
 
 async function open(t: ExecutionContext, it: { lab: Lab; browser: Browser }): Promise<Page> {
+  // An assertion in a listener would end the process before its message is reported, so these are plain exceptions.
   const page = await openDashboard(it, {
     watch(watched) {
-      watched.on('pageerror', (error) => t.fail(`a mistake in the page: ${error.stack}`));
+      watched.on('pageerror', (error) => {
+        throw new Error(`a mistake in the page ${watched.url()}: ${error.stack || String(error)}`);
+      });
       watched.on('console', (message) => {
-        if (message.text().includes('Content Security Policy')) t.fail(message.text());
+        if (message.text().includes('Content Security Policy')) throw new Error(message.text());
       });
     },
   });
