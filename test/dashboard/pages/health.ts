@@ -75,11 +75,11 @@ export async function backUpAndRestore(t: ExecutionContext, lab: Lab, page: Page
     await page.getByLabel('What would change').innerText(),
     /changed ConfigMap page\s+data\.text: .*ruined.* → .*first/,
   );
-  await page.getByRole('button', { name: 'Restore diary' }).click();
+  await page.getByRole('button', { name: 'Restore diary', exact: true }).click();
   await page.getByText('diary is restored').waitFor();
   t.is((await lab.kubectl('get', 'configmap', 'page', '-n', 'diary', '-o', 'jsonpath={.data.text}')).stdout, 'first');
   await page.getByRole('button', { name: 'Undo …' }).click();
-  await page.getByRole('button', { name: 'Restore diary' }).click();
+  await page.getByRole('button', { name: 'Restore diary', exact: true }).click();
   await page.getByText('diary is restored').waitFor();
   t.is((await lab.kubectl('get', 'configmap', 'page', '-n', 'diary', '-o', 'jsonpath={.data.text}')).stdout, 'ruined');
   await page.keyboard.press('Escape');
