@@ -153,12 +153,15 @@ export function parseDeleteOptions(query: URLSearchParams, body: DeleteBody | un
     body?.propagationPolicy ??
     (textOf(query, 'propagationPolicy') as DeleteOptions['propagationPolicy']) ??
     orphanPolicy;
+  const ignoresReadErrors =
+    body?.ignoreStoreReadErrorWithClusterBreakingPotential ??
+    booleanQueryParam(query, 'ignoreStoreReadErrorWithClusterBreakingPotential');
   return compact<DeleteOptions>({
     dryRun,
     gracePeriodSeconds: body?.gracePeriodSeconds ?? integerOf(query, 'gracePeriodSeconds'),
     propagationPolicy: policy,
     preconditions: body?.preconditions,
-    ignoresReadErrors: body?.ignoreStoreReadErrorWithClusterBreakingPotential === true || undefined,
+    ignoresReadErrors: ignoresReadErrors === true || undefined,
   });
 }
 

@@ -348,6 +348,7 @@ function answerDelete(call: Call, presenter: ResponsePresenter, answer: Registry
   exchange.sendJson(
     200,
     successStatus({ name, ...(kind.group === '' ? {} : { group: kind.group }), kind: kind.resource, uid }, 200),
+    { warnings: answer.warnings },
   );
 }
 

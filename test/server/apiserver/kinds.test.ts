@@ -131,6 +131,18 @@ test('deleting a Job orphans its Pods with a warning, unless a propagation polic
   t.is((await f.ask({ url: `${url}/k` })).status, 404);
 });
 
+test('a delete that is answered with a Status keeps its warnings', async (t) => {
+  const f = await fixture();
+  const url = '/api/v1/namespaces/default/configmaps';
+  const option = 'ignoreStoreReadErrorWithClusterBreakingPotential';
+  for (const request of [{ url: `${url}/c`, body: { [option]: true } }, { url: `${url}/c?${option}=true` }]) {
+    await f.ask({ method: 'POST', url, body: { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'c' } } });
+    const deleted = await f.ask({ method: 'DELETE', ...request });
+    t.like(deleted.json, { kind: 'Status', status: 'Success' });
+    t.regex(String(deleted.headers['warning']), /has no effect in this cluster/);
+  }
+});
+
 test('Jobs can be selected by their number of succeeded Pods', async (t) => {
   const f = await fixture();
   const url = '/apis/batch/v1/namespaces/default/jobs';
