@@ -117,6 +117,8 @@ export interface ClusterRecords {
    * included.
    */
   localApiAddresses(): Record<string, string>;
+  /** Returns the names of all nodes that were ever admitted, from the local state. */
+  localNodeNames(): string[];
   /** Returns the ids of this cluster's predecessors, from the local state. */
   localFormer(): readonly string[];
   /** The agents that belong to the cluster, from the local state. */
@@ -292,6 +294,7 @@ function localRecords(
   | 'localDecisions'
   | 'localFacts'
   | 'localApiAddresses'
+  | 'localNodeNames'
   | 'localFormer'
   | 'localAgents'
   | 'localAgent'
@@ -352,6 +355,7 @@ function localRecords(
           apiAddress === undefined ? [] : [[name, apiAddress]],
         ),
       ),
+    localNodeNames: () => [...listNodeRecords(reader.local())].map(([name]) => name),
     localFormer: () => getClusterRecord<ClusterRecord>(reader.local(), CLUSTER_RECORD_KEY)?.former ?? [],
     localAgents: () => [...listNodeRecords(reader.local())].flatMap(([name, record]) => agentIn(name, record) ?? []),
     localAgent: (node) => agentIn(node, getNodeRecord(reader.local(), node)),

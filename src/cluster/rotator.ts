@@ -81,6 +81,8 @@ export interface CertificatesView {
   silent: string[];
   /** The nodes whose last report names a root that is no longer trusted. Earlier releases do not report them. */
   outdated?: string[];
+  /** The nodes that were removed, or were admitted and never started. Earlier releases do not report them. */
+  absent?: string[];
   /** The state of the cluster key. Earlier releases do not report it. */
   clusterKey?: ClusterKeyView;
 }
@@ -219,6 +221,7 @@ export function createTrustRotator(options: {
         nodes: reports.flatMap(([node, { certificates }]) => certificates.map((one) => ({ node, ...one }))),
         silent: [...all].filter((node) => !known.reports.has(node)),
         outdated: reports.filter(([, { trusts }]) => trusts.some((one) => !trusted.has(one))).map(([node]) => node),
+        absent: records.localNodeNames().filter((node) => !all.has(node)),
         clusterKey,
       };
     },

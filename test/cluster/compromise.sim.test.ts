@@ -26,5 +26,8 @@ test('after stolen roots are distrusted, a node that was off is named until it h
   await stage.pass(15_000);
   t.deepEqual((await view()).outdated, []);
   t.regex((await stage.ask('n1', 'remove', 'a1')).message, /^a1 runs and answers/);
+  t.deepEqual((await view()).absent, []);
+  await stage.call('n1', 'POST', '/cluster/v1/members', { action: 'remove', name: 'a1', force: true });
+  t.deepEqual((await view()).absent, ['a1'], 'a removed agent can still be named as stolen');
   t.deepEqual(cluster.violations, []);
 });

@@ -79,14 +79,14 @@ async function remove(flags: ParsedFlags, name: string): Promise<number> {
     ...((isSet('force') || isSet('stolen')) && { force: true }),
     ...(isSet('leave-volumes') && { leaveVolumes: true }),
   };
-  const removeMember = (access: ClusterFileLayout): Promise<void> => requestChange(access, body, isSet('json'));
   if (isSet('stolen')) {
     if (isSet('json')) throw new UsageError('--stolen reports its steps as text; leave out --json');
     const { removeStolenNode } = await import('../members/stolen-node.ts');
     return await removeStolenNode({
       layout,
       node,
-      removeMember,
+      // The cluster's answer tells how the node can rejoin, which is no advice for a stolen one.
+      removeMember: (access) => requestChange(access, body, () => `${node} was removed`),
       isDryRun: isSet('dry-run'),
       isConfirmed: isSet('yes'),
     });
@@ -94,7 +94,7 @@ async function remove(flags: ParsedFlags, name: string): Promise<number> {
   const stray = (['dry-run', 'yes'] as const).find(isSet);
   if (stray !== undefined) throw new UsageError(`--${stray} needs --stolen`);
   await withAccessOutlasting(layout, node, async (access) => {
-    await removeMember(access);
+    await requestChange(access, body, answerFormatOf(flags));
     const left = await podsOn(access, readClusterTopology(layout), node);
     if (left !== 0) console.error(leftBehind(node, left));
   });
@@ -136,20 +136,23 @@ const whyOf = (troubles: Map<string, string>): string[] => [...troubles].map(([n
 
 async function change(flags: ParsedFlags, action: MembershipAction, name: string): Promise<number> {
   const layout = clusterFileLayoutOf(readTextFlag(flags, 'data', '.kontiki'));
-  await requestChange(layout, { action, name }, flags.values['json'] === true);
+  await requestChange(layout, { action, name }, answerFormatOf(flags));
   return 0;
 }
+
+const answerFormatOf = (flags: ParsedFlags): ((message: string) => string) =>
+  flags.values['json'] === true ? (message) => JSON.stringify({ message }) : (message) => withUserInvocation(message);
 
 /** Sends a membership request, and prints the cluster's answer. */
 async function requestChange(
   layout: ClusterFileLayout,
   body: { action: string; name: string },
-  isJson: boolean,
+  format: (message: string) => string,
 ): Promise<void> {
   const request = { method: 'POST', path: '/cluster/v1/members', body, timeoutMs: CHANGE_TIMEOUT_MS };
   const answer = await requestWithFailover(layout, readClusterTopology(layout), request);
   const { message, volumesLeft = [] } = answer as { message: string; volumesLeft?: string[] };
-  console.log(isJson ? JSON.stringify({ message }) : withUserInvocation(message));
+  console.log(format(message));
   if (volumesLeft.length > 0)
     console.error(`keep the disk of ${nodeNameOfMember(body.name)}: it has ${volumesLeft.join(', ')}`);
 }

@@ -42,7 +42,10 @@ export interface StolenNodeRemoval {
   isConfirmed: boolean;
 }
 
-/** Returns the exit code. Faults: UsageError, CLI_OLDER_NODE, CLI_UNFINISHED, and those of the removal. */
+/**
+ * Returns the exit code. Faults: UsageError, CLI_OLDER_NODE, CLI_NO_NODE, CLI_UNFINISHED, and those of the
+ * removal.
+ */
 export async function removeStolenNode(removal: StolenNodeRemoval): Promise<number> {
   const { layout, node } = removal;
   const { partial, nodes } = readClusterTopology(layout);
@@ -54,6 +57,7 @@ export async function removeStolenNode(removal: StolenNodeRemoval): Promise<numb
       "upgrade all nodes, or follow that release's docs/keys.md and then run 'kontiki certs rotate --all --finish'";
     throw new Fault('CLI_OLDER_NODE', `the responding node runs an earlier release; ${remedy}`, 'later');
   }
+  requireKnownNode(node, before);
   console.log(await describePlan(layout, node, before));
   if (removal.isDryRun) return 0;
   if (!removal.isConfirmed && !(await promptForConfirmation('do all this?'))) {
@@ -71,6 +75,19 @@ export async function removeStolenNode(removal: StolenNodeRemoval): Promise<numb
   return 0;
 }
 
+const presentNodesOf = ({ nodes, silent }: CertificatesView): string[] => [
+  ...new Set([...nodes.map(({ node }) => node), ...silent]),
+];
+
+function requireKnownNode(node: string, view: CertificatesView): void {
+  const present = presentNodesOf(view);
+  const { absent = [] } = view;
+  if (present.includes(node) || absent.includes(node)) return;
+  const former = absent.length === 0 ? '' : `; former nodes: ${absent.join(', ')}`;
+  const message = `'${node}' is not a member, and never was; the nodes are ${present.join(', ')}${former}`;
+  throw new Fault('CLI_NO_NODE', message, 'never');
+}
+
 async function describePlan(layout: ClusterFileLayout, node: string, view: CertificatesView): Promise<string> {
   const kubeconfigs = await listValidKubeconfigs(layout);
   const { tokens } = await request<{ tokens: JoinTokenView[] }>(layout, 'GET', TOKENS);
@@ -80,11 +97,10 @@ async function describePlan(layout: ClusterFileLayout, node: string, view: Certi
     return replacedMs === undefined ? `${holder} replaces its own; copies end` : `copies from ${holder}`;
   };
   const rows = kubeconfigs.map((one) => ['', one.id, one.name, withUserInvocation(fateOf(one))]);
-  const staying = new Set([...view.nodes.map((one) => one.node), ...view.silent]);
-  staying.delete(node);
+  const staying = presentNodesOf(view).filter((one) => one !== node);
   return [
     `this removes ${node} and its Node, and replaces the cluster key, all trust roots and the key for Secrets`,
-    `these nodes get the new keys, and must be running: ${[...staying].join(', ')}`,
+    `these nodes get the new keys, and must be running: ${staying.join(', ')}`,
     'these kubeconfigs end:',
     formatTextTable(rows),
     `so do all join tokens (${tokens.length}), ServiceAccount tokens, dashboard sessions, certificates from signing requests, and open connections`,

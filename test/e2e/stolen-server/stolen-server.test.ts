@@ -91,6 +91,7 @@ needs(missingHere() ?? FULL_LAB, missingHere() === undefined && canMakeFullLab()
       t.is(tried, 17);
 
       // An ordinary removal ends what is stored. The local cluster's kubeconfig was n1's too, and works on.
+      // n1's volume process must end too: it belongs to the stolen machine, and never learns the new roots.
       loseMachine(lab, 'n1');
       await eventually('another leader', 20_000, async () => (await lab.kubectlAt('n2', 'get', 'secrets')).code === 0);
       t.regex(
@@ -116,6 +117,9 @@ needs(missingHere() ?? FULL_LAB, missingHere() === undefined && canMakeFullLab()
         ...['--data', own],
       ]);
       t.regex(await must(lab.tool(...plan)), /must be running: n2, n3\n.*jane +its user needs a new one/s);
+      const unknown = await lab.tool(...plan.map((word) => (word === 'n1' ? 'nx' : word)));
+      t.deepEqual([unknown.code, unknown.stdout], [1, '']);
+      t.regex(unknown.stderr, /'nx' is not a member, and never was; the nodes are n2, n3; former nodes: n1/);
       const unconfirmed = await lab.tool(...removal.filter((word) => word !== '--yes'));
       t.deepEqual([unconfirmed.code, unconfirmed.stderr], [1, 'nothing was changed; to do it, add --yes\n']);
       t.is((await lab.tool(...removal.map((word) => (word === 'n1' ? 'n2' : word)))).code, 2, 'not on the node itself');
@@ -129,7 +133,8 @@ needs(missingHere() ?? FULL_LAB, missingHere() === undefined && canMakeFullLab()
       t.is(holder.output(), 'holding\n');
       const done = await must(lab.tool(...removal));
       t.regex(done, /all nodes trust only the new keys/);
-      t.notRegex(done, /federation/);
+      t.regex(done, /^n1 was removed$/m);
+      t.notRegex(done, /federation|rejoin/);
       for (const command of rest) await must(lab.tool(...command));
 
       await untilAccepted(lab, copy, () => false);
