@@ -22,7 +22,7 @@ const onAny = (make: () => Machine) => ({
 export const cryptoFailures: PortFailures<(typeof CRYPTO_FAILURES)[number]> = {
   port: 'crypto',
   failures: CRYPTO_FAILURES,
-  sources: ['src/drivers/crypto/crypto.ts', 'src/drivers/crypto/certificates.ts'],
+  sources: ['src/drivers/crypto/crypto.ts', 'src/drivers/crypto/sealing.ts', 'src/drivers/crypto/certificates.ts'],
   codes: /^(?:CERTIFICATE|SEAL)_/,
   real: onAny(realMachine),
   simulated: onAny(simulatedMachine),
