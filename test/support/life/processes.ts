@@ -12,6 +12,9 @@ const INSPECTOR = 'http://127.0.0.1:9229/json/list';
 const SAMPLES = 4;
 const SAMPLE_MS = 400;
 const PIPES_PER_SHELL = 4;
+/** The volume process's threads for writes and syncs (src/drivers/volume-disk.ts), and the descriptors of a thread's event loop. */
+const DISK_THREADS_MAX = 2;
+const DESCRIPTORS_PER_THREAD = 5;
 
 export interface NodeProcess {
   pid: number;
@@ -62,6 +65,9 @@ export const childCommandsOf = (pid: number): string[] =>
     .filter((other) => parentOf(other) === pid)
     .map((child) => `${child} ${fileOf(child, 'cmdline').replaceAll('\0', ' ') || fileOf(child, 'comm')}`);
 
+const workerThreadsOf = (pid: number): number =>
+  readdirSync(`/proc/${pid}/task`).filter((task) => fileOf(pid, `task/${task}/comm`) === 'WorkerThread\n').length;
+
 const socketOf = (pid: number): string => `\0kontiki-life-${pid}`;
 
 /**
@@ -99,7 +105,9 @@ async function ask(pid: number, question: Question): Promise<ProcessUse> {
   const children = childCommandsOf(pid);
   // The shell pool grows to its limit whenever enough commands happen to overlap, so only shells beyond the limit count.
   const pooled = Math.min(SHELL_POOL_SIZE_MAX, children.filter((line) => /^\d+ \/bin\/sh $/.test(line)).length);
-  const descriptors = descriptorsOf(pid).length - PIPES_PER_SHELL * pooled;
+  // Likewise the disk threads, since the one for syncs ends at some time after its last use.
+  const threads = Math.min(DISK_THREADS_MAX, fileOf(pid, 'cmdline').includes('\0volumes') ? workerThreadsOf(pid) : 0);
+  const descriptors = descriptorsOf(pid).length - PIPES_PER_SHELL * pooled - DESCRIPTORS_PER_THREAD * threads;
   return { ...inside, descriptors, children: children.length - pooled };
 }
 
