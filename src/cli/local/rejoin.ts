@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { stringify } from 'yaml';
-import { Fault } from '#src/base/fault.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
@@ -70,10 +70,19 @@ export async function configureEmptyNodeToJoin(
     );
   }
   // The token in the settings is withdrawn if the first node was removed.
-  const request = { method: 'POST', path: '/cluster/v1/join-token', timeoutMs: TOKEN_TIMEOUT_MS };
-  const current = (await sendRequestToNode(readAdminCredentials(layout), through, request)) as
-    | { token: string }
-    | undefined;
-  const join = { server: `https://127.0.0.1:${through.apiPort}`, token: current?.token ?? known };
+  const current = await askForJoinToken(layout, through);
+  const join = { server: `https://127.0.0.1:${through.apiPort}`, token: current ?? known };
   await writeOutputFile(layout.settings(node.name), stringify({ ...own, join }), { isSecret: true });
+}
+
+/** Returns undefined if the node does not answer, or the cluster's kubeconfig is lost. */
+async function askForJoinToken(layout: ClusterFileLayout, node: TopologyNode): Promise<string | undefined> {
+  const request = { method: 'POST', path: '/cluster/v1/join-token', timeoutMs: TOKEN_TIMEOUT_MS };
+  try {
+    const answer = await sendRequestToNode(readAdminCredentials(layout), node, request);
+    return (answer as { token: string } | undefined)?.token;
+  } catch (error) {
+    if (isFault(error, 'CLI_NO_KUBECONFIG')) return undefined;
+    throw error;
+  }
 }
