@@ -1,7 +1,16 @@
 /** `kontiki fault` on two real nodes, judged by what the programs in the Pods see. */
 import test from 'ava';
 import { missingHere } from '#src/volumes/process/device.ts';
-import { background, canMakeFullLab, createLab, eventually, FULL_LAB, type Lab, MAIN } from '#test/support/lab.ts';
+import {
+  background,
+  canMakeFullLab,
+  createLab,
+  eventually,
+  FULL_LAB,
+  kubectlPath,
+  type Lab,
+  MAIN,
+} from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 
 const isPossible = canMakeFullLab() && missingHere() === undefined;
@@ -78,6 +87,15 @@ test.before(async () => {
 
 test.after.always(async () => await (lab as Lab | undefined)?.close());
 
+// This one comes first, because the client exits when a later test restarts its server.
+withCluster('a fault that cannot act is refused with the reason', async (t) => {
+  t.regex((await lab.kontiki('fault', 'kill', 'app=none')).stderr, /app=none matches no Pod in the namespace default/);
+  t.regex((await lab.kontiki('fault', 'full-disk', 'pod/web')).stderr, /pod\/web has only emptyDir scratch/);
+  const hasNetem = (await lab.exec('unshare', '--net', 'tc', 'qdisc', 'add', 'dev', 'lo', 'root', 'netem')).code === 0;
+  const { stdout, stderr } = await lab.kontiki('fault', 'delay', 'pod/db', '--for', '1s');
+  t.regex(stdout + stderr, hasNetem ? /delayed \d+ packets? by 100 ms/ : /needs the kernel module sch_netem/);
+});
+
 withCluster(
   'isolate stops an open connection through a Service, and ends although its command is killed',
   async (t) => {
@@ -118,27 +136,28 @@ withCluster('kill keeps unsynced writes, power only synced ones, and neither lea
 });
 
 withCluster('the faults of a disk act while they last, and the claim works afterwards', async (t) => {
-  const write = 'dd if=/dev/zero of=file bs=64k count=1 conv=fsync';
+  const write = 'dd if=/dev/zero of=file bs=4k count=1 oflag=append conv=notrunc,fsync';
   const cases = [
     [['full-disk'], /No space left/, /took the free \d\d\.\d MiB/],
     [['slow-disk', '--by', '1s'], /copied, [1-9][\d.]* s/, /delayed [1-9]\d* requests?/],
     [['disk-errors'], /Input\/output error|Read-only/, /failed [1-9]\d* requests?/],
   ] as const;
+  // The writer runs before the first fault, so that it cannot miss one.
+  const loop = `cd $KONTIKI_VOLUME_DATA; while sleep 0.2; do ${write} 2>&1; done`;
+  const kubeconfig = `--kubeconfig=${lab.data}/kubeconfig`;
+  const writer = background(lab, kubectlPath!, kubeconfig, 'exec', 'db', '--', 'sh', '-c', loop);
+  t.teardown(writer.stop);
+  const sees = (pattern: RegExp, from: number): Promise<boolean> =>
+    eventually(`the writer sees ${pattern.source}`, 20_000, () =>
+      Promise.resolve(pattern.test(writer.output().slice(from))),
+    );
   for (const [[kind, ...flags], seen, reported] of cases) {
-    await inDb('rm -f file; sync -f .');
-    const command = await begin(kind, 'pod/db', '--for', '6s', ...flags);
-    t.regex((await inDb(write)).stderr, seen);
-    t.is(await command.exited, 0);
-    t.regex(command.output(), reported);
-    await eventually('the claim takes writes', 30_000, async () => (await inDb(write)).code === 0);
+    const from = writer.output().length;
+    await sees(/^4096 bytes/m, from);
+    t.regex((await lab.kontiki('fault', kind, 'pod/db', '--for', '3s', ...flags)).stdout, reported);
+    await sees(seen, from);
   }
+  writer.stop();
+  await eventually('the claim takes writes', 30_000, async () => (await inDb(write)).code === 0);
   t.is((await inDb('cat synced')).stdout, 'kept\n');
-});
-
-withCluster('a fault that cannot act is refused with the reason', async (t) => {
-  t.regex((await lab.kontiki('fault', 'kill', 'app=none')).stderr, /app=none matches no Pod in the namespace default/);
-  t.regex((await lab.kontiki('fault', 'full-disk', 'pod/web')).stderr, /pod\/web has only emptyDir scratch/);
-  const hasNetem = (await lab.exec('unshare', '--net', 'tc', 'qdisc', 'add', 'dev', 'lo', 'root', 'netem')).code === 0;
-  const { stdout, stderr } = await lab.kontiki('fault', 'delay', 'pod/db', '--for', '1s');
-  t.regex(stdout + stderr, hasNetem ? /delayed \d+ packets? by 100 ms/ : /needs the kernel module sch_netem/);
 });
