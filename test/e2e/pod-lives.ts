@@ -94,7 +94,12 @@ ${[
     'mkdir -p /www; echo ok > /www/healthz; exec httpd -f -p 8001 -h /www',
     `livenessProbe: { httpGet: { port: 8001, path: /healthz }, initialDelaySeconds: 2, ${patient} }`,
   ),
-  probed('well-tcp', FOREVER, `livenessProbe: { tcpSocket: { port: 8001 }, initialDelaySeconds: 2, ${patient} }`),
+  // The port is that of the container above, which may start any time later.
+  probed(
+    'well-tcp',
+    FOREVER,
+    `startupProbe: { tcpSocket: { port: 8001 }, failureThreshold: 300, ${patient} }, livenessProbe: { tcpSocket: { port: 8001 }, initialDelaySeconds: 2, ${patient} }`,
+  ),
   probed('well-exec', FOREVER, `livenessProbe: { exec: { command: ['true'] }, ${patient} }`),
   probed(
     'started',
