@@ -63,7 +63,10 @@ type FindContent<T> = (id: string) => Promise<T | undefined>;
  * the same moment. `groups` are those of the backup's Pods, which also cover backups that are interrupted or of earlier
  * releases; its manifest adds those that it was taken with.
  */
-export function withGroupCheck<T extends GroupedContent>(find: FindContent<T>, groups: readonly (readonly string[])[]): FindContent<T> {
+export function withGroupCheck<T extends GroupedContent>(
+  find: FindContent<T>,
+  groups: readonly (readonly string[])[],
+): FindContent<T> {
   const found = new Map<string, Promise<T | undefined>>();
   const findOnce: FindContent<T> = (id) => found.getOrInsertComputed(id, find);
   const asDamaged = (error: unknown): GroupedContent => {

@@ -107,7 +107,11 @@ function findRoles(machines: DiskMachines): Promise<Pick<Scene, 'leader' | 'foll
 }
 
 /** Starts the recorded clients. `progress` waits until they have got some more answers. */
-function startClients(t: ExecutionContext, machines: DiskMachines, { file, kubeconfig }: { file: string; kubeconfig: string }) {
+function startClients(
+  t: ExecutionContext,
+  machines: DiskMachines,
+  { file, kubeconfig }: { file: string; kubeconfig: string },
+) {
   const folder = machines.createSharedFolder('clients');
   writeFileSync(join(folder, 'kubeconfig'), kubeconfig);
   const nodes = machines.all.map(({ name, address }) => `${name}=https://${address}:6443`);
