@@ -46,7 +46,7 @@ export function hostProcessEnvironment(
 ): Record<string, string> {
   const env: Record<string, string> = {
     PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
-    HOME: userInfo().homedir,
+    HOME: homeOfThisUser(),
     HOSTNAME: sandbox.spec.hostname,
   };
   if (!options.namespaces && sandbox.spec.podIp && !sandbox.spec.hostNetwork) {
@@ -99,4 +99,13 @@ export async function startNetnsHolder(options: { unshare?: string }): Promise<S
   const started = processStartTime(pid);
   if (started === undefined) throw new Fault('RUNTIME_START_FAILED', 'the sandbox ended at once', 'later');
   return { pid, started, bootId: bootId() };
+}
+
+/** A user without an entry in /etc/passwd, as in many containers, gets `/`, which is what Docker gives it. */
+function homeOfThisUser(): string {
+  try {
+    return userInfo().homedir;
+  } catch {
+    return '/';
+  }
 }
