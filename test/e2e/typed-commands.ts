@@ -63,6 +63,7 @@ export async function type(t: ExecutionContext, place: Place, line: string, expe
   // Bypass npm, which costs a second per command. The npm script itself is tested once.
   const command = line
     .replace(/^kontiki check\b/, '$& --timeout 300')
+    .replace(/^kubectl rollout status(?!.*--timeout)/, '$& --timeout=240s')
     .replace(/^kontiki /, `${process.execPath} src/main.ts `)
     .replace(/--seeds \d+(?!.*--shrink)/, `--seeds 1${isLong ? '' : ' --writes 20'}`)
     .replace(/--count \d+/, '--count 2')
