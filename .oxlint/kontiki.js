@@ -7,6 +7,7 @@ import { COPY_RULES } from './copies.js';
 import { FILE_RULES } from './files.js';
 import { LAYOUT_RULES } from './layout.js';
 import { MESSAGE_RULES } from './messages.js';
+import { RATCHET_RULES } from './ratchets.js';
 
 /**
  * Room → the rooms that it may import, from the lowest to the highest; 'pkg:' entries are npm packages, and 'base/*' is what lies
@@ -435,5 +436,6 @@ export default {
     ...FILE_RULES,
     ...LAYOUT_RULES,
     ...MESSAGE_RULES,
+    ...RATCHET_RULES,
   },
 };
