@@ -3,7 +3,6 @@
  * Service read only slices. Pure. After kubernetes/pkg/controller/endpointslicemirroring, 1.36.
  */
 import { ENDPOINTS_TRIGGER_TIME_ANNOTATION } from '#actors/service/trigger-time.ts';
-import { isIpv6 } from '#src/api/names.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type {
   Endpoint,
@@ -14,7 +13,7 @@ import type {
   Service,
 } from '#src/api/objects/service.ts';
 import { LAST_APPLIED_ANNOTATION, SERVICE_NAME_LABEL, SKIP_MIRROR_LABEL } from '#src/api/well-known.ts';
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 import type { LifecycleStateTable } from '../life.ts';
 import type { ReconcilePlan } from '../plan.ts';
 import { buildEndpointSlice, SLICE_MANAGED_BY_LABEL } from '../service/plan.ts';

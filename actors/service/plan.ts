@@ -20,8 +20,7 @@ import type {
   ServicePort,
 } from '#src/api/objects/service.ts';
 import { HEADLESS_LABEL, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { isIpv6 } from '#src/api/names.ts';
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 
 /** The maximum number of endpoints per slice, which keeps the write for one Pod's change small. */
 export const ENDPOINTS_PER_SLICE = 100;

@@ -2,7 +2,9 @@
  * The IPv4 address pool for Services of type LoadBalancer. A range is written as `192.0.2.10`, `192.0.2.10-192.0.2.20`
  * or `192.0.2.64/28`.
  */
-import { parseCidr, specialIpRangeOf } from './cidr.ts';
+import { cidrBaseAddress, ipv4RangeSize, parseCidr } from '#src/base/cidr.ts';
+import { formatIpv4 } from '#src/base/ip-numbers.ts';
+import { specialIpRangeOf } from './cidr.ts';
 
 export interface AddressRange {
   first: number;
@@ -14,15 +16,12 @@ const numberOf = (ip: string): number | undefined => {
   return cidr?.family === 4 ? Number(cidr.address) : undefined;
 };
 
-export const formatIpv4Number = (value: number): string =>
-  [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256).join('.');
-
 /** Parses an address range. Returns undefined for invalid text, and for addresses that no client could reach. */
 export function parseAddressRange(text: string): AddressRange | undefined {
   const cidr = parseCidr(text);
   if (cidr?.family === 4) {
-    const size = 2 ** (32 - cidr.prefix);
-    const first = Math.floor(Number(cidr.address) / size) * size;
+    const size = ipv4RangeSize(cidr.prefix);
+    const first = Number(cidrBaseAddress(cidr));
     // The first and the last address of a subnet cannot be assigned.
     const edge = cidr.prefix < 31 ? 1 : 0;
     return usable({ first: first + edge, last: first + size - 1 - edge });
@@ -36,7 +35,7 @@ export function parseAddressRange(text: string): AddressRange | undefined {
 }
 
 function usable(range: AddressRange): AddressRange | undefined {
-  const isSpecial = [range.first, range.last].some((end) => specialIpRangeOf(formatIpv4Number(end)) !== undefined);
+  const isSpecial = [range.first, range.last].some((end) => specialIpRangeOf(formatIpv4(end)) !== undefined);
   return isSpecial ? undefined : range;
 }
 
@@ -48,7 +47,6 @@ export function isInAddressPool(pool: readonly AddressRange[], ip: string): bool
 /** The first free address of the pool. */
 export function findFreePoolAddress(pool: readonly AddressRange[], taken: ReadonlySet<string>): string | undefined {
   for (const { first, last } of pool)
-    for (let value = first; value <= last; value += 1)
-      if (!taken.has(formatIpv4Number(value))) return formatIpv4Number(value);
+    for (let value = first; value <= last; value += 1) if (!taken.has(formatIpv4(value))) return formatIpv4(value);
   return undefined;
 }

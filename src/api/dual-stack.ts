@@ -5,8 +5,9 @@
  *
  *   10.64.0.7 in fd00:10:64::/64  →  fd00:10:64::a40:7
  */
+import { cidrBaseAddress, parseCidr, splitCidr } from '#src/base/cidr.ts';
 import { formatIpv6 } from '#src/base/ip-numbers.ts';
-import { type Cidr, isCidrWithin, parseCidr, specialIpRangeOf } from './cidr.ts';
+import { specialIpRangeOf } from './cidr.ts';
 
 /** The cluster's IPv6 ranges, which are the same on every node. */
 export interface Ipv6Ranges {
@@ -14,18 +15,12 @@ export interface Ipv6Ranges {
   services: string;
 }
 
-const IPV4_BITS = 32n;
+const IPV4_BITS = 32;
 const ALL_BITS = 128;
 /** The longest prefix of the Pod range, which leaves 32 bits for the IPv4 address. */
 const PODS_PREFIX_MAX = 96;
 /** The longest prefix of the Service range, which leaves enough addresses for a small cluster. */
 const SERVICES_PREFIX_MAX = 120;
-
-/** The first address of a range. */
-export function cidrBaseAddress({ address, prefix, family }: Cidr): bigint {
-  const hostBits = BigInt((family === 6 ? ALL_BITS : 32) - prefix);
-  return (address >> hostBits) << hostBits;
-}
 
 /** Derives the IPv6 address that corresponds to an IPv4 address. `range` must be one that `ipv6RangeErrorMessage` accepts. */
 export function ipv6AddressFor(range: string, ipv4: string): string {
@@ -36,8 +31,8 @@ export function ipv6AddressFor(range: string, ipv4: string): string {
 
 /** The IPv6 range of a node's Pods: `10.64.3.0/24` → `fd00:10:64::a40:300/120`. */
 export function ipv6PodRangeFor(range: string, ipv4Range: string): string {
-  const [ip = '', bits = ''] = ipv4Range.split('/');
-  return `${ipv6AddressFor(range, ip)}/${ALL_BITS - Number(IPV4_BITS) + Number(bits)}`;
+  const { address, prefix } = splitCidr(ipv4Range);
+  return `${ipv6AddressFor(range, address)}/${ALL_BITS - IPV4_BITS + prefix}`;
 }
 
 /** Returns the error message for an invalid IPv6 range setting; undefined if it is valid. */
@@ -47,10 +42,4 @@ export function ipv6RangeErrorMessage(name: keyof Ipv6Ranges, text: unknown): st
   const range = typeof text === 'string' ? parseCidr(text) : undefined;
   if (range?.family !== 6 || range.prefix < 32 || range.prefix > max) return want;
   return specialIpRangeOf(formatIpv6(range.address)) === undefined ? undefined : want;
-}
-
-export function cidrsOverlap(a: string, b: string): boolean {
-  const one = parseCidr(a);
-  const other = parseCidr(b);
-  return one !== undefined && other !== undefined && (isCidrWithin(one, other) || isCidrWithin(other, one));
 }

@@ -1,5 +1,5 @@
 /** Validates names, with the same error messages as Kubernetes. */
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 
 const LABEL = '[a-z0-9]([-a-z0-9]*[a-z0-9])?';
 const LABEL_LENGTH_MAX = 63;
@@ -171,20 +171,6 @@ export function portNameErrors(value: string): string[] {
 /** The problems with a port number; 1 to 65535 is valid. */
 export function portNumberErrors(port: number): string[] {
   return port >= 1 && port <= 65535 ? [] : ['must be between 1 and 65535, inclusive'];
-}
-
-export function isIpv6(value: string): boolean {
-  let text = value;
-  const lastColon = text.lastIndexOf(':');
-  if (text.includes('.')) {
-    if (!isIpv4(text.slice(lastColon + 1))) return false;
-    text = `${text.slice(0, lastColon + 1)}0:0`;
-  }
-  const halves = text.split('::');
-  if (halves.length > 2) return false;
-  const groups = halves.flatMap((half) => (half === '' ? [] : half.split(':')));
-  if (!groups.every((group) => /^[0-9a-fA-F]{1,4}$/.test(group))) return false;
-  return halves.length === 2 ? groups.length < 8 : groups.length === 8;
 }
 
 export function ipAddressErrors(value: string): string[] {

@@ -5,6 +5,21 @@ const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1
 /** Whether the text is an IPv4 address without leading zeros, which some programs read as octal. */
 export const isIpv4 = (text: string): boolean => IPV4.test(text);
 
+/** Whether the text is an IPv6 address without a zone. */
+export function isIpv6(value: string): boolean {
+  let text = value;
+  const lastColon = text.lastIndexOf(':');
+  if (text.includes('.')) {
+    if (!isIpv4(text.slice(lastColon + 1))) return false;
+    text = `${text.slice(0, lastColon + 1)}0:0`;
+  }
+  const halves = text.split('::');
+  if (halves.length > 2) return false;
+  const groups = halves.flatMap((half) => (half === '' ? [] : half.split(':')));
+  if (!groups.every((group) => /^[0-9a-fA-F]{1,4}$/.test(group))) return false;
+  return halves.length === 2 ? groups.length < 8 : groups.length === 8;
+}
+
 /** Converts an IPv4 address to a number. The text must be a valid address. */
 export const ipv4ToNumber = (text: string): number =>
   text.split('.').reduce((number, part) => number * 256 + Number(part), 0);

@@ -1,31 +1,13 @@
-/** Parses IPv4 address ranges, checks them for overlap, and chooses free ranges. Pure. */
+/** Chooses a cluster's ranges for Pods and Services, and divides the Pod range among the nodes. Pure. */
+import { ipv4RangeSize, parseIpv4Range, addressRangesOverlap, type Ipv4AddressRange } from '#src/base/cidr.ts';
 import { Fault } from '#src/base/fault.ts';
-import { formatIpv4, parseIpv4 } from '#src/base/ip-numbers.ts';
-
-export interface Ipv4AddressRange {
-  base: number;
-  bits: number;
-}
 
 /** Parses an IPv4 range in CIDR notation. Faults: CLUSTER_RANGE. */
 export function parseIpv4AddressRange(text: string): Ipv4AddressRange {
-  const [ip = '', bitsText = ''] = text.split('/');
-  const address = parseIpv4(ip);
-  const bits = Number(bitsText);
-  if (address === undefined || !/^\d{1,2}$/.test(bitsText) || bits > 32)
+  const range = parseIpv4Range(text);
+  if (range === undefined)
     throw new Fault('CLUSTER_RANGE', `'${text}' is not an IPv4 range such as 10.64.0.0/16`, 'never');
-  const size = 2 ** (32 - bits);
-  return { base: Math.floor(address / size) * size, bits };
-}
-
-export function formatIpv4AddressRange(range: Ipv4AddressRange): string {
-  return `${formatIpv4(range.base)}/${range.bits}`;
-}
-
-export function addressRangesOverlap(a: Ipv4AddressRange, b: Ipv4AddressRange): boolean {
-  const bits = Math.min(a.bits, b.bits);
-  const size = 2 ** (32 - bits);
-  return Math.floor(a.base / size) === Math.floor(b.base / size);
+  return range;
 }
 
 /** The prefix length of the range that each node gets for its Pods. */
@@ -36,7 +18,7 @@ export function nodePodRangeCount(pods: Ipv4AddressRange): number {
 }
 
 export function nodePodRange(pods: Ipv4AddressRange, index: number): Ipv4AddressRange {
-  return { base: pods.base + index * 2 ** (32 - NODE_POD_PREFIX_BITS), bits: NODE_POD_PREFIX_BITS };
+  return { base: pods.base + index * ipv4RangeSize(NODE_POD_PREFIX_BITS), bits: NODE_POD_PREFIX_BITS };
 }
 
 type Pair = { pods: string; services: string };

@@ -5,6 +5,8 @@
  * Imports: base, ports, the replica's public interfaces, the store's transactions. Never: Kubernetes objects.
  * Read next: pki.ts (which root signs what), join.ts (the token), records.ts, voters.ts.
  */
+import { formatIpv4AddressRange } from '#src/base/cidr.ts';
+import { formatIpv4 } from '#src/base/ip-numbers.ts';
 import { pause } from '#src/base/loop.ts';
 import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -13,7 +15,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { putClientCertificateRecord, type ClientCertificateRecord, type KubeconfigScope } from './access.ts';
-import { formatIpv4AddressRange, nodePodRange, nodePodRangeCount, parseIpv4AddressRange } from './address-ranges.ts';
+import { nodePodRange, nodePodRangeCount, parseIpv4AddressRange } from './address-ranges.ts';
 import { requireClocksInSync } from './clocks.ts';
 import type { NodeKeys, StoredNodeIdentity } from './identity.ts';
 import {
@@ -176,8 +178,7 @@ export type { ClusterAccessCredentials as Keepsakes, NewCluster as Birth };
  * address.
  */
 export function servingCertificateNames(addresses: ApiAddresses, services: string, podCidr: string): ApiAddresses {
-  const first = (range: string): string =>
-    formatIpv4AddressRange({ base: parseIpv4AddressRange(range).base + 1, bits: 32 }).split('/')[0] ?? '';
+  const first = (range: string): string => formatIpv4(parseIpv4AddressRange(range).base + 1);
   return { ...addresses, ipAddresses: [...addresses.ipAddresses, first(services), first(podCidr)] };
 }
 

@@ -1,4 +1,5 @@
 /** Allocates the Pod addresses of one node from its range, except .0 and .1 (the node). Pure. */
+import { splitCidr, ipv4RangeSize, ipv4AtOffset } from '#src/base/cidr.ts';
 import { assert, Fault } from '#src/base/fault.ts';
 import { formatIpv4, ipv4ToNumber } from '#src/base/ip-numbers.ts';
 
@@ -12,13 +13,13 @@ export interface PodIpAllocator {
 
 /** The node's own address in its range. */
 export function nodeIpInPodCidr(podCidr: string): string {
-  return formatIpv4(ipv4ToNumber(podCidr.split('/')[0] ?? '') + 1);
+  return ipv4AtOffset(podCidr, 1);
 }
 
 export function createPodIpAllocator(podCidr: string): PodIpAllocator {
-  const [ip = '', bits = ''] = podCidr.split('/');
-  const base = ipv4ToNumber(ip);
-  const size = 2 ** (32 - Number(bits));
+  const { address: first, prefix } = splitCidr(podCidr);
+  const base = ipv4ToNumber(first);
+  const size = ipv4RangeSize(prefix);
   assert(size >= 4, `the Pod range ${podCidr} is too small`);
   const byPod = new Map<string, number>();
   const taken = new Set<number>();

@@ -2,7 +2,6 @@
  * Explains what decides whether one flow from a Pod to a Service or Pod is allowed: the Service's port, its endpoints,
  * the route, and the NetworkPolicies of both sides. Pure, and built on the same functions that generate the rules.
  */
-import { isCidrWithin, parseCidr } from '#src/api/cidr.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
@@ -11,6 +10,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointHints, EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { isDnsServedByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { isCidrWithin, parseCidr } from '#src/base/cidr.ts';
 import type { DataplanePolicyRule } from '#src/base/ports/dataplane.ts';
 import { runsIngressProxy } from './ingress/announce.ts';
 import { ADMIT_INGRESS_PROXY_REMEDY, ingressProxyIps, nodeSourceIpOf } from './ingress/proxy-identity.ts';

@@ -1,8 +1,8 @@
 /** Network information about a machine, which other machines read from the annotations of its Node objects. Pure. */
-import { isCidrWithin, outermostCidrs, parseCidr } from '#src/api/cidr.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { API_ADDRESS_ANNOTATION, PROVIDED_NODE_IP_ANNOTATION, ZONE_LABEL } from '#src/api/well-known.ts';
+import { isCidrWithin, outermostCidrs, parseCidr, splitCidr } from '#src/base/cidr.ts';
 import type { DataplaneCapabilities } from '#src/base/ports/dataplane.ts';
 import type { NodeOnThisHost } from './service-rules.ts';
 
@@ -121,7 +121,7 @@ const subnetsOf = ({ metadata }: Node): string[] | undefined =>
 /** Whether the address belongs to the node. Each annotated subnet is written with the machine's own address in it. */
 export function isAddressOfNode(ip: string, node: Node): boolean {
   const isReached = node.status?.addresses?.some(({ address }) => address === ip) === true;
-  return isReached || subnetsOf(node)?.some((subnet) => subnet.split('/')[0] === ip) === true;
+  return isReached || subnetsOf(node)?.some((subnet) => splitCidr(subnet).address === ip) === true;
 }
 
 /**

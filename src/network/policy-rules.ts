@@ -4,13 +4,13 @@
  * unrestricted, and a selected Pod gets only the traffic that some rule allows. Host-network Pods are neither selected
  * nor matched as peers. The Ingress proxies can be sources (ingress/proxy-identity.ts).
  */
-import { isCidrWithin, outermostCidrs, parseCidr } from '#src/api/cidr.ts';
 import type { PodNetworkView } from '#src/api/network-pod.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '#src/api/objects/networking.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
+import { isCidrWithin, outermostCidrs, parseCidr } from '#src/base/cidr.ts';
 import type { DataplanePolicyRule, NetworkPolicyPortRange, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import { selectsIngressProxy } from './ingress/proxy-identity.ts';
 

@@ -1,9 +1,10 @@
 /** Computes, from Services and EndpointSlices, each Service port with the endpoints that serve it. Pure. */
-import { outermostCidrs, specialIpRangeOf } from '#src/api/cidr.ts';
+import { specialIpRangeOf } from '#src/api/cidr.ts';
 import { isDnsServedByNodes } from '#src/api/well-known.ts';
-import { isIpv6, portNumberErrors } from '#src/api/names.ts';
+import { portNumberErrors } from '#src/api/names.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { formatIpv6, ipv6ToBigInt, isIpv4 } from '#src/base/ip-numbers.ts';
+import { outermostCidrs } from '#src/base/cidr.ts';
+import { formatIpv6, ipv6ToBigInt, isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 import { indexByService } from '#src/client/indices.ts';
 import { runToCompletion } from '#src/base/slices.ts';
 import type { DataplaneServicePort, ServiceHealthCheck, ServiceEndpoint } from '#src/base/ports/dataplane.ts';

@@ -1,7 +1,7 @@
 /** Checks that cron schedules and CIDR ranges are accepted and rejected as by Kubernetes' parsers. */
 import test from 'ava';
-import { isCidrWithin, parseCidr } from '#src/api/cidr.ts';
 import { parseCron } from '#src/api/cron.ts';
+import { isCidrWithin, parseCidr } from '#src/base/cidr.ts';
 
 test('parseCron parses steps, ranges, lists, names, @every and @hourly', (t) => {
   t.like(parseCron('*/20 1-3,5 * JAN mon'), {

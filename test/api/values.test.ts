@@ -10,7 +10,6 @@ import {
   dns1123LabelErrors,
   dns1123SubdomainErrors,
   generateObjectName,
-  isIpv6,
   labelValueErrors,
   portNameErrors,
   qualifiedNameErrors,
@@ -31,7 +30,7 @@ import {
   parseLabelSelector,
 } from '#src/api/selectors.ts';
 import { isFault } from '#src/base/fault.ts';
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 
 const quantities: [string, string, number, number][] = [
   ['0', '0', 0, 0],

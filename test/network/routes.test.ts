@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
+import { normalizeIpv6Range } from '#src/base/cidr.ts';
 import { tunnelDeviceName } from '#src/drivers/dataplane/devices.ts';
 import { probePathMtu } from '#src/drivers/dataplane/paths.ts';
 import {
   createPodRouteReconciler,
-  normalizeIpv6Range,
   parseIpv4RouteTable,
   parseIpv6RouteTable,
   planPodRoutes,

@@ -1,6 +1,7 @@
 /** Validates the `format` of a string. The formats that Kubernetes knows are checked; others are ignored. */
+import { isCidr } from '#src/base/cidr.ts';
 import { isGoDuration } from '../scalars.ts';
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 
 const DATE = /^(\d{4})-(\d\d)-(\d\d)$/;
 const DATE_TIME = /^(\d{4})-(\d\d)-(\d\d)[Tt]([01]\d|2[0-3]):(\d\d):(\d\d)(?:\.\d+)?([Zz]|[+-]\d\d:\d\d)$/;
@@ -21,16 +22,8 @@ function isDateTime(text: string): boolean {
   return DATE_TIME.test(text) && isDate(text.slice(0, 10)) && !Number.isNaN(Date.parse(text.toUpperCase()));
 }
 
-function isIpv6(text: string): boolean {
-  if (!/^[0-9a-fA-F:.]{2,45}$/.test(text) || !text.includes(':')) return false;
-  return URL.canParse(`http://[${text}]/`);
-}
-
-function isCidr(text: string): boolean {
-  const [address = '', length = '', more] = text.split('/');
-  if (more !== undefined || !/^\d{1,3}$/.test(length)) return false;
-  return isIpv4(address) ? Number(length) <= 32 : isIpv6(address) && Number(length) <= 128;
-}
+/** As with Go's net.ParseCIDR, the prefix length may have leading zeros. */
+const isCidrFormat = (text: string): boolean => isCidr(text.replace(/\/0{1,2}(?=\d)/, '/'));
 
 const isUuid = (text: string, version: RegExp): boolean => UUID.test(text) && version.test(text.replaceAll('-', ''));
 
@@ -86,7 +79,7 @@ const FORMATS: Record<string, (text: string) => boolean> = {
   rgbcolor: isRgbColor,
   ipv4: (text) => isIpv4(text.replaceAll(/(?<![\d])0+(?=\d)/g, '')),
   ipv6: isIpv6,
-  cidr: isCidr,
+  cidr: isCidrFormat,
   hostname: (text) => HOSTNAME.test(text),
   email: (text) => /^(?:[^@\s<>]+@[^@\s<>]+|[^<>]*<[^@\s<>]+@[^@\s<>]+>)$/.test(text),
   mac: isHardwareAddress,

@@ -1,7 +1,8 @@
 /** The flags of `kontiki up` for the address ranges of a new cluster. They become the settings `ranges.pods` and `ranges.services`. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { addressRangesOverlap, nodePodRangeCount, parseIpv4AddressRange } from '#src/cluster/address-ranges.ts';
+import { addressRangesOverlap, splitCidr } from '#src/base/cidr.ts';
+import { nodePodRangeCount, parseIpv4AddressRange } from '#src/cluster/address-ranges.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { addressRangeMistake } from '#src/node/settings/range-conflicts.ts';
 import { type ParsedFlags, readTextFlag, UsageError } from '../usage.ts';
@@ -61,7 +62,7 @@ export function requireNoSubnetOverlap(ranges: GivenAddressRanges, subnets: read
     const range = ranges[name];
     if (range === undefined) continue;
     const subnet = subnets.find((one) =>
-      addressRangesOverlap(parseIpv4AddressRange(range), parseIpv4AddressRange(one.replace(/\/\d+$/, '/32'))),
+      addressRangesOverlap(parseIpv4AddressRange(range), parseIpv4AddressRange(`${splitCidr(one).address}/32`)),
     );
     if (subnet !== undefined)
       throw new UsageError(

@@ -2,7 +2,6 @@
  * The differences between the IPv4 and IPv6 tables. They are separate because an nftables map cannot hold addresses of
  * both families.
  */
-import { ipv4ToNumber, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 
 export interface NftFamily {
@@ -37,22 +36,6 @@ export const NFT_IPV6: NftFamily = {
   closedPort: 'icmpv6 type destination-unreachable @th,400,16',
   bits: 128,
 };
-
-/**
- * Returns a predicate that checks whether an address of the same family is in this range. It runs for every endpoint,
- * so it avoids BigInt where it can.
- */
-export function createCidrMatcher(range: string): (ip: string) => boolean {
-  const [first = '', bits = ''] = range.split('/');
-  if (first.includes(':')) {
-    const hostBits = BigInt(128 - Number(bits));
-    const start = ipv6ToBigInt(first) >> hostBits;
-    return (ip) => ipv6ToBigInt(ip) >> hostBits === start;
-  }
-  const size = 2 ** (32 - Number(bits));
-  const start = Math.floor(ipv4ToNumber(first) / size);
-  return (ip) => Math.floor(ipv4ToNumber(ip) / size) === start;
-}
 
 export const nftFamilyOfIp = (ip: string): NftFamily => (ip.includes(':') ? NFT_IPV6 : NFT_IPV4);
 

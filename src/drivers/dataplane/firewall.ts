@@ -3,9 +3,9 @@
  * administrator should open, it produces a message with the command to run, which is reported as a node problem. Pure.
  * Read next: forwarding-rules.ts (what the node opens itself).
  */
+import { normalizeIpv6Range } from '#src/base/cidr.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { clusterNetDevicePrefix } from './devices.ts';
-import { normalizeIpv6Range } from './routes.ts';
 import { clusterNftTableName } from './service-nftables.ts';
 
 /** The tables of iptables, whose chains Docker and ufw use. */

@@ -1,12 +1,13 @@
 /** Prepares the host for Pod networking: a bridge with the node's address, routes, and kernel settings. */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { normalizeIpv6Range } from '#src/base/cidr.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { runSystemCommand } from '../system/commands.ts';
 import { clusterNetDevicePrefix } from './devices.ts';
 import { logRestoredNetworkState } from './restored.ts';
-import { normalizeIpv6Range, parseIpv4RouteTable, parseIpv6RouteTable } from './routes.ts';
+import { parseIpv4RouteTable, parseIpv6RouteTable } from './routes.ts';
 
 /** The kernel's IPv6 settings. A kernel without IPv6 lacks this directory. */
 const IPV6_SETTINGS = '/proc/sys/net/ipv6/conf';

@@ -3,20 +3,14 @@
  * portmap. The Pod and its NetworkPolicies see the real clients, and connections continue while the node process is
  * down. Only ports that the node has reserved (host-ports.ts) are redirected, never those of another server.
  */
+import { createCidrMatcher } from '#src/base/cidr.ts';
 import type { NodeNetwork, PodNetworkAttachment, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HostPort } from '#src/base/ports/runtime.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { hostPortAddressesOf, type HostPortAddresses } from '../host-ports/listen-addresses.ts';
 import { runSystemCommand } from '../system/commands.ts';
-import {
-  nftFamiliesOfNetwork,
-  nodeNetworkForIpFamily,
-  NFT_IPV4,
-  NFT_IPV6,
-  createCidrMatcher,
-  type NftFamily,
-} from './family.ts';
+import { nftFamiliesOfNetwork, nodeNetworkForIpFamily, NFT_IPV4, NFT_IPV6, type NftFamily } from './family.ts';
 import { networkPolicyNftTableName } from './network-policy-nftables.ts';
 import { CLUSTER_DNS_PORT, clusterNftTableName, loopbackNftChains } from './service-nftables.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';

@@ -10,6 +10,7 @@
  * that process is down.
  */
 import { createHash } from 'node:crypto';
+import { splitCidr } from '#src/base/cidr.ts';
 import type {
   DataplanePolicyRule,
   NetworkPolicyPortRange,
@@ -23,7 +24,7 @@ const COMMENT_CHARACTERS_MAX = 120;
 
 /** The name of a node's NetworkPolicy table, which is derived from its Pod CIDR. */
 export function networkPolicyNftTableName({ clusterId, podCidr }: Pick<NodeNetwork, 'clusterId' | 'podCidr'>): string {
-  return `${clusterNftTableName(clusterId)}-${podCidr.split('/')[0] ?? ''}`;
+  return `${clusterNftTableName(clusterId)}-${splitCidr(podCidr).address}`;
 }
 
 const shortHash = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 12);

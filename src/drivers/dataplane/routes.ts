@@ -12,7 +12,8 @@
  * `planPodRoutes` is pure; `PodRouteReconciler` applies the differences and removes obsolete routes.
  */
 import { readFileSync } from 'node:fs';
-import { formatIpv6, ipv4ToBigInt, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
+import { ipv4AtOffset } from '#src/base/cidr.ts';
+import { formatIpv6, ipv4ToBigInt } from '#src/base/ip-numbers.ts';
 import type { NodeNetwork, PodRoute } from '#src/base/ports/dataplane.ts';
 import { runSystemCommand } from '../system/commands.ts';
 import {
@@ -83,7 +84,7 @@ export function planPodRoutes(
     else {
       const direct = (): string => `via ${via} dev ${path.device} src ${src} mtu ${path.mtu}`;
       const tunnelled = (): string => {
-        const end = isIpv6 ? linkLocal(via) : firstAddress(podCidr);
+        const end = isIpv6 ? linkLocal(via) : ipv4AtOffset(podCidr, 1);
         const tunnel = tunnelDeviceName(network.clusterId);
         const mac = tunnelMac(via);
         plan.neighbours.push(`${end} lladdr ${mac} dev ${tunnel} nud permanent`);
@@ -136,11 +137,6 @@ function encrypt(
  */
 const linkLocal = (via: string): string => formatIpv6((0xfe80n << 112n) | ipv4ToBigInt(via));
 
-function firstAddress(cidr: string): string {
-  const parts = (cidr.split('/')[0] ?? '').split('.');
-  return [...parts.slice(0, 3), Number(parts[3]) + 1].join('.');
-}
-
 /** Parses the routed IPv6 ranges from /proc/net/ipv6_route. */
 export function parseIpv6RouteTable(table: string): Map<string, string> {
   const ranges = new Map<string, string>();
@@ -152,15 +148,6 @@ export function parseIpv6RouteTable(table: string): Map<string, string> {
     ranges.set(`${address(destination)}/${parseInt(bits, 16)}`, `${via}dev ${device} `);
   }
   return ranges;
-}
-
-/**
- * Normalizes an IPv6 range to the form in the routing table. Settings may spell it differently, or with host bits set.
- */
-export function normalizeIpv6Range(range: string): string {
-  const [address = '', bits = ''] = range.split('/');
-  const hostBits = BigInt(128 - Number(bits));
-  return `${formatIpv6((ipv6ToBigInt(address) >> hostBits) << hostBits)}/${bits}`;
 }
 
 /** Parses the routed IPv4 ranges from the kernel's table (/proc/net/route), which avoids starting a program. */

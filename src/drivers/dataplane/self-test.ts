@@ -7,6 +7,7 @@
  */
 import { Resolver } from 'node:dns/promises';
 import { connect } from 'node:net';
+import { splitCidr, ipv4RangeSize } from '#src/base/cidr.ts';
 import type {
   DataplaneServicePort,
   NetworkCheckResult,
@@ -32,7 +33,7 @@ const PORTS = 10_000;
  */
 export function buildSelfTestService({ serviceCidr }: NodeNetwork, podCidr: string): DataplaneServicePort {
   const ip = firstAddressOfCidr(podCidr);
-  const port = FIRST_PORT + (Math.floor(ipv4ToNumber(ip) / 2 ** (32 - Number(podCidr.split('/')[1]))) % PORTS);
+  const port = FIRST_PORT + (Math.floor(ipv4ToNumber(ip) / ipv4RangeSize(splitCidr(podCidr).prefix)) % PORTS);
   return {
     id: `self-test:${ip}`,
     protocol: 'TCP',

@@ -8,10 +8,11 @@
  *
  * Read next: service-table.ts (what differs after a change), targets.ts (which endpoints a client gets).
  */
+import { createCidrMatcher } from '#src/base/cidr.ts';
 import type { DataplaneServicePort, NodeNetwork, ServiceRuleContext } from '#src/base/ports/dataplane.ts';
 import { isInUserNamespace } from '../system/user-namespace.ts';
 import { clusterNetDevicePrefix } from './devices.ts';
-import { NFT_IPV4, createCidrMatcher, type NftFamily } from './family.ts';
+import { NFT_IPV4, type NftFamily } from './family.ts';
 import { serviceNftMapsAndSets } from './service-elements.ts';
 import { endpointSelectionRules, needsSessionAffinityMap, sessionAffinityNftMap } from './targets.ts';
 import { ServiceNftTable, type ServiceNftTableChange } from './service-table.ts';

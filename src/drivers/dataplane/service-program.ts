@@ -4,13 +4,14 @@
  * it. If the kernel rejects a table, it writes as much as the kernel accepts.
  */
 import { randomInt } from 'node:crypto';
+import { createCidrMatcher } from '#src/base/cidr.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { runInTimeSlices, TimeSlicer } from '#src/base/slices.ts';
 import { createClock } from '../clock.ts';
 import { runSystemCommand } from '../system/commands.ts';
-import { NFT_IPV4, createCidrMatcher, type NftFamily } from './family.ts';
+import { NFT_IPV4, type NftFamily } from './family.ts';
 import { applyNftTableReduction, findNftTableReduction, type NftTableReduction } from './reduced-rules.ts';
 import { logRestoredNetworkState } from './restored.ts';
 import {

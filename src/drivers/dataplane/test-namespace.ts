@@ -3,6 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import type { Socket as UdpSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
+import { splitCidr, ipv4RangeSize, ipv4AtOffset } from '#src/base/cidr.ts';
 import type { PodNetworkAttachment } from '#src/base/ports/dataplane.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
@@ -41,12 +42,11 @@ export interface SelfTestNetns {
   close(): void;
 }
 
-export const firstAddressOfCidr = (range: string): string => range.split('/')[0] ?? '';
+export const firstAddressOfCidr = (range: string): string => splitCidr(range).address;
 
-/** The last address of a node's Pod CIDR. The range must lie within the last octet. */
+/** The last address of a node's Pod CIDR. */
 export function lastAddressOfCidr(range: string): string {
-  const parts = firstAddressOfCidr(range).split('.');
-  return [...parts.slice(0, 3), Number(parts[3]) + 2 ** (32 - Number(range.split('/')[1])) - 1].join('.');
+  return ipv4AtOffset(range, ipv4RangeSize(splitCidr(range).prefix) - 1);
 }
 
 const podUidAt = (ip: string): string => `self-test ${ip}`;

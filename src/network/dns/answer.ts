@@ -14,12 +14,11 @@
  * - db-0.berlin.db.shop.svc.clusterset.local: one endpoint of a headless Service, in the cluster berlin
  */
 import type { Answer, Question, RecordType } from 'dns-packet';
-import { isCidrWithin, parseCidr } from '#src/api/cidr.ts';
 import { CLUSTERSET_ZONE, importedServiceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
-import { isIpv6 } from '#src/api/names.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isCidrWithin, parseCidr } from '#src/base/cidr.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 import { canonicalIpKey, type DnsView } from './view.ts';
 
 export const DNS_SCHEMA_VERSION = '1.1.0';

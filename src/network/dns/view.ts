@@ -2,12 +2,12 @@
  * The objects from which DNS records are built: the Services, EndpointSlices, Namespaces and Pods in the node's cache,
  * indexed by name and by address.
  */
-import { parseCidr } from '#src/api/cidr.ts';
 import type { PodNetworkView } from '#src/api/network-pod.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { parseCidr } from '#src/base/cidr.ts';
 import { isIpv4 } from '#src/base/ip-numbers.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { IndexFunction } from '#src/client/object-copy.ts';

@@ -1,9 +1,8 @@
 /** The types of annotation values: how each is parsed, and how an Event describes a valid one. Pure. */
-import { parseCidr } from '#src/api/cidr.ts';
-import { isIpv6 } from '#src/api/names.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
+import { parseCidr } from '#src/base/cidr.ts';
 import { parseDerElements } from '#src/base/der.ts';
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 import { tryCompileRegexp } from '#src/base/re2.ts';
 import { excessOfVariablesIn, unknownNginxVariablesIn } from './nginx-variables.ts';

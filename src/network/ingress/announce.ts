@@ -2,17 +2,16 @@
  * Publishes where the cluster accepts outside traffic: each node writes its ports to its Node object, and Ingresses
  * show them in `status`. Pure.
  */
-import { isCidrWithin, parseCidr } from '#src/api/cidr.ts';
-import { isIpv6 } from '#src/api/names.ts';
 import { nodesForExternalTraffic } from '#src/api/node-problems.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
+import { isCidrWithin, parseCidr } from '#src/base/cidr.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { createDebouncedApplier } from '#src/network/applier.ts';

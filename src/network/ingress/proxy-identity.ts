@@ -2,13 +2,12 @@
  * The identity by which a NetworkPolicy selects the Ingress proxies, which are no Pods. It is that of ingress-nginx's
  * controller, so that the policies written for it keep their meaning. Pure.
  */
-import { formatIpv4Number } from '#src/api/address-pool.ts';
-import { parseCidr } from '#src/api/cidr.ts';
-import { cidrBaseAddress } from '#src/api/dual-stack.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicyPeer } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
+import { cidrBaseAddress, parseCidr } from '#src/base/cidr.ts';
+import { formatIpv4 } from '#src/base/ip-numbers.ts';
 import { runsIngressProxy } from './announce.ts';
 
 const NAMESPACE = 'ingress-nginx';
@@ -22,7 +21,7 @@ export const ADMIT_INGRESS_PROXY_REMEDY = `allow ingress from \`namespaceSelecto
 /** Returns the source address that Pods see for a process of this node: the first of its Pod range. */
 export function nodeSourceIpOf(node: Node | undefined): string | undefined {
   const range = parseCidr(node?.spec?.podCIDR ?? '');
-  return range && formatIpv4Number(Number(cidrBaseAddress(range)) + 1);
+  return range && formatIpv4(Number(cidrBaseAddress(range)) + 1);
 }
 
 export const ingressProxyIps = (nodes: readonly Node[]): string[] =>

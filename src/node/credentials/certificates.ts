@@ -4,7 +4,7 @@
  * connections; open connections continue. When a root CA is rotated, this node switches to the new one, and reports
  * which roots it trusts and uses (cluster/rotation.ts).
  */
-import { parseCidr } from '#src/api/cidr.ts';
+import { parseCidr } from '#src/base/cidr.ts';
 import { splitPemBlocks } from '#src/base/pem.ts';
 import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import { currentServingAuthority } from '#src/cluster/cluster.ts';

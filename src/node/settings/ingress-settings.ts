@@ -1,7 +1,6 @@
 /** The rows of the setting `ingress`, which configures how this node accepts external traffic. Pure. */
-import { parseCidr } from '#src/api/cidr.ts';
-import { isIpv6 } from '#src/api/names.ts';
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { parseCidr } from '#src/base/cidr.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 import {
   booleanValidator,

@@ -1,8 +1,9 @@
 /** The rows of the settings `api`, `peer`, `ranges`, `network` and `dns`. Pure. */
 import { isInAddressPool, parseAddressRange } from '#src/api/address-pool.ts';
-import { cidrsOverlap, ipv6RangeErrorMessage, type Ipv6Ranges } from '#src/api/dual-stack.ts';
-import { dns1123SubdomainErrors, isIpv6 } from '#src/api/names.ts';
-import { isIpv4, parseIpv4 } from '#src/base/ip-numbers.ts';
+import { ipv6RangeErrorMessage, type Ipv6Ranges } from '#src/api/dual-stack.ts';
+import { dns1123SubdomainErrors } from '#src/api/names.ts';
+import { cidrsOverlap } from '#src/base/cidr.ts';
+import { isIpv4, isIpv6, parseIpv4 } from '#src/base/ip-numbers.ts';
 import {
   enumValidator,
   integerRangeValidator,

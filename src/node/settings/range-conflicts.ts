@@ -1,6 +1,7 @@
 /** The rules for the address ranges of a new cluster, for flags, `config check` and the first start alike. Pure. */
+import { addressRangesOverlap, formatIpv4AddressRange, splitCidr } from '#src/base/cidr.ts';
 import { isIpv4 } from '#src/base/ip-numbers.ts';
-import { addressRangesOverlap, formatIpv4AddressRange, parseIpv4AddressRange } from '#src/cluster/address-ranges.ts';
+import { parseIpv4AddressRange } from '#src/cluster/address-ranges.ts';
 
 export interface ClusterAddressRanges {
   pods: string;
@@ -59,7 +60,7 @@ export function addressRangeConflicts(
       if (!addressRangesOverlap(parseIpv4AddressRange(range), parseIpv4AddressRange(subnet))) continue;
       const isOwn = addressRangesOverlap(
         parseIpv4AddressRange(range),
-        parseIpv4AddressRange(`${subnet.split('/')[0]}/32`),
+        parseIpv4AddressRange(`${splitCidr(subnet).address}/32`),
       );
       (isOwn ? wrong : doubtful).push(
         `the setting 'ranges.${name}' (${range}) overlaps the network of this machine (${subnet}): ${REACHED}; choose an unused range`,

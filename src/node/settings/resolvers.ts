@@ -2,10 +2,9 @@
  * The DNS resolvers for names outside the cluster: those in the node's settings, or else those in the host's
  * resolv.conf.
  */
-import { isIpv6 } from '#src/api/names.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { DatagramTarget } from '#src/base/ports/datagrams.ts';
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 import type { HostDnsConfig } from '#src/network/dns/respond.ts';
 
 export interface DnsSettings {

@@ -1,11 +1,9 @@
 /** The ClusterIPs of a Service, one for each IP family: chosen by the user, or drawn from the ranges of the cluster. */
-import { formatIpv4Number } from '#src/api/address-pool.ts';
 import type { ApiError, StatusCause } from '#src/api/api-error.ts';
-import { parseCidr } from '#src/api/cidr.ts';
 import { ipAddressErrors } from '#src/api/names.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { cidrBaseAddress } from '#src/api/dual-stack.ts';
-import { formatIpv6 } from '#src/base/ip-numbers.ts';
+import { cidrBaseAddress, parseCidr } from '#src/base/cidr.ts';
+import { formatIpv4, formatIpv6 } from '#src/base/ip-numbers.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { StoreKey } from '#src/base/store/command.ts';
 import type { RegistryCore } from './core.ts';
@@ -32,7 +30,7 @@ function rangeOf({ config }: Place, family: string): Range | undefined {
   const cidr = parseCidr(text);
   if (!cidr) return undefined;
   const size = 1n << BigInt((cidr.family === 6 ? 128 : 32) - cidr.prefix);
-  const write = cidr.family === 6 ? formatIpv6 : (address: bigint) => formatIpv4Number(Number(address));
+  const write = cidr.family === 6 ? formatIpv6 : (address: bigint) => formatIpv4(Number(address));
   return { text, base: cidrBaseAddress(cidr), size, write };
 }
 

@@ -7,6 +7,7 @@
  * proposed), read.ts, watch.ts.
  */
 import { type ApiKind } from '#src/api/kinds.ts';
+import { parseIpv4Range } from '#src/base/cidr.ts';
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import { assert } from '#src/base/fault.ts';
 import type { AuthorizationAttributes, AuthorizationWebhook } from './authorization-queries.ts';
@@ -36,7 +37,6 @@ import { createExternalAuth } from './external-auth.ts';
 import { createRbac } from './rbac.ts';
 import { FastPodBindingPlanner } from './quick-binding.ts';
 import { DecodedObjectCache } from './raw.ts';
-import { parseIpv4Range } from './services.ts';
 import type { DashboardUser } from './tokens/dashboard-tokens.ts';
 import { chainTokenAuthenticators, createTokenAuthenticator } from './tokens/token-judge.ts';
 import type { TokenAuthenticator, TokenKeys } from './tokens/tokens.ts';

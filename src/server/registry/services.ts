@@ -7,10 +7,10 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Service, ServicePort, ServiceSpec } from '#src/api/objects/service.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
+import { ipv4AtOffset } from '#src/base/cidr.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { StoreKey, StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { formatIpv4, parseIpv4 } from '#src/base/ip-numbers.ts';
 import { encodeMarkerKeyValue, isMarkerKeyHeldBy } from './bytes.ts';
 import { clusterIpKey, fillClusterIps, pickFreeNumber } from './cluster-ips.ts';
 import type { RegistryCore } from './core.ts';
@@ -29,21 +29,6 @@ export function isServiceKind(kind: ApiKind): boolean {
   return kind.group === '' && kind.resource === 'services';
 }
 
-interface Ipv4Range {
-  text: string;
-  base: number;
-  size: number;
-}
-
-/** Parses a range such as `10.96.0.0/12`; undefined if it is not an IPv4 range. */
-export function parseIpv4Range(text: string): Ipv4Range | undefined {
-  const [address = '', bits = ''] = text.split('/');
-  const base = parseIpv4(address);
-  if (base === undefined || !/^\d{1,2}$/.test(bits) || Number(bits) > 32) return undefined;
-  const size = 2 ** (32 - Number(bits));
-  return { text, base: base - (base % size), size };
-}
-
 /** Returns the first address of the range, which belongs to the `kubernetes` Service. */
 export function firstServiceIp(serviceCidr: string): string {
   return serviceIpAt(serviceCidr, 1);
@@ -51,8 +36,7 @@ export function firstServiceIp(serviceCidr: string): string {
 
 /** Returns the address at an offset in the range; '' if the range is invalid. */
 export function serviceIpAt(serviceCidr: string, offset: number): string {
-  const range = parseIpv4Range(serviceCidr);
-  return range === undefined ? '' : formatIpv4(range.base + offset);
+  return ipv4AtOffset(serviceCidr, offset);
 }
 
 /** Fills in addresses and ports, keeps those of `current`, and returns the keys to create and delete. @throws ApiError 422. */

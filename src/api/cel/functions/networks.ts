@@ -1,4 +1,6 @@
 /** The CEL library for IP addresses and CIDRs: ip(), cidr() and their methods. */
+import { parseCidr, cidrBaseAddress, splitCidr } from '#src/base/cidr.ts';
+import { formatIpv4, formatIpv6, ipv4ToBigInt, ipv6ToBigInt, isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 import { CelFailure } from '../failure.ts';
 import type { CelFunctionDefinitions } from '../library.ts';
 import { CelOpaqueValue, type CelValue } from '../values.ts';
@@ -40,64 +42,28 @@ function same(a: CelIpAddress, b: CelIpAddress): boolean {
   return a.family === b.family && a.bits === b.bits;
 }
 
-const width = (family: 4 | 6): number => (family === 4 ? 32 : 128);
-
 /** Parses an IP address; undefined if it is invalid. Zones and IPv4-mapped addresses are rejected, as in Kubernetes. */
 export function parseCelIpAddress(text: string): CelIpAddress | undefined {
-  if (text.includes(':')) return parseV6(text);
-  const parts = text.split('.');
-  if (parts.length !== 4 || !parts.every((part) => /^(?:0|[1-9]\d{0,2})$/.test(part) && Number(part) < 256)) {
-    return undefined;
-  }
-  return { family: 4, bits: parts.reduce((bits, part) => (bits << 8n) | BigInt(part), 0n) };
-}
-
-function parseV6(text: string): CelIpAddress | undefined {
-  if (text.length > 45) return undefined;
-  const dotted = /^(.*:)(\d+\.\d+\.\d+\.\d+)$/.exec(text);
-  const tail = dotted === null ? undefined : parseCelIpAddress(dotted[2] as string);
-  if (dotted !== null && tail === undefined) return undefined;
-  const plain =
-    tail === undefined
-      ? text
-      : `${dotted?.[1]}${(tail.bits >> 16n).toString(16)}:${(tail.bits & 0xffffn).toString(16)}`;
-  const halves = plain.split('::');
-  if (halves.length > 2) return undefined;
-  const [head = [], rest = []] = halves.map((half) => (half === '' ? [] : half.split(':')));
-  const given = head.length + rest.length;
-  if (halves.length === 1 ? given !== 8 : given > 7) return undefined;
-  const groups = [...head, ...Array.from({ length: 8 - given }, () => '0'), ...rest];
-  if (!groups.every((group) => /^[0-9a-fA-F]{1,4}$/.test(group))) return undefined;
-  const bits = groups.reduce((sum, group) => (sum << 16n) | BigInt(`0x${group}`), 0n);
+  if (isIpv4(text)) return { family: 4, bits: ipv4ToBigInt(text) };
+  if (text.length > 45 || !isIpv6(text)) return undefined;
+  const bits = ipv6ToBigInt(text);
   // ::ffff:1.2.3.4 would be a second way to write an IPv4 address.
   return bits >> 32n === 0xffffn ? undefined : { family: 6, bits };
 }
 
 /** Formats an IP address in canonical form (RFC 5952 for IPv6). */
 export function formatCelIpAddress({ family, bits }: CelIpAddress): string {
-  if (family === 4) return [24n, 16n, 8n, 0n].map((shift) => String((bits >> shift) & 0xffn)).join('.');
-  const groups = Array.from({ length: 8 }, (_, i) => Number((bits >> BigInt(112 - 16 * i)) & 0xffffn));
-  let best = { start: 0, length: 0 };
-  for (let start = 0; start < 8; start++) {
-    let length = 0;
-    while (start + length < 8 && groups[start + length] === 0) length++;
-    if (length > best.length) best = { start, length };
-  }
-  const hex = (part: number[]): string => part.map((group) => group.toString(16)).join(':');
-  if (best.length < 2) return hex(groups);
-  return `${hex(groups.slice(0, best.start))}::${hex(groups.slice(best.start + best.length))}`;
+  return family === 4 ? formatIpv4(Number(bits)) : formatIpv6(bits);
 }
 
-function parseCidr(text: string): CidrValue | undefined {
-  const [ip = '', length = '', more] = text.split('/');
-  const address = parseCelIpAddress(ip);
-  if (address === undefined || more !== undefined || !/^(?:0|[1-9]\d{0,2})$/.test(length)) return undefined;
-  return Number(length) > width(address.family) ? undefined : new CidrValue(address, Number(length));
+function parseCelCidr(text: string): CidrValue | undefined {
+  const cidr = parseCidr(text);
+  const address = cidr && parseCelIpAddress(splitCidr(text).address);
+  return cidr && address && new CidrValue(address, cidr.prefix);
 }
 
-function masked(address: CelIpAddress, prefix: number): CelIpAddress {
-  const shift = BigInt(width(address.family) - prefix);
-  return { family: address.family, bits: (address.bits >> shift) << shift };
+function masked({ family, bits }: CelIpAddress, prefix: number): CelIpAddress {
+  return { family, bits: cidrBaseAddress({ family, address: bits, prefix }) };
 }
 
 function contains(cidr: CidrValue, address: CelIpAddress): boolean {
@@ -118,7 +84,7 @@ function needAddress(text: CelValue | undefined): CelIpAddress {
 }
 
 function needCidr(text: CelValue | undefined): CidrValue {
-  const cidr = parseCidr(text as string);
+  const cidr = parseCelCidr(text as string);
   if (cidr === undefined)
     throw new CelFailure(`network address parse error during conversion from string: ${text as string}`);
   return cidr;
@@ -130,7 +96,7 @@ function isCanonical(text: string): boolean {
 
 /** Returns true if the address is in any of these CIDR ranges. */
 function within(address: CelIpAddress, ...ranges: readonly string[]): boolean {
-  return ranges.some((range) => contains(parseCidr(range) as CidrValue, address));
+  return ranges.some((range) => contains(parseCelCidr(range) as CidrValue, address));
 }
 
 const address = (value: CelValue | undefined): CelIpAddress => (value as IpValue).address;
@@ -160,7 +126,7 @@ function globalUnicast(given: CelIpAddress): boolean {
 
 const CIDRS: CelFunctionDefinitions = {
   'cidr(string): net.CIDR': ([text]) => needCidr(text),
-  'isCIDR(string): bool': ([text]) => parseCidr(text as string) !== undefined,
+  'isCIDR(string): bool': ([text]) => parseCelCidr(text as string) !== undefined,
   'string(net.CIDR): string': ([value]) => {
     const cidr = value as CidrValue;
     return `${formatCelIpAddress(cidr.address)}/${cidr.prefix}`;

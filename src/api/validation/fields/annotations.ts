@@ -1,5 +1,5 @@
 /** The checks for the annotations that Kubernetes itself reads from Pods, templates and Services. */
-import { isCidr } from '../../cidr.ts';
+import { isCidr } from '#src/base/cidr.ts';
 import type { Pod, PodTemplateSpec } from '../../objects/pod.ts';
 import type { Service } from '../../objects/service.ts';
 import { isIntegerOfWidth } from '../../scalars.ts';

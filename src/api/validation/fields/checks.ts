@@ -2,13 +2,12 @@
  * The vocabulary of the validation tables: the shape of a row, the options of a field, and the checks that several
  * tables share. Most checks are the basic checks of ../causes.ts, with their limits filled in.
  */
-import { ipv6ToBigInt } from '#src/base/ip-numbers.ts';
+import { ipv6ToBigInt, isIpv6 } from '#src/base/ip-numbers.ts';
 import type { FieldSchema } from '../../facts/facts.ts';
 import {
   dns1123LabelErrors,
   dns1123SubdomainErrors,
   ipAddressErrors,
-  isIpv6,
   labelValueErrors,
   pathSegmentNameErrors,
   portNameErrors,

@@ -1,10 +1,9 @@
 /** Validation rules for networking.k8s.io. Source: Kubernetes 1.36 pkg/apis/networking/validation/validation.go. */
-import { isCidr, isCidrWithin, parseCidr } from '../../cidr.ts';
+import { isCidr, isCidrWithin, parseCidr } from '#src/base/cidr.ts';
 import {
   dns1123SubdomainErrors,
   domainPrefixedPathErrors,
   ipAddressErrors,
-  isIpv6,
   portNameErrors,
   portNumberErrors,
 } from '../../names.ts';
@@ -47,7 +46,7 @@ import {
   requiredIf,
   requiredWithDetail,
 } from './checks.ts';
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 
 const INVALID_SEQUENCES = ['//', '/./', '/../', '%2f', '%2F'];
 const INVALID_SUFFIXES = ['/..', '/.'];

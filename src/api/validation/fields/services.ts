@@ -2,9 +2,10 @@
  * Validation rules for Services, Endpoints and EndpointSlices. Source: Kubernetes 1.36
  * pkg/apis/{core,discovery}/validation.
  */
-import { formatIpv6, ipv6ToBigInt, isIpv4 } from '#src/base/ip-numbers.ts';
-import { isCidr, specialIpRangeOf } from '../../cidr.ts';
-import { dns1123LabelErrors, dns1123SubdomainErrors, ipAddressErrors, isIpv6 } from '../../names.ts';
+import { isCidr } from '#src/base/cidr.ts';
+import { formatIpv6, ipv6ToBigInt, isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
+import { specialIpRangeOf } from '../../cidr.ts';
+import { dns1123LabelErrors, dns1123SubdomainErrors, ipAddressErrors } from '../../names.ts';
 import { deepEqual } from '../../object.ts';
 import type { Endpoint, EndpointSlice, Service, ServicePort, ServiceSpec } from '../../objects/service.ts';
 import type { ValidationCauses } from '../causes.ts';

@@ -3,6 +3,7 @@
  * addresses, since anyone else could fake an allowed address.
  */
 import { BlockList, isIP, isIPv6 } from 'node:net';
+import { splitCidr } from '#src/base/cidr.ts';
 import type { HttpHeaderField } from '#src/network/ingress/head.ts';
 import type { ConnectionOrigin } from './downstream.ts';
 
@@ -65,8 +66,8 @@ export function createTrustedForwarders(): TrustedForwarders {
 
 export function addCidrsToBlockList(list: BlockList, ranges: readonly string[]): void {
   for (const range of ranges) {
-    const [address = '', prefix] = range.split('/');
-    list.addSubnet(address, Number(prefix), isIPv6(address) ? 'ipv6' : 'ipv4');
+    const { address, prefix } = splitCidr(range);
+    list.addSubnet(address, prefix, isIPv6(address) ? 'ipv6' : 'ipv4');
   }
 }
 

@@ -1,10 +1,9 @@
 /** EndpointAddresses: refuses loopback and link-local addresses in the endpoints that users write. */
-import { isIpv6 } from '#src/api/names.ts';
 import type { Endpoints, EndpointSlice } from '#src/api/objects/service.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
-import { isIpv4 } from '#src/base/ip-numbers.ts';
+import { isIpv4, isIpv6 } from '#src/base/ip-numbers.ts';
 import { SUPERUSER_NAMES } from '../authorize.ts';
 import type { AdmissionPlugin } from './attributes.ts';
 
