@@ -38,6 +38,7 @@ import { resourceQuotaPlugin } from './resource-quota.ts';
 import { routingWarningsPlugin } from './routing-warnings.ts';
 import { runtimeClassPlugin } from './runtime-class.ts';
 import { serviceAccountPlugin } from './service-account.ts';
+import { sharedVolumeWarningsPlugin } from './shared-volume-warnings.ts';
 import { signingRequestsPlugin } from './signing-requests.ts';
 import { storageProtectionPlugin } from './storage-protection.ts';
 import { taintNodesPlugin } from './taint-nodes.ts';
@@ -68,6 +69,7 @@ const PLUGINS: readonly AdmissionPlugin[] = [
   clusterSettingsPlugin,
   cordonWarningsPlugin,
   routingWarningsPlugin,
+  sharedVolumeWarningsPlugin,
   federationAdmissionPlugin,
   validatingPoliciesPlugin,
 ];
