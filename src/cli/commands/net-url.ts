@@ -165,7 +165,7 @@ const entryPointsInStatuses = (ingresses: readonly Ingress[]): IngressEntryPoint
       (ports?.map(({ port }) => port) ?? [80, 443]).map((port, at) => ({
         at: `${ip.includes(':') ? `[${ip}]` : ip}:${port}`,
         port,
-        door: port,
+        listenPort: port,
         isSecure: at === 1,
         isForIngresses: true,
       })),

@@ -30,7 +30,7 @@ export interface IngressEntryPoint {
   /** The port that clients use. */
   port: number;
   /** The port under which the routing table lists this entry point's listeners. */
-  door: number;
+  listenPort: number;
   isSecure: boolean;
   isForIngresses: boolean;
   /** The Gateway that has exclusive use of this address, such as `Gateway default/web`. */
@@ -98,7 +98,9 @@ export function listIngressEntryPoints(
       ip === undefined ? [] : mine.map((one) => wayTo(ip, one.publicPort, one, `Gateway ${gatewayObjectKey(gateway)}`)),
     );
   });
-  const doors = new Map(listeners.filter(({ port, publicPort }) => port === publicPort).map((one) => [one.port, one]));
+  const listenersByPort = new Map(
+    listeners.filter(({ port, publicPort }) => port === publicPort).map((one) => [one.port, one]),
+  );
   const places = nodes.flatMap((node) => {
     const internal = node.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
     return [...new Set([...listedIngressAddressesOf(node), internal])].map((ip) => ({ ip, metadata: node.metadata }));
@@ -107,7 +109,7 @@ export function listIngressEntryPoints(
     const [http, https] = metadata.annotations?.[INGRESS_PORTS_ANNOTATION]?.split(',').map(Number) ?? [];
     if (ip === undefined || http === undefined || https === undefined) return [];
     const more = (metadata.annotations?.[GATEWAY_PORTS_ANNOTATION]?.split(',').map(Number) ?? []).flatMap((port) => {
-      const listener = doors.get(port) ?? (http === HTTP ? undefined : doors.get(port - MOVED_BY));
+      const listener = listenersByPort.get(port) ?? (http === HTTP ? undefined : listenersByPort.get(port - MOVED_BY));
       return listener === undefined || port === http || port === https ? [] : [wayTo(ip, port, listener)];
     });
     return [
@@ -139,11 +141,18 @@ export function listClassEntryPoints({ routes }: RoutingTable, nodes: readonly N
 function wayTo(
   ip: string,
   port: number,
-  { port: door, protocol }: Pick<NonNullable<RoutingTable['listeners']>[number], 'port' | 'protocol'>,
+  { port: listenPort, protocol }: Pick<NonNullable<RoutingTable['listeners']>[number], 'port' | 'protocol'>,
   of?: string,
 ): IngressEntryPoint {
   const at = `${ip.includes(':') ? `[${ip}]` : ip}:${port}`;
-  return { at, port, door, isSecure: protocol !== 'http', isForIngresses: false, ...(of === undefined ? {} : { of }) };
+  return {
+    at,
+    port,
+    listenPort,
+    isSecure: protocol !== 'http',
+    isForIngresses: false,
+    ...(of === undefined ? {} : { of }),
+  };
 }
 
 /** Lists the problems of each route, keyed by `KIND NAMESPACE/NAME`. */

@@ -1,4 +1,4 @@
-/** Which Ingresses name each host, and which hosts are reserved for one namespace. Pure. Read next: sites.ts. */
+/** Which Ingresses name each host, and which hosts are reserved for one namespace. Pure. Read next: sites/host-paths.ts. */
 import { wildcardOverHost } from './listeners.ts';
 
 /** With `true`, the hosts of an Ingress are closed to other namespaces, unless one of them was there first. */

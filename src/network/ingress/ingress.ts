@@ -200,7 +200,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
       certificates?.want(() =>
         findDesiredCertificates([
           ...Array.from(sites.ingresses(), certificateRequesterOfIngress),
-          ...gateways.askers(),
+          ...gateways.requesters(),
         ]),
       );
     const isNeeded = sites.size > 0 || hasGateways;

@@ -27,9 +27,9 @@ import { readTlsSecretData } from './gateway/listeners.ts';
 import { createReferencedObjectReader, type RetainedObjectVersion } from './gateway/reader.ts';
 import { namesTraefikObjects } from './migration/foreign-annotations.ts';
 import { createTraefikObjectCache } from './migration/traefik-cache.ts';
-import { zeroPaddedSortKey } from './parts.ts';
+import { type PutRoutingEntry, zeroPaddedSortKey } from './parts.ts';
 import type { IngressCertificate } from './route.ts';
-import { type PutRoutingEntry, IngressRouteIndex, type IngressProblemReport } from './sites.ts';
+import { IngressRouteIndex, type IngressProblemReport } from './sites.ts';
 
 const NO_DEFAULT: ProblemKind = {
   part: 'ingress-certificates',

@@ -136,3 +136,10 @@ export class SortedRoutingEntries<T> {
     return from;
   }
 }
+
+/** Receives each changed entry of the routing table; undefined means that the entry was removed. */
+export type PutRoutingEntry = <K extends RoutingEntryKind>(
+  kind: K,
+  key: string,
+  part: RoutingEntryTypes[K] | undefined,
+) => void;

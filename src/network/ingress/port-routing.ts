@@ -16,7 +16,7 @@ import { ACME_CHALLENGE_PATH, type IngressRoute, type RoutingListener, type Rout
 /** The port and TLS details with which a connection arrived. */
 export interface ConnectionListenerInfo {
   /** The port at which the proxy listens. */
-  door: number;
+  listenPort: number;
   isSecure: boolean;
   /** The server name that the client sent in the TLS handshake, in lower case. */
   serverName?: string;
@@ -52,7 +52,7 @@ export interface PortRouter {
    * for an Ingress with `ssl-passthrough`, and if no listener matches the server name and nothing terminates TLS on this port.
    */
   findClosed(
-    entrance: Pick<ConnectionListenerInfo, 'door' | 'serverName'>,
+    entrance: Pick<ConnectionListenerInfo, 'listenPort' | 'serverName'>,
     isForIngresses: boolean,
   ): { listener?: RoutingListener; route?: IngressRoute } | undefined;
   /** Returns the most specific host of the Ingresses' rules that covers a name: itself, its wildcard, or ''. */
@@ -112,9 +112,9 @@ export function createPortRouter(
   });
 
   return {
-    find(asked, { door, isSecure, serverName }, isForIngresses, isHttp2 = false) {
+    find(asked, { listenPort, isSecure, serverName }, isForIngresses, isHttp2 = false) {
       const protocol = isSecure ? 'https' : 'http';
-      const listener = listeners.find(door, protocol, asked.host);
+      const listener = listeners.find(listenPort, protocol, asked.host);
       const found = isForIngresses ? matcher.find(asked) : challengeFor(asked);
       if (found !== undefined && 'refused' in found) return { refused: 400, why: found.refused };
       // If a port serves both an Ingress and a Gateway, the more specific host wins, and the Ingress wins a tie.
@@ -129,7 +129,12 @@ export function createPortRouter(
       if (listener === undefined) return { refused: 404 };
       // HTTP/2 clients reuse one connection for all hosts in its certificate. A request for another listener's host
       // gets 421, so that the client reconnects.
-      if (isHttp2 && isSecure && serverName !== undefined && listeners.find(door, protocol, serverName) !== listener)
+      if (
+        isHttp2 &&
+        isSecure &&
+        serverName !== undefined &&
+        listeners.find(listenPort, protocol, serverName) !== listener
+      )
         return { refused: 421 };
       const routed = matcher.find(asked, listener.id);
       if (routed === undefined) return { listener, refused: 404 };
@@ -145,18 +150,20 @@ export function createPortRouter(
       }
       return undefined;
     },
-    findClosed({ door, serverName: named }, isForIngresses) {
+    findClosed({ listenPort, serverName: named }, isForIngresses) {
       // A listener that takes whole connections must not take those of the Ingresses that share its port.
       const isShared = isForIngresses && ingressHosts.size > 0;
       if (isShared && named === undefined) return undefined;
-      const plain = isShared ? undefined : (listeners.find(door, 'tcp', '') ?? listeners.find(door, 'udp', ''));
+      const plain = isShared
+        ? undefined
+        : (listeners.find(listenPort, 'tcp', '') ?? listeners.find(listenPort, 'udp', ''));
       if (plain !== undefined) return only(plain);
       const serverName = named ?? '';
       const route = isForIngresses && serverName !== '' ? passedThroughRouteOf(serverName) : undefined;
       if (route !== undefined) return { route };
-      const listener = listeners.find(door, 'tls', serverName);
-      const opening = listeners.find(door, 'https', serverName);
-      const opens = isForIngresses || all.some((one) => one.port === door && one.protocol === 'https');
+      const listener = listeners.find(listenPort, 'tls', serverName);
+      const opening = listeners.find(listenPort, 'https', serverName);
+      const opens = isForIngresses || all.some((one) => one.port === listenPort && one.protocol === 'https');
       if (listener === undefined && opens !== true) return {};
       if (listener === undefined || hostPatternSpecificity(opening?.host ?? '') > hostPatternSpecificity(listener.host))
         return undefined;

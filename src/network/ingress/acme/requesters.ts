@@ -45,9 +45,9 @@ const lower = (hosts: readonly string[]): string[] => [
 function once<T extends object>(make: (from: T) => CertificateRequester): (from: T) => CertificateRequester {
   const known = new WeakMap<T, CertificateRequester>();
   return (from) => {
-    const asker = known.get(from) ?? make(from);
-    known.set(from, asker);
-    return asker;
+    const requester = known.get(from) ?? make(from);
+    known.set(from, requester);
+    return requester;
   };
 }
 

@@ -27,19 +27,19 @@ const HOW =
   'a name with * needs a certificate from elsewhere: cert-manager gets it by DNS, or put yours into the Secret';
 
 /**
- * Lists the desired and the rejected certificates. `askers` must contain all objects served here, because a host name
+ * Lists the desired and the rejected certificates. `requesters` must contain all objects served here, because a host name
  * belongs to the namespace that used it first.
  */
-export function findDesiredCertificates(askers: readonly CertificateRequester[]): {
+export function findDesiredCertificates(requesters: readonly CertificateRequester[]): {
   wanted: DesiredCertificate[];
   refused: RejectedCertificate[];
 } {
-  const asking = askers.filter(requestsAcmeCertificate);
-  const owners = ownersOf(askers, new Set(asking.flatMap(({ entries }) => entries.flatMap(({ names }) => names))));
+  const asking = requesters.filter(requestsAcmeCertificate);
+  const owners = ownersOf(requesters, new Set(asking.flatMap(({ entries }) => entries.flatMap(({ names }) => names))));
   const wanted = new Map<string, DesiredCertificate>();
   const refused: RejectedCertificate[] = [];
-  for (const asker of asking) {
-    const { apiVersion, kind, metadata, entries, needs } = asker;
+  for (const requester of asking) {
+    const { apiVersion, kind, metadata, entries, needs } = requester;
     const { namespace = '' } = metadata;
     const about: EventSubject = { apiVersion, kind, metadata };
     if (entries.length === 0) refused.push({ about, message: `${ACME_ANNOTATION} needs ${needs}` });
@@ -81,16 +81,16 @@ function problemOf(
  * key for the name.
  */
 function ownersOf(
-  askers: readonly CertificateRequester[],
+  requesters: readonly CertificateRequester[],
   names: ReadonlySet<string>,
 ): Map<string, CertificateRequester> {
   const owners = new Map<string, CertificateRequester>();
   if (names.size === 0) return owners;
-  for (const asker of askers)
-    for (const name of asker.hosts) {
+  for (const requester of requesters)
+    for (const name of requester.hosts) {
       if (!names.has(name)) continue;
       const before = owners.get(name);
-      if (before === undefined || ageOf(asker) < ageOf(before)) owners.set(name, asker);
+      if (before === undefined || ageOf(requester) < ageOf(before)) owners.set(name, requester);
     }
   return owners;
 }

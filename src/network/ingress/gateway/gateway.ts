@@ -56,7 +56,7 @@ export interface GatewayController {
   /** Returns true once the Gateways have been listed. */
   isKnown(): boolean;
   /** Returns all Gateway API objects that serve hosts, as certificate requesters. */
-  askers(): CertificateRequester[];
+  requesters(): CertificateRequester[];
   /**
    * Updates the Gateways' part of the pending routing table. `ports` are this node's Ingress ports, as `HTTP,HTTPS`.
    * Returns false if no Gateway belongs to this controller.
@@ -238,7 +238,7 @@ export function createGatewayController(options: {
       openPorts.stop();
     },
     isKnown: () => known !== undefined,
-    askers: () => [
+    requesters: () => [
       ...(known ?? []).map((one) => certificateRequesterOfGateway(one, pool.length > 0)),
       ...(table?.routes ?? []).map(certificateRequesterOfRoute),
     ],

@@ -63,7 +63,7 @@ export const replyToException = (error: unknown) =>
   }) satisfies LocalProxyReply;
 
 export function sendLocalReply(
-  asker: DownstreamClient,
+  downstream: DownstreamClient,
   request: Pick<ProxyRequest, 'method'> & Partial<ProxyRequest>,
   { status, text, body: given, fields = [] }: LocalProxyReply,
   isGrpc = false,
@@ -77,21 +77,21 @@ export function sendLocalReply(
       headerField('grpc-message', encodeURI(said)),
     ];
     // This is what gRPC calls a "Trailers-Only" response: a status without a body.
-    asker.begin({
+    downstream.begin({
       status: 200,
       fields: new OutgoingHeaderFields([...extraHeaders, ...fields.filter(({ key }) => key !== 'content-type')]),
       length: 0,
     });
-    asker.end();
+    downstream.end();
     return;
   }
   const body = given ?? Buffer.from(status === 204 ? '' : `${said}\n`);
   const all = new OutgoingHeaderFields(
     given === undefined ? [headerField('Content-Type', 'text/plain; charset=utf-8'), ...fields] : fields,
   );
-  asker.begin({ status, fields: all, length: body.length });
-  if (request.method !== 'HEAD' && body.length > 0) asker.write(body);
-  asker.end();
+  downstream.begin({ status, fields: all, length: body.length });
+  if (request.method !== 'HEAD' && body.length > 0) downstream.write(body);
+  downstream.end();
 }
 
 const speaksGrpc = ({ fields = [] }: Partial<ProxyRequest>): boolean =>

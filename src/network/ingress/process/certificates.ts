@@ -22,13 +22,13 @@ export interface ProxyCertificates {
    * Returns the certificate for a client. `name` is '' if the client names no host. `isForIngresses` is true if the
    * port serves Ingresses.
    */
-  certificateFor: (door: number, isForIngresses: boolean, name: string) => LoadedTlsCertificate | undefined;
+  certificateFor: (port: number, isForIngresses: boolean, name: string) => LoadedTlsCertificate | undefined;
   /** Returns the TLS context for a TLS listener that terminates TLS before forwarding. */
-  contextToOpen: (door: number, name: string) => SecureContext | undefined;
+  contextToOpen: (port: number, name: string) => SecureContext | undefined;
   /** Returns true if any host requests client certificates. */
   asksAnybody: () => boolean;
   /** The CAs that a host's clients must present a certificate from; undefined if none is requested. */
-  trustFor: (door: number, isForIngresses: boolean, name: string) => MutualTlsSettings | undefined;
+  trustFor: (port: number, isForIngresses: boolean, name: string) => MutualTlsSettings | undefined;
   /** Returns the TLS context for a host that requests client certificates. */
   askingContext: (ready: LoadedTlsCertificate, trust: MutualTlsSettings) => SecureContext;
   /** Sets the client certificate requirement with this key; undefined removes it. */

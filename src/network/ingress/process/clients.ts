@@ -12,7 +12,7 @@ export interface ProxyClientConnections {
   /** Enforces the timeouts of all connections. Called every second. */
   check(nowMs: number): void;
   /** Closes the connections of one port, or of all ports, once their current requests have finished. */
-  finish(door?: number): void;
+  finish(listenPort?: number): void;
   /** Closes, in the same way, the connections whose clients were verified against one of these MutualTlsSettings. */
   finishVerifiedBy(trusts: ReadonlySet<string>): void;
   /** Tells each HTTP/1 client, in its next response, to reconnect. */
@@ -63,9 +63,9 @@ export function createClientConnections(context: ClientConnectionContext): Proxy
     check(nowMs) {
       clients.each((client) => client.check(nowMs));
     },
-    finish(door) {
+    finish(listenPort) {
       clients.each((client) => {
-        if (door === undefined || client.origin.door === door) client.finish();
+        if (listenPort === undefined || client.origin.listenPort === listenPort) client.finish();
       });
     },
     finishVerifiedBy(trusts) {

@@ -35,11 +35,11 @@ const typeFor = (host: string): 'udp4' | 'udp6' => (isIPv6(host) ? 'udp6' : 'udp
 /**
  * Creates the UDP listeners. `podFor` chooses a Pod for a new client on a port, or returns undefined if there is none.
  */
-export function createUdpListeners(podFor: (door: number) => BalancedEndpoint | undefined): Datagrams {
+export function createUdpListeners(podFor: (portNumber: number) => BalancedEndpoint | undefined): Datagrams {
   const ports = new Map<number, Port>();
 
-  function enter(port: Port, door: number, { address, port: from }: { address: string; port: number }) {
-    const pod = port.clients.size < CLIENTS_MAX ? podFor(door) : undefined;
+  function enter(port: Port, portNumber: number, { address, port: from }: { address: string; port: number }) {
+    const pod = port.clients.size < CLIENTS_MAX ? podFor(portNumber) : undefined;
     if (pod === undefined) return undefined;
     const key = `${address} ${from}`;
     const socket = createSocket(typeFor(pod.host));
@@ -59,30 +59,30 @@ export function createUdpListeners(podFor: (door: number) => BalancedEndpoint | 
     clients.delete(key);
   }
 
-  async function open(door: number, host: string): Promise<string | undefined> {
+  async function open(portNumber: number, host: string): Promise<string | undefined> {
     const socket = createSocket(typeFor(host));
     const port: Port = { socket, clients: new Map() };
     socket.on('message', (message, from) => {
-      const client = port.clients.get(`${from.address} ${from.port}`) ?? enter(port, door, from);
+      const client = port.clients.get(`${from.address} ${from.port}`) ?? enter(port, portNumber, from);
       if (client === undefined) return;
       client.heardMs = performance.now();
       sendTo(client.pod, message);
     });
     return await new Promise((resolve) => {
       socket.once('error', (error) => resolve(error.message));
-      socket.bind(door, host, () => {
+      socket.bind(portNumber, host, () => {
         socket.removeAllListeners('error');
         // An error about one datagram, such as an unreachable client, does not affect the others.
         socket.on('error', () => undefined);
-        ports.set(door, port);
+        ports.set(portNumber, port);
         resolve(undefined);
       });
     });
   }
 
-  function shut(door: number): void {
-    const port = ports.get(door);
-    ports.delete(door);
+  function shut(portNumber: number): void {
+    const port = ports.get(portNumber);
+    ports.delete(portNumber);
     if (port === undefined) return;
     port.socket.close();
     for (const key of port.clients.keys()) leave(port, key);
@@ -91,11 +91,11 @@ export function createUdpListeners(podFor: (door: number) => BalancedEndpoint | 
   return {
     async follow(listeners, host) {
       const wanted = new Set(listeners.flatMap(({ port, protocol }) => (protocol === 'udp' ? [port] : [])));
-      for (const door of ports.keys()) if (!wanted.has(door)) shut(door);
+      for (const portNumber of ports.keys()) if (!wanted.has(portNumber)) shut(portNumber);
       const problems: Record<string, string> = {};
-      for (const door of wanted) {
-        const problem = ports.has(door) ? undefined : await open(door, host);
-        if (problem !== undefined) problems[door] = problem;
+      for (const portNumber of wanted) {
+        const problem = ports.has(portNumber) ? undefined : await open(portNumber, host);
+        if (problem !== undefined) problems[portNumber] = problem;
       }
       return problems;
     },
@@ -105,7 +105,7 @@ export function createUdpListeners(podFor: (door: number) => BalancedEndpoint | 
         for (const [key, { heardMs }] of port.clients) if (nowMs - heardMs > IDLE_MS_MAX) leave(port, key);
     },
     close() {
-      for (const door of ports.keys()) shut(door);
+      for (const portNumber of ports.keys()) shut(portNumber);
     },
   };
 }

@@ -56,7 +56,7 @@ export interface ConnectionOrigin {
   /** The port that the client used. A load balancer in front may have supplied it. */
   port: number;
   /** The port at which the proxy listens. */
-  door: number;
+  listenPort: number;
   /** The proxy's local address on this connection. */
   localAddress: string;
   /** The address of the agent to which the client has connected, if it came through one. */
@@ -140,7 +140,7 @@ export function requestFieldMemoFor({ memo }: DownstreamClient, { fields }: Prox
   return memo;
 }
 
-export type HandleProxyRequest = (request: ProxyRequest, asker: DownstreamClient) => ProxyExchange;
+export type HandleProxyRequest = (request: ProxyRequest, downstream: DownstreamClient) => ProxyExchange;
 
 /** Logs and counts a request or connection that was refused before its head was known. */
 export type NoteRefusal = (origin: ConnectionOrigin, refusal: HttpHeadParseError) => void;

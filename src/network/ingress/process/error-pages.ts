@@ -23,7 +23,7 @@ export class CustomErrorPageExchange implements DownstreamClient, ProxyExchange 
   readonly #ground: ProxyForwardContext;
   readonly #order: ForwardRequestOptions;
   readonly #pages: ErrorPages;
-  readonly #asker: DownstreamClient;
+  readonly #downstream: DownstreamClient;
   readonly #first: ProxyExchange;
   /** The exchange with the error page Service. Once it exists, the Pod's output is dropped. */
   #page: ProxyExchange | undefined;
@@ -32,29 +32,29 @@ export class CustomErrorPageExchange implements DownstreamClient, ProxyExchange 
     this.#ground = ground;
     this.#order = order;
     this.#pages = pages;
-    this.#asker = order.asker;
-    this.#first = new ForwardedExchange(ground, { ...order, asker: this });
+    this.#downstream = order.downstream;
+    this.#first = new ForwardedExchange(ground, { ...order, downstream: this });
   }
 
   get origin(): ConnectionOrigin {
-    return this.#asker.origin;
+    return this.#downstream.origin;
   }
 
   get memo(): RequestFieldMemo {
-    return this.#asker.memo;
+    return this.#downstream.memo;
   }
 
   get unreadBytes(): number {
-    return this.#asker.unreadBytes;
+    return this.#downstream.unreadBytes;
   }
 
   get progressMs(): number {
-    return this.#asker.progressMs;
+    return this.#downstream.progressMs;
   }
 
   begin(answer: ProxyResponseHead): void {
     if (!this.#pages.statuses.includes(answer.status)) {
-      this.#asker.begin(answer);
+      this.#downstream.begin(answer);
       return;
     }
     const { request, sent, route } = this.#order;
@@ -85,37 +85,37 @@ export class CustomErrorPageExchange implements DownstreamClient, ProxyExchange 
   }
 
   write(slice: Buffer): boolean {
-    return this.#page !== undefined || this.#asker.write(slice);
+    return this.#page !== undefined || this.#downstream.write(slice);
   }
 
   flush(): boolean {
-    return this.#page !== undefined || this.#asker.flush();
+    return this.#page !== undefined || this.#downstream.flush();
   }
 
   end(...[trailers, onSent]: Parameters<DownstreamClient['end']>): void {
-    if (this.#page === undefined) this.#asker.end(trailers, onSent);
+    if (this.#page === undefined) this.#downstream.end(trailers, onSent);
     else onSent?.();
   }
 
   inform(status: number, fields: OutgoingHeaderFields): void {
-    const { inform } = this.#asker as Partial<Pick<CustomErrorPageExchange, 'inform'>>;
-    if (this.#page === undefined) inform?.call(this.#asker, status, fields);
+    const { inform } = this.#downstream as Partial<Pick<CustomErrorPageExchange, 'inform'>>;
+    if (this.#page === undefined) inform?.call(this.#downstream, status, fields);
   }
 
   break(): void {
-    if (this.#page === undefined) this.#asker.break();
+    if (this.#page === undefined) this.#downstream.break();
   }
 
   pause(): void {
-    this.#asker.pause();
+    this.#downstream.pause();
   }
 
   resume(): void {
-    this.#asker.resume();
+    this.#downstream.resume();
   }
 
   goOn(): void {
-    this.#asker.goOn();
+    this.#downstream.goOn();
   }
 
   body(slice: Buffer): void {

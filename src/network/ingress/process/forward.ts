@@ -81,7 +81,7 @@ export interface ProxyForwardOutcome {
 
 export interface ForwardRequestOptions {
   request: ProxyRequest;
-  asker: DownstreamClient;
+  downstream: DownstreamClient;
   route: IngressRoute;
   /** The request to send to the Pod, before any backend-specific header changes. */
   sent: UpstreamPodRequest;
@@ -161,19 +161,19 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   }
 
   #hold(): void {
-    const { asker, request, route } = this.#order;
+    const { downstream, request, route } = this.#order;
     this.#state = 'holding';
     this.#balancerAtHold = this.#ground.balancer;
-    const client = { address: asker.origin.address, mayUseDisk: route.listener === undefined };
+    const client = { address: downstream.origin.address, mayUseDisk: route.listener === undefined };
     this.#buffered = new BufferedBody(this.#ground.spool, client, {
-      drained: () => asker.resume(),
+      drained: () => downstream.resume(),
       full: () => this.#letGo(request.length),
       slice: (slice) => this.#pass(slice),
       failed: (why) => this.#refuse(500, `the buffered body cannot be read: ${why}`),
       replayed: () => {
         this.#buffered = undefined;
         if (this.#hasWholeBody) this.bodyDone(this.#trailers);
-        else asker.resume();
+        else downstream.resume();
       },
     });
   }
@@ -193,8 +193,9 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     this.#state = 'sending';
     this.#sent = { ...this.#sent, length };
     // While the body was buffered, its rule may have moved to another Service, and the old pool may be gone.
-    const { request, asker, route } = this.#order;
-    const now = this.#ground.balancer === this.#balancerAtHold ? route : this.#ground.routeNow(request, asker.origin);
+    const { request, downstream, route } = this.#order;
+    const now =
+      this.#ground.balancer === this.#balancerAtHold ? route : this.#ground.routeNow(request, downstream.origin);
     if (now !== route && now !== undefined && isSameRule(now, route))
       this.#order = { ...this.#order, route: { ...route, backends: now.backends } };
     this.#begin();
@@ -213,7 +214,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
       return;
     }
     if (this.#buffered === undefined) this.#pass(slice);
-    else if (!this.#buffered.write(slice)) this.#order.asker.pause();
+    else if (!this.#buffered.write(slice)) this.#order.downstream.pause();
   }
 
   /** Sends a slice of the body to the Pod. */
@@ -232,7 +233,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
 
   #waitForPod(): void {
     this.#waitsForPod = true;
-    (this.#buffered ?? this.#order.asker).pause();
+    (this.#buffered ?? this.#order.downstream).pause();
   }
 
   bodyDone(trailers?: readonly HttpHeaderField[]): void {
@@ -241,7 +242,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     this.#sinceMs = coarseClock.nowMs;
     if (this.#buffered !== undefined) {
       // A disconnect is noticed only on a connection that is being read.
-      this.#order.asker.resume();
+      this.#order.downstream.resume();
       if (this.#state === 'holding') this.#letGo(this.#outcome.bytesIn);
       return;
     }
@@ -282,7 +283,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
 
   podDrained(): void {
     this.#waitsForPod = false;
-    (this.#buffered ?? this.#order.asker).resume();
+    (this.#buffered ?? this.#order.downstream).resume();
   }
 
   head(given: ProxyResponseHead): void {
@@ -290,7 +291,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     this.#sinceMs = coarseClock.nowMs;
     if (this.#retry.statuses.includes(status) && this.#askAnother(`it answered ${status}`)) return;
     clearTimeout(this.#tryTimer);
-    const { asker, request } = this.#order;
+    const { downstream, request } = this.#order;
     this.#outcome.status = status;
     if (status === 101 && (upgrade === undefined || request.upgrade === undefined)) {
       this.#link?.fail('it changed the protocol without being asked');
@@ -300,7 +301,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     try {
       answer = this.#answerTo(given);
       // A tunnel passes on bytes as soon as it begins. Otherwise `begin` comes first, since HTTP/2 may refuse the fields.
-      if (upgrade === undefined) asker.begin(answer);
+      if (upgrade === undefined) downstream.begin(answer);
     } catch (error) {
       this.#refuseAfter(error);
       return;
@@ -312,13 +313,13 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
       this.#isBodyDone = false;
       clearTimeout(this.#requestTimer);
       this.#link?.openTunnel();
-      asker.begin(answer);
+      downstream.begin(answer);
     }
   }
 
   #answerTo(given: ProxyResponseHead): ProxyResponseHead {
-    const { asker, route, edit } = this.#order;
-    const usual = withHstsHeader(this.#answerFields(given.fields), route.handling, asker.origin);
+    const { downstream, route, edit } = this.#order;
+    const usual = withHstsHeader(this.#answerFields(given.fields), route.handling, downstream.origin);
     const fields = edit === undefined ? usual : new OutgoingHeaderFields(edit(given.status, usual.list));
     return fields === given.fields ? given : { ...given, fields };
   }
@@ -328,7 +329,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     this.#informed += 1;
     // A 100 is not forwarded, because the proxy itself has answered a client that waited for `100 Continue`.
     try {
-      if (status !== 100 && this.#informed <= INFORMED_MAX) this.#order.asker.inform(status, fields);
+      if (status !== 100 && this.#informed <= INFORMED_MAX) this.#order.downstream.inform(status, fields);
     } catch (error) {
       this.#refuseAfter(error);
     }
@@ -337,11 +338,11 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   slice(slice: Buffer): void {
     this.#sinceMs = coarseClock.nowMs;
     this.#outcome.bytesOut += slice.length;
-    if (!this.#order.asker.write(slice)) this.#waitForClient();
+    if (!this.#order.downstream.write(slice)) this.#waitForClient();
   }
 
   pausing(): void {
-    if (!this.#order.asker.flush()) this.#waitForClient();
+    if (!this.#order.downstream.flush()) this.#waitForClient();
   }
 
   #waitForClient(): void {
@@ -352,7 +353,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   done(trailers?: readonly HttpHeaderField[]): void {
     if (this.#state === 'over') return;
     this.#finish(this.#isBodyDone);
-    this.#order.asker.end(trailers, (cutBecause) => {
+    this.#order.downstream.end(trailers, (cutBecause) => {
       if (cutBecause !== undefined) this.#outcome.why = `cut: ${cutBecause}`;
       this.#order.done(this.#outcome);
     });
@@ -379,11 +380,11 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
 
   /** Counts the bytes that may be waiting in the proxy for either side, and ends the exchange if its client has too many. */
   checkHeldBytes(mayHold: (address: string, bytes: number) => boolean): void {
-    const { asker, route } = this.#order;
+    const { downstream, route } = this.#order;
     let bytes = 0;
-    if (this.#waitsForPod) bytes += QUEUED_FOR_POD_BYTES + asker.unreadBytes;
+    if (this.#waitsForPod) bytes += QUEUED_FOR_POD_BYTES + downstream.unreadBytes;
     if (this.#waitsForClient) bytes += heldBytesFromPod(this.#ground.balancer.speaksHttp2(route));
-    if (bytes > 0 && !mayHold(asker.origin.address, bytes)) this.#refuse(429, TOO_MANY_BYTES);
+    if (bytes > 0 && !mayHold(downstream.origin.address, bytes)) this.#refuse(429, TOO_MANY_BYTES);
   }
 
   /** Enforces the exchange's timeouts. Called every second. */
@@ -393,7 +394,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     const isTunnel = this.#state === 'tunnel';
     const usualMs = timeoutMsOf(wait, this.#order.route.handling, isTunnel);
     if (this.#waitsForClient) {
-      if (nowMs - Math.max(this.#sinceMs, this.#order.asker.progressMs) > usualMs + PROXY_TICK_MS)
+      if (nowMs - Math.max(this.#sinceMs, this.#order.downstream.progressMs) > usualMs + PROXY_TICK_MS)
         this.#refuse(504, CLIENT_STALLED);
       return;
     }
@@ -517,7 +518,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     const cookies =
       affinity === undefined || mark === undefined
         ? []
-        : [buildAffinityCookie(affinity, mark, this.#order.asker.origin.isSecure)];
+        : [buildAffinityCookie(affinity, mark, this.#order.downstream.origin.isSecure)];
     return new OutgoingHeaderFields([...fields.filter(({ key }) => !names.has(key)), ...more, ...cookies]);
   }
 
@@ -534,23 +535,23 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   /** Sends an error response if the Pod has not begun to respond; otherwise aborts the response. */
   #refuse(status: number, why: string, text?: string): void {
     if (this.#state === 'over') return;
-    const { asker, request, route, edit, fields } = this.#order;
+    const { downstream, request, route, edit, fields } = this.#order;
     const hasBegun = this.#state === 'answering' || this.#state === 'tunnel';
     this.#outcome.why = hasBegun ? `cut: ${why}` : why;
     if (!hasBegun) this.#outcome.status = status;
     this.#finish(false);
     this.#order.done(this.#outcome);
-    if (hasBegun) return asker.break();
+    if (hasBegun) return downstream.break();
     try {
       sendLocalReply(
-        asker,
+        downstream,
         request,
-        { status, text, fields: localReplyFields({ status, fields }, route, { origin: asker.origin, edit }) },
+        { status, text, fields: localReplyFields({ status, fields }, route, { origin: downstream.origin, edit }) },
         route.handling.isGrpc,
       );
     } catch {
       // The route's own headers are at fault, and the response does without them.
-      sendLocalReply(asker, request, { status, text }, route.handling.isGrpc);
+      sendLocalReply(downstream, request, { status, text }, route.handling.isGrpc);
     }
   }
 

@@ -68,9 +68,9 @@ export interface ProxyRequestHandler {
   handle: HandleProxyRequest;
   noteRefusal: NoteRefusal;
   /** Returns true if a listener on this port forwards bytes without parsing them. */
-  mayPassThrough(door: number): boolean;
+  mayPassThrough(listenPort: number): boolean;
   /** Chooses a Pod for a client on a UDP port. */
-  podFor(door: number): BalancedEndpoint | undefined;
+  podFor(listenPort: number): BalancedEndpoint | undefined;
   /** Takes over a connection if it belongs to a passthrough listener, and returns whether it did. */
   passThrough(socket: Socket, bytes: Buffer, origin: ConnectionOrigin): boolean;
   /** True if any passthrough connection is open. */
@@ -90,11 +90,11 @@ interface HandlerOptions {
   compile: (pattern: string) => CompiledRoutePattern;
   quotas: ClientQuotas;
   spool: SpoolSpace;
-  contextToOpen: (door: number, name: string) => SecureContext | undefined;
+  contextToOpen: (listenPort: number, name: string) => SecureContext | undefined;
   /** Returns the ports at which Ingresses are served. */
   ports: () => IngressPorts;
   /** Whether this port of the proxy serves Ingresses. */
-  isForIngresses: (door: number) => boolean;
+  isForIngresses: (listenPort: number) => boolean;
   note: (note: AccessLogEntry) => void;
   /** Called when a passed-through connection has closed. */
   notePassed: (passed: PassthroughLogEntry) => void;
@@ -121,7 +121,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
   });
   const places = createPortRouter({ routes: [] }, compile);
   const passage = createPassthroughForwarder(notePassed, options.contextToOpen);
-  let closedDoors: ReadonlySet<number> = new Set();
+  let passthroughPorts: ReadonlySet<number> = new Set();
   /** The ids of the client certificate settings that listeners require, by listener. */
   let requiredTrusts: ReadonlyMap<string | undefined, string> = new Map();
   /** The number of routes with `ssl-passthrough`. */
@@ -133,12 +133,12 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     const place = places.find(
       question,
       origin.forwarded?.connection ?? origin,
-      isForIngresses(origin.door),
+      isForIngresses(origin.listenPort),
       request.isHttp2,
     );
-    const { door } = origin;
+    const { listenPort } = origin;
     // The port of a class serves only that class, and the answers to challenges.
-    const isUsualPort = door === ports().http || door === ports().https;
+    const isUsualPort = listenPort === ports().http || listenPort === ports().https;
     if (!isUsualPort && place.listener === undefined && isOfUsualPorts(place.route)) return { refused: 404 };
     // The handshake may have been for another host, which asks for no certificate or for that of another authority.
     const required = place.listener && requiredTrusts.get(place.listener.id);
@@ -150,16 +150,16 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     return (isEndless ? places.findBehindTls(question, place.listener) : undefined) ?? place;
   }
 
-  function handle(request: ProxyRequest, asker: DownstreamClient): ProxyExchange {
+  function handle(request: ProxyRequest, downstream: DownstreamClient): ProxyExchange {
     if (request.host === SELF_TEST_HOST) {
-      sendLocalReply(asker, request, { status: 204 });
+      sendLocalReply(downstream, request, { status: 204 });
       return NOTHING;
     }
     const beganMs = performance.now();
     const id = idOf(request);
-    const { origin } = asker;
+    const { origin } = downstream;
     const { address } = origin;
-    const memo = requestFieldMemoFor(asker, request);
+    const memo = requestFieldMemoFor(downstream, request);
     const place = placeOf(request, origin);
     const { route, listener } = place;
     const done = (outcome: ProxyForwardOutcome): void => {
@@ -174,9 +174,9 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
       let sent = answer;
       try {
         const fields = localReplyFields(answer, route, { origin, edit });
-        sendLocalReply(asker, request, { ...answer, fields }, route?.handling.isGrpc);
+        sendLocalReply(downstream, request, { ...answer, fields }, route?.handling.isGrpc);
       } catch (error) {
-        sendLocalReply(asker, request, (sent = replyToException(error)), route?.handling.isGrpc);
+        sendLocalReply(downstream, request, (sent = replyToException(error)), route?.handling.isGrpc);
       }
       done({ ...NOT_FORWARDED, status: sent.status, ...(sent.why === undefined ? {} : { why: sent.why }) });
       return NOTHING;
@@ -190,7 +190,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
       const sent = buildUpstreamPodRequest(request, { origin, memo, port, handling, id, more: verdict.toPod, compile });
       return {
         request,
-        asker,
+        downstream,
         route,
         beganMs,
         sent: edits === undefined ? sent : applyRequestHeaderChange(sent, requestHeaderChangeOf(edits, source)),
@@ -214,7 +214,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
         return reply(replyToException(error));
       }
       // A client that expects `100 Continue` for an empty body misreads a response without it.
-      asker.goOn();
+      downstream.goOn();
       const { errorPages } = handling;
       return errorPages === undefined
         ? new ForwardedExchange(ground, order)
@@ -226,7 +226,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
     } catch (error) {
       verdict = replyToException(error);
     }
-    return verdict instanceof Promise ? new Waiting(verdict, pass, asker) : pass(verdict);
+    return verdict instanceof Promise ? new Waiting(verdict, pass, downstream) : pass(verdict);
   }
 
   return {
@@ -235,9 +235,10 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
       const unknown = { request: UNREAD_REQUEST, route: undefined, id: '-', durationMs: 0, memo: {} };
       note({ ...NOT_FORWARDED, ...unknown, ...refusal, address });
     },
-    mayPassThrough: (door) => closedDoors.has(door) || (passedHosts > 0 && door === ports().https),
-    podFor(door) {
-      const backends = places.findClosed({ door }, false)?.route?.backends ?? [];
+    mayPassThrough: (listenPort) =>
+      passthroughPorts.has(listenPort) || (passedHosts > 0 && listenPort === ports().https),
+    podFor(listenPort) {
+      const backends = places.findClosed({ listenPort }, false)?.route?.backends ?? [];
       let left = Math.random() * backends.reduce((sum, { weight }) => sum + weight, 0);
       const drawn = backends.find(({ weight }) => (left -= weight) < 0);
       return drawn && ground.balancer.any(drawn.pool)?.endpoint;
@@ -246,7 +247,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
       passage.take(socket, bytes, origin, {
         places,
         balancer: ground.balancer,
-        isForIngresses: isForIngresses(origin.door),
+        isForIngresses: isForIngresses(origin.listenPort),
       }),
     ingressHostFor: (name) => places.ingressHostFor(name),
     get isPassingThrough() {
@@ -261,7 +262,7 @@ export function createProxyRequestHandler(options: HandlerOptions): ProxyRequest
       places.serve(listeners);
       const required = [...held.clientTrusts.values()].filter(({ isRequired }) => isRequired);
       requiredTrusts = new Map(required.map(({ listener, id }) => [listener, id]));
-      closedDoors = new Set(
+      passthroughPorts = new Set(
         listeners.flatMap(({ protocol, port }) => (protocol === 'tls' || protocol === 'tcp' ? [port] : [])),
       );
       ground.balancer = createPodBalancer(held, Math.random, absences);
@@ -357,14 +358,14 @@ class Waiting implements ProxyExchange {
   #isDone = false;
   #trailers: readonly HttpHeaderField[] | undefined;
   #isGone = false;
-  readonly #asker: DownstreamClient;
+  readonly #downstream: DownstreamClient;
 
   constructor(
     verdict: Promise<ProxyAccessDecision>,
     pass: (verdict: ProxyAccessDecision) => ProxyExchange,
-    asker: DownstreamClient,
+    downstream: DownstreamClient,
   ) {
-    this.#asker = asker;
+    this.#downstream = downstream;
     const go = (one: ProxyAccessDecision): void => {
       if (this.#isGone) {
         if (!isLocalProxyReply(one)) one.leave?.();
@@ -372,7 +373,7 @@ class Waiting implements ProxyExchange {
       }
       const next = pass(one);
       this.#next = next;
-      asker.resume();
+      downstream.resume();
       for (const slice of this.#held) next.body(slice);
       this.#held = [];
       if (this.#isDone) next.bodyDone(this.#trailers);
@@ -386,7 +387,7 @@ class Waiting implements ProxyExchange {
       return;
     }
     this.#held.push(slice);
-    this.#asker.pause();
+    this.#downstream.pause();
   }
 
   bodyDone(trailers?: readonly HttpHeaderField[]): void {

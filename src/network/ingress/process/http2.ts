@@ -127,7 +127,7 @@ export class Http2ClientConnection implements ClientConnection, Http2StreamOwner
 
   #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
     this.#served += 1;
-    const asker = new Http2ClientStream(stream, this, this.origin);
+    const downstream = new Http2ClientStream(stream, this, this.origin);
     if (!this.#context.quotas.enter(this.origin.address)) {
       this.#context.noteRefusal(this.origin, { status: 429, why: TOO_MANY_CONNECTIONS });
       // Nothing counts this stream or gives it a deadline, so it must end now: by a response without a body, or by a reset
@@ -137,21 +137,21 @@ export class Http2ClientConnection implements ClientConnection, Http2StreamOwner
         stream.respond({ ':status': 429, 'retry-after': '1' }, { endStream: true });
       return;
     }
-    this.#streams.add(asker);
+    this.#streams.add(downstream);
     const text = headTextOf(headers);
     const head = text.length > REQUEST_HEAD_BYTES_MAX ? HEAD_TOO_LARGE : this.#reader.read(text);
     if (isHttpHeadParseError(head)) {
-      this.#refuse(asker, headers[':method'] ?? '', head);
+      this.#refuse(downstream, headers[':method'] ?? '', head);
       return;
     }
     if (this.#memo.fields !== head.fields) this.#memo = { fields: head.fields };
-    asker.memo = this.#memo;
-    if (this.#readOrigin !== undefined) asker.origin = this.#readOrigin(head.fields);
-    asker.isWaiting = head.expectsContinue;
+    downstream.memo = this.#memo;
+    if (this.#readOrigin !== undefined) downstream.origin = this.#readOrigin(head.fields);
+    downstream.isWaiting = head.expectsContinue;
     const hasBody = !stream.endAfterHeaders;
     const length = hasBody && headers['content-length'] === undefined ? 'chunked' : head.length;
-    const exchange = this.#context.handle({ ...head, length, upgrade: undefined, isHttp2: true }, asker);
-    asker.attach(exchange, hasBody || length !== 0 ? length : undefined);
+    const exchange = this.#context.handle({ ...head, length, upgrade: undefined, isHttp2: true }, downstream);
+    downstream.attach(exchange, hasBody || length !== 0 ? length : undefined);
     if (!hasBody) return;
     this.#uploads += 1;
     stream.once('close', () => (this.#uploads -= 1));
@@ -165,9 +165,9 @@ export class Http2ClientConnection implements ClientConnection, Http2StreamOwner
     this.#session.settings({ initialWindowSize: bytes });
   }
 
-  #refuse(asker: Http2ClientStream, method: string, refusal: HttpHeadParseError): void {
+  #refuse(downstream: Http2ClientStream, method: string, refusal: HttpHeadParseError): void {
     this.#context.noteRefusal(this.origin, refusal);
-    sendLocalReply(asker, { method }, { status: refusal.status, text: `${refusal.status}: ${refusal.why}` });
+    sendLocalReply(downstream, { method }, { status: refusal.status, text: `${refusal.status}: ${refusal.why}` });
   }
 }
 

@@ -38,23 +38,23 @@ export interface ProxyPortOptions {
   balancers: BlockList;
   agents: AgentTrust;
   /** Whether a port serves Ingresses. Agents forward only to those. */
-  isForIngresses: (door: number) => boolean;
+  isForIngresses: (listenPort: number) => boolean;
   quotas: ClientQuotas;
   noteRefusal: NoteRefusal;
   hasLegacyCiphers: () => boolean;
-  certificateFor: (door: number, name: string) => LoadedTlsCertificate | undefined;
+  certificateFor: (listenPort: number, name: string) => LoadedTlsCertificate | undefined;
   /** Whether any host requests client certificates. If so, the server name must be known before the TLS handshake. */
   asksAnybody: () => boolean;
   /** Returns the client certificate requirements of a host, if it has any. */
-  trustFor: (door: number, name: string) => MutualTlsSettings | undefined;
+  trustFor: (listenPort: number, name: string) => MutualTlsSettings | undefined;
   askingContext: (ready: LoadedTlsCertificate, trust: MutualTlsSettings) => SecureContext;
   /**
    * Whether a Gateway listener on this port passes connections through unread. With TLS, the ClientHello is read to
    * choose the listener.
    */
-  mayPassThrough: (door: number) => boolean;
+  mayPassThrough: (listenPort: number) => boolean;
   /** Chooses a Pod for a client of a UDP port. */
-  podFor: (door: number) => BalancedEndpoint | undefined;
+  podFor: (listenPort: number) => BalancedEndpoint | undefined;
   /** Tries to pass the connection through to a Pod. Returns whether it took over the connection. */
   passThrough: (socket: Socket, bytes: Buffer, origin: ConnectionOrigin) => boolean;
   /** Hands a connection to the HTTP layer. `bytes` are those already read from the connection. */
@@ -143,9 +143,9 @@ export class ProxyPort {
     socket.setKeepAlive(TCP_KEEPALIVE);
     const wanted = {
       origin,
-      agents: agents.isAgent(origin.address) && isForIngresses(origin.door) ? agents : undefined,
+      agents: agents.isAgent(origin.address) && isForIngresses(origin.listenPort) ? agents : undefined,
       isBalancer: this.#isBalancer,
-      serverName: this.isSecure && (mayPassThrough(origin.door) || asksAnybody()),
+      serverName: this.isSecure && (mayPassThrough(origin.listenPort) || asksAnybody()),
     };
     if (wanted.agents === undefined && !this.#isBalancer(origin.address) && !wanted.serverName) {
       this.#goOn(socket, origin);
@@ -161,7 +161,7 @@ export class ProxyPort {
         this.#proxied.set(key, proxied);
         socket.once('close', () => this.#proxied.delete(key));
       }
-      const trust = isKnown ? trustFor(origin.door, serverName.toLowerCase()) : undefined;
+      const trust = isKnown ? trustFor(origin.listenPort, serverName.toLowerCase()) : undefined;
       if (trust !== undefined) {
         const key = keyOf(socket);
         this.#asked.set(key, trust);
@@ -191,7 +191,8 @@ export class ProxyPort {
   #goOn(socket: Socket, origin: ConnectionOrigin, bytes?: Buffer, isAsked = false): void {
     if (!this.isSecure) {
       const { mayPassThrough, passThrough, welcome } = this.#options;
-      if (!mayPassThrough(origin.door) || !passThrough(socket, bytes ?? EMPTY, origin)) welcome(socket, origin, bytes);
+      if (!mayPassThrough(origin.listenPort) || !passThrough(socket, bytes ?? EMPTY, origin))
+        welcome(socket, origin, bytes);
       return;
     }
     if (bytes !== undefined && bytes.length > 0) socket.unshift(bytes);
@@ -246,5 +247,5 @@ const keyOf = ({ remoteAddress, remotePort, localPort }: Socket): string =>
 
 function originOf(socket: Partial<Pick<Socket, 'remoteAddress' | 'localAddress' | 'localPort'>>): ConnectionOrigin {
   const { remoteAddress = '', localAddress = '', localPort: port = 0 } = socket;
-  return { address: remoteAddress.replace(/^::ffff:/, ''), port, door: port, localAddress, isSecure: false };
+  return { address: remoteAddress.replace(/^::ffff:/, ''), port, listenPort: port, localAddress, isSecure: false };
 }

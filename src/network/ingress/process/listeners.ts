@@ -42,7 +42,7 @@ export function createProxyPortSet(
     /** Called when the state of a listed address has changed. */
     onAddresses: (states: IngressAddressStates) => void;
     /** Called when a port of a listener has been opened. */
-    onOpened: (door: OpenProxyPort) => void;
+    onOpened: (proxyPort: OpenProxyPort) => void;
     /** Called when a port accepts no more clients; the requests of connected clients may finish. */
     onClosed: (port: number) => void;
     /**
@@ -75,17 +75,17 @@ export function createProxyPortSet(
   async function settle(): Promise<void> {
     if (host === undefined || isClosed) return;
     const { byPort, conflicts } = tcpPortsFor(wanted, ports);
-    for (const [name, door] of others) {
-      const { port } = door;
-      if (byPort.get(port) === door.isSecure) continue;
+    for (const [name, proxyPort] of others) {
+      const { port } = proxyPort;
+      if (byPort.get(port) === proxyPort.isSecure) continue;
       others.delete(name);
-      door.server.close();
+      proxyPort.server.close();
       options.onClosed(port);
     }
     const forGateways = [...byPort].filter(([port]) => port !== ports.http && port !== ports.https);
     const found = { ...conflicts, ...(await openAt(host, forGateways, wanted)) };
     await settleAddresses(byPort);
-    for (const door of [own.https, ...others.values()]) door.refresh();
+    for (const proxyPort of [own.https, ...others.values()]) proxyPort.refresh();
     const isNews = JSON.stringify(found) !== JSON.stringify(problems ?? (wanted.length === 0 ? {} : undefined));
     if (isNews) options.onProblems((problems = found));
   }
@@ -116,12 +116,12 @@ export function createProxyPortSet(
     for (const [port, isSecure] of tcpPorts) {
       const name = handoverSocketName(address, port);
       if (others.has(name)) continue;
-      const door = new ProxyPort({ ...options, isSecure });
-      const problem = await listenOnPort(door.server, address, port, inherited);
+      const proxyPort = new ProxyPort({ ...options, isSecure });
+      const problem = await listenOnPort(proxyPort.server, address, port, inherited);
       if (problem !== undefined) failed[port] = problem;
       else {
-        others.set(name, door);
-        options.onOpened(door);
+        others.set(name, proxyPort);
+        options.onOpened(proxyPort);
       }
     }
     return failed;
@@ -156,14 +156,14 @@ export function createProxyPortSet(
     all: () => [own.http, own.https, ...others.values()],
     isForIngresses: (port) => port === ports.http || port === ports.https,
     check(nowMs) {
-      for (const door of [own.https, ...others.values()]) door.check(nowMs);
+      for (const proxyPort of [own.https, ...others.values()]) proxyPort.check(nowMs);
       for (const udp of datagrams.values()) udp.check();
       if (Object.keys({ ...problems, ...addressStates.problems }).length > 0) void change(settle);
     },
     close() {
       isClosed = true;
       for (const udp of datagrams.values()) udp.close();
-      for (const door of [own.http, own.https, ...others.values()]) door.server.close();
+      for (const proxyPort of [own.http, own.https, ...others.values()]) proxyPort.server.close();
     },
   };
 }

@@ -44,7 +44,7 @@ export interface PassthroughForwarder {
 /** Creates the forwarder for passthrough connections. `note` is called when a connection has closed. */
 export function createPassthroughForwarder(
   note: (passed: PassthroughLogEntry) => void,
-  contextToOpen: (door: number, name: string) => SecureContext | undefined,
+  contextToOpen: (listenPort: number, name: string) => SecureContext | undefined,
 ): PassthroughForwarder {
   const open = new Set<Socket>();
   return {
@@ -65,7 +65,7 @@ export function createPassthroughForwarder(
       };
       open.add(socket);
       if (route !== undefined && listener?.isOpened === true) {
-        const opened = openedFrom(socket, bytes, contextToOpen(origin.door, serverName));
+        const opened = openedFrom(socket, bytes, contextToOpen(origin.listenPort, serverName));
         passThrough(opened, EMPTY, { route, balancer, done });
       } else if (route !== undefined) passThrough(socket, bytes, { route, balancer, done });
       else {

@@ -55,7 +55,7 @@ export function createIngressProxy(
   handover?: SocketHandover<Server>,
 ): IngressProxy {
   const rates = createClientRateLimiter(() => performance.now());
-  let crew: ProxyWorkerPool | undefined;
+  let workerPool: ProxyWorkerPool | undefined;
   let relay: LocalhostRelay | undefined;
   let offer: SocketHandoverOffer | undefined;
   const inherited: InheritedSockets = new Map();
@@ -67,15 +67,15 @@ export function createIngressProxy(
     send,
     rates,
     ended,
-    doorsWith: (options, clients) =>
+    createPortSet: (options, clients) =>
       createProxyPortSet({
         ...options,
         inherited,
         onProblems: (problems) => send({ type: 'listeners', problems }),
         onAddresses: (states) => send({ type: 'addresses', ...states }),
-        onOpened: (door) => crew?.open(door),
+        onOpened: (port) => workerPool?.open(port),
         onClosed(port) {
-          crew?.close(port);
+          workerPool?.close(port);
           clients.finish(port);
         },
       }),
@@ -83,15 +83,15 @@ export function createIngressProxy(
       ticks += 1;
       relay?.check();
       if (aloneSinceTick !== undefined && (ticks - aloneSinceTick > ALONE_TICKS_MAX || offer?.isOpen() !== true)) end();
-      if (ticks % METRICS_EVERY_TICKS !== 0 || !(serving.notes.hasNews() || crew?.hasNews() === true)) return;
+      if (ticks % METRICS_EVERY_TICKS !== 0 || !(serving.notes.hasNews() || workerPool?.hasNews() === true)) return;
       const own = serving.notes.text(serving.clients.size);
-      send({ type: 'metrics', text: crew?.summedWith(own, (line) => serving.notes.isCurrent(line)) ?? own });
+      send({ type: 'metrics', text: workerPool?.summedWith(own, (line) => serving.notes.isCurrent(line)) ?? own });
     },
   });
-  const { doors } = serving;
+  const { portSet } = serving;
 
   async function use(change: RoutingTableChange): Promise<void> {
-    const others = crew?.use(change);
+    const others = workerPool?.use(change);
     await serving.use(change);
     // The node sends the next routing table change only after all workers have applied this change; until then it
     // merges further changes into one.
@@ -102,7 +102,7 @@ export function createIngressProxy(
     if (query.of === 'log')
       return await serving.notes.searchLog(query).catch((error: unknown) => ({ error: errorMessageOf(error) }));
     const { namespace } = query;
-    const others = (await crew?.recentAnswers(namespace)) ?? [];
+    const others = (await workerPool?.recentAnswers(namespace)) ?? [];
     return [...serving.notes.recentAnswers(namespace), ...others];
   }
 
@@ -111,7 +111,7 @@ export function createIngressProxy(
     hasEnded = true;
     offer?.close();
     relay?.close();
-    crew?.end(isHandedOver);
+    workerPool?.end(isHandedOver);
     serving.end(isHandedOver);
   }
 
@@ -136,16 +136,23 @@ export function createIngressProxy(
     if (handoverPath !== undefined)
       for (const [name, descriptor] of (await handover?.take(handoverPath).catch(warn)) ?? [])
         inherited.set(name, descriptor);
-    const found = await doors.open(host, settings.addresses ?? []);
+    const found = await portSet.open(host, settings.addresses ?? []);
     if (found === undefined) throw new Error(`no port for traffic from outside is free at ${host}`);
     if (workers > 1) {
       const { createProxyWorkerPool } = await import('./workers.ts');
-      crew = createProxyWorkerPool({ count: workers - 1, settings, ports: found, rates, send, held: serving.held });
-      crew.setAgents(agents);
-      for (const door of doors.all()) crew.open(door);
+      workerPool = createProxyWorkerPool({
+        count: workers - 1,
+        settings,
+        ports: found,
+        rates,
+        send,
+        held: serving.held,
+      });
+      workerPool.setAgents(agents);
+      for (const port of portSet.all()) workerPool.open(port);
     }
     if (localhost !== undefined) relay = await relayFromLocalhost(localhost, { host, ports: found });
-    const sockets = () => new Map(doors.all().map((door) => [handoverSocketName(door.host, door.port), door.server]));
+    const sockets = () => new Map(portSet.all().map((port) => [handoverSocketName(port.host, port.port), port.server]));
     if (handoverPath !== undefined && !hasEnded)
       offer = await handover?.offer(handoverPath, { sockets, taken: () => end(true) }).catch(warn);
     send({ type: 'listening', ...found });
@@ -166,7 +173,7 @@ export function createIngressProxy(
       if (message.type === 'agents') {
         agents = message;
         serving.agents.use(agents);
-        return crew?.setAgents(agents);
+        return workerPool?.setAgents(agents);
       }
       const done = last.then(async () => {
         if (message.type === 'listen') {
@@ -197,7 +204,7 @@ export function createIngressProxy(
     },
     async listenOn(wanted, host, settings = {}) {
       serving.heed(settings, true);
-      return (await doors.open(host, settings.addresses ?? [], wanted)) ?? wanted;
+      return (await portSet.open(host, settings.addresses ?? [], wanted)) ?? wanted;
     },
   };
 }

@@ -40,7 +40,7 @@ const DOUBTS_EVERY_TICKS = 600;
 const DRAIN_MS = 5000;
 
 export interface ProxyServer<D extends ProxyPortSet> {
-  readonly doors: D;
+  readonly portSet: D;
   readonly notes: IngressRequestRecorder;
   readonly clients: ProxyClientConnections;
   readonly agents: AgentTrust;
@@ -64,7 +64,7 @@ export interface ProxyServer<D extends ProxyPortSet> {
 export function createProxyServer<D extends ProxyPortSet>(options: {
   send: (message: MessageFromIngressProxy) => void;
   rates: ClientRateLimiter;
-  doorsWith: (options: Omit<ProxyPortOptions, 'isSecure'>, clients: ProxyClientConnections) => D;
+  createPortSet: (options: Omit<ProxyPortOptions, 'isSecure'>, clients: ProxyClientConnections) => D;
   /** A callback that is called every second. */
   onTick: () => void;
   ended: () => void;
@@ -86,7 +86,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
   let doubts = '';
   /** The ports that IngressClasses are tied to. */
   let classPorts: ReadonlySet<number> = new Set();
-  const isForIngresses = (port: number): boolean => doors.isForIngresses(port) || classPorts.has(port);
+  const isForIngresses = (port: number): boolean => portSet.isForIngresses(port) || classPorts.has(port);
   const gatewayListeners = (): RoutingListener[] =>
     routingEntriesSortedByKey(held.listeners).filter(({ isOfIngressClass }) => isOfIngressClass !== true);
   const pods = new PodConnectionPool();
@@ -97,27 +97,27 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     compile: patterns.compile,
     quotas,
     spool,
-    contextToOpen: (door, name) => certificates.contextToOpen(door, name),
-    ports: () => doors.ports,
+    contextToOpen: (listenPort, name) => certificates.contextToOpen(listenPort, name),
+    ports: () => portSet.ports,
     isForIngresses,
     note: (note) => notes.note(note),
     notePassed: (passed) => notes.notePassed(passed),
   });
   const { handle, noteRefusal } = handler;
   const clients = createClientConnections({ handle, noteRefusal, forwarders, quotas });
-  const doors: D = options.doorsWith(
+  const portSet: D = options.createPortSet(
     {
       balancers,
       agents,
-      isForIngresses: (door) => doors.isForIngresses(door),
+      isForIngresses: (listenPort) => portSet.isForIngresses(listenPort),
       quotas,
       noteRefusal,
       hasLegacyCiphers: () => hasLegacyCiphers,
-      certificateFor: (door, name) => certificates.certificateFor(door, isForIngresses(door), name),
+      certificateFor: (listenPort, name) => certificates.certificateFor(listenPort, isForIngresses(listenPort), name),
       asksAnybody: () => certificates.asksAnybody(),
-      trustFor(door, name) {
-        const trust = certificates.trustFor(door, isForIngresses(door), name);
-        const host = trust && isForIngresses(door) ? handler.ingressHostFor(name) : undefined;
+      trustFor(listenPort, name) {
+        const trust = certificates.trustFor(listenPort, isForIngresses(listenPort), name);
+        const host = trust && isForIngresses(listenPort) ? handler.ingressHostFor(name) : undefined;
         if (trust === undefined || host === undefined) return trust;
         // As in nginx, a wildcard does not ask the clients of a host with rules of its own. Nor does a Gateway ask those of an Ingress.
         const isOwn =
@@ -127,9 +127,9 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
         return isOwn ? trust : undefined;
       },
       askingContext: (ready, trust) => certificates.askingContext(ready, trust),
-      mayPassThrough: (door) => handler.mayPassThrough(door),
+      mayPassThrough: (listenPort) => handler.mayPassThrough(listenPort),
       passThrough: (socket, bytes, origin) => handler.passThrough(socket, bytes, origin),
-      podFor: (door) => handler.podFor(door),
+      podFor: (listenPort) => handler.podFor(listenPort),
       welcome: (socket, origin, bytes) => clients.welcome(socket, origin, bytes),
     },
     clients,
@@ -157,7 +157,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
   function checkDeadlines(nowMs: number): void {
     clients.check(nowMs);
     handler.check(nowMs);
-    doors.check(nowMs);
+    portSet.check(nowMs);
   }
 
   async function apply(change: RoutingTableChange): Promise<void> {
@@ -189,7 +189,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     handler.use(ofGateways, held);
     certificates.serve(ofGateways);
     reportDoubts();
-    await doors.follow(listeners);
+    await portSet.follow(listeners);
   }
 
   function reportDoubts(): void {
@@ -202,7 +202,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
   let isDraining = false;
 
   return {
-    doors,
+    portSet,
     notes,
     clients,
     agents,
@@ -239,7 +239,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     },
     end(isHandedOver = false) {
       isDraining = isHandedOver;
-      doors.close();
+      portSet.close();
       const began = performance.now();
       const wait = setInterval(() => {
         if (isDraining && performance.now() - began < DRAIN_MS) return clients.drain();

@@ -36,14 +36,14 @@ export function createExtraProxyWorker(
       // Certificate problems are not forwarded, because the first worker reports the same ones itself.
       if (message.type === 'log' || message.type === 'unbuffered') send(message);
     },
-    doorsWith: (options) => createGivenDoors(options, ports),
+    createPortSet: (options) => createAdoptedPortSet(options, ports),
     onTick() {
       ticks += 1;
       if (ticks % METRICS_EVERY_TICKS === 0 && serving.notes.hasNews())
         send({ type: 'metrics', text: serving.notes.text(serving.clients.size) });
     },
   });
-  const { doors, clients } = serving;
+  const { portSet, clients } = serving;
   serving.heed(settings, false);
 
   return {
@@ -53,9 +53,9 @@ export function createExtraProxyWorker(
       else if (message.type === 'recentAnswers')
         send({ type: 'recentAnswers', id: message.id, answers: serving.notes.recentAnswers(message.namespace) });
       else if (message.type === 'handedOver') isHandedOver = true;
-      else if (message.type === 'open' && server !== undefined) doors.adopt(message.port, message.isSecure, server);
+      else if (message.type === 'open' && server !== undefined) portSet.adopt(message.port, message.isSecure, server);
       else if (message.type === 'close') {
-        doors.drop(message.port);
+        portSet.drop(message.port);
         clients.finish(message.port);
       } else if (message.type === 'change') {
         await serving.use(message.change);
@@ -69,41 +69,41 @@ export function createExtraProxyWorker(
   };
 }
 
-interface GivenDoors extends ProxyPortSet {
+interface AdoptedPortSet extends ProxyPortSet {
   adopt(port: number, isSecure: boolean, server: Server): void;
   drop(port: number): void;
 }
 
 /** Creates a port set from listening sockets that another process has opened. */
-function createGivenDoors(options: Omit<ProxyPortOptions, 'isSecure'>, ports: IngressPorts): GivenDoors {
+function createAdoptedPortSet(options: Omit<ProxyPortOptions, 'isSecure'>, ports: IngressPorts): AdoptedPortSet {
   /** The ports with their numbers. One number may be open at several addresses. */
-  const doors = new Map<ProxyPort, number>();
+  const adopted = new Map<ProxyPort, number>();
   return {
     ports,
     open: async () => ports,
     async follow() {
-      for (const door of doors.keys()) door.refresh();
+      for (const proxyPort of adopted.keys()) proxyPort.refresh();
     },
     isForIngresses: (port) => port === ports.http || port === ports.https,
     all: () => [],
     check(nowMs) {
-      for (const door of doors.keys()) door.check(nowMs);
+      for (const proxyPort of adopted.keys()) proxyPort.check(nowMs);
     },
     close() {
-      for (const { server } of doors.keys()) server.close();
+      for (const { server } of adopted.keys()) server.close();
     },
     adopt(port, isSecure, server) {
-      const door = new ProxyPort({ ...options, isSecure });
+      const proxyPort = new ProxyPort({ ...options, isSecure });
       // From now on this port's own server accepts the connections, not the server that came with the message.
-      door.server.listen(server);
-      doors.set(door, port);
-      door.refresh();
+      proxyPort.server.listen(server);
+      adopted.set(proxyPort, port);
+      proxyPort.refresh();
     },
     drop(port) {
-      for (const [door, number] of doors) {
+      for (const [proxyPort, number] of adopted) {
         if (number !== port) continue;
-        door.server.close();
-        doors.delete(door);
+        proxyPort.server.close();
+        adopted.delete(proxyPort);
       }
     },
   };

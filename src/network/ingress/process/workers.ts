@@ -21,7 +21,7 @@ const RESTART_MS = 1000;
 /** The longest time to wait for busy workers to apply a change. After that, the next change is sent anyway. */
 const USE_MS_MAX = 10_000;
 /** The maximum number of characters kept of a worker's error output. */
-const SAID_CHARS_MAX = 300;
+const STDERR_CHARS_MAX = 300;
 
 export type ToProxyWorker =
   /** The first message that a worker receives. */
@@ -50,7 +50,7 @@ export interface ProxyWorkerPool {
    * `held`.
    */
   use(change: RoutingTableChange): Promise<void>;
-  open(door: OpenProxyPort): void;
+  open(proxyPort: OpenProxyPort): void;
   close(port: number): void;
   setAgents(agents: IngressAgents): void;
   hasNews(): boolean;
@@ -65,10 +65,10 @@ export interface ProxyWorkerPool {
   end(isHandedOver: boolean): void;
 }
 
-interface Helper {
+interface ProxyWorker {
   child: ChildProcess;
   /** The ports that have been passed to the worker. */
-  doors: Set<OpenProxyPort>;
+  openPorts: Set<OpenProxyPort>;
   /** The number of changes that were sent to the worker and that it has not yet applied. */
   changesDue: number;
   metrics: string;
@@ -77,20 +77,24 @@ interface Helper {
   queries: PendingCalls<RouteAnswers[]>;
 }
 
-function sendTo({ child }: Helper, message: ToProxyWorker, server?: Server): void {
+function sendTo({ child }: ProxyWorker, message: ToProxyWorker, server?: Server): void {
   // A send error is ignored: if the worker no longer listens, its `close` event reports that.
   if (child.connected) child.send(message, server, () => undefined);
 }
 
 type Asked = Extract<FromProxyWorker, { type: 'ask' }>;
 
-async function answer(helper: Helper, { id, what, limits, client }: Asked, rates: ClientRateLimiter): Promise<void> {
+async function answer(
+  worker: ProxyWorker,
+  { id, what, limits, client }: Asked,
+  rates: ClientRateLimiter,
+): Promise<void> {
   const may = await rates[what](limits, client);
-  if (what === 'enter' && may) helper.entered.push(client);
-  sendTo(helper, { type: 'may', id, may });
+  if (what === 'enter' && may) worker.entered.push(client);
+  sendTo(worker, { type: 'may', id, may });
 }
 
-function leave({ entered }: Helper, client: string, rates: ClientRateLimiter): void {
+function leave({ entered }: ProxyWorker, client: string, rates: ClientRateLimiter): void {
   const at = entered.indexOf(client);
   if (at < 0) return;
   entered.splice(at, 1);
@@ -107,9 +111,9 @@ export function createProxyWorkerPool(options: {
   held: KeyedRoutingTable;
 }): ProxyWorkerPool {
   const { settings, ports, rates, send, held } = options;
-  const helpers = new Set<Helper>();
+  const workers = new Set<ProxyWorker>();
   /** The open ports, each with its number, which a closed server no longer tells. */
-  const doors = new Map<OpenProxyPort, number>();
+  const openPorts = new Map<OpenProxyPort, number>();
   /** The last change, which may not be in `held` yet; undefined while there is no table. */
   let last: RoutingTableChange | undefined = held.routes.size + held.listeners.size > 0 ? {} : undefined;
   let waiting: (() => void)[] = [];
@@ -119,38 +123,38 @@ export function createProxyWorkerPool(options: {
   let isNew = false;
   let isOver = false;
 
-  function openDoors(helper: Helper): void {
-    if (last === undefined || helper.changesDue > 0) return;
-    for (const door of doors.keys()) {
-      if (helper.doors.has(door)) continue;
-      helper.doors.add(door);
-      sendTo(helper, { type: 'open', port: door.port, isSecure: door.isSecure }, door.server);
+  function sendOpenPorts(worker: ProxyWorker): void {
+    if (last === undefined || worker.changesDue > 0) return;
+    for (const proxyPort of openPorts.keys()) {
+      if (worker.openPorts.has(proxyPort)) continue;
+      worker.openPorts.add(proxyPort);
+      sendTo(worker, { type: 'open', port: proxyPort.port, isSecure: proxyPort.isSecure }, proxyPort.server);
     }
   }
 
-  function give(helper: Helper, change: RoutingTableChange): void {
-    helper.changesDue += 1;
-    sendTo(helper, { type: 'change', change });
+  function give(worker: ProxyWorker, change: RoutingTableChange): void {
+    worker.changesDue += 1;
+    sendTo(worker, { type: 'change', change });
   }
 
   /** Wakes the waiting callers once every worker has applied all changes. */
   function wakeWaitersIfApplied(): void {
-    if ([...helpers].some(({ changesDue }) => changesDue > 0)) return;
+    if ([...workers].some(({ changesDue }) => changesDue > 0)) return;
     for (const goOn of waiting) goOn();
     waiting = [];
   }
 
-  function take(helper: Helper, message: FromProxyWorker): void {
-    if (message.type === 'ask') void answer(helper, message, rates);
-    else if (message.type === 'leave') leave(helper, message.client, rates);
+  function take(worker: ProxyWorker, message: FromProxyWorker): void {
+    if (message.type === 'ask') void answer(worker, message, rates);
+    else if (message.type === 'leave') leave(worker, message.client, rates);
     else if (message.type === 'log' || message.type === 'unbuffered') send(message);
-    else if (message.type === 'recentAnswers') helper.queries.resolve(message.id, message.answers);
+    else if (message.type === 'recentAnswers') worker.queries.resolve(message.id, message.answers);
     else if (message.type === 'metrics') {
-      helper.metrics = message.text;
+      worker.metrics = message.text;
       isNew = true;
     } else {
-      helper.changesDue -= 1;
-      openDoors(helper);
+      worker.changesDue -= 1;
+      sendOpenPorts(worker);
       wakeWaitersIfApplied();
     }
   }
@@ -160,28 +164,28 @@ export function createProxyWorkerPool(options: {
     // If the workers inherited this process's stderr, they would keep it open after this process died, and the node
     // would wait for them.
     const child = fork(process.argv[1] ?? '', ['ingress'], { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
-    const helper: Helper = {
+    const worker: ProxyWorker = {
       child,
-      doors: new Set(),
+      openPorts: new Set(),
       changesDue: 0,
       metrics: '',
       entered: [],
       queries: new PendingCalls(),
     };
-    helpers.add(helper);
-    sendTo(helper, { type: 'help', settings, ports });
-    sendTo(helper, { type: 'agents', ...agents });
-    if (last !== undefined) for (const change of [fullRoutingTableChange(held), last]) give(helper, change);
-    child.on('message', (message) => take(helper, message as FromProxyWorker));
-    onChildProcessExit(child, SAID_CHARS_MAX, ({ message, status }) => over(helper, message || status));
+    workers.add(worker);
+    sendTo(worker, { type: 'help', settings, ports });
+    sendTo(worker, { type: 'agents', ...agents });
+    if (last !== undefined) for (const change of [fullRoutingTableChange(held), last]) give(worker, change);
+    child.on('message', (message) => take(worker, message as FromProxyWorker));
+    onChildProcessExit(child, STDERR_CHARS_MAX, ({ message, status }) => over(worker, message || status));
   }
 
-  function over(helper: Helper, why: string): void {
-    helpers.delete(helper);
-    helper.queries.rejectAll(new Error(why));
+  function over(worker: ProxyWorker, why: string): void {
+    workers.delete(worker);
+    worker.queries.rejectAll(new Error(why));
     wakeWaitersIfApplied();
-    for (const client of helper.entered) rates.leave(client);
-    past = sumMetricTexts([past, helper.metrics], { withGauges: false });
+    for (const client of worker.entered) rates.leave(client);
+    past = sumMetricTexts([past, worker.metrics], { withGauges: false });
     if (isOver) return;
     send({ type: 'log', level: 'warn', message: `restarting an Ingress proxy worker that exited: ${why}` });
     setTimeout(start, RESTART_MS);
@@ -191,7 +195,7 @@ export function createProxyWorkerPool(options: {
   return {
     async use(change) {
       last = change;
-      for (const helper of helpers) give(helper, change);
+      for (const worker of workers) give(worker, change);
       await new Promise<void>((resolve) => {
         const late = setTimeout(resolve, USE_MS_MAX);
         waiting.push(() => {
@@ -201,37 +205,37 @@ export function createProxyWorkerPool(options: {
         wakeWaitersIfApplied();
       });
     },
-    open(door) {
-      doors.set(door, door.port);
-      for (const helper of helpers) openDoors(helper);
+    open(proxyPort) {
+      openPorts.set(proxyPort, proxyPort.port);
+      for (const worker of workers) sendOpenPorts(worker);
     },
     close(port) {
-      for (const [door, number] of doors) {
+      for (const [proxyPort, number] of openPorts) {
         if (number !== port) continue;
-        doors.delete(door);
-        for (const helper of helpers) if (helper.doors.delete(door)) sendTo(helper, { type: 'close', port });
+        openPorts.delete(proxyPort);
+        for (const worker of workers) if (worker.openPorts.delete(proxyPort)) sendTo(worker, { type: 'close', port });
       }
     },
     setAgents(next) {
       agents = next;
-      for (const helper of helpers) sendTo(helper, { type: 'agents', ...agents });
+      for (const worker of workers) sendTo(worker, { type: 'agents', ...agents });
     },
     hasNews: () => isNew,
     async recentAnswers(namespace) {
-      const calls = [...helpers].map((helper) =>
-        helper.queries.call((id) => sendTo(helper, { type: 'recentAnswers', id, namespace })).catch(() => []),
+      const calls = [...workers].map((worker) =>
+        worker.queries.call((id) => sendTo(worker, { type: 'recentAnswers', id, namespace })).catch(() => []),
       );
       return (await Promise.all(calls)).flat();
     },
     summedWith(own, isCurrent) {
       isNew = false;
       past = past.split('\n').filter(isCurrent).join('\n');
-      return sumMetricTexts([own, past, ...[...helpers].map(({ metrics }) => metrics)]);
+      return sumMetricTexts([own, past, ...[...workers].map(({ metrics }) => metrics)]);
     },
     end(isHandedOver) {
       isOver = true;
-      if (isHandedOver) for (const helper of helpers) sendTo(helper, { type: 'handedOver' });
-      for (const { child } of helpers) if (child.connected) child.disconnect();
+      if (isHandedOver) for (const worker of workers) sendTo(worker, { type: 'handedOver' });
+      for (const { child } of workers) if (child.connected) child.disconnect();
     },
   };
 }

@@ -28,7 +28,7 @@ function certificateValidityProblem(
  */
 export function explainCertificate(
   host: string,
-  way: { door: number; isForIngresses: boolean },
+  way: { listenPort: number; isForIngresses: boolean },
   facts: { table: RoutingTable; nowMs: number; describe: (certificatePem: string) => CertificateSummary | undefined },
 ): { step: string; trouble?: string } {
   const { certificates, listeners } = facts.table;
@@ -36,7 +36,7 @@ export function explainCertificate(
     ...(facts.describe(certificatePem)?.dnsNames ?? []),
   ];
   const choose = createCertificateChooser(certificates, listeners, held);
-  const shown = choose({ port: way.door, isForIngresses: way.isForIngresses, name: host });
+  const shown = choose({ port: way.listenPort, isForIngresses: way.isForIngresses, name: host });
   if (shown === undefined) {
     const trouble = `browsers refuse it: no certificate is for ${host}`;
     return { step: `certificate: one that no browser trusts, since no Secret has one for ${host}`, trouble };

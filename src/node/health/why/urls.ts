@@ -47,7 +47,7 @@ export interface UrlRoutingVerdict {
 const LISTED_MAX = 5;
 
 /** One or more entry points that share the same routes, and how their proxies handle the request. */
-interface Door {
+interface PortMatch {
   ways: readonly IngressEntryPoint[];
   place: PortRouteMatch;
   /** Whether the TLS connection is passed through without being decrypted. */
@@ -60,29 +60,30 @@ export function explainUrlRouting(url: URL, facts: UrlExplanationInputs): UrlRou
   const ends = (passes: boolean, decides: string): UrlRoutingVerdict => ({ passes, steps, decides, ...taken });
   const ways = waysFor(url, facts.ways);
   if (typeof ways === 'string') return ends(false, ways);
-  const doors = doorsOf(url, ways, facts.table);
-  const door = doors.find(({ place }) => place.route !== undefined) ?? doors.find(({ place }) => place.why) ?? doors[0];
-  if (door === undefined) return ends(false, 'no proxy accepts it');
-  const { route, why, listener } = door.place;
+  const matches = portMatchesOf(url, ways, facts.table);
+  const match =
+    matches.find(({ place }) => place.route !== undefined) ?? matches.find(({ place }) => place.why) ?? matches[0];
+  if (match === undefined) return ends(false, 'no proxy accepts it');
+  const { route, why, listener } = match.place;
   const port = portOf(url);
-  const isTaken = door.ways.some((way) => way.port === port);
-  steps.push(`${whoTakes(door, doors)}${isTaken ? '' : `; none listens at port ${port}`}`);
+  const isTaken = match.ways.some((way) => way.port === port);
+  steps.push(`${whoTakes(match, matches)}${isTaken ? '' : `; none listens at port ${port}`}`);
   if (route === undefined)
-    return ends(false, why === undefined ? `404: ${nearest(url, doors, facts.table)}` : `400: ${why}`);
+    return ends(false, why === undefined ? `404: ${nearest(url, matches, facts.table)}` : `400: ${why}`);
 
   taken = { route };
   const rivals = facts.table.routes.filter((one) => one.listener === route.listener);
-  steps.push(`${ruleOf(route)} decides`, ...(door.isClosed ? [] : passedOver(url, route, rivals)));
-  for (const other of doors)
-    if (other !== door && other.place.route !== undefined)
+  steps.push(`${ruleOf(route)} decides`, ...(match.isClosed ? [] : passedOver(url, route, rivals)));
+  for (const other of matches)
+    if (other !== match && other.place.route !== undefined)
       steps.push(`at ${placesOf(other)} a different rule matches: ${ruleOf(other.place.route)}`);
   for (const problem of facts.problems[ownerOf(route)] ?? []) steps.push(`problem in ${ownerOf(route)}: ${problem}`);
-  if (door.isClosed) steps.push('TLS is passed through: the Pod presents its own certificate');
-  const handled = explainRouteHandling(url, door.isClosed ? {} : route.handling);
+  if (match.isClosed) steps.push('TLS is passed through: the Pod presents its own certificate');
+  const handled = explainRouteHandling(url, match.isClosed ? {} : route.handling);
   steps.push(...handled.steps);
-  const isShown = !door.isClosed && (url.protocol === 'https:' || handled.isSentToTls);
-  const [entrance] = door.ways;
-  const shownAt = handled.isSentToTls || entrance === undefined ? { door: 443, isForIngresses: true } : entrance;
+  const isShown = !match.isClosed && (url.protocol === 'https:' || handled.isSentToTls);
+  const [entrance] = match.ways;
+  const shownAt = handled.isSentToTls || entrance === undefined ? { listenPort: 443, isForIngresses: true } : entrance;
   const certificate = isShown ? explainCertificate(url.hostname, shownAt, facts) : undefined;
   if (certificate !== undefined) steps.push(certificate.step);
   if (handled.answer !== undefined) return ends(handled.passes, handled.answer);
@@ -121,26 +122,28 @@ function waysFor(url: URL, all: readonly IngressEntryPoint[]): readonly IngressE
   return usual.length > 0 ? usual : `no proxy listens at port ${port}`;
 }
 
-function doorsOf(url: URL, ways: readonly IngressEntryPoint[], table: RoutingTable): Door[] {
+function portMatchesOf(url: URL, ways: readonly IngressEntryPoint[], table: RoutingTable): PortMatch[] {
   const places = createPortRouter(table, compile);
   const asked = askedFor(url);
-  return [...Map.groupBy(ways, ({ door, of }) => `${door} ${of}`).values()].flatMap((those): Door[] => {
-    const [way] = those;
-    if (way === undefined) return [];
-    const entrance = { ...way, serverName: url.hostname };
-    const closed = way.isSecure ? places.findClosed(entrance, way.isForIngresses) : undefined;
-    const place = closed ?? places.find(asked, entrance, way.isForIngresses);
-    return [{ ways: those, place, isClosed: closed !== undefined }];
-  });
+  return [...Map.groupBy(ways, ({ listenPort, of }) => `${listenPort} ${of}`).values()].flatMap(
+    (those): PortMatch[] => {
+      const [way] = those;
+      if (way === undefined) return [];
+      const entrance = { ...way, serverName: url.hostname };
+      const closed = way.isSecure ? places.findClosed(entrance, way.isForIngresses) : undefined;
+      const place = closed ?? places.find(asked, entrance, way.isForIngresses);
+      return [{ ways: those, place, isClosed: closed !== undefined }];
+    },
+  );
 }
 
-const placesOf = ({ ways }: Door): string => some([...new Set(ways.map(({ at }) => at))]);
+const placesOf = ({ ways }: PortMatch): string => some([...new Set(ways.map(({ at }) => at))]);
 
-function whoTakes(door: Door, all: readonly Door[]): string {
-  const owner = door.ways[0]?.of;
-  if (owner === undefined) return `proxies accept it at ${placesOf(door)}`;
+function whoTakes(match: PortMatch, all: readonly PortMatch[]): string {
+  const owner = match.ways[0]?.of;
+  if (owner === undefined) return `proxies accept it at ${placesOf(match)}`;
   const hint = all.length > 1 ? ', where DNS must point' : '';
-  return `proxies accept it for ${owner} at ${placesOf(door)}${hint}`;
+  return `proxies accept it for ${owner} at ${placesOf(match)}${hint}`;
 }
 
 const compile = (pattern: string): CompiledRoutePattern => {
@@ -182,9 +185,9 @@ function passedOver(url: URL, chosen: IngressRoute, routes: readonly IngressRout
   return more > 0 ? [...lines.slice(0, LISTED_MAX), `skipped: ${more} more`] : lines;
 }
 
-function nearest({ hostname }: URL, doors: readonly Door[], table: RoutingTable): string {
-  const ways = doors.flatMap((door) => door.ways);
-  const listeners = (table.listeners ?? []).filter(({ port }) => ways.some(({ door }) => door === port));
+function nearest({ hostname }: URL, matches: readonly PortMatch[], table: RoutingTable): string {
+  const ways = matches.flatMap((match) => match.ways);
+  const listeners = (table.listeners ?? []).filter(({ port }) => ways.some(({ listenPort }) => listenPort === port));
   const routes = table.routes.filter(({ listener }) =>
     listener === undefined ? ways.some((way) => way.isForIngresses) : listeners.some(({ id }) => id === listener),
   );

@@ -44,7 +44,7 @@ async function servedBy(table: RoutingTable): Promise<Set<string>> {
           address: visitor === 'office' ? OFFICE : '203.0.113.1',
           localAddress: visitor === 'private address' ? PRIVATE_ADDRESS : '198.51.100.1',
           port: 443,
-          door: 443,
+          listenPort: 443,
           isSecure: true,
           client: { trust: 'web/ca', verdict, subject: '', issuer: '', pem: '' },
         };

@@ -17,7 +17,7 @@ export function isAddressInRanges(ranges: readonly string[], address: string): b
 
 /** An agent reaches a server at its private address, so for its clients the agent's own address counts. */
 export function isAtEntrance({ addresses, ports }: IngressEntrance, origin: ConnectionOrigin): boolean {
-  if (ports !== undefined && origin.door !== ports.http && origin.door !== ports.https) return false;
+  if (ports !== undefined && origin.listenPort !== ports.http && origin.listenPort !== ports.https) return false;
   if (addresses === undefined) return true;
   return origin.isClientHidden !== true && isAddressInRanges(addresses, origin.agentAddress ?? origin.localAddress);
 }
