@@ -1,5 +1,5 @@
 /**
- * Defines which IP addresses a user may specify as a destination (docs/access.md lists the fields). Local addresses are
+ * Defines which IP addresses a user may specify as a destination (docs/reference/threat-model.md lists the fields). Local addresses are
  * rejected because they lead to services of the machine or its cloud provider, which trust anyone who can reach them.
  * Pure; `src/drivers/trust.ts` applies the rule to host names.
  */

@@ -1,7 +1,7 @@
 /**
  * Removes members that were admitted but never started. Such a member has never voted or acknowledged anything, yet its
  * name stays taken, so the leader removes it after a while. No other member is ever removed for being unresponsive
- * (docs/operations.md).
+ * (docs/reference/nodes.md).
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';

@@ -82,7 +82,7 @@ export function describeVoterLoss(voters: number): string {
 /**
  * Describes the members that have been unresponsive long enough that an operator should know. They are not removed
  * automatically: a machine that was switched off over the weekend returns by itself, but a removed member never can
- * (docs/operations.md).
+ * (docs/reference/nodes.md).
  */
 export function describeAbsentMembers({ progress }: Pick<ReplicaStatus, 'progress'>): string[] {
   return Object.entries(progress)

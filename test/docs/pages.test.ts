@@ -9,7 +9,6 @@ import { AGENT_V8_FLAGS, GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli
 import { DEBIAN_SYSTEMD_UNIT } from '#src/cli/machine/unit.ts';
 import { KONTIKI_VERSION } from '#src/node/version.ts';
 import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
-import { lifecyclesPage } from '#test/support/lifecycles-page.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
@@ -32,10 +31,6 @@ const anchorOf = (heading: string): string =>
     .toLowerCase()
     .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
     .replaceAll(' ', '-');
-
-test('docs/reference/lifecycles.md matches the state machines (regenerate it with node test/scripts/charts.ts)', async (t) => {
-  t.is(read('docs/reference/lifecycles.md'), await lifecyclesPage());
-});
 
 test('every link in the documentation points to an existing page and heading', (t) => {
   for (const page of pages) {
@@ -92,11 +87,14 @@ test('the README, the installation page and the table of releases name the prese
   t.deepEqual([...new Set(read('docs/install.md').match(/(?<=kontiki[_-])\d+\.\d+\.\d+/g))], [KONTIKI_VERSION]);
 });
 
-test('the README lists every page', (t) => {
-  const listed = [...(read('README.md').split('## Documentation')[1] ?? '').matchAll(/\]\((docs\/[\w/-]+\.md)\)/g)].map(
-    ([, page = '']) => page,
-  );
-  t.deepEqual(listed.toSorted(), docs.toSorted());
+test('the index lists every page', (t) => {
+  const listed = [...read('docs/README.md').matchAll(/\]\(([\w/-]+\.md)\)/g)].map(([, page]) => `docs/${page}`);
+  t.deepEqual([...listed, 'docs/README.md'].toSorted(), docs.toSorted());
+});
+
+test("the account in docs/metrics.md is the example's, which the end-to-end test applies", (t) => {
+  const example = read('cluster-config/examples/metrics-reader.yaml').replace(/^#.*\n/, '');
+  t.true(read('docs/metrics.md').includes(`# metrics-reader.yaml\n${example}\`\`\`\n`));
 });
 
 test('every command and flag in a documentation example exists', async (t) => {

@@ -8,6 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import { installPackage, npmPath, type Project } from '#test/support/installed-package.ts';
 import { createLab, kubectlPath, type Lab, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
+import { Manual } from './manual-lines.ts';
 
 /** Commands that are skipped here. A Go module in test/operators covers `go test`. */
 const NOT_RUN = /go test/;
@@ -89,8 +90,9 @@ pageTest('the commands in testing-an-operator.md run and give the output that th
   );
 });
 
-pageTest('the commands in controller-experiments.md run, and the correct controller passes', async (t) => {
-  t.regex(await typePage(t, 'developers/controller-experiments.md'), /✔ teams, correct: no finding/);
+pageTest("the reference's example of a simulated controller runs, and the correct one passes", async (t) => {
+  const lines = new Manual().commands('reference/experiments.md', 'A module in the simulator');
+  t.regex(await type(t, lines), /✔ teams, correct: no finding/);
 });
 
 pageTest('the commands in laboratory.md run successfully', async (t) => {

@@ -377,7 +377,7 @@ $ kontiki wal dump .kontiki/n3 --limit 2
 416 more; continue with --from 3`,
   },
   actors: {
-    about: 'See the [state charts](lifecycles.md). To find the cause of a problem, start with `why`.',
+    about: 'See [lifecycles](lifecycles.md). To find the cause of a problem, start with `why`.',
     text: `
 $ kontiki actors
 n1  pod default/hello-7b9c8f69df-kml6x  running
@@ -414,7 +414,7 @@ $ kontiki changes --since 3h
   },
   'can-i': {
     about:
-      'The exit code is 0 for yes, 1 for no. Resources are typed as for kubectl: `pods/log`, `deployments.apps`, or a path such as `/metrics`. `--as` needs the right to [impersonate](../access.md#tokens-of-serviceaccounts).',
+      'The exit code is 0 for yes, 1 for no. Resources are typed as for kubectl: `pods/log`, `deployments.apps`, or a path such as `/metrics`. `--as` needs the right to [impersonate](api-server.md#tokens-of-serviceaccounts).',
     text: `
 $ kontiki can-i delete pods --as jane --why
 no

@@ -20,7 +20,7 @@ ${formatFlagHelpLines(COMMON).join('\n')}
 
 - \`why\`, \`logs\`, \`net\`, \`can-i\`, \`changes\` and \`image\` connect like kubectl: as the user of \`--kubeconfig\`, else of \`KUBECONFIG\`,
   else of \`~/.kube/config\` unless the current folder has a \`.kontiki\`. With \`--data\`, or without any of these, they connect to
-  [this machine's cluster](../operations.md#which-node-a-command-means) as its administrator. The first four default to the
+  [this machine's cluster](nodes.md#which-node-a-command-means) as its administrator. The first four default to the
   namespace of the kubeconfig's context.
 - Exit codes: 0 success; 1 failure; 2 the command line or a setting is wrong.
 - If the output is closed early (\`| head\`), a command that only reads exits silently. One that changes something finishes first.

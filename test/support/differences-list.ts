@@ -26,8 +26,9 @@ const SECTIONS = {
   api: 'Stored objects and answers',
   patches: 'Patches and server-side apply',
   permissions: 'Permissions',
-  wording: 'Messages, Events and conditions',
 };
+/** The differences in messages, Events and conditions are counted, and not listed. */
+const WORDING = 'wording';
 type Section = keyof typeof SECTIONS;
 
 /** The section for the entries of each part that name none. */
@@ -61,6 +62,11 @@ export function pagesWithDifferences(): Map<string, string> {
     const items = [...sectionOfReason].filter(([, section]) => section === name).map(([reason]) => `- ${reason}`);
     return items.length === 0 ? [] : [`## ${heading}`, items.join('\n')];
   });
+  const wordings = [...sectionOfReason.values()].filter((section) => section === WORDING).length;
+  sections.push(
+    '## Messages, Events and conditions',
+    `${wordings} more concern only what is reported. They have the section \`${WORDING}\` in \`test/kubernetes/*/accepted.json\`.`,
+  );
   return new Map([
     [join(ROOT, 'docs/reference/differences.md'), `${[HEADING, INTRODUCTION, ...sections].join('\n\n')}\n`],
     [join(ROOT, 'README.md'), read('README.md').replace(COUNT, `[${sectionOfReason.size} known differences]`)],
@@ -70,9 +76,9 @@ export function pagesWithDifferences(): Map<string, string> {
 function listedIn(path: string): [reason: string, section: string][] {
   const entries = (JSON.parse(read(path)) as Accepted[]).filter(({ listed }) => listed !== false);
   return entries.map(({ reason, open, section = open ? 'open' : SECTION_OF_PART[basename(dirname(path))] }) => {
-    if (section !== undefined && section in SECTIONS) return [reason, section];
+    if (section !== undefined && (section in SECTIONS || section === WORDING)) return [reason, section];
     throw new Error(
-      `${path}: the section of '${reason}' is ${section}; use one of ${Object.keys(SECTIONS).join(', ')}`,
+      `${path}: the section of '${reason}' is ${section}; use one of ${[...Object.keys(SECTIONS), WORDING].join(', ')}`,
     );
   });
 }

@@ -1,7 +1,7 @@
 /**
  * Calls the controller service of CSI drivers. In Kubernetes the driver's sidecars do this (csi-provisioner,
  * csi-attacher, csi-resizer, csi-snapshotter). For a driver without them (sidecars.ts), the leader makes the calls
- * through a node that runs the driver. See docs/volumes.md.
+ * through a node that runs the driver. See docs/reference/plug-ins.md.
  */
 import { VOLUME_ATTACHMENT_FINALIZER } from '#actors/volume-attachment/plan.ts';
 import {

@@ -83,7 +83,7 @@ const containerEffects: FieldSupportByType = {
     ...fieldsWithSameSupport(
       'limits requests',
       supportedField(
-        'for cpu, memory, ephemeral-storage and [device plug-ins](../volumes.md#device-plug-ins); others are counted, not enforced',
+        'for cpu, memory, ephemeral-storage and [device plug-ins](plug-ins.md#device-plug-ins); others are counted, not enforced',
       ),
     ),
     claims: fieldSupportByRuntime(

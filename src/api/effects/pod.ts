@@ -264,7 +264,7 @@ export const volumeFieldSupport: FieldSupportByType = {
   ImageVolumeSource: fieldsWithSameSupport('reference pullPolicy', supportedField()),
   HostPathVolumeSource: {
     path: supportedField(
-      'below `/var/log` and `/var/lib/kubelet` a Pod gets [folders of its own node](../volumes.md#what-pods-find-on-their-host)',
+      'below `/var/log` and `/var/lib/kubelet` a Pod gets [folders of its own node](plug-ins.md#what-pods-find-on-their-host)',
     ),
     type: supportedField(),
   },

@@ -1,5 +1,5 @@
 /**
- * Experiments on controllers (docs/developers/controller-experiments.md). A scenario (`story`) first runs without
+ * Experiments on controllers (docs/testing-an-operator.md). A scenario (`story`) first runs without
  * faults to build a reference, and then once for each fault at each injection point where the fault could matter. A run
  * that differs from the reference is a finding.
  * Owns: the order of the runs, and what counts as a finding.

@@ -135,7 +135,7 @@ export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<strin
       apply: (s, bytes) => (s.handling.bodyBytesMax = bytes),
     }),
     'proxy-request-buffering': row(choiceOf({ on: false, off: true }), {
-      doc: '`off` streams [uploads](../ingress.md#slow-and-greedy-clients) to the Pod',
+      doc: '`off` streams [uploads](#slow-and-greedy-clients) to the Pod',
       apply: (s, isStreamed) => (s.handling.isBodyStreamed = isStreamed),
     }),
     'proxy-connect-timeout': row(T.seconds, {
@@ -272,7 +272,7 @@ export const ANNOTATIONS_BY_TOPIC: Readonly<Record<string, Readonly<Record<strin
   },
   TLS: {
     'ssl-passthrough': row(T.flag, {
-      doc: "the host's TLS connections go [unread](../ingress.md#tls) to the Pods",
+      doc: "the host's TLS connections go [unread](#ciphers-client-certificates-and-passthrough) to the Pods",
       apply: (s, isOn) => (s.passesTlsThrough = isOn),
     }),
     'auth-tls-secret': row(T.text, {

@@ -76,7 +76,7 @@ function webhookServer(value: unknown, field: string): ReviewWebhookServer {
 }
 
 const WEBHOOK_ROWS = {
-  kubeconfigFile: { check: TEXT, doc: 'a kubeconfig that names the [webhook](../access.md#webhooks)' },
+  kubeconfigFile: { check: TEXT, doc: 'a kubeconfig that names the [webhook](api-server.md#webhooks)' },
   server: { check: webhookServer, required: true },
 } as const;
 

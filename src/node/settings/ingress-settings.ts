@@ -76,17 +76,17 @@ export const INGRESS_SECTION = settingSection(
     legacyCiphers: {
       check: booleanValidator,
       default: false,
-      doc: 'whether TLS 1.2 also offers [CBC and the RSA key exchange](../ingress.md#tls)',
+      doc: 'whether TLS 1.2 also offers [CBC and the RSA key exchange](ingress.md#ciphers-client-certificates-and-passthrough)',
     },
     connectionsPerClient: {
       check: integerRangeValidator(2),
       default: INGRESS_CONNECTIONS_PER_CLIENT_DEFAULT,
-      doc: '[connections and HTTP/2 requests](../ingress.md#slow-and-greedy-clients) of one address in one worker',
+      doc: '[connections and HTTP/2 requests](ingress.md#slow-and-greedy-clients) of one address in one worker',
     },
     workers: {
       check: integerRangeValidator(1, 64),
       defaultText: '1; from 8 cores, one per 4 cores, at most 4',
-      doc: '[proxy processes](../ingress.md#processes-of-the-proxy)',
+      doc: '[proxy processes](ingress.md#processes-of-the-proxy)',
     },
   },
   ({ addresses, strictTransport, ...others }): IngressSettings => ({

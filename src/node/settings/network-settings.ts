@@ -77,7 +77,7 @@ export const API_SECTION = settingSection({
     // Each worker holds a copy of the state.
     check: integerRangeValidator(0, 16),
     defaultText: '0; with at least 3 cores and 4 GB, one per 4 cores (1 to 4); 0 if nodes share the machine',
-    doc: '[API worker processes](../access.md#workers)',
+    doc: '[API worker processes](api-server.md#workers)',
   },
 });
 

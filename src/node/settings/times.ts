@@ -17,7 +17,7 @@ const TIME_ROWS = {
   leaseRenewMs: time(10_000, 'interval at which a node renews its Lease'),
   nodeGraceMs: time(
     40_000,
-    'silence until a node is `Unknown`; a node that joined with a longer time keeps it. [Shorter with replicated volumes](../volumes.md#failover)',
+    'silence until a node is `Unknown`; a node that joined with a longer time keeps it. [Shorter with replicated volumes](volumes.md#failover-times)',
   ),
   podEvictionMs: time(300_000, 'further silence until its Pods are replaced'),
   voterReplaceMs: time(30_000, 'silence until a standby replaces a voter'),

@@ -82,7 +82,7 @@ const RULES: readonly (readonly [BuiltInAccessRule, Condition?])[] = [
   [builtInAccessRule('certificates.k8s.io', ['clustertrustbundles'], BUILT_IN_READ_VERBS)],
   ...EVENT_WRITER_RULES.map((one) => [one] as const),
 
-  // The remaining rules go beyond Kubernetes (docs/access.md lists them).
+  // The remaining rules go beyond Kubernetes (docs/reference/threat-model.md lists them).
   // kubeadm grants the first of them through a binding: it makes the signing controller approve a node's request for
   // its own certificate.
   [builtInAccessRule('certificates.k8s.io', ['certificatesigningrequests/selfnodeclient'], ['create'])],

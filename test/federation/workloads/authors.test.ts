@@ -1,5 +1,5 @@
 /**
- * Tests for "What another site can do" in docs/federation.md. Cluster `a` leads the federation and writes arbitrary
+ * Tests for "What another site can do" in docs/reference/threat-model.md. Cluster `a` leads the federation and writes arbitrary
  * records into the shared state.
  */
 import test, { type ExecutionContext } from 'ava';

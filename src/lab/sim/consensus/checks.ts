@@ -59,7 +59,7 @@ export class RaftGroupChecks {
   /** The number of committed configurations. */
   configurations = 0;
   /**
-   * True once a leader lacks a committed entry in the one way that docs/repair.md allows: a disk lost it, and its only
+   * True once a leader lacks a committed entry in the one way that docs/reference/failures.md allows: a disk lost it, and its only
    * other copy stayed away for the whole wait.
    */
   hasLostCommittedEntry = false;

@@ -1,5 +1,5 @@
 /**
- * Checks the wait of a member whose last write was torn, as docs/repair.md describes it: the member continues without a
+ * Checks the wait of a member whose last write was torn, as docs/reference/failures.md describes it: the member continues without a
  * silent voter only after a majority has been running for `doubtMs`. Only then may a leader lack an entry of that write.
  */
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';

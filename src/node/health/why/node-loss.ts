@@ -99,7 +99,7 @@ function obstacleOf(
   }
   const owner = controllerOf(pod)?.kind;
   if (owner === undefined) return 'no controller replaces it';
-  // The Pod leaves its node only when all of its volumes can refuse its writes (docs/volumes.md#failover).
+  // The Pod leaves its node only when all of its volumes can refuse its writes (docs/reference/volumes.md).
   if (isFenced && isPinned) return 'besides a replicated volume, it uses a `hostPath` or a volume of another kind';
   if (owner === 'StatefulSet' && !isFenced) return 'a StatefulSet replaces its Pod only after the node is deleted';
   const stays = pod.spec?.tolerations?.some(

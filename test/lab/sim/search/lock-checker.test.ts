@@ -1,4 +1,4 @@
-/** Tests that the checker of shared volumes excuses two holders of a lock only where docs/volumes.md does. */
+/** Tests that the checker of shared volumes excuses two holders of a lock only where docs/reference/shared-volumes.md does. */
 import test from 'ava';
 import type { SharedVolumeCallChecker } from '#src/lab/sim/volumes/shared/call-checker.ts';
 import type { FileServerIncarnation, RecordedSyscall, SharedMountClient } from '#src/lab/sim/volumes/shared/calls.ts';

@@ -82,7 +82,7 @@ const READS_MAX = 2;
 
 /**
  * Returns true if the member may lose its last write. The losses that the manual documents as unprotected are excluded
- * (docs/repair.md): a second loss, a loss by the only voter, and a loss on the older release.
+ * (docs/developers/raft-traps.md): a second loss, a loss by the only voter, and a loss on the older release.
  */
 function mayLoseWrite({ id, log }: RaftSimMemberView, { older }: RaftSimSetup, history: RaftSimHistory): boolean {
   return !history.hasLostWrite && !older.includes(id) && !log.some((name) => ONE_VOTER.test(name));

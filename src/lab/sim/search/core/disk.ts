@@ -87,7 +87,7 @@ export function simDiskAfterTornBatch(disk: RaftSimDisk, { index, term }: EntryI
 
 /**
  * Returns true if the loss of a log batch can be detected from the batch's start. That is not so if the batch holds a
- * term or vote that is newer than its last entry (docs/repair.md).
+ * term or vote that is newer than its last entry (docs/developers/raft-traps.md).
  */
 export function isBatchLossDetectable(before: RaftSimDisk, after: RaftSimDisk, last: EntryId): boolean {
   const old = before.hardState;

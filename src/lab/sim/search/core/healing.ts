@@ -44,7 +44,7 @@ export function healAndCheckRaftLiveness(group: RaftCoreSimGroup, wanted: RaftSi
   const { heartbeatTicks, doubtTicks = 0 } = raftSimConfigOf(group.setup);
   const hasClock = group.passTicks(0);
   const doubtRounds = doubtTicks / heartbeatTicks;
-  // The wait is bounded (docs/repair.md), and the steps before may have used it up by never letting the holder campaign.
+  // The wait is bounded (docs/reference/failures.md), and the steps before may have used it up by never letting the holder campaign.
   const late = group.views.filter(({ doubt }) => doubt?.isNearlyOver).map(({ id }) => id);
   // The wait also runs while a member is alone, if it is the only voter.
   const sole = group.views.filter(
@@ -92,7 +92,7 @@ export function healAndCheckRaftLiveness(group: RaftCoreSimGroup, wanted: RaftSi
   }
   const views = running();
   // A member that knows it has lost entries votes only for a log that certainly has them, and there may be no such log
-  // (docs/repair.md).
+  // (docs/reference/failures.md).
   if (views.some(({ impaired }) => impaired) && !views.some(({ role }) => role === 'leader')) return ended();
   return ended(`after ${roundsMax} rounds no leader has brought all members to its commit index`);
 }
@@ -113,7 +113,7 @@ function leaveAlone(group: RaftCoreSimGroup, on: NodeId, doubtRounds: number): v
 /**
  * Returns true if a member may have lost a write, and only removed members have that write's last entry. They never
  * campaign and never report a shorter log, so the member stays uncertain about the write until its wait is over
- * (docs/repair.md).
+ * (docs/reference/failures.md).
  */
 function waitsOutDoubt({ views, setup }: RaftCoreSimGroup): boolean {
   return views.some(({ doubt }) => {
@@ -165,7 +165,7 @@ export function setupAllowsHubTopology({ features }: RaftSimSetup): boolean {
  */
 function mayStayDown({ views, setup, history }: RaftCoreSimGroup, down: readonly NodeId[]): boolean {
   // A leader of the previous release may leave a learner with an entry of a term in which nothing was committed
-  // (docs/repair.md).
+  // (docs/reference/failures.md).
   const isAhead = ({ id, log, configuration }: RaftSimMemberView): boolean => {
     const term = Number.parseInt(log.at(-1) ?? '0', 10);
     return (
@@ -175,7 +175,7 @@ function mayStayDown({ views, setup, history }: RaftCoreSimGroup, down: readonly
     );
   };
   if (views.some(isAhead)) return false;
-  // A damaged member votes only for a log with all that it may have lost, which may be down (docs/repair.md).
+  // A damaged member votes only for a log with all that it may have lost, which may be down (docs/reference/failures.md).
   if (setup.features.includes('damage') && views.some(({ lost }) => lost.length > 0)) return false;
   if (needsAbsentHolder(views, setup, down)) return false;
   const sets = views.flatMap(({ log }) => log.flatMap(voterSetsOfEntryName));
@@ -184,7 +184,7 @@ function mayStayDown({ views, setup, history }: RaftCoreSimGroup, down: readonly
 
 /**
  * Returns true if a member has lost a change of voters, and of the running members only removed ones have it. They do
- * not campaign, and refuse the shorter logs of the others, which still need their votes (docs/repair.md).
+ * not campaign, and refuse the shorter logs of the others, which still need their votes (docs/reference/failures.md).
  */
 function needsAbsentHolder(views: readonly RaftSimMemberView[], setup: RaftSimSetup, down: readonly NodeId[]): boolean {
   const lostChanges = views.flatMap(({ lost }) => lost.filter((entry) => entry.includes('{')));

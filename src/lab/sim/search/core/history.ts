@@ -83,7 +83,7 @@ export class RaftSimHistory {
 
   /**
    * Checks that a member stops waiting for the holder of its torn write only after a majority has been there for the
-   * whole wait. The entries of that write may then be lost, even if they are committed (docs/repair.md).
+   * whole wait. The entries of that write may then be lost, even if they are committed (docs/reference/failures.md).
    */
   #waitedWithMajority(
     before: RaftSimMemberView,

@@ -13,7 +13,7 @@ import {
 
 /**
  * Returns the first rule that the step broke, if any. `isOlder` is true if the member runs the previous release, whose
- * lost writes are a documented limit (docs/repair.md).
+ * lost writes are a documented limit (docs/developers/raft-traps.md).
  */
 export function findRaftStepViolation(
   input: RaftSimMemberInput,
