@@ -1,6 +1,6 @@
 /**
  * Tests of an operator's recovery tools, including bad input to each: interrupted starts, backups, forced recovery, and
- * inspection of the write-ahead log.
+ * inspection of the write-ahead log. It ends with the manual's procedures for a lost quorum and for lost machines.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -22,6 +22,7 @@ import { background, eventually, kubectlPath, MAIN, type Lab, type Output } from
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 import { isLong } from '../lab/sim/seeds.ts';
+import { loseAllMachines, loseQuorum, type Server } from './bad-days/procedures.ts';
 import { endsWithoutItsNode, keep } from './keeper.ts';
 
 /** Returns a hash of the names and contents of all files below a directory. */
@@ -166,11 +167,18 @@ async function lookAtDamage(t: ExecutionContext, lab: Lab, damaged: string): Pro
   t.regex((await lab.tool('wal', 'dump', damaged)).stdout, /^1 {2}term 1 {2}configuration/m, 'the sound part');
 }
 
+/** The server `n1` or `n2` of a restored cluster, at the ports of the local cluster's node. */
+const serverOf = ({ port }: Lab, data: string, number: number): Server => ({
+  data,
+  flags: `--name n${number} --runtime process --port ${port + number} --peer-port ${port + 1000 + number}`.split(' '),
+});
+
 needs('kubectl', kubectlPath !== undefined, { serial: true })(
   'an operator can back up and restore a cluster, inspect its log, and recover it from one of three disks',
   async (t) => {
-    t.timeout(900_000);
-    const lab = await createQuickLab({ runtime: 'process' });
+    t.timeout(1_200_000);
+    // A restored node chooses its runtime itself, and must find no engine.
+    const lab = await createQuickLab({ runtime: 'process', env: { DOCKER_HOST: 'unix:///dev/null' } });
     const backup = join(lab.data, '..', 'backup');
     // The commands that name directories take no --data.
     const tool = (...args: string[]): Promise<Output> => lab.tool(...args);
@@ -415,6 +423,15 @@ needs('kubectl', kubectlPath !== undefined, { serial: true })(
       const next = await tool('join', ...joining, ...ports, ...second);
       t.is(next.code, 0, next.stdout + next.stderr);
       await readsBack(t, lab, 'n2');
+
+      const pair = {
+        lab,
+        port: lab.port + 1,
+        first: serverOf(lab, restored, 1),
+        second: serverOf(lab, `${restored}-second`, 2),
+      };
+      await loseQuorum(t, pair);
+      await loseAllMachines(t, pair);
       t.is((await tool('down', ...second)).code, 0);
       t.is((await tool('down', '--data', restored)).code, 0);
     } finally {
