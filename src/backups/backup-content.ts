@@ -14,9 +14,11 @@ import {
 } from './manifest.ts';
 import type { BackupSettings } from './settings.ts';
 import type { BackupTarget } from './target.ts';
-import type { BackupVolumeSnapshots, BucketAccess, VolumeBackupService, VolumeSaveOutcome } from './volume-backups.ts';
+import type { VolumeSaveOutcome } from './uploads/upload-turns.ts';
+import type { BackupVolumeSnapshots, VolumeBackupService } from './volume-backups.ts';
 
 type StoredImages = Awaited<ReturnType<ImageBackups['save']>>;
+type UploadOptions = Pick<Parameters<VolumeBackupService['save']>[0], 'bucket' | 'nextDueMs' | 'trustsFiles'>;
 type BackupAtTarget = BackupAtPlace & { place: BackupTarget };
 
 export interface BackupContentSources {
@@ -131,10 +133,10 @@ export class BackupContent {
   }
 
   /** What is missing is in the result. Faults: those of the place, if the manifest cannot be written. */
-  async store(backup: BackupAtTarget, bucket: BucketAccess | undefined): Promise<BackupContentSummary> {
+  async store(backup: BackupAtTarget, options: UploadOptions): Promise<BackupContentSummary> {
     await this.capture();
     const { entry, ...images } = await this.#storeImages(backup);
-    const { entries, ...volumes } = await this.#storeVolumes(backup, bucket);
+    const { entries, ...volumes } = await this.#storeVolumes(backup, options);
     const omitsVolumes = this.#settings.volumes === false;
     const hasVolumes = omitsVolumes || entries?.every(({ state }) => state !== undefined && !state.lostBlocks) === true;
     const isComplete = hasVolumes && images.failed.length === 0;
@@ -179,7 +181,7 @@ export class BackupContent {
 
   async #upload(
     backup: Pick<BackupAtPlace, 'place' | 'time'>,
-    bucket: BucketAccess | undefined,
+    options: UploadOptions,
   ): Promise<Map<string, VolumeSaveOutcome>> {
     const outcomes = new Map<string, VolumeSaveOutcome>();
     const grouped = new Set(this.#groups().flatMap(({ volumes }) => volumes));
@@ -188,7 +190,7 @@ export class BackupContent {
         this.#taken.slice(at + 1).flatMap(({ groups }) => groups.flatMap(({ volumes }) => volumes)),
       );
       const taken = { ...capture, volumes: capture.volumes.filter(({ id }) => !later.has(id)) };
-      for (const outcome of await this.#sources.volumes.save({ ...backup, taken, bucket }))
+      for (const outcome of await this.#sources.volumes.save({ ...backup, ...options, taken }))
         outcomes.set(outcome.id, outcome);
       // An upload returns the index of this backup if there is one, which another server may have written meanwhile.
       for (const { id, snapshot } of taken.volumes.filter((one) => grouped.has(one.id)))
@@ -200,10 +202,10 @@ export class BackupContent {
 
   async #storeVolumes(
     { place, time }: BackupAtPlace,
-    bucket: BucketAccess | undefined,
+    options: UploadOptions,
   ): Promise<NonNullable<BackupContentSummary['volumes']> & { entries: BackupManifest['volumes'] }> {
     const unknown = this.#snapshots.findLast((one) => typeof one === 'string');
-    const outcomes = await this.#upload({ place, time }, bucket);
+    const outcomes = await this.#upload({ place, time }, options);
     const claimed = new Map(this.#taken.flatMap((taken) => taken.claimed.map((one) => [one.id, one])));
     for (const one of this.#taken.at(-1)?.unrestored ?? []) {
       claimed.set(one.id, one);

@@ -22,8 +22,10 @@ export function parseBackupName(name: string): { cluster: string; time: string }
 }
 
 /** Returns the folder beside the backups in which a cluster keeps its volumes, images or manifests. */
-export const backupContentFolder = (clusterId: string, content: 'volumes' | 'images' | 'manifests'): string =>
-  `kontiki-${clusterId.slice(0, ID_LENGTH)}-${content}`;
+export const backupContentFolder = (
+  clusterId: string,
+  content: 'volumes' | 'blocks' | 'images' | 'manifests',
+): string => `kontiki-${clusterId.slice(0, ID_LENGTH)}-${content}`;
 
 /** Parses the time in a backup's name; undefined if the name is not that of a backup of this cluster. */
 export function backupTimeFromName(clusterId: string, name: string): number | undefined {

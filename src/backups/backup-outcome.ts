@@ -2,7 +2,7 @@
 import { isInFuture } from '#src/base/stored-time.ts';
 import type { BackupContentSummary } from './backup-content.ts';
 import { backupContentFolder, parseBackupTimestamp } from './backup-names.ts';
-import { isCompleteBackup, volumeStatesIn } from './catalog.ts';
+import { type CatalogedVolumeState, isCompleteBackup, volumeStatesIn } from './catalog.ts';
 import type { BackupAddress } from './place.ts';
 import type { PrunedBackups } from './prune.ts';
 import type { ReadBackPosition } from './read-back.ts';
@@ -17,6 +17,8 @@ export interface KeptBackupsSummary {
   /** The number of needed files that are absent or damaged, and the backups that need them, oldest first. */
   damagedCount: number;
   affected: string[];
+  /** The claims whose backups were found to differ from their volumes, while one from before that is kept. */
+  differing?: string[];
 }
 
 /** A node of an earlier release reports neither `isComplete` nor what follows `isWithData`. */
@@ -46,7 +48,15 @@ export function summarizeKeptBackups(
   const { volumes = [] } = catalog.backups.find((one) => one.time === time)?.manifest ?? {};
   const folder = backupContentFolder(clusterId, 'volumes');
   const goodAtMs = parseBackupTimestamp(newestOf(good)?.time ?? '');
+  const differing = volumes.flatMap(({ id, claim, state }) => {
+    const states = volumeStatesIn(catalog, id);
+    const { mendedAt = '' } = state ?? states.at(-1) ?? {};
+    const isEarlier = (one: CatalogedVolumeState): boolean =>
+      one.mendedAt !== mendedAt && parseBackupTimestamp(one.index) < Date.parse(mendedAt);
+    return states.some(isEarlier) ? `${claim} before ${mendedAt.slice(0, 19)}Z` : [];
+  });
   return {
+    ...(differing.length > 0 && { differing }),
     ...(!Number.isNaN(goodAtMs) && { goodAtMs }),
     volumes: volumes.map(({ id, claim }) => {
       const states = volumeStatesIn(catalog, id);

@@ -7,14 +7,8 @@ import { LOCAL_PATH_DATA_DIRECTORY, LOCAL_PATH_HANDLE_PATTERN } from '#src/api/v
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { Archives, Volumes } from '#src/base/ports/volumes.ts';
-import {
-  readVolumeBackupContent,
-  BACKUP_PAGE_BYTES,
-  type BackupExtent,
-  type VolumeBackupIndex,
-  type VolumeBackupStore,
-  type VolumeContentReading,
-} from './volumes.ts';
+import { BACKUP_PAGE_BYTES, type BackupExtent, type VolumeBackupIndex, type VolumeBackupStore } from './volumes.ts';
+import { readVolumeBackupContent, type VolumeContentReading } from './ranges/content.ts';
 import { uploadVolumeBackup } from './volume-packer.ts';
 
 const PACK = 'backups.files.pack';

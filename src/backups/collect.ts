@@ -1,15 +1,16 @@
 /**
- * Deletes the content that no root needs (references.ts). It reads the header of every index, so it also finds out which
- * backups lack a file.
+ * Deletes the content that no root needs (references.ts). For each volume it first makes a plan, from the headers of all
+ * indexes and pieces, and so it also finds out which backups lack a file. Only then does it delete.
  */
 import { assert, errorMessageOf } from '#src/base/fault.ts';
 import { backupContentFolder, indexesAmong } from './backup-names.ts';
-import { damageMarkOf, listUsableFiles, markedAsDamaged, markedFileOf, readOrFindDamage } from './damage.ts';
+import { damageMarkOf, markedAsDamaged, markedFileOf, readOrFindDamage } from './damage.ts';
 import { listStoredChunks, readImageIndex } from './images.ts';
 import { imageIndexOf, volumeIndexOf } from './manifest.ts';
+import { IndexFiles } from './ranges/index-files.ts';
 import { type BackupRoots, referencedIndexes, unneededVolumeFiles } from './references.ts';
 import { type BackupFileStore, type BackupFolder, removeUnlockedFiles } from './target.ts';
-import { damagedPacksAmong, readVolumeBackupIndexHeader } from './volumes.ts';
+import { blocksFolderOf, isRootIndex, readVolumeBackupIndexHeader, type VolumeBackupIndexHeader } from './volumes.ts';
 
 /** The damage that the kept backups have. */
 export class BackupDamage {
@@ -32,68 +33,111 @@ export interface BackupCollection extends BackupRoots {
   snapshotsOf: (id: string) => Promise<string[]>;
 }
 
-/** Returns the damage, and the first failure. A failure in one folder does not keep the others from being collected. */
-export async function collectBackupContent(run: BackupCollection): Promise<{ damage: BackupDamage; trouble?: string }> {
-  const { place, clusterId } = run;
-  const damage = new BackupDamage();
-  const troubles: string[] = [];
-  const note = (error: unknown): void => void troubles.push(errorMessageOf(error));
-  const volumes = backupContentFolder(clusterId, 'volumes');
-  for (const id of await place.names(volumes))
-    await collectVolume(run, { place, folder: `${volumes}/${id}`, id }, damage).catch(note);
-  await collectImages(run, { place, folder: backupContentFolder(clusterId, 'images') }, damage).catch(note);
-  return { damage, ...(troubles.length > 0 && { trouble: troubles[0]! }) };
+export interface CollectedContent {
+  damage: BackupDamage;
+  /** The number of files that the volumes had. */
+  fileCount: number;
+  /** The first failure. One in a folder does not keep the others from being collected. */
+  trouble?: string;
 }
 
-async function collectVolume(
+export async function collectBackupContent(run: BackupCollection): Promise<CollectedContent> {
+  const { place, clusterId } = run;
+  const result: CollectedContent = { damage: new BackupDamage(), fileCount: 0 };
+  const note = (error: unknown): void => void (result.trouble ??= errorMessageOf(error));
+  const volumes = backupContentFolder(clusterId, 'volumes');
+  const ids = [...(await place.names(volumes)), ...(await place.names(backupContentFolder(clusterId, 'blocks')))];
+  for (const id of new Set(ids))
+    try {
+      const of = { place, folder: `${volumes}/${id}`, id };
+      const plan = await planVolumePruning(run, of, result.damage);
+      result.fileCount += plan?.fileCount ?? 0;
+      if (plan !== undefined) await pruneVolume(of, plan);
+    } catch (error) {
+      note(error);
+    }
+  await collectImages(run, { place, folder: backupContentFolder(clusterId, 'images') }, result.damage).catch(note);
+  return result;
+}
+
+/** What is deleted of one volume, in this order. */
+interface VolumePruningPlan {
+  indexes: string[];
+  /** The pieces and packs in the folder of blocks, and the other files beside the indexes. */
+  blocks: string[];
+  others: string[];
+  fileCount: number;
+}
+
+/** Deletes nothing. Returns undefined if somebody has copied a volume's folder under this name. */
+async function planVolumePruning(
   run: BackupCollection,
   of: BackupFolder & { id: string },
   damage: BackupDamage,
-): Promise<void> {
+): Promise<VolumePruningPlan | undefined> {
   const { place, folder, id } = of;
-  // The order of these three matters, because uploads go on meanwhile. A file of the first listing belongs to an upload
-  // whose snapshot is still there, or to one that has ended, and whose index the second listing therefore has.
-  const candidates = await place.names(folder);
+  // The order of these three matters, because uploads go on meanwhile. A file of the first listings belongs to an upload
+  // whose snapshot is still there, or to one that has ended, and whose index the last listing therefore has.
+  const blocks = await place.names(blocksFolderOf(folder));
+  const others = await place.names(folder);
   const snapshots = new Set(await run.snapshotsOf(id));
   const names = await place.names(folder);
 
-  const usable = await listUsableFiles(of, '.pack');
+  const files = await IndexFiles.list(of, names);
   const marked = markedAsDamaged(names);
   const indexes = indexesAmong(names);
   const referenced = referencedIndexes(run, id, names);
-  const needed = new Set(referenced);
   const uploading = new Set(snapshots);
-  const old: string[] = [];
+  const old = new Set(others).intersection(new Set(indexes));
   let isKnown = true;
-  let isCopy = false;
-  const readHeader = async (name: string): Promise<{ cut: string; files: string[] } | undefined> => {
+  const piece = indexes.length === 0 ? blocks.find((name) => name.endsWith('.piece')) : undefined;
+  const sample = piece === undefined ? undefined : await findHeader({ place, folder: blocksFolderOf(folder) }, piece);
+  if (sample !== undefined && sample.volume !== id) return undefined;
+  for (const name of [...referenced.difference(new Set(indexes)), ...indexes]) {
     const reading = await readOrFindDamage(of, () => readVolumeBackupIndexHeader(of, name));
     const header = reading.state === 'read' ? reading.value : undefined;
-    isCopy ||= header !== undefined && header.volume !== id;
-    if (isCopy) return undefined;
-    if (referenced.has(name))
-      damage.add(folder, name, header === undefined || marked.has(name) ? [name] : damagedPacksAmong(usable, header));
+    if (header !== undefined && header.volume !== id) return undefined;
+    uploading.delete(header?.cut ?? '');
+    // An upload builds on the index whose snapshot the volume has, or else on the last one.
+    const isBase = snapshots.has(header?.cut ?? '') || (name === indexes.at(-1) && uploading.size > 0);
+    if (referenced.has(name) || isBase) old.delete(name);
+    if (old.has(name)) continue;
+    files.needed.set(name, undefined);
+    const damaged = header === undefined ? [name] : await files.add(header);
+    if (!referenced.has(name)) continue;
+    damage.add(folder, name, marked.has(name) && !(header && isRootIndex(header)) ? [name] : damaged);
     // A header that cannot be read today may be readable again, or by a newer release, and then needs its packs.
-    if (reading.state === 'damaged' && referenced.has(name)) isKnown = false;
-    return header && { cut: header.cut, files: [name, ...header.packs.map(([pack]) => `${pack}.pack`)] };
-  };
-  for (const name of new Set(indexes).union(referenced)) {
-    const { cut = '', files = [] } = (await readHeader(name)) ?? {};
-    // The next upload builds on the index whose snapshot the volume has.
-    const stays = referenced.has(name) || snapshots.has(cut) || !candidates.includes(name);
-    uploading.delete(cut);
-    if (stays) for (const file of files) needed.add(file);
-    else old.push(name);
+    if (reading.state === 'damaged') isKnown = false;
   }
-  // Somebody has copied a volume's folder under another name.
-  if (isCopy) return;
   for (const backup of run.kept)
     if (damage.indexes.has(`${folder}/${volumeIndexOf(backup, id, indexes)}`)) damage.backups.add(backup.time);
 
-  assert(!old.some((name) => referenced.has(name)), `an index in ${folder} is both needed and deleted`);
-  for (const name of await removeUnlockedFiles(place, old, folder))
-    for (const file of (await readHeader(name))?.files ?? [name]) needed.add(file);
-  if (isKnown) await removeEach(of, unneededVolumeFiles(candidates, { needed, uploading }));
+  const needed = new Set(files.needed.keys());
+  const unneededAmong = (some: string[]): string[] =>
+    isKnown && files.isComplete ? unneededVolumeFiles(some, { needed, uploading }) : [];
+  const plan = { indexes: [...old].toSorted(), blocks: unneededAmong(blocks), others: unneededAmong(others) };
+  for (const name of Object.values(plan).flat())
+    assert(!referenced.has(name) && !needed.has(name), `${name} of ${id} is both needed and deleted`);
+  return { ...plan, fileCount: blocks.length + others.length };
+}
+
+async function findHeader(of: BackupFolder, name: string): Promise<VolumeBackupIndexHeader | undefined> {
+  const reading = await readOrFindDamage(of, () => readVolumeBackupIndexHeader(of, name));
+  return reading.state === 'read' ? reading.value : undefined;
+}
+
+/** Deletes what the plan names, apart from locked files, the content of locked indexes, and the marks of both. */
+async function pruneVolume(of: BackupFolder, { indexes, blocks, others }: VolumePruningPlan): Promise<void> {
+  const { place, folder } = of;
+  const spared = new IndexFiles(of);
+  for (const name of await removeUnlockedFiles(place, indexes, folder)) {
+    spared.needed.set(name, undefined);
+    await spared.add((await findHeader(of, name)) ?? { packs: [] });
+  }
+  const isFree = (name: string): boolean => !spared.needed.has(markedFileOf(name));
+  for (const name of await removeEach({ place, folder: blocksFolderOf(folder) }, blocks.filter(isFree)))
+    spared.needed.set(name, undefined);
+  await removeEach(of, others.filter(isFree));
 }
 
 async function collectImages({ kept }: BackupRoots, of: BackupFolder, damage: BackupDamage): Promise<void> {
@@ -122,10 +166,14 @@ async function collectImages({ kept }: BackupRoots, of: BackupFolder, damage: Ba
     );
 }
 
-/** Locks do not end in the order of these names, so each file is tried. A mark stays for as long as its file does. */
-export async function removeEach({ place, folder }: BackupFolder, names: readonly string[]): Promise<void> {
+/**
+ * Returns the files that are locked. Locks do not end in the order of these names, so each file is tried. A mark stays for
+ * as long as its file does.
+ */
+export async function removeEach({ place, folder }: BackupFolder, names: readonly string[]): Promise<string[]> {
   const marksOfLocked = new Set<string>();
   for (const name of names.toSorted())
     if (!marksOfLocked.has(name))
       for (const locked of await removeUnlockedFiles(place, [name], folder)) marksOfLocked.add(damageMarkOf(locked));
+  return [...marksOfLocked].map(markedFileOf);
 }

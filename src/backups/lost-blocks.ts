@@ -4,7 +4,14 @@ import { readOrFindDamage } from './damage.ts';
 import { findExt4FilesAt } from './ext4-files.ts';
 import { EXTENT_NUMBERS } from './extents.ts';
 import { readSealedFile } from './sealed-files.ts';
-import { BACKUP_PAGE_BYTES, type VolumeBackupIndex, type VolumeBackupStore } from './volumes.ts';
+import {
+  BACKUP_PAGE_BYTES,
+  holderOfFile,
+  readVolumeBackupPiece,
+  type StoredPages,
+  type VolumeBackupIndex,
+  type VolumeBackupStore,
+} from './volumes.ts';
 
 const NAMED_MAX = 20;
 /** The search for names gives up after it has fetched this many packs, 8 GiB. */
@@ -54,18 +61,28 @@ function firstWhere(length: number, holds: (index: number) => boolean): number {
   return low;
 }
 
-function createPageReader(store: VolumeBackupStore, { extents, packs }: VolumeBackupIndex) {
-  const cache = new BoundedCache<number, Uint8Array>({ bytesMax: 128 * MIB });
+function createPageReader(store: VolumeBackupStore, index: VolumeBackupIndex) {
+  const cache = new BoundedCache<string, Uint8Array>({ bytesMax: 128 * MIB });
+  const pieces = new BoundedCache<number, StoredPages>({ bytesMax: 32 * MIB });
   let reads = 0;
+  const listOf = async (page: number): Promise<StoredPages> => {
+    const range = index.ranges?.find(([number]) => number === Math.floor(page / index.rangePages!));
+    if (range === undefined) return index;
+    const piece = pieces.get(range[0]) ?? (await readVolumeBackupPiece(store, range));
+    pieces.set(range[0], piece, piece.extents.buffer.byteLength);
+    return piece;
+  };
   return async (page: number): Promise<Uint8Array | undefined> => {
+    const { extents, packs } = await listOf(page);
     const endOf = (i: number): number => extents[i * EXTENT_NUMBERS]! + extents[i * EXTENT_NUMBERS + 1]!;
     const at = firstWhere(extents.length / EXTENT_NUMBERS, (i) => endOf(i) > page) * EXTENT_NUMBERS;
     const [first = Infinity, , pack = 0, from = 0] = extents.subarray(at, at + EXTENT_NUMBERS);
     if (first > page) return new Uint8Array(BACKUP_PAGE_BYTES);
-    let content = cache.get(pack);
+    const name = `${packs[pack]![0]}.pack`;
+    let content = cache.get(name);
     if (content === undefined && (reads += 1) <= PACK_READS_MAX) {
-      const reading = await readOrFindDamage(store, () => readSealedFile(store, `${packs[pack]![0]}.pack`));
-      if (reading.state === 'read') cache.set(pack, (content = reading.value), reading.value.length);
+      const reading = await readOrFindDamage(store, () => readSealedFile(holderOfFile(store, name), name));
+      if (reading.state === 'read') cache.set(name, (content = reading.value), reading.value.length);
     }
     const offset = (from + page - first) * BACKUP_PAGE_BYTES;
     return content?.subarray(offset, offset + BACKUP_PAGE_BYTES);

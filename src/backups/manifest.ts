@@ -23,6 +23,8 @@ export interface BackedUpVolumeState {
   usedBytes: number;
   /** The number of blocks that no copy had intact. */
   lostBlocks?: number;
+  /** The time of the last snapshot at which the backup before it was found to differ from the volume. */
+  mendedAt?: string;
 }
 
 export interface BackedUpGroup {

@@ -4,7 +4,8 @@ import { markedAsDamaged } from './damage.ts';
 import { listStoredChunks, readImageIndex } from './images.ts';
 import { findManifest, imageIndexOf, manifestFolderOf, manifestsAmong } from './manifest.ts';
 import type { BackupFileStore } from './target.ts';
-import { findDamagedPacks, readVolumeBackupIndexHeader } from './volumes.ts';
+import { IndexFiles } from './ranges/index-files.ts';
+import { holderOfFile, isRootIndex, readVolumeBackupIndexHeader } from './volumes.ts';
 
 export interface NeededFiles {
   /** The paths of all files, and of those among them that are missing, have a wrong size or are marked as damaged. */
@@ -36,11 +37,14 @@ export async function listNeededFiles(
     const folder = `${volumes}/${id}`;
     const names = await place.names(folder);
     if (!names.includes(own)) continue;
-    const { volume, packs } = await readVolumeBackupIndexHeader({ place, folder }, own);
+    const header = await readVolumeBackupIndexHeader({ place, folder }, own);
     // It is somebody's copy of a volume's folder.
-    if (volume !== id) continue;
-    const damaged = markedAsDamaged(names).union(new Set(await findDamagedPacks({ place, folder }, { packs })));
-    add(folder, [own, ...packs.map(([name]) => `${name}.pack`)], (name) => damaged.has(name));
+    if (header.volume !== id) continue;
+    const files = await IndexFiles.list({ place, folder }, names);
+    const damaged = new Set(await files.add(header));
+    add(folder, [own], () => !isRootIndex(header) && markedAsDamaged(names).has(own));
+    for (const name of files.needed.keys())
+      add(holderOfFile({ place, folder }, name).folder, [name], () => damaged.has(name));
     found.volumeCount += 1;
   }
   const folder = backupContentFolder(clusterId, 'images');

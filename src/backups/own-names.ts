@@ -4,16 +4,19 @@
  */
 
 const TIME = String.raw`\d{8}T\d{6}Z`;
+const BLOCKS = String.raw`backup-\d+\.[\w-]+-\d+\.(pack|piece)`;
 /** Any file may be marked as damaged, and a directory has it under a temporary name while it is written. */
 const filesOf = (...forms: string[]): RegExp => new RegExp(String.raw`^(${forms.join('|')})(\.damaged)?(\.partial)?$`);
 
 const FORMS: [folder: RegExp, names: RegExp][] = [
-  [/^kontiki-\w+-volumes$/, /^pvc-[a-z\d-]+$/],
+  [/^kontiki-\w+-(volumes|blocks)$/, /^pvc-[a-z\d-]+$/],
+  [/^kontiki-\w+-blocks\/[^/]+$/, new RegExp(String.raw`^${BLOCKS}(\.partial)?$`)],
   [
     /^kontiki-\w+-volumes\/[^/]+$/,
     filesOf(
       String.raw`${TIME}\.index`,
       String.raw`backup-\d+-[\w-]+-\d+\.pack`,
+      String.raw`${BLOCKS}(?=\.damaged)`,
       String.raw`backup-\d+(\.\d+)?\.partial`,
     ),
   ],

@@ -12,8 +12,14 @@ import { manifestFolderOf, manifestsAmong, readManifestUnlessDamaged } from './m
 import { retainedBackups, type RetentionRule } from './retention.ts';
 import { type BackupTarget, removeUnlockedFiles } from './target.ts';
 
-/** Unneeded content is looked for only this often, because that costs what is stored and not what has changed. */
-const COLLECT_MS = 3_600_000;
+const HOUR_MS = 3_600_000;
+/**
+ * Unneeded content is looked for rarely, because that costs what is stored and not what has changed: hourly, and with more
+ * files than this proportionally less often, but at least with each nightly backup.
+ */
+const COLLECT = { filesPerHour: 5000, hoursMax: 20 };
+/** So few files fit on one page of a bucket's listing, and each upload looks for them itself. */
+const FEW_FILES = 1000;
 
 export interface PrunedBackups {
   /** What is left. */
@@ -32,6 +38,8 @@ export interface BackupPrunerOptions {
   snapshotsOf?: BackupCollection['snapshotsOf'];
   /** Is called first. Returns true if another server writes a backup to this place, whose files no manifest names yet. */
   isShared?: (target: BackupTarget) => Promise<boolean>;
+  /** A lower limit than FEW_FILES, for the simulator. */
+  fewFiles?: number | undefined;
 }
 
 export class BackupPruner {
@@ -39,7 +47,7 @@ export class BackupPruner {
   readonly #catalogs: BackupCatalogReader;
   readonly #holds: HoldWatcher;
   /** The last collection of content. Its time is on the monotonic clock. */
-  #collected: { place: string; atMs: number; damage: BackupDamage } | undefined;
+  #collected: { place: string; atMs: number; damage: BackupDamage; fileCount: number } | undefined;
 
   constructor(options: BackupPrunerOptions) {
     this.#options = options;
@@ -52,11 +60,26 @@ export class BackupPruner {
     this.#collected = undefined;
   }
 
+  /** How long work that lists all files at the place should pause. */
+  get pauseMs(): number {
+    const hours = (this.#collected?.fileCount ?? 0) / COLLECT.filesPerHour;
+    return Math.min(COLLECT.hoursMax, Math.max(1, Math.floor(hours))) * HOUR_MS;
+  }
+
+  /** Returns true if the place has many files, and those of its newest backup were all there not long ago. */
+  vouchesFor(place: string): boolean {
+    return !this.#isDue(place) && this.#collected!.fileCount > (this.#options.fewFiles ?? FEW_FILES);
+  }
+
+  #isDue(place: string): boolean {
+    return this.#collected?.place !== place || this.#options.clock.monotonicMs() - this.#collected.atMs >= this.pauseMs;
+  }
+
   /** Faults: those of the place, if it cannot be listed. A failure to delete is in the result. */
   async prune(target: BackupTarget, rule: RetentionRule): Promise<PrunedBackups> {
-    const { clock, isShared } = this.#options;
+    const { isShared } = this.#options;
     const last = this.#collected?.place === target.place ? this.#collected : undefined;
-    const isCollecting = last === undefined || clock.monotonicMs() - last.atMs >= COLLECT_MS;
+    const isCollecting = this.#isDue(target.place);
     if (isCollecting) this.#catalogs.forget();
     const isOtherWriting = (await isShared?.(target)) === true;
     const before = await this.#catalogs.read(target, this.#holds);
@@ -75,13 +98,17 @@ export class BackupPruner {
       const locked = new Set(await removeUnlockedFiles(target, old));
       const backups = before.backups.filter(({ name, time }) => kept.has(time) || locked.has(name));
       Object.assign(pruned, { catalog: { ...before, backups }, lockedCount: locked.size });
-      return { ...pruned, ...(isCollecting && (await this.#collect(target, pruned.catalog))) };
+      return { ...pruned, ...(isCollecting && (await this.#collect(target, pruned.catalog, rule.newest))) };
     } catch (error) {
       return { ...pruned, trouble: errorMessageOf(error) };
     }
   }
 
-  async #collect(target: BackupTarget, { backups }: BackupCatalog): Promise<Partial<PrunedBackups>> {
+  async #collect(
+    target: BackupTarget,
+    { backups }: BackupCatalog,
+    newest = backups.at(-1)?.time ?? '',
+  ): Promise<Partial<PrunedBackups>> {
     const { clock, clusterId, snapshotsOf } = this.#options;
     if (snapshotsOf === undefined) return {};
     const of = manifestFolderOf({ place: target, clusterId });
@@ -95,7 +122,13 @@ export class BackupPruner {
       const name = manifests.get(time);
       kept.push({ time, manifest: name === undefined ? undefined : await readManifestUnlessDamaged(of, name) });
     }
-    const { damage, trouble } = await collectBackupContent({ place: target, clusterId, kept, held, snapshotsOf });
+    const { damage, trouble, fileCount } = await collectBackupContent({
+      place: target,
+      clusterId,
+      kept,
+      held,
+      snapshotsOf,
+    });
     const marked = markedAsDamaged(names);
     for (const { name, time } of backups.filter((backup) => marked.has(backup.name))) {
       damage.files.add(name);
@@ -107,7 +140,9 @@ export class BackupPruner {
       of,
       names.filter((name) => !needed.has(name) && !isMarkOfKept(name)),
     );
-    if (trouble === undefined) this.#collected = { place: target.place, atMs: clock.monotonicMs(), damage };
+    // The next backup builds on the newest, so it must look for what that lacks.
+    const isSound = trouble === undefined && !damage.backups.has(newest);
+    this.#collected = isSound ? { place: target.place, atMs: clock.monotonicMs(), damage, fileCount } : undefined;
     return { damage, trouble };
   }
 }

@@ -13,11 +13,14 @@ import { backupContentFolder, backupTimeFromName, indexesAmong } from './backup-
 import { damageMarkOf, markAsDamaged, markedAsDamaged, readOrFindDamage } from './damage.ts';
 import { deriveImageBackupKey, readImageIndex } from './images.ts';
 import { manifestFolderOf, manifestsAmong, readManifestFile } from './manifest.ts';
+import { IndexFiles } from './ranges/index-files.ts';
+import { PACK_PAGES } from './ranges/pack-writer.ts';
 import { type CompressionCodec, readSealedFile } from './sealed-files.ts';
 import { type BackupFolder, type BackupTarget, removeUnlockedFiles, verifyWrittenBackup } from './target.ts';
 import {
   BACKUP_PAGE_BYTES,
   deriveVolumeBackupKey,
+  holderOfFile,
   readVolumeBackupIndex,
   readVolumeBackupIndexHeader,
 } from './volumes.ts';
@@ -26,7 +29,7 @@ const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 /** With a weekly schedule, every file is still read within a month. */
 export const READ_BACK_ROUND_MS = 21 * DAY_MS;
-/** Finding the files reads every index's header, so frequent backups do not do it each time. */
+/** Finding the files reads the header of every index and piece, so frequent backups do not do it each time. */
 const PAUSE_MS = 4 * HOUR_MS;
 /** A run begins no further file after this time, so that a slow place delays no backup for long. */
 const RUN_MS_MAX = HOUR_MS;
@@ -72,12 +75,17 @@ interface StoredFile extends BackupFolder {
 /** Reads the files that are due, within the bound. Returns the new position, and whether damage was found. */
 export async function readBackDueFiles(
   context: ReadBackContext,
-  { clock, last, bytesPerDay }: { clock: Clock; last: ReadBackPosition | undefined; bytesPerDay: number },
+  {
+    clock,
+    last,
+    bytesPerDay,
+    pauseMs = 0,
+  }: { clock: Clock; last: ReadBackPosition | undefined; bytesPerDay: number; pauseMs?: number },
 ): Promise<{ position: ReadBackPosition; hasFound: boolean }> {
   const nowMs = clock.wallMs();
   if (last === undefined || isInFuture(last.atMs, nowMs))
     return { position: { atMs: nowMs, untilMs: nowMs, spentUntilMs: nowMs }, hasFound: false };
-  if (nowMs - last.atMs < PAUSE_MS) return { position: last, hasFound: false };
+  if (nowMs - last.atMs < Math.max(PAUSE_MS, pauseMs)) return { position: last, hasFound: false };
   const dueAfterMs = (path: string): number => {
     const momentMs = Math.floor((((fnvText(path.repeat(2)) >>> 0) / 2 ** 32) * READ_BACK_ROUND_MS) / 1000) * 1000;
     return (((momentMs - last.untilMs) % READ_BACK_ROUND_MS) + READ_BACK_ROUND_MS) % READ_BACK_ROUND_MS;
@@ -149,21 +157,32 @@ async function listStoredFiles(context: ReadBackContext, isWanted: (path: string
   const volumes = backupContentFolder(clusterId, 'volumes');
   for (const id of await place.names(volumes)) {
     const { of, indexes, add } = await open(`${volumes}/${id}`);
+    const neededByKey = new Map<string, IndexFiles>();
     for (const index of indexes) {
       const readHeader = (): ReturnType<typeof readVolumeBackupIndexHeader> => readVolumeBackupIndexHeader(of, index);
       const reading = await readOrFindDamage(of, readHeader);
       if (reading.state === 'damaged') add(index, 0, readHeader);
       // An index of another volume is in somebody's copy of that volume's folder.
       if (reading.state !== 'read' || reading.value.volume !== id) continue;
-      const { keyId, packs } = reading.value;
+      const found = neededByKey.getOrInsertComputed(reading.value.keyId, () => new IndexFiles(of));
+      found.needed.set(index, 0);
+      await found.add(reading.value);
+    }
+    for (const [keyId, { needed }] of neededByKey) {
       const key = keys.get(keyId);
       const store =
         key === undefined
           ? undefined
           : { ...of, crypto, compression, key: deriveVolumeBackupKey(key, keyId, id, crypto) };
-      add(index, 0, store && (() => readVolumeBackupIndex(store, index)));
-      for (const [pack, pages, bytes = pages * BACKUP_PAGE_BYTES] of packs)
-        add(`${pack}.pack`, bytes, store && (() => readSealedFile(store, `${pack}.pack`)));
+      for (const [name, bytes = PACK_PAGES * BACKUP_PAGE_BYTES] of needed) {
+        const read = name.endsWith('.pack') ? readSealedFile : readVolumeBackupIndex;
+        add(
+          name,
+          bytes,
+          store && (() => read(holderOfFile(store, name), name)),
+          `${holderOfFile(of, name).folder}/${name}`,
+        );
+      }
     }
   }
 

@@ -56,6 +56,8 @@ export interface BackupStatusRecord {
   missing?: string | undefined;
   /** The blocks that it lacks because no copy of their volume had them, as `COUNT of CLAIM`. */
   lostBlocks?: string | undefined;
+  /** The kept backups that may have wrong blocks, as `CLAIM before TIME`. */
+  differing?: string | undefined;
   /** The last good backup of each claim, as JSON (volume-status.ts), and the claims for which that is too old. */
   volumeStates?: string | undefined;
   overdue?: string | undefined;
@@ -156,6 +158,7 @@ export function writtenBackupFields(
         affectedCount: String(kept.affected.length),
         affected: kept.affected.slice(-AFFECTED_NAMES_MAX).join(', '),
       }),
+    differing: recordedList(kept?.differing, ', '),
     place: written.place,
     bytes: String(written.bytes),
     ...address,

@@ -27,6 +27,7 @@ import type { ClaimRestoreOutcome, RestoreVolumeDataStep } from './restore-steps
 import {
   FILLED_BY_RESTORE_ANNOTATION,
   isReservedByRestore,
+  isUnusedRestoredVolume,
   originalReclaimPolicyOf,
   restorePlaceholderClaimRef,
 } from './set-aside.ts';
@@ -39,6 +40,8 @@ export interface BackupVolumeContent extends GroupedContent {
   usedBytes: number;
   /** What a partial restore is known to leave out. */
   gaps?: string;
+  /** True in a partial restore, which may also leave out what is not known yet. */
+  mayLack?: boolean;
   /** True if the backup lacks the volume, and this is its last state before that. */
   isOlder?: boolean;
 }
@@ -216,13 +219,17 @@ function fillOf(
   const node = driver === LOCAL_PATH_DRIVER ? nodeFor([now, then], facts.nodes) : undefined;
   if (driver === LOCAL_PATH_DRIVER && node === undefined) return 'no node is ready to take its files';
 
-  const id = facts.newVolume(name);
   // The claim may have grown between the snapshot of its volume and the backup of the objects.
   const asked = Number(quantityWholeValue(parseQuantity(claim.spec?.resources?.requests?.['storage'] ?? '0')));
   const bytes = Math.max(
     driver === REPLICATED_VOLUME_DRIVER ? content.bytes : 0,
     Math.ceil(asked / MEBIBYTE) * MEBIBYTE,
   );
+  const storage = formatQuantity({ ...parseQuantity(bytes), format: 'BinarySI' });
+  const isResumable = node === undefined && !facts.isQuiet && content.mayLack !== true;
+  const origin = isResumable ? `${from} ${content.cutAt} ${storage}` : '';
+  const begun = isResumable ? findInterruptedFill(facts, name, origin) : undefined;
+  const id = begun ?? facts.newVolume(name);
   // Keep a Retain policy and extra copies that were added since the backup.
   const isRetained = [then, now].some((one) => one !== undefined && originalReclaimPolicyOf(one) === 'Retain');
   const copies = Math.max(
@@ -239,14 +246,14 @@ function fillOf(
       ...(labels && { labels }),
       annotations: {
         [PROVISIONED_BY_ANNOTATION]: driver,
-        [FILLED_BY_RESTORE_ANNOTATION]: '',
+        [FILLED_BY_RESTORE_ANNOTATION]: origin,
         ...(node && { [LOCAL_PATH_EXISTED_MARKER]: 'yes' }),
       },
       finalizers: [PV_PROTECTION_FINALIZER, node === undefined ? CSI_FINALIZER : LOCAL_PATH_FINALIZER],
     },
     spec: {
       ...spec,
-      capacity: { storage: formatQuantity({ ...parseQuantity(bytes), format: 'BinarySI' }) },
+      capacity: { storage },
       persistentVolumeReclaimPolicy: isRetained && !facts.isQuiet ? 'Retain' : 'Delete',
       claimRef: restorePlaceholderClaimRef('filling', facts.to, name),
       csi: { driver, volumeHandle: id, ...(fsType && { fsType }) },
@@ -257,7 +264,32 @@ function fillOf(
   const to = { id, bytes, copies, shared, ...(node && { node: nodeName }) };
   const doubt = describeContentCaveat(content);
   const { cutAt, usedBytes } = content;
-  return { type: 'fill', claim: name, from, volume, to, cutAt, usedBytes, ...(doubt !== undefined && { doubt }) };
+  return {
+    type: 'fill',
+    claim: name,
+    from,
+    volume,
+    to,
+    cutAt,
+    usedBytes,
+    ...(begun !== undefined && { isResumed: true }),
+    ...(doubt !== undefined && { doubt }),
+  };
+}
+
+/** Returns the volume that an interrupted restore has begun to fill for this claim, with the same content. */
+function findInterruptedFill({ volumes, to }: ClaimRestoreInput, claim: string, origin: string): string | undefined {
+  const placeholder = restorePlaceholderClaimRef('filling', to, claim).name;
+  const found = volumes
+    .values()
+    .find(
+      (one) =>
+        isUnusedRestoredVolume(one, to) &&
+        one.spec?.claimRef?.name === placeholder &&
+        one.metadata.deletionTimestamp === undefined &&
+        one.metadata.annotations?.[FILLED_BY_RESTORE_ANNOTATION] === origin,
+    );
+  return found?.metadata.name;
 }
 
 /** Says how the content that is restored differs from the volume at the time of the backup. */

@@ -9,7 +9,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { NAMESPACES, PERSISTENT_VOLUMES, PODS, type ResourceRef } from '#src/api/resources.ts';
 import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
-import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -129,9 +129,41 @@ class Executor {
     return this.#troubles;
   }
 
-  async #fill({ claim, from, to }: RestoreVolumeDataStep): Promise<void> {
-    const loss = await this.#of.volumes.fill(from, to);
-    if (typeof loss === 'string') this.#troubles.push(`a part of ${claim}: ${loss}`);
+  async #fill(step: RestoreVolumeDataStep): Promise<void> {
+    const { client, volumes, say } = this.#of;
+    const { claim, from, to, volume, isResumed } = step;
+    say(
+      `filling the volume of ${claim}: ${Math.ceil(step.usedBytes / 1024 / 1024)} MiB${isResumed ? ', from where an earlier restore has stopped' : ''}`,
+    );
+    this.#filled.push(step);
+    // Create the PersistentVolume before filling the volume. In a cluster without volumes this makes the nodes
+    // start their volume processes, and it lets the next restore find the volume.
+    if (isResumed)
+      await this.#editVolume(to.id, (begun) => {
+        if (!isUnusedRestoredVolume(begun, this.#of.namespace)) throw changed(`the volume ${to.id} is in use`);
+        begun.spec = { ...begun.spec, ...volume.spec };
+      });
+    else await client.create(PERSISTENT_VOLUMES, volume);
+    try {
+      const loss = await volumes.fill(from, to);
+      if (typeof loss === 'string') this.#troubles.push(`a part of ${claim}: ${loss}`);
+    } catch (error) {
+      // The earlier restore was interrupted after the last byte.
+      if (isResumed && isFault(error, 'VOLUME_FILLED')) return;
+      if (isFault(error) && error.retry !== 'never') this.#keepResumableVolumes();
+      throw error;
+    }
+  }
+
+  /** Hours of filling must not be lost because the place or a node was away for some minutes. */
+  #keepResumableVolumes(): void {
+    const isResumable = ({ volume }: RestoreVolumeDataStep): boolean =>
+      volume.metadata.annotations?.[FILLED_BY_RESTORE_ANNOTATION] !== '';
+    for (const { to, claim } of this.#filled.filter(isResumable))
+      this.#of.say(
+        `keeps the volume ${to.id} for ${claim}: repeat the restore to go on with it, or delete that PersistentVolume`,
+      );
+    this.#filled = this.#filled.filter((step) => !isResumable(step));
   }
 
   async #perform(step: RestoreStep): Promise<unknown> {
@@ -153,11 +185,6 @@ class Executor {
       case 'dropUnused':
         return await this.#drop(step.volume, step.id);
       case 'fill':
-        say(`filling the volume of ${step.claim}: ${Math.ceil(step.usedBytes / 1024 / 1024)} MiB`);
-        this.#filled.push(step);
-        // Create the PersistentVolume before filling the volume. In a cluster without volumes this makes the nodes
-        // start their volume processes, and it lets the next restore find the volume.
-        await client.create(PERSISTENT_VOLUMES, step.volume);
         return await this.#fill(step);
       case 'createNamespace':
         await client.create(NAMESPACES, step.object);

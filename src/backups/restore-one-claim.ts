@@ -35,10 +35,11 @@ export function planClaimCopySteps(facts: RestorePlanInput, { name, as }: ClaimC
     throw refuse(`${backup.name}/${name} cannot be restored: ${why}`);
   }
   const reservedFor = [as, restorePlaceholderClaimRef('filling', to, as).name];
-  const interrupted = [...facts.volumes.values()].filter(
-    (volume) => isUnusedRestoredVolume(volume, to) && reservedFor.includes(volume.spec?.claimRef?.name),
-  );
   const volume = plan.step.to.id;
+  const interrupted = [...facts.volumes.values()].filter(
+    (one) =>
+      one.metadata.name !== volume && isUnusedRestoredVolume(one, to) && reservedFor.includes(one.spec?.claimRef?.name),
+  );
   return [
     ...interrupted.map(({ metadata: { name: id = '' } }): RestoreStep => ({ type: 'dropUnused', volume: id, id })),
     plan.step,

@@ -50,6 +50,8 @@ export interface RestoreVolumeDataStep {
   to: { id: string; bytes: number; copies: number; shared: boolean; node?: string };
   cutAt: string;
   usedBytes: number;
+  /** True if an interrupted restore has created the volume, and this one goes on with it. */
+  isResumed?: true;
   doubt?: string;
 }
 

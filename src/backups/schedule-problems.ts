@@ -12,6 +12,13 @@ const NOT_PRUNED: ProblemKind = {
   afterMs: 0,
 };
 
+export const SNAPSHOTS_LEFT: ProblemKind = {
+  part: 'backups',
+  effect: 'Snapshots of earlier backups keep overwritten data, and take more and more space.',
+  remedy: 'The leader tries again every hour.',
+  afterMs: 0,
+};
+
 const NOT_WRITTEN: ProblemKind = {
   part: 'backups',
   effect: 'Changes since the last good backup would be lost with the cluster.',
@@ -83,6 +90,13 @@ const DAMAGED: ProblemKind = {
   afterMs: 0,
 };
 
+const DIFFERING: ProblemKind = {
+  part: 'backups',
+  effect: 'These backups may restore wrong blocks. Later ones are right.',
+  remedy: 'Restore a later backup of that claim. This ends when retention has deleted the earlier ones.',
+  afterMs: 0,
+};
+
 const READ_BACK_BEHIND: ProblemKind = {
   part: 'backups',
   effect: 'Damage at their place may stay unnoticed for more than a month.',
@@ -121,6 +135,12 @@ export function reportBackupProblems(problems: Log['problems'], record: BackupSt
   reportOrClearProblem(problems, OVERDUE, overdue && `a good backup is overdue for ${overdue}`);
   const affected = `${record.affectedCount} of the kept backups cannot be read whole; missing or damaged files: ${damaged}`;
   reportOrClearProblem(problems, DAMAGED, damaged && affected);
+  const { differing } = record;
+  reportOrClearProblem(
+    problems,
+    DIFFERING,
+    differing && `backups were found to differ from their volume: ${differing}`,
+  );
   const lagDays = readBackLagDays(record);
   reportOrClearProblem(
     problems,

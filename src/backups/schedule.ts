@@ -33,7 +33,7 @@ import {
   writtenBackupFields,
 } from './record.ts';
 import { nextRehearsalNamespace, RESTORE_REHEARSAL_RPC, type RestoreRehearsalResult } from './rehearsals.ts';
-import { BACKUPS_HELD, BACKUPS_NOT_SCHEDULED, reportBackupProblems } from './schedule-problems.ts';
+import { BACKUPS_HELD, BACKUPS_NOT_SCHEDULED, reportBackupProblems, SNAPSHOTS_LEFT } from './schedule-problems.ts';
 import { BACKUP_NOW_RPC, type BackupSettings, checkBackupSettings, readS3Credentials } from './settings.ts';
 import { describeRetention } from './retention.ts';
 import type { WrittenBackup } from './backup-outcome.ts';
@@ -135,6 +135,7 @@ export function createBackupSchedule(given: BackupScheduleOptions): BackupSchedu
         stepDown();
         reportBackupProblems(log.problems, {}, clock.wallMs());
         log.problems.ended(BACKUPS_HELD);
+        log.problems.ended(SNAPSHOTS_LEFT);
         reportNext(0);
         reportVolumes([], 0);
         if (term === undefined) return;
@@ -204,6 +205,7 @@ class LeaderSchedule {
       return await this.#status.amend(() => ({}));
     }
     this.#cleanedMs = -Infinity;
+    log.problems.ended(SNAPSHOTS_LEFT);
     const stored = this.#checkSettings(section.text);
     const due = dueBackup(before, stored, clock.wallMs());
     const { settings } = stored;
@@ -282,6 +284,7 @@ class LeaderSchedule {
         wasApart: known.disk === 'other' && isPlaceOf(known, settings),
         ...(due === 'finish' && { unfinishedMs: Date.parse(known.writtenAt ?? '') }),
         readBack: readBackPositionOf(known),
+        ...(nextMs !== undefined && { nextInMs: nextMs - clock.wallMs() }),
       });
       log.info('a backup was written', { location: written.place, bytes: written.bytes });
       if (written.trouble !== undefined) log.warn('failed to remove old backups', { error: written.trouble });
@@ -339,8 +342,8 @@ class LeaderSchedule {
     const { clock, log, removeSnapshots } = this.#options;
     if (clock.monotonicMs() - this.#cleanedMs < CLEANUP_EVERY_MS) return;
     this.#cleanedMs = clock.monotonicMs();
-    const error = await removeSnapshots?.();
-    if (error !== undefined) log.warn('failed to remove the snapshots of earlier backups', { error });
+    const error = await removeSnapshots?.().catch(errorMessageOf);
+    if (this.#status.isOpen) reportOrClearProblem(log.problems, SNAPSHOTS_LEFT, error);
   }
 
   /** Records whether the last backup is still there. Without an answer, an earlier finding stands. */

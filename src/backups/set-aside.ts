@@ -7,7 +7,10 @@ import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
 /** The annotation of a volume that a restore has set aside. Its value is a `ReplacedVolumeInfo` as JSON. */
 export const REPLACED_BY_RESTORE_ANNOTATION = 'kontiki/set-aside-by-restore';
-/** The annotation of a volume that a restore has created for a claim that does not exist yet. */
+/**
+ * The annotation of a volume that a restore has created for a claim that does not exist yet. It names the content, if a
+ * later restore of the same content may go on with the volume.
+ */
 export const FILLED_BY_RESTORE_ANNOTATION = 'kontiki/filled-by-restore';
 
 export interface ReplacedVolumeInfo {

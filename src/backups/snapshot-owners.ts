@@ -6,6 +6,7 @@
  * The owners are a running attempt or upload on any server, an interrupted upload that can resume, the retry of a claim
  * group that the last backup lacks, and the next incremental backup, which needs the last uploaded snapshot.
  */
+import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import { isUsableSnapshot } from './volume-upload.ts';
@@ -19,14 +20,38 @@ export interface SnapshotInUse {
   volume?: string;
 }
 
-/**
- * Asks other servers which snapshots they use. A server without an answer counts as idle: if it does upload, that upload
- * fails, and the next attempt replaces it.
- */
-export async function askForSnapshotsInUse(wire: Peers, servers: readonly string[]): Promise<SnapshotInUse[]> {
-  const ask = (server: string): Promise<unknown> =>
-    wire.request(server, SNAPSHOTS_IN_USE_RPC, null, { timeoutMs: ANSWER_MS }).catch(() => []);
-  return ((await Promise.all(servers.map(ask))) as SnapshotInUse[][]).flat();
+/** A server that has not answered for this long counts as idle, or a dead one would let snapshots fill the disks. */
+const SILENCE_MS_MAX = 30 * 60_000;
+
+export class SnapshotUsers {
+  readonly #wire: Pick<Peers, 'request'>;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  /** Since when each server has not answered, on the monotonic clock. */
+  readonly #silentSinceMs = new Map<string, number>();
+
+  constructor(wire: Pick<Peers, 'request'>, clock: Pick<Clock, 'monotonicMs'>) {
+    this.#wire = wire;
+    this.#clock = clock;
+  }
+
+  /**
+   * Asks other servers which snapshots they use. Undefined if that is unknown, because one has only recently stopped
+   * answering, or runs a release that cannot tell. If it still uploads after that time, its upload fails and is replaced.
+   */
+  async ask(servers: readonly string[]): Promise<SnapshotInUse[] | undefined> {
+    const ask = async (server: string): Promise<SnapshotInUse[] | undefined> => {
+      try {
+        const answer = await this.#wire.request(server, SNAPSHOTS_IN_USE_RPC, null, { timeoutMs: ANSWER_MS });
+        this.#silentSinceMs.delete(server);
+        return answer as SnapshotInUse[];
+      } catch {
+        const nowMs = this.#clock.monotonicMs();
+        return nowMs - this.#silentSinceMs.getOrInsert(server, nowMs) < SILENCE_MS_MAX ? undefined : [];
+      }
+    };
+    const answers = await Promise.all(servers.map(ask));
+    return answers.every((answer) => answer !== undefined) ? answers.flat() : undefined;
+  }
 }
 
 /**

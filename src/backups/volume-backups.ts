@@ -32,14 +32,16 @@ import type { BackupContentKey, CompressionCodec } from './sealed-files.ts';
 import { isRestorePlaceholderClaim } from './set-aside.ts';
 import { backupPlaceOf, type S3Settings } from './settings.ts';
 import {
-  askForSnapshotsInUse,
   holdsData,
   idleSnapshotsAmong,
   type SnapshotInUse,
   SNAPSHOTS_IN_USE_RPC,
+  SnapshotUsers,
 } from './snapshot-owners.ts';
 import type { BackupFileStore } from './target.ts';
 import { UploadQueue } from './upload-queue.ts';
+import { awaitUploads, stillUploading, UPLOAD_WAIT_MS, type VolumeSaveOutcome } from './uploads/upload-turns.ts';
+import type { VolumeBackupLimits } from './volume-packer.ts';
 import { fillVolumeFromBackup, findVolumeBackupContent, type VolumeRestoreSource } from './volume-reader.ts';
 import {
   findResumableSnapshots,
@@ -58,13 +60,9 @@ import {
   type VolumeBackupStore,
 } from './volumes.ts';
 
-const UPLOAD_RPC = 'backups.volume';
-/**
- * How long a backup waits for the upload of one volume, before it goes on with the others. The upload itself goes on
- * too, and the next attempt follows it.
- */
-const UPLOAD_WAIT_HOURS = 5;
-const UPLOAD_WAIT_MS = UPLOAD_WAIT_HOURS * 3_600_000;
+const UPLOAD_RPC = 'backups.volume.ranges';
+/** Up to release 0.5.0, a server cannot build on an index with ranges. It may ask for an upload, but is never asked. */
+const EARLIER_UPLOAD_RPC = 'backups.volume';
 const SNAPSHOTS_AT_ONCE = 8;
 const LINK_TRIES = 3;
 const LINK_RETRY_MS = 2000;
@@ -72,7 +70,8 @@ const LINK_RETRY_MS = 2000;
 export type BackedUpVolumeContent = Pick<
   VolumeContentClient,
   'snapshot' | 'snapshotTogether' | 'list' | 'read' | 'drop' | 'release' | 'fill'
->;
+> &
+  Partial<Pick<VolumeContentClient, 'digests' | 'countFilledRegions'>>;
 
 interface UploadTask extends VolumeUpload {
   /** The volume's folder at the destination. */
@@ -106,24 +105,10 @@ export interface BackupVolumeSnapshots {
   warnings: string[];
 }
 
-export interface VolumeSaveOutcome {
-  id: string;
-  uploaded?: UploadedVolume;
-  failure?: string;
-}
-
 const isClaimed = ({ claim }: VolumeView): boolean => claim !== undefined && !isRestorePlaceholderClaim(claim);
 
 const isBackedUp = (view: VolumeView): view is VolumeView & ClaimedVolume =>
   isClaimed(view) && !view.claim?.startsWith(`${RESTORE_REHEARSAL_NAMESPACE}/`);
-
-const stillUploading = (cause?: unknown): Fault =>
-  new Fault(
-    'BACKUP_UPLOADING',
-    `its upload has not ended after ${UPLOAD_WAIT_HOURS} hours, and goes on`,
-    'later',
-    cause,
-  );
 
 export interface VolumeBackupOptions {
   wire: Peers;
@@ -137,8 +122,7 @@ export interface VolumeBackupOptions {
   ports: Pick<Ports, 'crypto' | 'clock' | 'random'>;
   compression: CompressionCodec | undefined;
   content: BackedUpVolumeContent | undefined;
-  /** A lower limit than BACKUP_EXTENTS_MAX, for the simulator. */
-  extentsMax?: number | undefined;
+  limits?: VolumeBackupLimits | undefined;
   list: () => Promise<VolumeView[]>;
   remove: (volume: string) => Promise<void>;
   openPlace: BackupPlaceOpener;
@@ -150,24 +134,29 @@ export interface VolumeBackupOptions {
 /** Creates the service, and lets other servers ask this one for uploads. */
 export function createVolumeBackupService(options: VolumeBackupOptions): VolumeBackupService {
   const service = new VolumeBackupService(options);
-  options.wire.onRequest(UPLOAD_RPC, async (_from, payload) => {
-    const { s3, credentials, ...task } = payload as UploadTask & BucketAccess;
-    return await service.uploadHere(options.openPlace(backupPlaceOf({ s3 }, credentials)), task);
-  });
+  for (const method of [UPLOAD_RPC, EARLIER_UPLOAD_RPC])
+    options.wire.onRequest(method, async (_from, payload) => {
+      const { s3, credentials, ...task } = payload as UploadTask & BucketAccess;
+      return await service.uploadHere(options.openPlace(backupPlaceOf({ s3 }, credentials)), task);
+    });
   options.wire.onRequest(SNAPSHOTS_IN_USE_RPC, async () => service.snapshotsInUseHere);
   return service;
 }
 
 export class VolumeBackupService {
   readonly #options: VolumeBackupOptions;
+  readonly #users: SnapshotUsers;
   readonly #uploads = new UploadQueue();
   /** The names of the snapshots that the running attempt has taken. A server runs one attempt at a time. */
   readonly #attempted = new Set<string>();
   /** The names of this server's snapshots of which no upload has begun, so that the place cannot need them. */
   readonly #unsent = new Set<string>();
+  /** The volumes whose uploads the last backup has stopped waiting for. */
+  #slow: ReadonlySet<string> = new Set();
 
   constructor(options: VolumeBackupOptions) {
     this.#options = options;
+    this.#users = new SnapshotUsers(options.wire, options.ports.clock);
   }
 
   get snapshotsInUseHere(): SnapshotInUse[] {
@@ -336,37 +325,44 @@ export class VolumeBackupService {
     bucket?: BucketAccess | undefined;
     time: string;
     taken: BackupVolumeSnapshots;
+    /** The time, on the monotonic clock, at which the next backup is due. */
+    nextDueMs?: number | undefined;
+    trustsFiles?: boolean | undefined;
   }): Promise<VolumeSaveOutcome[]> {
-    const { wire } = this.#options;
-    const { place, bucket, time, taken } = to;
-    const outcomes = [...taken.failed];
-    const note = (id: string, upload: Promise<UploadedVolume>): Promise<unknown> =>
-      upload.then(
-        (uploaded) => outcomes.push({ id, uploaded }),
-        (error: unknown) => outcomes.push({ id, failure: errorMessageOf(error) }),
-      );
+    const { wire, ports } = this.#options;
+    const { place, bucket, time, taken, nextDueMs, trustsFiles } = to;
     // The key may be rotated meanwhile, and a restore opens all volumes of a backup with one key.
     const ownKey = this.#options.ownKey();
     const folderOf = (id: string): Pick<UploadTask, 'folder' | 'key'> => this.#folderOf(id, ownKey);
-    for (const view of taken.volumes) {
+    const upload = async (view: BackupVolumeSnapshots['volumes'][number]): Promise<UploadedVolume> => {
       this.#unsent.delete(view.snapshot.name);
-      const task: UploadTask = { volume: view.id, ...folderOf(view.id), time, snapshot: view.snapshot };
+      const task: UploadTask = { volume: view.id, ...folderOf(view.id), time, snapshot: view.snapshot, trustsFiles };
       const uploader = bucket === undefined ? wire.self : this.#chooseUploader(view);
       const isHere = bucket === undefined || uploader === wire.self;
-      await note(
-        view.id,
-        isHere ? this.#awaitUpload(this.uploadHere(place, task)) : this.#uploadFrom(uploader, { ...task, ...bucket }),
-      );
-    }
+      const elsewhere = isHere ? undefined : await this.#uploadFrom(uploader, { ...task, ...bucket });
+      return elsewhere ?? (await this.uploadHere(place, task));
+    };
+    const uploads = taken.volumes
+      .toSorted((a, b) => Number(this.#slow.has(a.id)) - Number(this.#slow.has(b.id)))
+      .map((view) => ({ id: view.id, run: () => upload(view) }));
+    const groups = [...taken.groups.map(({ volumes }) => volumes), ...taken.directories.map(() => [])];
+    const { outcomes, slow } = await awaitUploads(uploads, { clock: ports.clock, groups, nextDueMs });
+    if (uploads.length > 0) this.#slow = slow;
+    // These have no snapshot that would keep their files from being pruned, so the backup waits for them.
     for (const directory of taken.directories)
-      await note(directory.id, this.#uploadDirectory(this.#storeOf(place, folderOf(directory.id)), directory, time));
-    return outcomes;
+      outcomes.push(
+        await this.#uploadDirectory(this.#storeOf(place, folderOf(directory.id)), directory, time).then(
+          (uploaded) => ({ id: directory.id, uploaded }),
+          (error: unknown) => ({ id: directory.id, failure: errorMessageOf(error) }),
+        ),
+      );
+    return [...taken.failed, ...outcomes];
   }
 
   /** Uploads a volume from this node. */
   async uploadHere(place: BackupFileStore, task: UploadTask): Promise<UploadedVolume> {
-    const { ports, extentsMax } = this.#options;
-    const context = { ...ports, extentsMax, store: this.#storeOf(place, task), content: this.#content() };
+    const { ports, limits } = this.#options;
+    const context = { ...ports, limits, store: this.#storeOf(place, task), content: this.#content() };
     const snapshot = { volume: task.volume, name: task.snapshot.name };
     return await this.#uploads.run(snapshot, () => this.#whileLinkBreaks(() => uploadVolume(context, task)));
   }
@@ -388,12 +384,14 @@ export class VolumeBackupService {
 
   /** Opens the volumes of a backup. `clusterId` and the key are those of the cluster that wrote it. */
   contents(source: VolumeRestoreSource & { clusterKey: string }): BackupVolumeReader {
-    const { peers, ports, compression, clusterId, list, remove } = this.#options;
+    const { peers, ports, compression, clusterId, content, list, remove } = this.#options;
     const context = { source, peers, compression, crypto: ports.crypto, isOwn: source.clusterId === clusterId };
-    const fillReplicated: BackedUpVolumeContent['fill'] = (to, pieces) => this.#content().fill(to, pieces);
+    const fillReplicated: BackedUpVolumeContent['fill'] = (...all) => this.#content().fill(...all);
+    const countFilledRegions = content?.countFilledRegions?.bind(content);
     return {
       find: (id) => findVolumeBackupContent(source, id),
-      fill: (id, to, onRead) => fillVolumeFromBackup({ ...context, fillReplicated, onRead }, id, to),
+      fill: (id, to, onRead) =>
+        fillVolumeFromBackup({ ...context, fillReplicated, countFilledRegions, onRead }, id, to),
       drop: remove,
       copies: async () => new Map((await list()).map(({ id, wanted }) => [id, wanted])),
     };
@@ -405,20 +403,14 @@ export class VolumeBackupService {
     throw new Fault('BACKUP_NO_VOLUMES', `${wire.self} cannot host replicated volumes: name another node`, 'elsewhere');
   }
 
-  #awaitUpload(upload: Promise<UploadedVolume>): Promise<UploadedVolume> {
-    return new Promise((resolve, reject) => {
-      const timer = this.#options.ports.clock.after(UPLOAD_WAIT_MS, () => reject(stillUploading()));
-      void upload.then(resolve, reject).finally(() => timer.cancel());
-    });
-  }
-
-  async #uploadFrom(uploader: string, task: UploadTask & BucketAccess): Promise<UploadedVolume> {
+  /** Returns undefined if that server runs an earlier release. */
+  async #uploadFrom(uploader: string, task: UploadTask & BucketAccess): Promise<UploadedVolume | undefined> {
     try {
-      const answer = await this.#options.wire.request(uploader, UPLOAD_RPC, task, { timeoutMs: UPLOAD_WAIT_MS });
-      // A node of an earlier release does not name the time.
-      const { cutAt = task.snapshot.at, ...rest } = answer as Omit<UploadedVolume, 'cutAt'> & { cutAt?: string };
-      return { cutAt, ...rest };
+      return (await this.#options.wire.request(uploader, UPLOAD_RPC, task, {
+        timeoutMs: UPLOAD_WAIT_MS,
+      })) as UploadedVolume;
     } catch (error) {
+      if (isFault(error, 'WIRE_NO_METHOD')) return undefined;
       throw isFault(error, 'WIRE_TIMEOUT') ? stillUploading(error) : error;
     }
   }
@@ -447,11 +439,6 @@ export class VolumeBackupService {
     return { place, folder, key, crypto: this.#options.ports.crypto, compression: this.#options.compression };
   }
 
-  async #snapshotsInUse(): Promise<SnapshotInUse[]> {
-    const { wire, otherServers } = this.#options;
-    return [...(await askForSnapshotsInUse(wire, otherServers?.() ?? [])), ...this.snapshotsInUseHere];
-  }
-
   async #backupSnapshotsOf(volume: string): Promise<VolumeSnapshotRecord[]> {
     return (await this.#content().list(volume)).filter(({ id }) => backupSnapshotTakenAtMs(id) !== undefined);
   }
@@ -464,9 +451,12 @@ export class VolumeBackupService {
     if (idleSnapshotsAmong(listed, view.id, awaited).length === 0) return [];
     // The order matters. Work claims a snapshot before it takes it, so the owner of each listed one is in the answers. And
     // an upload that has ended before the answers has released its snapshot, which the second listing shows.
-    const inUse = [...awaited, ...(await this.#snapshotsInUse())];
+    const elsewhere = await this.#users.ask(this.#options.otherServers?.() ?? []);
+    const inUse = [...awaited, ...(elsewhere ?? []), ...this.snapshotsInUseHere];
     const idle = idleSnapshotsAmong(await this.#backupSnapshotsOf(view.id), view.id, inUse);
-    return idle.filter(({ id }) => listed.some((one) => one.id === id));
+    // No other server can use a snapshot of this one's that it has never passed on.
+    const isKnown = (id: string): boolean => elsewhere !== undefined || this.#unsent.has(id);
+    return idle.filter(({ id }) => isKnown(id) && listed.some((one) => one.id === id));
   }
 
   /** Chooses a server with an in-sync copy of the volume, preferably its writer, or else this node. */

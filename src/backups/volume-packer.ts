@@ -1,47 +1,52 @@
 /**
- * Writes one state of a volume to a place: its packs, checkpoints while they are written, and at last its index.
- * Read next: volumes.ts (the format), volume-upload.ts (which snapshot, and on which base).
+ * Writes one state of a volume to a place, range by range: the packs and the piece of each range that has changed, and at
+ * last the index. It holds one range in memory, and reads no pieces but those of the ranges that it visits.
+ * Read next: volumes.ts (the format), volume-upload.ts (which snapshot, and on which base), ranges/ (the parts).
  */
 import { assert, Fault } from '#src/base/fault.ts';
+import { fnvText } from '#src/base/fnv1a.ts';
 import { freeBuffer } from '#src/base/free-buffer.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
+import type { RegionDigests } from '#src/volumes/replication/region-digests.ts';
 import { indexNameOf } from './backup-names.ts';
-import { markAsDamaged } from './damage.ts';
-import { EMPTY_PACK, EXTENT_NUMBERS, overlayExtents, sortExtentsByPage } from './extents.ts';
-import { writeSealedFile } from './sealed-files.ts';
-import { removeUnlockedFiles } from './target.ts';
+import { markAsDamaged, markedAsDamaged, readOrFindDamage } from './damage.ts';
+import { EXTENT_NUMBERS } from './extents.ts';
+import { CheckpointWriter } from './ranges/checkpoints.ts';
+import { findDifferingRegions, takeTurn } from './ranges/comparison.ts';
+import { readStoredPages } from './ranges/content.ts';
+import { findDamagedFiles, IndexFiles } from './ranges/index-files.ts';
+import { PackWriter } from './ranges/pack-writer.ts';
+import { divideIntoRanges, RangeTable } from './ranges/range-table.ts';
 import {
-  BACKUP_EXTENTS_MAX,
   BACKUP_PAGE_BYTES,
+  BACKUP_REGION_PAGES,
   type BackupExtent,
-  findDamagedPacks,
-  readVolumeBackupContent,
-  readVolumeBackupIndex,
+  holderOfFile,
+  readVolumeBackupPiece,
+  type StoredPages,
+  type StoredRange,
   type VolumeBackupIndex,
   type VolumeBackupIndexHeader,
   type VolumeBackupStore,
   writeVolumeBackupIndex,
 } from './volumes.ts';
 
-const PACK_PAGES = 2048;
-const FIRST_PAGES = 64;
-const REGION_PAGES = 256;
-/** With more damaged packs a volume is uploaded in full, since only that resumes after an interruption. */
-export const RESENT_PACKS_MAX = 64;
+/** The simulator lowers these, so that small volumes reach them. */
+export interface VolumeBackupLimits {
+  /** The size of a range, a multiple of BACKUP_REGION_PAGES. A volume keeps that of its first backup. */
+  rangePages: number;
+  /** Each backup adds a pack to each range that has changed. Beyond this number, the smallest are joined. */
+  packsPerRange: number;
+}
+
+const LIMITS: VolumeBackupLimits = { rangePages: 1024 * BACKUP_REGION_PAGES, packsPerRange: 256 };
 /** A volume with more lost blocks, 256 MiB, gets no backup. */
 const LOST_PAGES_MAX = 65_536;
-/**
- * The minimum fraction of a pack file that must still be in use. A pack below it is rewritten, so that old content does
- * not take space forever.
- */
+/** A pack of which less than this is in use is rewritten, so that old content does not take space forever. */
 const USED_FRACTION_MIN = 1 / 4;
-/** The maximum number of mostly unused pack files that one backup rewrites: half a gigabyte. */
-const REPLACED_MAX = 64;
-/**
- * The ratio that spaces an upload's checkpoints. A checkpoint is written once its size is at most this fraction of the
- * data written since the previous checkpoint.
- */
-const CHECKPOINT_RATIO = 1 / 16;
+const JOINED_PACKS = 16;
+/** A backup fetches at most this much to rewrite packs, and that multiple of what has changed. */
+const REWRITE = { bytes: 512 * 1024 * 1024, perChangedByte: 4 };
 const ZEROS = new Uint8Array(BACKUP_PAGE_BYTES);
 
 type About = Pick<VolumeBackupIndexHeader, 'volume' | 'cut' | 'cutAt' | 'bytes'>;
@@ -49,35 +54,24 @@ type About = Pick<VolumeBackupIndexHeader, 'volume' | 'cut' | 'cutAt' | 'bytes'>
 export interface VolumeBackupUpload {
   /** The timestamp of the backup to which the volume belongs. */
   time: string;
-  /** An id that is unique for each attempt, so that no attempt overwrites another's packs. */
+  /** An id that is unique for each attempt, so that no attempt overwrites another's files. */
   attempt: string;
   about: About;
-  /** The index of an older snapshot; if absent, everything is written. */
-  base?: VolumeBackupIndex | undefined;
+  /** The index of an older snapshot, and the name of its file; if absent, everything is written. */
+  base?: (VolumeBackupIndex & { name: string }) | undefined;
   /** The checkpoint of an interrupted upload of this snapshot. */
   begun?: VolumeBackupIndex | undefined;
-  /** The ranges that differ from the older snapshot, in order of offset. */
-  pieces: AsyncIterable<VolumeExtent>;
-  /** By default BACKUP_EXTENTS_MAX. More changes than that fail with BACKUP_SCATTERED; a full upload never does. */
-  extentsMax?: number | undefined;
-  /** Yields at least the content of these MiB of the snapshot. Without it, a damaged pack fails the upload. */
+  /** What differs from the older snapshot, in order of offset. Without it, `digests` must find that. */
+  pieces: AsyncIterable<VolumeExtent> | undefined;
+  /** Yields at least the content of these MiB of the snapshot. It is needed with `base` or `digests`. */
   readRegions?: (regions: number[]) => AsyncIterable<BackupExtent>;
-}
-
-/** Returns the checkpoints of a snapshot's upload among a folder's files, oldest first. Earlier releases wrote no number. */
-export function checkpointsAmong(names: readonly string[], cut: string): string[] {
-  const numberOf = (name: string): number => Number(name.slice(cut.length + 1, -'.partial'.length));
-  return names
-    .filter((name) => name.startsWith(`${cut}.`) && name.endsWith('.partial') && numberOf(name) >= 0)
-    .toSorted((a, b) => numberOf(a) - numberOf(b));
-}
-
-/** Returns the checkpoint from which a snapshot's upload can resume. Without one, it only starts again. */
-export async function findCheckpoint(store: VolumeBackupStore, cut: string): Promise<VolumeBackupIndex | undefined> {
-  const name = checkpointsAmong(await store.place.names(store.folder), cut).at(-1);
-  const begun = name === undefined ? undefined : await readVolumeBackupIndex(store, name).catch(() => undefined);
-  if (begun?.keyId !== store.key.keyId) return undefined;
-  return (await findDamagedPacks(store, begun)).length <= RESENT_PACKS_MAX ? begun : undefined;
+  /** Returns undefined if the volume's node runs an earlier release. */
+  digests?: (regions: { first: number; count: number }) => Promise<RegionDigests | undefined>;
+  /** The listing of the volume's folder, if the caller has it. */
+  names?: readonly string[];
+  /** True if the files of older backups were looked for not long ago, so that this upload need not list them. */
+  trustsFiles?: boolean | undefined;
+  limits?: VolumeBackupLimits | undefined;
 }
 
 /** Uploads one volume. Returns the index, and how many bytes were sent. */
@@ -85,265 +79,323 @@ export async function uploadVolumeBackup(
   store: VolumeBackupStore,
   upload: VolumeBackupUpload,
 ): Promise<{ index: VolumeBackupIndex; sentBytes: number }> {
-  const { time, attempt, about, base, begun, pieces, extentsMax = BACKUP_EXTENTS_MAX } = upload;
-  // A diff against another snapshot covers different ranges.
-  const checkpoints = { since: base?.cut, begun: begun?.since === base?.cut ? begun : undefined };
-  const changes = new Packer(store, { about, attempt, checkpoints, extentsMax });
-  for await (const piece of pieces) {
-    await changes.add(piece);
-    if (piece.isFreeable) freeBuffer(piece.bytes);
+  const { base, begun, names = await store.place.names(store.folder) } = upload;
+  const marked = [...markedAsDamaged(names)].toSorted();
+  const marks = marked.length === 0 ? undefined : fnvText(marked.join());
+  const isTrusted = upload.trustsFiles === true && base?.ranges !== undefined && base.marks === marks && !begun;
+  const files = isTrusted ? undefined : await IndexFiles.list(store, names);
+  // A difference from another snapshot covers other pages.
+  const packer = new Packer(store, { ...upload, names, begun: begun?.since === base?.cut ? begun : undefined }, files);
+  const index = { ...(await packer.run()), ...(marks !== undefined && { marks }) };
+  assert(index.usedBytes <= index.bytes, `the index of ${index.volume} has more content than the volume`);
+  // Pruning spares these files unless the snapshots were lost meanwhile. It deletes an index before its content, and an
+  // upload's files in order, so the first ones stand for all.
+  const [gone] = isTrusted
+    ? await findAbsent(store, [base.name, ...packer.firstFiles])
+    : await findDamagedFiles(store, index);
+  if (gone !== undefined) {
+    const path = `${holderOfFile(store, gone).folder}/${gone}`;
+    throw new Fault('BACKUP_BROKEN', `${path} is gone; the next attempt sends it again`, 'later');
   }
-  await changes.flush();
-  const changed = mergeVolumeBackupIndexes(about, store.key.keyId, base, changes.written());
-
-  const again = new Packer(store, { about, attempt: `${attempt}r`, extentsMax });
-  const stale = await rewriteOldContent(store, changed, { ...upload, packer: again });
-  const emptied = { packs: [], extents: Uint32Array.from(stale.flatMap((page) => [page, 1, EMPTY_PACK, 0])) };
-  let index = changed;
-  for (const fresh of [emptied, again.written()])
-    if (fresh.extents.length > 0) index = mergeVolumeBackupIndexes(about, store.key.keyId, index, fresh);
-  const lost = changes.lost.difference(new Set(stale)).union(again.lost);
-  if (lost.size > 0) index = { ...index, version: 2, lost: [...lost].toSorted((a, b) => a - b) };
-  assert(index.usedBytes <= about.bytes, `the index of ${about.volume} has more content than the volume`);
-
-  const [gone] = await findDamagedPacks(store, index);
-  if (gone !== undefined)
-    throw new Fault('BACKUP_BROKEN', `${store.folder}/${gone} is gone; the next attempt sends it again`, 'later');
-  const indexBytes = await writeVolumeBackupIndex(store, indexNameOf(time), index);
-  await changes.removeCheckpoint();
-  return { index, sentBytes: changes.sentBytes + again.sentBytes + indexBytes };
+  const indexBytes = await writeVolumeBackupIndex(store, indexNameOf(upload.time), index);
+  await packer.checkpoints.remove();
+  return { index, sentBytes: packer.sentBytes + indexBytes };
 }
 
-/**
- * Packs again what an index should no longer point to: mostly unused packs from the place, and damaged packs from the
- * volume. Pages that the base lacks are tried again too, since a copy may have come back. Returns the pages that were
- * asked of the volume, sorted.
- */
-async function rewriteOldContent(
-  store: VolumeBackupStore,
-  index: VolumeBackupIndex,
-  { base, readRegions, packer }: VolumeBackupUpload & { packer: Packer },
-): Promise<number[]> {
-  if (readRegions === undefined) return [];
-  const fileOf = (pack: number): string => `${index.packs[pack]![0]}.pack`;
-  const damaged = new Set(await findDamagedPacks(store, index));
-  const only = new Set(sparsePacks(index).filter((pack) => !damaged.has(fileOf(pack))));
-  const onUnreadable = async (file: string, { state }: { state: string }): Promise<void> => {
-    damaged.add(file);
-    if (state === 'damaged') await markAsDamaged(store, file);
-  };
-  for await (const piece of only.size === 0 ? [] : readVolumeBackupContent(store, index, { only, onUnreadable }))
-    if (!piece.isLost) await packer.add(piece);
-
-  const stale = new Set(base?.lost);
-  const { extents } = index;
-  for (let i = 0; damaged.size > 0 && i < extents.length; i += EXTENT_NUMBERS)
-    if (damaged.has(fileOf(extents[i + 2]!))) for (let n = 0; n < extents[i + 1]!; n += 1) stale.add(extents[i]! + n);
-  const regions = new Set(stale.values().map((page) => Math.floor(page / REGION_PAGES)));
-  for await (const piece of stale.size === 0 ? [] : readRegions([...regions])) await packer.add(piece, stale);
-  await packer.flush();
-  return [...stale].toSorted((a, b) => a - b);
+async function findAbsent(store: VolumeBackupStore, names: readonly string[]): Promise<string[]> {
+  for (const name of names) {
+    const { state } = await readOrFindDamage(store, () =>
+      store.place.open(`${holderOfFile(store, name).folder}/${name}`),
+    );
+    if (state !== 'read') return [name];
+  }
+  return [];
 }
 
-interface PackerOptions {
-  about: About;
-  attempt: string;
-  extentsMax: number;
-  /** Present if the content comes in order of offset, so that an interrupted upload can resume. */
-  checkpoints?: { since: string | undefined; begun: VolumeBackupIndex | undefined };
+interface OpenRange {
+  table: RangeTable;
+  /** 1 for each region of which the difference has a block. */
+  touched: Uint8Array;
+  /** True if its piece cannot be read, so that all of it is sent again. */
+  isBroken: boolean;
 }
 
-/** Collects ranges of a volume's content into pack files for the backup. */
 class Packer {
+  readonly checkpoints: CheckpointWriter;
   readonly #store: VolumeBackupStore;
-  readonly #options: PackerOptions;
-  readonly #packs: VolumeBackupIndexHeader['packs'];
-  readonly #extents: number[];
-  /** It grows to the size of a pack only if the content needs that. */
-  #content = new Uint8Array();
-  #pages = 0;
-  /** The offset at which the next range would begin. */
-  #reached: number;
-  /** The offset before which an interrupted upload has already written everything. */
-  readonly #from: number;
-  /** The bytes that were packed since the last checkpoint, and that checkpoint's name. */
-  #unnoted = 0;
-  #checkpoint: string | undefined;
-  readonly lost: Set<number>;
-  sentBytes = 0;
+  readonly #upload: VolumeBackupUpload;
+  readonly #files: IndexFiles | undefined;
+  readonly #limits: VolumeBackupLimits;
+  readonly #prefix: string;
+  readonly #packs: PackWriter;
+  /** The new index's ranges before `#next`, and the base's from there on. */
+  readonly #ranges = new Map<number, StoredRange>();
+  /** The ranges of a base that an earlier release has written, and those whose piece is unusable. */
+  readonly #converted: Map<number, StoredPages>;
+  readonly #broken = new Set<number>();
+  readonly #lost: Set<number>;
+  /** The ranges that are visited even without a change, highest first. */
+  #due: number[] = [];
+  #open: OpenRange | undefined;
+  #next: number;
+  #pieces = { count: 0, bytes: 0 };
+  #rewriteBytes = REWRITE.bytes;
+  #mendedAt: string | undefined;
 
-  constructor(store: VolumeBackupStore, options: PackerOptions) {
-    const begun = options.checkpoints?.begun;
+  constructor(store: VolumeBackupStore, upload: VolumeBackupUpload, files: IndexFiles | undefined) {
+    const { about, attempt, base, begun, names = [], limits = LIMITS } = upload;
+    const rangePages = begun?.rangePages ?? base?.rangePages ?? limits.rangePages;
+    assert(rangePages === (base?.rangePages ?? rangePages), `the ranges of ${about.volume} keep their size`);
     this.#store = store;
-    this.#options = options;
-    this.#packs = [...(begun?.packs ?? [])];
-    this.#extents = [...(begun?.extents ?? [])];
-    this.#from = this.#reached = begun?.reached ?? 0;
-    this.lost = new Set(begun?.lost);
+    this.#upload = upload;
+    this.#files = files;
+    this.#limits = { ...limits, rangePages };
+    this.#prefix = `${about.cut}.${attempt}`;
+    this.#packs = new PackWriter(store, this.#prefix);
+    this.checkpoints = new CheckpointWriter(store, about.cut, names);
+    this.#next = Math.floor((begun?.reached ?? 0) / BACKUP_PAGE_BYTES / rangePages);
+    for (const range of base?.ranges ?? []) if (range[0] >= this.#next) this.#ranges.set(range[0], range);
+    for (const range of begun?.ranges ?? []) this.#ranges.set(range[0], range);
+    this.#converted = base === undefined ? new Map() : divideIntoRanges(base, rangePages);
+    this.#lost = new Set(begun?.lost);
+    this.#mendedAt = begun?.mendedAt ?? base?.mendedAt;
   }
 
-  /** Adds content; with `only`, just these pages of it. */
-  async add({ offset, bytes, isLost }: BackupExtent, only?: ReadonlySet<number>): Promise<void> {
+  get sentBytes(): number {
+    return this.#packs.sentBytes + this.#pieces.bytes + this.checkpoints.sentBytes;
+  }
+
+  get firstFiles(): string[] {
+    const counts = Object.entries({ pack: this.#packs.count, piece: this.#pieces.count });
+    return counts.flatMap(([suffix, count]) => (count > 0 ? [`${this.#prefix}-0.${suffix}`] : []));
+  }
+
+  /** Writes all but the index, and returns that. */
+  async run(): Promise<VolumeBackupIndex> {
+    const { begun, pieces } = this.#upload;
+    const turn = await this.#findDueRanges();
+    const fromPage = (begun?.reached ?? 0) / BACKUP_PAGE_BYTES;
+    if (fromPage % this.#limits.rangePages > 0) {
+      const table = new RangeTable(this.#next, this.#limits.rangePages, begun);
+      table.isChanged = true;
+      const passed = Math.ceil((fromPage - table.firstPage) / BACKUP_REGION_PAGES);
+      this.#open = { table, touched: new Uint8Array(table.digests.length).fill(1, 0, passed), isBroken: false };
+    }
+    try {
+      for await (const piece of pieces ?? []) {
+        await this.#addChange(piece, fromPage);
+        if (piece.isFreeable) freeBuffer(piece.bytes);
+      }
+      await this.#finishRangesBefore(Infinity);
+    } finally {
+      await this.#packs.settle();
+    }
+    return { ...this.#indexBefore(Infinity), turn };
+  }
+
+  /** Returns the range with which the next backup's comparison begins. */
+  async #findDueRanges(): Promise<number> {
+    const { about, base, pieces, digests } = this.#upload;
+    const { rangePages } = this.#limits;
+    if (base === undefined) return 0;
+    const count = Math.ceil(about.bytes / BACKUP_PAGE_BYTES / rangePages);
+    const elapsedMs = pieces === undefined ? Infinity : Date.parse(about.cutAt) - Date.parse(base.cutAt);
+    const { ranges, next } = takeTurn(base.turn ?? 0, count, elapsedMs);
+    const due = new Set([...(digests === undefined ? [] : ranges), ...this.#converted.keys()]);
+    // A copy that has a lost page may have come back.
+    for (const page of base.lost ?? []) due.add(Math.floor(page / rangePages));
+    for (const range of base.ranges ?? []) {
+      const damaged = (await this.#files?.addRange(range)) ?? [];
+      if (damaged.length > 0) due.add(range[0]);
+      if (damaged.includes(`${range[1]}.piece`)) this.#broken.add(range[0]);
+    }
+    this.#due = [...due].toSorted((a, b) => b - a);
+    return next;
+  }
+
+  async #addChange({ offset, bytes, isLost }: BackupExtent, fromPage: number): Promise<void> {
     for (let at = 0; at < bytes.length; at += BACKUP_PAGE_BYTES) {
-      const number = (offset + at) / BACKUP_PAGE_BYTES;
-      if (offset + at < this.#from || only?.has(number) === false) continue;
-      const page = bytes.subarray(at, at + BACKUP_PAGE_BYTES);
-      if (isLost) this.#noteLost(number);
-      if (isLost || Buffer.compare(page, ZEROS) === 0) {
-        // A full upload has no older content that these pages would have to hide.
-        if (!this.#isFull) this.#note(number, EMPTY_PACK, 0);
-        if (isLost || !this.#isFull) this.#reached = offset + at + BACKUP_PAGE_BYTES;
-        continue;
+      const page = (offset + at) / BACKUP_PAGE_BYTES;
+      if (page < fromPage) continue;
+      const number = Math.floor(page / this.#limits.rangePages);
+      if (this.#open?.table.number !== number) {
+        assert(number >= this.#next, 'invariant: the change at page % is in order', page);
+        await this.#finishRangesBefore(number);
+        this.#open = await this.#openRange(number);
       }
-      for (let next = number - this.#gapToFillBefore(number); next <= number; next += 1) {
-        if (this.#pages === PACK_PAGES) await this.#flushAndCheckpoint();
-        if (this.#content.length === this.#pages * BACKUP_PAGE_BYTES) this.#grow();
-        this.#content.set(next === number ? page : ZEROS, this.#pages * BACKUP_PAGE_BYTES);
-        this.#note(next, this.#packs.length, this.#pages);
-        this.#pages += 1;
-        this.#reached = (next + 1) * BACKUP_PAGE_BYTES;
+      const { table, touched, isBroken } = this.#open;
+      if (this.#packs.isFull) {
+        await this.#packs.flush();
+        if (!isBroken) await this.#writeCheckpointIfDue(page, table);
       }
+      touched[Math.floor((page - table.firstPage) / BACKUP_REGION_PAGES)] = 1;
+      this.#rewriteBytes += REWRITE.perChangedByte * BACKUP_PAGE_BYTES;
+      this.#put(table, page, isLost ? 'lost' : bytes.subarray(at, at + BACKUP_PAGE_BYTES));
     }
   }
 
-  get #isFull(): boolean {
-    const { checkpoints } = this.#options;
-    return checkpoints !== undefined && checkpoints.since === undefined;
-  }
-
-  /**
-   * Returns how many empty pages before this one are stored too. Each gap costs an extent, so once a full upload has used half
-   * of them, it fills all gaps that are short enough for another quarter to suffice. Zeros compress to almost nothing.
-   */
-  #gapToFillBefore(page: number): number {
-    const { about, extentsMax } = this.#options;
-    if (!this.#isFull || this.#extents.length < (extentsMax / 2) * EXTENT_NUMBERS) return 0;
-    const gap = page - this.#reached / BACKUP_PAGE_BYTES;
-    return gap <= Math.max(REGION_PAGES, about.bytes / BACKUP_PAGE_BYTES / (extentsMax / 4)) ? gap : 0;
-  }
-
-  #grow(): void {
-    const larger = new Uint8Array((this.#pages === 0 ? FIRST_PAGES : PACK_PAGES) * BACKUP_PAGE_BYTES);
-    larger.set(this.#content);
-    this.#content = larger;
-  }
-
-  #noteLost(page: number): void {
-    if (this.lost.add(page).size <= LOST_PAGES_MAX) return;
-    const message = `${this.#options.about.volume} has more than ${LOST_PAGES_MAX} lost blocks`;
+  #put(table: RangeTable, page: number, content: Uint8Array | 'lost'): void {
+    if (content !== 'lost' && Buffer.compare(content, ZEROS) !== 0) return this.#packs.add(table, page, content);
+    table.clear(page);
+    if (content !== 'lost' || this.#lost.add(page).size <= LOST_PAGES_MAX) return;
+    const message = `${this.#upload.about.volume} has more than ${LOST_PAGES_MAX} lost blocks`;
     throw new Fault('BACKUP_LOST_BLOCKS', `${message}; restore it from an earlier backup`, 'never');
   }
 
-  #note(page: number, pack: number, from: number): void {
-    const extents = this.#extents;
-    const last = extents.length - EXTENT_NUMBERS;
-    const length = extents[last + 1] ?? 0;
-    const follows =
-      last >= 0 &&
-      extents[last]! + length === page &&
-      extents[last + 2] === pack &&
-      (pack === EMPTY_PACK || extents[last + 3]! + length === from);
-    if (follows) extents[last + 1] = length + 1;
-    else extents.push(page, 1, pack, from);
-    const { about, checkpoints, extentsMax } = this.#options;
-    if (checkpoints?.since !== undefined && extents.length > extentsMax * EXTENT_NUMBERS)
-      throw new Fault('BACKUP_SCATTERED', `the changes of ${about.volume} are too scattered to list`, 'never');
-  }
-
-  async flush(): Promise<void> {
-    if (this.#pages === 0) return;
-    const { about, attempt } = this.#options;
-    const name = `${about.cut}-${attempt}-${this.#packs.length}`;
-    const content = this.#content.subarray(0, this.#pages * BACKUP_PAGE_BYTES);
-    const bytes = await writeSealedFile(this.#store, `${name}.pack`, content);
-    this.sentBytes += bytes;
-    this.#packs.push([name, this.#pages, bytes]);
-    this.#pages = 0;
-  }
-
-  async #flushAndCheckpoint(): Promise<void> {
-    await this.flush();
-    const { about, checkpoints } = this.#options;
-    this.#unnoted += PACK_PAGES * BACKUP_PAGE_BYTES;
-    const listBytes = this.#extents.length * Uint32Array.BYTES_PER_ELEMENT;
-    if (checkpoints === undefined || listBytes > this.#unnoted * CHECKPOINT_RATIO) return;
-    this.#unnoted = 0;
-    const name = `${about.cut}.${this.#packs.length}.partial`;
-    try {
-      this.sentBytes += await writeVolumeBackupIndex(this.#store, name, {
-        ...headerOf(about, this.#store.key.keyId, this.#packs, 0),
-        ...(checkpoints.since !== undefined && { since: checkpoints.since }),
-        lost: [...this.lost],
-        reached: this.#reached,
-        extents: Uint32Array.from(this.#extents),
-      });
-    } catch {
-      return; // A checkpoint only saves time after an interruption. A place that is really away fails the next pack.
+  async #finishRangesBefore(end: number): Promise<void> {
+    for (;;) {
+      if (this.#open !== undefined) await this.#finishRange(this.#open);
+      this.#open = undefined;
+      while (this.#due.at(-1)! < this.#next) this.#due.pop();
+      const number = Math.min(end, this.#due.at(-1) ?? end);
+      if (number < Infinity) await this.#writeCheckpointIfDue(this.#next * this.#limits.rangePages);
+      if (number === end) return;
+      this.#open = await this.#openRange(number);
     }
-    await this.removeCheckpoint();
-    this.#checkpoint = name;
   }
 
-  /** One that stays is removed with the other unneeded files. */
-  async removeCheckpoint(): Promise<void> {
-    const { place, folder } = this.#store;
-    if (this.#checkpoint !== undefined)
-      await removeUnlockedFiles(place, [this.#checkpoint], folder).catch(() => undefined);
+  async #openRange(number: number): Promise<OpenRange> {
+    const store = this.#store;
+    const range = this.#ranges.get(number);
+    let stored = this.#converted.get(number);
+    let isBroken = this.#broken.has(number);
+    if (range !== undefined && !isBroken) {
+      const reading = await readOrFindDamage(store, () => readVolumeBackupPiece(store, range));
+      if (reading.state === 'damaged') await markAsDamaged(store, `${range[1]}.piece`);
+      if (reading.state === 'read') stored = reading.value;
+      else isBroken = true;
+    }
+    const table = new RangeTable(number, this.#limits.rangePages, stored);
+    table.isChanged = isBroken || this.#converted.delete(number);
+    this.#next = number;
+    return { table, touched: new Uint8Array(table.digests.length), isBroken };
   }
 
-  /** Returns the packs and the sorted extents of everything that was added. */
-  written(): Pick<VolumeBackupIndex, 'packs' | 'extents'> {
-    return { packs: this.#packs, extents: sortExtentsByPage(Uint32Array.from(this.#extents)) };
+  async #finishRange(open: OpenRange): Promise<void> {
+    const { table } = open;
+    const { base, about } = this.#upload;
+    const stale = new Uint8Array(table.endPage - table.firstPage);
+    for (const region of await this.#compare(open))
+      stale.fill(1, region * BACKUP_REGION_PAGES, (region + 1) * BACKUP_REGION_PAGES);
+    for (const page of base?.lost ?? [])
+      if (page >= table.firstPage && page < table.endPage) stale[page - table.firstPage] = 1;
+    const isOld = (name: string): boolean => !name.startsWith(`${about.cut}.`);
+    const damaged = new Set(this.#files?.addPacks(table.packs.filter(([name]) => isOld(name))));
+    if (table.isChanged) await this.#rewritePacks(table, { damaged, isOld });
+    const { extents = [] } = damaged.size === 0 ? {} : table.stored(([name]) => damaged.has(`${name}.pack`));
+    for (let i = 0; i < extents.length; i += EXTENT_NUMBERS)
+      stale.fill(1, extents[i]! - table.firstPage, extents[i]! + extents[i + 1]! - table.firstPage);
+    await this.#sendAgain(table, stale);
+    await this.#packs.finish();
+    if (table.isChanged) await this.#writePiece(table);
+    this.#next = table.number + 1;
   }
-}
 
-const headerOf = (
-  about: About,
-  keyId: string,
-  packs: VolumeBackupIndexHeader['packs'],
-  usedBytes: number,
-): VolumeBackupIndexHeader => ({
-  format: 'kontiki-volume',
-  version: 1,
-  ...about,
-  keyId,
-  packs,
-  usedBytes,
-});
-
-/** Builds an index from `base` overlaid with `fresh`. Packs with no needed content are left out. */
-export function mergeVolumeBackupIndexes(
-  about: About,
-  keyId: string,
-  base: Pick<VolumeBackupIndex, 'packs' | 'extents'> | undefined,
-  fresh: Pick<VolumeBackupIndex, 'packs' | 'extents'>,
-): VolumeBackupIndex {
-  const known = new Map(fresh.packs.map(([name], i) => [name, i]));
-  const packs = [...fresh.packs];
-  const numbers = (base?.packs ?? []).map((pack) => {
-    const there = known.get(pack[0]);
-    return there ?? packs.push(pack) - 1;
-  });
-  const all = overlayExtents(base?.extents ?? new Uint32Array(), fresh.extents, numbers);
-  // Renumber the packs that are needed, and drop what lies beyond the volume's end.
-  const renumbered = new Int32Array(packs.length).fill(-1);
-  const needed: VolumeBackupIndexHeader['packs'] = [];
-  let pages = 0;
-  let end = 0;
-  for (; end < all.length && all[end]! * BACKUP_PAGE_BYTES < about.bytes; end += EXTENT_NUMBERS) {
-    const pack = all[end + 2]!;
-    if (renumbered[pack]! < 0) renumbered[pack] = needed.push(packs[pack]!) - 1;
-    all[end + 2] = renumbered[pack]!;
-    pages += all[end + 1]!;
+  /** Returns the regions of the range that the backup has wrong, or may have. */
+  async #compare({ table, touched, isBroken }: OpenRange): Promise<number[]> {
+    const { about, base, pieces, digests } = this.#upload;
+    const first = table.firstPage / BACKUP_REGION_PAGES;
+    const count = Math.min(touched.length, Math.ceil(about.bytes / BACKUP_PAGE_BYTES / BACKUP_REGION_PAGES) - first);
+    const found = await digests?.({ first, count });
+    if (found === undefined && pieces === undefined)
+      throw new Fault('VOLUME_CUT_BASE', `the node of ${about.volume} cannot compare it with a backup`, 'never');
+    if (isBroken) touched.fill(1);
+    const differing = findDifferingRegions(table, found, pieces && touched);
+    if (isBroken) return Array.from({ length: count }, (_, region) => region);
+    if (differing.length > 0 && pieces !== undefined && base !== undefined) this.#mendedAt = about.cutAt;
+    return differing;
   }
-  return { ...headerOf(about, keyId, needed, pages * BACKUP_PAGE_BYTES), extents: all.subarray(0, end) };
-}
 
-/** Returns the numbers of the packs that are mostly unused. */
-function sparsePacks({ packs, extents, cut }: VolumeBackupIndex): number[] {
-  const needed = packs.map(() => 0);
-  for (let i = 0; i < extents.length; i += EXTENT_NUMBERS) needed[extents[i + 2]!]! += extents[i + 1]!;
-  const isSparse = (pack: number): boolean => needed[pack]! < packs[pack]![1] * USED_FRACTION_MIN;
-  const isOld = (pack: number): boolean => !packs[pack]![0].startsWith(`${cut}-`);
-  return [...needed.keys()].filter((pack) => isSparse(pack) && isOld(pack)).slice(0, REPLACED_MAX);
+  /** Moves the pages of mostly unused packs into new ones, and of the smallest if there are many. Adds to `damaged`. */
+  async #rewritePacks(
+    table: RangeTable,
+    { damaged, isOld }: { damaged: Set<string>; isOld: (name: string) => boolean },
+  ): Promise<void> {
+    const used = table.countUsedPages();
+    const live = table.packs.map((pack, i) => ({ pack, used: used[i]! })).filter((one) => one.used > 0);
+    const old = live.filter(({ pack: [name] }) => isOld(name) && !damaged.has(`${name}.pack`));
+    const smallest = live.length > this.#limits.packsPerRange ? JOINED_PACKS : 0;
+    const chosen = new Set<string>();
+    for (const [rank, one] of old.toSorted((a, b) => a.used - b.used).entries()) {
+      const [name, pages, bytes = pages * BACKUP_PAGE_BYTES] = one.pack;
+      if (bytes > this.#rewriteBytes || (rank >= smallest && one.used >= pages * USED_FRACTION_MIN)) continue;
+      this.#rewriteBytes -= bytes;
+      chosen.add(name);
+    }
+    if (chosen.size === 0) return;
+    const onUnreadable = async (file: string, { state }: { state: string }): Promise<void> => {
+      damaged.add(file);
+      if (state === 'damaged') await markAsDamaged(this.#store, file);
+    };
+    const stored = table.stored(([name]) => chosen.has(name));
+    for await (const piece of readStoredPages(this.#store, stored, { onUnreadable }))
+      if (!piece.isLost) await this.#addAgain(table, piece);
+  }
+
+  /** Replaces the stale pages by what the volume has. */
+  async #sendAgain(table: RangeTable, stale: Uint8Array): Promise<void> {
+    const regions = new Set<number>();
+    for (let at = stale.indexOf(1); at >= 0; at = stale.indexOf(1, at + 1)) {
+      table.clear(table.firstPage + at);
+      this.#lost.delete(table.firstPage + at);
+      regions.add(Math.floor((table.firstPage + at) / BACKUP_REGION_PAGES));
+    }
+    if (regions.size === 0) return;
+    const { about, readRegions } = this.#upload;
+    assert(readRegions !== undefined, `parts of ${about.volume} can be read again`);
+    for await (const piece of readRegions([...regions])) await this.#addAgain(table, piece, stale);
+  }
+
+  async #addAgain(table: RangeTable, { offset, bytes, isLost }: BackupExtent, only?: Uint8Array): Promise<void> {
+    for (let at = 0; at < bytes.length; at += BACKUP_PAGE_BYTES) {
+      const page = (offset + at) / BACKUP_PAGE_BYTES;
+      if (only !== undefined && only[page - table.firstPage] !== 1) continue;
+      if (this.#packs.isFull) await this.#packs.flush();
+      this.#put(table, page, isLost ? 'lost' : bytes.subarray(at, at + BACKUP_PAGE_BYTES));
+    }
+  }
+
+  async #writePiece(table: RangeTable): Promise<void> {
+    const { pages, ...stored } = table.stored();
+    this.#ranges.delete(table.number);
+    if (pages === 0 && stored.digests.length === 0) return;
+    const piece = `${this.#prefix}-${this.#pieces.count}`;
+    const name = `${piece}.piece`;
+    const content = { ...this.#header(pages), range: table.number, ...stored };
+    const bytes = await writeVolumeBackupIndex(holderOfFile(this.#store, name), name, content);
+    this.#pieces = { count: this.#pieces.count + 1, bytes: this.#pieces.bytes + bytes };
+    this.#ranges.set(table.number, [table.number, piece, bytes, pages]);
+  }
+
+  /** All that lies before `page` has been added. `table` is that of its range, unless the page is the first of one. */
+  async #writeCheckpointIfDue(page: number, table?: RangeTable): Promise<void> {
+    if (!this.checkpoints.isDue(this.#packs.count)) return;
+    await this.#packs.finish();
+    const { pages: _pages, ...open } = table?.stored() ?? {};
+    const since = this.#upload.base?.cut;
+    await this.checkpoints.write(this.#packs.count, {
+      ...this.#indexBefore(Math.floor(page / this.#limits.rangePages)),
+      ...open,
+      ...(since !== undefined && { since }),
+      reached: page * BACKUP_PAGE_BYTES,
+    });
+  }
+
+  #indexBefore(end: number): VolumeBackupIndex {
+    const ranges = [...this.#ranges.values()].filter(([number]) => number < end).toSorted(([a], [b]) => a - b);
+    return {
+      ...this.#header(ranges.reduce((sum, range) => sum + range[3], 0)),
+      rangePages: this.#limits.rangePages,
+      ranges,
+      ...(this.#lost.size > 0 && { lost: [...this.#lost].toSorted((a, b) => a - b) }),
+      ...(this.#mendedAt !== undefined && { mendedAt: this.#mendedAt }),
+      extents: new Uint32Array(),
+    };
+  }
+
+  #header(pages: number): VolumeBackupIndexHeader {
+    const { keyId } = this.#store.key;
+    const usedBytes = pages * BACKUP_PAGE_BYTES;
+    return { format: 'kontiki-volume', version: 3, ...this.#upload.about, keyId, usedBytes, packs: [] };
+  }
 }

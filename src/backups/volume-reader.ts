@@ -2,23 +2,27 @@
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
+import type { FilledRegions, VolumeContentClient } from '#src/volumes/records/volume-content.ts';
 import { backupContentFolder, indexesAmong, indexNameOf } from './backup-names.ts';
 import { restoreClaimFiles } from './claim-files.ts';
 import { markAsDamaged, markedAsDamaged, readOrFindDamage } from './damage.ts';
 import { describeLostBlocks } from './lost-blocks.ts';
 import { type BackupLocation, findManifest, groupOfVolume, volumeIndexOf } from './manifest.ts';
+import { readVolumeBackupContent, type VolumeContentReading } from './ranges/content.ts';
+import { findFilledRegions } from './ranges/filled-regions.ts';
+import { findDamagedFiles } from './ranges/index-files.ts';
 import type { BackupVolumeContent } from './restore-claims.ts';
 import type { RestoreVolumeDataStep } from './restore-steps.ts';
 import type { CompressionCodec } from './sealed-files.ts';
 import {
   BACKUP_PAGE_BYTES,
+  BACKUP_REGION_PAGES,
   type BackupExtent,
   deriveVolumeBackupKey,
-  findDamagedPacks,
-  readVolumeBackupContent,
+  holderOfFile,
+  isRootIndex,
   readVolumeBackupIndex,
   readVolumeBackupIndexHeader,
-  type VolumeContentReading,
 } from './volumes.ts';
 
 const PARTIAL_ADVICE = '--partial restores the rest';
@@ -62,12 +66,15 @@ export async function findVolumeBackupContent(
     bytes,
     usedBytes,
     ...(group && { group }),
+    ...(of.isPartial === true && { mayLack: true }),
     ...(name !== indexNameOf(of.time) && { isOlder: true }),
   };
-  if (isMarked) return { ...content, damage: `${folder}/${name} is damaged; name an older backup with --backup` };
-  const absent = await findDamagedPacks(found, reading.value);
+  if (isMarked && !isRootIndex(reading.value))
+    return { ...content, damage: `${folder}/${name} is damaged; name an older backup with --backup` };
+  const absent = await findDamagedFiles(found, reading.value);
   const gaps = [
-    absent.length > 0 && `${absent.length} of its files are missing or damaged, such as ${folder}/${absent[0]}`,
+    absent.length > 0 &&
+      `${absent.length} of its files are missing or damaged, such as ${holderOfFile(found, absent[0]!).folder}/${absent[0]}`,
     lost.length > 0 && `${lost.length} of its blocks were lost on every copy before the backup`,
   ].flatMap((gap) => gap || []);
   if (gaps.length === 0) return content;
@@ -84,13 +91,19 @@ export interface VolumeFillContext {
   compression: CompressionCodec | undefined;
   /** Without it, only `fillReplicated` can be filled. */
   peers?: Peers;
-  fillReplicated: (to: RestoreVolumeDataStep['to'], pieces: AsyncIterable<BackupExtent>) => Promise<void>;
+  fillReplicated: (
+    to: RestoreVolumeDataStep['to'],
+    pieces: AsyncIterable<BackupExtent>,
+    kept?: FilledRegions,
+  ) => Promise<void>;
+  /** Without it, an interrupted restore starts over. */
+  countFilledRegions?: VolumeContentClient['countFilledRegions'] | undefined;
   onRead: VolumeContentReading['onRead'];
 }
 
 /** Creates the volume `to` from a backup. Returns what is missing in it. Faults: BACKUP_ABSENT, BACKUP_BROKEN. */
 export async function fillVolumeFromBackup(
-  { source, isOwn, crypto, compression, peers, fillReplicated, onRead }: VolumeFillContext,
+  { source, isOwn, crypto, compression, peers, fillReplicated, countFilledRegions, onRead }: VolumeFillContext,
   id: string,
   { node, ...to }: RestoreVolumeDataStep['to'],
 ): Promise<string | undefined> {
@@ -127,13 +140,15 @@ export async function fillVolumeFromBackup(
     await restoreClaimFiles(store, { peers, index, directory: { id: to.id, node }, onRead, onUnreadable });
     return undefined;
   }
+  const kept = countFilledRegions && (await findFilledRegions(store, index, (some) => countFilledRegions(to.id, some)));
+  const fromPage = (kept?.count ?? 0) * BACKUP_REGION_PAGES;
   const lost: [page: number, pages: number][] = [];
   async function* pieces(): AsyncGenerator<BackupExtent> {
-    for await (const piece of readVolumeBackupContent(store, index, { onRead, onUnreadable })) {
+    for await (const piece of readVolumeBackupContent(store, index, { fromPage, onRead, onUnreadable })) {
       if (piece.isLost) lost.push([piece.offset / BACKUP_PAGE_BYTES, piece.bytes.length / BACKUP_PAGE_BYTES]);
       yield piece;
     }
   }
-  await fillReplicated(to, pieces());
+  await fillReplicated(to, pieces(), kept);
   return lost.length === 0 ? undefined : await describeLostBlocks(store, index, lost);
 }

@@ -9,16 +9,12 @@ import type { VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import type { VolumeContentClient } from '#src/volumes/records/volume-content.ts';
 import { backupSnapshotTakenAtMs, formatBackupTimestamp, indexesAmong, indexNameOf } from './backup-names.ts';
 import { markAsDamaged, readOrFindDamage } from './damage.ts';
-import { EXTENT_NUMBERS } from './extents.ts';
 import type { BackedUpVolumeState } from './manifest.ts';
-import { removeUnlockedFiles } from './target.ts';
-import { checkpointsAmong, findCheckpoint, RESENT_PACKS_MAX, uploadVolumeBackup } from './volume-packer.ts';
+import { checkpointsAmong, findCheckpoint } from './ranges/checkpoints.ts';
+import { uploadVolumeBackup, type VolumeBackupLimits, type VolumeBackupUpload } from './volume-packer.ts';
 import {
-  BACKUP_EXTENTS_MAX,
-  findDamagedPacks,
   readVolumeBackupIndex,
   readVolumeBackupIndexHeader,
-  type VolumeBackupIndex,
   type VolumeBackupIndexHeader,
   type VolumeBackupStore,
 } from './volumes.ts';
@@ -38,14 +34,15 @@ export interface VolumeUpload {
   /** The timestamp of the backup to which the volume belongs. */
   time: string;
   snapshot: TakenSnapshot;
+  trustsFiles?: VolumeBackupUpload['trustsFiles'];
 }
 
 export interface VolumeUploadContext {
   store: VolumeBackupStore;
-  content: Pick<VolumeContentClient, 'list' | 'read' | 'drop' | 'release'>;
+  content: Pick<VolumeContentClient, 'list' | 'read' | 'drop' | 'release'> &
+    Partial<Pick<VolumeContentClient, 'digests'>>;
   random: Pick<Random, 'uuid'>;
-  /** By default BACKUP_EXTENTS_MAX. */
-  extentsMax?: number | undefined;
+  limits?: VolumeBackupLimits | undefined;
 }
 
 export interface UploadedVolume extends BackedUpVolumeState {
@@ -53,13 +50,14 @@ export interface UploadedVolume extends BackedUpVolumeState {
 }
 
 export const uploadedVolumeOf = (
-  { cutAt, usedBytes, lost }: VolumeBackupIndexHeader,
+  { cutAt, usedBytes, lost, mendedAt }: VolumeBackupIndexHeader,
   sentBytes = 0,
 ): UploadedVolume => ({
   cutAt,
   usedBytes,
   sentBytes,
   ...(lost !== undefined && { lostBlocks: lost.length }),
+  ...(mendedAt !== undefined && { mendedAt }),
 });
 
 export const newUploadAttemptId = (random: Pick<Random, 'uuid'>): string => random.uuid().slice(0, ATTEMPT_ID_LENGTH);
@@ -77,9 +75,11 @@ const isUnreadable = (error: unknown): boolean =>
 export async function uploadVolume(context: VolumeUploadContext, upload: VolumeUpload): Promise<UploadedVolume> {
   const { store, content } = context;
   const { volume, snapshot, time } = upload;
-  const resumedBytes = await finishInterruptedUpload(context, upload);
-  if (!(await store.place.names(store.folder)).includes(indexNameOf(time))) {
-    const uploaded = await uploadSnapshot(context, upload);
+  const before = await store.place.names(store.folder);
+  const resumedBytes = await finishInterruptedUpload(context, upload, before);
+  const names = resumedBytes === 0 ? before : await store.place.names(store.folder);
+  if (!names.includes(indexNameOf(time))) {
+    const uploaded = await uploadSnapshot(context, upload, names);
     return { ...uploaded, sentBytes: resumedBytes + uploaded.sentBytes };
   }
   const header = await readVolumeBackupIndexHeader(store, indexNameOf(time));
@@ -113,61 +113,79 @@ export async function findResumableSnapshots(
 ): Promise<string[]> {
   const names = await store.place.names(store.folder);
   const begun = snapshots.findLast(({ id }) => checkpointsAmong(names, id).length > 0);
-  const index = await findIndexOf(store, snapshots, time);
-  const base = index === undefined ? undefined : await readVolumeBackupIndexHeader(store, index);
+  const base = await findIndexOf(store, snapshots, { time, names });
   return [begun?.id, base?.cut].filter((name) => name !== undefined);
 }
 
 /** Returns the number of bytes that it has sent. */
-async function finishInterruptedUpload(context: VolumeUploadContext, upload: VolumeUpload): Promise<number> {
+async function finishInterruptedUpload(
+  context: VolumeUploadContext,
+  upload: VolumeUpload,
+  names: readonly string[],
+): Promise<number> {
   const { store } = context;
-  const names = await store.place.names(store.folder);
   const pending = (await olderSnapshots(context, upload)).findLast(
     (one) => isUsableSnapshot(one) && one.isReleased !== true && checkpointsAmong(names, one.id).length > 0,
   );
   if (pending === undefined) return 0;
   const time = formatBackupTimestamp(backupSnapshotTakenAtMs(pending.id) ?? 0);
   // A bucket's lock keeps the checkpoint of an upload that has ended.
-  if (names.includes(indexNameOf(time)) || (await findIndexOf(store, [pending], upload.time)) !== undefined) return 0;
+  if (
+    names.includes(indexNameOf(time)) ||
+    (await findIndexOf(store, [pending], { time: upload.time, names })) !== undefined
+  )
+    return 0;
   const snapshot = { name: pending.id, at: pending.at, bytes: pending.bytes };
   try {
-    return (await uploadSnapshot(context, { volume: upload.volume, snapshot, time })).sentBytes;
+    return (await uploadSnapshot(context, { volume: upload.volume, snapshot, time }, names)).sentBytes;
   } catch (error) {
     if (!isUnreadable(error)) throw error;
     return 0; // The newer snapshot may well be readable.
   }
 }
 
-async function uploadSnapshot(context: VolumeUploadContext, upload: VolumeUpload): Promise<UploadedVolume> {
-  const { store, content, random, extentsMax } = context;
-  const { volume, time, snapshot } = upload;
+async function uploadSnapshot(
+  context: VolumeUploadContext,
+  upload: VolumeUpload,
+  names: readonly string[],
+): Promise<UploadedVolume> {
+  const { store, content, random, limits } = context;
+  const { volume, time, snapshot, trustsFiles } = upload;
   const older = await olderSnapshots(context, upload);
-  const begun = await findCheckpoint(store, snapshot.name);
+  const usable = older.filter(isUsableSnapshot);
+  const begun = await findCheckpoint(store, snapshot.name, names);
   const isBegunInFull = begun !== undefined && begun.since === undefined;
-  const base = isBegunInFull ? undefined : await chooseBaseIndex(context, older.filter(isUsableSnapshot), time);
+  const base = isBegunInFull ? undefined : await chooseBaseIndex(store, usable, { ...upload, names });
   // Drop the snapshots of earlier attempts that left nothing usable.
   for (const { id } of older) if (id !== base?.cut) await content.drop(volume, id);
-  const read = { volume, name: snapshot.name, reportsLost: true, requiresComparison: true } as const;
-  const uploadOn = (on: VolumeBackupIndex | undefined): ReturnType<typeof uploadVolumeBackup> =>
+  const of = { volume, name: snapshot.name };
+  const read = { ...of, reportsLost: true, requiresComparison: true } as const;
+  let tries = 0;
+  const send = (on: typeof base, since?: { since: string }): ReturnType<typeof uploadVolumeBackup> =>
     uploadVolumeBackup(store, {
       time,
       begun,
       base: on,
-      extentsMax,
+      ...((tries += 1) === 1 && { names }),
+      limits,
+      trustsFiles,
       attempt: newUploadAttemptId(random),
       about: { volume, cut: snapshot.name, cutAt: snapshot.at, bytes: snapshot.bytes },
-      pieces: content.read({ ...read, ...(on && { since: on.cut }) }),
+      pieces: on !== undefined && since === undefined ? undefined : content.read({ ...read, ...since }),
       readRegions: (regions) => content.read({ ...read, regions }),
+      digests: async (regions) => await content.digests?.({ ...of, ...since, ...regions }),
     });
-  const { index, sentBytes } = await uploadOn(base).catch(async (error: unknown) => {
-    if (base === undefined || !(isUnreadable(error) || isFault(error, 'BACKUP_SCATTERED'))) throw error;
-    // After an interruption the full upload must resume, and not the one that cannot end.
-    const abandoned = checkpointsAmong(await store.place.names(store.folder), snapshot.name);
-    await removeUnlockedFiles(store.place, abandoned, store.folder);
-    return await uploadOn(undefined);
-  });
+  const unlessUnreadable = (error: unknown): undefined => {
+    if (!isUnreadable(error)) throw error;
+  };
+  // The cheapest way that works: the difference from the base's snapshot, the MiB whose digests differ, or everything.
+  let result = usable.some(({ id }) => id === base?.cut)
+    ? await send(base, { since: base!.cut }).catch(unlessUnreadable)
+    : undefined;
+  if (base?.ranges !== undefined) result ??= await send(base).catch(unlessUnreadable);
+  const { index, sentBytes } = result ?? (await send(undefined));
   // The next incremental backup needs only the checksums of the new snapshot.
-  if (base !== undefined) await content.drop(volume, base.cut);
+  if (older.some(({ id }) => id === base?.cut)) await content.drop(volume, base!.cut);
   await releaseUploaded(context, upload);
   return uploadedVolumeOf(index, sentBytes);
 }
@@ -180,36 +198,47 @@ async function releaseUploaded({ content }: VolumeUploadContext, { volume, snaps
   }
 }
 
-/** Returns the name of a recent index of one of these snapshots, with this key. */
+type NamedHeader = VolumeBackupIndexHeader & { name: string };
+
+/** Returns undefined for an index that cannot be read, or has another key. */
+async function findHeader(store: VolumeBackupStore, name: string | undefined): Promise<NamedHeader | undefined> {
+  if (name === undefined) return undefined;
+  const reading = await readOrFindDamage(store, () => readVolumeBackupIndexHeader(store, name));
+  return reading.state === 'read' && reading.value.keyId === store.key.keyId ? { ...reading.value, name } : undefined;
+}
+
+/** Returns a recent index of one of these snapshots, with this key. */
 async function findIndexOf(
   store: VolumeBackupStore,
   snapshots: readonly VolumeSnapshotRecord[],
-  time: string,
-): Promise<string | undefined> {
+  { time, names }: { time: string; names: readonly string[] },
+): Promise<NamedHeader | undefined> {
   if (snapshots.length === 0) return undefined;
-  const indexes = indexesAmong(await store.place.names(store.folder));
+  const indexes = indexesAmong(names);
   const past = indexes.filter((name) => name <= indexNameOf(time));
   for (const name of new Set([past, indexes].flatMap((some) => some.slice(-BASE_CANDIDATES).toReversed()))) {
-    const reading = await readOrFindDamage(store, () => readVolumeBackupIndexHeader(store, name));
-    const { cut, keyId } = reading.state === 'read' ? reading.value : {};
-    if (keyId === store.key.keyId && snapshots.some(({ id }) => id === cut)) return name;
+    const header = await findHeader(store, name);
+    if (snapshots.some(({ id }) => id === header?.cut)) return header;
   }
   return undefined;
 }
 
-/** Returns the index on which an incremental backup can build; undefined if the volume must be uploaded in full. */
+/**
+ * Returns the index on which an incremental backup can build: that of one of the snapshots, or else the last one. Pruning
+ * spares both. Undefined if the volume must be uploaded in full.
+ */
 async function chooseBaseIndex(
-  { store, extentsMax = BACKUP_EXTENTS_MAX }: VolumeUploadContext,
+  store: VolumeBackupStore,
   snapshots: readonly VolumeSnapshotRecord[],
-  time: string,
-): Promise<VolumeBackupIndex | undefined> {
-  const name = await findIndexOf(store, snapshots, time);
-  if (name === undefined) return undefined;
+  upload: VolumeUpload & { names: readonly string[] },
+): Promise<VolumeBackupUpload['base']> {
+  const header =
+    (await findIndexOf(store, snapshots, upload)) ?? (await findHeader(store, indexesAmong(upload.names).at(-1)));
+  if (header === undefined || header.bytes > upload.snapshot.bytes) return undefined;
+  const { name, cut, ranges } = header;
+  if (ranges !== undefined) return { ...header, extents: new Uint32Array() };
+  if (!snapshots.some(({ id }) => id === cut)) return undefined;
   const reading = await readOrFindDamage(store, () => readVolumeBackupIndex(store, name));
   if (reading.state === 'damaged') await markAsDamaged(store, name);
-  if (reading.state !== 'read') return undefined;
-  const index = reading.value;
-  // The extent list of a volume with scattered writes grows until a full upload resets it.
-  if (index.extents.length >= extentsMax * EXTENT_NUMBERS) return undefined;
-  return (await findDamagedPacks(store, index)).length <= RESENT_PACKS_MAX ? index : undefined;
+  return reading.state === 'read' ? { ...reading.value, name } : undefined;
 }

@@ -2,25 +2,26 @@
  * The format of replicated volumes' content at a backup destination. Backups are incremental, and share the data of
  * older ones. Everything is compressed, and encrypted with a key derived from the cluster key.
  *
- *   kontiki-ID-volumes/VOLUME/TIME.index    the location of each part of the volume in that time's backup
- *   kontiki-ID-volumes/VOLUME/CUT-…-N.pack  up to 8 MiB of content
- *   kontiki-ID-volumes/VOLUME/CUT.N.partial an index of what a running or interrupted upload has written
+ *   kontiki-ID-volumes/VOLUME/TIME.index     one state of the volume: the piece of each range of 1 GiB that has content
+ *   kontiki-ID-volumes/VOLUME/CUT.N.partial  the checkpoint of a running or interrupted upload
+ *   kontiki-ID-blocks/VOLUME/CUT.ID-N.piece  where the pages of one range are, and a digest of each MiB
+ *   kontiki-ID-blocks/VOLUME/CUT.ID-N.pack   up to 8 MiB of one range's pages
  *
- * CUT is the name of a volume snapshot. An index is a line of JSON (VolumeBackupIndexHeader), followed by the encrypted list of
- * extents: four numbers each, in pages of 4096 bytes. It names all packs that it needs, so that no backup depends on an
- * older index.
- * Read next: volume-packer.ts (how they are written), volume-backups.ts (which node uploads the data).
+ * CUT is the name of a volume snapshot, and ID that of an attempt. An index is a line of JSON (VolumeBackupIndexHeader), so
+ * that pruning needs no key. A piece and a checkpoint have such a line too, and then the encrypted extents and digests.
+ *
+ * Up to release 0.5.0 (versions 1 and 2), an index was like one piece for the whole volume, and its packs lay beside it as
+ * CUT-ID-N.pack. Pieces still name such packs. Those releases do not know the folder of blocks, and delete no pack of a
+ * volume while a backup needs an index that they cannot read.
+ * Read next: volume-packer.ts (how they are written), ranges/content.ts (how they are read).
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { decodeCheckedJson, encodeCheckedJson } from './checked-json.ts';
-import { listUsableFiles, readOrFindDamage } from './damage.ts';
-import { EXTENT_NUMBERS, sortExtentsByPack } from './extents.ts';
 import { hmacSha256 } from './s3-signature.ts';
 import {
   type BackupContentKey,
   openBackupContent,
-  readSealedFile,
   readWholeBackupFile,
   sealBackupContent,
   type SealedFolder,
@@ -28,11 +29,8 @@ import {
 import type { BackupFolder } from './target.ts';
 
 export const BACKUP_PAGE_BYTES = 4096;
-/**
- * The maximum number of extents in an index on which the next backup builds: 16 GB of scattered database pages. Beyond it
- * a volume is uploaded in full again, since the list would take too much memory.
- */
-export const BACKUP_EXTENTS_MAX = 2_000_000;
+/** The pages of one MiB, for which the volume has a digest. */
+export const BACKUP_REGION_PAGES = 256;
 /** What is read of an index at first; it holds the header of a volume with a thousand packs. */
 const HEADER_BYTES = 64 * 1024;
 const HEADER_READ_BYTES_MAX = 4 * 1024 * 1024;
@@ -45,10 +43,15 @@ export interface BackupExtent {
   isLost?: true;
 }
 
+/** Earlier releases wrote no size. */
+export type StoredPack = [name: string, pages: number, bytes?: number];
+/** `bytes` is the size of the piece, and `pages` the number of those with content. */
+export type StoredRange = [number: number, piece: string, bytes: number, pages: number];
+
 export interface VolumeBackupIndexHeader {
   format: 'kontiki-volume';
-  /** 2 only with `lost`, so that an earlier release refuses the index instead of restoring zeros. */
-  version: 1 | 2;
+  /** 2 has added `lost`, and 3 `ranges`. */
+  version: 1 | 2 | 3;
   volume: string;
   /** The time of the volume snapshot, in ISO 8601. */
   cutAt: string;
@@ -58,8 +61,21 @@ export interface VolumeBackupIndexHeader {
   usedBytes: number;
   /** Identifies the cluster key from which this volume's key is derived. */
   keyId: string;
-  /** The packs that the index needs, each with its number of pages and its size. Earlier releases wrote no size. */
-  packs: [name: string, pages: number, bytes?: number][];
+  /** The packs that the extents of this file name. */
+  packs: StoredPack[];
+  /** In an index or checkpoint: the size of a range, and those that have content, in order. */
+  rangePages?: number;
+  ranges?: StoredRange[];
+  /** In a piece: the number of its range. */
+  range?: number;
+  /** The number of digests that follow the extents. */
+  digestCount?: number;
+  /** The range with which the next backup's comparison begins. */
+  turn?: number;
+  /** The time of the last snapshot at which the backup before it was found to differ from the volume. */
+  mendedAt?: string;
+  /** A hash of the names that were marked as damaged. The index needs none of them. */
+  marks?: number;
   /** The pages that no copy of the volume had intact. No extent covers them. */
   lost?: number[];
   /**
@@ -69,13 +85,15 @@ export interface VolumeBackupIndexHeader {
   since?: string;
 }
 
-export interface VolumeBackupIndex extends VolumeBackupIndexHeader {
-  /**
-   * The extents, sorted by volume offset. Each is four numbers: offset in the volume, length, pack, and offset in the
-   * pack.
-   */
+export interface StoredPages {
+  packs: StoredPack[];
+  /** Sorted by offset. Each is four numbers, in pages: offset in the volume, length, pack, and offset in the pack. */
   extents: Uint32Array;
+  /** One for each region of the range (region-digests.ts), without those of zeros at its end. */
+  digests?: BigUint64Array;
 }
+
+export interface VolumeBackupIndex extends VolumeBackupIndexHeader, StoredPages {}
 
 /** Derives the encryption key of one volume, so that a node that uploads its data learns no other key. */
 export function deriveVolumeBackupKey(
@@ -91,65 +109,60 @@ export function deriveVolumeBackupKey(
 /** The folder of one volume. */
 export type VolumeBackupStore = SealedFolder;
 
-export interface VolumeContentReading {
-  /** Restricts the content to these packs. */
-  only?: ReadonlySet<number>;
-  onRead?: ((bytes: number) => void) | undefined;
-  /** Is told of a pack that cannot be read. Unless it throws, the pack's extents are yielded as lost. */
-  onUnreadable?: (file: string, reading: { state: 'absent' | 'damaged'; error: unknown }) => Promise<void>;
-}
+/** Returns the folder of a volume's pieces and packs, given that of its indexes. */
+export const blocksFolderOf = (folder: string): string => folder.replace(/-volumes\/(?=[^/]+$)/, '-blocks/');
 
-/** Yields a volume's content in the order of the packs, reading each pack once, and then its lost pages. */
-export async function* readVolumeBackupContent(
-  store: VolumeBackupStore,
-  { packs, extents, lost = [] }: Pick<VolumeBackupIndex, 'packs' | 'extents' | 'lost'>,
-  { only, onRead, onUnreadable = (_file, { error }) => Promise.reject(error) }: VolumeContentReading = {},
-): AsyncGenerator<BackupExtent, void, void> {
-  const lostExtent = (page: number, pages: number): BackupExtent => ({
-    offset: page * BACKUP_PAGE_BYTES,
-    bytes: new Uint8Array(pages * BACKUP_PAGE_BYTES),
-    isLost: true,
-  });
-  const byPack = sortExtentsByPack(extents, packs.length);
-  let held: { pack: number; content: Uint8Array | undefined } | undefined;
-  for (let i = 0; i < byPack.length; i += EXTENT_NUMBERS) {
-    const [at = 0, length = 0, pack = 0, from = 0] = byPack.subarray(i, i + EXTENT_NUMBERS);
-    if (only?.has(pack) === false) continue;
-    if (held?.pack !== pack) {
-      const file = `${packs[pack]![0]}.pack`;
-      const reading = await readOrFindDamage(store, () => readSealedFile(store, file));
-      if (reading.state !== 'read') await onUnreadable(file, reading);
-      held = { pack, content: reading.state === 'read' ? reading.value : undefined };
-    }
-    const bytes = held.content?.subarray(from * BACKUP_PAGE_BYTES, (from + length) * BACKUP_PAGE_BYTES);
-    onRead?.(length * BACKUP_PAGE_BYTES);
-    yield bytes === undefined ? lostExtent(at, length) : { offset: at * BACKUP_PAGE_BYTES, bytes };
-  }
-  if (only === undefined) for (const page of lost) yield lostExtent(page, 1);
-}
+export const isInBlocksFolder = (name: string): boolean => /\.[\w-]+\.(pack|piece)$/.test(name);
 
-/** Returns the size of the file. */
+/** Returns the folder that has a file of the volume. The marks of damage are all beside the indexes. */
+export const holderOfFile = <T extends BackupFolder>(of: T, name: string): T =>
+  isInBlocksFolder(name) ? { ...of, folder: blocksFolderOf(of.folder) } : of;
+
+/** Returns true if the file is only its header. Such an index is intact if it can be read, whatever has marked it. */
+export const isRootIndex = ({ ranges, reached }: VolumeBackupIndexHeader): boolean =>
+  ranges !== undefined && reached === undefined;
+
+const bytesOf = ({ buffer, byteOffset, byteLength }: ArrayBufferView): Uint8Array =>
+  new Uint8Array(buffer, byteOffset, byteLength);
+
+/** Writes an index, a checkpoint or a piece. Returns the size of the file. */
 export async function writeVolumeBackupIndex(
   store: VolumeBackupStore,
   name: string,
-  { extents, ...header }: VolumeBackupIndex,
+  { extents, digests, ...header }: VolumeBackupIndex,
 ): Promise<number> {
-  const line = encodeCheckedJson(header);
-  const list = new Uint8Array(extents.buffer, extents.byteOffset, extents.byteLength);
-  const rest = await sealBackupContent(store, name, list);
-  const bytes = new Uint8Array(line.length + rest.length);
-  bytes.set(line);
-  bytes.set(rest, line.length);
+  const parts = [encodeCheckedJson({ ...header, digestCount: digests?.length })];
+  const lists = Buffer.concat([bytesOf(extents), bytesOf(digests ?? new BigUint64Array())]);
+  if (!isRootIndex(header)) parts.push(await sealBackupContent(store, name, lists));
+  const bytes = Buffer.concat(parts);
   await store.place.put(`${store.folder}/${name}`, bytes);
   return bytes.length;
 }
 
-/** Reads and decrypts a volume index. Faults: BACKUP_BROKEN, and those of the destination if there is no index. */
+/** Reads and decrypts an index or a checkpoint. Faults: BACKUP_BROKEN, and those of the destination if there is none. */
 export async function readVolumeBackupIndex(store: VolumeBackupStore, name: string): Promise<VolumeBackupIndex> {
   const bytes = await readWholeBackupFile(store, name);
-  const header = headerIn(bytes, `${store.folder}/${name}`);
-  const list = await openBackupContent(store, name, bytes.subarray(bytes.indexOf(10) + 1));
-  return { ...header, extents: new Uint32Array(Uint8Array.from(list).buffer) };
+  const { digestCount, ...header } = headerIn(bytes, `${store.folder}/${name}`);
+  if (isRootIndex(header)) return { ...header, extents: new Uint32Array() };
+  const { buffer } = new Uint8Array(await openBackupContent(store, name, bytes.subarray(bytes.indexOf(10) + 1)));
+  const digestsAt = buffer.byteLength - (digestCount ?? 0) * BigUint64Array.BYTES_PER_ELEMENT;
+  return {
+    ...header,
+    extents: new Uint32Array(buffer, 0, digestsAt / Uint32Array.BYTES_PER_ELEMENT),
+    ...(digestCount !== undefined && { digests: new BigUint64Array(buffer, digestsAt) }),
+  };
+}
+
+/** Faults: as `readVolumeBackupIndex`. */
+export async function readVolumeBackupPiece(
+  store: VolumeBackupStore,
+  [range, piece]: StoredRange,
+): Promise<StoredPages> {
+  const name = `${piece}.piece`;
+  const holder = holderOfFile(store, name);
+  const found = await readVolumeBackupIndex(holder, name);
+  if (found.range === range) return found;
+  throw new Fault('BACKUP_BROKEN', `${holder.folder}/${name} is of range ${found.range}, and not ${range}`, 'never');
 }
 
 /** Reads only the header of a volume index, which needs no key. */
@@ -163,27 +176,10 @@ export async function readVolumeBackupIndexHeader(of: BackupFolder, name: string
   return headerIn(await readWholeBackupFile(of, name), path);
 }
 
-/** Returns the files of the packs that are missing, marked as damaged, or of another size than was written. */
-export const findDamagedPacks = async (
-  of: BackupFolder,
-  header: Pick<VolumeBackupIndexHeader, 'packs'>,
-): Promise<string[]> => damagedPacksAmong(await listUsableFiles(of, '.pack'), header);
-
-/** `usable` are the sizes from `listUsableFiles`. */
-export function damagedPacksAmong(
-  usable: ReadonlyMap<string, number>,
-  { packs }: Pick<VolumeBackupIndexHeader, 'packs'>,
-): string[] {
-  return packs.flatMap(([name, _pages, written]) => {
-    const size = usable.get(`${name}.pack`);
-    return size !== undefined && (Number.isNaN(size) || size === (written ?? size)) ? [] : [`${name}.pack`];
-  });
-}
-
 function headerIn(bytes: Uint8Array, name: string): VolumeBackupIndexHeader {
   const header = decodeCheckedJson<VolumeBackupIndexHeader>(bytes.subarray(0, bytes.indexOf(10)));
   if (header?.format !== 'kontiki-volume')
     throw new Fault('BACKUP_BROKEN', `${name} is damaged, or is not a volume index`, 'never');
-  if (header.version === 1 || header.version === 2) return header as VolumeBackupIndexHeader;
+  if ([1, 2, 3].includes(header.version ?? 0)) return header as VolumeBackupIndexHeader;
   throw new Fault('BACKUP_BROKEN', `${name} has version ${String(header.version)}; use a newer release`, 'never');
 }

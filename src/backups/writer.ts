@@ -24,7 +24,7 @@ import { type BackupManifest, findManifest, manifestFolderOf, snapshotsAwaitedBy
 import { listNeededFiles } from './needed-files.ts';
 import { backupAddressOf } from './place.ts';
 import { PlaceTurns } from './place-turns.ts';
-import { BackupPruner } from './prune.ts';
+import { BackupPruner, type BackupPrunerOptions } from './prune.ts';
 import {
   readBackAllFiles,
   type ReadBackContext,
@@ -42,6 +42,8 @@ export const BACKUP_WRITE_RPC = 'backups.write';
 export const BACKUP_CHECK_RPC = 'backups.check';
 export const BACKUP_VERIFY_RPC = 'backups.verify';
 
+const HOUR_MS = 3_600_000;
+
 export interface BackupWriteRequest {
   settings: BackupSettings;
   credentials: S3Credentials | undefined;
@@ -50,6 +52,8 @@ export interface BackupWriteRequest {
   /** The timestamp, in ms, of an earlier backup that is complete except for some volumes or images. */
   unfinishedMs?: number;
   readBack?: ReadBackPosition | undefined;
+  /** The time until the schedule's next backup. */
+  nextInMs?: number;
 }
 
 export interface BackupCheckRequest extends Pick<BackupWriteRequest, 'settings' | 'credentials'> {
@@ -89,6 +93,7 @@ export interface BackupWriterOptions extends BackupContentSources {
   crypto: Crypto;
   compression: ReadBackContext['compression'];
   otherServers?: () => string[];
+  fewFiles?: BackupPrunerOptions['fewFiles'];
   volumes: BackupContentSources['volumes'] &
     Pick<VolumeBackupService, 'snapshotsOf' | 'reconcileSnapshots' | 'endAttempt'>;
 }
@@ -108,6 +113,8 @@ class BackupWriter {
   /** The backup in progress. A new leader may request one while that of the previous leader is still being written. */
   #running: { settings: string; written: Promise<WrittenBackup> } | undefined;
   #lastTakenMs = -Infinity;
+  /** When the files of a backup were last looked for, on the monotonic clock. */
+  #checkedMs = -Infinity;
   /** The leader learns this only from a backup that succeeds. */
   #readBack: ReadBackPosition | undefined;
   #verifying: BackupVerifyProgress | undefined;
@@ -121,6 +128,7 @@ class BackupWriter {
     this.#pruner = new BackupPruner({
       clock,
       clusterId,
+      fewFiles: options.fewFiles,
       snapshotsOf: (id) => options.volumes.snapshotsOf(id),
       isShared: (target) => this.#turns.beginPruning(target.place),
     });
@@ -182,7 +190,11 @@ class BackupWriter {
       if (content === undefined) return {};
       const marked = markedAsDamaged(await target.names(manifestFolderOf({ place: target, clusterId }).folder));
       if (marked.has(name)) return { gone: `${name} is damaged` };
+      // With many files the leader's hourly question is too frequent.
+      const { clock } = this.#options;
+      if (this.#pruner.pauseMs > HOUR_MS && clock.monotonicMs() - this.#checkedMs < this.#pruner.pauseMs) return {};
       const found = await listNeededFiles(target, { clusterId, time: formatBackupTimestamp(takenAtMs) });
+      this.#checkedMs = clock.monotonicMs();
       const [first] = found.absent;
       if (first !== undefined)
         return { gone: `${found.absent.length} of its files are missing or damaged, such as ${first}` };
@@ -232,6 +244,7 @@ class BackupWriter {
     await this.#reconcileSnapshots(target, unfinished);
     // Backup names have a resolution of one second.
     if (Math.floor(clock.wallMs() / 1000) === Math.floor(this.#lastTakenMs / 1000)) await pause(clock, 1000);
+    const nextDueMs = clock.monotonicMs() + (request.nextInMs ?? Infinity);
     const content = new BackupContent(options, settings, unfinished);
     await content.capture();
     let summary: BackupContentSummary | undefined;
@@ -246,7 +259,10 @@ class BackupWriter {
       confirm: (name) => findBackupAgain(openPlace, place, name),
       addContent: async (time) => {
         const bucket = settings.s3 && credentials && { s3: settings.s3, credentials };
-        summary = await content.store({ place: target, clusterId, time, ...options.ownKey() }, bucket);
+        summary = await content.store(
+          { place: target, clusterId, time, ...options.ownKey() },
+          { bucket, nextDueMs, trustsFiles: this.#pruner.vouchesFor(target.place) },
+        );
       },
     });
     this.#lastTakenMs = written.takenAtMs;
@@ -296,7 +312,12 @@ class BackupWriter {
     this.#readBack = bytesPerDay === 0 ? undefined : last;
     if (bytesPerDay === 0) return;
     const { clock } = this.#options;
-    const { position, hasFound } = await readBackDueFiles(this.#readBackContext(target), { clock, last, bytesPerDay });
+    const { position, hasFound } = await readBackDueFiles(this.#readBackContext(target), {
+      clock,
+      last,
+      bytesPerDay,
+      pauseMs: this.#pruner.pauseMs,
+    });
     this.#readBack = position;
     if (hasFound) this.#pruner.collectSoon();
   }

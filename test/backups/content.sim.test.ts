@@ -128,7 +128,8 @@ test('after more than a month of frequent backups, only what the retained ones n
     written.set((await lab.backUp(afterMs)).takenAtMs, { pages: new Map(lab.pages), digest: 'v4' });
     reads.push(target.reads);
   }
-  t.true(Math.min(...reads) <= 5, reads.join(' '));
+  // A place with few files is checked before and after each upload, which reads the header of the volume's piece.
+  t.true(Math.min(...reads) <= 7, reads.join(' '));
 
   const kept = (await target.list()).flatMap((name) => backupTimeFromName(CLUSTER_ID, name) ?? []);
   const recent = [...written.keys()].filter((atMs) => atMs >= lab.nowMs - DAY_MS);

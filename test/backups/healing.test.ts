@@ -4,8 +4,10 @@ import test from 'ava';
 import { backupName } from '#src/backups/backup-names.ts';
 import type { BackupSettings } from '#src/backups/settings.ts';
 import { uploadVolume } from '#src/backups/volume-upload.ts';
-import { readVolumeBackupIndex } from '#src/backups/volumes.ts';
+import { readVolumeBackupIndex, readVolumeBackupPiece } from '#src/backups/volumes.ts';
 import { readBackDueFiles, type ReadBackPosition } from '#src/backups/read-back.ts';
+import { writtenBackupFields } from '#src/backups/record.ts';
+import { summarizeBackups } from '#src/cli/local/backups.ts';
 import { compression, crypto, memoryStore, memoryTarget } from './memory-place.ts';
 import { hurriedClock } from './s3-answers.ts';
 import { CLUSTER_ID, WriterLab } from './writer-lab.ts';
@@ -31,7 +33,7 @@ function fixture(name: string): Map<string, Uint8Array> {
   return new Map(Object.entries(stored).map(([path, text]) => [path, Uint8Array.fromBase64(text as string)]));
 }
 
-for (const suffix of ['.pack', '.chunk'])
+for (const suffix of ['.pack', '.piece', '.chunk'])
   test(`nightly backups find a changed byte in a ${suffix} file within three weeks, replace it, and name the affected ones`, async (t) => {
     const { target, lab, damage } = labWith({ keep: 30 });
     const names = [backupName(CLUSTER_ID, (await lab.backUp()).takenAtMs)];
@@ -70,17 +72,21 @@ test('reading back stays within its bound on bytes, falls behind instead, and st
 });
 
 test('after a restore has failed on a pack, the next backup sends only that pack again', async (t) => {
-  const { target, lab, damage } = labWith({ keep: 3 });
+  const { files, target, lab, damage } = labWith({ keep: 3 });
   await lab.backUp();
   for (let page = 100; page < 3000; page += 1) lab.pages.set(page, page);
-  const { takenAtMs, volumes: large } = await lab.backUp();
-  damage('.pack');
+  const { takenAtMs } = await lab.backUp();
+  const { length } = files.get(damage('.pack'))!;
+  const before = new Set(files.keys());
   await t.throwsAsync(lab.restoreVolume(target, takenAtMs), { message: /--partial restores the rest$/ });
   const { pages, loss } = await lab.restoreVolumeInPart(target, takenAtMs);
   t.is(loss, '40 blocks of 4 KiB are lost, at the byte offsets 0');
   t.deepEqual([pages.get(39), pages.get(100)], [0, 100]);
   const next = await lab.backUp();
-  t.true(next.volumes!.sentBytes < large!.sentBytes / 10);
+  t.deepEqual(
+    [...files].flatMap(([name, bytes]) => (name.endsWith('.pack') && !before.has(name) ? [bytes.length] : [])),
+    [length],
+  );
   t.deepEqual(await lab.restoreVolume(target, next.takenAtMs), lab.pages);
 });
 
@@ -88,8 +94,8 @@ test('verify names each kind of damaged file, and removes the mark of one that w
   const { files, lab, damage } = labWith({ keep: 3 });
   await lab.backUp();
   const intact = new Map(files);
-  t.like(await lab.verify(), { damaged: [], fileCount: 6, skippedCount: 0 });
-  const paths = ['.backup', '.json', '.pack', '.chunk'].map(damage);
+  t.like(await lab.verify(), { damaged: [], fileCount: 7, skippedCount: 0 });
+  const paths = ['.backup', '.json', '.piece', '.pack', '.chunk'].map(damage);
   t.deepEqual((await lab.verify()).damaged, paths);
   for (const path of paths) files.set(path, intact.get(path)!);
   t.deepEqual((await lab.verify()).damaged, []);
@@ -119,6 +125,19 @@ test('a lost block costs one block, makes no backup good, and pushes out none th
   t.deepEqual(await lab.restoreVolume(target, healed.takenAtMs), lab.pages);
 });
 
+test('a change that the marks miss is sent, and reported for as long as a backup from before is kept', async (t) => {
+  const { target, lab } = labWith({ keep: 3 });
+  t.is((await lab.backUp()).kept?.differing, undefined);
+  lab.pages.set(7, 99);
+  lab.unmarked.add(7);
+  const mended = await lab.backUp();
+  t.deepEqual(await lab.restoreVolume(target, mended.takenAtMs), lab.pages);
+  t.deepEqual(mended.kept?.differing, ['shop/db before 2026-01-03T00:00:00Z']);
+  const record = writtenBackupFields(await lab.backUp(), lab.request.settings, undefined);
+  t.regex(summarizeBackups({ ...record, bytes: 1 }, lab.nowMs).join('\n'), /^BACKUP differed .*shop\/db before/m);
+  t.is((await lab.backUp()).kept?.differing, undefined);
+});
+
 /** The fixture has two nightly backups with manifests. The second lacks page 7, and a retry has added an image to it. */
 test('the first format with manifests and lost blocks restores', async (t) => {
   const { target, lab } = labWith({}, fixture('backup-with-manifests.json'));
@@ -141,5 +160,6 @@ for (const name of ['volume-backup.json', 'volume-backup-with-sizes.json'])
     const upload = { volume: 'v', time: '20260103T000000Z', snapshot: { name: 'backup-9', at: '', bytes } };
     await uploadVolume({ store, content, random: { uuid: () => 'a' } }, upload);
     t.deepEqual(asked, [cut]);
-    t.deepEqual((await readVolumeBackupIndex(store, '20260103T000000Z.index')).packs, packs);
+    const { ranges = [] } = await readVolumeBackupIndex(store, '20260103T000000Z.index');
+    t.deepEqual(new Set((await readVolumeBackupPiece(store, ranges[0]!)).packs), new Set(packs));
   });

@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { indexNameOf } from '#src/backups/backup-names.ts';
 import { uploadVolume, type VolumeUploadContext } from '#src/backups/volume-upload.ts';
-import { readVolumeBackupContent, readVolumeBackupIndex } from '#src/backups/volumes.ts';
+import { readVolumeBackupContent } from '#src/backups/ranges/content.ts';
+import { readVolumeBackupIndex } from '#src/backups/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { CHECKSUMS_FILE } from '#src/volumes/process/checksum-epochs.ts';
@@ -148,6 +149,12 @@ class TwoCopies {
     read: ({ name, since, ...options }) => {
       const older = this.#snapshots.find(({ id }) => id === since);
       return this.#copies.get('reader')!.snapshots.read(name, older && { name: older.id, mark: older.mark! }, options);
+    },
+    digests: ({ name, since, ...regions }) => {
+      const older = this.#snapshots.find(({ id }) => id === since);
+      return this.#copies
+        .get('reader')!
+        .snapshots.digests(name, older && { name: older.id, mark: older.mark! }, regions);
     },
     drop: (_volume, name) => Promise.resolve(void (this.#snapshots = this.#snapshots.filter(({ id }) => id !== name))),
     release: async (_volume, name) => {

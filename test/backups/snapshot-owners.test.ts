@@ -1,5 +1,6 @@
 /** Tests that the snapshots of backups go when nothing owns them, and stay while something does. */
 import test from 'ava';
+import { SnapshotUsers } from '#src/backups/snapshot-owners.ts';
 import { Fault } from '#src/base/fault.ts';
 import { requireRoomForSnapshot } from '#src/volumes/snapshot-limit.ts';
 import { memoryTarget } from './memory-place.ts';
@@ -69,8 +70,22 @@ test('an interrupted upload keeps its one snapshot through an outage, and then r
   outage.refuses = () => true;
   for (let attempt = 0; attempt < 3; attempt += 1) await t.throwsAsync(lab.backUp(RETRY_MS));
   t.deepEqual([...lab.snapshots.keys()], begun);
-  outage.refuses = (call, name) => call === 'put' && name.endsWith('-0.pack');
-  t.true((await lab.backUp(RETRY_MS)).isComplete, 'the first pack is not sent again');
+  outage.refuses = (call, name) => call === 'put' && name.endsWith('-1.pack');
+  t.true((await lab.backUp(RETRY_MS)).isComplete, 'only one of the two packs is sent');
+});
+
+test('what a silent server uses is unknown for half an hour, and then it counts as idle', async (t) => {
+  const state = { nowMs: 0, isSilent: true };
+  const request = () =>
+    state.isSilent ? Promise.reject(new Error('no link')) : Promise.resolve([{ name: 'backup-1' }]);
+  const users = new SnapshotUsers({ request }, { monotonicMs: () => state.nowMs });
+  t.is(await users.ask(['b']), undefined);
+  state.nowMs += 3 * RETRY_MS;
+  t.deepEqual(await users.ask(['b']), []);
+  state.isSilent = false;
+  t.deepEqual(await users.ask(['b']), [{ name: 'backup-1' }]);
+  state.isSilent = true;
+  t.is(await users.ask(['b']), undefined);
 });
 
 test("the snapshots of backups and of users do not count against each other's limit", (t) => {

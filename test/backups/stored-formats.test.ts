@@ -14,7 +14,8 @@ import { TAR_ARCHIVES } from '#src/drivers/archives.ts';
 import { restoreClaimFiles } from '#src/backups/claim-files.ts';
 import { findManifest, snapshotsAwaitedBy } from '#src/backups/manifest.ts';
 import { planRestoreUndo } from '#src/backups/restore.ts';
-import { findDamagedPacks, readVolumeBackupIndex } from '#src/backups/volumes.ts';
+import { findDamagedFiles } from '#src/backups/ranges/index-files.ts';
+import { readVolumeBackupIndex } from '#src/backups/volumes.ts';
 import { memoryStore } from './memory-place.ts';
 import { RestoreWorld } from './restore-world.ts';
 
@@ -56,7 +57,7 @@ test("a claim's files are restored from an earlier release's backup with their c
   } as unknown as ByteStream;
   const peers = { openStream: () => Promise.resolve(stream) } as unknown as Peers;
   const index = await readVolumeBackupIndex(store, '20260101T000000Z.index');
-  t.deepEqual(await findDamagedPacks(store, index), [], 'packs without a recorded size are not taken for damaged');
+  t.deepEqual(await findDamagedFiles(store, index), [], 'packs without a recorded size are not taken for damaged');
   await restoreClaimFiles(store, { peers, index, directory: { id: 'v', node: 'n1' } });
   t.is(readFileSync(join(folder, 'sub/gap'), 'latin1'), `before${'\0'.repeat(20_000)}after`);
   t.is(readFileSync(join(folder, 'secret'), 'utf8'), 'ahoy');

@@ -5,7 +5,6 @@ import { createPrng } from '#src/lab/sim/random.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
 import type { BackupFileStore } from '#src/backups/target.ts';
 import {
-  readVolumeBackupContent,
   BACKUP_PAGE_BYTES,
   readVolumeBackupIndex,
   readVolumeBackupIndexHeader,
@@ -13,7 +12,9 @@ import {
   type VolumeBackupIndex,
 } from '#src/backups/volumes.ts';
 import { collectBackupContent } from '#src/backups/collect.ts';
-import { findCheckpoint, uploadVolumeBackup } from '#src/backups/volume-packer.ts';
+import { findCheckpoint } from '#src/backups/ranges/checkpoints.ts';
+import { readVolumeBackupContent } from '#src/backups/ranges/content.ts';
+import { uploadVolumeBackup } from '#src/backups/volume-packer.ts';
 import { compression, crypto, FOLDER, key, memoryPlace, memoryTarget } from './memory-place.ts';
 
 const PAGES = isLong ? 6000 : 2000;
@@ -48,7 +49,7 @@ for (const seed of isLong ? [1, 2, 3] : [1])
     const below = (limit: number): number => prng.below(limit);
     const now: Content = new Map();
     const nights = new Map<string, Content>();
-    let base: VolumeBackupIndex | undefined;
+    let base: (VolumeBackupIndex & { name: string }) | undefined;
     let write = 0;
     const sent: number[] = [];
     for (let night = 0; night < (isLong ? 12 : 7); night += 1) {
@@ -66,9 +67,16 @@ for (const seed of isLong ? [1, 2, 3] : [1])
       const cutMs = Date.UTC(2026, 0, night + 1);
       const time = `202601${10 + night}T000000Z`;
       const about = { volume: 'v', cut: `backup-${cutMs}`, cutAt: '', bytes: PAGES * BACKUP_PAGE_BYTES };
-      const pieces = [...(base === undefined ? now : changed)];
+      const pieces = [...(base === undefined ? now : changed)].toSorted(([a], [b]) => a - b);
       const readRegions = (): AsyncGenerator<BackupExtent> => piecesOf([...now]);
-      const given = { time, attempt: `${night}`, about, base, readRegions };
+      const given = {
+        time,
+        attempt: `${night}`,
+        about,
+        base,
+        readRegions,
+        limits: { rangePages: 512, packsPerRange: 3 },
+      };
       if (night % 3 === 1) {
         async function* broken(): AsyncGenerator<BackupExtent> {
           yield* piecesOf(pieces.slice(0, pieces.length / 2));
@@ -78,11 +86,15 @@ for (const seed of isLong ? [1, 2, 3] : [1])
           message: 'the network is gone',
         });
       }
-      const again = { attempt: `${night}b`, begun: await findCheckpoint(store, about.cut), pieces: piecesOf(pieces) };
+      const again = {
+        attempt: `${night}b`,
+        begun: await findCheckpoint(store, about.cut, await place.names(FOLDER)),
+        pieces: piecesOf(pieces),
+      };
       const { index, sentBytes } = await uploadVolumeBackup(store, { ...given, ...again });
       t.is(index.usedBytes, now.size * BACKUP_PAGE_BYTES);
       sent.push(sentBytes);
-      base = index;
+      base = { ...index, name: `${time}.index` };
       nights.set(time, new Map(now));
       const kept = [...nights.keys()].slice(-4);
       for (const one of nights.keys()) if (!kept.includes(one)) nights.delete(one);

@@ -11,7 +11,7 @@ import {
   type VolumeBackupService,
 } from '#src/backups/volume-backups.ts';
 import { BACKUP_PAGE_BYTES, type BackupExtent } from '#src/backups/volumes.ts';
-import { formatBackupTimestamp } from '#src/backups/backup-names.ts';
+import { backupSnapshotTakenAtMs, formatBackupTimestamp } from '#src/backups/backup-names.ts';
 import type { WrittenBackup } from '#src/backups/backup-outcome.ts';
 import {
   BACKUP_CHECK_RPC,
@@ -52,6 +52,8 @@ export class WriterLab {
   readonly archives = new Map<string, Buffer | undefined>();
   readonly snapshots = new Map<string, Pages>();
   readonly released = new Set<string>();
+  /** The pages whose changes the volume's marks miss. */
+  readonly unmarked = new Set<number>();
   readonly #handlers = new Map<string, (from: string, payload: unknown) => Promise<unknown>>();
   readonly request: BackupWriteRequest;
   readonly #volumes: VolumeBackupService;
@@ -160,7 +162,7 @@ export class WriterLab {
     const { snapshots, released } = this;
     const recordOf = (id: string): VolumeSnapshotRecord => ({
       id,
-      at: '',
+      at: new Date(backupSnapshotTakenAtMs(id) ?? 0).toISOString(),
       bytes: 2 ** 30,
       nodes: ['a'],
       ...(released.has(id) && { isReleased: true }),
@@ -173,10 +175,22 @@ export class WriterLab {
       release: (_volume, name) => Promise.resolve(void released.add(name)),
       read: ({ name, since = '' }) => {
         if ((this.brokenReads -= 1) >= 0) throw new Fault('VOLUME_LINK', 'the connection has ended', 'later');
-        const changed = [...snapshots.get(name)!].filter(([page, value]) => snapshots.get(since)?.get(page) !== value);
+        const changed = [...snapshots.get(name)!].filter(
+          ([page, value]) => snapshots.get(since)?.get(page) !== value && !(since && this.unmarked.has(page)),
+        );
         const pieceOf = ([page, value]: [number, number]): BackupExtent =>
           this.lost.has(page) ? { ...extentOf([page, 0]), isLost: true } : extentOf([page, value]);
         return ReadableStream.from(changed.toSorted(([a], [b]) => a - b).map(pieceOf));
+      },
+      digests: ({ name, since = '', first, count }) => {
+        const digestsOf = (pages: Pages = new Map()): BigUint64Array => {
+          const digests = new BigUint64Array(count);
+          for (const [page, value] of pages)
+            if (page >> 8 >= first && page >> 8 < first + count)
+              digests[(page >> 8) - first]! += BigInt((page + 1) * value);
+          return digests;
+        };
+        return Promise.resolve({ now: digestsOf(snapshots.get(name)), before: digestsOf(snapshots.get(since)) });
       },
       fill: async (_volume, content) => {
         this.#filled = new Map();

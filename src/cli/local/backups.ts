@@ -186,12 +186,13 @@ const firstOf = (items: readonly string[], count = items.length): string =>
   items.slice(0, NAMED_MAX).join(', ') + (count > NAMED_MAX ? ` and ${count - NAMED_MAX} more` : '');
 
 function describeVolumes(backups: ScheduledBackupStatus, age: (time: string) => string): string[] {
-  const { lostBlocks, overdue } = backups;
+  const { lostBlocks, overdue, differing } = backups;
   const ages = volumeStatesOf(backups).map(
     ({ claim, goodAt }) => `${claim} ${goodAt ? `${age(goodAt)} old` : 'none yet'}`,
   );
   return [
     ages.length > 0 && `backup: the last good one of each volume: ${firstOf(ages)}`,
+    differing && `BACKUP differed from its volume and was mended; these may restore wrong blocks: ${differing}`,
     overdue && `BACKUP OVERDUE for ${overdue}`,
     lostBlocks && `BACKUP lacks blocks that are lost on every copy: ${lostBlocks}`,
   ].flatMap((line) => line || []);

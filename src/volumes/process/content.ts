@@ -15,6 +15,17 @@ import {
   type VolumeSnapshotRecord,
 } from '#src/volumes/record.ts';
 import { VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import {
+  combineHashes,
+  decodeDigests,
+  DIGESTS_AT_ONCE_MAX,
+  encodeDigests,
+  type RegionDigestRequest,
+  UNKNOWN_DIGEST,
+} from '#src/volumes/replication/region-digests.ts';
+import type { FilledRegions } from '#src/volumes/records/volume-content.ts';
+import { createBlockHasher } from './blocks.ts';
+import { BLOCKS_PER_REGION } from './checksum-page.ts';
 import { LOST_BLOCKS_TRAVEL } from './snapshot-healing.ts';
 import type { VolumesProcess } from './process.ts';
 import type { ServedVolume } from './served-volume.ts';
@@ -29,10 +40,14 @@ export interface VolumeContentRequest {
   makeTogether?: { volumes: string[]; name: string };
   /** Reads a snapshot. With `since`, only the differences from that older snapshot are returned. */
   read?: { volume: string; name: string; since?: string } & SnapshotReadOptions;
+  /** Returns the digests of some regions of a snapshot, from the copy that would serve `read`. */
+  digest?: RegionDigestRequest;
   /** Reads the intact blocks of one region of this node's snapshot, to repair the caller's. */
   readRegion?: { volume: string; name: string; region: number };
   /** Fills a new volume with the data that the caller sends. */
-  fill?: { volume: string };
+  fill?: { volume: string; kept?: FilledRegions };
+  /** Counts the regions from `first` on that an interrupted `fill` has given these digests. */
+  countFilled?: { volume: string; first: number; digests: string };
   /** Fills a new volume from the source that its record names. */
   copy?: { volume: string };
   /** Fails if the volume is mounted on any node. */
@@ -58,10 +73,11 @@ export const createVolumeContentHandler = (process: VolumesProcess, agent: strin
     if (agent !== undefined) await refuseAgent(process, agent, asked);
     if (asked.look !== undefined) return await process.records.newest(asked.look.volume);
     if (asked.make !== undefined) return yield* make(process, asked);
-    if (asked.read !== undefined) return yield* read(process, asked);
+    if ((asked.read ?? asked.digest) !== undefined) return yield* read(process, asked);
     if (asked.readRegion !== undefined) return yield* readRegion(process, asked.readRegion);
     if (asked.makeTogether !== undefined) return yield* makeTogether(process, asked);
-    if (asked.fill !== undefined) return await fill(process, asked.fill.volume, given);
+    if (asked.fill !== undefined) return await fill(process, asked.fill, given);
+    if (asked.countFilled !== undefined && agent === undefined) return await countFilled(process, asked.countFilled);
     if (asked.copy !== undefined) return await fillVolumeFromSource(process, asked.copy.volume);
     if (asked.requireUnmounted !== undefined || asked.repair !== undefined) return yield* repair(process, asked);
     if (asked.fault !== undefined && agent === undefined) return await process.faults.answer(asked.fault);
@@ -150,7 +166,7 @@ async function* read(
   process: VolumesProcess,
   asked: VolumeContentRequest,
 ): AsyncGenerator<VolumeExtent, unknown, void> {
-  const { volume, name, since } = asked.read!;
+  const { volume, name, since } = asked.read ?? asked.digest!;
   const record = await process.records.newest(volume);
   const wanted = findSnapshotIn(record, name);
   const older = since === undefined ? undefined : findSnapshotIn(record, since);
@@ -168,6 +184,11 @@ async function* read(
   if (files?.has(name) === true) {
     lacksBase = base !== undefined && isBackupSnapshot(base.name) && !files.hasPassed(base);
     if (!lacksBase) {
+      if (asked.read === undefined) {
+        requireRegions(asked.digest!);
+        const { now, before } = await files.digests(name, base, asked.digest!);
+        return { now: encodeDigests(now), before: encodeDigests(before) };
+      }
       yield* files.read(name, base, asked.read);
       return {};
     }
@@ -177,6 +198,7 @@ async function* read(
   for (const node of wanted.nodes.filter((one) => one !== process.node)) {
     let hasBegun = false;
     try {
+      if (asked.read === undefined) return yield* forward(process, node, asked);
       for await (const piece of forward(process, node, asked)) {
         hasBegun = true;
         yield piece;
@@ -184,7 +206,7 @@ async function* read(
       return {};
     } catch (error) {
       // The read cannot be retried once data has been delivered to the caller.
-      if (hasBegun) throw error;
+      if (hasBegun || isFault(error, 'VOLUME_QUESTION')) throw error;
       if (isFault(error, 'VOLUME_CUT_BASE')) lacksBase = true;
       else failures.push(`${node}: ${errorMessageOf(error)}`);
     }
@@ -213,18 +235,23 @@ async function* readRegion(
  * attempt could clear a volume that a Pod is already using, or declare a volume filled that another attempt is just
  * clearing.
  */
-async function fill(process: VolumesProcess, volume: string, content: AsyncIterable<VolumeExtent>): Promise<object> {
-  const unfilled = async (): Promise<VolumeRecord> => {
-    const record = await process.records.newest(volume);
-    if (record.source !== undefined) return record;
-    throw new Fault('VOLUME_FILLED', `the volume ${volume} is in use already: only a new one is filled`, 'never');
-  };
-  await unfilled();
+async function fill(
+  process: VolumesProcess,
+  { volume, kept }: NonNullable<VolumeContentRequest['fill']>,
+  content: AsyncIterable<VolumeExtent>,
+): Promise<object> {
+  await requireUnfilled(process, volume);
   return await process.lend(volume, async (served) => {
-    const { bytes: size, source: from } = await unfilled();
+    const { bytes: size, source: from } = await requireUnfilled(process, volume);
+    if (kept !== undefined) {
+      const digests = await Array.fromAsync(readDigests(process, served, { first: 0, count: kept.count }));
+      if (String(combineHashes(digests)) !== kept.digest)
+        throw new Fault('VOLUME_IN_USE', `another attempt has changed the volume ${volume}`, 'later');
+    }
+    const keptBytes = (kept?.count ?? 0) * VOLUME_REGION_BYTES;
     // An earlier attempt may have left data where this content has none.
-    if (served.generation > 1) await clear(served, size);
-    const bytes = await writeAll(served, content);
+    if (served.generation > 1) await clear(served, keptBytes, size);
+    const bytes = keptBytes + (await writeAll(served, content));
     // Drop the temporary clone snapshot before the new volume is marked as filled. After that, no volume record shows
     // that the snapshot was taken for this clone.
     if (from?.volume !== undefined && from.snapshot === undefined)
@@ -237,6 +264,52 @@ async function fill(process: VolumesProcess, volume: string, content: AsyncItera
     });
     return { bytes };
   });
+}
+
+async function requireUnfilled(process: VolumesProcess, volume: string): Promise<VolumeRecord> {
+  const record = await process.records.newest(volume);
+  if (record.source !== undefined) return record;
+  throw new Fault('VOLUME_FILLED', `the volume ${volume} is in use already: only a new one is filled`, 'never');
+}
+
+function requireRegions({ first, count }: { first: number; count: number }): void {
+  if (Number.isInteger(first) && first >= 0 && Number.isInteger(count) && count >= 0 && count <= DIGESTS_AT_ONCE_MAX)
+    return;
+  const message = `digests are asked for ${count} regions from ${first} on; at most ${DIGESTS_AT_ONCE_MAX} are given`;
+  throw new Fault('VOLUME_PIECE', message, 'never');
+}
+
+async function countFilled(
+  process: VolumesProcess,
+  { volume, first, digests }: NonNullable<VolumeContentRequest['countFilled']>,
+): Promise<{ count: number }> {
+  const wanted = decodeDigests(digests);
+  requireRegions({ first, count: wanted.length });
+  await requireUnfilled(process, volume);
+  return await process.lend(volume, async (served) => {
+    let count = 0;
+    for await (const digest of readDigests(process, served, { first, count: wanted.length })) {
+      if (digest === UNKNOWN_DIGEST || digest !== wanted[count]) break;
+      count += 1;
+    }
+    return { count };
+  });
+}
+
+/** Yields the digests of what a reader of the volume gets. */
+async function* readDigests(
+  process: VolumesProcess,
+  served: ServedVolume,
+  { first, count }: { first: number; count: number },
+): AsyncGenerator<bigint> {
+  const hashOf = createBlockHasher(process.hashBlock);
+  for (let region = first; region < first + count; region += 1) {
+    // The region is then written again, and a lasting failure returns with that.
+    const data = await served.read(region * VOLUME_REGION_BYTES, VOLUME_REGION_BYTES).catch(() => undefined);
+    yield data === undefined
+      ? UNKNOWN_DIGEST
+      : combineHashes(Array.from({ length: BLOCKS_PER_REGION }, (_, block) => hashOf(data, block)));
+  }
 }
 
 /** Writes all content to the volume, and returns the number of bytes once they are flushed. */
@@ -268,9 +341,9 @@ async function writeAll(served: ServedVolume, content: AsyncIterable<VolumeExten
   return bytes;
 }
 
-async function clear(served: ServedVolume, bytes: number): Promise<void> {
+async function clear(served: ServedVolume, from: number, bytes: number): Promise<void> {
   const zeros = Buffer.alloc(VOLUME_REGION_BYTES);
-  for (let at = 0; at < bytes; at += VOLUME_REGION_BYTES) {
+  for (let at = from; at < bytes; at += VOLUME_REGION_BYTES) {
     const nothing = zeros.subarray(0, bytes - at);
     // An earlier attempt may have stored lost blocks. Any other failure returns with the write.
     const content = await served.read(at, nothing.length).catch(() => undefined);
@@ -293,7 +366,7 @@ export async function fillVolumeFromSource(process: VolumesProcess, volume: stri
   const from = source.volume;
   const name = source.snapshot ?? cloneSourceSnapshotName(volume);
   if (source.snapshot === undefined) await takeVolumeSnapshot(process, { volume: from, name, into: volume });
-  await fill(process, volume, read(process, { read: { volume: from, name, ...LOST_BLOCKS_TRAVEL }, into: volume }));
+  await fill(process, { volume }, read(process, { read: { volume: from, name, ...LOST_BLOCKS_TRAVEL }, into: volume }));
   return {};
 }
 

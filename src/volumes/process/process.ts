@@ -384,6 +384,10 @@ export class VolumesProcess {
     return await this.#devices.lend(id, work);
   }
 
+  get hashBlock(): (block: Uint8Array) => bigint {
+    return this.#machine.hashBlock;
+  }
+
   get fileSystems(): Pick<VolumeDevices, 'requireUnmounted' | 'repairFileSystem'> {
     return this.#devices;
   }

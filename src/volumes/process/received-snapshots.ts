@@ -12,6 +12,7 @@ import type { SnapshotReadOptions, VolumeExtent } from '#src/base/ports/volume-p
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { BLOCK_STATE, isBlockDamaged } from '#src/volumes/replication/block-checksums.ts';
 import { VOLUME_BLOCK_BYTES, VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { regionDigestOf, type RegionDigests, UNKNOWN_DIGEST } from '#src/volumes/replication/region-digests.ts';
 import type { BlockFileContext } from './block-file.ts';
 import { type BlockHasher, blockRunsOf, createBlockHasher, emptyRegion, type InspectedRegion } from './blocks.ts';
 import type { DamagedBlocks } from './damage.ts';
@@ -197,6 +198,26 @@ export class ReceivedVolumeSnapshots {
       const isWanted = since === undefined ? usedBlocksOf(found) : changedBlocksOf(found, before);
       yield* readerExtentsOf(found, { name, region, isWanted }, options);
     }
+  }
+
+  /** Like `VolumeCopySnapshotFiles.digests`. */
+  async digests(
+    name: string,
+    since: string | undefined,
+    { first, count }: { first: number; count: number },
+  ): Promise<RegionDigests> {
+    const snapshot = this.#get(name);
+    const older = since === undefined ? undefined : this.#snapshots.get(since);
+    const digestOf = async ({ regions, folder }: Received, region: number): Promise<bigint> =>
+      regions.has(region) ? regionDigestOf(await folder.readManifest(region)) : 0n;
+    const now = new BigUint64Array(count);
+    const before = new BigUint64Array(count);
+    for (let at = 0; at < count; at += 1) {
+      now[at] = await digestOf(snapshot, first + at);
+      if (since !== undefined) before[at] = older === undefined ? UNKNOWN_DIGEST : await digestOf(older, first + at);
+    }
+    this.#mustHave(snapshot);
+    return { now, before };
   }
 
   /** Yields the intact blocks of a region, for a node that repairs its own. Faults: VOLUME_CUT, VOLUME_DAMAGED. */

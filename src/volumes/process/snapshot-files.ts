@@ -9,6 +9,7 @@ import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { SnapshotReadOptions, VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord, VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import type { VolumeSnapshotToTake } from '#src/volumes/replication/copy.ts';
+import { regionDigestOf, type RegionDigests } from '#src/volumes/replication/region-digests.ts';
 import { VolumeSnapshotChain } from '#src/volumes/replication/snapshot-chain.ts';
 import type { BlockFileContext } from './block-file.ts';
 import { ALL_BLOCKS } from './blocks.ts';
@@ -229,6 +230,26 @@ export class VolumeCopySnapshotFiles {
       const found = await this.#reader.read(snapshot, region, { isWanted: changed ?? ALL_BLOCKS, silent });
       yield* readerExtentsOf(found, { name, region, isWanted: changed ?? usedBlocksOf(found) }, options);
     }
+  }
+
+  /** Returns the digests of some regions of a snapshot, and of the content that `read` builds on. Faults: as `read`. */
+  async digests(
+    name: string,
+    since: { name: string; mark: number } | undefined,
+    { first, count }: { first: number; count: number },
+  ): Promise<RegionDigests> {
+    const snapshot = this.#chain.find(name);
+    if (snapshot === undefined) return await this.received.digests(name, since?.name, { first, count });
+    const now = new BigUint64Array(count);
+    const before = new BigUint64Array(count);
+    for (let at = 0; at < count; at += 1) {
+      const mark = snapshot.marks[first + at] ?? 0;
+      if (!(mark > 0)) continue;
+      now[at] = regionDigestOf(await this.#reader.manifestOf(snapshot, first + at));
+      if (since === undefined) continue;
+      before[at] = mark < since.mark ? now[at]! : regionDigestOf(await this.#olderManifest(since, first + at));
+    }
+    return { now, before };
   }
 
   async #olderManifest(

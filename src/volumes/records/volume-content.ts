@@ -9,6 +9,12 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { SnapshotReadOptions, VolumeExtent, VolumeProcess } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord, VolumeSnapshotRecord } from '#src/volumes/record.ts';
+import {
+  decodeDigests,
+  encodeDigests,
+  type RegionDigestRequest,
+  type RegionDigests,
+} from '#src/volumes/replication/region-digests.ts';
 import type { VolumeRecords } from './records.ts';
 import type { FileSystemRepairResult, VolumeClusterClient, VolumeClusterRequest } from './messages.ts';
 
@@ -16,6 +22,12 @@ import type { FileSystemRepairResult, VolumeClusterClient, VolumeClusterRequest 
 const READY_MS = 30_000;
 const POLL_MS = 250;
 const ATTEMPTS_MAX = 5;
+
+/** The regions at the start of an unfinished volume that have their content, and their combined digests, in decimal. */
+export interface FilledRegions {
+  count: number;
+  digest: string;
+}
 
 export interface VolumeContentClient {
   /**
@@ -35,12 +47,21 @@ export interface VolumeContentClient {
    */
   read(of: { volume: string; name: string; since?: string } & SnapshotReadOptions): AsyncIterable<VolumeExtent>;
   /**
+   * Returns the digests of up to 1024 regions of a snapshot, and of what `read` with `since` takes them to have been.
+   * Undefined if the copy's node runs an earlier release. Faults: as `read`.
+   */
+  digests(of: RegionDigestRequest): Promise<RegionDigests | undefined>;
+  /** Returns how many regions in a row have these digests in a volume whose `fill` was interrupted; 0 for any other. */
+  countFilledRegions(volume: string, regions: { first: number; digests: BigUint64Array }): Promise<number>;
+  /**
    * Creates a volume with this content. Offsets and lengths are multiples of 4096. No Pod gets the volume until the content
-   * is durable on all copies. After a failure, call it again with the same id and the entire content.
+   * is durable on all copies. After a failure, call it again with the same id and the entire content, or all of it
+   * that follows the regions `kept`.
    */
   fill(
     volume: { id: string; bytes: number; copies: number; node?: string; shared?: boolean },
     content: AsyncIterable<VolumeExtent>,
+    kept?: FilledRegions,
   ): Promise<void>;
   drop(volume: string, name: string): Promise<void>;
   /**
@@ -54,6 +75,10 @@ export interface VolumeContentClient {
   repair(volume: string, node: string | undefined): Promise<FileSystemRepairResult>;
   /** Lists a volume's snapshots, including unfinished and lost ones, which have no `nodes`. */
   list(volume: string): Promise<VolumeSnapshotRecord[]>;
+}
+
+function unlessEarlierRelease(error: unknown): undefined {
+  if (!isFault(error, 'VOLUME_QUESTION')) throw error;
 }
 
 export function createVolumeContentClient(options: {
@@ -145,10 +170,23 @@ export function createVolumeContentClient(options: {
       await ready(of.volume);
       yield* process.exchange({ read: of });
     },
-    async fill(volume, content) {
+    async digests(of) {
+      const found = (await resultOf({ digest: of }).catch(unlessEarlierRelease)) as
+        | Record<'now' | 'before', string>
+        | undefined;
+      return found && { now: decodeDigests(found.now), before: decodeDigests(found.before) };
+    },
+    async countFilledRegions(volume, { first, digests }) {
+      const record = (await records.confirmed()).records.find(({ id }) => id === volume);
+      if (record?.source === undefined || record.generation === 0) return 0;
+      await ready(volume);
+      const asked = { countFilled: { volume, first, digests: encodeDigests(digests) } };
+      return ((await resultOf(asked).catch(unlessEarlierRelease)) as { count: number } | undefined)?.count ?? 0;
+    },
+    async fill(volume, content, kept) {
       await create({ ...volume, source: {} });
       await ready(volume.id);
-      await resultOf({ fill: { volume: volume.id } }, content);
+      await resultOf({ fill: { volume: volume.id, kept } }, content);
     },
     async requireUnmounted(volume) {
       await resultOf({ requireUnmounted: { volume } });

@@ -132,7 +132,7 @@ export class SimBackupChecks {
   /** A backup whose own files were damaged may lose what it named, even if some of that would have been readable. */
   #wasTampered(id: string): boolean {
     const folder = this.#cluster.images.has(id) ? '-images/' : `/${id}/`;
-    return this.#place.tampered.some((path) => path.includes(folder) || !/-(volumes|images)\//.test(path));
+    return this.#place.tampered.some((path) => path.includes(folder) || !/-(volumes|blocks|images)\//.test(path));
   }
 
   async #restoreAll(): Promise<Map<string, SeenBackup>> {

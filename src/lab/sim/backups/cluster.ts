@@ -13,6 +13,7 @@ import { createS3BackupTarget } from '#src/backups/s3-target.ts';
 import { createBackupSchedule } from '#src/backups/schedule.ts';
 import type { BackupSettings } from '#src/backups/settings.ts';
 import { createVolumeBackupService, type VolumeBackupService } from '#src/backups/volume-backups.ts';
+import type { VolumeBackupLimits } from '#src/backups/volume-packer.ts';
 import { serveBackupWriteRequests } from '#src/backups/writer.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -41,7 +42,8 @@ export interface SimBackupSurroundings {
   world: SimWorld;
   prng: Prng;
   crypto: Crypto;
-  extentsMax: number | undefined;
+  /** Lower limits than the shipped ones, so that small volumes reach them. */
+  limits: (VolumeBackupLimits & { fewFiles: number }) | undefined;
   places: ReadonlyMap<string, { place: SimBackupPlace; bucket: SimBucket }>;
 }
 
@@ -187,7 +189,7 @@ export class SimBackupCluster {
     };
     server.volumes = createVolumeBackupService({
       ...shared,
-      extentsMax: this.#around.extentsMax,
+      limits: this.#around.limits,
       ports: { crypto, clock, random: createSimRandom(prng) },
       content: {
         ...this.volumes.contentFor(clock),
@@ -204,6 +206,7 @@ export class SimBackupCluster {
       loadedImages: async () => this.loadedDigests.map(simImageOf),
       chunks: () => this.#backupChunks(server),
       placeOf: undefined,
+      fewFiles: this.#around.limits?.fewFiles,
       keys: () => [CLUSTER_KEY],
     });
     createBackupSchedule({

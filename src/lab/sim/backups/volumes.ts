@@ -1,6 +1,7 @@
 /**
  * A model of a cluster's replicated volumes, as backups see them. A page is one number, which its first four bytes hold;
- * the rest is zeros. The model remembers every snapshot, so that a restore can be compared with it.
+ * the rest is zeros. The model remembers every snapshot, so that a restore can be compared with it. It shares its contract
+ * with the real volume process (test/backups/volume-contract.sim.test.ts).
  */
 import type { CompressionCodec } from '#src/backups/sealed-files.ts';
 import type { BackedUpVolumeContent } from '#src/backups/volume-backups.ts';
@@ -9,6 +10,12 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeSnapshotRecord, VolumeView } from '#src/volumes/record.ts';
+import {
+  combineHashes,
+  type RegionDigestRequest,
+  type RegionDigests,
+  UNKNOWN_DIGEST,
+} from '#src/volumes/replication/region-digests.ts';
 import { requireRoomForSnapshot } from '#src/volumes/snapshot-limit.ts';
 
 const PAGE_BYTES = 4096;
@@ -25,6 +32,11 @@ export interface SimVolumeSnapshot {
   takenMs: number;
   pages: Uint32Array;
   lost: Set<number>;
+  /** The volume's `marks` at that time, and the mark of the writes that follow. */
+  marks: number[];
+  mark: number;
+  /** True once no copy has passed this snapshot any more, so that none serves a difference from it. */
+  isForgotten?: boolean;
 }
 
 export interface SimBackedUpVolume {
@@ -32,6 +44,9 @@ export interface SimBackedUpVolume {
   claim: string | undefined;
   writer: string;
   pages: Uint32Array;
+  /** For each region, the mark of its last write. A difference is looked for only where they show one. */
+  marks: number[];
+  mark: number;
   /** The pages that no copy has now, and those of which that was ever true. */
   readonly lost: Set<number>;
   readonly everLost: Set<number>;
@@ -82,8 +97,8 @@ export class SimBackedUpVolumes {
   #commit(): void {
     for (const { log, data } of this.#livePods) {
       this.write(log, COMMIT_PAGE);
+      this.write(data, COMMIT_PAGE);
       data.pages[COMMIT_PAGE] = log.pages[COMMIT_PAGE]!;
-      data.lost.delete(COMMIT_PAGE);
     }
   }
 
@@ -93,6 +108,8 @@ export class SimBackedUpVolumes {
       claim,
       writer,
       pages,
+      marks: Array.from({ length: Math.ceil(pages.length / REGION_PAGES) }, () => 1),
+      mark: 1,
       lost: new Set(),
       everLost: new Set(),
       isAway: false,
@@ -107,7 +124,21 @@ export class SimBackedUpVolumes {
 
   write(volume: SimBackedUpVolume, page: number, isZeros = false): void {
     volume.pages[page] = isZeros ? 0 : (this.#writes += 1);
+    volume.marks[Math.floor(page / REGION_PAGES)] = volume.mark;
     volume.lost.delete(page);
+  }
+
+  /**
+   * Puts the volume back to an earlier state, with the marks of that time. Its copy serves no difference from the snapshots
+   * that were taken since, unless `isUnnoticed`, which stands for any mistake in the marks.
+   */
+  rollBack(volume: SimBackedUpVolume, to: SimVolumeSnapshot, isUnnoticed: boolean): void {
+    volume.pages.fill(0).set(to.pages);
+    volume.marks = [...to.marks];
+    volume.lost.clear();
+    for (const snapshot of isUnnoticed ? [] : volume.snapshots.values())
+      snapshot.isForgotten ||= snapshot.mark > to.mark;
+    this.#commit();
   }
 
   /** Loses a block on every copy, and in the snapshots that share it. */
@@ -145,6 +176,8 @@ export class SimBackedUpVolumes {
         takenMs: this.#nowMs(),
         pages: volume.pages.slice(),
         lost: new Set(volume.lost),
+        marks: [...volume.marks],
+        mark: (volume.mark += 1),
       }));
       volume.history.set(snapshot.record.at, snapshot);
       return snapshot.record;
@@ -165,6 +198,7 @@ export class SimBackedUpVolumes {
         const snapshot = (await recorded(id)).snapshots.get(name);
         if (snapshot !== undefined) snapshot.record.isReleased = true;
       },
+      digests: async (of) => (this.#isEarlierRelease ? undefined : digestsOf(await recorded(of.volume), of)),
       async *read(of) {
         yield* read(await recorded(of.volume), of);
       },
@@ -173,15 +207,11 @@ export class SimBackedUpVolumes {
 
   *#read(volume: SimBackedUpVolume, of: Parameters<BackedUpVolumeContent['read']>[0]): Generator<VolumeExtent> {
     const { name, since, reportsLost, regions } = this.#isEarlierRelease ? { name: of.name, since: of.since } : of;
-    const older = since === undefined ? undefined : snapshotOf(volume, since);
-    const { pages, lost, takenMs, record } = snapshotOf(volume, name);
-    if (record.isReleased === true) throw new Fault('VOLUME_CUT', `the snapshot ${name} was released`, 'never');
-    if (older !== undefined && older.takenMs > takenMs)
-      throw new Fault('VOLUME_CUT', `${volume.id} has no snapshot ${since} that is older than ${name}`, 'never');
-    if (volume.isUnreadable) throw new Fault('VOLUME_LINK', `the link to ${volume.id} has ended`, 'later');
+    const [{ pages, lost, marks, takenMs }, older] = readablePair(volume, name, since);
     const bytes = new Uint8Array(PAGE_BYTES);
     for (let page = 0; page < pages.length; page += 1) {
       if (pages[page] === (older?.pages[page] ?? 0)) continue;
+      if ((marks[Math.floor(page / REGION_PAGES)] ?? 0) < (older?.mark ?? 0)) continue;
       if (regions?.includes(Math.floor(page / REGION_PAGES)) === false) continue;
       snapshotOf(reachable(volume), name);
       const isLost = lost.has(page);
@@ -192,6 +222,35 @@ export class SimBackedUpVolumes {
     }
     volume.readMs = Math.max(volume.readMs, takenMs);
   }
+}
+
+function readablePair(
+  volume: SimBackedUpVolume,
+  name: string,
+  since: string | undefined,
+): [SimVolumeSnapshot, SimVolumeSnapshot | undefined] {
+  const older = since === undefined ? undefined : snapshotOf(volume, since);
+  const snapshot = snapshotOf(volume, name);
+  if (snapshot.record.isReleased === true) throw new Fault('VOLUME_CUT', `the snapshot ${name} was released`, 'never');
+  if (older !== undefined && older.mark > snapshot.mark)
+    throw new Fault('VOLUME_CUT', `${volume.id} has no snapshot ${since} that is older than ${name}`, 'never');
+  if (volume.isUnreadable) throw new Fault('VOLUME_LINK', `the link to ${volume.id} has ended`, 'later');
+  if (older?.isForgotten === true) throw new Fault('VOLUME_CUT_BASE', `no copy has both ${name} and ${since}`, 'never');
+  return [snapshot, older];
+}
+
+function digestsOf(volume: SimBackedUpVolume, { name, since, first, count }: RegionDigestRequest): RegionDigests {
+  const [snapshot, older] = readablePair(reachable(volume), name, since);
+  const digestsIn = (choose: (region: number) => SimVolumeSnapshot | undefined): BigUint64Array =>
+    BigUint64Array.from({ length: count }, (_, at) => {
+      const { pages = new Uint32Array(), lost = [] } = choose(first + at) ?? {};
+      if ([...lost].some((page) => Math.floor(page / REGION_PAGES) === first + at)) return UNKNOWN_DIGEST;
+      const own = pages.subarray((first + at) * REGION_PAGES, (first + at + 1) * REGION_PAGES);
+      return combineHashes(Array.from(own, (page) => BigInt(page) ** 3n * 0x9e37_79b9_7f4a_7c15n));
+    });
+  if (since === undefined) volume.readMs = Math.max(volume.readMs, snapshot.takenMs);
+  const isUnmarked = (region: number): boolean => (snapshot.marks[region] ?? 0) < (older?.mark ?? 0);
+  return { now: digestsIn(() => snapshot), before: digestsIn((region) => (isUnmarked(region) ? snapshot : older)) };
 }
 
 function reachable(volume: SimBackedUpVolume): SimBackedUpVolume {

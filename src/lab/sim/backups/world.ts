@@ -57,6 +57,7 @@ const WEIGHTS = {
   'clock-jump': 2,
   'lose-block': 4,
   'lose-snapshot': 1,
+  'roll-back': 4,
   'volume-away': 4,
   'image-away': 2,
   mend: 6,
@@ -70,8 +71,8 @@ interface BackupSizes {
   hasEarlierVolumeProcess: boolean;
   /** A lower limit on a volume's snapshots than the shipped one, so that a short outage reaches it. */
   snapshotsMax?: number;
-  /** Likewise for the extents of an index, so that a few scattered writes reach it. */
-  extentsMax?: number;
+  /** Likewise for the size of a range, its packs, and the files that each upload still lists. */
+  hasSmallRanges?: boolean;
 }
 
 const MINUTE_MS = 60_000;
@@ -99,14 +100,14 @@ const PAGES = { small: 48, large: 4200 };
 const CLAIMS_MAX = 3;
 /** The last uploaded one, one that can resume, and on each server those of an attempt, an upload and the next upload. */
 const OWNED_SNAPSHOTS_MAX = 2 + 3 * SIM_BACKUP_SERVERS.length;
-const SCALED_EXTENTS_MAX = 16;
+const SCALED_LIMITS = { rangePages: 1024, packsPerRange: 3, fewFiles: 0 };
 const SCALED_SNAPSHOTS_MAX = OWNED_SNAPSHOTS_MAX + 1;
 
 export const BACKUPS_SIM_CASE_SCHEMA = modelBasedCaseSchema(WEIGHTS, {
   place: enumValidator(SIM_PLACE_KINDS),
   isLarge: booleanValidator,
   hasEarlierVolumeProcess: booleanValidator,
-  extentsMax: optionalValidator(integerRangeValidator(8)),
+  hasSmallRanges: optionalValidator(booleanValidator),
   snapshotsMax: optionalValidator(integerRangeValidator(1)),
 });
 
@@ -123,7 +124,7 @@ export const createBackupsSimWorld = (
       isLarge: prng.chance(0.2),
       hasEarlierVolumeProcess: prng.chance(0.2),
       ...(prng.chance(0.5) && { snapshotsMax: SCALED_SNAPSHOTS_MAX }),
-      ...(prng.chance(0.5) && { extentsMax: SCALED_EXTENTS_MAX }),
+      ...(prng.chance(0.5) && { hasSmallRanges: true }),
     }),
     describe: ({ place, isLarge, hasEarlierVolumeProcess }) =>
       `3 servers; place: ${place}; ${isLarge ? 'a volume of several packs' : 'small volumes'}` +
@@ -148,6 +149,9 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
   #disturbances = 0;
   #drills = 0;
   #hasJumped = false;
+  /** The volumes whose marks may be wrong. They lose no block, since a region with a lost block has no digest. */
+  readonly #misled = new Set<SimBackedUpVolume>();
+  readonly #isComparedWhole: (volume: SimBackedUpVolume) => boolean;
 
   constructor(setup: ModelBasedTestSetup<BackupSizes>, host: SimHost & { close(): void }) {
     super(host);
@@ -159,8 +163,10 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       hash?.update(bytes);
       return hash?.digest() ?? simulated.sha256(bytes);
     };
-    const { extentsMax } = setup;
-    this.#around = { world: this.world, prng, extentsMax, crypto: { ...simulated, sha256 }, places: this.#places };
+    const limits = setup.hasSmallRanges === true ? SCALED_LIMITS : undefined;
+    this.#around = { world: this.world, prng, limits, crypto: { ...simulated, sha256 }, places: this.#places };
+    this.#isComparedWhole = ({ pages, everLost }) =>
+      !setup.hasEarlierVolumeProcess && everLost.size === 0 && pages.length <= (limits?.rangePages ?? Infinity);
     const volumes = new SimBackedUpVolumes(() => this.world.nowMs(), setup.hasEarlierVolumeProcess, setup.snapshotsMax);
     this.#cluster = new SimBackupCluster('c0ffee00', volumes, this.#around);
     this.#place = this.#addPlace(setup.place);
@@ -236,8 +242,11 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       elect: () => this.#elect(node),
       crash: fault(() => this.#crash(node, prng)),
       'clock-jump': () => this.#jumpClocks(prng.chance(0.5) ? [node] : SIM_BACKUP_SERVERS, prng),
-      'lose-block': onVolume((volume) => volumes.lose(volume, prng.below(volume.pages.length))),
+      'lose-block': onVolume(
+        (volume) => this.#misled.has(volume) || volumes.lose(volume, prng.below(volume.pages.length)),
+      ),
       'lose-snapshot': onVolume(({ snapshots }) => snapshots.forEach(({ record }) => (record.nodes = []))),
+      'roll-back': onVolume((volume) => this.#rollBack(volume, prng)),
       'volume-away': onVolume((volume) => (volume.isAway = true)),
       'image-away': onImage({ isAway: true }),
       mend: () => this.#mend(),
@@ -409,6 +418,14 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       if (volume.writer === node && prng.chance(0.7)) volume.writer = pickWithPrng([...cluster.servers.keys()], prng);
     this.#changedMs = this.world.nowMs();
     return cluster.servers.has(node) ? `${node} restarts` : `${node} stays away`;
+  }
+
+  /** Only a volume with digests of one range can be rolled back unnoticed, since others are compared in turn. */
+  #rollBack(volume: SimBackedUpVolume, prng: Prng): void {
+    const states = [...volume.history.values()];
+    const isUnnoticed = prng.chance(0.5) && this.#isComparedWhole(volume);
+    if (isUnnoticed) this.#misled.add(volume);
+    if (states.length > 0) this.#cluster.volumes.rollBack(volume, pickWithPrng(states, prng), isUnnoticed);
   }
 
   #jumpClocks(nodes: readonly string[], prng: Prng): string {

@@ -35,8 +35,13 @@ const STORIES: [title: string, setup: object, steps: string][] = [
   ],
   [
     'scattered writes and scattered holes end no backups',
-    { seed: KEEP[2], isLarge: true, extentsMax: 16 },
+    { seed: KEEP[2], isLarge: true, hasSmallRanges: true },
     'wait:3 scatter:1 wait:3 scatter:2 wait:3 scatter:3 heal:1',
+  ],
+  [
+    'backups after rollbacks are right',
+    { seed: KEEP[3] },
+    `wait:1 ${[1, 2, 3, 4].map((n) => `roll-back:${n} wait:3`).join(' ')}`,
   ],
   ['a read-only folder restores', { seed: KEEP[2] }, 'wait:3 read-only:1 change-byte:1 restore:1 wait:3 heal:1'],
   ...['folder', 'bucket'].map((place): (typeof STORIES)[number] => [
