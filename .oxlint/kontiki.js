@@ -68,7 +68,7 @@ const MAY_IMPORT = {
   // A program for browsers. Of the node it takes only types. The laboratory's figures are computed in the browser, from a file.
   page: ['base', 'dashboard', 'lab', 'pkg:*'],
   // A restore reads the objects of a backup as the registry stores them.
-  backups: ['base', 'api', 'client', 'consensus', 'cluster', 'server', 'network', 'volumes'],
+  backups: ['base', 'api', 'client', 'consensus', 'cluster', 'server', 'network', 'volumes', 'pkg:fast-xml-parser'],
   node: [
     'backups',
     'base',

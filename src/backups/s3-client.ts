@@ -9,6 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http, HttpFetchResult } from '#src/base/ports/http.ts';
 import { type Bucket, formatBucketUrl } from './place.ts';
+import { parseXml, type XmlContent, xmlElements, xmlValues } from './s3/xml.ts';
 import { encodeS3Component, type S3Credentials, signS3Request } from './s3-signature.ts';
 
 export const S3_READ_BYTES = 8 * 1024 * 1024;
@@ -51,9 +52,9 @@ export class S3Refusal extends Fault {
   readonly reason: string;
 
   constructor(what: string, answer: HttpFetchResult, advice: string) {
-    const text = textOf(answer);
-    const [reason = `status ${answer.status}`] = xmlValues(text, 'Code');
-    const [why = ''] = xmlValues(text, 'Message');
+    const xml = xmlOf(answer);
+    const [reason = `status ${answer.status}`] = xmlValues(xml, 'Code');
+    const [why = ''] = xmlValues(xml, 'Message');
     const isPassing = RETRIED_STATUSES.has(answer.status) || RETRIED_CODES.test(reason);
     super('BACKUP_S3', `${what}: ${reason}${why && `: ${why.slice(0, 300)}`}${advice}`, isPassing ? 'later' : 'never');
     this.status = answer.status;
@@ -87,9 +88,9 @@ export class S3Client {
   }
 
   /** Reads a part of the bucket's configuration, such as `versioning`. Undefined if the server does not show it. */
-  async configuration(part: string): Promise<string | undefined> {
+  async configuration(part: string): Promise<XmlContent | undefined> {
     const { path } = await this.#findRoot();
-    return await this.#send(path, { method: 'GET', query: { [part]: '' } }).then(textOf, undefinedIfRefused);
+    return await this.#send(path, { method: 'GET', query: { [part]: '' } }).then(xmlOf, undefinedIfRefused);
   }
 
   /** Returns what precedes our names in the bucket's keys. */
@@ -101,15 +102,18 @@ export class S3Client {
    * Yields the pages of a listing of the names that begin with `below`. `next` maps each parameter that continues the
    * listing to the element that has its value.
    */
-  async *pages(below: string, query: Record<string, string>, next: Record<string, string>): AsyncGenerator<string> {
+  async *pages(below: string, query: Record<string, string>, next: Record<string, string>): AsyncGenerator<XmlContent> {
     const { path, keyPrefix } = await this.#findRoot();
     let from: Record<string, string> = {};
     for (let page = 0; page < PAGES_MAX; page += 1) {
       const request = { method: 'GET', query: { prefix: keyPrefix + below, ...query, ...from } };
-      const text = textOf(await this.#send(path, request));
-      yield text;
-      if (xmlValues(text, 'IsTruncated')[0] !== 'true') return;
-      from = Object.fromEntries(Object.entries(next).map(([name, field]) => [name, xmlValues(text, field)[0] ?? '']));
+      const xml = xmlOf(await this.#send(path, request));
+      // A part of a listing must not pass for all of it, since pruning decides by what it lacks.
+      if (xml === undefined || xmlElements(xml, 'html', 'HTML').length > 0)
+        throw new Fault('BACKUP_S3', `the list of ${this.url}${below} is cut off, or is not XML`, 'later');
+      yield xml;
+      if (xmlValues(xml, 'IsTruncated')[0] !== 'true') return;
+      from = Object.fromEntries(Object.entries(next).map(([name, field]) => [name, xmlValues(xml, field)[0] ?? '']));
       if (Object.values(from).every((value) => value === ''))
         throw new Fault(
           'BACKUP_S3',
@@ -195,9 +199,9 @@ export class S3Client {
 
   #adviceFor(answer: HttpFetchResult): string {
     const { accessKeyId, sessionToken, region } = this.#options.credentials;
-    const text = textOf(answer);
-    const [code = ''] = xmlValues(text, 'Code');
-    const actual = answer.headers['x-amz-bucket-region'] ?? xmlValues(text, 'Region')[0];
+    const xml = xmlOf(answer);
+    const [code = ''] = xmlValues(xml, 'Code');
+    const actual = answer.headers['x-amz-bucket-region'] ?? xmlValues(xml, 'Region')[0];
     if (/^(AuthorizationHeaderMalformed|PermanentRedirect)$/.test(code) && actual && actual !== region)
       return `; the bucket's region is ${actual} (--region)`;
     if (code === 'ExpiredToken') return '; sign in again, and give a schedule a key that does not expire';
@@ -214,7 +218,9 @@ export function undefinedIfRefused(error: unknown): undefined {
   if (!isFinalRefusal(error)) throw error;
 }
 
-export const textOf = ({ body }: HttpFetchResult): string => new TextDecoder().decode(body);
+const textOf = ({ body }: HttpFetchResult): string => new TextDecoder().decode(body);
+
+export const xmlOf = (answer: HttpFetchResult): XmlContent | undefined => parseXml(textOf(answer));
 
 /** The server may detect an error after it has sent status 200; the body is then an error document. */
 const isError = (answer: HttpFetchResult): boolean =>
@@ -222,13 +228,3 @@ const isError = (answer: HttpFetchResult): boolean =>
   (answer.status === 200 &&
     answer.body.length < ERROR_BYTES_MAX &&
     /^\s*(<\?xml[^>]*>\s*)?<Error>/.test(textOf(answer)));
-
-/** Returns the contents of all XML elements of this name, which must not be nested in each other. */
-export const xmlElements = (text: string, element: string): string[] =>
-  [...text.matchAll(new RegExp(`<${element}(?: [^>]*)?>(.*?)</${element}>`, 'gs'))].map(([, content = '']) => content);
-
-/** Returns the texts of all XML elements of this name. */
-export const xmlValues = (text: string, element: string): string[] =>
-  xmlElements(text, element).map((value) =>
-    value.replaceAll('&lt;', '<').replaceAll('&gt;', '>').replaceAll('&quot;', '"').replaceAll('&amp;', '&'),
-  );

@@ -4,7 +4,8 @@
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { isFinalRefusal, type S3Client, textOf, undefinedIfRefused, xmlElements, xmlValues } from './s3-client.ts';
+import { isFinalRefusal, type S3Client, undefinedIfRefused, xmlOf } from './s3-client.ts';
+import { type XmlContent, xmlElements, xmlValues } from './s3/xml.ts';
 import type { LockRenewals, PlaceFindings } from './target.ts';
 
 const DAY_MS = 86_400_000;
@@ -87,10 +88,12 @@ export class S3Retention {
   }
 
   async findings(): Promise<PlaceFindings> {
-    const rules = xmlElements((await this.#client.configuration('lifecycle')) ?? '', 'Rule');
+    const rules = xmlElements(await this.#client.configuration('lifecycle'), 'Rule');
     const keyPrefix = `${await this.#client.keyPrefix()}kontiki-`;
     const hidden = `the bucket keeps the versions of deleted backups, because ${this.#hiddenWhy}; ${SAFE_RULE} frees their space`;
-    const isCleanedUp = rules.some((rule) => appliesTo(rule, keyPrefix) && rule.includes('<NoncurrentVersionExpir'));
+    const isCleanedUp = rules.some(
+      (rule) => appliesTo(rule, keyPrefix) && xmlElements(rule, 'NoncurrentVersionExpiration').length > 0,
+    );
     return {
       warnings: [
         ...rules.flatMap((rule) => describeHarmfulRule(rule, keyPrefix) ?? []),
@@ -106,7 +109,7 @@ export class S3Retention {
   }
 
   async #hasVersions(): Promise<boolean> {
-    this.#isVersioned ??= xmlValues((await this.#client.configuration('versioning')) ?? '', 'Status').length > 0;
+    this.#isVersioned ??= xmlValues(await this.#client.configuration('versioning'), 'Status').length > 0;
     return this.#isVersioned;
   }
 
@@ -116,27 +119,27 @@ export class S3Retention {
     const next = { 'key-marker': 'NextKeyMarker', 'version-id-marker': 'NextVersionIdMarker' };
     const ids: string[] = [];
     for await (const page of this.#client.pages(name, { versions: '' }, next))
-      for (const entry of xmlElements(page, '(?:Version|DeleteMarker)'))
+      for (const entry of xmlElements(page, 'Version', 'DeleteMarker'))
         if (xmlValues(entry, 'Key')[0] === key) ids.push(...xmlValues(entry, 'VersionId'));
     return ids.toReversed();
   }
 
   async #lockOf(name: string): Promise<{ mode: string; untilMs: number } | undefined> {
-    const text = await this.#client
+    const xml = await this.#client
       .object(name, { method: 'GET', query: { retention: '' } })
-      .then(textOf, (error: unknown) => {
+      .then(xmlOf, (error: unknown) => {
         if (isFinalRefusal(error) && error.status === 403) throw error;
         return undefinedIfRefused(error);
       });
-    const [mode] = xmlValues(text ?? '', 'Mode');
-    return mode ? { mode, untilMs: Date.parse(xmlValues(text ?? '', 'RetainUntilDate')[0] ?? '') } : undefined;
+    const [mode] = xmlValues(xml, 'Mode');
+    return mode ? { mode, untilMs: Date.parse(xmlValues(xml, 'RetainUntilDate')[0] ?? '') } : undefined;
   }
 }
 
 const isLockRefusal = ({ message }: Error): boolean =>
   /\b(lock|locked|WORM|retention|legal hold)\b/i.test(message.replace(/^\S+ \S+/, ''));
 
-function appliesTo(rule: string, keyPrefix: string): boolean {
+function appliesTo(rule: XmlContent, keyPrefix: string): boolean {
   const [prefix = ''] = xmlValues(rule, 'Prefix');
   // Backups have no tags.
   if (xmlValues(rule, 'Status')[0] !== 'Enabled' || xmlValues(rule, 'Key').some((key) => key !== '')) return false;
@@ -144,10 +147,12 @@ function appliesTo(rule: string, keyPrefix: string): boolean {
 }
 
 /** The newest backup needs data of any age, so a rule that removes or archives by age breaks all backups at once. */
-function describeHarmfulRule(rule: string, keyPrefix: string): string | undefined {
+function describeHarmfulRule(rule: XmlContent, keyPrefix: string): string | undefined {
   if (!appliesTo(rule, keyPrefix)) return undefined;
-  const isExpiring = xmlElements(rule, 'Expiration').some((one) => /<(Days|Date)>/.test(one));
-  const isArchiving = xmlElements(rule, 'Transition').some((one) => />(GLACIER|DEEP_ARCHIVE)</.test(one));
+  const isExpiring = xmlElements(rule, 'Expiration').some((one) => xmlElements(one, 'Days', 'Date').length > 0);
+  const isArchiving = xmlElements(rule, 'Transition').some((one) =>
+    /^(GLACIER|DEEP_ARCHIVE)$/.test(xmlValues(one, 'StorageClass')[0] ?? ''),
+  );
   if (!isExpiring && !isArchiving) return undefined;
   const [id = ''] = xmlValues(rule, 'ID');
   return `the bucket's lifecycle rule '${id}' ${isExpiring ? 'deletes' : 'archives'} objects by age, and the newest backup needs old ones; replace it with ${SAFE_RULE}`;

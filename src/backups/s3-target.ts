@@ -6,15 +6,8 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { BackupSource } from './backup.ts';
 import { ownNameTestOf } from './own-names.ts';
-import {
-  isFinalRefusal,
-  S3_READ_BYTES,
-  S3Client,
-  type S3ClientOptions,
-  textOf,
-  xmlElements,
-  xmlValues,
-} from './s3-client.ts';
+import { isFinalRefusal, S3_READ_BYTES, S3Client, type S3ClientOptions, xmlOf } from './s3-client.ts';
+import { type XmlContent, xmlElements, xmlValues } from './s3/xml.ts';
 import { S3Retention } from './s3-retention.ts';
 import {
   backupAbsentFault,
@@ -158,7 +151,7 @@ class S3BackupTarget implements BackupTarget {
     }
   }
 
-  #listingOf(below: string): AsyncIterable<string> {
+  #listingOf(below: string): AsyncIterable<XmlContent> {
     const query = { 'list-type': '2', delimiter: '/' };
     return this.#client.pages(below, query, { 'continuation-token': 'NextContinuationToken' });
   }
@@ -210,7 +203,7 @@ class S3BackupTarget implements BackupTarget {
   async #beginUpload(name: string): Promise<string> {
     const headers: Record<string, string> = this.#isSummed ? { 'x-amz-checksum-algorithm': 'SHA256' } : {};
     const answer = await this.#client.object(name, { method: 'POST', query: { uploads: '' }, headers });
-    return xmlValues(textOf(answer), 'UploadId')[0] ?? '';
+    return xmlValues(xmlOf(answer), 'UploadId')[0] ?? '';
   }
 
   /** Sends one part, and returns its element for the request that completes the upload. */

@@ -116,10 +116,30 @@ test('an S3 listing follows all pages, and fails if they never end or the contin
     ({ url }) => {
       const page = Number(new URL(url).searchParams.get('continuation-token') ?? 0) + 1;
       const next = isNamed ? `<NextContinuationToken>${page}</NextContinuationToken>` : '';
-      const text = `<IsTruncated>${page < pages}</IsTruncated>${next}<Key>a/b/v/${page}.pack</Key>`;
+      const text = `<R><IsTruncated>${page < pages}</IsTruncated>${next}<Key>a/b/v/${page}.pack</Key></R>`;
       return Promise.resolve({ status: 200, headers: {}, body: new TextEncoder().encode(text) });
     };
   t.is((await targetOf({ fetch: listing(150) }).names('v')).length, 150);
   await t.throwsAsync(targetOf({ fetch: listing(Infinity) }).names('v'), { message: /has more than 2000 pages/ });
   await t.throwsAsync(targetOf({ fetch: listing(2, false) }).names('v'), { message: /names no next page/ });
+});
+
+test('an S3 listing is read as XML, and one that is cut off is an error and no shorter list', async (t) => {
+  const keys = [
+    'a&#43;b&#x27;&apos;&amp;lt;',
+    '<![CDATA[<c>]]>',
+    '007',
+    ...Array.from({ length: 997 }, (_, n) => `n${n}`),
+  ];
+  const entries = keys.map((key) => `<Contents><Key>a/b/v/${key}</Key><ETag>&quot;e&#34;</ETag></Contents>`);
+  const text = `<?xml version="1.0"?>\n<ListBucketResult xmlns="s3">${entries.join('')}</ListBucketResult>`;
+  const names = await targetOf({ fetch: () => Promise.resolve(ok(text)) }).names('v');
+  t.deepEqual([...names.slice(0, 3), names.length], ["a+b''&lt;", '<c>', '007', 1000]);
+  for (const part of [text.slice(0, text.indexOf('<Contents>', 500)), ''])
+    await t.throwsAsync(
+      targetOf({ fetch: ({ url }) => Promise.resolve(url.includes('max-keys') ? ok() : ok(part)) }).names('v'),
+      {
+        message: /is cut off, or is not XML$/,
+      },
+    );
 });
