@@ -1,25 +1,12 @@
 /** Small files of a copy that carry a CRC, and those among them that are stored twice. */
 import { dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { createCheckedJsonCodec } from '#src/base/checked-json.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { salvageFile } from './bad-sectors.ts';
 
-/** Returns an object as JSON, with the CRC-32 of all its other fields in `crc`. */
-export const encodeCheckedJson = (value: object): string =>
-  JSON.stringify({ ...value, crc: crc32(JSON.stringify(value)) });
-
-/** Returns undefined if the text is damaged. Text without a CRC is accepted, because earlier releases wrote none. */
-export function decodeCheckedJson(text: string): object | undefined {
-  let parsed: unknown;
-  try {
-    parsed = JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-  if (typeof parsed !== 'object' || parsed === null) return undefined;
-  const { crc, ...value } = parsed as { crc?: number };
-  return crc === undefined || crc === crc32(JSON.stringify(value)) ? value : undefined;
-}
+/** JSON with the CRC-32 of all its other fields in `crc`. */
+export const { encode: encodeCheckedJson, decode: decodeCheckedJson } = createCheckedJsonCodec('crc', crc32);
 
 export type CheckedFile<T> = { state: 'intact'; value: T; content: Buffer } | { state: 'missing' | 'damaged' };
 
