@@ -6,6 +6,7 @@
  */
 import { getSystemErrorName } from 'node:util';
 import { Worker } from 'node:worker_threads';
+import { assert } from '#src/base/fault.ts';
 import type { SystemError } from '#src/base/ports/volume-disk.ts';
 import { type ForeignFunction, loadFfi } from './system/ffi.ts';
 
@@ -76,6 +77,7 @@ export class DiskThread {
   /** Carries out the calls in order, and stops at the first that fails. The data must not change until `done`. */
   submit(calls: readonly DiskThreadCall[], done: Request['done']): void {
     if (calls.length === 0) return queueMicrotask(() => done(null, 0));
+    for (const { call } of calls) if (!('isSync' in call)) assertWrite(call);
     this.#waiting.push({ calls, next: 0, takenBytes: 0, failure: undefined, done });
     this.start();
     this.#thread!.worker.ref();
@@ -103,7 +105,12 @@ export class DiskThread {
       } else {
         const { data } = call;
         const { takenBytes } = request;
+        assertAttached(data);
         const address = addressOf(data);
+        assert(
+          address === undefined || takenBytes === 0,
+          'invariant: data that is passed by its address is written whole',
+        );
         const length = Math.min(data.length - takenBytes, address === undefined ? DATA_BYTES - bytes : Infinity);
         table[row + ROW.kind] = address === undefined ? KIND.copied : KIND.addressed;
         table[row + ROW.at] = call.at + takenBytes;
@@ -131,6 +138,8 @@ export class DiskThread {
     for (let row = 0; row < rows.length; row += 1) {
       const { request, index } = rows[row]!;
       const errno = thread.batch.table[row * ROW.size + ROW.errno]!;
+      const { call } = request.calls[index]!;
+      if ('data' in call && thread.batch.table[row * ROW.size + ROW.kind] === KIND.addressed) assertAttached(call.data);
       if (errno !== 0) request.failure = { errno, finished: index };
       if (ended.at(-1) !== request) ended.push(request);
     }
@@ -174,6 +183,20 @@ function signal({ count }: SharedBatch, value: number): void {
   Atomics.notify(count, 0);
 }
 
+/** The thread passes these numbers to the C library, which checks nothing. */
+function assertWrite(call: Exclude<DiskThreadCall['call'], { isSync: true }>): void {
+  const length = 'zeros' in call ? call.zeros : call.data.length;
+  const isValid = call.at >= 0 && length >= 0 && Number.isInteger(length) && Number.isSafeInteger(call.at + length);
+  assert(isValid, 'invariant: a write of % bytes at % is within a file', length, call.at);
+  if ('data' in call) assertAttached(call.data);
+}
+
+/** A buffer that is freed or shrunk would be written as empty, or with whatever then lies at its address. */
+function assertAttached({ buffer }: Uint8Array): void {
+  const isSafe = !(buffer instanceof ArrayBuffer) || !(buffer.detached || buffer.resizable);
+  assert(isSafe, 'invariant: the data of a write stays where it is until the write has ended');
+}
+
 let pointerOf: ((memory: ArrayBuffer) => bigint) | false | undefined;
 
 /**
@@ -187,6 +210,12 @@ function addressOf({ buffer, byteOffset, length }: Uint8Array): number | undefin
   } catch {
     pointerOf = false;
   }
+  assert(
+    byteOffset + length <= buffer.byteLength,
+    'invariant: % bytes at % are within their buffer',
+    length,
+    byteOffset,
+  );
   const address = pointerOf === false ? undefined : Number(pointerOf(buffer)) + byteOffset;
   return Number.isSafeInteger(address) ? address : undefined;
 }

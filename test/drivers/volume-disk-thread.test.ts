@@ -3,6 +3,7 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
+import { freeBuffer } from '#src/base/free-buffer.ts';
 import { DiskThread } from '#src/drivers/volume-disk-thread.ts';
 
 test('a disk thread stops only while it is free, and the next call starts it again', async (t) => {
@@ -25,4 +26,18 @@ test('a disk thread stops only while it is free, and the next call starts it aga
     t.false(thread.isFree);
   }
   t.true(readFileSync(join(folder, 'a')).equals(Buffer.concat(parts)));
+});
+
+test('a disk thread refuses a write outside a file, and data that is freed', (t) => {
+  const freed = Buffer.allocUnsafeSlow(100_000);
+  freeBuffer(freed);
+  const data = Buffer.alloc(100_000);
+  for (const call of [
+    { at: -1, data },
+    { at: 0.5, data },
+    { at: 2 ** 53, data },
+    { at: 0, zeros: -1 },
+    { at: 0, data: freed },
+  ])
+    t.throws(() => new DiskThread().submit([{ descriptor: -1, call }], () => undefined), { message: /invariant/ });
 });

@@ -236,6 +236,10 @@ export class VolumesProcess {
       isLinked: (name) => this.#links.isOpen(name, FILES_LINK),
       send: (name, id, data) => this.#links.ask(name, id, data),
       warn: (message) => this.#warn(message),
+      reportSessions: (id, failure) =>
+        failure === undefined
+          ? this.#problems.ended('sessions', id)
+          : this.#problems.failed('sessions', id, `${id}: ${failure}`),
       log: this.#log,
     };
   }

@@ -18,6 +18,12 @@ const KINDS = {
     effect: 'Pods have less space than their claim says.',
     afterMs: 30_000,
   },
+  sessions: {
+    part,
+    effect: "If this shared volume's node fails, the next one may give away locks that programs still hold.",
+    remedy: 'If the volume is full, free some of its space.',
+    afterMs: 30_000,
+  },
   trim: {
     part,
     effect: 'Deleted files of this volume keep their space on the nodes.',

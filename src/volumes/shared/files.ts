@@ -147,8 +147,8 @@ export class FileServerOperations {
     return this.#log.hasSessions;
   }
 
-  noteSessions(hasSessions: boolean): void {
-    this.#log.noteSessions(hasSessions);
+  noteSessions(hasSessions: boolean): string | undefined {
+    return this.#log.noteSessions(hasSessions);
   }
 
   #execute(request: FuseRequest): Buffer | Promise<Buffer> {

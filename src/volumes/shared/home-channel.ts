@@ -9,6 +9,8 @@ export const FILE_SERVER_FRAME_IDLE = 101;
 export const FILE_SERVER_FRAME_READY = 102;
 export const FILE_SERVER_FRAME_FINISH = 103;
 export const FILE_SERVER_FRAME_FINISHED = 104;
+/** The rest says why the file server cannot record its sessions. It is empty once that works again. */
+export const FILE_SERVER_FRAME_SESSIONS = 105;
 /**
  * Writes a frame to the pipe: the length of the rest (u32), the length of the machine's name (u16), the name, and the
  * frame.

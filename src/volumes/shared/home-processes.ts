@@ -15,6 +15,7 @@ import {
   FILE_SERVER_FRAME_READY,
   FILE_SERVER_FRAME_FINISH,
   FILE_SERVER_FRAME_FINISHED,
+  FILE_SERVER_FRAME_SESSIONS,
   writeFileServerPipeFrame,
   readFileServerPipeFrames,
 } from './home-channel.ts';
@@ -242,6 +243,7 @@ export class FileServerProcesses {
       // The volume's entries may be those of a later file server by now.
       if (isGivenUp) return;
       this.#running.delete(id);
+      this.#host.reportSessions?.(id, undefined);
       fail(reason);
       if (this.#mounts.isStopped() || this.#ending.has(id)) return;
       // The file system is still mounted, with everything that was written.
@@ -254,6 +256,8 @@ export class FileServerProcesses {
       if (bytes[0] === FILE_SERVER_FRAME_READY) resolve();
       else if (bytes[0] === FILE_SERVER_FRAME_IDLE) void this.#leave(id);
       else if (bytes[0] === FILE_SERVER_FRAME_FINISHED) running.finished?.();
+      else if (bytes[0] === FILE_SERVER_FRAME_SESSIONS)
+        this.#host.reportSessions?.(id, bytes.toString('utf8', 1) || undefined);
       else running.clients.get(client)?.(bytes);
     });
     try {

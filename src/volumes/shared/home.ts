@@ -58,6 +58,7 @@ export class SharedVolumeFileServer {
   readonly #grace: FileServerGrace;
   readonly #responder: FileServerResponder;
   readonly #requests: FileServerRequests;
+  #sessionsFailure: string | undefined;
 
   constructor(options: SharedVolumeFileServerOptions) {
     this.#options = options;
@@ -149,9 +150,15 @@ export class SharedVolumeFileServer {
     this.#locks.endGrace();
   }
 
+  /** Why the volume does not say whether machines have sessions. */
+  get sessionsFailure(): string | undefined {
+    return this.#sessionsFailure;
+  }
+
   /** During the grace period, the machines of the last server may still return. */
   #noteSessions(nowMs: number): void {
-    if (this.#sessions.size > 0 || this.#grace.isOver(nowMs)) this.#options.files.noteSessions(this.#sessions.size > 0);
+    if (this.#sessions.size === 0 && !this.#grace.isOver(nowMs)) return;
+    this.#sessionsFailure = this.#options.files.noteSessions(this.#sessions.size > 0);
   }
 
   #hello(client: string, hello: SharedMountHello, nowMs: number): void {

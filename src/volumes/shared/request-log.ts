@@ -176,18 +176,20 @@ export class RequestLog {
     return this.#hasSessions;
   }
 
-  noteSessions(hasSessions: boolean): void {
-    if (this.#folder === undefined || hasSessions === this.#hasSessions) return;
+  /** Returns why it has failed. The caller tries again each second. */
+  noteSessions(hasSessions: boolean): string | undefined {
+    if (hasSessions === this.#hasSessions) return undefined;
+    if (this.#folder === undefined) return `${REQUEST_LOG_FOLDER} could not be opened`;
     try {
       this.#write(this.#folder, HAS_SESSIONS, Buffer.of(Number(hasSessions)));
     } catch (error) {
-      // The caller tries again each second.
-      if (error instanceof ErrnoError) return;
+      if (error instanceof ErrnoError) return `a write to ${REQUEST_LOG_FOLDER} has failed: ${error.message}`;
       throw error;
     }
     this.#hasSessions = hasSessions;
     // After a failure, the next commit includes the attribute.
     if (hasSessions) this.commit().catch(() => undefined);
+    return undefined;
   }
 
   /** Deletes the entries of a machine that has unmounted the volume. */
