@@ -25,7 +25,7 @@ import {
  */
 const COMPANION_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size=2', '--v8-pool-size=1'];
 /** V8 flags for busy helper processes: the same semi-space sizes as a node. */
-const BUSY_FLAGS = ['--min-semi-space-size=8', '--max-semi-space-size=8'];
+export const BUSY_V8_FLAGS = ['--min-semi-space-size=8', '--max-semi-space-size=8'];
 /**
  * V8 flags for minimal memory use. Background threads for compilation and garbage collection are disabled, because they
  * need memory of their own.
@@ -49,7 +49,8 @@ export function createHelperProcesses(options: {
     folder: (name) => folderOf(join(directory, name)),
     start(command, on, needs = {}) {
       const heap = needs.heapMbMax === undefined ? [] : [`--max-old-space-size=${needs.heapMbMax}`];
-      const sizes = needs.isSmall === true ? LOW_MEMORY_V8_FLAGS : needs.isBusy === true ? BUSY_FLAGS : COMPANION_FLAGS;
+      const sizes =
+        needs.isSmall === true ? LOW_MEMORY_V8_FLAGS : needs.isBusy === true ? BUSY_V8_FLAGS : COMPANION_FLAGS;
       const { confinement, hasBytes = false, endMsMax = END_MS_USUAL } = needs;
       const folder = needs.folder === undefined ? undefined : folderOf(join(directory, needs.folder));
       // The supervisor's notification socket is for the node only, so helper processes do not inherit it.

@@ -20,7 +20,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Fault } from '#src/base/fault.ts';
 import type { VolumeProcess } from '#src/base/ports/volume-process.ts';
-import { LOW_MEMORY_V8_FLAGS } from './companions.ts';
+import { BUSY_V8_FLAGS } from './companions.ts';
 import { requestVolumeContent } from './volume-content-stream.ts';
 import { shortenSocketPath } from './plugins/socket-path.ts';
 import { signalUnlessGone } from './system/process-identity.ts';
@@ -42,11 +42,7 @@ const folderOf = (directory: string): string => join(directory, 'volumes');
 export function createVolumeProcess(directory: string, id: string): VolumeProcess {
   const folder = folderOf(directory);
   const socketPath = join(folder, 'control.sock');
-  const command = [
-    process.execPath,
-    ...LOW_MEMORY_V8_FLAGS,
-    fileURLToPath(new URL('../main.ts', import.meta.url)),
-  ] as const;
+  const command = [process.execPath, ...BUSY_V8_FLAGS, fileURLToPath(new URL('../main.ts', import.meta.url))] as const;
 
   /** Spawns the volume process. `ended` returns its error message if it has exited. */
   function start(): { ended: () => string | undefined } {

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
 import { createClock } from '#src/drivers/clock.ts';
-import { LOW_MEMORY_V8_FLAGS } from '#src/drivers/companions.ts';
+import { BUSY_V8_FLAGS } from '#src/drivers/companions.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createPluginCalls } from '#src/drivers/plugins/calls.ts';
 import { createVolumeProcess } from '#src/drivers/volume-process.ts';
@@ -69,7 +69,7 @@ export class VolumeNode {
   }
 
   async start(): Promise<void> {
-    this.process = spawn(process.execPath, [...LOW_MEMORY_V8_FLAGS, MAIN, 'volumes', this.directory], {
+    this.process = spawn(process.execPath, [...BUSY_V8_FLAGS, MAIN, 'volumes', this.directory], {
       stdio: ['ignore', 'ignore', 'pipe'],
       // In production the process gets these memory settings from its node.
       env: { ...GLIBC_MALLOC_SETTINGS, ...process.env },
