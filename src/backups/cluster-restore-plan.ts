@@ -7,6 +7,7 @@
 import { LOCAL_PATH_NODE_ANNOTATION, volumeIdentityOf } from '#src/api/local-path.ts';
 import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import { controllerOf, formatTime, type KubeObject } from '#src/api/object.ts';
+import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -93,6 +94,25 @@ export interface ClusterRestorePlan extends BackupVolumePresence {
   notes: string[];
   /** The operations to apply to the store before the node's data directory is built from it. */
   operations: StoreOperation[];
+}
+
+/**
+ * Returns the name that a machine had in the lost cluster, as far as its address or its own name tell. Otherwise, and if the
+ * schedule names its node, it is the name of the node that wrote the backup, so that backups go on.
+ */
+export function chooseRestoredNodeName(
+  backup: Pick<ClusterRestoreInput, 'store' | 'open'>,
+  { address, hostName, writer }: { address: string | undefined; hostName: string; writer: string },
+): string {
+  const status = listed<ConfigMap>(backup, 'ConfigMap').find(
+    (one) => keyOf(one) === `${CLUSTER_SETTINGS_NAMESPACE}/${BACKUP_STATUS_CONFIG_MAP}`,
+  );
+  // The text may be invalid, and a restore must not fail on it.
+  if (/(^|[\s{,])"?node"?\s*:/.test(status?.data?.['settings'] ?? '')) return writer;
+  const nodes = listed<Node>(backup, 'Node');
+  const there = nodes.filter(({ status }) => status?.addresses?.some((one) => one.address === address)).map(nameOf);
+  if (there.length === 1) return there[0]!;
+  return nodes.some((one) => nameOf(one) === hostName) ? hostName : writer;
 }
 
 export async function planClusterRestore(facts: ClusterRestoreInput): Promise<ClusterRestorePlan> {
@@ -265,7 +285,8 @@ async function fateOf(
   if (isRestorePlaceholderClaim(about.claim))
     return {
       ...about,
-      fate: 'untouched',
+      // A record whose copies are lost would stay in the status for good.
+      fate: record === undefined ? 'untouched' : 'deleted',
       why: "volumes that were saved for --undo are not in backups; see '--forget'",
     };
   const isWanted = claim !== undefined && needsBackup(claim) && claimRef.namespace !== RESTORE_REHEARSAL_NAMESPACE;
@@ -397,7 +418,7 @@ const newMetadata = (name: string, { uuid, nowMs }: ClusterRestoreInput): NonNul
   creationTimestamp: formatTime(nowMs),
 });
 
-function listed<T extends KubeObject>({ store, open }: ClusterRestoreInput, name: string): T[] {
+function listed<T extends KubeObject>({ store, open }: Pick<ClusterRestoreInput, 'store' | 'open'>, name: string): T[] {
   const kind = kindOf(name);
   const { items } = store.range({ ...objectKeyRange(kind, undefined), ...UNLIMITED_RANGE_READ });
   return items.map(({ key, value }) => decodeObjectAsKind(kind, open(key, value)) as T);

@@ -8,6 +8,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { isClaimBound, LOCAL_PATH_EXISTED_MARKER, REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import type { LocalPathDirectory } from './claim-files.ts';
 import { RESTORE_REHEARSAL_NAMESPACE } from './backup-names.ts';
+import { isVolumeDeletedWithClaim } from './cluster-restore-record.ts';
 import { claimAwaitedFromRestore } from './set-aside.ts';
 
 /**
@@ -41,6 +42,8 @@ export interface BackupCoverage {
   uncovered: string[];
   /** The replicated claims with `kontiki/backup=none`. Absent if there are none. */
   excluded?: string[];
+  /** The ids of the volumes that are being deleted with their claims. Likewise. */
+  released?: string[];
   /** The claims that an unfinished restore has deleted and not created again, with their next volumes. Likewise. */
   unrestored?: { id: string; claim: string }[];
 }
@@ -71,6 +74,8 @@ export function computeBackupCoverage(
   }
   const existing = new Set(claims.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
   for (const volume of volumes) {
+    if (volume.status?.phase === 'Released' && isVolumeDeletedWithClaim(volume))
+      (coverage.released ??= []).push(volumeIdentityOf(volume).volumeHandle ?? '');
     const claim = claimAwaitedFromRestore(volume);
     if (claim !== undefined && !existing.has(claim) && !claim.startsWith(`${RESTORE_REHEARSAL_NAMESPACE}/`))
       (coverage.unrestored ??= []).push({ id: volumeIdentityOf(volume).volumeHandle ?? '', claim });

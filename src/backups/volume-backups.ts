@@ -273,9 +273,9 @@ export class VolumeBackupService {
   async #survey() {
     const { list, coverage, claimGroups } = this.#options;
     const all = await list();
-    const { directories, excluded = [], unrestored = [] } = await coverage();
+    const { directories, excluded = [], released = [], unrestored = [] } = await coverage();
     const isWanted = ({ id, claim }: ClaimedVolume): boolean =>
-      !excluded.includes(claim) && !unrestored.some((one) => one.id === id);
+      !excluded.includes(claim) && !released.includes(id) && !unrestored.some((one) => one.id === id);
     const views = new Map(
       all
         .filter(isBackedUp)

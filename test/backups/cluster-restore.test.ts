@@ -7,10 +7,15 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { CONFIG_MAPS, NODES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { localPathOf } from '#src/api/local-path.ts';
 import { AWAITS_RESTORE_ANNOTATION, LOCAL_PATH_EXISTED_MARKER } from '#src/api/volume-binding.ts';
-import { planClusterRestore, type ClusterRestorePlan } from '#src/backups/cluster-restore-plan.ts';
+import { restorePlaceholderClaimRef } from '#src/backups/set-aside.ts';
+import {
+  chooseRestoredNodeName,
+  planClusterRestore,
+  type ClusterRestorePlan,
+} from '#src/backups/cluster-restore-plan.ts';
 import { CLUSTER_RESTORE_TAINT, isRestoreRunning, readClusterRestore } from '#src/backups/cluster-restore-record.ts';
 import { runClusterRestore, type ClusterRestoreResult } from '#src/backups/cluster-restore.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -230,6 +235,34 @@ test('a cluster restore plan removes a volume whose claim was being deleted, unl
     listVolumeRecords(world.plane.replica.store).map(({ id }) => id),
     [await world.volumeOf('broken')],
   );
+});
+
+test('a cluster restore plan removes a volume that was saved for --undo, since its data is lost', async (t) => {
+  const { world, plan } = await lostCluster(async (lost) => {
+    const claimRef = { ...restorePlaceholderClaimRef('saved', 'shop', 'unsaved'), uid: null };
+    await lost.patch('PersistentVolume', await lost.volumeOf('unsaved'), { spec: { claimRef } });
+  });
+  await propose(world, plan.operations);
+  t.deepEqual(
+    listVolumeRecords(world.plane.replica.store).map(({ id }) => id),
+    [await world.volumeOf('broken')],
+  );
+});
+
+test('a restored node gets the name that its machine had', async (t) => {
+  const { plane } = await RestoreWorld.create();
+  const status = { addresses: [{ type: 'InternalIP', address: '192.0.2.7' }] };
+  for (const node of [{ metadata: { name: 'a' }, status }, { metadata: { name: 'b' } }])
+    await plane.run(plane.admin.create(NODES, node));
+  const nameAt = (address: string, hostName: string): string =>
+    chooseRestoredNodeName(
+      { store: plane.replica.store, open: (_key, value) => value },
+      { address, hostName, writer: 'c' },
+    );
+  t.deepEqual([nameAt('192.0.2.7', 'b'), nameAt('192.0.2.9', 'b'), nameAt('192.0.2.9', 'new')], ['a', 'b', 'c']);
+  const record = { metadata: { name: 'backups-status' }, data: { settings: '{"schedule":"@daily","node":"c"}' } };
+  await plane.run(plane.admin.create(CONFIG_MAPS, record, { namespace: 'kube-system' }));
+  t.is(nameAt('192.0.2.7', 'b'), 'c', "the schedule's node must still fit");
 });
 
 test('a cluster restore plan keeps the data of a terminating claim or volume that a Pod still used', async (t) => {

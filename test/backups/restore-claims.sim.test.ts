@@ -6,6 +6,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
 import { formatRestorePlan } from '#src/cli/commands/restore.ts';
@@ -154,6 +155,37 @@ test('a restore is rejected before its first write if the namespace has changed 
   t.is(await contentOf(world, 'data'), 'data monday');
   t.truthy(await world.get('ConfigMap', 'late'));
 });
+
+test('a restore that the place has interrupted goes on with its volume, unless other content is asked for', async (t) => {
+  const world = await worldWith(claimText('data', 'replicated'));
+  const saved = await world.backUp();
+  await world.write('tuesday');
+  const begun: string[] = [];
+  const interrupted = (cutAt: string): Promise<unknown> => {
+    const volumes: Backup['volumes'] = {
+      ...saved.volumes,
+      find: async (id) => ({ ...(await saved.volumes.find(id))!, cutAt }),
+      fill: (_id, to) => (begun.push(to.id), Promise.reject(new Fault('BACKUP_S3', 'the bucket is away', 'later'))),
+    };
+    return t.throwsAsync(done(world, planned(world, saved, { volumes })), { code: 'BACKUP_S3' });
+  };
+  for (const cutAt of ['2025-01-01T00:00:00Z', '2026-01-01T00:00:00Z']) await interrupted(cutAt);
+  await done(world, planned(world, saved));
+  t.not(begun[0], begun[1]);
+  t.is(await world.volumeOf('data'), begun[1]!);
+  t.is(await contentOf(world, 'data'), 'data monday');
+  t.is(await world.get('PersistentVolume', begun[0]!), undefined);
+});
+
+test('a volume that is being deleted with its claim belongs into no backup, unlike one that is retained', (t) => {
+  const released = (volumeHandle: string, persistentVolumeReclaimPolicy: string): PersistentVolume => ({
+    metadata: {},
+    spec: { persistentVolumeReclaimPolicy, claimRef: { uid: 'gone' }, csi: { driver: 'd', volumeHandle } },
+    status: { phase: 'Released' },
+  });
+  t.deepEqual(computeBackupCoverage([], [released('a', 'Delete'), released('b', 'Retain')]).released, ['a']);
+});
+
 const LATE_CLAIM =
   '{"apiVersion":"v1","kind":"PersistentVolumeClaim","metadata":{"name":"late"},"spec":{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Gi"}}}}';
 

@@ -8,6 +8,7 @@ import {
   SeveralClustersFault,
 } from '#src/backups/choose-backup.ts';
 import {
+  chooseRestoredNodeName,
   planClusterRestore,
   type ClusterRestorePlan,
   type VolumeRestoreOutcome,
@@ -30,6 +31,7 @@ import { createHttp } from '#src/drivers/http/http.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { formatTextTable } from '../help.ts';
 import { withUserInvocation } from '../self.ts';
+import { defaultNodeName } from './own-address.ts';
 import { promptForAnswer, type RestoreSource } from './restore-source.ts';
 
 export interface LoadedClusterBackup extends ClusterRestorePlan {
@@ -46,7 +48,7 @@ export interface LoadedClusterBackup extends ClusterRestorePlan {
 /** Loads the backup and plans the restore. Faults: BACKUP_*, RESTORE_UNCLEAR. */
 export async function loadClusterBackup(
   source: RestoreSource,
-  { name, keys, isPartial }: { name: string; keys: string[]; isPartial?: boolean },
+  { name, address, keys, isPartial }: { name: string; address?: string; keys: string[]; isPartial?: boolean },
 ): Promise<LoadedClusterBackup> {
   const ports = { http: createHttp(), crypto: createCrypto(), clock: createClock() };
   const target = await locateBackups(createBackupPlaceOpener(ports, createDisk), source.place, source.backup);
@@ -66,10 +68,17 @@ export async function loadClusterBackup(
     }
     const store = await loadStoreFromBackup(body());
     const stored = { place: target, clusterId: header.clusterId, time: backupVolumeTimestamp(backup, header) };
-    const node = name || header.node;
+    const open = createBackupDecryptor(store, createCrypto(), clusterKey);
+    // Only one node writes to a folder, whereas the writer of a bucket is whichever one has led last.
+    const isBucket = 's3' in source.place;
+    const node =
+      name ||
+      (isBucket
+        ? chooseRestoredNodeName({ store, open }, { address, hostName: defaultNodeName(), writer: header.node })
+        : header.node);
     const plan = await planClusterRestore({
       store,
-      open: createBackupDecryptor(store, createCrypto(), clusterKey),
+      open,
       backup,
       find: (id) => findVolumeBackupContent({ ...stored, isPartial }, id),
       isPartial,

@@ -82,7 +82,7 @@ export const RESTORE_CLUSTER_FLAGS = {
   key: { type: 'string', value: 'FILE', meaning: "the cluster's key, from 'kontiki secrets key FILE'" },
   backup: { type: 'string', value: 'FILE', meaning: 'the name of a backup there (default: the newest)' },
   ...BUCKET_FLAGS,
-  name: { type: 'string', value: 'NODE', meaning: 'the name of the node (default: the one that wrote the backup)' },
+  name: { type: 'string', value: 'NODE', meaning: 'the name of the node (default: one of the lost cluster)' },
   ...settingFlags('host'),
   ...NEW_NODE_FLAGS,
   'nodes-in': {
@@ -123,6 +123,7 @@ export async function restoreCluster(args: string[]): Promise<number> {
     const { keys = [] } = readRestoreKeys(readTextFlag(flags, 'key', ''), from);
     loaded = await loadClusterBackup(source, {
       name: isInContainer ? FIRST_LOCAL_NODE : readName(flags),
+      address: readTextFlag(flags, 'host', ''),
       keys,
       isPartial,
     });
