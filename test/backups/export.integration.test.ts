@@ -61,7 +61,7 @@ async function writeBackups(t: ExecutionContext) {
         resolve({ code: error?.code ?? 0, said: out + err }),
       );
     });
-  return { root, directory, run, data: join(directory, 'kontiki-c-volumes', await world.volumeOf('data')) };
+  return { root, directory, run, data: join(directory, 'kontiki-c-blocks', await world.volumeOf('data')) };
 }
 
 test('a claim is exported as a sparse image, from the newest backup that has its whole Pod at one moment', async (t) => {
@@ -86,7 +86,7 @@ test('a claim is exported as a sparse image, from the newest backup that has its
   rmSync(image);
   const pack = join(
     data,
-    readdirSync(data).find((name) => name.startsWith('backup-1-'))!,
+    readdirSync(data).find((name) => /^backup-1\..*\.pack$/.test(name))!,
   );
   writeFileSync(pack, Buffer.alloc(statSync(pack).size));
   t.like(await run(...args), { code: 1 });

@@ -31,6 +31,9 @@ export const s3ServerProgram = (kind: S3ServerKind): string | undefined => onPat
 
 export interface S3Server {
   endpoint: string;
+  /** Kills the server, and starts it again with its data. */
+  halt: () => Promise<void>;
+  resume: () => Promise<void>;
   stop: () => Promise<void>;
 }
 
@@ -51,11 +54,17 @@ export async function startS3Server(
     ...MINIO_ENVIRONMENT,
     ...S3_ENVIRONMENT,
   };
-  const child = spawn(program, args, { env, cwd: folder, stdio: 'ignore' });
-  const exited = once(child, 'exit');
+  const start = () => {
+    const child = spawn(program, args, { env, cwd: folder, stdio: 'ignore' });
+    return { child, exited: once(child, 'exit') };
+  };
+  let running = start();
+  const halt = async (): Promise<void> => {
+    running.child.kill('SIGKILL');
+    await running.exited;
+  };
   const stop = async (): Promise<void> => {
-    child.kill('SIGKILL');
-    await exited;
+    await halt();
     rmSync(folder, { recursive: true });
   };
   const endpoint = `${certificate ? 'https' : 'http'}://127.0.0.1:${port}`;
@@ -67,7 +76,13 @@ export async function startS3Server(
     await stop();
     throw error;
   });
-  return { endpoint, stop };
+  const resume = async (): Promise<void> => {
+    running = start();
+    await eventually(`${kind} answers`, 60_000, () =>
+      promisify(execFile)(curl, [...rest, ...unsigned, `${endpoint}/backups`]),
+    );
+  };
+  return { endpoint, halt, resume, stop };
 }
 
 function minioFlags(folder: string, port: number, certificate: ServedAs | undefined): string[] {

@@ -245,7 +245,7 @@ withServer(
     t.regex(second.notes!.join('\n'), /^Object Lock keeps 1 more than the retention rule/);
     const target = open(placeAt(bucket));
     const { all } = await listNeededFiles(target, { clusterId: CLUSTER_ID, time: formatBackupTimestamp(lab.nowMs) });
-    t.is(all.length, 5);
+    t.is(all.length, 6);
     const untilMs = await lockedUntilMs(backupName(CLUSTER_ID, lab.nowMs));
     for (const name of all) {
       const longerMs = (await lockedUntilMs(name)) - untilMs;
