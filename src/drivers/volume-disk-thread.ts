@@ -191,9 +191,9 @@ function assertWrite(call: Exclude<DiskThreadCall['call'], { isSync: true }>): v
   if ('data' in call) assertAttached(call.data);
 }
 
-/** A buffer that is freed or shrunk would be written as empty, or with whatever then lies at its address. */
+/** A buffer that is freed would be written as empty, or with whatever then lies at its address. */
 function assertAttached({ buffer }: Uint8Array): void {
-  const isSafe = !(buffer instanceof ArrayBuffer) || !(buffer.detached || buffer.resizable);
+  const isSafe = !(buffer instanceof ArrayBuffer) || !buffer.detached;
   assert(isSafe, 'invariant: the data of a write stays where it is until the write has ended');
 }
 

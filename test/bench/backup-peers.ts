@@ -5,9 +5,10 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { findProgram } from '#src/drivers/system/commands.ts';
+
 import { missingHere } from '#src/volumes/process/device.ts';
 import { createLab, eventually, type Output } from '#test/support/lab.ts';
+import { onPath } from '#test/support/on-path.ts';
 import { row, titles } from './load.ts';
 
 /** Writes this share of the file's pages of 8 KiB. The same arguments give the same bytes. */
@@ -42,7 +43,7 @@ async function measure(folder: string, work: () => Promise<Output>): Promise<[se
 }
 
 export async function backupPeersBench({ quick }: { quick: boolean }): Promise<void> {
-  const missing = missingHere() ?? (findProgram('restic') === undefined ? 'restic is not installed' : undefined);
+  const missing = missingHere() ?? (onPath('restic') === undefined ? 'restic is not installed' : undefined);
   if (missing !== undefined) throw new Error(missing);
   const mebibytes = quick ? 512 : 2048;
   const lab = await createLab({ runtime: 'process', nodes: 1, env: { RESTIC_PASSWORD: 'test' } });
