@@ -1,4 +1,7 @@
+import { readFileSync } from 'node:fs';
 import test from 'ava';
+import { renderExperimentReport } from '#src/lab/report.ts';
+import type { ExperimentResults } from '#src/lab/results.ts';
 import { drawTimeline, listTimeline, type RunTimeline, type TimelineRequest } from '#src/lab/timeline.ts';
 
 const outcomes = ['ok', 'lost', 'lost', 'failed', 'failed', 'failed', 'ok'] as const;
@@ -35,4 +38,10 @@ test('a drawing stays small and within its frame, with no request and with 200,0
     const points = shapes.flatMap((shape) => ('at' in shape ? [shape.at] : []));
     t.true(points.every(([x, y]) => x >= 0 && x <= width && y >= 0 && y <= height));
   }
+});
+
+test('the report of stored results draws their timeline', (t) => {
+  const stored = readFileSync(new URL('../fixtures/results-with-timeline.json', import.meta.url), 'utf8');
+  const report = renderExperimentReport(JSON.parse(stored) as ExperimentResults, { again: '', source: '' });
+  t.regex(report, /<text[^>]*>pause n1</);
 });

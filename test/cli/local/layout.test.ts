@@ -53,3 +53,9 @@ test.serial('readLocalTopology rejects a cluster.json with missing fields as CLI
     );
   }
 });
+
+test.serial('a stored local cluster that takes faults still takes them', (t) => {
+  const nodes = '[{"name":"n1","apiPort":6444,"peerPort":7444}]';
+  put('cluster.json', `{"version":1,"sharedPort":6443,"runtime":"auto","nodes":${nodes},"faults":true}`);
+  t.true(readLocalTopology(layout).faults);
+});

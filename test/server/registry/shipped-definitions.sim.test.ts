@@ -66,6 +66,8 @@ test('an upgrade updates the shipped definitions, and a leader of the earlier re
 test('a second upgrade updates the definitions again, and keeps every version that was served', async (t) => {
   const f = await clusterOf050();
   await lead(f, 'now', ofGateways());
+  // Clusters have stored these names, so they must stay.
+  t.like((await stored(f)).metadata.annotations, { 'kontiki/revision': '2', 'kontiki/generation': '2' });
   await lead(f, 'later', ofLaterRelease());
   const { names, versions } = (await stored(f)).spec;
   t.deepEqual(names.shortNames, ['hr']);

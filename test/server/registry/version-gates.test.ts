@@ -1,4 +1,5 @@
 /** The fields of disabled features, and new kinds and fields while nodes of an earlier release run. */
+import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts';
@@ -109,3 +110,14 @@ for (const [name, since] of Object.entries(ADDED_KINDS))
     const object = { metadata: kind.namespaced ? metadata : { name: 'x' } };
     await t.throwsAsync(f.run(f.admin.create(kind, object)), { message: /is invalid: \[?spec\./ });
   });
+
+test('the kinds and fields that were first stored with 1.37 are accepted unchanged', async (t) => {
+  const f = await apiFixture();
+  const text = readFileSync(new URL('../../fixtures/objects-of-1.37.json', import.meta.url), 'utf8');
+  for (const object of JSON.parse(text) as (KubeObject & { spec: object })[]) {
+    const kind = f.admin.kinds().find(({ group, version, kind: name }) => {
+      return `${group}/${version}` === object.apiVersion && name === object.kind;
+    })!;
+    t.like(await f.run(f.admin.create(kind, object)), { spec: object.spec });
+  }
+});
