@@ -30,6 +30,8 @@ needs(missing ?? 'machines with systemd', missing === undefined)(
       }
       t.log(`${step.title} (${Math.round((performance.now() - beganMs) / 1000)} s)`);
     }
+    // These need a receiver and PostgreSQL, so first-database.long.test.ts runs them.
+    for (const heading of ['Notifications', 'Its database']) manual.commands(WEEK, heading);
     for (const page of [WEEK, REPAIR, UPGRADE])
       t.deepEqual(manual.untaken(page), [], `every command of ${page} has a step`);
   },
