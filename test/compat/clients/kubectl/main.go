@@ -1,5 +1,5 @@
 // The commands of kubectl, from their library, in the version that Kontiki serves: Debian and conda-forge have only older
-// ones. ../../newest-kubectl.long.test.ts builds it.
+// ones. ../../newest-clients.long.test.ts builds it.
 package main
 
 import (
