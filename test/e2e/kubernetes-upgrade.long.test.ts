@@ -97,9 +97,8 @@ needs(`${FULL_LAB}, and the commit ${EARLIER}`, canMakeFullLab() && hasCommit(EA
       await lead(leader);
       for (const via of ['a', 'b'] as const) {
         for (const object of [autoscaler('new', 0), TAINT_RULE]) {
-          const { code, stderr } = await create(via, object);
-          t.is(code, 1, `through ${via}, with the leader ${leader}`);
-          t.log(`through ${via}, with the leader ${leader}: ${stderr.trim()}`);
+          const refusal = via === 'a' ? /needs Kubernetes 1\.37 on all nodes/ : /Invalid value: 0|no matches for kind/;
+          t.regex((await create(via, object)).stderr, refusal);
         }
         await read(via, `label httproute route ${leader}-${via}=written`);
         t.is(await read(via, 'get httproute route -o jsonpath={.spec.rules[0].retry.attempts}'), '2');
