@@ -97,7 +97,8 @@ async function moveInto(folder: string, path: string): Promise<string> {
  * once a write to their journal has failed.
  */
 export async function takesWrites(path: string): Promise<boolean> {
-  return await runVolumeCommand('touch', ['--no-create', '--reference', path, path]).then(
+  // It is touched twice, because the write that makes ext4 notice its failed journal still succeeds.
+  return await runVolumeCommand('touch', ['--no-create', '--reference', path, path, path]).then(
     () => true,
     // A file system that is only slow does not count as failed.
     (error: Error) => !/Read-only file system|Input\/output error/.test(error.message),

@@ -144,13 +144,26 @@ export class VolumeDevices {
     const isDead = served === undefined || served.volume.hasEnded;
     if (isDead) served?.volume.file.close();
     // Sync explicitly, because an unmount writes nothing while other mounts of the file system remain (device.ts).
-    else if (!isForced) await this.syncFiles(id);
-    if (isForced || isDead) for (const { path } of staged?.published ?? []) await this.#host.podPaths.seal(id, path);
-    if (staged !== undefined) await this.#host.kernel.unmount(staged.path, ...(isForced || isDead ? ['-l'] : []));
-    if (isForced || isDead) await this.#host.kernel.cleanUp(folder);
+    const isClean = !isForced && !isDead && (await this.#syncUnlessReadOnly(id));
+    if (!isClean) for (const { path } of staged?.published ?? []) await this.#host.podPaths.seal(id, path);
+    if (staged !== undefined) await this.#host.kernel.unmount(staged.path, ...(isClean ? [] : ['-l']));
+    if (!isClean) await this.#host.kernel.cleanUp(folder);
     else await this.#host.kernel.detach(folder);
     await this.#host.disk.removeEmptyFolder(folder).catch(() => undefined);
     if (served !== undefined) await this.#writers.end(served.volume);
+  }
+
+  /** Returns false if the file system refuses writes. Its sync then fails for ever, and only a new mount repairs it. */
+  async #syncUnlessReadOnly(id: string): Promise<boolean> {
+    try {
+      await this.syncFiles(id);
+      return true;
+    } catch (error) {
+      const staged = this.mounts.of(id);
+      if (staged === undefined || staged.type === '' || (await this.#host.kernel.takesWrites(staged.path))) throw error;
+      this.#host.log(`volume ${id} is unmounted without a sync: ${errorMessageOf(error)}`);
+      return false;
+    }
   }
 
   /**
