@@ -97,11 +97,10 @@ withCluster('a fault that cannot act is refused with the reason', async (t) => {
 });
 
 withCluster(
-  'isolate stops an open connection through a Service, and ends although its command is killed',
+  'isolate stops an open connection through a Service',
   async (t) => {
     const pauses = await countInLog('pause');
-    const command = await begin('isolate', 'app=db', '--from', 'pod/web', '--direction', 'out', '--for', '3s');
-    await command.end('SIGKILL');
+    await lab.kontiki('fault', 'isolate', 'app=db', '--from', 'pod/web', '--direction', 'out', '--for', '3s');
     await eventually('the connection goes on', 20_000, async () => (await countInLog('pause')) > pauses);
     t.notRegex((await lab.exec('nft', 'list', 'tables')).stdout, /fault/);
     t.regex(
@@ -119,6 +118,14 @@ withCluster('pause freezes a Pod and resumes it', async (t) => {
   const pauses = await countInLog('pause');
   t.regex((await lab.kontiki('fault', 'pause', 'pod/db', '--for', '3s')).stdout, /froze and resumed 1 process$/m);
   await eventually('the connection goes on', 20_000, async () => (await countInLog('pause')) > pauses);
+});
+
+withCluster('a fault ends when its command is killed', async (t) => {
+  const command = await begin('pause', 'pod/db', '--for', '1h');
+  const next = () => lab.kontiki('fault', 'pause', 'pod/db', '--for', '100ms');
+  t.regex((await next()).stderr, /still under the fault pause/);
+  await command.end('SIGKILL');
+  await eventually('the next fault is accepted', 10_000, async () => (await next()).code === 0);
 });
 
 withCluster('kill keeps unsynced writes, power only synced ones, and neither leads to a back-off', async (t) => {
@@ -159,5 +166,24 @@ withCluster('the faults of a disk act while they last, and the claim works after
   }
   writer.stop();
   await eventually('the claim takes writes', 30_000, async () => (await inDb(write)).code === 0);
+  t.is((await inDb('cat synced')).stdout, 'kept\n');
+});
+
+withCluster('a claim is mounted again after errors, although its program has stopped writing', async (t) => {
+  const restarts = async (): Promise<string> =>
+    (await lab.kubectl('get', 'pod/db', '-o', 'jsonpath={.status.containerStatuses[0].restartCount}')).stdout;
+  const before = await restarts();
+  const command = await begin('disk-errors', 'pod/db', '--for', '1h');
+  t.regex((await inDb('touch synced; sync synced')).stderr, /Input\/output error/);
+  await command.end('SIGINT');
+  await eventually('db restarts', 20_000, async () => (await restarts()) !== before);
+  await eventually('the claim takes writes', 20_000, async () => (await inDb('touch file')).code === 0);
+});
+
+withCluster('a Pod whose file system has become read-only can be deleted, and its claim used again', async (t) => {
+  t.is((await inDb('mount -o remount,abort "$(findmnt -no SOURCE -T .)" "$PWD"; ! touch file')).code, 0);
+  t.is((await lab.kubectl('delete', 'pod/db', '--timeout=60s')).code, 0);
+  await lab.apply(JSON.stringify(pod('db', 'n2', SERVER, 'data')));
+  await eventually('the claim takes writes', 30_000, async () => (await inDb('touch file')).code === 0);
   t.is((await inDb('cat synced')).stdout, 'kept\n');
 });

@@ -1,6 +1,7 @@
 /**
  * POST /cluster/v1/faults: injects a fault into Pods. The route exists only in a cluster that was started with
- * `--faults`. The node that gets the request finds the targets, and the node of each target acts.
+ * `--faults`. The node that gets the request finds the targets, and the node of each target acts. The fault ends early
+ * if the client disconnects.
  * Read next: targets.ts, leases.ts (a fault's lifetime), pod-fault.ts (each kind), src/base/pod-faults.ts (the messages).
  */
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -50,6 +51,10 @@ export function createPodFaultRoutes(context: ServerContext, kubelet: Kubelet): 
     response.head(200, { 'content-type': 'application/jsonl' });
     response.write(line({ type: 'began', pods: targets.map(({ name }) => name) }));
     const timeoutMs = request.forMs + STEP_MS;
+    // A node that cannot be reached ends the fault at its time.
+    const stop = (): void => void endEarly(peers, orders);
+    if (response.closed) stop();
+    else response.onClose(stop);
     const last = await Promise.all(
       orders.map(({ node }) => peers.request(node, ENDED, { id, isEarly: false }, { timeoutMs })),
     ).then(
@@ -61,6 +66,11 @@ export function createPodFaultRoutes(context: ServerContext, kubelet: Kubelet): 
   return [{ ...route, lasts: true }];
 }
 
+const endEarly = (peers: Peers, orders: readonly { node: string; id: string }[]): Promise<unknown> =>
+  Promise.allSettled(
+    orders.map(({ node, id }) => peers.request(node, ENDED, { id, isEarly: true }, { timeoutMs: STEP_MS })),
+  );
+
 /** Every node is asked first, because a kill cannot be taken back when another node refuses. */
 async function beginOnAllNodes(peers: Peers, orders: readonly (NodeFaultOrder & { node: string })[]): Promise<void> {
   const limit = { timeoutMs: STEP_MS };
@@ -69,7 +79,7 @@ async function beginOnAllNodes(peers: Peers, orders: readonly (NodeFaultOrder & 
     for (const [at, outcome] of outcomes.entries()) {
       if (outcome.status === 'fulfilled') continue;
       const begun = orders.filter((_, other) => method === BEGIN && outcomes[other]?.status === 'fulfilled');
-      await Promise.allSettled(begun.map(({ node, id }) => peers.request(node, ENDED, { id, isEarly: true }, limit)));
+      await endEarly(peers, begun);
       const { node, request } = orders[at]!;
       throw podFaultRefusal(`${request.kind} cannot act on node ${node}: ${errorMessageOf(outcome.reason)}`);
     }
