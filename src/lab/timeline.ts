@@ -12,8 +12,11 @@ export type { RunTimeline, TimelineRequest };
 const WIDTH = 760;
 const LEFT = 84;
 const RIGHT = 16;
-const TOP = 24;
-const PLOT_BOTTOM = 184;
+/** The labels of faults stand above the plot, in rows. */
+const LABEL_ROWS = 4;
+const LABEL_ROW = 13;
+const TOP = 11 + LABEL_ROWS * LABEL_ROW;
+const PLOT_BOTTOM = TOP + 160;
 const LANE = 18;
 /** Requests are drawn by column, so the size of a drawing does not grow with their number. */
 const COLUMN = 2;
@@ -62,19 +65,20 @@ function faultShapes(
   { placeX, bottom }: { placeX: (ms: number) => number; bottom: number },
 ): DrawingShape[] {
   const ink = INKS.fault;
-  let freeX = 0;
+  const freeXs = Array.from({ length: LABEL_ROWS }, () => 0);
   return faults
     .toSorted((a, b) => a.fromMs - b.fromMs)
     .flatMap(({ fromMs, toMs, label }): DrawingShape[] => {
       const x = placeX(fromMs);
       const textX = Math.min(x, WIDTH - estimateTextWidth(label));
-      // A label that would cover the one before it is left out; the list of the timeline has them all.
-      const hasRoom = textX >= freeX;
-      if (hasRoom) freeX = textX + estimateTextWidth(label);
+      // A label for which no row has room is left out; the list of the timeline has them all.
+      const row = freeXs.findIndex((freeX) => freeX <= textX);
+      const y = LABEL_ROW * (row + 1);
+      if (row >= 0) freeXs[row] = textX + estimateTextWidth(label) + 2 * COLUMN;
       return [
-        { type: 'line', from: [x, TOP - 6], to: [x, bottom], ink, dash: [4, 3] },
+        { type: 'line', from: [x, row < 0 ? TOP - 6 : y + 2], to: [x, bottom], ink, dash: [4, 3] },
         { type: 'box', at: [x, TOP - 6], width: Math.max(COLUMN, placeX(toMs) - x), height: 5, ink },
-        ...(hasRoom ? [{ type: 'text', at: [textX, TOP - 11], text: label, anchor: 'start', ink } as const] : []),
+        ...(row < 0 ? [] : [{ type: 'text', at: [textX, y], text: label, anchor: 'start', ink } as const]),
       ];
     });
 }
@@ -119,7 +123,7 @@ export function listTimeline({ requests, faults, marks }: RunTimeline): { atMs: 
       atMs: fromMs,
       text: `⚡ ${label}${toMs > fromMs ? ` for ${formatTimelineSeconds(toMs - fromMs)}` : ''}`,
     })),
-    ...marks.map(({ atMs, label }) => ({ atMs, text: label })),
+    ...withoutRepeatedEvents(marks, faults),
     ...streaks.flatMap(({ outcome, atMs, endMs, count }) => {
       const texts = {
         ok: undefined,
@@ -130,6 +134,20 @@ export function listTimeline({ requests, faults, marks }: RunTimeline): { atMs: 
       return text === undefined ? [] : { atMs, text };
     }),
   ].sort((a, b) => a.atMs - b.atMs);
+}
+
+/** Lists an Event that repeats between two faults once, with its count. */
+function withoutRepeatedEvents(
+  marks: RunTimeline['marks'],
+  faults: RunTimeline['faults'],
+): { atMs: number; text: string }[] {
+  const same = Map.groupBy(marks, (mark) =>
+    mark.lane === 'Events' ? `${faults.filter(({ fromMs }) => fromMs <= mark.atMs).length} ${mark.label}` : mark,
+  );
+  return [...same.values()].map((all) => ({
+    atMs: all[0]!.atMs,
+    text: `${all[0]!.label}${all.length > 1 ? ` (${all.length} times)` : ''}`,
+  }));
 }
 
 export const formatTimelineSeconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;

@@ -45,3 +45,14 @@ test('the report of stored results draws their timeline', (t) => {
   const report = renderExperimentReport(JSON.parse(stored) as ExperimentResults, { again: '', source: '' });
   t.regex(report, /<text[^>]*>pause n1</);
 });
+
+test('an Event that repeats is listed once for each fault, and faults that are close together all have a label', (t) => {
+  const marks = [1000, 1100, 3000].map((atMs) => ({ atMs, lane: 'Events', label: 'Unhealthy' }));
+  t.deepEqual(
+    listTimeline({ ...timeline, requests: [], marks }).map(({ text }) => text),
+    ['Unhealthy (2 times)', '⚡ isolate db for 2.0 s', 'Unhealthy'],
+  );
+  const faults = ['isolate', 'full-disk', 'power'].map((label, at) => ({ fromMs: 50 * at, toMs: 50 * at, label }));
+  const texts = drawTimeline({ ...timeline, faults }).shapes.flatMap((one) => (one.type === 'text' ? one.text : []));
+  for (const { label } of faults) t.true(texts.includes(label), label);
+});

@@ -20,11 +20,15 @@ export function renderApplicationReport(
   return renderReportPage(name, [
     `<h1>${escapeMarkup(name)}</h1>`,
     question === '' ? '' : `<p class="question">${escapeMarkup(question)}</p>`,
+    results.length > 1 ? `<ul>${results.map(summaryOf).join('')}</ul>` : '',
     ...results.flatMap(sectionsOf),
     `<h2>Again</h2><pre>${escapeMarkup(again)}</pre><p>${SEED_NOTE}</p>`,
     `<details><summary>The experiment</summary><pre>${escapeMarkup(source)}</pre></details>`,
   ]);
 }
+
+const summaryOf = ({ title, verdict: { outcome } }: ApplicationResult): string =>
+  `<li class="${outcome === 'passed' ? 'good' : 'bad'}">${escapeMarkup(title)}: ${outcome.replace('-', ' ')}</li>`;
 
 function sectionsOf({ title, run, verdict: { outcome, reasons } }: ApplicationResult): string[] {
   const timeline = applicationTimelineOf(run);

@@ -8,6 +8,7 @@ import { type LabApiConnection, readWatchLines } from '../real-controller/api-co
 const NOTES_MAX = 10_000;
 const LOGGED_CONTAINERS_MAX = 12;
 const LOG_LINES = 20;
+const KEPT_LOG_LINES_MAX = 5000;
 const LINE_CHARACTERS_MAX = 300;
 
 interface WarningEvent {
@@ -20,6 +21,8 @@ export class ClusterNotes {
   readonly #api: LabApiConnection;
   readonly #notes: ClusterNote[] = [];
   readonly #restarts = new Map<string, number>();
+  /** The newest log lines, by Pod, time and text: a container that waits for its restart has the same log twice. */
+  readonly #logs = new Map<string, ClusterNote>();
 
   constructor(api: LabApiConnection, signal: AbortSignal) {
     this.#api = api;
@@ -29,7 +32,7 @@ export class ClusterNotes {
     );
   }
 
-  /** With `logsSinceMs`, adds the last lines of each container's current and previous attempt. */
+  /** With `logsSinceMs`, adds the last lines of each attempt of each container. */
   async list(logsSinceMs?: number): Promise<ClusterNote[]> {
     if (logsSinceMs === undefined) return [...this.#notes];
     const logs = await this.#readLogs().catch((error: unknown): ClusterNote[] => [
@@ -48,12 +51,13 @@ export class ClusterNotes {
   #notePod({ metadata, status }: Pod): void {
     for (const { name, restartCount = 0, lastState } of status?.containerStatuses ?? []) {
       const key = `${metadata.uid}/${name}`;
-      if (restartCount > (this.#restarts.get(key) ?? 0))
-        this.#note(
-          'restarts',
-          `${metadata.name}: ${name} restarts after exit code ${lastState?.terminated?.exitCode ?? 'unknown'}`,
-        );
+      const hasRestarted = restartCount > (this.#restarts.get(key) ?? 0);
       this.#restarts.set(key, restartCount);
+      if (!hasRestarted) continue;
+      const code = lastState?.terminated?.exitCode ?? 'unknown';
+      this.#note('restarts', `${metadata.name}: ${name} restarts after exit code ${code}`);
+      // The next restart deletes this log, and the first crash usually says the most. `list` reports a lasting failure.
+      this.#readLog(metadata, name, true).catch(() => undefined);
     }
   }
 
@@ -81,20 +85,20 @@ export class ClusterNotes {
       )
       .sort((a, b) => (b.restartCount ?? 0) - (a.restartCount ?? 0))
       .slice(0, LOGGED_CONTAINERS_MAX);
-    const notes: ClusterNote[] = [];
     for (const { metadata, name } of containers)
-      for (const previous of [true, false]) {
-        const query = `container=${name}&previous=${previous}&timestamps=true&tailLines=${LOG_LINES}`;
-        const path = `/api/v1/namespaces/${metadata.namespace}/pods/${metadata.name}/log?${query}`;
-        const answer = await this.#api.open({ method: 'GET', path, signal: AbortSignal.timeout(10_000) });
-        // A container that has not restarted has no previous log, and the refusal has no line of this form.
-        for (const [, time = '', line = ''] of (await text(answer)).matchAll(/^(\d{4}-\S+) (.*)$/gm))
-          notes.push({
-            atMs: Date.parse(time),
-            lane: 'logs',
-            label: `${metadata.name} | ${line.slice(0, LINE_CHARACTERS_MAX)}`,
-          });
-      }
-    return notes;
+      for (const previous of [true, false]) await this.#readLog(metadata, name, previous);
+    return [...this.#logs.values()];
+  }
+
+  async #readLog({ namespace, name }: Pod['metadata'], container: string, previous: boolean): Promise<void> {
+    const query = `container=${container}&previous=${previous}&timestamps=true&tailLines=${LOG_LINES}`;
+    const path = `/api/v1/namespaces/${namespace}/pods/${name}/log?${query}`;
+    const answer = await this.#api.open({ method: 'GET', path, signal: AbortSignal.timeout(10_000) });
+    // A container that has not restarted has no previous log, and the refusal has no line of this form.
+    for (const [, time = '', line = ''] of (await text(answer)).matchAll(/^(\d{4}-\S+) (.*)$/gm)) {
+      const label = `${name} | ${line.slice(0, LINE_CHARACTERS_MAX)}`;
+      this.#logs.set(`${time} ${label}`, { atMs: Date.parse(time), lane: 'logs', label });
+      if (this.#logs.size > KEPT_LOG_LINES_MAX) this.#logs.delete(this.#logs.keys().next().value!);
+    }
   }
 }

@@ -131,11 +131,13 @@ async function play(
 
 function formatResult({ title, run, verdict: { outcome, reasons } }: ApplicationResult): string {
   const [headline, ...others] = reasons;
+  // If the application has worked and met no fault, the mistake is in the experiment, and its logs would only mislead.
+  const isAboutApplication = run.faults.length > 0 || !run.writes.some(({ isOk }) => isOk);
   return [
     `${OUTCOME_MARKS[outcome]} ${title}: ${outcome === 'not-judged' ? 'not judged: ' : ''}${headline}`,
     ...[...others, ...formatCaveats(run)].map((line) => `  ${line}`),
     // Without a lost write or a long outage to look at, the logs are the best hint.
-    ...(outcome === 'passed' ? [] : formatFailureTimeline(run, { withLogs: run.end !== undefined })),
+    ...(outcome === 'passed' || !isAboutApplication ? [] : formatFailureTimeline(run, { withLogs: run.end !== undefined })),
     '',
   ].join('\n');
 }
