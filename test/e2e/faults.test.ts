@@ -96,23 +96,20 @@ withCluster('a fault that cannot act is refused with the reason', async (t) => {
   t.regex(stdout + stderr, hasNetem ? /delayed \d+ packets? by 100 ms/ : /needs the kernel module sch_netem/);
 });
 
-withCluster(
-  'isolate stops an open connection through a Service',
-  async (t) => {
-    const pauses = await countInLog('pause');
-    await lab.kontiki('fault', 'isolate', 'app=db', '--from', 'pod/web', '--direction', 'out', '--for', '3s');
-    await eventually('the connection goes on', 20_000, async () => (await countInLog('pause')) > pauses);
-    t.notRegex((await lab.exec('nft', 'list', 'tables')).stdout, /fault/);
-    t.regex(
-      (await lab.kontiki('fault', 'isolate', 'node/n1', '--for', '2s')).stdout,
-      /^default\/web: dropped [1-9]\d* packets?$/m,
-    );
-    t.like(await lab.kontiki('fault', 'isolate', 'pod/db', '--from', 'pod/db', '--for', '500ms'), {
-      code: 3,
-      stdout: 'isolate for 0.5 s: default/db\ndefault/db: dropped 0 packets\n',
-    });
-  },
-);
+withCluster('isolate stops an open connection through a Service', async (t) => {
+  const pauses = await countInLog('pause');
+  await lab.kontiki('fault', 'isolate', 'app=db', '--from', 'pod/web', '--direction', 'out', '--for', '3s');
+  await eventually('the connection goes on', 20_000, async () => (await countInLog('pause')) > pauses);
+  t.notRegex((await lab.exec('nft', 'list', 'tables')).stdout, /fault/);
+  t.regex(
+    (await lab.kontiki('fault', 'isolate', 'node/n1', '--for', '2s')).stdout,
+    /^default\/web: dropped [1-9]\d* packets?$/m,
+  );
+  t.like(await lab.kontiki('fault', 'isolate', 'pod/db', '--from', 'pod/db', '--for', '500ms'), {
+    code: 3,
+    stdout: 'isolate for 0.5 s: default/db\ndefault/db: dropped 0 packets\n',
+  });
+});
 
 withCluster('pause freezes a Pod and resumes it', async (t) => {
   const pauses = await countInLog('pause');

@@ -137,7 +137,9 @@ function formatResult({ title, run, verdict: { outcome, reasons } }: Application
     `${OUTCOME_MARKS[outcome]} ${title}: ${outcome === 'not-judged' ? 'not judged: ' : ''}${headline}`,
     ...[...others, ...formatCaveats(run)].map((line) => `  ${line}`),
     // Without a lost write or a long outage to look at, the logs are the best hint.
-    ...(outcome === 'passed' || !isAboutApplication ? [] : formatFailureTimeline(run, { withLogs: run.end !== undefined })),
+    ...(outcome === 'passed' || !isAboutApplication
+      ? []
+      : formatFailureTimeline(run, { withLogs: run.end !== undefined })),
     '',
   ].join('\n');
 }
