@@ -13,7 +13,7 @@ import { FILE_SYSTEM_COMMAND_MS, runVolumeCommand, VOLUME_COMMAND_MS } from './c
 import { checkExt4 } from './e2fsck.ts';
 import { canExt4Grow, ext4Bytes, isExt4 } from './ext4.ts';
 import { FILE_SYSTEM_FORMATTERS } from './formats.ts';
-import { FUSE_DISK_FILE_NAME } from './fuse.ts';
+import { FUSE_DISK_FILE_NAME, FUSE_DISK_READ_OPTION } from './fuse.ts';
 
 const RELEASE_MS = 3000;
 const RELEASE_POLL_MS = 50;
@@ -54,9 +54,10 @@ export function missingHere(): string | undefined {
   return undefined;
 }
 
+/** Mounts a FUSE connection. A `max_read` in `more` replaces that of disks. */
 export async function mountFuse(descriptor: number, folder: string, ...more: string[]): Promise<void> {
   await mkdir(folder, { recursive: true, mode: 0o700 });
-  const options = ['fd=3,rootmode=40000,user_id=0,group_id=0,allow_other', ...more].join(',');
+  const options = ['fd=3,rootmode=40000,user_id=0,group_id=0,allow_other', FUSE_DISK_READ_OPTION, ...more].join(',');
   const child = spawn('mount', ['-i', '-t', 'fuse', '-o', options, 'kontiki-volumes', folder], {
     stdio: ['ignore', 'ignore', 'pipe', descriptor],
     timeout: VOLUME_COMMAND_MS,

@@ -12,6 +12,9 @@ export const FUSE_FILE_ERRNO = { EIO: 5, ENOENT: 2, EINVAL: 22, ENOSPC: 28, ENOS
 
 /** The maximum size of a write request, and therefore the memory that each write in flight may take. */
 const WRITE_BYTES_MAX = 256 * 1024;
+/** Reads are as large as writes. The kernel would count them in its own pages, which may have 16 or 64 KiB. */
+export const FUSE_DISK_READ_OPTION = `max_read=${WRITE_BYTES_MAX}`;
+/** The smallest page of any kernel. */
 const PAGE_BYTES = 4096;
 const BUFFER_BYTES = WRITE_BYTES_MAX + PAGE_BYTES;
 /** Requests are read consecutively into blocks of this size. A block is reused when none of its requests is needed any more. */

@@ -14,6 +14,9 @@ import {
 } from './protocol.ts';
 
 const WRITE_BYTES_MAX = 1024 * 1024;
+/** Reads are as large as writes. The kernel would count them in its own pages, which may have 16 or 64 KiB. */
+export const SHARED_FUSE_READ_OPTION = `max_read=${WRITE_BYTES_MAX}`;
+/** The smallest page of any kernel. */
 const PAGE_BYTES = 4096;
 export const SHARED_FUSE_REQUEST_BYTES_MAX = WRITE_BYTES_MAX + PAGE_BYTES;
 /** The maximum number of requests that the kernel sends without waiting for responses. */
