@@ -1,4 +1,5 @@
 /** Network information about a machine, which other machines read from the annotations of its Node objects. Pure. */
+import { nodeProblemsOf } from '#src/api/node-problems.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { API_ADDRESS_ANNOTATION, PROVIDED_NODE_IP_ANNOTATION, ZONE_LABEL } from '#src/api/well-known.ts';
@@ -14,6 +15,8 @@ export const NODE_SUBNETS_ANNOTATION = 'kontiki/subnets';
 const PUBLIC_KEY = 'kontiki/wireguard-public-key';
 const ANSWERS_SELF_TEST = 'kontiki/answers-self-test';
 const NEEDS_POD_SOURCE = 'kontiki/needs-pod-source';
+/** The ports that the machine's firewall closes. It is valid only while the node has the problem `firewall`. */
+const CLOSED_PORTS = 'kontiki/closed-ports';
 const MACHINE = 'kontiki/machine-address';
 /** The Node condition that marks an unreachable node. It is set long before the node is marked NotReady. */
 export const NODE_UNREACHABLE_CONDITION = 'KontikiUnanswered';
@@ -29,12 +32,14 @@ export function nodeNetworkAnnotations({
   wireguardPort,
   answersSelfTest: answers,
   needsPodSource,
+  closedPorts,
 }: DataplaneCapabilities): Record<string, string> {
   return {
     ...(answers && { [ANSWERS_SELF_TEST]: 'true' }),
     // This annotation remains when the firewall stops, so that clients keep the same source address while firewalld
     // restarts.
     ...(needsPodSource && { [NEEDS_POD_SOURCE]: 'true' }),
+    ...(closedPorts && { [CLOSED_PORTS]: closedPorts.join() }),
     ...(subnets === undefined ? {} : { [NODE_SUBNETS_ANNOTATION]: subnets.join() }),
     ...(publicKey === undefined ? {} : { [PUBLIC_KEY]: publicKey }),
     ...(wireguardPort === undefined ? {} : { [WIREGUARD_PORT]: String(wireguardPort) }),
@@ -61,6 +66,11 @@ export const nodeAddressAnnotations = (
 export function hostAddressOfNode(node: Node | undefined): string | undefined {
   return node?.metadata.annotations?.[MACHINE] ?? nodeInternalIpOf(node);
 }
+
+/** Whether the node has found that its machine's firewall closes this TCP port. */
+export const isPortClosedByFirewall = (node: Node, port: number): boolean =>
+  node.metadata.annotations?.[CLOSED_PORTS]?.split(',').includes(String(port)) === true &&
+  nodeProblemsOf(node).some(({ part }) => part === 'firewall');
 
 /** Returns the node's own InternalIP address. */
 export function nodeInternalIpOf(node: Node | undefined): string | undefined {

@@ -24,6 +24,7 @@ import type { IngressController } from '#src/network/ingress/ingress.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import { createNodeHealthMonitor, type MemberHealthState, type NodeHealthMonitor } from './health/health.ts';
 import { containerSelfTestProbe } from './health/container-probe.ts';
+import { firewallSelfTestProbe } from './health/firewall-probe.ts';
 import { crossHostSelfTestProbe } from './health/machines-probe.ts';
 import { ingressSelfTestProbe, networkSelfTestProbe, telemetrySelfTestProbe } from './health/probes.ts';
 
@@ -177,6 +178,9 @@ export function createNodeHealthChecks(
       ...(isSimulated
         ? []
         : [crossHostSelfTestProbe({ clock, log, dataplane, cache, client: nodeClient, nodeName: config.name })]),
+      ...(dataplane.checkFirewall
+        ? [firewallSelfTestProbe({ dataplane, cache, config, hasIngress: ingress !== undefined })]
+        : []),
       ...(ingress ? [ingressSelfTestProbe(ingress, prober)] : []),
       ...(telemetry ? [telemetrySelfTestProbe(telemetry)] : []),
     ],

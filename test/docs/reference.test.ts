@@ -45,8 +45,8 @@ test('checks.md lists every check of kontiki doctor, every test of kontiki check
   const checks = all(code, /\b(?:check: |check = |part\()['`]([^'`]+)/g).map((name) =>
     name.replace(/\$\{.*/, name.startsWith('port ') ? 'NUMBER' : 'NAME'),
   );
-  // `pod-routes` is the self-test between machines, and is named after the problem that it reports.
-  t.deepEqual(sorted(firstColumn('checks', 'doctor')), sorted([...checks, 'pod-routes']));
+  // `pod-routes` and `firewall` are self-tests, and are named after the problems that they report.
+  t.deepEqual(sorted(firstColumn('checks', 'doctor')), sorted([...checks, 'pod-routes', 'firewall']));
   t.deepEqual(
     sorted(firstColumn('checks', 'check')),
     sorted(['pods', ...Object.keys(CLUSTER_CHECK_NODE_TESTS), 'claim/CLASS']),

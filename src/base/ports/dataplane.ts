@@ -19,12 +19,22 @@ export interface DataplaneCapabilities {
   subnets?: string[];
   /** True if the machine's firewall forwards to its Pods only packets from the Pod range, as firewalld does. */
   needsPodSource?: boolean;
+  /** The needed ports that the machine's firewall closes; absent if it blocks nothing. */
+  closedPorts?: number[];
   /** True if the node responds to the test packets that the method `cross` sends between machines. */
   answersSelfTest?: true;
   /** The public key of this machine's end of encrypted links; absent if it has none. */
   publicKey?: string;
   /** The UDP port on which this machine listens for encrypted packets. */
   wireguardPort?: number;
+}
+
+/** A TCP port at which other machines reach a node. */
+export interface ServedPort {
+  port: number;
+  use: 'Ingress' | 'API' | 'other nodes';
+  /** False while nothing depends on it, as on the API port while the cluster has one machine. */
+  isNeeded: boolean;
 }
 
 export interface NodeNetwork {
@@ -260,6 +270,11 @@ export interface Dataplane {
    * cannot run.
    */
   selfTest(request: NetworkSelfTest): Promise<NetworkSelfTestResults>;
+  /**
+   * Reads whether the machine's own firewall blocks Pods or these ports. Undefined if there is nothing to say, as without
+   * a firewall. Absent where the node cannot read its rules.
+   */
+  checkFirewall?(served: readonly ServedPort[]): Promise<NetworkCheckResult | undefined>;
   /**
    * Exchanges test packets between a Pod network on this machine and a Pod network at the end of each route, and
    * responds to such packets from then on. Each node calls it. The results are in the order of the routes. Absent where

@@ -72,6 +72,9 @@ export function formatNodeHealthLines(nodes: readonly NamedHealthReport[]): Line
     if (found?.result === 'passed') lines.push(['✔', 'self-test', found.detail]);
     else if (found !== undefined) notPassed.push({ title, found });
   }
+  // A firewall that blocks something is among the problems below.
+  const firewall = resultsOf('firewall').find((one) => one?.result === 'passed');
+  if (firewall !== undefined) lines.push(['✔', 'firewall', firewall.detail]);
   // Tests with the same reason share a line.
   const reasonOf = (found: SelfTest | undefined): string =>
     found?.result === 'failed' ? found.detail : `not measured: ${found?.detail ?? 'no answer'}`;

@@ -1,11 +1,19 @@
 /**
  * Analyses the machine's other firewalls (ufw, firewalld, or a hand-written policy). For anything that only the
  * administrator should open, it produces a message with the command to run, which is reported as a node problem. Pure.
- * Read next: forwarding-rules.ts (what the node opens itself).
+ * Read next: forwarding-rules.ts (what the node opens itself), firewalls/closed-ports.ts.
  */
 import { normalizeIpv6Range } from '#src/base/cidr.ts';
-import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
+import type { NodeNetwork, ServedPort } from '#src/base/ports/dataplane.ts';
 import { clusterNetDevicePrefix } from './devices.ts';
+import {
+  type ClosedPort,
+  findClosedPorts,
+  type FirewalledHost,
+  formatServedPorts,
+  openingCommand,
+  type PortFirewall,
+} from './firewalls/closed-ports.ts';
 import { clusterNftTableName } from './service-nftables.ts';
 
 /** The tables of iptables, whose chains Docker and ufw use. */
@@ -38,34 +46,84 @@ export function parseNftChains(listing: string): NftChain[] {
 export const findFirewalldChain = (chains: readonly NftChain[]): NftChain | undefined =>
   chains.find(({ table }) => table.endsWith(' firewalld'));
 
+export interface FirewallVerdict {
+  /** What is blocked, one sentence each, with the command that opens it. */
+  blocks: string[];
+  /** The needed ports that are closed. */
+  closedPorts: number[];
+  /** What ufw or firewalld does with the node's ports, if it blocks nothing that is needed. */
+  notes: string[];
+}
+
+type FirewalledNetwork = Pick<NodeNetwork, 'clusterId' | 'clusterPodCidr' | 'ipv6' | 'hostIp'>;
+
+/** The node's ports, and how to read ufw's rules. `device` has the node's address. */
+export interface ServedPortsQuestion {
+  served: readonly ServedPort[];
+  device: string | undefined;
+  iptablesRules: () => Promise<string>;
+}
+
+/** `ranges` are the Pods' ranges that the firewall does not let in. */
+function judgePorts(
+  firewall: PortFirewall,
+  found: { rules: string; ranges: string[]; host: FirewalledHost; served: readonly ServedPort[] },
+): FirewallVerdict {
+  const { rules, ranges, host, served } = found;
+  const closed = findClosedPorts(firewall, rules, served, host);
+  const needed = closed.filter(({ isNeeded }) => isNeeded);
+  const closedPorts = needed.map(({ port }) => port);
+  const opening = (ports: ClosedPort[]): string => openingCommand(firewall, { ports, ranges }, found);
+  if (ranges.length === 0 && needed.length === 0) {
+    const note =
+      closed.length === 0
+        ? `${firewall} lets Pods pass${served.length === 0 ? '' : `, and clients reach TCP ${formatServedPorts(served)}`}`
+        : `${firewall} closes TCP ${formatServedPorts(closed)}, which this cluster does not need yet; before it does: ${opening(closed)}`;
+    return { blocks: [], closedPorts, notes: [note] };
+  }
+  // A firewall that knows nothing of the cluster gets one command for all that will be needed.
+  const ports = ranges.length > 0 ? closed : needed;
+  const effects = [
+    ...(ranges.length > 0
+      ? [`keeps Pods from ${firewall === 'ufw' ? '' : 'each other and from '}the API of this node`]
+      : []),
+    ...(ports.length > 0 ? [`closes TCP ${formatServedPorts(ports)}`] : []),
+  ];
+  return { blocks: [`${firewall} ${effects.join(', and ')}: ${opening(ports)}`], closedPorts, notes: [] };
+}
+
 /**
- * Describes the blocking rules that only the machine's administrator should open, one sentence each. `list` returns the
- * output of `nft list …`.
+ * Finds the blocking rules that only the machine's administrator should open. `list` returns the output of
+ * `nft list …`.
  */
-export async function describeFirewallBlocks(
-  network: Pick<NodeNetwork, 'clusterId' | 'clusterPodCidr' | 'ipv6'>,
+export async function judgeFirewalls(
+  network: FirewalledNetwork,
   list: (...what: string[]) => Promise<string>,
-): Promise<string[]> {
+  question?: ServedPortsQuestion,
+): Promise<FirewallVerdict> {
   const { clusterId, clusterPodCidr: pods } = network;
   const chains = parseNftChains(await list('chains'));
+  const served = question?.served ?? [];
+  const host = { ip: network.hostIp, device: question?.device, podRange: pods };
+  const verdicts: FirewallVerdict[] = [];
   const limits: string[] = [];
   const firewalld = findFirewalldChain(chains);
   if (firewalld) {
     const rules = await list('table', ...firewalld.table.split(' '));
-    const ranges = [pods, ...(network.ipv6 ? [normalizeIpv6Range(network.ipv6.clusterPodCidr)] : [])];
-    const sources = ranges.flatMap((range) => (rules.includes(range) ? [] : `--add-source=${range}`)).join(' ');
-    if (sources !== '')
-      limits.push(
-        `firewalld keeps Pods from each other and from the API of this node: firewall-cmd --permanent --zone=trusted ${sources} && firewall-cmd --reload`,
-      );
+    const all = [pods, ...(network.ipv6 ? [normalizeIpv6Range(network.ipv6.clusterPodCidr)] : [])];
+    const ranges = all.filter((range) => !rules.includes(range));
+    verdicts.push(judgePorts('firewalld', { rules, ranges, host, served }));
   }
-  const input = chains.find(({ table, hook, drops }) => table === IPTABLES && hook === 'input' && drops);
-  if (input && !(await list('table', 'ip', 'filter')).includes(pods)) {
-    const isUfw = chains.some(({ name }) => name.startsWith('ufw-'));
-    const command = isUfw ? `ufw allow from ${pods}` : `iptables -I INPUT -s ${pods} -j ACCEPT`;
-    const owner = isUfw ? 'ufw' : 'the policy DROP of the chain INPUT';
-    limits.push(`${owner} keeps Pods from the API of this node: ${command}`);
-  }
+  const drops = chains.some(({ table, hook, drops: isDrop }) => table === IPTABLES && hook === 'input' && isDrop);
+  const ranges = drops && !(await list('table', 'ip', 'filter')).includes(pods) ? [pods] : [];
+  // A disabled ufw leaves some of its chains, but not this one.
+  if (chains.some(({ name }) => name === 'ufw-user-input')) {
+    const rules = (served.length > 0 && (await question?.iptablesRules())) || '';
+    verdicts.push(judgePorts('ufw', { rules, ranges, host, served }));
+  } else if (ranges.length > 0)
+    limits.push(
+      `the policy DROP of the chain INPUT keeps Pods from the API of this node: iptables -I INPUT -s ${pods} -j ACCEPT`,
+    );
   // The iptables tables are skipped, because `allowPodForwardingInFirewall` handles them.
   const own = [
     ...FAMILIES.map((family) => `${family} filter`),
@@ -81,5 +139,9 @@ export async function describeFirewallBlocks(
       `the policy drop of the chain ${name} in the table ${table} keeps Pods from each other: ${rule('iifname')} && ${rule('oifname')}`,
     );
   }
-  return limits;
+  return {
+    blocks: [...verdicts.flatMap(({ blocks }) => blocks), ...limits],
+    closedPorts: verdicts.flatMap(({ closedPorts }) => closedPorts),
+    notes: verdicts.flatMap(({ notes }) => notes),
+  };
 }

@@ -187,11 +187,12 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   return {
     hostPorts,
     async capabilities() {
-      const limits = await firewalls.limits(network);
+      const { blocks: limits, closedPorts } = await firewalls.limits(network);
       return {
         mode: 'routed',
         answersSelfTest: true,
         needsPodSource: firewalls.hasFirewalld(),
+        ...(limits.length > 0 && { closedPorts }),
         limits: [...(forgetFlows ? [] : [NO_CONNTRACK]), ...limits, ...routes.limits()],
         ipv6: hasKernelIpv6(),
         subnets: subnetsOfHost(network?.hostIp),
@@ -248,6 +249,8 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
         await runReportingProblem(log, STALE_FLOWS, async () => await forgetFlows?.(wanted));
         await firewalls.pass(known());
       }),
+    checkFirewall: async (served) =>
+      network === undefined || ended ? PENDING.services : await firewalls.check(network, served),
     async selfTest(request) {
       if (ended) return PENDING;
       if (!hasPassed && !owns() && (await lacksSelfTest(tools.nft, known()))) return PENDING;

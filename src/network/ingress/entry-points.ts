@@ -6,6 +6,7 @@
 import type { ConfigMap, Namespace, Secret } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
+import { isPortClosedByFirewall } from '../node-facts.ts';
 import { INGRESS_PORTS_ANNOTATION, ingressStatusAddresses, listedIngressAddressesOf } from './announce.ts';
 import { GATEWAY_PORTS_ANNOTATION, gatewayProxyPortOf, serviceOfGateway } from './gateway/addresses.ts';
 import type { GatewayInputs } from './gateway/facts.ts';
@@ -35,6 +36,8 @@ export interface IngressEntryPoint {
   isForIngresses: boolean;
   /** The Gateway that has exclusive use of this address, such as `Gateway default/web`. */
   of?: string;
+  /** The node whose firewall closes this port. */
+  closedOn?: string;
 }
 
 /** The objects of Gateway API, and what they refer to. */
@@ -103,9 +106,10 @@ export function listIngressEntryPoints(
   );
   const places = nodes.flatMap((node) => {
     const internal = node.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
-    return [...new Set([...listedIngressAddressesOf(node), internal])].map((ip) => ({ ip, metadata: node.metadata }));
+    return [...new Set([...listedIngressAddressesOf(node), internal])].map((ip) => ({ ip, node }));
   });
-  const shared = places.flatMap(({ ip, metadata }): IngressEntryPoint[] => {
+  const shared = places.flatMap(({ ip, node }): IngressEntryPoint[] => {
+    const { metadata } = node;
     const [http, https] = metadata.annotations?.[INGRESS_PORTS_ANNOTATION]?.split(',').map(Number) ?? [];
     if (ip === undefined || http === undefined || https === undefined) return [];
     const more = (metadata.annotations?.[GATEWAY_PORTS_ANNOTATION]?.split(',').map(Number) ?? []).flatMap((port) => {
@@ -116,7 +120,7 @@ export function listIngressEntryPoints(
       { ...wayTo(ip, http, { port: HTTP, protocol: 'http' }), isForIngresses: true },
       { ...wayTo(ip, https, { port: HTTPS, protocol: 'https' }), isForIngresses: true },
       ...more,
-    ];
+    ].map((way) => (isPortClosedByFirewall(node, way.port) ? { ...way, closedOn: metadata.name ?? '' } : way));
   });
   return [...shared, ...own];
 }

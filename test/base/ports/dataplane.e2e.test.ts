@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { createConntrackFlowCleaner, findStaleUdpFlows } from '#src/drivers/dataplane/conntrack.ts';
-import { describeFirewallBlocks } from '#src/drivers/dataplane/firewall.ts';
+import { judgeFirewalls } from '#src/drivers/dataplane/firewall.ts';
 import { createDataplaneLock } from '#src/drivers/dataplane/ownership.ts';
 import { createUserspaceDataplane } from '#src/drivers/dataplane/userspace.ts';
 import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
@@ -282,15 +282,15 @@ const firewalls: [string, string, string | undefined][] = [
   ['no report for an IPv6 chain when Pods have no IPv6', chain('ip6 filter', 'FORWARD', 'forward', 'drop'), undefined],
 ];
 for (const [name, listing, command] of firewalls) {
-  test(`describeFirewallBlocks reports a firewall that blocks Pod traffic, with the command that fixes it: ${name}`, async (t) => {
-    const limits = await describeFirewallBlocks(network, () => Promise.resolve(listing));
+  test(`judgeFirewalls reports a firewall that blocks Pod traffic, with the command that fixes it: ${name}`, async (t) => {
+    const { blocks: limits } = await judgeFirewalls(network, () => Promise.resolve(listing));
     t.deepEqual(
       limits.map((limit) => limit.includes(command ?? 'nothing')),
       command === undefined ? [] : [true],
     );
     const opened = `${listing} ip saddr 10.1.0.0/16 accept iifname "${clusterNetDevicePrefix(network.clusterId)}*" accept`;
     t.deepEqual(
-      await describeFirewallBlocks(network, (what) => Promise.resolve(what === 'chains' ? listing : opened)),
+      (await judgeFirewalls(network, (what) => Promise.resolve(what === 'chains' ? listing : opened))).blocks,
       [],
     );
   });
@@ -299,7 +299,7 @@ for (const [name, listing, command] of firewalls) {
 test('the suggested firewalld command names the Pod CIDR of each IP family that is not trusted yet', async (t) => {
   const ipv6 = { podCidr: '', nodeIp: '', clusterPodCidr: 'FD00:10:64:0::/64', serviceCidr: '' };
   const listing = `${chain('inet firewalld', 'filter_FORWARD', 'forward', 'accept')} ip saddr 10.1.0.0/16 accept`;
-  const [limit] = await describeFirewallBlocks({ ...network, ipv6 }, () => Promise.resolve(listing));
+  const [limit] = (await judgeFirewalls({ ...network, ipv6 }, () => Promise.resolve(listing))).blocks;
   t.regex(limit ?? '', /--zone=trusted --add-source=fd00:10:64::\/64 && /);
 });
 

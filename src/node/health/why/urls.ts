@@ -71,6 +71,11 @@ export function explainUrlRouting(url: URL, facts: UrlExplanationInputs): UrlRou
   if (route === undefined)
     return ends(false, why === undefined ? `404: ${nearest(url, matches, facts.table)}` : `400: ${why}`);
 
+  const closedOn = [...new Set(match.ways.flatMap((way) => way.closedOn ?? []))];
+  const closure = `the firewall of node ${some(closedOn)} closes port ${match.ways[0]?.port}`;
+  if (match.ways.every((way) => way.closedOn !== undefined)) return ends(false, closure);
+  if (closedOn.length > 0) steps.push(closure);
+
   taken = { route };
   const rivals = facts.table.routes.filter((one) => one.listener === route.listener);
   steps.push(`${ruleOf(route)} decides`, ...(match.isClosed ? [] : passedOver(url, route, rivals)));

@@ -87,7 +87,11 @@ const nodeOf = (address: string, ports: string, open = ''): Node => ({
   status: { addresses: [{ type: 'InternalIP', address }] },
 });
 
-function explain(url: string, network?: UrlExplanationInputs['network']): UrlRoutingVerdict {
+function explain(
+  url: string,
+  network?: UrlExplanationInputs['network'],
+  nodes = [nodeOf('192.0.2.1', '80,443')],
+): UrlRoutingVerdict {
   const data = (name: string): Record<string, string> => ({ 'tls.crt': btoa(name), 'tls.key': btoa('key') });
   const { table } = buildRoutingTable({
     ingresses,
@@ -102,7 +106,7 @@ function explain(url: string, network?: UrlExplanationInputs['network']): UrlRou
     network,
     services: SERVICES.map((name) => service('', name)),
     nowMs: 100 * DAY_MS,
-    ways: listIngressEntryPoints(undefined, { nodes: [nodeOf('192.0.2.1', '80,443')], services: [], service, slices }),
+    ways: listIngressEntryPoints(undefined, { nodes, services: [], service, slices }),
     leftOut: url.includes('other') ? ['left to another controller: Ingress default/x, of class nginx'] : [],
     problems: { 'Ingress default/login': ['the Secret is gone'] },
     describe: (pem) => ({
@@ -112,6 +116,20 @@ function explain(url: string, network?: UrlExplanationInputs['network']): UrlRou
     }),
   });
 }
+
+test('`kontiki net why URL` does not pass a port that the firewall of every node closes', (t) => {
+  const closed = (problems: object[]): Node => {
+    const node = nodeOf('192.0.2.1', '80,443');
+    const more = { 'kontiki/closed-ports': '443', 'kontiki/problems': JSON.stringify(problems) };
+    return { ...node, metadata: { ...node.metadata, annotations: { ...node.metadata.annotations, ...more } } };
+  };
+  const node = closed([{ part: 'firewall', sinceMs: 0, cause: 'ufw closes TCP 443', effect: 'It is dropped.' }]);
+  const decides = 'the firewall of node 192.0.2.1 closes port 443';
+  t.like(explain('https://shop.example/', undefined, [node]), { passes: false, decides });
+  const beside = explain('https://shop.example/', undefined, [node, nodeOf('192.0.2.2', '80,443')]);
+  t.true(beside.passes && beside.steps.includes(decides));
+  t.true(explain('https://shop.example/', undefined, [closed([])]).passes, 'the firewall is off again');
+});
 
 test('`kontiki net why URL` names the NetworkPolicy that blocks a proxy, and the rule that admits it', (t) => {
   const far = nodeOf('192.0.2.9', '80,443');
