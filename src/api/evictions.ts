@@ -1,6 +1,7 @@
 /**
  * Describes the cause and remedy for Pods that their kubelet has evicted, and for nodes under resource pressure. Pure.
  */
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Node } from './objects/node.ts';
 import type { Pod } from './objects/pod.ts';
 
@@ -27,6 +28,10 @@ const CONDITIONS: readonly [RegExp, string][] = [
   [/resource: pids|PIDPressure/, 'PIDPressure'],
 ];
 
+/** From these amounts on, an evicted Pod is taken for the cause of the shortage. */
+const MUCH_MEMORY_KI = 100 * 1024;
+const MANY_PROCESSES = 500;
+
 export const isEvicted = ({ status }: Pod): boolean => status?.phase === 'Failed' && status.reason === 'Evicted';
 
 export interface EvictionCause {
@@ -34,13 +39,32 @@ export interface EvictionCause {
   remedy: string;
 }
 
+/** The remedy for a Pod whose own use, as its eviction message gives it, was far above its request. */
+function remedyOfConsumer({ metadata, spec }: Pod, message: string): string | undefined {
+  const use = message.split(`${FIXED_TEXTS.podWasUsing} `)[1] ?? '';
+  const [, processes] = /^(\d+) processes/.exec(use) ?? [];
+  if (Number(processes) >= MANY_PROCESSES)
+    return `Pod ${metadata.name} had ${processes} processes and threads: correct its program, or lower the node setting \`containers.processesMax\``;
+  const [, usedKi, requestKi] = /^(\d+)Ki\D+(\d+)Ki/.exec(use) ?? [];
+  if (!(Number(usedKi) - Number(requestKi) >= MUCH_MEMORY_KI)) return undefined;
+  const used = `Pod ${metadata.name} used ${Math.round(Number(usedKi) / 1024)}Mi`;
+  const unlimited = spec?.containers.filter(({ resources }) => resources?.limits?.['memory'] === undefined) ?? [];
+  return unlimited.length === 0 || spec?.resources?.limits?.['memory'] !== undefined
+    ? `${used}: lower its \`resources.limits.memory\`, or raise its \`resources.requests.memory\` to what it needs`
+    : `${used}: set \`resources.limits.memory\` for its container ${unlimited.map(({ name }) => name).join(', ')}`;
+}
+
 /** Returns the cause of a Pod's eviction, and a remedy. */
-export function evictionCauseOf({ spec, status }: Pod): EvictionCause {
+export function evictionCauseOf(pod: Pod): EvictionCause {
+  const { spec, status } = pod;
   const message = (status?.message ?? '').trim().replace(/\.$/, '');
   const node = `node ${spec?.nodeName ?? '?'}`;
   const shortage = SHORTAGES[CONDITIONS.find(([pattern]) => pattern.test(message))?.[1] ?? ''];
   if (shortage !== undefined)
-    return { cause: `${node} was short of ${shortage.resource}`, remedy: `on ${node}: ${shortage.remedy}` };
+    return {
+      cause: `${node} was short of ${shortage.resource}`,
+      remedy: remedyOfConsumer(pod, message) ?? `on ${node}: ${shortage.remedy}`,
+    };
   return {
     cause: message || `${node} gave no reason`,
     remedy: 'let it write less, or raise its `ephemeral-storage` limit or the `sizeLimit` of its emptyDir',

@@ -50,6 +50,8 @@ export const FIXED_TEXTS = {
   noPreviousContainer: 'previous terminated',
   /** The name of a plug-in's gRPC status follows. */
   grpcStatus: 'rpc error: code =',
+  /** In the message of an evicted Pod, its use follows: `NKi, request is NKi`, or `N processes`. */
+  podWasUsing: 'The pod was using',
 } as const;
 
 /** Returns the gRPC status in the message of a plug-in's error, such as `NOT_FOUND`, if the plug-in gave one. */

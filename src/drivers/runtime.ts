@@ -30,6 +30,8 @@ export interface RuntimeChoice {
   /** The hostPort rules of the data plane that connects the Pods. */
   hostPorts?: HostPortRules | undefined;
   imageVerification?: ImageVerification | undefined;
+  /** True if containers go into the cgroup of all Pods (pods-cgroup/pods-cgroup.ts). */
+  hasPodsCgroup?: boolean;
   clock: Clock;
   log: Log;
 }
@@ -119,12 +121,13 @@ async function containerdRuntime(
       'containerd has no network for Pods, and Kontiki cannot make one here: install ip, nft and nsenter, or a CNI plug-in',
       'never',
     );
-  const { hostPorts, imageVerification } = rest;
-  return createCriRuntime({ engine, node, directory: resolve(directory), log, facts, hostPorts, imageVerification });
+  const { hostPorts, imageVerification, hasPodsCgroup } = rest;
+  const settings = { hostPorts, imageVerification, hasPodsCgroup };
+  return createCriRuntime({ engine, node, directory: resolve(directory), log, facts, ...settings });
 }
 
 async function dockerRuntime(
-  { node, directory, routed, hostPorts, imageVerification }: RuntimeChoice,
+  { node, directory, routed, hostPorts, imageVerification, hasPodsCgroup }: RuntimeChoice,
   { log, isKept }: { log: Log; isKept: boolean },
 ): Promise<ContainerEngine> {
   // The driver is loaded lazily, so that nodes without Docker do not load its client.
@@ -150,5 +153,6 @@ async function dockerRuntime(
     log,
     hostPorts: routed ? hostPorts : undefined,
     imageVerification,
+    hasPodsCgroup,
   });
 }

@@ -22,7 +22,7 @@ export async function measureHostFreeResources(data: string, images?: string): P
     // This user may have no access to the directory, or it may have moved.
     images === undefined ? undefined : diskAt(images).catch(() => undefined),
   ]);
-  const pids = pidsOf();
+  const pids = measureHostPids();
   return {
     // The available memory includes what the kernel could reclaim.
     memoryAvailableBytes: freemem(),
@@ -58,7 +58,7 @@ export function hostDiskBytes(data: string): number {
   return blocks * bsize;
 }
 
-function pidsOf(): HostFreeResources['pids'] {
+export function measureHostPids(): HostFreeResources['pids'] {
   try {
     const read = (name: string): string => readFileSync(`/proc/${name}`, 'utf8');
     const max = Math.min(Number(read('sys/kernel/pid_max')), Number(read('sys/kernel/threads-max')));

@@ -20,7 +20,8 @@ import { linkKubeletDirectories } from '#src/drivers/plugins/host-links.ts';
 import { createPlugins } from '#src/drivers/plugins/plugins.ts';
 import { createProber } from '#src/drivers/probes/probes.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { chooseRuntime } from '#src/drivers/runtime.ts';
+import { canLimitPods, createPodsCgroup } from '#src/drivers/pods-cgroup/pods-cgroup.ts';
+import { chooseRuntime, keptRuntimeKind } from '#src/drivers/runtime.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { createVolumeProcess } from '#src/drivers/volume-process.ts';
 import type { StaticPodFile } from '#src/kubelet/static-pods.ts';
@@ -35,13 +36,13 @@ import type { SaveCodeCache } from './compiled.ts';
 import { createCredentialProviders } from './credential-providers.ts';
 import { createHostDiagnoser, hostDiagnosisConfigOf } from './examination/examination.ts';
 import { experimentOverridesFor } from './experiment.ts';
-import { hostDiskBytes, measureHostFreeResources } from './free-resources.ts';
+import { hostDiskBytes, measureHostFreeResources, measureHostPids } from './free-resources.ts';
 import { gitIgnoreDirectory } from './git-ignore.ts';
 import { createEngineImagePathCache } from './image-directory.ts';
 import { withEncryptedKeyFiles } from './locked-keys.ts';
 import { forwardedPodPorts } from '#src/drivers/system/node-container.ts';
 import { hostRoutes, hostIpsForEngineNetwork, readSystemInfo } from './machine.ts';
-import { isInstalledNode, isStderrJournal, withJournalPriority } from './supervisor.ts';
+import { hasSystemd, isInstalledNode, isStderrJournal, withJournalPriority } from './supervisor.ts';
 import { readManifestFile } from './user-files.ts';
 
 export interface NodeProcessOptions {
@@ -69,7 +70,10 @@ export async function createHostDrivers(
   requireCapacityForPods(config, machineResources());
   const clock = createClock();
   const choice = await createDataplane({ log });
+  // A machine has one installed node, so the limits have one writer.
+  const hasPodsCgroup = config.containers.parentCgroup && isInstalledNode() && hasSystemd() && canLimitPods();
   const runtime = await chooseRuntime({
+    hasPodsCgroup,
     wanted: config.runtime,
     node: config.name,
     directory: data,
@@ -112,6 +116,7 @@ export async function createHostDrivers(
     },
     host: {
       ...hostFacts(options, imageDirectory),
+      podsCgroup: hasPodsCgroup && keptRuntimeKind(data) !== 'process' ? createPodsCgroup(measureHostPids) : undefined,
       selfTestImage: () => ensureSelfTestImage(runtime),
       examine: createHostDiagnoser({ data, config: hostDiagnosisConfigOf(config), limited: choice.reason }),
     },

@@ -1,5 +1,6 @@
 /** The settings of a kubelet. */
 import type { Service } from '#src/api/objects/service.ts';
+import type { PodsCgroup } from '#src/base/ports/pods-cgroup.ts';
 import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
 import type { ContainerDefaults } from './spec/security.ts';
 import type { StaticPodFile } from './static-pods.ts';
@@ -52,6 +53,8 @@ export interface KubeletConfig {
   nameServer?: (() => string | undefined | Promise<string | undefined>) | undefined;
   /** Measures the machine's free resources. If absent, no Pod is evicted for resource pressure. */
   room?: (() => Promise<HostFreeResources>) | undefined;
+  /** The cgroup of all Pods. If absent, a shortage is noticed only at the regular check. */
+  podsCgroup?: PodsCgroup | undefined;
   /** Provides registry credentials in addition to those in a Pod's Secrets. */
   logins?: RegistryCredentialLookup | undefined;
   /** Reads the files of static Pods, which run regardless of the API; absent if there are none. */

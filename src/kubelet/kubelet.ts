@@ -255,6 +255,7 @@ class NodeKubelet implements Kubelet {
       peers,
       bootId: config.system.bootId,
       room: config.room,
+      podsCgroup: config.podsCgroup,
       workers: () => this.#workers.all(),
       changed: () => this.#keeper.requestUpdate(),
       evicted: (signal) => this.#kubeletMetrics.evicted(signal),

@@ -3,6 +3,7 @@ import type { ControllersSetup } from '#actors/controllers/controllers.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Fault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
+import type { PodsCgroup } from '#src/base/ports/pods-cgroup.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Archives } from '#src/base/ports/volumes.ts';
 import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts';
@@ -50,6 +51,8 @@ export interface HostInfo {
   usage?: HostUsage;
   /** Returns the machine's free memory and disk space. If absent, no Pod is evicted for resource pressure. */
   room?: () => Promise<HostFreeResources>;
+  /** The cgroup that holds all Pods of the machine, if this node limits it. */
+  podsCgroup?: PodsCgroup | undefined;
   /** Registry credentials from programs on this machine, if any. */
   logins?: RegistryCredentialLookup;
   /**

@@ -8,6 +8,7 @@ import { INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import { DEFAULT_CNI_DIRECTORIES, installedCniPluginFiles } from '#src/drivers/cri/cni.ts';
 import { connectDockerEngine } from '#src/drivers/docker/engine.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
+import { removePodsParentSettings } from '#src/drivers/pods-cgroup/parent.ts';
 import { controlSystemdUnit, reloadSystemdUnits } from '#src/host/supervisor.ts';
 import { listMountPoints } from '#src/volumes/process/device.ts';
 import { PROGRAM_ROOT } from '../bundles.ts';
@@ -147,6 +148,7 @@ async function removeUnit(name: string): Promise<void> {
   await controlSystemdUnit({ name, isOfUser: false }, 'disable');
   for (const path of [name, `${name}.d`])
     rmSync(join(SYSTEMD_ADMIN_UNIT_FOLDER, path), { recursive: true, force: true });
+  removePodsParentSettings();
   await reloadSystemdUnits();
 }
 

@@ -4,7 +4,12 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import type { ContainerMount, ContainerSpec, Runtime, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { isCgroupV2, rejectMemoryLimitBelowUsage, setContainerPidsLimit } from '../engines/cgroup.ts';
+import {
+  isCgroupV2,
+  killContainerCgroup,
+  rejectMemoryLimitBelowUsage,
+  setContainerPidsLimit,
+} from '../engines/cgroup.ts';
 import { isContainerProcess } from '../engines/container-processes.ts';
 import { isDemoImage } from '../engines/demo-name.ts';
 import { createTerminationMessageFile } from '../engines/message-files.ts';
@@ -24,7 +29,7 @@ import { buildCriContainerConfig, toCriResources, buildCriSandboxConfig, type Cr
 export interface CriParentSandbox {
   id: string;
   podUid: string;
-  /** The Pod's own cgroup, if it has one. */
+  /** The Pod's own cgroup, or else that of all Pods, if there is one. */
   cgroupParent?: string | undefined;
   /** The directory of the sandbox. */
   place: string;
@@ -108,6 +113,7 @@ export function createCriContainers(options: CriContainerOptions): CriContainers
     async signal(id, signal) {
       const { state, pid = 0 } = await readings.inspect(id);
       if (state !== 'running') return;
+      if (signal === 'SIGKILL') killContainerCgroup(pid, id);
       // The CRI can only stop a container. Other signals are sent directly, but only after checking that the PID
       // belongs to the container.
       if (signal === 'SIGKILL' || !isContainerProcess(pid, id))

@@ -55,6 +55,8 @@ export interface CriRuntimeOptions {
   imageVerification?: ImageVerification | undefined;
   /** The hostPort rules of the data plane that connects these Pods. */
   hostPorts?: HostPortRules | undefined;
+  /** True if Pods go into the cgroup of all Pods. */
+  hasPodsCgroup?: boolean | undefined;
 }
 
 export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
@@ -74,6 +76,7 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
     owner,
     network,
     cni: facts.cni,
+    hasPodsCgroup: options.hasPodsCgroup,
     directory: join(runtimeDirectory, 'cri'),
     hostPorts,
     images,

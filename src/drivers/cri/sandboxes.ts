@@ -7,6 +7,7 @@ import { createPodCgroup, removePodCgroup } from '../engines/pod-cgroup.ts';
 import { buildHostsFile, buildResolvConf, hostResolvConfForPod } from '../engines/pod-files.ts';
 import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
+import { preparePodsParent } from '../pods-cgroup/parent.ts';
 import type { CriEngine } from './client.ts';
 import { type CniDirectories, hasOtherCniPlugin, installCniPlugin } from './cni.ts';
 import type { CriImages } from './images.ts';
@@ -15,7 +16,7 @@ import { type CriSandbox, freeCriNameOnConflict, ignoreCriNotFound, sandboxState
 
 interface Kept {
   spec: SandboxSpec;
-  /** The Pod's own cgroup, if it has one. */
+  /** The Pod's own cgroup, or else that of all Pods, if there is one. */
   cgroupParent?: string | undefined;
 }
 
@@ -44,6 +45,7 @@ export function createCriSandboxes(options: {
   owner: CriOwnerNode;
   network: 'netns' | 'bridge';
   cni: CniDirectories | undefined;
+  hasPodsCgroup?: boolean | undefined;
   directory: string;
   hostPorts: HostPorts;
   images: CriImages;
@@ -105,10 +107,9 @@ export function createCriSandboxes(options: {
         throw new Fault('RUNTIME_UNSUPPORTED', 'spec.hostUsers: with containerd no user namespaces are made', 'never');
       const place = placeOf(spec.podUid, spec.attempt);
       mkdirSync(join(place, 'logs'), { recursive: true });
-      const { cgroupParent, notes: unbounded } = await createPodCgroup(
-        spec,
-        owner.cgroupParent ? 'systemd' : 'cgroupfs',
-      );
+      const manager = owner.cgroupParent ? 'systemd' : 'cgroupfs';
+      const parent = options.hasPodsCgroup ? await preparePodsParent(manager) : undefined;
+      const { cgroupParent = parent, notes: unbounded } = await createPodCgroup(spec, manager, parent);
       writeFileSync(join(place, 'sandbox.json'), JSON.stringify({ spec, cgroupParent } satisfies Kept));
       // The CNI plug-in is installed again, because `kubeadm reset` or a new set of plug-ins may have removed its
       // files.

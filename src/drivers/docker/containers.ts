@@ -4,7 +4,12 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerResources, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { isCgroupV2, rejectMemoryLimitBelowUsage, setContainerOomGroup } from '../engines/cgroup.ts';
+import {
+  isCgroupV2,
+  killContainerCgroup,
+  rejectMemoryLimitBelowUsage,
+  setContainerOomGroup,
+} from '../engines/cgroup.ts';
 import { createTerminationMessageFile } from '../engines/message-files.ts';
 import {
   hasCapSysResource,
@@ -92,6 +97,7 @@ export async function createContainer(
         remaps: (await host.remapped()) !== undefined,
         relabels: hasSeLinux(enforced),
         openFilesMax: containerOpenFilesMax({ isRootless: enforced.includes('name=rootless') }),
+        podsParent: await host.podsParent?.(),
         unique: key,
       },
     );
@@ -240,7 +246,10 @@ export async function resizeContainer(
   await callDockerEngine(engine, 'resize', engine.calls.getContainer(id).update(toDockerResourceLimits(resources)));
 }
 
-export async function signalContainer({ engine, known }: DockerDriverState, id: string, signal: string): Promise<void> {
+export async function signalContainer(host: DockerDriverState, id: string, signal: string): Promise<void> {
+  const { engine, known } = host;
+  // The engine may be slow to answer when memory or process ids have run out.
+  if (signal === 'SIGKILL' && host.podsParent) killContainerCgroup(known.get(id)?.State.Pid ?? 0, id);
   try {
     await engine.calls.getContainer(id).kill({ signal });
   } catch (error) {

@@ -27,6 +27,7 @@ import { hasCapSysResource } from '../engines/security.ts';
 import { readListeningSockets } from '../engines/listeners.ts';
 import { readNetworkTraffic } from '../engines/traffic.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
+import { preparePodsParent } from '../pods-cgroup/parent.ts';
 import { createSubPathMounts } from '../volumes/sub-path-mounts.ts';
 import { fileSizeOrZero } from '../volumes/volumes.ts';
 import {
@@ -39,6 +40,7 @@ import {
 import { callDockerEngine, connectDockerEngine, type DockerEngine, pingDockerEngine, withDeadline } from './engine.ts';
 import { createDockerEventSource } from './events.ts';
 import {
+  cgroupManagerOf,
   DOCKER_INSPECT_TIMEOUT_MS,
   type DockerDriverState,
   inspectContainerCached,
@@ -102,6 +104,8 @@ export interface DockerRuntimeOptions {
   imageVerification?: ImageVerification | undefined;
   /** The hostPort rules of the data plane that connects these Pods. */
   hostPorts?: HostPortRules | undefined;
+  /** True if containers go into the cgroup of all Pods. */
+  hasPodsCgroup?: boolean | undefined;
 }
 
 export function createDockerRuntime(options: DockerRuntimeOptions): ContainerEngine {
@@ -219,6 +223,9 @@ function createHost(
     enforced: keptOnce(() => readEnforced(engine)),
     remapped: keptOnce(() => readRemappedRootUser(engine)),
     isPodman: keptOnce(async () => isPodman(await callDockerEngine(engine, 'version', engine.calls.version()))),
+    podsParent: options.hasPodsCgroup
+      ? keptOnce(async () => await preparePodsParent(await cgroupManagerOf(host)))
+      : undefined,
     files,
     sandboxlessPods: createSandboxlessPods(files, () => listSandboxlessContainers(host), log),
     coming: new Map(),

@@ -9,6 +9,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
+import type { CgroupManager } from '../pods-cgroup/parent.ts';
 import type { SubPathMounts } from '../volumes/sub-path-mounts.ts';
 import { callDockerEngine, type DockerEngine, withDeadline } from './engine.ts';
 import type { ImageUserGroupLookup } from './image-groups.ts';
@@ -41,6 +42,8 @@ export interface DockerDriverState {
   remapped: () => Promise<RemappedRootUser | undefined>;
   /** Returns true if the engine is Podman, which also speaks Docker's API. */
   isPodman: () => Promise<boolean>;
+  /** Returns the cgroup of all Pods, as the engine names it; absent if the engine chooses. */
+  podsParent?: (() => Promise<string | undefined>) | undefined;
   /** The Pods that consist of one container. */
   sandboxlessPods: SandboxlessPods;
   /** The containers of sandboxless Pods that are created but not started yet. */
@@ -152,6 +155,12 @@ export async function inspectListedContainer(
     if (error instanceof Fault && error.code === 'RUNTIME_NOT_FOUND') return undefined;
     throw error;
   }
+}
+
+export async function cgroupManagerOf({ engine, enforced }: DockerDriverState): Promise<CgroupManager> {
+  if ((await enforced()).includes('name=rootless')) return 'none';
+  const { CgroupDriver } = (await callDockerEngine(engine, 'info', engine.calls.info())) as { CgroupDriver?: string };
+  return CgroupDriver === 'systemd' || CgroupDriver === 'cgroupfs' ? CgroupDriver : 'none';
 }
 
 /** The folder of one sandbox: its Pod's hosts, resolv.conf and termination messages. */

@@ -8,12 +8,13 @@ import type { ContainerInfo } from 'dockerode';
 import type { DnsSpec, HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
 import { isContainerProcess, remoteContainerEngineFault } from '../engines/container-processes.ts';
-import { type CgroupManager, createPodCgroup, removePodCgroup } from '../engines/pod-cgroup.ts';
+import { createPodCgroup, removePodCgroup } from '../engines/pod-cgroup.ts';
 import { buildHostsFile, buildResolvConf, hostResolvConfForPod } from '../engines/pod-files.ts';
 import { RUNTIME_DRIVER_LABELS, seLinuxOptions } from '../engines/security.ts';
 import { cannotBeSpared, randomNameSuffix, removeDockerContainer, signalContainer } from './containers.ts';
 import { callDockerEngine, callDockerOrDefault, dockerErrorMessage } from './engine.ts';
 import {
+  cgroupManagerOf,
   type DockerDriverState,
   inspectDockerContainer,
   inspectListedContainer,
@@ -71,7 +72,7 @@ export async function runSandbox(host: DockerDriverState, spec: SandboxSpec): Pr
   if (spec.isSandboxless && hasPlace && (await supportsSandboxlessPods(host)))
     return await runSandboxlessPod(host, spec);
   if (spec.limits === undefined) return await runPauseContainer(host, spec);
-  const { cgroupParent, notes } = await createPodCgroup(spec, await cgroupManagerOf(host));
+  const { cgroupParent, notes } = await createPodCgroup(spec, await cgroupManagerOf(host), await host.podsParent?.());
   try {
     const state = await runPauseContainer(host, spec, cgroupParent);
     return notes.length === 0 ? state : { ...state, notes: [...(state.notes ?? []), ...notes] };
@@ -79,12 +80,6 @@ export async function runSandbox(host: DockerDriverState, spec: SandboxSpec): Pr
     await removePodCgroup(spec);
     throw error;
   }
-}
-
-async function cgroupManagerOf({ engine, enforced }: DockerDriverState): Promise<CgroupManager> {
-  if ((await enforced()).includes('name=rootless')) return 'none';
-  const { CgroupDriver } = (await callDockerEngine(engine, 'info', engine.calls.info())) as { CgroupDriver?: string };
-  return CgroupDriver === 'systemd' || CgroupDriver === 'cgroupfs' ? CgroupDriver : 'none';
 }
 
 async function runPauseContainer(

@@ -177,23 +177,28 @@ function relabelledBind({ hostPath, containerPath, readOnly, propagation }: Bind
   return `${hostPath}:${containerPath}:${options.join(',')}`;
 }
 
+interface DockerContainerOptions extends NodeProvidedFiles {
+  owner: DockerOwnerNode;
+  sandbox: DockerSandboxInfo;
+  securityOptions?: string[];
+  remaps?: boolean;
+  /** True if the engine uses SELinux, so that containers may use only files with their label. */
+  relabels?: boolean;
+  /** The container's host name, if the engine does not take it from the sandbox. */
+  hostname?: string;
+  /** The container's limit of open files. If absent, the engine's default applies. */
+  openFilesMax?: number | undefined;
+  /** The cgroup of all Pods, for a Pod that has none of its own. */
+  podsParent?: string | undefined;
+  unique: string;
+}
+
 export function buildDockerContainerRequest(
   spec: Omit<ContainerSpec, 'mounts'> & { mounts: (ContainerMount & { isOwn?: boolean })[] },
-  options: NodeProvidedFiles & {
-    owner: DockerOwnerNode;
-    sandbox: DockerSandboxInfo;
-    securityOptions?: string[];
-    remaps?: boolean;
-    /** True if the engine uses SELinux, so that containers may use only files with their label. */
-    relabels?: boolean;
-    /** The container's host name, if the engine does not take it from the sandbox. */
-    hostname?: string;
-    /** The container's limit of open files. If absent, the engine's default applies. */
-    openFilesMax?: number | undefined;
-    unique: string;
-  },
+  options: DockerContainerOptions,
 ): ContainerCreateOptions {
   const { sandbox, owner, openFilesMax } = options;
+  const cgroupParent = sandbox.cgroupParent ?? options.podsParent;
   const joined = `container:${sandbox.id}`;
   const mounts: BindMount[] = [
     ...nodeProvidedFileMounts(options, spec).map((file) => ({ ...file, readOnly: false, isOwn: true })),
@@ -235,7 +240,7 @@ export function buildDockerContainerRequest(
       IpcMode: sandbox.hostIpc ? 'host' : joined,
       ...pidMode(spec, sandbox),
       ...usersOf(sandbox, options.remaps),
-      ...(sandbox.cgroupParent === undefined ? {} : { CgroupParent: sandbox.cgroupParent }),
+      ...(cgroupParent === undefined ? {} : { CgroupParent: cgroupParent }),
       ...(sandbox.handler === undefined ? {} : { Runtime: sandbox.handler }),
       ...(spec.cdiDevices === undefined ? {} : { DeviceRequests: [{ Driver: 'cdi', DeviceIDs: spec.cdiDevices }] }),
       ...(spec.devices === undefined

@@ -45,10 +45,17 @@ export function setContainerPidsLimit(pid: number | undefined, containerId: stri
 }
 
 /** Makes the OOM killer end a running container whole, for which Docker has no field. Needs cgroup v2. */
-export function setContainerOomGroup(pid: number, containerId: string): void {
+export const setContainerOomGroup = (pid: number, containerId: string): void =>
+  switchOn('memory.oom.group', pid, containerId);
+
+/** Kills all processes of a container without its engine. Does nothing before Linux 5.14, or with cgroup v1. */
+export const killContainerCgroup = (pid: number, containerId: string): void =>
+  switchOn('cgroup.kill', pid, containerId);
+
+function switchOn(file: string, pid: number, containerId: string): void {
   try {
     const group = groupsOf(pid, containerId, readFile).get('');
-    if (group?.includes(containerId)) writeFileSync(`${ROOT}${group}/memory.oom.group`, '1');
+    if (group?.includes(containerId)) writeFileSync(`${ROOT}${group}/${file}`, '1');
   } catch {
     // The container has exited, or its cgroup is out of this process's reach.
   }

@@ -13,8 +13,10 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { PodLimits, SandboxSpec } from '#src/base/ports/runtime.ts';
+import { type CgroupManager, PODS_CGROUP_PATHS } from '../pods-cgroup/parent.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { isCgroupV2 } from './cgroup.ts';
 
@@ -25,16 +27,13 @@ const CPU_QUOTA_US_MIN = 1000;
 /** Where `systemctl set-property --runtime` keeps a unit's settings. */
 const SYSTEMD_SETTINGS = '/run/systemd/system.control';
 
-/** Who manages the engine's cgroups; `none` if they are out of this process's reach, as those of a rootless engine. */
-export type CgroupManager = 'cgroupfs' | 'systemd' | 'none';
-
 type PodAttempt = Pick<SandboxSpec, 'podUid' | 'attempt'>;
 
 /** The name has no further dash, which systemd would read as a level of the hierarchy. */
 const nameOf = ({ podUid, attempt }: PodAttempt): string => `kontiki-pod_${podUid.replaceAll(/\W/g, '_')}_${attempt}`;
 const sliceOf = (pod: PodAttempt): string => `${nameOf(pod)}.slice`;
-const pathOf = (pod: PodAttempt, manager: CgroupManager): string =>
-  manager === 'systemd' ? `/kontiki.slice/${sliceOf(pod)}` : `/${nameOf(pod)}`;
+const pathOf = (pod: PodAttempt, manager: CgroupManager, parent = ''): string =>
+  manager === 'systemd' ? `${PODS_CGROUP_PATHS.systemd}/${sliceOf(pod)}` : `${parent}/${nameOf(pod)}`;
 const directoryOf = (controller: string, path: string): string =>
   `${ROOT}${isCgroupV2() ? '' : `/${controller}`}${path}`;
 const systemctl = (...args: string[]): Promise<string> =>
@@ -42,18 +41,19 @@ const systemctl = (...args: string[]): Promise<string> =>
 
 /**
  * Creates the Pod's cgroup, and returns the parent to name to the engine. If that is not possible, the Pod still runs,
- * and a note tells what is missing.
+ * and a note tells what is missing. `parent` is the cgroup of all Pods, if there is one.
  */
 export async function createPodCgroup(
   spec: SandboxSpec,
   manager: CgroupManager,
+  parent?: string,
 ): Promise<{ cgroupParent?: string; notes: string[] }> {
   const { limits } = spec;
   if (limits === undefined) return { notes: [] };
   try {
     if (manager === 'none') throw new Error('the engine is rootless');
     accessSync(directoryOf('memory', ''), constants.W_OK);
-    const path = pathOf(spec, manager);
+    const path = pathOf(spec, manager, parent);
     if (manager === 'systemd') await startSlice(sliceOf(spec), limits);
     else writeLimits(path, limits);
     requireMemoryLimit(path, limits);
@@ -70,9 +70,10 @@ const quotaOf = (cpuMillis: number): number => Math.max(CPU_QUOTA_US_MIN, (cpuMi
 function writeLimits(path: string, { cpuMillis, memoryBytes }: PodLimits): void {
   const isV2 = isCgroupV2();
   const write = (controller: string, file: string, value: number | string): void => {
-    // With cgroup v2, a group has only the controllers that its parent hands down.
-    if (isV2) writeFileSync(`${ROOT}/cgroup.subtree_control`, `+${controller}`);
     mkdirSync(directoryOf(controller, path), { recursive: true });
+    // With cgroup v2, a group has only the controllers that its parent hands down.
+    for (const above of isV2 ? ['/', dirname(path)] : [])
+      writeFileSync(join(ROOT, above, 'cgroup.subtree_control'), `+${controller}`);
     writeFileSync(`${directoryOf(controller, path)}/${file}`, String(value));
   };
   if (memoryBytes !== undefined) write('memory', isV2 ? 'memory.max' : 'memory.limit_in_bytes', memoryBytes);
@@ -101,8 +102,12 @@ function requireMemoryLimit(path: string, { memoryBytes }: PodLimits): void {
 export async function removePodCgroup(pod: PodAttempt): Promise<void> {
   const settings = `${SYSTEMD_SETTINGS}/${sliceOf(pod)}.d`;
   const isSlice = existsSync(settings);
-  const path = pathOf(pod, isSlice ? 'systemd' : 'cgroupfs');
-  if (!isSlice && !['memory', 'cpu'].some((controller) => existsSync(directoryOf(controller, path)))) return;
+  const path = isSlice
+    ? pathOf(pod, 'systemd')
+    : ['', PODS_CGROUP_PATHS.cgroupfs]
+        .map((parent) => pathOf(pod, 'cgroupfs', parent))
+        .find((one) => ['memory', 'cpu'].some((controller) => existsSync(directoryOf(controller, one))));
+  if (path === undefined) return;
   try {
     if (isSlice) {
       await systemctl('stop', sliceOf(pod));

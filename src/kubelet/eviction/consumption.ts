@@ -1,5 +1,6 @@
 /** Measures how much a Pod uses of a resource that is low on its machine. */
 import { errorMessageOf } from '#src/base/fault.ts';
+import { FIXED_TEXTS } from '#src/base/fixed-texts.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
@@ -29,7 +30,7 @@ const ki = (bytes: number): string => `${Math.floor(bytes / 1024)}Ki`;
 export async function measurePodConsumption(
   worker: PodWorker,
   shortage: PressureResource,
-  now: HostFreeResources,
+  now: Partial<HostFreeResources>,
   meters: Meters,
 ): Promise<EvictionCandidate> {
   const { pod } = worker;
@@ -38,11 +39,14 @@ export async function measurePodConsumption(
     if (shortage === 'memory') {
       const used = sum((await meters.runtime.usage(worker.runningIds())).map(({ memoryBytes }) => memoryBytes));
       const more = used > requested ? ', has larger consumption of memory' : '';
-      const message = `The pod was using ${ki(used)}, request is ${ki(requested)}${more}. `;
+      const message = `${FIXED_TEXTS.podWasUsing} ${ki(used)}, request is ${ki(requested)}${more}. `;
       return { worker, pod, used, requested, message };
     }
-    if (shortage === 'disk' || shortage === 'imageDisk')
-      return { worker, pod, used: await diskBytesOf(worker, shortage, now, meters), requested, message: '' };
+    if (shortage === 'pids') {
+      const used = sum((await meters.runtime.usage(worker.runningIds())).map(({ processes = 0 }) => processes));
+      return { worker, pod, used, requested, message: `${FIXED_TEXTS.podWasUsing} ${used} processes and threads. ` };
+    }
+    return { worker, pod, used: await diskBytesOf(worker, shortage, now, meters), requested, message: '' };
   } catch (error) {
     meters.log.warn('failed to measure the resource usage of a Pod; it counts as the largest user', {
       namespace: pod.metadata.namespace,
@@ -53,7 +57,6 @@ export async function measurePodConsumption(
     const used = Number.MAX_SAFE_INTEGER;
     return { worker, pod, used, requested, message: "The pod's usage could not be measured. " };
   }
-  return { worker, pod, used: 0, requested, message: '' };
 }
 
 /**
@@ -63,7 +66,7 @@ export async function measurePodConsumption(
 async function diskBytesOf(
   worker: PodWorker,
   disk: 'disk' | 'imageDisk',
-  now: HostFreeResources,
+  now: Partial<HostFreeResources>,
   { runtime, volumes }: Meters,
 ): Promise<number> {
   const emptyDirs = disk === 'disk' ? (worker.pod.spec?.volumes ?? []).filter(({ emptyDir }) => emptyDir) : [];

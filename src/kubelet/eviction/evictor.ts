@@ -1,6 +1,7 @@
 /**
  * Frees resources when the machine is under pressure: it removes unused images first, then evicts Pods one at a time,
  * in Kubernetes' order. The node's conditions show the pressure, and the leader taints the node accordingly.
+ * Read next: urgent.ts (shortages that cannot wait for the next check).
  */
 import type { NodeCondition } from '#src/api/objects/node.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -8,6 +9,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
+import type { PodsCgroup } from '#src/base/ports/pods-cgroup.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
@@ -23,6 +25,7 @@ import {
   PRESSURE_RESOURCES,
   type PressureResource,
 } from './pressure.ts';
+import { createUrgentShortageWatch, type UrgentShortage } from './urgent.ts';
 
 const IMAGE_STAYS: ExpiringProblemKind = {
   part: 'image-cleanup',
@@ -85,7 +88,7 @@ const SIGNALS: Record<PressureResource, string> = {
   pids: 'pid.available',
 };
 
-export function createEvictor(options: {
+interface EvictorOptions {
   clock: Clock;
   log: Log;
   runtime: Runtime;
@@ -95,31 +98,51 @@ export function createEvictor(options: {
   bootId: string;
   /** Measures the free resources; absent if the machine cannot be measured. */
   room: (() => Promise<HostFreeResources>) | undefined;
+  /** Absent where Pods have no common cgroup. */
+  podsCgroup?: PodsCgroup | undefined;
   workers: () => PodWorker[];
   /** Called when the pressure conditions have changed. */
   changed: () => void;
   /** Called with the Kubernetes eviction signal for which a Pod was evicted. */
   evicted: (signal: string) => void;
-}): Evictor {
-  const { clock, log, runtime, room } = options;
+}
+
+/** Keeps the pressure conditions of the node. `report` takes the shortages that have just been measured. */
+function createPressureConditions({ clock, changed }: EvictorOptions) {
   const shortAtMs = new Map<PressureResource, number>();
   let reported = '';
-  let stopped = false;
-  let evictedMs = -Infinity;
-  const mates = createEvictionCoordinator({ peers: options.peers, bootId: options.bootId, bid });
 
   const isShort = (shortage: PressureResource): boolean =>
     clock.monotonicMs() - (shortAtMs.get(shortage) ?? -Infinity) < CALM_MS;
 
-  async function checkPressure(measure: () => Promise<HostFreeResources>): Promise<void> {
-    const now = await removeImages(measure, runtime, log);
-    const shortages = detectResourcePressure(now);
-    for (const shortage of shortages.keys()) shortAtMs.set(shortage, clock.monotonicMs());
+  const pressures = (): ConditionText[] => [
+    ...new Set(PRESSURE_RESOURCES.filter(isShort).map((shortage) => CONDITIONS[shortage])),
+  ];
+
+  function report(shortages: readonly PressureResource[]): void {
+    for (const shortage of shortages) shortAtMs.set(shortage, clock.monotonicMs());
     const holding = pressures()
       .map(({ type }) => type)
       .join();
-    if (holding !== reported) options.changed();
+    if (holding !== reported) changed();
     reported = holding;
+  }
+
+  return { report, pressures };
+}
+
+export function createEvictor(options: EvictorOptions): Evictor {
+  const { clock, log, runtime, room, podsCgroup } = options;
+  const { report, pressures } = createPressureConditions(options);
+  let stopped = false;
+  let evictedMs = -Infinity;
+  let urgentMs = -Infinity;
+  const mates = createEvictionCoordinator({ peers: options.peers, bootId: options.bootId, bid });
+
+  async function checkPressure(measure: () => Promise<HostFreeResources>): Promise<void> {
+    const now = await removeImages(measure, runtime, log);
+    const shortages = detectResourcePressure(now);
+    report([...shortages.keys()]);
     const [first] = shortages;
     if (first && !stopped) await evictOne(now, ...first);
   }
@@ -135,7 +158,26 @@ export function createEvictor(options: {
       );
       return;
     }
-    if (!(await mates.isTurnOf(evictionRankOf(victim), shortage))) return;
+    if ((await mates.isTurnOf(evictionRankOf(victim), shortage)) && clock.monotonicMs() - urgentMs >= CHECK_MS)
+      evict(victim, shortage, words);
+  }
+
+  /** Kills the Pod that causes a shortage, without waiting for other nodes. It may be one that is ending already. */
+  async function evictAtOnce(shortage: UrgentShortage): Promise<boolean> {
+    const { resource, words, excessMin } = shortage;
+    const all = await inEvictionOrder(options, resource, {}, ({ isOver }) => !isOver);
+    const victim = all.find(({ used, requested }) => used - requested >= excessMin);
+    if (victim === undefined || stopped || !shortage.lasts()) return false;
+    const ids = victim.worker.runningIds();
+    urgentMs = clock.monotonicMs();
+    if (!victim.worker.isEnding) evict(victim, resource, words);
+    report([resource]);
+    // If this fails, the Pod's worker kills the containers, and reports why it cannot.
+    for (const id of ids) runtime.signalContainer(id, 'SIGKILL').catch(() => undefined);
+    return true;
+  }
+
+  function evict(victim: EvictionCandidate, shortage: PressureResource, words: string): void {
     log.warn('evicting a Pod', { pod: victim.pod.metadata.name, resource: shortage, reason: words });
     evictedMs = clock.monotonicMs();
     options.evicted(SIGNALS[shortage]);
@@ -151,16 +193,8 @@ export function createEvictor(options: {
     return { rank: victim ? evictionRankOf(victim) : null, hasEvicted: clock.monotonicMs() - evictedMs < CHECK_MS };
   }
 
-  async function firstToGo(now: HostFreeResources, shortage: PressureResource): Promise<EvictionCandidate | undefined> {
-    const workers = options.workers().filter((worker) => !worker.isOver && !worker.isEnding);
-    return evictionOrder(
-      await Promise.all(workers.map((worker) => measurePodConsumption(worker, shortage, now, options))),
-    )[0];
-  }
-
-  const pressures = (): ConditionText[] => [
-    ...new Set(PRESSURE_RESOURCES.filter(isShort).map((shortage) => CONDITIONS[shortage])),
-  ];
+  const firstToGo = async (now: HostFreeResources, shortage: PressureResource) =>
+    (await inEvictionOrder(options, shortage, now, ({ isOver, isEnding }) => !isOver && !isEnding))[0];
 
   const loop = createLoop({
     clock,
@@ -173,16 +207,29 @@ export function createEvictor(options: {
       effect: 'A shortage of memory or disk space on this node goes unnoticed.',
     },
   });
+  const urgent = podsCgroup && createUrgentShortageWatch({ clock, log, cgroup: podsCgroup, evict: evictAtOnce });
   return {
     start() {
       if (room) loop.start();
+      urgent?.start();
     },
     stop() {
       stopped = true;
       loop.stop();
+      urgent?.stop();
     },
     pressures,
   };
+}
+
+async function inEvictionOrder(
+  options: EvictorOptions,
+  shortage: PressureResource,
+  now: Partial<HostFreeResources>,
+  counts: (worker: PodWorker) => boolean,
+): Promise<EvictionCandidate[]> {
+  const workers = options.workers().filter(counts);
+  return evictionOrder(await Promise.all(workers.map((one) => measurePodConsumption(one, shortage, now, options))));
 }
 
 /** Removes unused images while disk space is low. Returns the resources that are free afterwards. */

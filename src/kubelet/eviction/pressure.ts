@@ -10,7 +10,7 @@ export type PressureResource = (typeof PRESSURE_RESOURCES)[number];
 
 const MIB = 1024 * 1024;
 /** The eviction threshold for available memory, which is Kubernetes' default. */
-const MEMORY_BYTES_MIN = 100 * MIB;
+export const MEMORY_BYTES_MIN = 100 * MIB;
 /**
  * The eviction threshold for free disk space is Kubernetes' default of a tenth, but at most DISK_BYTES_MIN: on a large
  * disk that holds more than Pods, a tenth is a lot.
@@ -18,7 +18,7 @@ const MEMORY_BYTES_MIN = 100 * MIB;
 const DISK_PART_MIN = 0.1;
 const DISK_BYTES_MIN = 1024 * MIB;
 const INODES_PART_MIN = 0.05;
-const PIDS_PART_MIN = 0.05;
+export const PIDS_PART_MIN = 0.05;
 
 /** The free bytes below which Pods are evicted, for a disk of this size. */
 export const diskEvictionThresholdBytes = (bytes: number): number => Math.min(bytes * DISK_PART_MIN, DISK_BYTES_MIN);

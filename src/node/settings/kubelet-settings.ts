@@ -43,6 +43,7 @@ export function kubeletSettings(
       bootId: '',
     },
     room: host.room,
+    podsCgroup: host.podsCgroup,
     staticPods: host.staticPods,
     logins: host.logins,
     ownUsage: host.usage?.bind(undefined, { isAlone: config.hostShare.count === 1 }),

@@ -85,6 +85,11 @@ const CONTAINERS_SECTION = settingSection({
     default: 'RuntimeDefault',
     doc: 'the [default seccomp profile](../settings.md#containers)',
   },
+  parentCgroup: {
+    check: booleanValidator,
+    default: true,
+    doc: 'an installed node puts all Pods in [one cgroup with limits](node-protection.md)',
+  },
   singleProcessOOMKill: {
     check: booleanValidator,
     default: false,

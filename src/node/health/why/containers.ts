@@ -128,7 +128,10 @@ export async function explainContainerEnd(
   const problemOf = (cause: string) => failure(reason, cause, { evidence, lines: log.lines });
   if (end.reason === 'OOMKilled') {
     return {
-      remedy: 'it ran out of memory: raise its `resources.limits.memory`',
+      remedy:
+        (limit ?? pod.spec?.resources?.limits?.['memory']) === undefined
+          ? 'its node ran out of memory, and it has no limit: set its `resources.limits.memory` and `resources.requests.memory`'
+          : 'it ran out of memory: raise its `resources.limits.memory`',
       problem: problemOf(`container ${name} ran out of memory (OOMKilled)${limit ? `, at its limit of ${limit}` : ''}`),
     };
   }
