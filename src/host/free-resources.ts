@@ -7,6 +7,9 @@ import { stat, statfs } from 'node:fs/promises';
 import { freemem } from 'node:os';
 import type { DiskCapacity, HostFreeResources } from '#src/kubelet/stats/disk-meter.ts';
 
+/** After its first round, the kernel gives out no process id below this. */
+const RESERVED_PIDS = 300;
+
 interface MeasuredDisk {
   /** The device number. */
   device: number;
@@ -61,7 +64,7 @@ export function hostDiskBytes(data: string): number {
 export function measureHostPids(): HostFreeResources['pids'] {
   try {
     const read = (name: string): string => readFileSync(`/proc/${name}`, 'utf8');
-    const max = Math.min(Number(read('sys/kernel/pid_max')), Number(read('sys/kernel/threads-max')));
+    const max = Math.min(Number(read('sys/kernel/pid_max')) - RESERVED_PIDS, Number(read('sys/kernel/threads-max')));
     const used = Number(/\/(\d+) /.exec(read('loadavg'))?.[1]);
     return max > 0 && used > 0 ? { max, used } : undefined;
   } catch {

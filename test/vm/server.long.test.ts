@@ -43,6 +43,12 @@ function siteStory(title: string, play: (t: ExecutionContext) => Promise<void>, 
   });
 }
 
+/** A Pod with a limit for several containers has a sandbox, and a slice of its own. */
+const SLICED = {
+  resources: { limits: { memory: '64Mi' } },
+  initContainers: [{ name: 'first', image: 'load:1', imagePullPolicy: 'Never', command: ['sleep', '0'] }],
+};
+
 /** Runs a command of Kontiki, whatever its exit code. */
 const kontiki = (line: string): Promise<string> => guest.run(`kontiki ${line} 2>&1; true`);
 
@@ -100,7 +106,7 @@ story(
   async (t) => {
     await create(guest, podOf('parent', 'load leak 0; sleep 9999', { resources: { limits: { memory: '32Mi' } } }));
     t.is(await failureOf(guest, 'parent'), 'OOMKilled');
-    await create(guest, podOf('shared', 'sleep 9999', {}, { resources: { limits: { memory: '64Mi' } } }));
+    await create(guest, podOf('shared', 'sleep 9999', {}, SLICED));
     await guest.kubectl('wait --for=condition=Ready pod/shared --timeout=900s');
     const scoreOf = async (pid: string): Promise<number> =>
       Number(await guest.run(`cat /proc/$(${pid})/oom_score_adj`));
@@ -121,7 +127,7 @@ story(
 
 story('process ids: a fork bomb ends, and nothing else pauses', 'site', async (t) => {
   // The machine has about 15,000. That many processes would run out of memory first.
-  await guest.run('sysctl kernel.pid_max=3000');
+  await guest.run('sysctl kernel.threads-max=2000');
   await staysUp(t, guest, 'a fork bomb', async () => {
     await create(guest, podOf('bomb', 'exec load bomb'));
     const reason = await failureOf(guest, 'bomb');
@@ -203,7 +209,7 @@ siteStory(
       { name: 'data', mountPath: '/data' },
     ];
     // Docker alone would allow 10 s. The second Pod has a slice of its own.
-    for (const [name, spec] of Object.entries({ plain: {}, sliced: { resources: { limits: { memory: '64Mi' } } } })) {
+    for (const [name, spec] of Object.entries({ plain: {}, sliced: SLICED })) {
       const note = (word: string): string => `echo ${word} >>/notes/${name}`;
       const line = `trap '${note('TERM')}; sleep 12; echo >/data/last && ${note('done')}; exit' TERM; sleep 9999 & wait`;
       const lifecycle = { preStop: { exec: { command: ['sh', '-c', `sleep 1; ${note('preStop')}`] } } };
