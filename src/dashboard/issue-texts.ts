@@ -23,6 +23,7 @@ const TITLES: Readonly<Record<string, string>> = {
   NoReadyPod: 'No Pod is ready',
   NotListening: 'Refuses connections',
   Problem: 'A part keeps failing',
+  RedirectLoop: 'Visitors are redirected in a loop',
   Silent: 'Unreachable',
   Starting: 'Still starting',
   Terminating: 'Does not finish terminating',

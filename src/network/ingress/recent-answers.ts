@@ -15,6 +15,9 @@ export const ERROR_STATUSES_MAX = 12;
 export const ROUTE_RECORDS_MAX = 4000;
 export const ANSWER_TEXT_CHARS_MAX = 253;
 
+/** A redirect to the requested URL itself is remembered as this error, since a browser ends with one. */
+export const REDIRECT_LOOP = { status: 508, why: 'a redirect to the same URL' } as const;
+
 /** The last request that got one error status. Times are ages, so that the clocks of nodes need not agree. */
 export interface LastRouteError {
   status: number;

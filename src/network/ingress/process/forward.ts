@@ -32,6 +32,7 @@ import {
 import { applyRequestHeaderChange } from './pod-request.ts';
 import type { PodConnectionPool } from './pods.ts';
 import { HTTP2_STREAM_WINDOW_BYTES } from './protocol-options.ts';
+import { isRedirectLoop } from './redirects.ts';
 import type { ArraySet, ArraySetMember } from './array-set.ts';
 import type { SpoolSpace } from './spool-space.ts';
 import { withHstsHeader } from './strict-transport.ts';
@@ -77,6 +78,8 @@ export interface ProxyForwardOutcome {
   bytesOut: number;
   /** Why the proxy answered itself or asked another Pod; or, after `cut: `, why the response is incomplete. */
   why?: string;
+  /** Set if the Pod has redirected the client to the URL that it asked for. */
+  isRedirectLoop?: true;
 }
 
 export interface ForwardRequestOptions {
@@ -300,6 +303,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     let answer: ProxyResponseHead;
     try {
       answer = this.#answerTo(given);
+      if (status > 300 && isRedirectLoop(answer, request, downstream.origin)) this.#outcome.isRedirectLoop = true;
       // A tunnel passes on bytes as soon as it begins. Otherwise `begin` comes first, since HTTP/2 may refuse the fields.
       if (upgrade === undefined) downstream.begin(answer);
     } catch (error) {

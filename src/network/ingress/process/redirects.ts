@@ -1,12 +1,13 @@
-/** Builds redirect responses. */
+/** Builds redirect responses, and recognizes those of Pods that never end. */
 import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
 import { applyUrlPathRewrite } from '#src/network/ingress/path.ts';
 import { isAbsoluteRewriteUrl, type RouteProxySettings } from '#src/network/ingress/route.ts';
 import { type LocalProxyReply, redirectTo } from './answers.ts';
-import { type ConnectionOrigin, type ProxyRequest } from './downstream.ts';
+import { type ConnectionOrigin, type ProxyRequest, type ProxyResponseHead } from './downstream.ts';
 import { upstreamTargetFor } from './pod-request.ts';
 
 const USUAL_PORTS: Readonly<Record<string, number>> = { http: 80, https: 443 };
+const REDIRECT_STATUSES = [301, 302, 303, 307, 308];
 
 /**
  * Redirects to the same URL over HTTPS. `port` is the proxy's own HTTPS port; it is not used for clients that come
@@ -46,6 +47,19 @@ export function buildGatewayRedirectReply(
     `${used}://${host ?? hostOf(request, origin.forwarded)}${at === undefined || at === usual ? '' : `:${at}`}${to}${query}`,
     status,
   );
+}
+
+/** Whether a browser would repeat this very request for ever. With a new cookie, the next one would differ. */
+export function isRedirectLoop(
+  { status, fields }: ProxyResponseHead,
+  { method, authority, target }: ProxyRequest,
+  { isSecure, forwarded }: ConnectionOrigin,
+): boolean {
+  if (!REDIRECT_STATUSES.includes(status) || method !== 'GET') return false;
+  const location = fields.list.find(({ key }) => key === 'location')?.value;
+  if (location === undefined || fields.list.some(({ key }) => key === 'set-cookie')) return false;
+  const asked = URL.parse(`${isSecure ? 'https' : 'http'}://${forwarded?.authority ?? authority}${target}`)?.href;
+  return asked !== undefined && URL.parse(location, asked)?.href === asked;
 }
 
 const hostOf = ({ authority }: ProxyRequest, forwarded: ConnectionOrigin['forwarded']): string =>

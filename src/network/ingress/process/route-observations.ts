@@ -8,6 +8,7 @@ import {
   isPageStatus,
   type LastRouteError,
   RECENT_ANSWERS_MAX,
+  REDIRECT_LOOP,
   type RouteAnswers,
 } from '#src/network/ingress/recent-answers.ts';
 import type { IngressRoute } from '#src/network/ingress/route.ts';
@@ -30,7 +31,9 @@ export class RouteObservations {
   /** A changed route is a new object, so its record starts again, and that of a deleted route is collected. */
   readonly #records = new WeakMap<IngressRoute, RouteRecord>();
 
-  note({ route, status, why, endpoint, request }: AccessLogEntry, nowMs: number): void {
+  note(entry: AccessLogEntry, nowMs: number): void {
+    const { route, endpoint, request } = entry;
+    const { status, why } = entry.isRedirectLoop === true ? REDIRECT_LOOP : entry;
     if (route === undefined || status === CLIENT_LEFT) return;
     const record = this.#records.get(route) ?? this.#begin(route);
     // Redirects to HTTPS would push the answers that matter out of the ring.

@@ -18,7 +18,7 @@ const NODE_EFFECTS = new Set([
 ]);
 /** These alerts only repeat the diagnosis of a node, without its cause and without regard to the delay. */
 const NODE_ALERTS = ['NodeIsNotReady', 'NodeHasProblem'];
-const FROM_REPORTS = /^(?:Answers\d+|NotListening|VolumeFull)$/;
+const FROM_REPORTS = /^(?:Answers\d+|RedirectLoop|NotListening|VolumeFull)$/;
 /** Their names mean nothing to a reader, and change with each rollout. */
 const UNNAMED_KINDS = ['Pod', 'ReplicaSet', 'Job'];
 

@@ -6,6 +6,7 @@ import {
   isPageStatus,
   type LastRouteError,
   RECENT_ANSWERS_MAX,
+  REDIRECT_LOOP,
   type RouteAnswers,
 } from '#src/network/ingress/recent-answers.ts';
 import type { RouteProxySettings } from '#src/network/ingress/route.ts';
@@ -127,7 +128,8 @@ async function judgeRule(rule: Rule, site: ObservedSite, reading: Reading): Prom
   const count = recent.filter((one) => one.status === status).length;
   const pod = podOf(error);
   const container = pod && containerAt(pod, error.endpoint);
-  const isOwnAnswer = why === undefined || status === 500;
+  const isLoop = why === REDIRECT_LOOP.why;
+  const isOwnAnswer = why === undefined || status === 500 || isLoop;
   const withinMs = agoMs + LOG_LEAD_MS;
   const log = pod && container && (await explainContainerLog(pod, { container, isEnded: false, withinMs }, reading));
   // The Pod may fail because its volume is full.
@@ -136,30 +138,29 @@ async function judgeRule(rule: Rule, site: ObservedSite, reading: Reading): Prom
   const isLimited = error.endpoint === '' && status === 503 && site.handling?.limits !== undefined;
   const share = count === 0 ? 'a request' : `${count} of the last ${recent.length} requests`;
   const from = pod === undefined ? '' : ` from Pod ${pod.metadata.name}`;
-  const text = `${share} for ${rule.host}${rule.path || '/'} got ${status}${isOwnAnswer ? from : ''}`;
+  const text = `${share} for ${rule.host}${rule.path || '/'} got ${isLoop ? why : status}${isOwnAnswer ? from : ''}`;
   const isProgramAtFault = pod !== undefined && isOwnAnswer && (status >= 500 || Boolean(log && log.remedy));
   const last = log && isProgramAtFault ? log.lines?.findLast((line) => ERROR_LINE.test(line)) : undefined;
   const quote = (log && log.quote) || quoteLogLine('says', last?.trim());
-  const reason = reasonOf(error, site.handling);
+  const reason = isLoop ? undefined : reasonOf(error, site.handling);
   const cause = `${text}${reason === undefined ? '' : `: ${reason}`}${quote}`;
+  const answer = why === undefined ? status : `${status}: ${why}`;
   const known = remedyOf(error, site.handling);
   // A program that refuses every request, and logs a known reason, is as down as one that fails.
   const isRefusingAll = REFUSED_HOST_STATUSES.includes(status) && Boolean(log && log.remedy);
   // An outage that no later request has confirmed or ended stays as a warning.
   const isOutage = (outage !== undefined && isRecent(outage)) || isRefusingAll;
   return {
-    state: `answers ${status}`,
+    state: isLoop ? 'redirects in a loop' : `answers ${status}`,
     waitsFor: `a correction: ${text}`,
     suspects: [...own, ...((log && log.suspects) || [])],
     remedy:
-      (log && status !== 504 ? log.remedy : undefined) ??
+      (log && status !== 504 && !isLoop ? log.remedy : undefined) ??
       known ??
       (pod ? `\`kubectl logs ${pod.metadata.name} -n ${site.namespace}\` shows what the program did` : undefined),
-    problem: (isOutage && !isLimited ? failure : warning)(`Answers${status}`, cause, {
+    problem: (isOutage && !isLimited ? failure : warning)(isLoop ? 'RedirectLoop' : `Answers${status}`, cause, {
       sinceMs: sources.nowMs - (recent.findLast((one) => one.status === status)?.agoMs ?? agoMs),
-      evidence: [
-        { atMs: sources.nowMs - agoMs, text: `${printable(path)} got ${status}${why === undefined ? '' : `: ${why}`}` },
-      ],
+      evidence: [{ atMs: sources.nowMs - agoMs, text: `${printable(path)} got ${isLoop ? why : answer}` }],
       lines: log && status >= 500 ? log.lines : undefined,
       involves: pod === undefined ? [] : [look.named('pods', pod)],
       culprit: (log && log.culprit) || (isProgramAtFault ? look.named('pods', pod) : undefined),
@@ -229,6 +230,8 @@ function remedyOf(
   handling: RouteProxySettings | undefined,
 ): string | undefined {
   const isProxy = endpoint === '';
+  if (why === REDIRECT_LOOP.why)
+    return 'TLS ends at the proxy, so the program sees HTTP: make it trust the header `X-Forwarded-Proto`, or turn off its own redirect to HTTPS';
   if (status === 413 && isProxy)
     return `raise the limit, 1 MiB by default, with ${annotation('proxy-body-size')}, such as \`50m\``;
   if (status === 504 && why !== undefined)

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { NODE_PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { RouteAnswers } from '#src/network/ingress/recent-answers.ts';
+import { REDIRECT_LOOP, type RouteAnswers } from '#src/network/ingress/recent-answers.ts';
 import { diagnoseAllObjects } from '#src/node/health/why/survey.ts';
 import { explainWhyWaiting } from '#src/node/health/why/why.ts';
 import { type RecordedCluster, sourcesOfRecording } from '#test/support/recorded-cluster.ts';
@@ -227,6 +227,17 @@ for (const [title, routes, state, severity] of [
   ['five answers after an outage', [answered([...times(5, 200), ...times(15, 500)])], 'served at 192.0.2.1', undefined],
   ['a redirect before each 500', [answered([308, 500, 308, 500, 308, 500, 200])], 'answers 500', 'bad'],
   ['one redirect and one 500', [answered([500, 308])], 'answers 500', 'bad'],
+  [
+    'redirects to the same URL',
+    [
+      {
+        ...answered(times(9, 508)),
+        errors: [{ ...REDIRECT_LOOP, agoMs: 0, path: '/', endpoint: '10.0.0.1:80' }],
+      } as RouteAnswers,
+    ],
+    'redirects in a loop',
+    'bad',
+  ],
   ['nothing but redirects', [answered(times(9, 302))], 'only redirects so far at 192.0.2.1', undefined],
   [
     'a scanner that got one 500, half an hour after the last visitor',
