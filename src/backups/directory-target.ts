@@ -1,10 +1,12 @@
 /** A directory as the destination of backups. */
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
+import { freeBuffer } from '#src/base/free-buffer.ts';
 import { ownNameTestOf } from './own-names.ts';
 import { type BackupTarget, verifyWrittenBackup, backupAbsentFault } from './target.ts';
 
 const PARTIAL = '.partial';
+const FREED_BYTES_MIN = 256 * 1024;
 
 /** Stores backups as files in a directory. A file has the suffix `.partial` until it has been read back. */
 export function createDirectoryBackupTarget(disk: Disk, path: string): BackupTarget {
@@ -66,6 +68,7 @@ export function createDirectoryBackupTarget(disk: Disk, path: string): BackupTar
         const written = await file.read(0, bytes.length);
         if (Buffer.compare(written, bytes) !== 0)
           throw new Fault('BACKUP_BROKEN', `${path}/${name} differs from what was written`, 'later');
+        if (written.length >= FREED_BYTES_MIN) freeBuffer(written);
       } finally {
         await file.close();
       }

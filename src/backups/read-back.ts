@@ -15,7 +15,7 @@ import { deriveImageBackupKey, readImageIndex } from './images.ts';
 import { manifestFolderOf, manifestsAmong, readManifestFile } from './manifest.ts';
 import { IndexFiles } from './ranges/index-files.ts';
 import { PACK_PAGES } from './ranges/pack-writer.ts';
-import { type CompressionCodec, readSealedFile } from './sealed-files.ts';
+import { type CompressionCodec, readSealedFile, type SealedFolder } from './sealed-files.ts';
 import { type BackupFolder, type BackupTarget, removeUnlockedFiles, verifyWrittenBackup } from './target.ts';
 import {
   BACKUP_PAGE_BYTES,
@@ -129,6 +129,11 @@ async function check(file: StoredFile): Promise<'read' | 'absent' | 'damaged'> {
   return state;
 }
 
+async function readAndDiscard(store: SealedFolder, name: string): Promise<void> {
+  const content = await readSealedFile(store, name);
+  store.compression?.free?.(content);
+}
+
 /** Lists the backups, their manifests, the indexes, and the files that the indexes name. */
 async function listStoredFiles(context: ReadBackContext, isWanted: (path: string) => boolean): Promise<StoredFile[]> {
   const { target: place, clusterId, crypto, compression } = context;
@@ -175,7 +180,7 @@ async function listStoredFiles(context: ReadBackContext, isWanted: (path: string
           ? undefined
           : { ...of, crypto, compression, key: deriveVolumeBackupKey(key, keyId, id, crypto) };
       for (const [name, bytes = PACK_PAGES * BACKUP_PAGE_BYTES] of needed) {
-        const read = name.endsWith('.pack') ? readSealedFile : readVolumeBackupIndex;
+        const read = name.endsWith('.pack') ? readAndDiscard : readVolumeBackupIndex;
         add(
           name,
           bytes,

@@ -27,6 +27,11 @@ export interface CompressionCodec {
   pack(bytes: Uint8Array): Promise<Uint8Array>;
   /** Decompresses bytes. Throws an Error for invalid data, and if the result would exceed `bytesMax`. */
   unpack(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array>;
+  /**
+   * Frees a buffer at once, since collecting them would take half of a backup's time (free-buffer.ts). Only a real machine
+   * has it: simulated places and ciphers keep and share their buffers.
+   */
+  free?(bytes: Uint8Array): void;
 }
 
 /** The possible values of the first byte of stored content, which indicates whether the rest is compressed. */
@@ -43,7 +48,9 @@ export async function sealBackupContent(store: SealedFolder, name: string, conte
   const bytes = new Uint8Array(chosen.length + 1);
   bytes[0] = isSmaller ? PACKED : PLAIN;
   bytes.set(chosen, 1);
-  return await store.crypto.seal(Uint8Array.fromHex(store.key.key), bytes, contextOf(store, name));
+  const sealed = await store.crypto.seal(Uint8Array.fromHex(store.key.key), bytes, contextOf(store, name));
+  for (const used of [packed, bytes]) store.compression?.free?.(used);
+  return sealed;
 }
 
 export async function openBackupContent(store: SealedFolder, name: string, bytes: Uint8Array): Promise<Uint8Array> {
@@ -53,7 +60,9 @@ export async function openBackupContent(store: SealedFolder, name: string, bytes
     const content = plain.subarray(1);
     if (plain[0] === PLAIN) return content;
     if (compression === undefined) throw new Error('this node has no compression');
-    return await compression.unpack(content, FILE_BYTES_MAX);
+    const unpacked = await compression.unpack(content, FILE_BYTES_MAX);
+    compression.free?.(plain);
+    return unpacked;
   } catch (error) {
     const message = `${folder}/${name} cannot be read: ${errorMessageOf(error)}; it is damaged, or has another key`;
     throw new Fault('BACKUP_BROKEN', message, 'never', error);
@@ -64,7 +73,9 @@ export async function openBackupContent(store: SealedFolder, name: string, bytes
 export async function writeSealedFile(store: SealedFolder, name: string, content: Uint8Array): Promise<number> {
   const bytes = await sealBackupContent(store, name, content);
   await store.place.put(`${store.folder}/${name}`, bytes);
-  return bytes.length;
+  const { length } = bytes;
+  store.compression?.free?.(bytes);
+  return length;
 }
 
 export async function readWholeBackupFile(
@@ -73,10 +84,15 @@ export async function readWholeBackupFile(
 ): Promise<Uint8Array> {
   const { size, read } = await place.open(`${folder}/${name}`);
   if (size > FILE_BYTES_MAX) throw new Fault('BACKUP_BROKEN', `${folder}/${name} has ${size} bytes`, 'never');
+  if (size <= READ_BYTES) return await read(0, size);
   const bytes = new Uint8Array(size);
   for (let at = 0; at < size; at += READ_BYTES) bytes.set(await read(at, Math.min(READ_BYTES, size - at)), at);
   return bytes;
 }
 
-export const readSealedFile = async (store: SealedFolder, name: string): Promise<Uint8Array> =>
-  await openBackupContent(store, name, await readWholeBackupFile(store, name));
+export async function readSealedFile(store: SealedFolder, name: string): Promise<Uint8Array> {
+  const sealed = await readWholeBackupFile(store, name);
+  const content = await openBackupContent(store, name, sealed);
+  store.compression?.free?.(sealed);
+  return content;
+}

@@ -17,6 +17,7 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { decodeCheckedJson, encodeCheckedJson } from './checked-json.ts';
 import { hmacSha256 } from './s3-signature.ts';
 import {
@@ -41,6 +42,7 @@ export interface BackupExtent {
   bytes: Uint8Array;
   /** Set if the content of these blocks is lost. `bytes` are then zeros. */
   isLost?: true;
+  release?: VolumeExtent['release'];
 }
 
 /** Earlier releases wrote no size. */

@@ -98,14 +98,15 @@ function headOf(offset: number, length: number): Buffer {
   return head;
 }
 
-const sendPiece = (socket: Duplex, { offset, bytes, isLost }: VolumeExtent): Promise<void> =>
-  send(socket, isLost ? offset + LOST : offset, bytes);
+const sendPiece = (socket: Duplex, { offset, bytes, isLost, release }: VolumeExtent): Promise<void> =>
+  // Other streams than sockets pass on the writer's own buffers.
+  send(socket, isLost ? offset + LOST : offset, bytes, socket instanceof Socket ? release : undefined);
 
-async function send(socket: Duplex, offset: number, bytes: Uint8Array): Promise<void> {
+async function send(socket: Duplex, offset: number, bytes: Uint8Array, sent?: () => void): Promise<void> {
   if (socket.destroyed) throw new Fault('VOLUME_LINK', 'the connection has ended', 'later');
   socket.cork();
   socket.write(headOf(offset, bytes.length));
-  socket.write(bytes);
+  socket.write(bytes, (error) => (error ? undefined : sent?.()));
   socket.uncork();
   if (!socket.writableNeedDrain) return;
   // A socket may emit `close` without ever emitting `drain`.

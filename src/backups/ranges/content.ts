@@ -109,9 +109,16 @@ export async function* readStoredPages(
     }
     onRead?.(length * BACKUP_PAGE_BYTES);
     if (skipped >= length) continue;
-    const bytes = held!.content?.subarray((slot + skipped) * BACKUP_PAGE_BYTES, (slot + length) * BACKUP_PAGE_BYTES);
-    yield bytes === undefined
-      ? lostExtent(first + skipped, length - skipped)
-      : { offset: (first + skipped) * BACKUP_PAGE_BYTES, bytes };
+    const { content } = held!;
+    if (content === undefined) {
+      yield lostExtent(first + skipped, length - skipped);
+      continue;
+    }
+    const isLast = byPack[i + EXTENT_NUMBERS + 2] !== pack;
+    yield {
+      offset: (first + skipped) * BACKUP_PAGE_BYTES,
+      bytes: content.subarray((slot + skipped) * BACKUP_PAGE_BYTES, (slot + length) * BACKUP_PAGE_BYTES),
+      ...(isLast && { release: () => store.compression?.free?.(content) }),
+    };
   }
 }

@@ -5,7 +5,7 @@ import type { RangeTable } from './range-table.ts';
 
 export const PACK_PAGES = 2048;
 const FIRST_PAGES = 64;
-const WRITES_MAX = 2;
+const WRITES_MAX = 3;
 
 export class PackWriter {
   /** The number of packs that were begun, and the bytes of those that are written. */

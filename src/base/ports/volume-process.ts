@@ -17,6 +17,8 @@ export interface VolumeExtent {
   isLost?: true;
   /** Set if `bytes` is a whole buffer that only the reader has, so that it may call `freeBuffer`. */
   isFreeable?: true;
+  /** A reader may call this once it no longer needs this extent or any before it, so that their memory is used again. */
+  release?: () => void;
 }
 
 /** The options of a read of a snapshot. A volume process of an earlier release ignores them. */

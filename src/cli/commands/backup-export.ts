@@ -137,9 +137,11 @@ async function writeSparseFile(path: string, bytes: number, pieces: AsyncIterabl
     await rm(aside, { force: true });
     await using file = await open(aside, 'wx', 0o600);
     await file.truncate(bytes);
-    for await (const { offset, bytes: data, isLost } of pieces)
+    for await (const { offset, bytes: data, isLost, release } of pieces) {
       for (let at = 0; !isLost && at < data.length;)
         at += (await file.write(data, at, data.length - at, offset + at)).bytesWritten;
+      release?.();
+    }
     await file.sync();
     await rename(aside, path);
   } catch (error) {

@@ -97,7 +97,8 @@ async function backUpNow(layout: ClusterFileLayout, signal?: AbortSignal): Promi
   const { isRecorded = false } = (await requestBackups(layout, 'POST')) as { isRecorded?: boolean };
   const beganMs = performance.now();
   for (let heardMs = beganMs; ;) {
-    await sleep(POLL_MS, undefined, { signal });
+    // Most backups are short.
+    await sleep(Math.min(POLL_MS, POLL_MS / 10 + (performance.now() - beganMs) / 20), undefined, { signal });
     const after = await knownStatus(layout);
     if (after !== undefined) heardMs = performance.now();
     if (isRecorded && performance.now() - heardMs > SILENT_MS)

@@ -7,6 +7,7 @@ import type { DeviceFaultRequest } from '#src/base/pod-faults.ts';
 import type { SnapshotReadOptions, VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { freeBuffer } from '#src/base/free-buffer.ts';
 import {
   cloneSourceSnapshotName,
   isBackupSnapshot,
@@ -322,7 +323,9 @@ async function writeAll(served: ServedVolume, content: AsyncIterable<VolumeExten
     check(piece, served.id);
     for (let at = 0; at < piece.bytes.length; at += VOLUME_REGION_BYTES) {
       const part = piece.bytes.subarray(at, at + VOLUME_REGION_BYTES);
-      const begun = piece.isLost ? served.lose(piece.offset + at, part.length) : served.write(piece.offset + at, part);
+      const begun = piece.isLost
+        ? served.lose(piece.offset + at, part.length)
+        : served.writeCopy(piece.offset + at, part);
       const write = begun.catch((error: unknown) => void (failure ??= error));
       writing.add(write);
       void write.then(() => writing.delete(write));
@@ -333,6 +336,7 @@ async function writeAll(served: ServedVolume, content: AsyncIterable<VolumeExten
       flushed = bytes;
       await served.flush();
     }
+    if (piece.isFreeable) freeBuffer(piece.bytes);
     if (failure !== undefined) throw failure;
   }
   await Promise.all(writing);

@@ -14,7 +14,7 @@ import {
 } from '#src/volumes/replication/writer.ts';
 import { FUSE_FILE_ERRNO, type FuseFileRequestHandler } from './fuse.ts';
 import type { VolumeFuseFile, VolumeKernel } from './machine.ts';
-import { releaseBuffer } from './buffer-pool.ts';
+import { releaseBuffer, takeBuffer } from './buffer-pool.ts';
 
 const ERRORS: Record<NonNullable<VolumeWriterResponse['error']>, number> = {
   full: FUSE_FILE_ERRNO.ENOSPC,
@@ -57,6 +57,8 @@ export class ServedVolume {
   #isReleasing = false;
   #isEndReported = false;
   #hasFailed = false;
+  /** The data of `writeCopy`, by request, until the copies have it. */
+  readonly #copied = new Map<number, Buffer>();
   /** The pending requests of this process itself. They have odd numbers, and the kernel's requests have even ones. */
   readonly #own = new Map<
     number,
@@ -174,6 +176,16 @@ export class ServedVolume {
     await this.#ask((request) => this.#writer.write(request, at, data, this.#clock.monotonicMs()));
   }
 
+  /** Like `write`, but the caller may free the data as soon as this call has returned. */
+  async writeCopy(at: number, data: Uint8Array): Promise<void> {
+    const copy = takeBuffer(data.length);
+    copy.set(data);
+    await this.#ask((request) => {
+      this.#copied.set(request, copy);
+      this.#writer.write(request, at, copy, this.#clock.monotonicMs());
+    });
+  }
+
   /** Marks whole blocks as lost. Faults: VOLUME_DAMAGED if a copy runs a release that cannot store that. */
   async lose(at: number, length: number): Promise<void> {
     if (!this.#writer.storesLostBlocks)
@@ -213,6 +225,13 @@ export class ServedVolume {
       begin(request);
       this.#pump();
     });
+  }
+
+  #free(request: number, isReusable: boolean): void {
+    const copy = this.#copied.get(request);
+    if (copy === undefined) return this.file.free(request, isReusable);
+    this.#copied.delete(request);
+    if (isReusable) releaseBuffer(copy);
   }
 
   /** Closes the writer cleanly, so that the next writer has nothing to wait for. Later requests fail. */
@@ -267,8 +286,8 @@ export class ServedVolume {
       // The other nodes come first, since a flush waits longest for them.
       for (const { to, message } of messages) if (to !== node) this.#options.send(to, message);
       for (const { to, message } of messages) if (to === node) this.#options.send(to, message);
-      for (const request of freed) this.file.free(request, true);
-      for (const request of abandoned) this.file.free(request, false);
+      for (const request of freed) this.#free(request, true);
+      for (const request of abandoned) this.#free(request, false);
       if (change !== undefined) this.#options.change(change.revision, change.to);
     }
     this.#isPumping = false;

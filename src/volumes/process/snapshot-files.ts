@@ -14,6 +14,7 @@ import { VolumeSnapshotChain } from '#src/volumes/replication/snapshot-chain.ts'
 import type { BlockFileContext } from './block-file.ts';
 import { ALL_BLOCKS } from './blocks.ts';
 import { Bookmark } from './bookmark.ts';
+import { releaseBuffer } from './buffer-pool.ts';
 import { replaceFile } from './checked-files.ts';
 import type { VolumeCopyFiles } from './copy-files.ts';
 import { CopyOnWrite, handDownRegion, type StoredSnapshot } from './copy-on-write.ts';
@@ -228,7 +229,11 @@ export class VolumeCopySnapshotFiles {
         since &&
         changedBlocksOf(await this.#reader.manifestOf(snapshot, region), await this.#olderManifest(since, region));
       const found = await this.#reader.read(snapshot, region, { isWanted: changed ?? ALL_BLOCKS, silent });
-      yield* readerExtentsOf(found, { name, region, isWanted: changed ?? usedBlocksOf(found) }, options);
+      const extents = [...readerExtentsOf(found, { name, region, isWanted: changed ?? usedBlocksOf(found) }, options)];
+      const release = (): void => releaseBuffer(found.data);
+      if (extents.length === 0) release();
+      else extents.at(-1)!.release = release;
+      yield* extents;
     }
   }
 

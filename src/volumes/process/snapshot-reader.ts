@@ -22,7 +22,7 @@ import {
   emptyRegion,
   type InspectedRegion,
 } from './blocks.ts';
-import { releaseBuffer } from './buffer-pool.ts';
+import { releaseBuffer, takeBuffer } from './buffer-pool.ts';
 import { BLOCKS_PER_REGION } from './checksum-page.ts';
 import { READ_GAP_BLOCKS, type StoredSnapshot } from './copy-on-write.ts';
 import { manifestOf } from './manifest-file.ts';
@@ -35,6 +35,11 @@ import {
 } from './snapshot-healing.ts';
 
 type Place = StoredSnapshot | 'volume' | undefined;
+
+const pooledEmptyRegion = (): InspectedRegion => ({
+  data: takeBuffer(VOLUME_REGION_BYTES).fill(0),
+  ...createBlockChecksums(BLOCKS_PER_REGION),
+});
 
 export interface SnapshotReaderOptions {
   chain: VolumeSnapshotChain<StoredSnapshot>;
@@ -141,7 +146,7 @@ export class SnapshotReader {
   async #readVolume(region: number, isWanted: BlockFilter): Promise<SnapshotRegion> {
     const { volume } = this.#options;
     if (isWanted === ALL_BLOCKS) return await volume.inspect(region);
-    const found = emptyRegion();
+    const found = pooledEmptyRegion();
     for (const run of blockRunsOf(isWanted, READ_GAP_BLOCKS)) {
       const { data, hashes, states } = await volume.inspect(region, run);
       found.data.set(data, run.first * VOLUME_BLOCK_BYTES);
@@ -156,7 +161,7 @@ export class SnapshotReader {
   async #collect(place: StoredSnapshot, region: number, isWanted: BlockFilter): Promise<SnapshotRegion> {
     const { chain, volume } = this.#options;
     const manifest = await place.saved.manifestOf(region);
-    const found: SnapshotRegion = { ...emptyRegion(), hashes: manifest.hashes };
+    const found: SnapshotRegion = { ...pooledEmptyRegion(), hashes: manifest.hashes };
     for (const [block, state] of manifest.states.entries()) {
       const isSought = state !== BLOCK_STATE.lost && manifest.hashes[block] !== ZERO_BLOCK_HASH;
       if (isWanted(block)) found.states[block] = isSought ? BLOCK_STATE.damaged : state;

@@ -131,7 +131,7 @@ export class SimBackupPlace {
       read: async (offset, length) => {
         const bytes = bytesOf(path);
         if (path.endsWith('.pack')) await call(path);
-        return bytes.subarray(offset, offset + length);
+        return new Uint8Array(bytes.subarray(offset, offset + length));
       },
       write: async (offset, chunks) => {
         await call(path);
