@@ -33,7 +33,7 @@ async function checkFiles(t: ExecutionContext, place: BackupTarget): Promise<voi
   t.deepEqual(await place.list(), ['kontiki-c-blocks']);
   t.deepEqual(await place.names('kontiki-c-blocks'), ['pvc-1']);
   t.deepEqual(Object.fromEntries(await place.sizes(FOLDER, '')), { [PACK]: bytes.length, 'backup-1.a-0.piece': 0 });
-  t.deepEqual(await readWholeBackupFile({ place, folder: FOLDER }, PACK), bytes);
+  t.is(Buffer.compare(await readWholeBackupFile({ place, folder: FOLDER }, PACK), bytes), 0);
   t.is((await place.open(`${FOLDER}/backup-1.a-0.piece`)).size, 0);
   for (let count = 0; count < 2; count += 1) await place.remove(`${FOLDER}/backup-1.a-0.piece`);
   t.deepEqual(await place.names(FOLDER), [PACK]);
