@@ -7,7 +7,6 @@
  * carry JSON: RESULT and FAULT. The request itself is a RESULT frame, and another RESULT ends the pieces of the request
  * and those of the response. LOST is added to the offset of a piece whose blocks are lost.
  */
-import { once } from 'node:events';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
@@ -110,15 +109,14 @@ async function send(socket: Duplex, offset: number, bytes: Uint8Array, sent?: ()
   socket.uncork();
   if (!socket.writableNeedDrain) return;
   // A socket may emit `close` without ever emitting `drain`.
-  const ended = new AbortController();
-  try {
-    await Promise.race([
-      once(socket, 'drain', { signal: ended.signal }),
-      once(socket, 'close', { signal: ended.signal }),
-    ]);
-  } finally {
-    ended.abort();
-  }
+  await new Promise<void>((resolve, reject) => {
+    const end = (error?: unknown): void => {
+      socket.off('drain', end).off('close', end).off('error', end);
+      if (error instanceof Error) reject(error);
+      else resolve();
+    };
+    socket.on('drain', end).on('close', end).on('error', end);
+  });
 }
 
 /** Yields the pieces from a stream of frames, and returns the final result. */

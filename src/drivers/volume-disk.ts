@@ -18,6 +18,9 @@ const FOLDER_MODE = 0o700;
 /** The unit of `blocks` in stat(2). */
 const BLOCK_BYTES = 512;
 
+const openFile = promisify(fs.open);
+const closeFile = promisify(fs.close);
+
 const { O_CREAT, O_EXCL, O_RDWR } = fs.constants;
 const FLAGS: Record<VolumeFileOpenMode, number> = {
   existing: O_RDWR,
@@ -60,7 +63,7 @@ function keepSyncThread(): void {
 export const volumeDisk: VolumeDisk = {
   bootId: () => fs.readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim(),
   async open(path, mode, options) {
-    const descriptor = await promisify(fs.open)(path, FLAGS[mode], FILE_MODE);
+    const descriptor = await openFile(path, FLAGS[mode], FILE_MODE);
     return new SystemFile(descriptor, options?.hasCachedReads === true ? pageCacheFor(descriptor) : undefined);
   },
   write(calls, done) {
@@ -202,6 +205,6 @@ class SystemFile implements VolumeFileHandle {
     if (descriptor === CLOSED) return;
     this.#descriptor = CLOSED;
     if (this.#running > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
-    await promisify(fs.close)(descriptor);
+    await closeFile(descriptor);
   }
 }

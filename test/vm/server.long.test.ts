@@ -125,18 +125,19 @@ story(
   },
 );
 
-story('process ids: a fork bomb ends, and nothing else pauses', 'site', async (t) => {
-  // The machine has about 15,000. That many processes would run out of memory first.
-  await guest.run('sysctl kernel.threads-max=2000');
-  await staysUp(t, guest, 'a fork bomb', async () => {
-    await create(guest, podOf('bomb', 'exec load bomb'));
-    const reason = await failureOf(guest, 'bomb');
-    t.regex(reason, /^Evicted The node was low on resource: pids/);
-    return reason;
+// The machine has about 15,000 process ids. That many processes would run out of memory first.
+for (const limit of ['threads-max=2000', 'pid_max=3000'])
+  story(`process ids: a fork bomb ends at ${limit}, and nothing else pauses`, 'site', async (t) => {
+    await guest.run(`sysctl kernel.${limit}`);
+    await staysUp(t, guest, 'a fork bomb', async () => {
+      await create(guest, podOf('bomb', 'exec load bomb'));
+      const reason = await failureOf(guest, 'bomb');
+      t.regex(reason, /^Evicted The node was low on resource: pids/);
+      return reason;
+    });
+    await othersAreUnharmed(t, guest, 'bomb');
+    t.regex(await kontiki('why pod/bomb'), /Pod bomb had \d+ processes.*containers\.processesMax/);
   });
-  await othersAreUnharmed(t, guest, 'bomb');
-  t.regex(await kontiki('why pod/bomb'), /Pod bomb had \d+ processes.*containers\.processesMax/);
-});
 
 siteStory('processor: Pods that use all of it cause no pause and no election', async (t) => {
   const elections = (): Promise<string> => guest.run('journalctl -u kontiki -o cat | grep -ciE "leader|election"');

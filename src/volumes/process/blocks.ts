@@ -3,6 +3,9 @@ import { type BlockChecksums, createBlockChecksums } from '#src/volumes/replicat
 import { VOLUME_BLOCK_BYTES, VOLUME_REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { BLOCKS_PER_REGION } from './checksum-page.ts';
 
+/** How many regions a reader of a snapshot has under way. Each takes several small reads, which wait for the disk. */
+export const REGIONS_READ_AHEAD = 6;
+
 /** The content of a region, or of a part of it, with the state of each block. */
 export interface InspectedRegion extends BlockChecksums {
   data: Buffer;

@@ -10,9 +10,11 @@
  * serves no difference at all (`hasPassed` in snapshot-files.ts).
  */
 import { join } from 'node:path';
+import { mapAhead } from '#src/base/map-ahead.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { isBackupSnapshot, type VolumeRecord } from '#src/volumes/record.ts';
 import type { BlockChecksums } from '#src/volumes/replication/block-checksums.ts';
+import { REGIONS_READ_AHEAD } from './blocks.ts';
 import { decodeCheckedJson, encodeCheckedJson, readCheckedFile, replaceFile } from './checked-files.ts';
 import { syncFile, withFile, writeFiles } from './file-io.ts';
 import { deleteFolder } from './folders.ts';
@@ -70,9 +72,10 @@ export class Bookmark {
     await this.#disk.remove(join(this.#folder, 'head'));
     await this.#disk.syncFolder(this.#folder);
     await withFile(this.#disk, join(this.#folder, MANIFEST_FILE), async (file) => {
-      for (const [region, written] of marks.entries())
-        if (written > 0 && written >= since)
-          await writeFiles(this.#disk, [manifestWriteOf(file, region, await manifestOf(region))]);
+      const written = marks.keys().filter((region) => marks[region]! > 0 && marks[region]! >= since);
+      const keep = async (region: number): Promise<void> =>
+        await writeFiles(this.#disk, [manifestWriteOf(file, region, await manifestOf(region))]);
+      await Array.fromAsync(mapAhead(written, REGIONS_READ_AHEAD, keep));
       await syncFile(file);
     });
     const head: Head = { name, revision, mark };

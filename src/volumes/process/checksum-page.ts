@@ -32,6 +32,7 @@ const NO_HASH = HASH_MASK;
 /** The 32-bit words of a slot. Writes use these, because each operation on a bigint allocates. */
 const WORD = { nextLow: 0, nextHigh: 1, currentLow: 2, currentHigh: 3, count: 4 } as const;
 const LOW_HASH_MASK = 0xffff_0000;
+const NO_HASH_HIGH = Number(NO_HASH >> 32n);
 
 export class ChecksumPage {
   readonly #slots: BigUint64Array;
@@ -94,7 +95,19 @@ export class ChecksumPage {
   /** Returns the hashes that the blocks must have, or undefined if any of them is not certain. */
   expectedHashes(): BlockChecksums | undefined {
     const checksums = createBlockChecksums(BLOCKS_PER_REGION);
+    const halves = wordsOf(checksums.hashes);
+    const words = this.#words;
+    const epoch = Number(this.#epoch);
+    const isEpochTrusted = epoch > 0 && this.#epoch >= this.#trustedEpoch;
     for (let block = 0; block < BLOCKS_PER_REGION; block += 1) {
+      const at = block * WORD.count;
+      // The usual slot is of this epoch, and needs no bigint.
+      const isUsual = isEpochTrusted && (words[at + WORD.currentLow]! & ~LOW_HASH_MASK) === epoch;
+      if (isUsual && this.isFinal(block) && words[at + WORD.nextHigh] !== NO_HASH_HIGH) {
+        halves[2 * block] = words[at + WORD.nextLow]!;
+        halves[2 * block + 1] = words[at + WORD.nextHigh]!;
+        continue;
+      }
       const hash = this.expectedHash(block);
       if (hash === undefined) return undefined;
       checksums.hashes[block] = hash;

@@ -5,6 +5,7 @@
  */
 import { join } from 'node:path';
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import { mapAhead } from '#src/base/map-ahead.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { SnapshotReadOptions, VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord, VolumeSnapshotRecord } from '#src/volumes/record.ts';
@@ -12,7 +13,7 @@ import type { VolumeSnapshotToTake } from '#src/volumes/replication/copy.ts';
 import { regionDigestOf, type RegionDigests } from '#src/volumes/replication/region-digests.ts';
 import { VolumeSnapshotChain } from '#src/volumes/replication/snapshot-chain.ts';
 import type { BlockFileContext } from './block-file.ts';
-import { ALL_BLOCKS } from './blocks.ts';
+import { ALL_BLOCKS, REGIONS_READ_AHEAD } from './blocks.ts';
 import { Bookmark } from './bookmark.ts';
 import { releaseBuffer } from './buffer-pool.ts';
 import { replaceFile } from './checked-files.ts';
@@ -223,8 +224,9 @@ export class VolumeCopySnapshotFiles {
     if (snapshot === undefined) return yield* this.received.read(name, since?.name, options);
     const wanted = options.regions && new Set(options.regions);
     const silent = new Set<string>();
-    for (const [region, mark] of snapshot.marks.entries()) {
-      if (!(mark > 0) || mark < (since?.mark ?? 0) || wanted?.has(region) === false) continue;
+    const isDue = (region: number): boolean =>
+      snapshot.marks[region]! > 0 && snapshot.marks[region]! >= (since?.mark ?? 0) && wanted?.has(region) !== false;
+    const readExtents = async (region: number): Promise<VolumeExtent[]> => {
       const changed =
         since &&
         changedBlocksOf(await this.#reader.manifestOf(snapshot, region), await this.#olderManifest(since, region));
@@ -233,8 +235,10 @@ export class VolumeCopySnapshotFiles {
       const release = (): void => releaseBuffer(found.data);
       if (extents.length === 0) release();
       else extents.at(-1)!.release = release;
+      return extents;
+    };
+    for await (const extents of mapAhead(snapshot.marks.keys().filter(isDue), REGIONS_READ_AHEAD, readExtents))
       yield* extents;
-    }
   }
 
   /** Returns the digests of some regions of a snapshot, and of the content that `read` builds on. Faults: as `read`. */
@@ -247,13 +251,15 @@ export class VolumeCopySnapshotFiles {
     if (snapshot === undefined) return await this.received.digests(name, since?.name, { first, count });
     const now = new BigUint64Array(count);
     const before = new BigUint64Array(count);
-    for (let at = 0; at < count; at += 1) {
-      const mark = snapshot.marks[first + at] ?? 0;
-      if (!(mark > 0)) continue;
-      now[at] = regionDigestOf(await this.#reader.manifestOf(snapshot, first + at));
-      if (since === undefined) continue;
-      before[at] = mark < since.mark ? now[at]! : regionDigestOf(await this.#olderManifest(since, first + at));
-    }
+    const written = now.keys().filter((at) => (snapshot.marks[first + at] ?? 0) > 0);
+    const readDigests = async (at: number): Promise<void> => {
+      const region = first + at;
+      now[at] = regionDigestOf(await this.#reader.manifestOf(snapshot, region));
+      if (since === undefined) return;
+      const isChanged = snapshot.marks[region]! >= since.mark;
+      before[at] = isChanged ? regionDigestOf(await this.#olderManifest(since, region)) : now[at];
+    };
+    await Array.fromAsync(mapAhead(written, REGIONS_READ_AHEAD, readDigests));
     return { now, before };
   }
 

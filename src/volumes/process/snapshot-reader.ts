@@ -36,10 +36,13 @@ import {
 
 type Place = StoredSnapshot | 'volume' | undefined;
 
-const pooledEmptyRegion = (): InspectedRegion => ({
-  data: takeBuffer(VOLUME_REGION_BYTES).fill(0),
-  ...createBlockChecksums(BLOCKS_PER_REGION),
-});
+/** Returns a region in which the wanted blocks are zeros. The others have any content, and must not be used. */
+function pooledEmptyRegion(isWanted: BlockFilter): InspectedRegion {
+  const data = takeBuffer(VOLUME_REGION_BYTES);
+  for (const { first, count } of blockRunsOf(isWanted))
+    data.fill(0, first * VOLUME_BLOCK_BYTES, (first + count) * VOLUME_BLOCK_BYTES);
+  return { data, ...createBlockChecksums(BLOCKS_PER_REGION) };
+}
 
 export interface SnapshotReaderOptions {
   chain: VolumeSnapshotChain<StoredSnapshot>;
@@ -145,9 +148,10 @@ export class SnapshotReader {
 
   async #readVolume(region: number, isWanted: BlockFilter): Promise<SnapshotRegion> {
     const { volume } = this.#options;
-    if (isWanted === ALL_BLOCKS) return await volume.inspect(region);
-    const found = pooledEmptyRegion();
-    for (const run of blockRunsOf(isWanted, READ_GAP_BLOCKS)) {
+    const runs = blockRunsOf(isWanted, READ_GAP_BLOCKS);
+    if (runs[0]?.count === BLOCKS_PER_REGION) return await volume.inspect(region);
+    const found = pooledEmptyRegion(isWanted);
+    for (const run of runs) {
       const { data, hashes, states } = await volume.inspect(region, run);
       found.data.set(data, run.first * VOLUME_BLOCK_BYTES);
       found.hashes.set(hashes, run.first);
@@ -161,7 +165,7 @@ export class SnapshotReader {
   async #collect(place: StoredSnapshot, region: number, isWanted: BlockFilter): Promise<SnapshotRegion> {
     const { chain, volume } = this.#options;
     const manifest = await place.saved.manifestOf(region);
-    const found: SnapshotRegion = { ...pooledEmptyRegion(), hashes: manifest.hashes };
+    const found: SnapshotRegion = { ...pooledEmptyRegion(isWanted), hashes: manifest.hashes };
     for (const [block, state] of manifest.states.entries()) {
       const isSought = state !== BLOCK_STATE.lost && manifest.hashes[block] !== ZERO_BLOCK_HASH;
       if (isWanted(block)) found.states[block] = isSought ? BLOCK_STATE.damaged : state;
