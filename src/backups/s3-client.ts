@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http, HttpFetchResult } from '#src/base/ports/http.ts';
 import { type Bucket, formatBucketUrl } from './place.ts';
-import { parseXml, type XmlContent, xmlElements, xmlValues } from './s3/xml.ts';
+import { parseXml, type XmlContent, xmlValues } from './s3/xml.ts';
 import { encodeS3Component, type S3Credentials, signS3Request } from './s3-signature.ts';
 
 export const S3_READ_BYTES = 8 * 1024 * 1024;
@@ -109,8 +109,8 @@ export class S3Client {
       const request = { method: 'GET', query: { prefix: keyPrefix + below, ...query, ...from } };
       const xml = xmlOf(await this.#send(path, request));
       // A part of a listing must not pass for all of it, since pruning decides by what it lacks.
-      if (xml === undefined || xmlElements(xml, 'html', 'HTML').length > 0)
-        throw new Fault('BACKUP_S3', `the list of ${this.url}${below} is cut off, or is not XML`, 'later');
+      if (xml === undefined || !isListing(xml))
+        throw new Fault('BACKUP_S3', `the list of ${this.url}${below} is cut off, or is not S3's XML`, 'later');
       yield xml;
       if (xmlValues(xml, 'IsTruncated')[0] !== 'true') return;
       from = Object.fromEntries(Object.entries(next).map(([name, field]) => [name, xmlValues(xml, field)[0] ?? '']));
@@ -219,6 +219,10 @@ export function undefinedIfRefused(error: unknown): undefined {
 }
 
 const textOf = ({ body }: HttpFetchResult): string => new TextDecoder().decode(body);
+
+/** The root element of each kind of listing has such a name, as `ListBucketResult` or `ListVersionsResult`. */
+const isListing = (xml: XmlContent): boolean =>
+  xml.some((node) => Object.keys(node).some((name) => name.startsWith('List')));
 
 export const xmlOf = (answer: HttpFetchResult): XmlContent | undefined => parseXml(textOf(answer));
 

@@ -135,11 +135,16 @@ test('an S3 listing is read as XML, and one that is cut off is an error and no s
   const text = `<?xml version="1.0"?>\n<ListBucketResult xmlns="s3">${entries.join('')}</ListBucketResult>`;
   const names = await targetOf({ fetch: () => Promise.resolve(ok(text)) }).names('v');
   t.deepEqual([...names.slice(0, 3), names.length], ["a+b''&lt;", '<c>', '007', 1000]);
-  for (const part of [text.slice(0, text.indexOf('<Contents>', 500)), ''])
+  for (const part of [
+    text.slice(0, text.indexOf('<Contents>', 500)),
+    '',
+    '<html></html>',
+    '<Status>maintenance</Status>',
+  ])
     await t.throwsAsync(
       targetOf({ fetch: ({ url }) => Promise.resolve(url.includes('max-keys') ? ok() : ok(part)) }).names('v'),
       {
-        message: /is cut off, or is not XML$/,
+        message: /is cut off, or is not S3's XML$/,
       },
     );
 });

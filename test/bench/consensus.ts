@@ -240,11 +240,18 @@ async function longestGap(clients: StoreClient[], key: string, isOver: () => boo
 
 /** The signal sent to the leader. */
 type Signal = 'SIGKILL' | 'SIGSTOP' | 'SIGTERM';
-type Disturbance = { name: string; signal: Signal; most: number };
+type Disturbance = { name: string; signal: Signal; most: number; isAfterLoad?: true };
 const DISTURBANCES: Disturbance[] = [
   { name: 'kill -9', signal: 'SIGKILL', most: 0.4 },
-  { name: 'SIGSTOP', signal: 'SIGSTOP', most: 0.5 },
+  { name: 'SIGSTOP, idle', signal: 'SIGSTOP', most: 0.5 },
+  { name: 'SIGSTOP, after load', signal: 'SIGSTOP', most: 0.5, isAfterLoad: true },
 ];
+/** Kontiki's election timeout is longer for up to a minute after load, such as the warm-up. */
+const CALM_MS = 65_000;
+const HEAVY_LOAD = { clients: 100, ms: 10_000, value: new Uint8Array(256) };
+
+const writeHeavily = (side: Side): Promise<Cell> =>
+  measure(side, HEAVY_LOAD.clients, HEAVY_LOAD.ms, (client, key) => client.put(key, HEAVY_LOAD.value));
 
 /** Returns the longest time without a successful write that this signal to the leader causes. */
 function pause(clients: StoreClient[], signal: Signal, hasEnded: () => boolean): Promise<number> {
@@ -289,7 +296,8 @@ export async function theirTrial(etcd: EtcdCluster, signal: Signal): Promise<num
   return ms;
 }
 
-async function failover(cluster: KontikiCluster, etcd: EtcdCluster, sizes: Sizes): Promise<void> {
+/** Kontiki's election timeout follows the pauses that its members have had lately. */
+async function failover({ kontiki: cluster, etcd, sides }: Both, sizes: Sizes): Promise<void> {
   console.log(`\n## The leader fails: until a put succeeds on a survivor, ${sizes.trials} trials each, in turns\n`);
   titles([
     'The leader gets',
@@ -300,11 +308,14 @@ async function failover(cluster: KontikiCluster, etcd: EtcdCluster, sizes: Sizes
     'Times as good',
   ]);
   const bars: string[] = [];
-  for (const { name, signal, most } of DISTURBANCES) {
+  await sleep(CALM_MS);
+  for (const { name, signal, most, isAfterLoad } of DISTURBANCES) {
     const ours: number[] = [];
     const theirs: number[] = [];
     for (let trial = 0; trial < sizes.trials; trial += 1) {
+      if (isAfterLoad) await writeHeavily(sides[0]);
       ours.push(await ourTrial(cluster, signal));
+      if (isAfterLoad) await writeHeavily(sides[1]);
       theirs.push(await theirTrial(etcd, signal));
     }
     const ratio = median(ours) / median(theirs);
@@ -476,12 +487,13 @@ export async function consensusBench(options: ConsensusOptions): Promise<void> {
     if (wants('in-process')) await inProcess(join(directory, 'in-process'), sizes, options.clients);
     if (wants('blocks')) await blocks(join(directory, 'blocks'));
     if (options.only.length > 0 && options.only.every((part) => part === 'in-process' || part === 'blocks')) return;
-    const { kontiki, etcd: peer, sides } = (both = await startBoth(directory, options));
+    const started = (both = await startBoth(directory, options));
+    const { kontiki, etcd: peer, sides } = started;
     const parts: [string, () => Promise<void>][] = [
       ['writes', () => writes(sides, sizes, options)],
       ['reads', () => reads(sides, sizes)],
       ['api', () => userTable(kontiki, sizes.roundMs)],
-      ['failover', () => failover(kontiki, peer, sizes)],
+      ['failover', () => failover(started, sizes)],
       ['memory', () => memory(kontiki, peer, sides, sizes)],
     ];
     for (const [name, run] of parts) {

@@ -4,20 +4,19 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
 import { PROGRAM_ROOT } from '#src/cli/bundles.ts';
-import { hasCommit } from '#test/support/earlier-release.ts';
+import { hasCommit, LAST_RELEASE } from '#test/support/earlier-release.ts';
 import { needs } from '#test/support/needs.ts';
 import { DELETED_MODULES, MODULES_MOVED_TO_TESTS, RENAMED_MODULES } from '../../.build/former-modules.ts';
 
-const LATEST_RELEASE = '69054a0b';
 const MOVED = { ...RENAMED_MODULES, ...MODULES_MOVED_TO_TESTS };
 const FORMER = [...Object.keys(MOVED), ...DELETED_MODULES];
 
 const exists = (path: string): boolean => existsSync(join(PROGRAM_ROOT, path));
 
-needs(`the commit ${LATEST_RELEASE}`, hasCommit(LATEST_RELEASE))(
+needs(`the commit ${LAST_RELEASE}`, hasCommit(LAST_RELEASE))(
   'every module of the latest release is at its path or listed in .build/former-modules.ts',
   (t) => {
-    const list = ['ls-tree', '-r', '--name-only', LATEST_RELEASE, 'src', 'actors'];
+    const list = ['ls-tree', '-r', '--name-only', LAST_RELEASE, 'src', 'actors'];
     const files = execFileSync('git', list, { cwd: PROGRAM_ROOT, encoding: 'utf8' }).trim().split('\n');
     const packaged = files.filter((path) => !path.startsWith('src/page/') && !path.endsWith('.d.ts'));
     t.deepEqual(

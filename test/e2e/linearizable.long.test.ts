@@ -16,13 +16,12 @@ import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import type { KontikiNodeStatus } from '#src/node/health/status.ts';
 import { suiteSeed } from '#test/lab/sim/seeds.ts';
 import { type DiskMachine, DiskMachines, whyNoDiskMachines } from '#test/support/disk-machines.ts';
-import { hasCommit } from '#test/support/earlier-release.ts';
+import { hasCommit, LAST_RELEASE } from '#test/support/earlier-release.ts';
 import { buildJudge, hasGo } from '#test/support/judge.ts';
 import { eventually, MAIN } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { removeTree } from '#test/support/reap.ts';
 
-const EARLIER = '69054a0b';
 const ROUNDS = Number(process.env['KONTIKI_JUDGE_ROUNDS'] ?? 3);
 const DEADLINE_MS = 180_000;
 /** The answers that the clients must get between two faults. */
@@ -169,7 +168,8 @@ async function record(t: ExecutionContext, machines: DiskMachines, file: string)
   await clients.finish();
 }
 
-const missing = whyNoDiskMachines() ?? (hasGo ? (hasCommit(EARLIER) ? undefined : `the commit ${EARLIER}`) : 'Go');
+const missing =
+  whyNoDiskMachines() ?? (hasGo ? (hasCommit(LAST_RELEASE) ? undefined : `the commit ${LAST_RELEASE}`) : 'Go');
 
 needs(missing ?? 'machines', missing === undefined)(
   'Porcupine accepts the history of three machines under faults, and rejects it with any planted mistake',
@@ -178,7 +178,7 @@ needs(missing ?? 'machines', missing === undefined)(
     const folder = mkdtempSync(join(tmpdir(), 'kontiki-history-'));
     const file = join(folder, 'history.jsonl');
     const judge = await buildJudge(folder);
-    await DiskMachines.with((machines) => record(t, machines, file), EARLIER);
+    await DiskMachines.with((machines) => record(t, machines, file), LAST_RELEASE);
     const { code, output } = await judge(file);
     t.log(output);
     t.is(code, 0, `the history is kept in ${file}`);

@@ -4,6 +4,8 @@
  */
 import { readFileSync } from 'node:fs';
 import type { ExecutionContext } from 'ava';
+import type { BackupListResponse } from '#src/backups/restore-requests.ts';
+import type { ScheduledBackupStatus } from '#src/cli/local/backups.ts';
 import { CHECKSUMS_FILE } from '#src/volumes/process/checksum-epochs.ts';
 import { CHECKSUM_SLOT_BYTES } from '#src/volumes/process/checksum-page.ts';
 import { VOLUME_BLOCK_BYTES } from '#src/volumes/replication/messages.ts';
@@ -15,8 +17,10 @@ import { needs } from '#test/support/needs.ts';
 import { POSTGRES_SCRIPT, PostgresClient } from './volume-postgres-workload.ts';
 import { DEADLINE_MS, VolumeUnderTest } from './volume-under-test.ts';
 
-/** The last release without block checksums, and the last one whose snapshots save whole regions. */
-const EARLIER = { '0.3.0': 'b16e4b65', '0.4.0': '69054a0b' };
+/** The last release without block checksums, the last whose snapshots save whole regions, and the last with one index. */
+const EARLIER = { '0.3.0': 'b16e4b65', '0.4.0': '69054a0b', '0.5.0': '51ee9c0b' };
+/** So many random bytes make a full upload far larger than what PostgreSQL changes between two backups. */
+const BALLAST_BYTES = 48 * 2 ** 20;
 const APPEND_SCRIPT = 'while :; do echo line >>log; sync log; sleep 0.5; done';
 
 interface Cluster {
@@ -108,6 +112,27 @@ async function fromEarlierRelease(
   }, commit);
 }
 
+/** Writes a backup, and returns its name and the number of bytes that it has sent. */
+async function backUp({ machines }: Cluster): Promise<{ name: string; newBytes: number | undefined }> {
+  const { newBytes } = JSON.parse(await machines.any.kontiki('backup', 'now', '--json')) as ScheduledBackupStatus;
+  const { backups } = JSON.parse(await machines.any.kontiki('backup', 'list', '--json')) as BackupListResponse;
+  return {
+    name: backups
+      .map(({ name }) => name)
+      .toSorted()
+      .at(-1)!,
+    newBytes,
+  };
+}
+
+async function expectBackupRestored({ machines }: Cluster, backup: string, day: string): Promise<void> {
+  const restored = new VolumeUnderTest(machines, `backup-of-${day}`);
+  await machines.any.kontiki('restore', 'default/db', '--as', restored.name, '--backup', backup, '--yes');
+  await restored.deploy({ idle: 'exec sleep infinity' });
+  await restored.checkFile(`written on ${day}`);
+  await restored.exec('cksum ballast | cmp - ballast.sum');
+}
+
 async function writerFirst({ machines, db }: Cluster): Promise<DiskMachine[]> {
   const { writer } = await db.placement();
   return [writer, ...machines.all.filter((machine) => machine !== writer)];
@@ -149,6 +174,35 @@ for (const [release, commit] of Object.entries(EARLIER)) {
         await db.verify();
         t.is(await db.repairedOn(order[0]!, 1), 1);
         await expectRotRepaired(cluster, 'written on wednesday');
+      }),
+  );
+
+  real(
+    `from ${release}, backups go on incrementally, and those from before, during and after the upgrade restore`,
+    (t) =>
+      fromEarlierRelease(t, commit, async (cluster) => {
+        const { machines, db } = cluster;
+        await db.exec(`head -c ${BALLAST_BYTES} /dev/urandom >ballast; cksum ballast >ballast.sum; sync -f .`);
+        const backups = { schedule: '0 3 1 1 *', directory: machines.createSharedFolder('backups'), rehearse: false };
+        await machines.kubectl([
+          'patch',
+          'settings',
+          'cluster',
+          '--type=merge',
+          '-p',
+          JSON.stringify({ spec: { backups } }),
+        ]);
+        const made = new Map([['tuesday', await backUp(cluster)]]);
+        const order = await writerFirst(cluster);
+        for (const [day, some] of Object.entries({ wednesday: order.slice(0, 1), thursday: order.slice(1) })) {
+          await roll(cluster, some, MAIN);
+          await db.writeFile(`written on ${day}`);
+          made.set(day, await backUp(cluster));
+        }
+        t.log(made);
+        t.true(made.get('thursday')!.newBytes! < BALLAST_BYTES / 2);
+        await machines.any.kontiki('backup', 'verify');
+        for (const [day, { name }] of made) await expectBackupRestored(cluster, name, day);
       }),
   );
 }

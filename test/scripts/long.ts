@@ -14,6 +14,7 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const SPLIT: Record<string, Record<string, string>> = {
   'e2e/machines': { five: 'on five machines*', unprivileged: 'without root*' },
   'e2e/same-life': { docker: 'with the docker runtime*' },
+  'e2e/volume-upgrade.long': { '0.3.0': 'from 0.3.0*', '0.4.0': 'from 0.4.0*' },
   'lab/real-controller': { typescript: '*of the TypeScript operator*', kopf: 'the kopf operator*' },
   'lab/sim/node-faults': { hostile: '*hostile seeds*' },
   'lab/sim/search/worlds': {

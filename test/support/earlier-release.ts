@@ -4,6 +4,9 @@ import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROJECT } from './lab.ts';
 
+/** The commit of the newest published release. Raise it with the first change after a release. */
+export const LAST_RELEASE = '51ee9c0b';
+
 /** False in a shallow clone. */
 export const hasCommit = (commit: string): boolean =>
   spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: PROJECT }).status === 0;

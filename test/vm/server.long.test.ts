@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
-import { hasCommit } from '#test/support/earlier-release.ts';
+import { hasCommit, LAST_RELEASE } from '#test/support/earlier-release.ts';
 import { needs } from '#test/support/needs.ts';
 import { create, leak, othersAreUnharmed, startWriter, staysUp } from './appetite.ts';
 import { GUEST_IP, until } from './guest.ts';
@@ -20,7 +20,7 @@ import {
   visit,
   write,
 } from './site.ts';
-import { canRunGuest, guestOfTestFile, installPackage, LAST_RELEASE, resume, type State } from './states.ts';
+import { canRunGuest, guestOfTestFile, installPackage, resume, type State } from './states.ts';
 
 const guest = guestOfTestFile(test, 'amd64');
 const canRun = canRunGuest('amd64') && hasCommit(LAST_RELEASE);

@@ -16,13 +16,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestFn } from 'ava';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { unpackRelease } from '#test/support/earlier-release.ts';
+import { LAST_RELEASE, unpackRelease } from '#test/support/earlier-release.ts';
 import { kubectlPath, PROJECT } from '#test/support/lab.ts';
 import { isPrivilegedRoot } from '#test/support/privileges.ts';
 import { type Architecture, Guest, GUEST_IP, qemuProgramOf, runOnHost } from './guest.ts';
 import { deploy } from './site.ts';
 
-export const LAST_RELEASE = '51ee9c0b';
 const COMPILERS = { amd64: 'x86_64-linux-gnu-gcc', arm64: 'aarch64-linux-gnu-gcc' };
 const INSTALLERS = { amd64: 'debootstrap', arm64: 'mmdebstrap' };
 const TRANSFER_BYTES = 1 << 30;

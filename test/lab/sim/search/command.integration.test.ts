@@ -1,12 +1,14 @@
 /** Tests of the `kontiki sim --search` and `--replay` command lines. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { simCommand } from '#src/cli/sim/sim.ts';
 import { UsageError } from '#src/cli/usage.ts';
+import { hasCommit, LAST_RELEASE, unpackRelease } from '#test/support/earlier-release.ts';
+import { needs } from '#test/support/needs.ts';
 
 const CUT = 'test/lab/sim/search/cases/cut-raises-term.json';
 const folder = mkdtempSync(join(tmpdir(), 'kontiki-search-'));
@@ -71,6 +73,31 @@ test.serial('`kontiki sim --search` finds the bug in a user-supplied consensus p
   t.is(code, 1);
   t.regex(text, /^✘ (consensus|diverged|linearizability|rule)/m);
 });
+
+needs(`the commit ${LAST_RELEASE}`, hasCommit(LAST_RELEASE), { serial: true })(
+  'the search finds nothing when some members run the real Raft core of the last release',
+  async (t) => {
+    const older = join(folder, 'last-release');
+    unpackRelease(LAST_RELEASE, older);
+    const search = ['--search', '--world', 'core', '--older', older, '--seed', '1', '--seconds', '10'];
+    const { code, text } = await printed(...search);
+    t.is(code, 0, text);
+
+    // The search really runs that core: a bug that is planted there is found.
+    const broken = join(folder, 'broken-release/src/consensus/raft');
+    mkdirSync(broken, { recursive: true });
+    writeFileSync(
+      join(broken, 'raft.ts'),
+      `import { Raft as Real } from ${JSON.stringify(join(older, 'src/consensus/raft/raft.ts'))};
+      export class Raft extends Real {
+        constructor(options) {
+          super({ ...options, config: { ...options.config, mutations: new Set(['vote-for-shorter-log']) } });
+        }
+      }`,
+    );
+    t.is((await printed(...search.with(4, join(folder, 'broken-release')).with(-1, '120'))).code, 1);
+  },
+);
 
 test.serial('sim --search and --replay reject incompatible flags and invalid case files', async (t) => {
   const file = join(folder, 'other.json');

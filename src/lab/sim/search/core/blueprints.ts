@@ -15,15 +15,15 @@ import { raftSimMemberIds, type RaftSimSetup } from './setup.ts';
 export interface RaftCodeUnderTest {
   mutations?: readonly RaftMutation[];
   rules?: Partial<RaftRules> | undefined;
-  /** The core of an older release. Default: this core, with the behaviour of the last release. */
+  /** The core of an older release. Default: this core, with the behaviour of release 0.2.0+6e15595. */
   OlderRaft?: (new (options: RaftOptions) => Raft) | undefined;
 }
 
 /**
- * The mutations that make the current Raft core behave like the previous release. That release also sends a candidate
+ * The mutations that make the current Raft core behave like release 0.2.0+6e15595, which differs most. It also sends a candidate
  * its missing entries (the rule `completes`), and its replies to an inquiry about a lost write name no voters.
  */
-const LAST_RELEASE: readonly RaftMutation[] = [
+const RELEASE_0_2_0: readonly RaftMutation[] = [
   'cut-raises-term',
   'candidate-takes-own-term',
   'missing-repeats-batch',
@@ -61,13 +61,14 @@ export function buildRaftSimMemberBlueprints(
   const hasClock = setup.features.includes('one clock');
   return ids.map((id, at) => {
     const isOlder = setup.older.includes(id);
-    const config = configOf(setup, code, isOlder);
+    const isModelled = isOlder && code.OlderRaft === undefined;
+    const config = configOf(setup, code, { isOlder, isModelled });
     const Core = (isOlder ? code.OlderRaft : undefined) ?? Raft;
     return {
       id,
       disk: { snapshot: undefined, prefix: [], ...(at < founders ? first : { hardState: undefined, entries: [] }) },
       hasSlowDisk: setup.features.includes('slow disks'),
-      sends: isOlder ? withoutVoters : undefined,
+      sends: isModelled ? withoutVoters : undefined,
       start(recovered, life) {
         const prng = hasClock ? createPrng(life, id) : undefined;
         const randomBelow = (bound: number): number =>
@@ -78,19 +79,23 @@ export function buildRaftSimMemberBlueprints(
   });
 }
 
-function configOf(setup: RaftSimSetup, code: RaftCodeUnderTest, isOlder: boolean): RaftConfig {
+function configOf(
+  setup: RaftSimSetup,
+  code: RaftCodeUnderTest,
+  { isOlder, isModelled }: { isOlder: boolean; isModelled: boolean },
+): RaftConfig {
   const { features } = setup;
   const hasClock = features.includes('one clock');
   const rules: Partial<RaftRules> = {
     ...(features.includes('no pre-vote') ? { asksFirst: () => false } : {}),
-    ...(features.includes('missing') || isOlder ? { completes: () => true } : {}),
+    ...(features.includes('missing') || isModelled ? { completes: () => true } : {}),
     ...code.rules,
     ...(hasClock ? {} : { electionWait: () => 1 }),
   };
   return {
     ...raftSimConfigOf(setup),
     rules,
-    mutations: new Set(isOlder ? (code.OlderRaft === undefined ? LAST_RELEASE : []) : code.mutations),
+    mutations: new Set(isModelled ? RELEASE_0_2_0 : isOlder ? [] : code.mutations),
   };
 }
 
