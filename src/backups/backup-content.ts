@@ -15,7 +15,7 @@ import {
 import type { BackupSettings } from './settings.ts';
 import type { BackupTarget } from './target.ts';
 import type { VolumeSaveOutcome } from './uploads/upload-turns.ts';
-import type { BackupVolumeSnapshots, VolumeBackupService } from './volume-backups.ts';
+import type { BackupVolumeSnapshots, ClaimedVolume, VolumeBackupService } from './volume-backups.ts';
 
 type StoredImages = Awaited<ReturnType<ImageBackups['save']>>;
 type UploadOptions = Pick<Parameters<VolumeBackupService['save']>[0], 'bucket' | 'nextDueMs' | 'trustsFiles'>;
@@ -23,7 +23,7 @@ type BackupAtTarget = BackupAtPlace & { place: BackupTarget };
 
 export interface BackupContentSources {
   loadedImages: () => Promise<LoadedImage[]>;
-  volumes: Pick<VolumeBackupService, 'takeSnapshots' | 'save' | 'canComplete'>;
+  volumes: Pick<VolumeBackupService, 'takeSnapshots' | 'listUnrestored' | 'save' | 'canComplete'>;
   images: Pick<ImageBackups, 'save'>;
 }
 
@@ -50,6 +50,7 @@ export async function canCompleteBackup(
 ): Promise<boolean> {
   const { isComplete, volumes, images } = manifest;
   if (isComplete || volumes === undefined || images === undefined) return false;
+  if (volumes.some(({ isUnrestored }) => isUnrestored)) return false;
   const loaded = new Set((await sources.loadedImages()).map(({ digest }) => digest));
   return images.missing.every((digest) => loaded.has(digest)) && (await sources.volumes.canComplete(backup, manifest));
 }
@@ -62,6 +63,8 @@ export class BackupContent {
   readonly #earlier: BackupManifest | undefined;
   readonly #snapshots: (BackupVolumeSnapshots | string)[] = [];
   readonly #imageLists: (LoadedImage[] | string)[] = [];
+  /** The claims that a restore had left deleted at the moment of the objects. */
+  #unrestored: ClaimedVolume[] | undefined;
   #written: BackupManifest | undefined;
 
   constructor(sources: BackupContentSources, settings: BackupSettings, earlier: BackupManifest | undefined) {
@@ -91,6 +94,17 @@ export class BackupContent {
     const { volumes, loadedImages } = this.#sources;
     this.#snapshots.push(await volumes.takeSnapshots((groups) => this.#choose(groups)).catch(errorMessageOf));
     this.#imageLists.push(this.#settings.images === false ? [] : await loadedImages().catch(errorMessageOf));
+  }
+
+  /** Passes on the chunks of the objects, whose moment is that of the first chunk. */
+  async *observe<T>(chunks: AsyncIterable<T>): AsyncGenerator<T, void, void> {
+    for await (const chunk of chunks) {
+      this.#unrestored ??= await this.#sources.volumes.listUnrestored().catch((error: unknown) => {
+        this.#snapshots.push(errorMessageOf(error));
+        return [];
+      });
+      yield chunk;
+    }
   }
 
   /** Chooses what a capture takes. A group that has grown since the first one is taken again as a whole. */
@@ -206,9 +220,11 @@ export class BackupContent {
   ): Promise<NonNullable<BackupContentSummary['volumes']> & { entries: BackupManifest['volumes'] }> {
     const unknown = this.#snapshots.findLast((one) => typeof one === 'string');
     const outcomes = await this.#upload({ place, time }, options);
-    const claimed = new Map(this.#taken.flatMap((taken) => taken.claimed.map((one) => [one.id, one])));
-    for (const one of this.#taken.at(-1)?.unrestored ?? []) {
-      claimed.set(one.id, one);
+    const claimed = new Map<string, ClaimedVolume & { isUnrestored?: true }>(
+      this.#taken.flatMap((taken) => taken.claimed.map((one) => [one.id, one])),
+    );
+    for (const one of this.#unrestored ?? []) {
+      claimed.set(one.id, { ...one, isUnrestored: true });
       outcomes.set(one.id, {
         id: one.id,
         failure: `a restore has not finished; repeat or undo it, or delete the volume ${one.id}`,

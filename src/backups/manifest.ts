@@ -35,8 +35,11 @@ export interface BackedUpGroup {
 export interface BackupManifest {
   /** True if the backup has every volume and image that the settings ask for, without a lost block. */
   isComplete: boolean;
-  /** The claimed volumes; absent if they could not be listed. `claim` is NAMESPACE/NAME. */
-  volumes?: { id: string; claim: string; state?: BackedUpVolumeState }[];
+  /**
+   * The claimed volumes; absent if they could not be listed. `claim` is NAMESPACE/NAME. `isUnrestored` is set if the
+   * backup's objects lack the claim, because a restore had left it deleted. No retry can add that.
+   */
+  volumes?: { id: string; claim: string; state?: BackedUpVolumeState; isUnrestored?: true }[];
   /**
    * The claim groups among them (claim-groups.ts), as volume ids. `cut` names a group's snapshot, if that could be taken. A
    * retry must upload that one.

@@ -57,7 +57,11 @@ export class PlannedRestores {
   #entryOf(id: string): Entry {
     const entry = this.#entries.get(id);
     if (entry !== undefined) return entry;
-    throw new Fault('RESTORE_UNKNOWN', 'this plan is no longer known: the node has restarted; plan it again', 'never');
+    throw new Fault(
+      'RESTORE_UNKNOWN',
+      'this plan is no longer known: the node has restarted; repeat the command',
+      'never',
+    );
   }
 
   async #execute(restore: PreparedRestore, progress: RestoreProgress): Promise<void> {

@@ -202,7 +202,7 @@ async function listStoredFiles(context: ReadBackContext, isWanted: (path: string
         clusterKey === undefined
           ? undefined
           : { ...of, crypto, compression, key: deriveImageBackupKey({ clusterKey, keyId }, crypto) };
-      for (const name of chunks) add(name, sizes?.get(name) ?? 0, store && (() => readSealedFile(store, name)));
+      for (const name of chunks) add(name, sizes?.get(name) ?? 0, store && (() => readAndDiscard(store, name)));
     }
   }
   return [...files.values()];

@@ -18,7 +18,7 @@ export function planClaimCopySteps(facts: RestorePlanInput, { name, as }: ClaimC
   const refuse = (why: string): Fault => new Fault('RESTORE_CLAIM', why, 'never');
   if (live === undefined) throw refuse(`the namespace ${to} does not exist: create it, or restore all of it`);
   if (live.some((one) => isVolumeClaimItem(one) && one.object.metadata?.name === as))
-    throw refuse(`the claim ${to}/${as} exists; give the restored claim a new name with --as`);
+    throw refuse(`the claim ${to}/${as} exists; give --as a name that no claim has`);
   const claims = desiredRestoreItems(facts).items.filter(isVolumeClaimItem);
   const original = claims.find(({ object }) => object.metadata.name === name);
   if (original === undefined) {

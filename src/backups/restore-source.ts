@@ -78,7 +78,11 @@ export function describeStoredBackup(
         ? `${own === undefined ? 'it is encrypted' : 'this one does not have its key'}: name the file with --key`
         : 'the file that --key names has another key';
     const message = `the backup is from the cluster ${clusterId}, and ${why}`;
-    throw new Fault('BACKUP_KEY', `${message}; 'kontiki secrets key FILE' writes it there`, 'never');
+    throw new Fault(
+      'BACKUP_KEY',
+      `${message}; the right one is from 'kontiki backup schedule --key' or 'kontiki secrets key' in that cluster`,
+      'never',
+    );
   }
   const time = backupVolumeTimestamp(name, header);
   return { place: target, clusterId, clusterKey, keyId: clusterKeyIdOf(clusterKey), time };

@@ -94,8 +94,6 @@ export interface ClaimedVolume {
 export interface BackupVolumeSnapshots {
   /** All volumes that belong into a backup, wanted or not. */
   claimed: ClaimedVolume[];
-  /** The claims that would belong into it, if a restore had not left them deleted. */
-  unrestored: ClaimedVolume[];
   /** The chosen groups of replicated volumes, with their snapshots. */
   groups: BackedUpGroup[];
   volumes: (VolumeView & { snapshot: TakenSnapshot })[];
@@ -232,11 +230,10 @@ export class VolumeBackupService {
    * directory without one is alone, and returns those to take. For one with a `cut`, that earlier snapshot is used.
    */
   async takeSnapshots(choose: (groups: string[][]) => BackedUpGroup[]): Promise<BackupVolumeSnapshots> {
-    const { views, claimed, groups, directories, unrestored } = await this.#survey();
+    const { views, claimed, groups, directories } = await this.#survey();
     const chosen = choose(groups);
     const taken: BackupVolumeSnapshots = {
       claimed,
-      unrestored,
       groups: [],
       volumes: [],
       failed: [],
@@ -269,6 +266,11 @@ export class VolumeBackupService {
     return taken;
   }
 
+  /** Lists the claims that would belong into a backup, if a restore had not left them deleted. */
+  async listUnrestored(): Promise<ClaimedVolume[]> {
+    return (await this.#options.coverage()).unrestored ?? [];
+  }
+
   /** Lists what belongs into a backup now. */
   async #survey() {
     const { list, coverage, claimGroups } = this.#options;
@@ -285,7 +287,7 @@ export class VolumeBackupService {
     const claimed = [...views.values(), ...directories].map(({ id, claim }) => ({ id, claim }));
     const ids = claimed.map(({ id }) => id);
     const groups = divideIntoGroups(ids, views.size > 1 ? ((await claimGroups?.()) ?? []) : []);
-    return { views, claimed, groups, directories, unrestored };
+    return { views, claimed, groups, directories };
   }
 
   async #cut(

@@ -253,7 +253,7 @@ class BackupWriter {
       settings,
       clusterId,
       now: this.#readClock(),
-      chunks: options.chunks(),
+      chunks: content.observe(options.chunks()),
       unfinishedMs: unfinished && request.unfinishedMs,
       pruner: this.#pruner,
       confirm: (name) => findBackupAgain(openPlace, place, name),

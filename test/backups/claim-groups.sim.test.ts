@@ -109,7 +109,7 @@ test('a single claim is restored beside the live one, and nothing else is writte
     ['create persistentvolumeclaims shop/then'],
   );
   for (const [claim, message] of [
-    [{ name: 'data', as: 'data' }, /shop\/data exists; give the restored claim a new name with --as/],
+    [{ name: 'data', as: 'data' }, /shop\/data exists; give --as a name that no claim has/],
     [{ name: 'typo', as: 'new' }, /no claim shop\/typo; its claims there: data$/],
   ] as const)
     await t.throwsAsync(planned(world, saved, { claim }), { code: 'RESTORE_CLAIM', message });

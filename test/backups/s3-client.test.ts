@@ -116,7 +116,7 @@ test('an S3 listing follows all pages, and fails if they never end or the contin
     ({ url }) => {
       const page = Number(new URL(url).searchParams.get('continuation-token') ?? 0) + 1;
       const next = isNamed ? `<NextContinuationToken>${page}</NextContinuationToken>` : '';
-      const text = `<R><IsTruncated>${page < pages}</IsTruncated>${next}<Key>a/b/v/${page}.pack</Key></R>`;
+      const text = `<ListBucketResult><IsTruncated>${page < pages}</IsTruncated>${next}<Key>a/b/v/${page}.pack</Key></ListBucketResult>`;
       return Promise.resolve({ status: 200, headers: {}, body: new TextEncoder().encode(text) });
     };
   t.is((await targetOf({ fetch: listing(150) }).names('v')).length, 150);

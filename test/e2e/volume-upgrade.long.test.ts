@@ -113,7 +113,7 @@ async function fromEarlierRelease(
 }
 
 /** Writes a backup, and returns its name and the number of bytes that it has sent. */
-async function backUp({ machines }: Cluster): Promise<{ name: string; newBytes: number | undefined }> {
+async function backUp({ machines }: Cluster): Promise<{ name: string; newBytes: number }> {
   const { newBytes } = JSON.parse(await machines.any.kontiki('backup', 'now', '--json')) as ScheduledBackupStatus;
   const { backups } = JSON.parse(await machines.any.kontiki('backup', 'list', '--json')) as BackupListResponse;
   return {
@@ -121,7 +121,7 @@ async function backUp({ machines }: Cluster): Promise<{ name: string; newBytes: 
       .map(({ name }) => name)
       .toSorted()
       .at(-1)!,
-    newBytes,
+    newBytes: Number(newBytes),
   };
 }
 
@@ -200,7 +200,7 @@ for (const [release, commit] of Object.entries(EARLIER)) {
           made.set(day, await backUp(cluster));
         }
         t.log(made);
-        t.true(made.get('thursday')!.newBytes! < BALLAST_BYTES / 2);
+        t.true(made.get('thursday')!.newBytes < BALLAST_BYTES / 2);
         await machines.any.kontiki('backup', 'verify');
         for (const [day, { name }] of made) await expectBackupRestored(cluster, name, day);
       }),

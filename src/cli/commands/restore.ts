@@ -197,7 +197,7 @@ function forgetting(namespace: string, { saved, volumes }: NonNullable<RestorePl
     isDeleted ? 'DELETED' : 'stays: its policy is Retain',
   ]);
   return [
-    `the saved states of ${namespace} are deleted (${saved.join(', ') || 'only volumes are left'}); --undo cannot return to them afterwards`,
+    `this deletes the saved states of ${namespace} (${saved.join(', ') || 'only volumes are left'}); --undo cannot return to them afterwards`,
     ...(rows.length === 0 ? [] : ['', formatTextTable([['CLAIM', 'FORMER VOLUME', 'CONTENT'], ...rows])]),
     ...(volumes.some(({ isDeleted }) => isDeleted)
       ? ['note: a volume with snapshots keeps its space until they are deleted']

@@ -34,7 +34,7 @@ export function createDisk(root: string): DataDirectory {
     exists: (path) =>
       access(at(path)).then(
         () => true,
-        (error: unknown) => (codeOf(error) === 'ENOENT' ? false : rethrow('look for', at(path))(error)),
+        (error: unknown) => (codeOf(error) === 'ENOENT' ? false : rethrow('look for', at(path), true)(error)),
       ),
     list: (directory) => listDirectory(at(directory)),
     makeDirectory: async (directory) => {
@@ -89,7 +89,7 @@ function checked(path: string): string {
 
 async function openFile(path: string, full: string, { create = false, readOnly = false } = {}): Promise<DiskFile> {
   const flags = (readOnly ? constants.O_RDONLY : constants.O_RDWR) | (create ? constants.O_CREAT : 0);
-  const handle = await open(full, flags, fileMode).catch(rethrow('open', full));
+  const handle = await open(full, flags, fileMode).catch(rethrow('open', full, readOnly));
   const pace = new DiskSyncPacer();
   return {
     path,
@@ -170,7 +170,7 @@ async function listDirectory(full: string): Promise<string[]> {
     return (await readdir(full)).toSorted();
   } catch (error) {
     if (codeOf(error) === 'ENOENT') return [];
-    return rethrow('list', full)(error);
+    return rethrow('list', full, true)(error);
   }
 }
 
@@ -192,7 +192,7 @@ function codeOf(error: unknown): string | undefined {
 }
 
 /** Returns a handler for `.catch` that throws the Fault for an errno: what was tried, what happened and what helps. */
-function rethrow(verb: string, full: string): (error: unknown) => never {
+function rethrow(verb: string, full: string, onlyReads = false): (error: unknown) => never {
   return (error) => {
     if (error instanceof Fault) throw error;
     const tried = `could not ${verb} ${full}`;
@@ -209,7 +209,8 @@ function rethrow(verb: string, full: string): (error: unknown) => never {
         );
       case 'EACCES':
       case 'EPERM': {
-        const remedy = `give user ${process.getuid?.() ?? ''} write access or choose another data directory`;
+        const right = onlyReads ? 'read access' : 'write access or choose another data directory';
+        const remedy = `give user ${process.getuid?.() ?? ''} ${right}`;
         throw new Fault('DISK_PERMISSION', `${tried}: ${errorMessageOf(error)}; ${remedy}`, 'never', error);
       }
       case 'ENOENT':

@@ -163,6 +163,8 @@ export function addOrRemoveVolumeCopy(
 /** Describes for users what the loss of a node would cost. `isThere` returns whether a node has confirmed its copy. */
 export function describeNodeLossCost(record: VolumeRecord, isThere: (node: string) => boolean): string {
   const { copies, wanted } = record;
+  if (record.source !== undefined && record.source.volume === undefined)
+    return 'a restore has not filled it yet; if that has stopped, repeat it';
   const whole = copies.filter(({ state, isEmpty }) => state === 'whole' && isEmpty !== true);
   if (whole.length === 0)
     return `its data is gone from ${copies.flatMap(({ node, isEmpty }) => (isEmpty === true ? [node] : [])).join(' and ')}`;

@@ -237,6 +237,10 @@ test('describeNodeLossCost describes for the user what the loss of a node would 
     describeNodeLossCost(behind, (node) => node === 'b'),
     'cannot be used until a is back',
   );
+  t.regex(
+    describeNodeLossCost({ ...RECORD, source: {} }, () => true),
+    /^a restore has not filled it yet/,
+  );
 });
 
 /** Builds a fake cluster. `states` has the volume states that each node's volume process reports. */

@@ -152,6 +152,14 @@ export class SimBackupChecks {
         if (result !== undefined) restored.set(id, result);
       }
       await this.#checkGroups(name, { atMs, objects });
+      for (const claim of objects.unrestored) {
+        const isComplete = (await findManifest(this.#backupAt(atMs)))?.isComplete === true;
+        assertGuarantee(
+          !isComplete,
+          BACKUP_RULES.exact,
+          `${name} is called complete, and a restore had deleted ${claim}`,
+        );
+      }
       backups.set(name, { atMs, objects, restored });
     }
     return backups;

@@ -69,6 +69,8 @@ export interface SimBackupObjects {
   /** The claim groups of its Pods. */
   groups: string[][];
   images: string[];
+  /** The claims that they lack, because a restore had deleted them. */
+  unrestored: string[];
 }
 
 export const simImageOf = (digest: string): LoadedImage => ({
@@ -185,6 +187,7 @@ export class SimBackupCluster {
         directories: [],
         uncovered: [],
         replicated: this.volumes.claimed.map(({ claim }) => claim!),
+        unrestored: this.volumes.unrestored.map(({ id, claim }) => ({ id, claim })),
       }),
     };
     server.volumes = createVolumeBackupService({
@@ -236,8 +239,9 @@ export class SimBackupCluster {
     await pause(clock, CALL_MS);
     const volumes = this.volumes.claimed.map(({ id }) => id);
     const { groups } = this.volumes;
-    const term =
-      this.backedUp.push({ takenMs: this.#around.world.nowMs(), volumes, groups, images: this.loadedDigests }) - 1;
+    const unrestored = this.volumes.unrestored.map(({ claim }) => claim);
+    const takenMs = this.#around.world.nowMs();
+    const term = this.backedUp.push({ takenMs, volumes, groups, unrestored, images: this.loadedDigests }) - 1;
     const facts = { clusterId: this.id, node, term, voters: [], takenAtMs: clock.wallMs() };
     yield* generateBackupChunks(this.#store, { ...facts, keys: { clusterKey: CLUSTER_KEY } }, () => Promise.resolve());
   }

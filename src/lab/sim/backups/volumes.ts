@@ -62,6 +62,8 @@ export interface SimBackedUpVolume {
 
 export class SimBackedUpVolumes {
   readonly all = new Map<string, SimBackedUpVolume>();
+  /** The claims that an interrupted restore has deleted and not created again, with their filled volumes. */
+  readonly unrestored: { id: string; claim: string; writer: string; pages: Uint32Array }[] = [];
   /** Pods with two claims. Each writes a number to its log and then to its data, between any two calls about them. */
   readonly #pods: { log: SimBackedUpVolume; data: SimBackedUpVolume }[] = [];
   readonly #nowMs: () => number;
@@ -102,9 +104,14 @@ export class SimBackedUpVolumes {
     }
   }
 
-  create(writer: string, pages: Uint32Array, claim = `shop/db-${this.all.size}`): SimBackedUpVolume {
+  create(
+    writer: string,
+    pages: Uint32Array,
+    claim = `shop/db-${this.all.size}`,
+    id = `pvc-${this.all.size}`,
+  ): SimBackedUpVolume {
     const volume: SimBackedUpVolume = {
-      id: `pvc-${this.all.size}`,
+      id,
       claim,
       writer,
       pages,

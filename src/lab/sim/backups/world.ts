@@ -340,7 +340,10 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
     return `up to its call ${calls} at the place`;
   }
 
-  /** Begins the restore of a claim from the oldest backup that has it. The claim then gets the new volume. */
+  /**
+   * Begins the restore of a claim from the oldest backup that has it. The claim then gets the new volume, unless the restore is
+   * interrupted after deleting it; `mend` repeats such a restore.
+   */
   async #beginRestore(node: string, prng: Prng): Promise<string> {
     const cluster = this.#cluster;
     const server = cluster.servers.get(node);
@@ -360,12 +363,14 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       hasBegun = files.has(file);
       const reader = server.volumes.contents(stored);
       const { cutAt = '', bytes = 0 } = (await reader.find(old.id)) ?? {};
-      const id = `restored-${prng.uint32()}`;
+      const id = `pvc-restored-${prng.uint32()}`;
       await reader.fill(old.id, { id, bytes, copies: 2, shared: false });
       const pages = cluster.filled.get(id)!;
       if (pages.includes(LOST_PAGE) || String(pages) !== String(old.history.get(cutAt)?.pages))
         this.report({ kind: 'answer', message: `${old.id} of ${file} was restored with other bytes` });
-      if (old.claim !== undefined || cluster.volumes.claimed.length < CLAIMS_MAX)
+      if (old.claim !== undefined && prng.fork('interruption').chance(0.5))
+        cluster.volumes.unrestored.push({ id, claim: old.claim, writer: node, pages });
+      else if (old.claim !== undefined || cluster.volumes.claimed.length < CLAIMS_MAX)
         cluster.volumes.create(node, pages, old.claim);
       old.claim = undefined;
     };
@@ -445,6 +450,8 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       cluster.setClockAhead(node, 0);
       cluster.start(node);
     }
+    for (const { id, writer, pages, claim } of cluster.volumes.unrestored.splice(0))
+      cluster.volumes.create(writer, pages, claim, id);
     for (const volume of cluster.volumes.claimed) {
       volume.isAway = volume.isUnreadable = false;
       for (const page of volume.lost) cluster.volumes.write(volume, page);

@@ -43,6 +43,12 @@ const STORIES: [title: string, setup: object, steps: string][] = [
     { seed: KEEP[3] },
     `wait:1 ${[1, 2, 3, 4].map((n) => `roll-back:${n} wait:3`).join(' ')}`,
   ],
+  [
+    'no retry completes a backup that an interrupted restore has left without a claim',
+    // With this seed the schedule is weekly, so the retry comes before the next backup.
+    { seed: 2 },
+    'wait:3 restore:2 begin-backup:1 mend:1 wait:3 heal:1',
+  ],
   ['a read-only folder restores', { seed: KEEP[2] }, 'wait:3 read-only:1 change-byte:1 restore:1 wait:3 heal:1'],
   ...['folder', 'bucket'].map((place): (typeof STORIES)[number] => [
     `other people's files in a ${place} stay, and stop nothing`,
