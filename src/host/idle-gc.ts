@@ -30,10 +30,11 @@ const AFTER_WORK_MS = 60_000;
  */
 const IDLE_USE_MAX = 0.1;
 /**
- * The largest heap that gets a forced full collection. The process pauses during one, for about 70 ms with a heap of
- * half this size.
+ * The largest heap that gets a forced full collection. The process pauses during one, for about 70 ms with 32 MB of live
+ * objects. The size includes garbage, so it must not be below a server's `--initial-old-space-size`: up to there, V8
+ * never collects what the start has left.
  */
-const HEAP_BYTES_MAX = 64 * 1024 * 1024;
+const HEAP_BYTES_MAX = 96 * 1024 * 1024;
 /** A full collection of a heap up to this size is quick, so one follows soon after a busy period. */
 const SMALL_HEAP_BYTES = 24 * 1024 * 1024;
 

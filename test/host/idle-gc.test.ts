@@ -1,11 +1,18 @@
 import test from 'ava';
+import { SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { chooseIdleGcKind } from '#src/host/idle-gc.ts';
 
 const MB = 1024 * 1024;
+const INITIAL_OLD_SPACE_MB = Number(/--initial-old-space-size=(\d+)/.exec(SERVER_V8_FLAGS.join(' '))?.[1]);
 const IDLE = { sinceAllMs: Infinity, use: 0.01, heapBytes: 40 * MB, mayStandStill: true, hasWorked: false };
 
 for (const [what, now, wanted] of [
   ['a node that has just settled gives back all that its start needed', IDLE, 'all'],
+  [
+    'so does one whose start has filled the initial old space',
+    { ...IDLE, heapBytes: INITIAL_OLD_SPACE_MB * MB },
+    'all',
+  ],
   ['soon after that, young objects are enough', { ...IDLE, sinceAllMs: 60_000 }, 'young'],
   ['all again after ten minutes', { ...IDLE, sinceAllMs: 600_000 }, 'all'],
   [
