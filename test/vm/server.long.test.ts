@@ -35,8 +35,8 @@ function story(title: string, state: State, play: (t: ExecutionContext) => Promi
 }
 
 /** A story after which the site must answer, the ledger must have its writes, and `status` must show no problem. */
-function siteStory(title: string, play: (t: ExecutionContext) => Promise<void>, state: State = 'site'): void {
-  story(title, state, async (t) => {
+function siteStory(title: string, play: (t: ExecutionContext) => Promise<void>): void {
+  story(title, 'site', async (t) => {
     const acknowledged = await write(guest);
     await play(t);
     await verify(t, guest, acknowledged);
@@ -254,9 +254,11 @@ siteStory('Docker: the site returns after a restart of the engine', async (t) =>
   t.not(await until('a new container', async () => (await containers()) || undefined), before);
 });
 
-siteStory(
+story(
   'upgrade: the containers of the last release stay, new ones get the limits, and a leak in an old one ends it',
+  'earlier',
   async (t) => {
+    const acknowledged = await write(guest);
     await create(guest, podOf('old', 'until [ -e /tmp/go ]; do sleep 1; done; exec load leak 20 600'));
     await guest.kubectl('wait --for=condition=Ready pod/old --timeout=900s');
     const facts = async (): Promise<string[]> => [
@@ -273,14 +275,14 @@ siteStory(
       await guest.run('docker inspect -f {{.HostConfig.CgroupParent}} $(docker ps -qf name=_new_)'),
       /^kontiki\.slice$/m,
     );
+    // For five minutes after the leak, `status` reports the shortage.
+    await verify(t, guest, acknowledged);
     await staysUp(t, guest, 'a leak outside the cgroup of Pods', async () => {
       await guest.run('docker exec $(docker ps -qf name=_old_) sh -c ": >/tmp/go"');
       return await failureOf(guest, 'old');
     });
     await othersAreUnharmed(t, guest, 'old');
-    await guest.kubectl('delete pod old');
   },
-  'earlier',
 );
 
 story('apt purge says what keeps running, deletes no data, and leaves nothing in /usr', 'site', async (t) => {
