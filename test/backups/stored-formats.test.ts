@@ -71,3 +71,11 @@ test('the first manifest with claim groups names the snapshot that its retry nee
   const manifest = await findManifest({ place, clusterId: 'c', time: '20260102T000000Z' });
   t.deepEqual(snapshotsAwaitedBy(manifest), [{ volume: 'pvc-2', name: 'backup-1767312000000' }]);
 });
+
+test('a manifest of release 0.6.0 names a mended volume, and a claim that a restore had left deleted', async (t) => {
+  const stored = Object.entries(fixture('backup-manifest-with-unrestored.json') as Record<string, string>);
+  const { place } = memoryStore(new Map(stored.map(([name, text]) => [name, Uint8Array.fromBase64(text)])));
+  const manifest = await findManifest({ place, clusterId: 'c', time: '20260102T000000Z' });
+  t.is(manifest?.volumes?.[0]?.state?.mendedAt, '2026-01-01T00:00:00.000Z');
+  t.true(manifest?.volumes?.[1]?.isUnrestored);
+});
