@@ -9,6 +9,7 @@ import { missingHere } from '#src/volumes/process/device.ts';
 import { background, canMakeNetns, eventually, PROJECT, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
+import { livePathsBelow } from '#test/support/live-tree.ts';
 
 const claim = (name: string, className: string): string =>
   `{ metadata: { name: ${name}, annotations: { kontiki/backup: files } }, spec: { storageClassName: ${className}, accessModes: [ReadWriteOnce], resources: { requests: { storage: 128Mi } } } }`;
@@ -157,9 +158,7 @@ needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefine
 
       // One backup pack of each volume is missing, so both volumes are only partly restored. The first run and its node
       // are then interrupted.
-      const packs = readdirSync(pathIn(lab, 'backups'), { recursive: true, encoding: 'utf8' }).filter((name) =>
-        name.endsWith('-2.pack'),
-      );
+      const packs = livePathsBelow(pathIn(lab, 'backups')).filter((name) => name.endsWith('-2.pack'));
       // The new schedule may have written a backup before the one that was asked for.
       t.is(new Set(packs.map((pack) => dirname(pack))).size, 2);
       for (const pack of packs) renameSync(pathIn(lab, 'backups', pack), pathIn(lab, 'backups', `${pack}.away`));

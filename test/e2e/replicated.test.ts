@@ -2,7 +2,7 @@
  * Tests the loss of a machine with all its data. A StatefulSet's Pod resumes on another machine, and files shared by
  * Pods of several nodes stay available, with every acknowledged line.
  */
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -14,6 +14,7 @@ import { s3ServerProgram } from '#test/support/s3-servers.ts';
 import { bringShopBack, closeShop, moveShop } from './restored.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
+import { livePathsBelow } from '#test/support/live-tree.ts';
 
 /**
  * The path of a flag file that makes the Pods write without pause, so that the machine is lost in the middle of a
@@ -145,7 +146,7 @@ spec: { accessModes: [ReadWriteMany], storageClassName: replicated, resources: {
 /** Returns the last line that a program acknowledged, from its log file, which is still readable for a lost machine. */
 function lastWritten({ data }: Lab, node: string, word = 'wrote'): number {
   const logs = join(data, node, 'logs/pods');
-  const files = readdirSync(logs, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.log'));
+  const files = livePathsBelow(logs).filter((name) => name.endsWith('.log'));
   const text = files.map((name) => readFileSync(join(logs, name), 'utf8')).join('');
   return Math.max(0, ...[...text.matchAll(new RegExp(`${word} (\\d+)$`, 'gm'))].map(([, line]) => Number(line)));
 }

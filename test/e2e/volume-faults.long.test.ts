@@ -2,7 +2,7 @@
  * Runs PostgreSQL and fio on a replicated volume through kills, power cuts, hung disks, rot and damaged files, on three
  * machines with links of 100 Mbit/s. The two programs judge the data with their own checks, against what was acknowledged.
  */
-import { closeSync, existsSync, openSync, readdirSync, rmSync, statSync, truncateSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, openSync, rmSync, statSync, truncateSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { findProgram } from '#src/drivers/system/commands.ts';
@@ -10,6 +10,7 @@ import { hasPostgres } from '#test/bench/database.ts';
 import { type DiskMachine, DiskMachines, whyNoDiskMachines } from '#test/support/disk-machines.ts';
 import { eventually } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
+import { livePathsBelow } from '#test/support/live-tree.ts';
 import { FIO_SLOTS, fioSlotText, FioWorkload } from './volume-fio-workload.ts';
 import { LEDGER_TEXT, POSTGRES_SCRIPT, PostgresClient } from './volume-postgres-workload.ts';
 import { RAW_COLD_TEXT, RawBlockWorkload } from './volume-raw-workload.ts';
@@ -135,7 +136,7 @@ const FILE_DAMAGE = Object.entries<(path: string) => void>({
 /** Damages one file of each kind that the copy's folder lists, and restarts the copy after each. */
 async function damageEachKindOfFile(trial: Trial, machine: DiskMachine, done: Set<string>): Promise<void> {
   const { t, volume } = trial;
-  for (const name of readdirSync(volume.fileOn(machine, ''), { recursive: true, encoding: 'utf8' }).toSorted()) {
+  for (const name of livePathsBelow(volume.fileOn(machine, '')).toSorted()) {
     const path = volume.fileOn(machine, name);
     const kind = name.replaceAll(/\d+/g, 'N');
     if (done.has(kind) || statSync(path, { throwIfNoEntry: false })?.isFile() !== true) continue;
@@ -166,7 +167,7 @@ const DAMAGED_FILES: Record<string, Fault> = {
     rmSync(volume.fileOn(other));
     await other.killVolumeProcess();
     await eventually('the snapshot is fetched', DEADLINE_MS, () => {
-      const names = readdirSync(volume.fileOn(other, ''), { recursive: true, encoding: 'utf8' });
+      const names = livePathsBelow(volume.fileOn(other, ''));
       return Promise.resolve(names.some((name) => /^snapshots\/\d+\/head$/.test(name)));
     });
     await damageEachKindOfFile(trial, other, done);

@@ -2,10 +2,11 @@
  * Checks that a program with a claim writes a file, and after being deleted finds the file again or waits for it. The
  * file is deleted with the claim.
  */
-import { readdirSync, renameSync } from 'node:fs';
+import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { eventually, type Lab } from '#test/support/lab.ts';
+import { livePathsBelow } from '#test/support/live-tree.ts';
 import { logOf, make, read } from './reads.ts';
 
 const NOT_THERE = String.raw`the data of persistentvolumeclaim \"data\" is not on the node`;
@@ -68,5 +69,5 @@ export async function volumes(t: ExecutionContext, lab: Lab): Promise<void> {
 }
 
 function directories({ data }: Lab): string[] {
-  return readdirSync(data, { recursive: true, encoding: 'utf8' }).filter((path) => /\/volumes\/pvc-[^/]*$/.test(path));
+  return livePathsBelow(data).filter((path) => /\/volumes\/pvc-[^/]*$/.test(path));
 }

@@ -5,12 +5,13 @@
  */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { get, type IncomingMessage } from 'node:http';
 import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { KubeObject } from '#src/api/object.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
+import { liveEntriesBelow } from '#test/support/live-tree.ts';
 import { eventually } from '../lab.ts';
 import {
   Act,
@@ -139,10 +140,7 @@ async function series(): Promise<{ exported: string[]; current: string[] }> {
 }
 
 /** Lists the data directory, without the copies of deleted volumes, which are kept for a day. */
-const entries = () =>
-  readdirSync(data, { recursive: true, withFileTypes: true }).filter(
-    ({ parentPath }) => !parentPath.includes('/volumes/removed'),
-  );
+const entries = () => [...liveEntriesBelow(data)].filter(({ parentPath }) => !parentPath.includes('/volumes/removed'));
 const pathsOf = (found: ReturnType<typeof entries>): string[] =>
   found.map(({ parentPath, name }) => relative(data, join(parentPath, name)));
 const linesOf = (program: string, ...args: string[]): string[] =>
