@@ -2,6 +2,7 @@
 import { promisify } from 'node:util';
 import { constants, zstdCompress, zstdDecompress } from 'node:zlib';
 import { freeBuffer } from '#src/base/free-buffer.ts';
+import { keepFreedMemoryWhileStreaming } from './malloc.ts';
 
 /** A buffer of this size is no slice of Node's shared pool. */
 const LARGE_BYTES = 256 * 1024;
@@ -25,6 +26,9 @@ export const ZSTD_COMPRESSION = {
   unpack: async (bytes: Uint8Array, maxOutputLength: number): Promise<Uint8Array> =>
     await promisify(zstdDecompress)(bytes, { maxOutputLength, chunkSize: chunkSizeFor(bytes.length * 256) }),
   free(bytes: Uint8Array): void {
-    if (bytes.buffer.byteLength >= LARGE_BYTES) freeBuffer(bytes);
+    if (bytes.buffer.byteLength < LARGE_BYTES) return;
+    // The next pack needs buffers of the same sizes.
+    if (bytes.length >= LARGE_BYTES) keepFreedMemoryWhileStreaming();
+    freeBuffer(bytes);
   },
 };

@@ -4,11 +4,11 @@
  */
 import { readFileSync } from 'node:fs';
 import { type ForeignFunction, loadFfi } from '#src/drivers/system/ffi.ts';
+import { trimHeap } from './malloc.ts';
 
 /** The Linux madvise flag that drops pages; the next access reads them from the file again. */
 const MADV_DONTNEED = 4;
 const FUNCTIONS = {
-  malloc_trim: { arguments: ['uint64'], return: 'int32' },
   madvise: { arguments: ['uint64', 'uint64', 'int32'], return: 'int32' },
 };
 
@@ -26,7 +26,7 @@ export function releaseUnusedMemory(): void {
   if (libc === false) return;
   try {
     libc ??= loadFfi().dlopen(null, FUNCTIONS).functions;
-    libc['malloc_trim']!(0n);
+    trimHeap();
     for (const { start, bytes } of findCleanFileMappings(readFileSync('/proc/self/smaps', 'utf8')))
       libc['madvise']!(start, bytes, MADV_DONTNEED);
   } catch {

@@ -12,6 +12,7 @@ import { loadFfi } from '#src/drivers/system/ffi.ts';
 import { VOLUME_THREAD_POOL_SIZE } from '#src/drivers/volume-disk.ts';
 import { programReleaseId } from '#src/host/commit.ts';
 import { startIdleGc } from '#src/host/idle-gc.ts';
+import { keepFreedMemory } from '#src/host/malloc.ts';
 import type { VolumesProcess } from '#src/volumes/process/process.ts';
 import { readFlags } from '../usage.ts';
 
@@ -36,6 +37,7 @@ export async function volumeProcessCommand(args: string[]): Promise<number> {
   } catch {
     // Some containers do not allow raising the priority.
   }
+  // TLS allocates for all data that it carries.
   keepFreedMemory();
   const limit = becomeIoFlusher() ? undefined : cgroupV1MemoryLimit();
   const finished = Promise.withResolvers<'stopped' | 'gone'>();
@@ -69,23 +71,6 @@ export async function volumeProcessCommand(args: string[]): Promise<number> {
   if ((await finished.promise) === 'stopped')
     await volumes.stop().catch((error: unknown) => log(errorMessageOf(error)));
   process.exit(0);
-}
-
-/** The mallopt(3) parameters M_TRIM_THRESHOLD and M_MMAP_THRESHOLD. */
-const MALLOC_THRESHOLDS = [-1, -3];
-const KEPT_BYTES = 16 * 1024 * 1024;
-
-/**
- * Lets malloc keep freed memory until this process is idle (src/host/idle-gc.ts). TLS allocates for all data that it
- * carries, and with the node's settings each of those pages would be mapped and zeroed anew.
- */
-function keepFreedMemory(): void {
-  try {
-    const { functions } = loadFfi().dlopen(null, { mallopt: { arguments: ['int32', 'int32'], return: 'int32' } });
-    for (const parameter of MALLOC_THRESHOLDS) functions['mallopt']!(parameter, KEPT_BYTES);
-  } catch {
-    // Other C libraries have no mallopt.
-  }
 }
 
 /** The prctl(2) option that marks a process as an I/O flusher, available since Linux 5.6. */

@@ -12,6 +12,7 @@ import { releaseStartupDiskReserve } from '#src/drivers/disk/start-reserve.ts';
 import { signalUnlessGone } from '#src/drivers/system/process-identity.ts';
 import { claimCompileCacheDirectory, compileCachePath } from '#src/host/compile-cache.js';
 import { writePrivateFileAtomically } from '#src/host/cluster-files.ts';
+import { NODE_MALLOC_THRESHOLDS } from '#src/host/malloc.ts';
 import { BUNDLE_PATH_VARIABLE, currentBundleFolder, isAgentSettingsFile } from '../bundles.ts';
 import type { ClusterFileLayout } from './layout.ts';
 
@@ -46,8 +47,8 @@ export const SERVER_V8_FLAGS = ['--min-semi-space-size=8', '--max-semi-space-siz
  * libraries ignore them.
  */
 export const GLIBC_MALLOC_SETTINGS = {
-  MALLOC_MMAP_THRESHOLD_: '131072',
-  MALLOC_TRIM_THRESHOLD_: '262144',
+  MALLOC_MMAP_THRESHOLD_: String(NODE_MALLOC_THRESHOLDS.mmapBytes),
+  MALLOC_TRIM_THRESHOLD_: String(NODE_MALLOC_THRESHOLDS.trimBytes),
   MALLOC_ARENA_MAX: '2',
 };
 /** Where the compile cache is. Only `claimCompileCacheDirectory` checks that it is safe to use. */
