@@ -105,7 +105,8 @@ export function createServerBackups(
     membership: replica.members,
     content: volumes.content,
     compression: host.compression,
-    list: replicated,
+    // A backup changes the records itself, and needs only the claims and the nodes that answer.
+    list: async () => (await volumes.view({ awaitsReports: false })).volumes,
     remove: async (volume) => {
       await wire.request(wire.self, VOLUME_REQUEST_RPC, { remove: volume }, { timeoutMs: CONFIRM_MS });
     },

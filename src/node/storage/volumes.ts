@@ -197,10 +197,11 @@ export class ServerVolumes {
     return record && summarizeVolumeCopies(record, this.#objects);
   }
 
-  async view(): Promise<VolumesView> {
+  /** Without `awaitsReports`, the copies of a volume that has just changed may appear as unconfirmed. */
+  async view({ awaitsReports = true } = {}): Promise<VolumesView> {
     const state = await this.#records.confirmed();
     let reports: NodeStorageReports = state.records.length === 0 ? new Map() : await this.#controller.rooms();
-    if (state.records.some((record) => nodesYetToReportVolume(record, reports).length > 0)) {
+    if (awaitsReports && state.records.some((record) => nodesYetToReportVolume(record, reports).length > 0)) {
       await pause(this.#context.options.ports.clock, REPORT_MS);
       reports = await this.#controller.rooms([...reports.keys()]);
     }
