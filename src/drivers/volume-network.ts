@@ -3,6 +3,7 @@ import { chmod, rm } from 'node:fs/promises';
 import { createServer as createLocalServer, type Socket } from 'node:net';
 import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { freeBuffer } from '#src/base/free-buffer.ts';
 import type { VolumeConnection, VolumeNetwork, VolumePeerAddress } from '#src/base/ports/volume-network.ts';
 import { shortenSocketPath } from './plugins/socket-path.ts';
 import { requestVolumeContent, serveVolumeContentRequest } from './volume-content-stream.ts';
@@ -110,8 +111,11 @@ class SocketConnection implements VolumeConnection {
     this.#socket.destroy();
   }
 
-  onData(take: (chunk: Buffer) => void): void {
-    this.#socket.on('data', take);
+  onData(take: (chunk: Buffer) => 'copied' | void): void {
+    this.#socket.on('data', (chunk: Buffer) => {
+      // A small chunk may be a slice of Node's shared pool.
+      if (take(chunk) === 'copied' && chunk.length === chunk.buffer.byteLength) freeBuffer(chunk);
+    });
   }
 
   onClose(handle: () => void): void {

@@ -26,7 +26,8 @@ export interface VolumeConnection {
   write(parts: readonly Uint8Array[]): void;
   /** Closes the connection and discards unsent data. `onClose` is called in a later event-loop turn. */
   close(): void;
-  onData(take: (chunk: Buffer) => void): void;
+  /** If `take` returns `copied`, it keeps no view of the chunk, whose memory may then be freed at once. */
+  onData(take: (chunk: Buffer) => 'copied' | void): void;
   onClose(handle: () => void): void;
 }
 

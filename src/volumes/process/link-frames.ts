@@ -171,19 +171,21 @@ export const decodeMessageFromVolumeCopy = (frame: Buffer): { volume: string; me
 
 /**
  * Splits a byte stream into frames, without their length prefix. A frame that spans several chunks has a buffer of the
- * pool to itself, which its receiver may release. Faults: VOLUME_FRAME.
+ * pool to itself, which its receiver may release. The splitter returns `copied` if no frame is a view of the chunk.
+ * Faults: VOLUME_FRAME.
  */
-export function createFrameSplitter(take: (frame: Buffer) => void): (chunk: Buffer) => void {
+export function createFrameSplitter(take: (frame: Buffer) => void): (chunk: Buffer) => 'copied' | undefined {
   const prefix = Buffer.alloc(4);
   /** The buffer that is being filled: the next length prefix, or its frame. */
   let target: Buffer = prefix;
   let filled = 0;
   return (chunk) => {
+    let isShared = false;
     for (let at = 0; at < chunk.length;) {
       const count = chunk.copy(target, filled, at);
       at += count;
       filled += count;
-      if (filled < target.length) return;
+      if (filled < target.length) break;
       const complete = target;
       target = prefix;
       filled = 0;
@@ -195,7 +197,11 @@ export function createFrameSplitter(take: (frame: Buffer) => void): (chunk: Buff
       if (length > FRAME_BYTES_MAX)
         throw new Fault('VOLUME_FRAME', `a message has ${length} bytes; at most ${FRAME_BYTES_MAX} are taken`, 'never');
       if (at + length > chunk.length) target = takeBuffer(length);
-      else take(chunk.subarray(at, (at += length)));
+      else {
+        isShared = true;
+        take(chunk.subarray(at, (at += length)));
+      }
     }
+    return isShared ? undefined : 'copied';
   };
 }

@@ -220,10 +220,11 @@ export class VolumeLinks {
     const split = createFrameSplitter(take);
     socket.onData((chunk) => {
       try {
-        split(chunk);
+        return split(chunk);
       } catch (error) {
         this.#events.log(`closing the volume replication connection to ${node}: ${errorMessageOf(error)}`);
         socket.close();
+        return undefined;
       }
     });
   }
