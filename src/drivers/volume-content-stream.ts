@@ -103,10 +103,13 @@ const sendPiece = (socket: Duplex, { offset, bytes, isLost, release }: VolumeExt
 
 async function send(socket: Duplex, offset: number, bytes: Uint8Array, sent?: () => void): Promise<void> {
   if (socket.destroyed) throw new Fault('VOLUME_LINK', 'the connection has ended', 'later');
-  socket.cork();
+  // The scattered pages of a database would each cost a system call, here and at the peer.
+  if (socket.writableCorked === 0) {
+    socket.cork();
+    process.nextTick(() => socket.uncork());
+  }
   socket.write(headOf(offset, bytes.length));
   socket.write(bytes, (error) => (error ? undefined : sent?.()));
-  socket.uncork();
   if (!socket.writableNeedDrain) return;
   // A socket may emit `close` without ever emitting `drain`.
   await new Promise<void>((resolve, reject) => {

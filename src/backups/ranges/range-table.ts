@@ -70,16 +70,24 @@ export class RangeTable {
     const numbers = [-1, ...this.packs.map((pack, i) => (used[i]! > 0 && isWanted(pack) ? packs.push(pack) - 1 : -1))];
     const extents: number[] = [];
     let pages = 0;
-    for (let at = 0; at < this.#length; at += 1) {
+    for (let at = 0, count; at < this.#length; at += count) {
+      count = this.#runLengthAt(at);
       const pack = numbers[this.#packOf[at]!]!;
       if (pack < 0) continue;
-      pages += 1;
-      const follows = this.#packOf[at - 1] === this.#packOf[at] && this.#slotOf[at - 1]! + 1 === this.#slotOf[at];
-      if (follows) extents[extents.length - EXTENT_NUMBERS + 1]! += 1;
-      else extents.push(this.firstPage + at, 1, pack, this.#slotOf[at]!);
+      pages += count;
+      extents.push(this.firstPage + at, count, pack, this.#slotOf[at]!);
     }
     const digests = this.digests.subarray(0, this.digests.findLastIndex((digest) => digest !== 0n) + 1);
     return { packs, extents: Uint32Array.from(extents), digests, pages };
+  }
+
+  /** Returns how many pages from this one on follow each other in one pack. */
+  #runLengthAt(first: number): number {
+    const packOf = this.#packOf;
+    const slotOf = this.#slotOf;
+    let end = first + 1;
+    while (end < this.#length && packOf[end] === packOf[first] && slotOf[end] === slotOf[end - 1]! + 1) end += 1;
+    return end - first;
   }
 }
 

@@ -10,12 +10,18 @@ const BAD_BLOCKS_MAX = 32;
 const ATTEMPTS = 4;
 /** An offset beyond the end of any file. A read there fails only if the whole file system does. */
 const BEYOND_END = 2 ** 43;
+/**
+ * Up to this size, copying from the page cache costs less than the round trip to another thread. Whole regions take that
+ * trip, so that a scan leaves the event loop to the Pods' requests.
+ */
+const CACHED_BYTES_MAX = 256 * 1024;
 
 /**
  * Fills a buffer from a file, and returns the numbers of its blocks that cannot be read. Those are filled with zeros.
  * Any other failure is thrown, because the caller gives up what it finds unreadable.
  */
 export async function readAroundBadSectors(file: VolumeFileHandle, at: number, into: Buffer): Promise<number[]> {
+  if (into.length <= CACHED_BYTES_MAX && file.readCached(into, at)) return [];
   const bad: number[] = [];
   const read = async (first: number, count: number, attempt = 1): Promise<void> => {
     const part = into.subarray(first * VOLUME_BLOCK_BYTES, (first + count) * VOLUME_BLOCK_BYTES);

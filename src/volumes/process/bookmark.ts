@@ -11,7 +11,7 @@
  */
 import { join } from 'node:path';
 import { mapAhead } from '#src/base/map-ahead.ts';
-import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import type { VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
 import { isBackupSnapshot, type VolumeRecord } from '#src/volumes/record.ts';
 import type { BlockChecksums } from '#src/volumes/replication/block-checksums.ts';
 import { REGIONS_READ_AHEAD } from './blocks.ts';
@@ -29,6 +29,7 @@ export class Bookmark {
   #head: Head | undefined;
   /** A bookmark that the record no longer lists is kept while the next one can build on it. */
   #isListed = true;
+  #reading: { head: Head; file: Promise<VolumeFileHandle>; readers: number } | undefined;
 
   private constructor(disk: VolumeDisk, folder: string, head: Head | undefined) {
     this.#disk = disk;
@@ -56,9 +57,25 @@ export class Bookmark {
   async manifestOf(mark: number, region: number): Promise<BlockChecksums | undefined> {
     const head = this.#head;
     if (head?.mark !== mark) return undefined;
-    const path = join(this.#folder, MANIFEST_FILE);
-    const manifest = await withFile(this.#disk, path, (file) => readManifest(file, region)).catch(() => undefined);
+    const manifest = await this.#readManifest(head, region).catch(() => undefined);
     return this.#head === head ? manifest : undefined;
+  }
+
+  /** Reads that overlap share one open file. A later head may have another file of the same name. */
+  async #readManifest(head: Head, region: number): Promise<BlockChecksums | undefined> {
+    if (this.#reading?.head !== head)
+      this.#reading = { head, file: this.#disk.open(join(this.#folder, MANIFEST_FILE), 'existing'), readers: 0 };
+    const reading = this.#reading;
+    reading.readers += 1;
+    try {
+      return await readManifest(await reading.file, region);
+    } finally {
+      reading.readers -= 1;
+      if (reading.readers === 0) {
+        if (this.#reading === reading) this.#reading = undefined;
+        await (await reading.file).close();
+      }
+    }
   }
 
   /** Moves the bookmark to a newer snapshot. Only the regions that were written in between are touched. */

@@ -318,6 +318,7 @@ async function writeAll(served: ServedVolume, content: AsyncIterable<VolumeExten
   let bytes = 0;
   let flushed = 0;
   const writing = new Set<Promise<void>>();
+  let flushing: Promise<void> | undefined;
   let failure: unknown;
   for await (const piece of content) {
     check(piece, served.id);
@@ -331,15 +332,17 @@ async function writeAll(served: ServedVolume, content: AsyncIterable<VolumeExten
       void write.then(() => writing.delete(write));
       bytes += part.length;
       if (writing.size >= WRITES_MAX) await Promise.race(writing);
-      // Flush periodically, because a write is acknowledged before the copies have it.
+      // Flush periodically, because a write is acknowledged before the copies have it. Writing goes on meanwhile.
       if (bytes - flushed < FLUSH_BYTES) continue;
       flushed = bytes;
-      await served.flush();
+      await flushing;
+      flushing = served.flush().catch((error: unknown) => void (failure ??= error));
     }
     if (piece.isFreeable) freeBuffer(piece.bytes);
     if (failure !== undefined) throw failure;
   }
   await Promise.all(writing);
+  await flushing;
   if (failure !== undefined) throw failure;
   await served.flush();
   return bytes;

@@ -70,7 +70,7 @@ export class SavedBlocks {
   static async open(context: BlockFileContext, folder: string, savesRegions: boolean): Promise<SavedBlocks> {
     const open = (name: string): Promise<VolumeFileHandle> => context.disk.open(join(folder, name), 'any');
     const files = {
-      data: await open('data'),
+      data: await context.disk.open(join(folder, 'data'), 'any', { hasCachedReads: true }),
       checksums: await open(CHECKSUMS_FILE),
       manifest: await open(MANIFEST_FILE),
     };
