@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { createLab, eventually, type Output } from '#test/support/lab.ts';
 import { onPath } from '#test/support/on-path.ts';
-import { row, titles } from './load.ts';
+import { median, row, titles } from './load.ts';
 
 /** Writes this share of the file's pages of 8 KiB. The same arguments give the same bytes. */
 const WRITE_PAGES = `
@@ -42,10 +42,35 @@ async function measure(folder: string, work: () => Promise<Output>): Promise<[se
   return [(performance.now() - beganMs) / 1000, sizeOf() - before];
 }
 
-export async function backupPeersBench({ quick }: { quick: boolean }): Promise<void> {
+export async function backupPeersBench({
+  quick,
+  rounds = quick ? 1 : 3,
+}: {
+  quick: boolean;
+  rounds?: number | undefined;
+}): Promise<void> {
   const missing = missingHere() ?? (onPath('restic') === undefined ? 'restic is not installed' : undefined);
   if (missing !== undefined) throw new Error(missing);
   const mebibytes = quick ? 512 : 2048;
+  const all: Figures[] = [];
+  for (let round = 0; round < rounds; round += 1) all.push(await measureRound(mebibytes));
+  const peer = execFileSync('restic', ['version'], { encoding: 'utf8' }).split(' ', 2).join(' ');
+  titles([
+    `${mebibytes} MiB`,
+    'Kontiki, s',
+    `${peer}, s`,
+    'Times as fast',
+    'Kontiki, MiB stored',
+    'restic, MiB stored',
+  ]);
+  for (const [title, cells] of all[0] ?? [])
+    row([title, ...cells.map((_, column) => median(all.map((figures) => figures.get(title)![column]!)))]);
+}
+
+/** The cells of each row, by its title. */
+type Figures = Map<string, number[]>;
+
+async function measureRound(mebibytes: number): Promise<Figures> {
   const lab = await createLab({ runtime: 'process', nodes: 1, env: { RESTIC_PASSWORD: 'test' } });
   const pathOf = (name: string): string => join(lab.data, '..', name);
   const restic = (...args: string[]): Promise<Output> =>
@@ -64,11 +89,11 @@ export async function backupPeersBench({ quick }: { quick: boolean }): Promise<v
     const patch = JSON.stringify({ spec: { backups } });
     outputOf(await lab.kubectl('patch', 'settings', 'cluster', '--type=merge', '-p', patch));
     outputOf(await lab.kontiki('backup', 'now'));
-    const rows: (string | number)[][] = [];
+    const rows: Figures = new Map();
     const compare = async (title: string, own: () => Promise<Output>, peer: () => Promise<Output>): Promise<void> => {
       const [seconds, grown] = await measure(pathOf('backups'), own);
       const [peerSeconds, peerGrown] = await measure(pathOf('restic'), peer);
-      rows.push([title, seconds, peerSeconds, peerSeconds / seconds, Math.round(grown), Math.round(peerGrown)]);
+      rows.set(title, [seconds, peerSeconds, peerSeconds / seconds, Math.round(grown), Math.round(peerGrown)]);
     };
     for (const [title, share] of [
       ['full backup', 1],
@@ -95,18 +120,7 @@ export async function backupPeersBench({ quick }: { quick: boolean }): Promise<v
       outputOf(await lab.exec('sh', '-c', `cksum <${pathOf('plain/table')}`)),
     ];
     if (sums[0] !== sums[1]) throw new Error(`the restored file differs: ${sums.join(' and ')}`);
-    const peer = outputOf(await lab.exec('restic', 'version'))
-      .split(' ', 2)
-      .join(' ');
-    titles([
-      `${mebibytes} MiB`,
-      'Kontiki, s',
-      `${peer}, s`,
-      'Times as fast',
-      'Kontiki, MiB stored',
-      'restic, MiB stored',
-    ]);
-    for (const cells of rows) row(cells);
+    return rows;
   } finally {
     await lab.close();
   }

@@ -40,7 +40,7 @@
  *   npm run bench -- database [--quick] [--trials 20]      PostgreSQL on a replicated volume loses its node 20 times; 20 minutes, needs root
  *   npm run bench -- backups [--quick] [--rounds 3] [--period 300]      pgbench on 10 GB with and without a backup every five minutes; an hour and 70 GB
  *     of disk, or with --quick on 1.5 GB with one every 45 s, in over 10 minutes; needs root (backups.ts)
- *   npm run bench -- backups --only restic [--quick]      backups and a restore of 2 GiB compared with restic; 5 minutes, needs root (backup-peers.ts)
+ *   npm run bench -- backups --only restic [--quick] [--rounds 3]      backups and a restore of 2 GiB compared with restic; 10 minutes, needs root (backup-peers.ts)
  *   npm run bench -- outage [--only reboot,upgrade,engine,crash]      what clients of PostgreSQL and of a site notice of these events;
  *     4 minutes, needs root, dockerd, PostgreSQL and busybox (outage.ts)
  *   npm run bench -- node [--quick] [--only starts,restart,idle]      Pods compared with docker run and Swarm, 5 minutes; needs Docker
@@ -257,7 +257,7 @@ if (positionals[0] === 'outage') {
   process.exit();
 }
 if (positionals[0] === 'backups' && values.only === 'restic') {
-  await backupPeersBench({ quick: values.quick });
+  await backupPeersBench(comparison);
   process.exit();
 }
 if (positionals[0] === 'backups') {

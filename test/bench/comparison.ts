@@ -55,7 +55,7 @@ export async function runComparison(comparison: Comparison, options: ComparisonO
     { role: 'peer', name: comparison.peerName },
   ];
   if (earlier) sides.push({ role: 'earlier', name: earlier.commit.slice(0, 8), checkout: earlier.checkout });
-  const source = describeRun([name]);
+  const source = describeRun([name, ...(beside === undefined ? [] : ['--beside', beside])]);
   const { version, commit, machine } = source;
   console.log(`Hardware: ${machine}\nKontiki: ${version}, ${commit.slice(0, 8)}, on Node ${process.versions.node}`);
   for (const peer of new Set(rows.map((one) => one.peer))) console.log(`Peer: ${peer}`);
