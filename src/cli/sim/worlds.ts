@@ -1,5 +1,5 @@
 /** The simulated worlds that `kontiki sim --search` can search. A new world needs an entry in `SIM_SEARCH_WORLDS`. */
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { RAFT_MUTATIONS } from '#src/consensus/raft/raft.ts';
@@ -68,6 +68,7 @@ export const SIM_SEARCH_WORLDS: Readonly<Record<string, Known>> = {
         mutations: planted(RAFT_MUTATIONS, code),
         rules: await loadRaftRules(code.rules),
         OlderRaft: await olderRaft(code.older),
+        isOlderCheckedInFull: code.older !== undefined && !hasKnownRaftFaults(code.older),
       }),
   },
   replicas: {
@@ -159,6 +160,12 @@ export function simWorldsSupporting(code: CodeUnderTest): string[] {
   const fits = ({ mutations, takes }: Known): boolean =>
     (code.mutation === undefined || mutations.includes(code.mutation)) && given.every((part) => takes.includes(part));
   return Object.keys(SIM_SEARCH_WORLDS).filter((name) => fits(SIM_SEARCH_WORLDS[name]!));
+}
+
+/** Whether a checkout is of a release before 0.5.0. */
+function hasKnownRaftFaults(folder: string): boolean {
+  const path = join(folder, 'package.json');
+  return existsSync(path) && /"version": "0\.[0-4]\./.test(readFileSync(path, 'utf8'));
 }
 
 async function olderRaft(folder: string | undefined): Promise<RaftCodeUnderTest['OlderRaft']> {

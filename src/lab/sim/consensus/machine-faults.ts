@@ -99,7 +99,7 @@ export class SimHostMachineFaults {
     }
   }
 
-  /** Restarts a node with the previous release, which has no commands of version 2, and later with this release again. */
+  /** Restarts a node with an older release, which has no commands of version 2, and later with this release again. */
   #startOldProgram(victim: NodeId): () => void {
     const group = this.#group;
     const node = group.nodes.get(victim);

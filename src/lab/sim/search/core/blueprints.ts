@@ -17,6 +17,8 @@ export interface RaftCodeUnderTest {
   rules?: Partial<RaftRules> | undefined;
   /** The core of an older release. Default: this core, with the behaviour of release 0.2.0+6e15595. */
   OlderRaft?: (new (options: RaftOptions) => Raft) | undefined;
+  /** True if that core must pass the same checks as this one. */
+  isOlderCheckedInFull?: boolean;
 }
 
 /**

@@ -127,7 +127,7 @@ function waitsOutDoubt({ views, setup }: RaftCoreSimGroup): boolean {
 }
 
 /**
- * Detects a known loop: a leader of the previous release keeps probing a member that has lost entries, without a pause,
+ * Detects a known loop: a leader of an older release keeps probing a member that has lost entries, without a pause,
  * until its next heartbeat.
  */
 function repeatsProbes({ views, setup }: RaftCoreSimGroup): boolean {
@@ -136,7 +136,7 @@ function repeatsProbes({ views, setup }: RaftCoreSimGroup): boolean {
 }
 
 /**
- * Detects a known loop: one member of the previous release keeps sending another the same missing entries until a
+ * Detects a known loop: one member of an older release keeps sending another the same missing entries until a
  * leader is elected.
  */
 function repeatsBatches({ mail: { pending }, setup: { older } }: RaftCoreSimGroup): boolean {
@@ -164,7 +164,7 @@ export function setupAllowsHubTopology({ features }: RaftSimSetup): boolean {
  * majority of every voter set in any log.
  */
 function mayStayDown({ views, setup, history }: RaftCoreSimGroup, down: readonly NodeId[]): boolean {
-  // A leader of the previous release may leave a learner with an entry of a term in which nothing was committed
+  // A leader of an older release may leave a learner with an entry of a term in which nothing was committed
   // (docs/reference/failures.md).
   const isAhead = ({ id, log, configuration }: RaftSimMemberView): boolean => {
     const term = Number.parseInt(log.at(-1) ?? '0', 10);
@@ -196,7 +196,7 @@ function needsAbsentHolder(views: readonly RaftSimMemberView[], setup: RaftSimSe
   });
 }
 
-/** Voters campaign, and so do learners whose vote is needed, unless they run the previous release. */
+/** Voters campaign, and so do learners whose vote is needed, unless they run an older release. */
 function campaignsIfNeeded({ id, configuration }: RaftSimMemberView, { older }: RaftSimSetup): boolean {
   return isVoter(configuration, id) || (configuration.learners.includes(id) && !older.includes(id));
 }

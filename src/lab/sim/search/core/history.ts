@@ -115,8 +115,8 @@ export class RaftSimHistory {
   }
 
   /**
-   * Checks that only an election begins a new term, because a new term deposes the leader. Between two members of the
-   * previous release, a `missing` message may do so too.
+   * Checks that only an election begins a new term, because a new term deposes the leader. Between two members of an
+   * older release, a `missing` message may do so too.
    */
   #newTerm({ id, term, votedFor }: RaftSimMemberView): GuaranteeViolation | undefined {
     if (term <= this.termMax) return undefined;

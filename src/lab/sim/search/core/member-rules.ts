@@ -12,7 +12,7 @@ import {
 } from './member.ts';
 
 /**
- * Returns the first rule that the step broke, if any. `isOlder` is true if the member runs the previous release, whose
+ * Returns the first rule that the step broke, if any. `isOlder` is true if the member runs an older release, whose
  * lost writes are a documented limit (docs/developers/raft-traps.md).
  */
 export function findRaftStepViolation(

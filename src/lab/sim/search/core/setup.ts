@@ -37,7 +37,7 @@ export interface RaftSimSetup {
   learners: number;
   /** The number of members with an empty disk that a leader may add. */
   joiners: number;
-  /** The members that run the previous release. */
+  /** The members that run an older release. */
   older: NodeId[];
   features: RaftSimFeature[];
   termMax: number;

@@ -69,9 +69,13 @@ export function createRaftCoreSimWorld(code: RaftCodeUnderTest = {}): Searchable
 
 /**
  * Drops the feature `missing` if the user's rules replace `completes`. Otherwise the run would demand a leader in
- * situations that only the built-in form of that rule resolves.
+ * situations that only the built-in form of that rule resolves. The checks excuse the members in `older` for known faults,
+ * so a core without those is not listed there.
  */
-function setupInForce(setup: RaftSimSetup, { rules }: RaftCodeUnderTest): RaftSimSetup {
-  if (rules?.completes === undefined) return setup;
-  return { ...setup, features: setup.features.filter((feature) => feature !== 'missing') };
+function setupInForce(setup: RaftSimSetup, { rules, isOlderCheckedInFull }: RaftCodeUnderTest): RaftSimSetup {
+  return {
+    ...setup,
+    ...(rules?.completes !== undefined && { features: setup.features.filter((feature) => feature !== 'missing') }),
+    ...(isOlderCheckedInFull === true && { older: [] }),
+  };
 }
