@@ -23,7 +23,9 @@ export function planClaimCopySteps(facts: RestorePlanInput, { name, as }: ClaimC
   const original = claims.find(({ object }) => object.metadata.name === name);
   if (original === undefined) {
     const names = claims.map(({ object }) => object.metadata.name).join(', ') || 'none';
-    throw refuse(`the backup has no claim ${backup.name}/${name}; its claims there: ${names}`);
+    throw refuse(
+      `the backup has no claim ${backup.name}/${name}; its claims there: ${names}; for a deleted claim, name an older backup with --backup`,
+    );
   }
   // With the original's labels and owners, a controller or a selector would take the copy for one of its own.
   const { labels: _labels, ownerReferences: _owners, ...metadata } = original.object.metadata;

@@ -84,7 +84,7 @@ export function checkRestoreRequest(given: unknown): RestoreRequest {
     if (typeof value !== 'string' || !CLAIM_NAME.test(value))
       throw new Fault(
         'CLUSTER_REQUEST',
-        `claim.${field} is ${JSON.stringify(value)}; it must be the name of a claim`,
+        `claim.${field} is ${JSON.stringify(value)}; a claim's name has only lower-case letters, digits, '-' and '.', such as 'data-old'`,
         'never',
       );
   }

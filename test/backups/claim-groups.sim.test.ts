@@ -110,7 +110,7 @@ test('a single claim is restored beside the live one, and nothing else is writte
   );
   for (const [claim, message] of [
     [{ name: 'data', as: 'data' }, /shop\/data exists; give --as a name that no claim has/],
-    [{ name: 'typo', as: 'new' }, /no claim shop\/typo; its claims there: data$/],
+    [{ name: 'typo', as: 'new' }, /no claim shop\/typo; its claims there: data; .* --backup$/],
   ] as const)
     await t.throwsAsync(planned(world, saved, { claim }), { code: 'RESTORE_CLAIM', message });
 });

@@ -96,6 +96,9 @@ needs('root, FUSE, loop devices, kubectl, curl and MinIO', canRun)(
       t.true(verified.includes(`\nDAMAGED ${pack}\n`));
       t.regex(verified, /^backup: the last good one is [^]*^BACKUP DAMAGED: 1 file is/m);
       const { backups } = JSON.parse(await kontiki(0, 'backup', 'list', '--json')) as BackupListResponse;
+      // A second run writes no backup, which would push out an older one.
+      t.regex(await kontiki(1, 'backup', 'verify'), /^this damage is known[^]*^BACKUP DAMAGED: 1 file is/m);
+      t.deepEqual((JSON.parse(await kontiki(0, 'backup', 'list', '--json')) as BackupListResponse).backups, backups);
       const older = ['--backup', backups.find(({ isDamaged }) => isDamaged)!.name];
       t.regex(await kontiki(0, 'restore', 'shop', '--as', 'old', '--dry-run', ...older), /--partial restores the rest/);
       await kontiki(0, 'restore', 'shop', '--as', 'healed', '--yes');

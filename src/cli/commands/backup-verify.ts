@@ -1,6 +1,8 @@
 /** `kontiki backup verify`: has a node read every file of the kept backups, and replaces what is damaged. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { formatBackupTimestamp } from '#src/backups/backup-names.ts';
 import { formatMebibytes } from '#src/backups/inventory.ts';
+import { lacksContent } from '#src/backups/record.ts';
 import type { BackupVerifyProgress } from '#src/backups/writer.ts';
 import { Fault } from '#src/base/fault.ts';
 import { requestIfSupported } from '../local/admin.ts';
@@ -21,7 +23,10 @@ export async function verifyBackups(
     known,
   }: { isJson: boolean; backUpNow: () => Promise<ScheduledBackupStatus>; known: ScheduledBackupStatus | undefined },
 ): Promise<number> {
-  const { node, doneBytes, fileCount, skippedCount, damaged } = await readAll(layout);
+  const found = await readAll(layout);
+  const { node, doneBytes, fileCount, skippedCount, damaged } = found;
+  // Each further backup would push an older, intact one out of the retention.
+  const isReplaced = isDamageReplaced(found, known);
   // Only a backup rewrites the status, which would go on naming damage that has been repaired.
   const isRepaired = damaged.length === 0 && known?.damaged !== undefined;
   const lines = [
@@ -29,11 +34,12 @@ export async function verifyBackups(
     ...damaged.slice(0, NAMED_MAX).map((path) => `DAMAGED ${path}`),
     ...(damaged.length > NAMED_MAX ? [`DAMAGED ${damaged.length - NAMED_MAX} more; --json lists all`] : []),
     ...(skippedCount > 0 ? [`NOT CHECKED: ${skippedCount} files of a key that the cluster no longer has`] : []),
-    ...(damaged.length > 0 ? ['writing a new backup, which sends that data again'] : []),
+    ...(damaged.length > 0 && !isReplaced ? ['writing a new backup, which sends that data again'] : []),
+    ...(isReplaced ? ['this damage is known, and only older backups need these files'] : []),
     ...(isRepaired ? ['writing a new backup, which clears the report of damage'] : []),
   ];
   if (!isJson) for (const line of lines) console.log(line);
-  const status = damaged.length > 0 || isRepaired ? await backUpNow() : undefined;
+  const status = isReplaced ? known : damaged.length > 0 || isRepaired ? await backUpNow() : undefined;
   if (isJson)
     console.log(JSON.stringify({ node, bytes: doneBytes, fileCount, skippedCount, damaged, status }, null, 2));
   else {
@@ -42,6 +48,14 @@ export async function verifyBackups(
       if (line !== undefined) console.log(line);
   }
   return damaged.length + skippedCount === 0 ? 0 : 1;
+}
+
+/** Whether the last backup has reported all of this damage, and is good without those files. */
+function isDamageReplaced(found: BackupVerifyProgress, known: ScheduledBackupStatus | undefined): boolean {
+  if (found.hasNewDamage !== false || known?.damaged !== String(found.damaged.length)) return false;
+  const { writtenAt, gone, affected = '' } = known;
+  if (writtenAt === undefined || gone !== undefined || lacksContent(known)) return false;
+  return !affected.includes(formatBackupTimestamp(Date.parse(writtenAt)));
 }
 
 async function readAll(layout: ClusterFileLayout): Promise<BackupVerifyProgress> {
