@@ -149,6 +149,8 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
   #disturbances = 0;
   #drills = 0;
   #hasJumped = false;
+  /** From then on no fault begins, so a restore that still runs is not interrupted. */
+  #isHealing = false;
   /** The volumes whose marks may be wrong. They lose no block, since a region with a lost block has no digest. */
   readonly #misled = new Set<SimBackedUpVolume>();
   readonly #isComparedWhole: (volume: SimBackedUpVolume) => boolean;
@@ -368,7 +370,7 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
       const pages = cluster.filled.get(id)!;
       if (pages.includes(LOST_PAGE) || String(pages) !== String(old.history.get(cutAt)?.pages))
         this.report({ kind: 'answer', message: `${old.id} of ${file} was restored with other bytes` });
-      if (old.claim !== undefined && prng.fork('interruption').chance(0.5))
+      if (old.claim !== undefined && !this.#isHealing && prng.fork('interruption').chance(0.5))
         cluster.volumes.unrestored.push({ id, claim: old.claim, writer: node, pages });
       else if (old.claim !== undefined || cluster.volumes.claimed.length < CLAIMS_MAX)
         cluster.volumes.create(node, pages, old.claim);
@@ -505,6 +507,7 @@ class BackupLife extends SynchronousSimRunner implements ModelTestedComponent<Ki
 
   async #heal(): Promise<string> {
     const cluster = this.#cluster;
+    this.#isHealing = true;
     await this.#checkSlowUploadEnds();
     this.#mend();
     const healedMs = this.world.epochMs + this.world.nowMs();
