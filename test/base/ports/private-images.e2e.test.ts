@@ -216,14 +216,22 @@ for (const [name, isHere, make] of ENGINES) {
   );
 }
 
-needs('root, unshare, docker and a static busybox', docker !== undefined, { serial: true })(
-  'docker: the sandbox image is re-created after it was pruned',
-  async (t) => {
-    const engine = docker?.engine as DockerEngine;
-    const images = createDockerImages(engine, memoryLog());
-    const { image } = await images.pause();
-    await engine.calls.getImage(image).remove();
-    await Promise.all([images.pause(), images.pause()]);
-    t.true((await images.list()).some(({ names }) => names.includes(image)));
-  },
-);
+// These need an engine that lacks an image. Removing it from the machine's engine would fail the files that run beside this one.
+const onOwnDocker = needs('root, unshare, docker and a static busybox', docker !== undefined, { serial: true });
+
+onOwnDocker('docker: nodes that start at the same time build the kontiki/demo image only once', async (t) => {
+  const log = memoryLog();
+  const nodes = Array.from({ length: 3 }, () => createDockerImages(docker?.engine as DockerEngine, log));
+  const found = await Promise.all(nodes.map((images) => images.ensure('kontiki/demo', 'IfNotPresent')));
+  t.is(new Set(found.map(({ imageId }) => imageId)).size, 1);
+  t.is(log.lines.filter(({ message }) => message === 'built the image kontiki/demo').length, 1);
+});
+
+onOwnDocker('docker: the sandbox image is re-created after it was pruned', async (t) => {
+  const engine = docker?.engine as DockerEngine;
+  const images = createDockerImages(engine, memoryLog());
+  const { image } = await images.pause();
+  await engine.calls.getImage(image).remove();
+  await Promise.all([images.pause(), images.pause()]);
+  t.true((await images.list()).some(({ names }) => names.includes(image)));
+});

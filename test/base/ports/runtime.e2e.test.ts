@@ -21,7 +21,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { connectDockerEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
-import { imageNameInContainerEngine } from '#src/drivers/engines/demo-image.ts';
 import { attachToDockerContainer } from '#src/drivers/docker/sessions.ts';
 import { openCriLogFile } from '#src/drivers/engines/log-files.ts';
 import { createProcessRuntime } from '#src/drivers/process/process.ts';
@@ -385,21 +384,6 @@ onDocker(
     t.regex(fault?.message ?? '', /127\.0\.0\.1:1/);
   },
 );
-
-onDocker('docker: nodes that start at the same time build the kontiki/demo image only once', async (t) => {
-  const first = openDocker(t);
-  await engine.calls
-    .getImage(imageNameInContainerEngine('kontiki/demo'))
-    .remove({ force: true })
-    .catch(() => undefined);
-  const answers = await Promise.all(
-    [first, openDocker(t), openDocker(t)].map(({ runtime }) => runtime.ensureImage('kontiki/demo', 'IfNotPresent')),
-  );
-  t.is(new Set(answers.map((answer) => answer.imageId)).size, 1);
-  t.true(
-    (await first.runtime.listImages()).some(({ names }) => names.includes(imageNameInContainerEngine('kontiki/demo'))),
-  );
-});
 
 onDocker('docker: nodes that share one engine each see only their own Pods', async (t) => {
   const one = openDocker(t);
