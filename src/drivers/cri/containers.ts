@@ -2,14 +2,11 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ContainerMount, ContainerSpec, Runtime, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import {
-  isCgroupV2,
-  killContainerCgroup,
-  rejectMemoryLimitBelowUsage,
-  setContainerPidsLimit,
-} from '../engines/cgroup.ts';
+import { isCgroupV2, rejectMemoryLimitBelowUsage } from '../engines/cgroup.ts';
+import { killContainerCgroup, setContainerPidsLimit } from '../engines/cgroup-settings.ts';
 import { isContainerProcess } from '../engines/container-processes.ts';
 import { isDemoImage } from '../engines/demo-name.ts';
 import { createTerminationMessageFile } from '../engines/message-files.ts';
@@ -51,10 +48,11 @@ export interface CriContainerOptions {
   images: CriImages;
   subPaths: SubPathMounts;
   readings: CriContainerReader;
+  log: Log;
 }
 
 export function createCriContainers(options: CriContainerOptions): CriContainers {
-  const { engine, owner, subPaths, readings } = options;
+  const { engine, owner, subPaths, readings, log } = options;
   /** The process limits of containers that have not started yet, keyed by container id. */
   const processesMax = new Map<string, number>();
 
@@ -95,7 +93,7 @@ export function createCriContainers(options: CriContainerOptions): CriContainers
       try {
         await engine.call('StartContainer', { containerId: id });
         const most = processesMax.get(id);
-        if (most !== undefined) setContainerPidsLimit((await readings.inspect(id)).pid, id, most);
+        if (most !== undefined) setContainerPidsLimit({ pid: (await readings.inspect(id)).pid, id, log }, most);
       } catch (error) {
         if (isFault(error, 'RUNTIME_UNAVAILABLE') || isFault(error, 'RUNTIME_NOT_FOUND')) throw error;
         const { state } = await readings.inspect(id);

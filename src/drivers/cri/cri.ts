@@ -70,7 +70,7 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
   const images = createCriImages(engine, log, runtimeDirectory, options.imageVerification);
   const { version, network } = facts;
   const readings = createCriContainerReader(engine, log);
-  const containers = createCriContainers({ engine, owner, facts, images, subPaths, readings });
+  const containers = createCriContainers({ engine, owner, facts, images, subPaths, readings, log });
   const sandboxes = createCriSandboxes({
     engine,
     owner,

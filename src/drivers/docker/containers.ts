@@ -4,12 +4,8 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerResources, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import {
-  isCgroupV2,
-  killContainerCgroup,
-  rejectMemoryLimitBelowUsage,
-  setContainerOomGroup,
-} from '../engines/cgroup.ts';
+import { isCgroupV2, rejectMemoryLimitBelowUsage } from '../engines/cgroup.ts';
+import { killContainerCgroup, setContainerOomGroup } from '../engines/cgroup-settings.ts';
 import { createTerminationMessageFile } from '../engines/message-files.ts';
 import {
   hasCapSysResource,
@@ -111,7 +107,8 @@ export async function createContainer(
       readMountinfo('self'),
     );
     if (volumes.length > 0) host.mounted.set(id, volumes);
-    if (spec.isOomGroup === true && isCgroupV2()) host.oomGroups.add(id);
+    const mayWriteCgroup = process.getuid?.() === 0 && !enforced.includes('name=rootless');
+    if (spec.isOomGroup === true && isCgroupV2() && mayWriteCgroup) host.oomGroups.add(id);
     // The sandbox was removed while this container was being created, so its removal missed the container.
     if (sandboxless?.isStopped) {
       await removeDockerContainer(host, id);
@@ -192,7 +189,8 @@ export async function startDockerContainer(
   host.coming.delete(id);
   try {
     await startOnEngine(host, id);
-    if (host.oomGroups.delete(id)) setContainerOomGroup((await inspectDockerContainer(host, id)).State.Pid, id);
+    if (host.oomGroups.delete(id))
+      setContainerOomGroup({ pid: (await inspectDockerContainer(host, id)).State.Pid, id, log: host.log });
     await requireVolumes(host, id);
     if (coming) await connectAndUngateContainer(host, id, coming, connect);
   } finally {

@@ -2,11 +2,11 @@
  * Reads a container's resource usage from its cgroup files, for cgroup v1 and v2. They are much faster to read than the
  * engine's statistics, which also omit containers that use another container's network.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { Fault } from '#src/base/fault.ts';
 import type { BlockDeviceIoCounters, ContainerResources, ContainerUsage } from '#src/base/ports/runtime.ts';
 
-const ROOT = '/sys/fs/cgroup';
+export const CGROUP_ROOT = '/sys/fs/cgroup';
 
 type Read = (path: string) => string;
 
@@ -17,10 +17,10 @@ const fieldsOf = (text: string): Map<string, number> =>
   new Map(text.split('\n').map((line) => [line.split(' ')[0] ?? '', Number(line.split(' ')[1])]));
 
 /** Returns true if the machine uses cgroup v2, which has all controllers in one tree. */
-export const isCgroupV2 = (): boolean => existsSync(`${ROOT}/cgroup.controllers`);
+export const isCgroupV2 = (): boolean => existsSync(`${CGROUP_ROOT}/cgroup.controllers`);
 
 /** A container's cgroup paths, keyed by controller. With cgroup v2 the key is the empty string. */
-function groupsOf(pid: number, containerId: string, read: Read): Map<string, string> {
+export function cgroupsOfContainer(pid: number, containerId: string, read: Read = readFile): Map<string, string> {
   const lines = read(`/proc/${pid}/cgroup`).trim().split('\n');
   return new Map(
     lines.flatMap((line) => {
@@ -29,36 +29,6 @@ function groupsOf(pid: number, containerId: string, read: Read): Map<string, str
       return controllers.split(',').map((controller): [string, string] => [controller, group]);
     }),
   );
-}
-
-/**
- * Limits the number of processes of a running container with cgroup v1, for which the CRI has no field. Existing
- * processes keep running.
- */
-export function setContainerPidsLimit(pid: number | undefined, containerId: string, most: number): void {
-  try {
-    const group = pid === undefined ? undefined : groupsOf(pid, containerId, readFile).get('pids');
-    if (group?.includes(containerId)) writeFileSync(`${ROOT}/pids${group}/pids.max`, String(most));
-  } catch {
-    // The container has exited.
-  }
-}
-
-/** Makes the OOM killer end a running container whole, for which Docker has no field. Needs cgroup v2. */
-export const setContainerOomGroup = (pid: number, containerId: string): void =>
-  switchOn('memory.oom.group', pid, containerId);
-
-/** Kills all processes of a container without its engine. Does nothing before Linux 5.14, or with cgroup v1. */
-export const killContainerCgroup = (pid: number, containerId: string): void =>
-  switchOn('cgroup.kill', pid, containerId);
-
-function switchOn(file: string, pid: number, containerId: string): void {
-  try {
-    const group = groupsOf(pid, containerId, readFile).get('');
-    if (group?.includes(containerId)) writeFileSync(`${ROOT}${group}/${file}`, '1');
-  } catch {
-    // The container has exited, or its cgroup is out of this process's reach.
-  }
 }
 
 /**
@@ -71,12 +41,12 @@ export function readCgroupUsageOfProcess(
   read: Read = readFile,
 ): ContainerUsage | undefined {
   try {
-    const groups = groupsOf(pid, containerId, read);
+    const groups = cgroupsOfContainer(pid, containerId, read);
     const old = groups.get('memory');
     const at = (controller: string, file: string): string =>
-      read(`${ROOT}/${controller}${groups.get(controller)}/${file}`);
+      read(`${CGROUP_ROOT}/${controller}${groups.get(controller)}/${file}`);
     return old === undefined
-      ? unified(containerId, (file) => read(`${ROOT}${groups.get('')}/${file}`), read)
+      ? unified(containerId, (file) => read(`${CGROUP_ROOT}${groups.get('')}/${file}`), read)
       : legacy(containerId, at, read);
   } catch {
     return undefined;
