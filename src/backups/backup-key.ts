@@ -27,9 +27,13 @@ export function readBackupKey(text: string, name: string, keyId?: string): strin
   }
   const [first] = keys;
   if (first !== undefined) return keys.find((key) => clusterKeyIdOf(key) === keyId) ?? first;
+  throw notAKeyFileFault(name);
+}
+
+export function notAKeyFileFault(name: string): Fault {
   const what =
     "the file of 'kontiki backup schedule --key' or 'kontiki secrets key', the one that 'kontiki snapshot save' wrote beside the backup, or pki.json of a node of that cluster";
-  throw new Fault('BACKUP_KEY', `${name} holds no key of a cluster; name ${what}`, 'never');
+  return new Fault('BACKUP_KEY', `${name} holds no key of a cluster; name ${what}`, 'never');
 }
 
 const isKey = (key: unknown): key is string => typeof key === 'string' && /^[0-9a-f]{64}$/.test(key);

@@ -22,7 +22,7 @@ export function inventoryOfLastBackup(
   { keyFile }: { keyFile?: string } = {},
 ): InventoryItem[] {
   const { writtenAt, volumes = '0', images = '0', uncovered, uncoveredClaims = '', region, authority } = record;
-  const sizes = `${formatMebibytes(Number(record.volumeBytes))}; ${formatMebibytes(Number(record.newBytes))} of it was new`;
+  const sizes = `${formatMebibytes(Number(record.volumeBytes))}; the changes took ${formatMebibytes(Number(record.newBytes))}`;
   const more = Number(uncovered) - uncoveredClaims.split(', ').length;
   const claims = `the content of ${uncoveredClaims}${more > 0 ? ` and ${more} more claims` : ''}`;
   const all: [InventoryItem['kind'], InventoryItem['state'], string | false | undefined][] = [

@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { createInterface } from 'node:readline/promises';
-import { readBackupKey } from '#src/backups/backup-key.ts';
+import { notAKeyFileFault, readBackupKey } from '#src/backups/backup-key.ts';
 import type { ClusterKeyring } from '#src/cluster/identity.ts';
 import { allClusterKeys } from '#src/cluster/own-key.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -123,8 +123,8 @@ export function readKeyFileText(path: string): string {
   const bytes = readDecryptedKeyFile(path, createCrypto());
   try {
     return decodeText(bytes);
-  } catch (error) {
-    throw new Fault('BACKUP_KEY', `${path} holds no key of a cluster: ${errorMessageOf(error)}`, 'never', error);
+  } catch {
+    throw notAKeyFileFault(path); // A key file is plain ASCII, so advice about code pages would mislead.
   }
 }
 

@@ -72,3 +72,11 @@ for (const [title, encode] of [
     t.deepEqual(readRestoreKeys(file, ''), { keys: [KEY] });
     t.is(readKeyForBackup('backup', header, file), KEY);
   });
+
+test('a binary file that is given as the key gets advice on which file to name', (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'kt-key-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, 'cluster.key');
+  writeFileSync(file, Buffer.from('9c81f7e2', 'hex'));
+  t.throws(() => readRestoreKeys(file, ''), { code: 'BACKUP_KEY', message: /name the file of 'kontiki backup sched/ });
+});
