@@ -3,6 +3,7 @@ import { isInFuture } from '#src/base/stored-time.ts';
 import type { BackupContentSummary } from './backup-content.ts';
 import { backupContentFolder, parseBackupTimestamp } from './backup-names.ts';
 import { type CatalogedVolumeState, isCompleteBackup, volumeStatesIn } from './catalog.ts';
+import { damageFingerprintOf } from './damage.ts';
 import type { BackupAddress } from './place.ts';
 import type { PrunedBackups } from './prune.ts';
 import type { ReadBackPosition } from './read-back.ts';
@@ -17,6 +18,8 @@ export interface KeptBackupsSummary {
   /** The number of needed files that are absent or damaged, and the backups that need them, oldest first. */
   damagedCount: number;
   affected: string[];
+  /** Earlier releases lack it. */
+  damageFingerprint?: string;
   /** The claims whose backups were found to differ from their volumes, while one from before that is kept. */
   differing?: string[];
 }
@@ -69,6 +72,7 @@ export function summarizeKeptBackups(
       };
     }),
     damagedCount: damage.files.size,
+    damageFingerprint: damageFingerprintOf(damage.files),
     affected: catalog.backups.filter((one) => damage.backups.has(one.time)).map(({ name }) => name),
   };
 }

@@ -3,6 +3,7 @@
  * counts as absent, for every node and for the plan of every restore, and the next backup sends its content again.
  */
 import { isFault } from '#src/base/fault.ts';
+import { fnvText } from '#src/base/fnv1a.ts';
 import type { BackupFolder } from './target.ts';
 
 const MARK = '.damaged';
@@ -11,6 +12,15 @@ export const damageMarkOf = (name: string): string => name + MARK;
 
 /** Returns the file that a mark is about; any other name is returned as it is. */
 export const markedFileOf = (name: string): string => (name.endsWith(MARK) ? name.slice(0, -MARK.length) : name);
+
+/**
+ * Identifies a set of damaged files in a few bytes. It ignores the top folder, since a pack is named both by the folder of
+ * its index and by the one that holds it.
+ */
+export function damageFingerprintOf(paths: Iterable<string>): string {
+  const names = Array.from(paths, (path) => path.slice(path.indexOf('/') + 1)).toSorted();
+  return `${names.length}-${(fnvText(names.join('\n')) >>> 0).toString(16)}`;
+}
 
 /** Returns the files that a folder's listing marks as damaged. */
 export const markedAsDamaged = (names: readonly string[]): Set<string> =>

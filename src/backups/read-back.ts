@@ -61,8 +61,6 @@ export interface ReadBackProgress {
   skippedCount: number;
   /** The paths of the files that are damaged or absent. */
   damaged: string[];
-  /** True if a damaged file had no mark yet. Earlier releases do not say. */
-  hasNewDamage?: boolean;
 }
 
 interface StoredFile extends BackupFolder {
@@ -111,12 +109,10 @@ export async function readBackDueFiles(
 export async function readBackAllFiles(context: ReadBackContext, progress: ReadBackProgress): Promise<void> {
   const files = await listStoredFiles(context, () => true);
   progress.totalBytes = files.reduce((sum, { bytes }) => sum + bytes, 0);
-  progress.hasNewDamage = false;
   const absent = new Set<string>();
   for (const file of files) {
     const state = file.read === undefined ? 'skipped' : await check(file);
     if (state === 'damaged') progress.damaged.push(file.path);
-    if (state === 'damaged' && !file.isMarked) progress.hasNewDamage = true;
     if (state === 'absent') absent.add(file.path);
     progress[state === 'skipped' ? 'skippedCount' : 'fileCount'] += 1;
     progress.doneBytes += file.bytes;

@@ -46,8 +46,8 @@ export interface BackupStatusRecord {
   /** The node that wrote the last backup. */
   node?: string | undefined;
   /**
-   * The number of volumes in the last backup, the bytes of their content, and how many of those bytes were
-   * new. Absent if it has no volumes.
+   * The number of volumes in the last backup, the bytes of their content, and the bytes that it has
+   * written for them. Absent if it has no volumes.
    */
   volumes?: string | undefined;
   volumeBytes?: string | undefined;
@@ -69,6 +69,8 @@ export interface BackupStatusRecord {
   damaged?: string | undefined;
   affectedCount?: string | undefined;
   affected?: string | undefined;
+  /** Which files those are (`damageFingerprintOf`). Earlier releases lack it. */
+  damageFingerprint?: string | undefined;
   /** The same as `missing` for loaded images. `omitsImages` is set if the settings exclude them. */
   images?: string | undefined;
   missingImages?: string | undefined;
@@ -155,6 +157,7 @@ export function writtenBackupFields(
     ...(kept !== undefined &&
       kept.affected.length > 0 && {
         damaged: String(kept.damagedCount),
+        damageFingerprint: kept.damageFingerprint,
         affectedCount: String(kept.affected.length),
         affected: kept.affected.slice(-AFFECTED_NAMES_MAX).join(', '),
       }),

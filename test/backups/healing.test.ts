@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { backupName } from '#src/backups/backup-names.ts';
+import { damageFingerprintOf } from '#src/backups/damage.ts';
 import type { BackupSettings } from '#src/backups/settings.ts';
 import { uploadVolume } from '#src/backups/volume-upload.ts';
 import { readVolumeBackupIndex, readVolumeBackupPiece } from '#src/backups/volumes.ts';
@@ -101,6 +102,24 @@ test('verify names each kind of damaged file, and removes the mark of one that w
   t.deepEqual((await lab.verify()).damaged, []);
   t.deepEqual(files, intact);
 });
+
+for (const suffix of ['.backup', '.piece', '.pack', '.chunk'])
+  test(`verify and the next backup give a damaged ${suffix} file the same fingerprint, and another missing file another`, async (t) => {
+    const { files, lab, damage } = labWith({ keep: 3 });
+    await lab.backUp();
+    const intact = new Map(files);
+    const path = damage(suffix);
+    await lab.verify();
+    lab.pages.set(100, 7);
+    const { damageFingerprint } = writtenBackupFields(await lab.backUp(), lab.request.settings, undefined);
+    t.is(damageFingerprint, damageFingerprintOf((await lab.verify()).damaged));
+
+    files.set(path, intact.get(path)!);
+    files.delete([...files.keys()].findLast((name) => name.endsWith('.pack'))!);
+    const { damaged } = await lab.verify();
+    t.is(damaged.length, 1);
+    t.not(damageFingerprint, damageFingerprintOf(damaged));
+  });
 
 test('a lost block costs one block, makes no backup good, and pushes out none that has it', async (t) => {
   const { target, lab } = labWith({ keep: 2 });

@@ -1,6 +1,7 @@
 /** `kontiki backup verify`: has a node read every file of the kept backups, and replaces what is damaged. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatBackupTimestamp } from '#src/backups/backup-names.ts';
+import { damageFingerprintOf } from '#src/backups/damage.ts';
 import { formatMebibytes } from '#src/backups/inventory.ts';
 import { lacksContent } from '#src/backups/record.ts';
 import type { BackupVerifyProgress } from '#src/backups/writer.ts';
@@ -23,10 +24,9 @@ export async function verifyBackups(
     known,
   }: { isJson: boolean; backUpNow: () => Promise<ScheduledBackupStatus>; known: ScheduledBackupStatus | undefined },
 ): Promise<number> {
-  const found = await readAll(layout);
-  const { node, doneBytes, fileCount, skippedCount, damaged } = found;
+  const { node, doneBytes, fileCount, skippedCount, damaged } = await readAll(layout);
   // Each further backup would push an older, intact one out of the retention.
-  const isReplaced = isDamageReplaced(found, known);
+  const isReplaced = isDamageReplaced(damaged, known);
   // Only a backup rewrites the status, which would go on naming damage that has been repaired.
   const isRepaired = damaged.length === 0 && known?.damaged !== undefined;
   const lines = [
@@ -51,8 +51,8 @@ export async function verifyBackups(
 }
 
 /** Whether the last backup has reported all of this damage, and is good without those files. */
-function isDamageReplaced(found: BackupVerifyProgress, known: ScheduledBackupStatus | undefined): boolean {
-  if (found.hasNewDamage !== false || known?.damaged !== String(found.damaged.length)) return false;
+function isDamageReplaced(damaged: readonly string[], known: ScheduledBackupStatus | undefined): boolean {
+  if (known?.damageFingerprint !== damageFingerprintOf(damaged)) return false;
   const { writtenAt, gone, affected = '' } = known;
   if (writtenAt === undefined || gone !== undefined || lacksContent(known)) return false;
   return !affected.includes(formatBackupTimestamp(Date.parse(writtenAt)));
